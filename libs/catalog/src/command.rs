@@ -21,6 +21,7 @@ use crate::outcome::{
 };
 use crate::sampling::TenantSampling;
 use crate::shard::ShardLead;
+use crate::state::RecordSlo;
 
 /// The version of the command encoding that this release writes. It grows when an older release
 /// would misread every command. A new command, or a new field that changes what one does, leaves it
@@ -395,6 +396,7 @@ pub enum Command {
     LimitTenant(LimitTenant),
     SetSlo(SetSlo),
     SetSampling(SetSampling),
+    RecordSlo(RecordSlo),
 }
 
 impl Command {
@@ -428,6 +430,7 @@ impl Command {
             Command::HoldDuty(_) => FeatureLevel::DUTIES_ARE_HELD,
             Command::LimitTenant(_) => FeatureLevel::TENANTS_ARE_LIMITED,
             Command::SetSlo(_) => FeatureLevel::SLOS_ARE_SET,
+            Command::RecordSlo(_) => FeatureLevel::SLOS_ARE_RECORDED,
             Command::SetSampling(_) => FeatureLevel::SAMPLING_IS_SET,
             Command::CommitJob(commit) if !commit.sampled.is_zero() => {
                 FeatureLevel::TRACES_ARE_SAMPLED
@@ -488,5 +491,6 @@ requests! {
     HoldDuty => DutyOutcome, Outcome::Duty(outcome) => outcome;
     LimitTenant => (), Outcome::TenantSet => ();
     SetSlo => (), Outcome::TenantSet => ();
+    RecordSlo => (), Outcome::TenantSet => ();
     SetSampling => (), Outcome::TenantSet => ();
 }

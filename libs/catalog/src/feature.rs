@@ -11,7 +11,7 @@
 //! | 1 | what there was before there were levels |
 //! | 2 | nodes that do not support the cluster's level are refused; [`crate::ForgetNode`], [`crate::Unpark`] |
 //! | 3 | [`crate::LiftQuarantine`], and damaged blocks in objects that compactions write anew |
-//! | 4 | one request for everything that a query asks of heads and blocks; objects that keep rollups alone; [`crate::HoldDuty`]; traces that are thinned out with age; [`crate::LimitTenant`]; [`crate::SetSlo`]; [`crate::SetSampling`] |
+//! | 4 | one request for everything that a query asks of heads and blocks; objects that keep rollups alone; [`crate::HoldDuty`]; traces that are thinned out with age; [`crate::LimitTenant`]; [`crate::SetSlo`]; [`crate::RecordSlo`]; [`crate::SetSampling`] |
 
 /// A feature level; they are counted from 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -36,6 +36,8 @@ impl FeatureLevel {
     pub const TENANTS_ARE_LIMITED: FeatureLevel = FeatureLevel(4);
     /// SLOs can be set by API.
     pub const SLOS_ARE_SET: FeatureLevel = FeatureLevel(4);
+    /// The catalog keeps what was counted for SLOs.
+    pub const SLOS_ARE_RECORDED: FeatureLevel = FeatureLevel(4);
     /// Sampling rules can be set by API.
     pub const SAMPLING_IS_SET: FeatureLevel = FeatureLevel(4);
 }

@@ -104,8 +104,8 @@ pub use sampling::TenantSampling;
 pub use shard::{ShardLead, ShardLog, ShardPlace, ShardView};
 pub use sound::Unsound;
 pub use state::{
-    Liveness, SAMPLING_BYTES_MAX, SAMPLING_TENANTS_MAX, SLO_BYTES_MAX, SLO_NAME_BYTES_MAX,
-    SLOS_MAX, State, TENANT_SLOS_MAX,
+    Liveness, RecordSlo, SAMPLING_BYTES_MAX, SAMPLING_TENANTS_MAX, SLO_BYTES_MAX,
+    SLO_NAME_BYTES_MAX, SLO_RECORD_BYTES_MAX, SLOS_MAX, State, TENANT_SLOS_MAX,
 };
 pub use timeline::{Ages, Timeline};
 pub use topology::{SharedTopology, Topology};

@@ -297,7 +297,8 @@ pub enum Outcome {
     Dropped,
     /// Of [`crate::DeleteTraces`] and [`crate::RemoveTenant`].
     Deletion(DeletionOutcome),
-    /// Of [`crate::SetTenant`], [`crate::LimitTenant`], [`crate::SetSlo`] and [`crate::SetSampling`].
+    /// Of [`crate::SetTenant`], [`crate::LimitTenant`], [`crate::SetSlo`], [`crate::RecordSlo`]
+    /// and [`crate::SetSampling`].
     TenantSet,
     /// Of [`crate::RaiseFeatureLevel`]: the level that the cluster has.
     FeatureLevel(FeatureLevel),

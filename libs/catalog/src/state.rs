@@ -13,10 +13,13 @@ mod logs;
 mod members;
 mod places;
 mod sampling;
+mod slo_records;
 mod slos;
 
 pub(crate) use logs::{index_object, remove_block};
 pub use sampling::{SAMPLING_BYTES_MAX, SAMPLING_TENANTS_MAX};
+pub(crate) use slo_records::SloRecord;
+pub use slo_records::{RecordSlo, SLO_RECORD_BYTES_MAX};
 pub use slos::{SLO_BYTES_MAX, SLO_NAME_BYTES_MAX, SLOS_MAX, TENANT_SLOS_MAX};
 
 use std::collections::{BTreeMap, VecDeque};
@@ -106,6 +109,8 @@ pub struct State {
     pub(crate) limits: BTreeMap<TenantId, TenantLimits>,
     /// The documents of SLOs, by tenant and name.
     pub(crate) slos: BTreeMap<(TenantId, String), String>,
+    /// What was counted for SLOs, by tenant and key.
+    pub(crate) slo_records: BTreeMap<(TenantId, u64), SloRecord>,
     /// The sampling rules that tenants have of their own.
     pub(crate) sampling: BTreeMap<TenantId, OwnSampling>,
     /// Derived: the job that holds an object.
@@ -176,6 +181,7 @@ impl State {
             Command::HoldDuty(command) => self.hold_duty(command),
             Command::LimitTenant(command) => self.limit_tenant(command),
             Command::SetSlo(command) => self.set_slo(command),
+            Command::RecordSlo(command) => self.record_slo(command),
             Command::SetSampling(command) => self.set_sampling(command),
         };
         // A leader that was replaced without knowing it must not keep everyone busy who watches the

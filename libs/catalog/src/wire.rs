@@ -8,6 +8,7 @@ pub(crate) mod limits;
 pub(crate) mod outcome;
 pub(crate) mod sampling;
 pub(crate) mod slo;
+pub(crate) mod slo_record;
 pub(crate) mod snapshot;
 pub(crate) mod stamp;
 pub(crate) mod topology;

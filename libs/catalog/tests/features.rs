@@ -343,3 +343,36 @@ fn sampling_rules_stay_until_they_or_their_tenant_are_removed() {
     apply(&mut state, &Command::RemoveTenant(RemoveTenant { tenant: tenant.clone(), request }));
     assert!(known(&state).is_empty());
 }
+
+#[test]
+fn records_of_slos_are_bounded_and_go_with_their_tenant() {
+    let mut state = created();
+    let tenant = clew_model::TenantId::parse("anvil").unwrap();
+    let revision = state.revision();
+    let record = |key: u64, bytes: usize| {
+        let (tenant, record) = (tenant.clone(), vec![1; bytes]);
+        Command::RecordSlo(RecordSlo { tenant, key, record, revision })
+    };
+    let keys = |state: &State| -> Vec<u64> {
+        State::decode(&state.encode()).unwrap().slo_records(&tenant).map(|(key, _)| key).collect()
+    };
+    assert!(matches!(apply(&mut state, &record(0, 1)), Outcome::Refused(Refusal::NotYet { .. })));
+    apply(&mut state, &raise(4));
+    let large = apply(&mut state, &record(0, SLO_RECORD_BYTES_MAX + 1));
+    assert!(matches!(large, Outcome::Refused(Refusal::Invalid { .. })), "{large:?}");
+    for key in 0..TENANT_SLOS_MAX as u64 {
+        assert_eq!(apply(&mut state, &record(key, 1)), Outcome::TenantSet);
+    }
+    assert!(matches!(apply(&mut state, &record(999, 1)), Outcome::Refused(Refusal::Full { .. })));
+    // Later, one that is no longer written gives way.
+    for key in [0, 999] {
+        let later = record(key, 1).encode(UnixNanos::from_seconds(2_000_000_000));
+        assert_eq!(state.apply(state.revision() + 1, &later), Outcome::TenantSet);
+    }
+    assert_eq!(keys(&state)[..2], [0, 2]);
+    let request = RequestId([9; 16]);
+    apply(&mut state, &Command::RemoveTenant(RemoveTenant { tenant: tenant.clone(), request }));
+    // What was counted before the removal does not come back.
+    apply(&mut state, &record(0, 1));
+    assert!(keys(&state).is_empty());
+}

@@ -266,6 +266,12 @@ fn since_level_4() -> Vec<(UnixNanos, Command)> {
                 bytes_per_day: Some(50 << 30),
             }),
         }),
+        Command::RecordSlo(RecordSlo {
+            tenant: TenantId::parse("anvil").unwrap(),
+            key: 7,
+            record: vec![8, 1],
+            revision: 1_000,
+        }),
     ];
     let start = 1_700_000_400_000_000_000;
     commands.into_iter().zip(0..).map(|(c, at)| (UnixNanos(start + at), c)).collect()

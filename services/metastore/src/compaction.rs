@@ -292,7 +292,18 @@ impl Metastore {
             };
             state.slos().map(stored).collect()
         });
-        Ok(proto::SlosResponse { slos })
+        Ok(proto::SlosResponse { slos, ..proto::SlosResponse::default() })
+    }
+
+    async fn slo_records(&self, tenant: &str) -> Result<proto::SlosResponse, MetastoreError> {
+        let tenant = TenantId::parse(tenant);
+        let tenant = tenant.map_err(|error| MetastoreError::BadRequest(error.to_string()))?;
+        self.0.confirm().await?;
+        Ok(self.inspect(|state| {
+            let copied = |(key, record)| (key, Bytes::copy_from_slice(record));
+            let records = state.slo_records(&tenant).map(copied).collect();
+            proto::SlosResponse { slos: Vec::new(), records, revision: state.revision() }
+        }))
     }
 
     async fn sampling(
@@ -448,9 +459,12 @@ impl CompactionService for Metastore {
 
     async fn slos(
         &self,
-        _: Request<proto::SlosRequest>,
+        request: Request<proto::SlosRequest>,
     ) -> Result<Response<proto::SlosResponse>, Status> {
-        self.observed("slos", Metastore::slos(self)).await
+        match request.into_inner().records_of.as_str() {
+            "" => self.observed("slos", Metastore::slos(self)).await,
+            tenant => self.observed("slo_records", self.slo_records(tenant)).await,
+        }
     }
 
     async fn sampling(

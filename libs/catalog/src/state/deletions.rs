@@ -66,6 +66,7 @@ impl State {
         self.settings.remove(&tenant);
         self.limits.remove(&tenant);
         self.slos.retain(|(of, _), _| *of != tenant);
+        self.slo_records.retain(|(of, _), _| *of != tenant);
         self.sampling.remove(&tenant);
         self.settle_deletions();
         Ok(accepted)

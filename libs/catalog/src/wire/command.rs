@@ -9,6 +9,7 @@ use super::job_commands::{self, Wire as _};
 use super::limits::{LimitsMessage, limits, limits_message};
 use super::sampling::{SamplingMessage, sampling, sampling_message};
 use super::slo::{SloMessage, slo, slo_message};
+use super::slo_record::SloRecordMessage;
 use super::topology::{LeadMessage, lead, lead_message};
 use super::{KeyMessage, ObjectMessage, PointMessage};
 use crate::command::{
@@ -31,7 +32,7 @@ struct CommandMessage {
     at: u64,
     #[prost(
         oneof = "Body",
-        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39"
+        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40"
     )]
     body: Option<Body>,
 }
@@ -98,6 +99,8 @@ enum Body {
     SetSlo(SloMessage),
     #[prost(message, tag = "39")]
     SetSampling(SamplingMessage),
+    #[prost(message, tag = "40")]
+    RecordSlo(SloRecordMessage),
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -364,6 +367,7 @@ fn command(body: Body) -> Result<Command, DecodeError> {
             let (tenant, limits) = limits(&m)?;
             Command::LimitTenant(LimitTenant { tenant, limits })
         }
+        Body::RecordSlo(m) => Command::RecordSlo(m.into_command()?),
         Body::SetSlo(m) => Command::SetSlo(slo(&m)?),
         Body::SetSampling(m) => Command::SetSampling(SetSampling {
             tenant: super::tenant(&m.tenant)?,
@@ -468,6 +472,7 @@ impl Command {
                 progress: c.progress,
             }),
             Command::LimitTenant(c) => Body::LimitTenant(limits_message((&c.tenant, &c.limits))),
+            Command::RecordSlo(c) => Body::RecordSlo(SloRecordMessage::of_command(c)),
             Command::SetSlo(c) => {
                 Body::SetSlo(slo_message(c.tenant.as_str(), &c.name, &c.document))
             }

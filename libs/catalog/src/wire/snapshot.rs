@@ -11,6 +11,7 @@ use super::compaction::{
 use super::limits::{LimitsMessage, limits, limits_message};
 use super::sampling::{SamplingMessage, sampling, sampling_message};
 use super::slo::{SloMessage, slo, slo_message};
+use super::slo_record::SloRecordMessage;
 use super::topology::{LeadMessage, lead, lead_message};
 use super::{
     GapMessage, GenerationMessage, NodeMessage, ObjectMessage, PointMessage, QuarantineMessage,
@@ -89,6 +90,8 @@ struct SnapshotMessage {
     slos: Vec<SloMessage>,
     #[prost(message, repeated, tag = "29")]
     sampling: Vec<SamplingMessage>,
+    #[prost(message, repeated, tag = "30")]
+    slo_records: Vec<SloRecordMessage>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -296,6 +299,7 @@ impl State {
                 .slos()
                 .map(|(of, name, text)| slo_message(of.as_str(), name, text))
                 .collect(),
+            slo_records: self.slo_records.iter().map(SloRecordMessage::of_entry).collect(),
             sampling: self.sampling.iter().map(own_sampling_message).collect(),
         }
         .encode_to_vec()
@@ -357,6 +361,9 @@ impl State {
             let SetSlo { tenant, name, document } = slo(message)?;
             state.slos.insert((tenant, name), document);
         }
+        let records = message.slo_records.iter();
+        ascending("SLO records", records.clone().map(|record| (&record.tenant, record.key)))?;
+        state.slo_records = records.map(SloRecordMessage::entry).collect::<Result<_, _>>()?;
         ascending("sampling rules", message.sampling.iter().map(|own| &own.tenant))?;
         for own in &message.sampling {
             let (tenant, since) = (super::tenant(&own.tenant)?, own.since);

@@ -20,7 +20,7 @@ impl Root {
         }
         let mut client = CompactionServiceClient::new(self.metastore.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX);
-        Ok(client.slos(SlosRequest {}).await?.into_inner().slos)
+        Ok(client.slos(SlosRequest::default()).await?.into_inner().slos)
     }
 
     /// Sets an SLO, or removes it if the document is empty.

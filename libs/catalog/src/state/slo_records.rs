@@ -1,0 +1,83 @@
+//! The requests that were counted for SLOs which rollups cannot answer. The catalog keeps each
+//! record as bytes, and queriers know what they mean. See `docs/design/slo-records.md`.
+
+use std::time::Duration;
+
+use clew_model::{TenantId, UnixNanos};
+
+use super::State;
+use super::members::full;
+use super::slos::TENANT_SLOS_MAX;
+use crate::outcome::{Outcome, Refusal};
+
+/// Maximum number of records of all tenants.
+const RECORDS_MAX: usize = 2_000;
+
+/// Maximum size of a record.
+pub const SLO_RECORD_BYTES_MAX: usize = 16 << 10;
+
+/// Records in use are written every few minutes. After this time, one gives way to a new one.
+const UNUSED_AFTER: Duration = Duration::from_secs(3_600);
+
+/// Stores the record of an SLO, in place of the one with the same key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RecordSlo {
+    pub tenant: TenantId,
+    /// Identifies what was counted.
+    pub key: u64,
+    pub record: Vec<u8>,
+    /// The revision of the catalog before counting began. If the tenant has been removed since
+    /// then, nothing is stored.
+    pub revision: u64,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct SloRecord {
+    pub(crate) bytes: Vec<u8>,
+    pub(crate) written_at: UnixNanos,
+}
+
+impl State {
+    pub(super) fn record_slo(&mut self, command: RecordSlo) -> Result<Outcome, Refusal> {
+        let RecordSlo { tenant, key, record, revision } = command;
+        if record.len() > SLO_RECORD_BYTES_MAX {
+            let reason = format!("the record of an SLO has more than {SLO_RECORD_BYTES_MAX} bytes");
+            return Err(Refusal::Invalid { reason });
+        }
+        if self.was_removed_since(&tenant, revision) {
+            return Ok(Outcome::TenantSet);
+        }
+        let key = (tenant, key);
+        if !self.slo_records.contains_key(&key) {
+            self.make_room_for_record(&key.0)?;
+        }
+        self.slo_records.insert(key, SloRecord { bytes: record, written_at: self.now });
+        Ok(Outcome::TenantSet)
+    }
+
+    /// Records are only dropped to make room, so that an SLO which was missing from its file for a
+    /// while keeps its past.
+    fn make_room_for_record(&mut self, tenant: &TenantId) -> Result<(), Refusal> {
+        let is_tenant_full = self.slo_records(tenant).count() >= TENANT_SLOS_MAX;
+        if !is_tenant_full && self.slo_records.len() < RECORDS_MAX {
+            return Ok(());
+        }
+        let age = |at: UnixNanos| Duration::from_nanos(self.now.0.saturating_sub(at.0));
+        let unused = self.slo_records.iter().filter(|((of, _), record)| {
+            (!is_tenant_full || of == tenant) && age(record.written_at) >= UNUSED_AFTER
+        });
+        let oldest = unused.min_by_key(|(_, record)| record.written_at).map(|(key, _)| key.clone());
+        let oldest = oldest.ok_or_else(|| match is_tenant_full {
+            true => full("SLO records of a tenant", TENANT_SLOS_MAX as u64),
+            false => full("SLO records", RECORDS_MAX as u64),
+        })?;
+        self.slo_records.remove(&oldest);
+        Ok(())
+    }
+
+    /// The records of a tenant's SLOs, by key.
+    pub fn slo_records(&self, tenant: &TenantId) -> impl Iterator<Item = (u64, &[u8])> {
+        let own = self.slo_records.range((tenant.clone(), 0)..=(tenant.clone(), u64::MAX));
+        own.map(|((_, key), record)| (*key, record.bytes.as_slice()))
+    }
+}
