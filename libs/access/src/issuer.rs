@@ -102,25 +102,8 @@ impl Issuer {
     /// A [`Denial`] saying what is wrong with the token; [`Denial::UnknownKey`] if newer keys may
     /// help.
     pub fn identify(&self, token: &str, keys: &Keys, now: UnixNanos) -> Result<Credential, Denial> {
-        let claims = keys.open(token)?;
-        self.check(&claims)?;
+        let claims = keys.open(token, &self.config)?;
         self.credential(&claims, now.as_seconds())
-    }
-
-    /// Checks whom a token is from, and whom it is for.
-    fn check(&self, claims: &Map<String, Value>) -> Result<(), Denial> {
-        let missing = |name: &str| Denial::invalid(format!("it has no `{name}`"));
-        let issuer = claims.get("iss").ok_or_else(|| missing("iss"))?;
-        if issuer.as_str() != Some(&self.config.issuer) {
-            return Err(Denial::invalid("it is of another issuer (`iss`)"));
-        }
-        let audience = claims.get("aud").ok_or_else(|| missing("aud"))?;
-        let is_ours =
-            |one: &Value| self.config.audience.iter().any(|own| one.as_str() == Some(own));
-        if is_ours(audience) || audience.as_array().is_some_and(|all| all.iter().any(is_ours)) {
-            return Ok(());
-        }
-        Err(Denial::invalid("it is meant for another service (`aud`)"))
     }
 
     /// What the owner of a token with these claims may do.

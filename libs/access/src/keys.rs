@@ -1,46 +1,24 @@
-//! The public keys of an identity provider (JWKS, RFC 7517), and the tokens that they sign (JWS, RFC 7515).
+//! The public keys of an identity provider (JWKS, RFC 7517), and the tokens that they sign. The
+//! crate `jsonwebtoken` reads and verifies both.
 
-use aws_lc_rs::signature::{
-    ECDSA_P256_SHA256_FIXED, ECDSA_P384_SHA384_FIXED, ED25519, RSA_PKCS1_2048_8192_SHA256,
-    RSA_PKCS1_2048_8192_SHA384, RSA_PKCS1_2048_8192_SHA512, RSA_PSS_2048_8192_SHA256,
-    RSA_PSS_2048_8192_SHA384, RSA_PSS_2048_8192_SHA512, RsaParameters, RsaPublicKeyComponents,
-    UnparsedPublicKey, VerificationAlgorithm,
-};
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use jsonwebtoken::errors::{Error, ErrorKind};
+use jsonwebtoken::jwk::{AlgorithmParameters, EllipticCurve, Jwk, KeyAlgorithm, PublicKeyUse};
+use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, DecodingKeyKind, Validation};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use crate::Denial;
-
-/// What RSA keys can be used for (RFC 7518 section 3.1).
-const RSA: [(&str, &RsaParameters); 6] = [
-    ("RS256", &RSA_PKCS1_2048_8192_SHA256),
-    ("RS384", &RSA_PKCS1_2048_8192_SHA384),
-    ("RS512", &RSA_PKCS1_2048_8192_SHA512),
-    ("PS256", &RSA_PSS_2048_8192_SHA256),
-    ("PS384", &RSA_PSS_2048_8192_SHA384),
-    ("PS512", &RSA_PSS_2048_8192_SHA512),
-];
+use crate::{Denial, JwtConfig};
 
 /// The keys that sign tokens.
 #[derive(Debug, Default)]
 pub struct Keys(Vec<Key>);
 
-/// One key. It decides how signatures are checked; a token only says what it was made with.
 #[derive(Debug)]
 struct Key {
     id: Option<String>,
-    /// The only algorithm that it is for, if it says so.
-    only: Option<String>,
-    public: Public,
-}
-
-#[derive(Debug)]
-enum Public {
-    Rsa(RsaPublicKeyComponents<Vec<u8>>),
-    /// A point on a curve, and the one algorithm for it.
-    Curve(&'static str, &'static dyn VerificationAlgorithm, Vec<u8>),
+    /// The key decides how signatures are checked. A token only says what it was made with.
+    algorithms: Vec<Algorithm>,
+    public: DecodingKey,
 }
 
 /// What is wrong with a set of keys.
@@ -54,33 +32,10 @@ pub enum KeysError {
     Empty,
 }
 
+/// Keys are read one by one, so that an odd one does not spoil the others.
 #[derive(Deserialize)]
 struct Set {
     keys: Vec<Value>,
-}
-
-/// A key as it is written (RFC 7518 section 6, RFC 8037 section 2).
-#[derive(Deserialize)]
-struct Jwk {
-    kty: String,
-    #[serde(rename = "use")]
-    purpose: Option<String>,
-    alg: Option<String>,
-    kid: Option<String>,
-    crv: Option<String>,
-    n: Option<String>,
-    e: Option<String>,
-    x: Option<String>,
-    y: Option<String>,
-}
-
-/// The part of a token that says how it was signed (RFC 7515 section 4.1).
-#[derive(Deserialize)]
-struct Header {
-    alg: String,
-    kid: Option<String>,
-    /// Extensions that have to be understood.
-    crit: Option<Value>,
 }
 
 impl Keys {
@@ -106,25 +61,29 @@ impl Keys {
         self.0.is_empty()
     }
 
-    /// The claims of a token that one of the keys has signed.
+    /// The claims of a token that one of the keys has signed, with the issuer and audience of
+    /// `config`. The caller checks its times, because the crate would read the system's clock.
     ///
     /// # Errors
-    /// [`Denial::UnknownKey`] if it was signed with another one, [`Denial::Invalid`] if it is not valid.
-    pub(crate) fn open(&self, token: &str) -> Result<Map<String, Value>, Denial> {
-        let unreadable = || Denial::invalid("it cannot be read");
-        let (signed, signature) = token.rsplit_once('.').ok_or_else(unreadable)?;
-        let (header, claims) = signed.split_once('.').ok_or_else(unreadable)?;
-        let [header, claims, signature] =
-            [header, claims, signature].map(|part| URL_SAFE_NO_PAD.decode(part));
-        let header: Header =
-            header.ok().and_then(|h| serde_json::from_slice(&h).ok()).ok_or_else(unreadable)?;
+    /// [`Denial::UnknownKey`] if it was signed with another key, [`Denial::Invalid`] if it is not
+    /// valid.
+    pub(crate) fn open(
+        &self,
+        token: &str,
+        config: &JwtConfig,
+    ) -> Result<Map<String, Value>, Denial> {
+        let header = jsonwebtoken::decode_header(token).map_err(denial)?;
         if header.crit.is_some() {
             return Err(Denial::invalid("it needs an unknown extension (`crit`)"));
         }
         let key = self.find(header.kid.as_deref()).ok_or(Denial::UnknownKey)?;
-        let signature = signature.map_err(|_| unreadable())?;
-        key.verify(&header.alg, signed.as_bytes(), &signature)?;
-        claims.ok().and_then(|c| serde_json::from_slice(&c).ok()).ok_or_else(unreadable)
+        let algorithms = key.algorithms.clone();
+        let mut validation =
+            Validation { algorithms, validate_exp: false, ..Validation::default() };
+        validation.set_required_spec_claims(&["iss", "aud"]);
+        validation.set_issuer(&[&config.issuer]);
+        validation.set_audience(&config.audience);
+        Ok(jsonwebtoken::decode(token, &key.public, &validation).map_err(denial)?.claims)
     }
 
     /// A token need not name the key if there is only one.
@@ -138,53 +97,48 @@ impl Keys {
 
 impl Key {
     fn of(jwk: Jwk) -> Option<Key> {
-        let Jwk { kty, purpose, alg, kid, crv, n, e, x, y } = jwk;
-        if purpose.is_some_and(|purpose| purpose != "sig") {
-            return None;
+        let public = without_padding(DecodingKey::from_jwk(&jwk).ok()?);
+        let Jwk { common, algorithm } = jwk;
+        let mut algorithms = algorithms_of(&algorithm).to_vec();
+        if let Some(only) = common.key_algorithm {
+            algorithms.retain(|algorithm| KeyAlgorithm::from(*algorithm) == only);
         }
-        let number = |text: Option<String>| URL_SAFE_NO_PAD.decode(text?).ok();
-        let point = |length: usize| {
-            let both = [number(x.clone())?, number(y.clone())?];
-            both.iter().all(|part| part.len() == length).then(|| [vec![4], both.concat()].concat())
-        };
-        let public = match (&*kty, crv.as_deref()) {
-            ("RSA", _) => {
-                let [n, e] = [number(n)?, number(e)?].map(|number| {
-                    number.into_iter().skip_while(|byte| *byte == 0).collect::<Vec<u8>>()
-                });
-                Public::Rsa(RsaPublicKeyComponents { n, e })
-            }
-            ("EC", Some("P-256")) => Public::Curve("ES256", &ECDSA_P256_SHA256_FIXED, point(32)?),
-            ("EC", Some("P-384")) => Public::Curve("ES384", &ECDSA_P384_SHA384_FIXED, point(48)?),
-            ("OKP", Some("Ed25519")) => Public::Curve("EdDSA", &ED25519, number(x)?),
-            // Also shared secrets: whoever can read one can sign with it.
-            _ => return None,
-        };
-        let key = Key { id: kid, only: alg, public };
-        let is_of_use = key.only.as_ref().is_none_or(|only| key.can(only));
-        is_of_use.then_some(key)
+        let signs = common.public_key_use.is_none_or(|purpose| purpose == PublicKeyUse::Signature);
+        (signs && !algorithms.is_empty()).then_some(Key { id: common.key_id, algorithms, public })
     }
+}
 
-    /// Whether it can check signatures of this kind.
-    fn can(&self, algorithm: &str) -> bool {
-        match &self.public {
-            Public::Rsa(_) => RSA.iter().any(|(name, _)| *name == algorithm),
-            Public::Curve(name, ..) => *name == algorithm,
+fn algorithms_of(key: &AlgorithmParameters) -> &'static [Algorithm] {
+    match key {
+        AlgorithmParameters::RSA(_) => AlgorithmFamily::Rsa.algorithms(),
+        AlgorithmParameters::EllipticCurve(key) => match key.curve {
+            EllipticCurve::P256 => &[Algorithm::ES256],
+            EllipticCurve::P384 => &[Algorithm::ES384],
+            _ => &[],
+        },
+        AlgorithmParameters::OctetKeyPair(key) if key.curve == EllipticCurve::Ed25519 => {
+            &[Algorithm::EdDSA]
         }
+        // Also shared secrets: whoever can read one can sign with it.
+        _ => &[],
     }
+}
 
-    fn verify(&self, algorithm: &str, signed: &[u8], signature: &[u8]) -> Result<(), Denial> {
-        if !self.can(algorithm) || self.only.as_ref().is_some_and(|only| only != algorithm) {
-            return Err(Denial::invalid("its key is not for this algorithm (`alg`)"));
-        }
-        let is_right = match &self.public {
-            Public::Rsa(key) => RSA.iter().any(|(name, parameters)| {
-                *name == algorithm && key.verify(parameters, signed, signature).is_ok()
-            }),
-            Public::Curve(_, checks, point) => {
-                UnparsedPublicKey::new(*checks, point).verify(signed, signature).is_ok()
-            }
-        };
-        if is_right { Ok(()) } else { Err(Denial::invalid("its signature is wrong")) }
+/// Some providers write the numbers of RSA keys with a leading zero, which the verifier rejects.
+fn without_padding(key: DecodingKey) -> DecodingKey {
+    let DecodingKeyKind::RsaModulusExponent { n, e } = key.kind() else { return key };
+    let [n, e] =
+        [n, e].map(|number| &number[number.iter().take_while(|byte| **byte == 0).count()..]);
+    DecodingKey::from_rsa_raw_components(n, e)
+}
+
+fn denial(error: Error) -> Denial {
+    match error.kind() {
+        ErrorKind::InvalidSignature => Denial::invalid("its signature is wrong"),
+        ErrorKind::InvalidAlgorithm => Denial::invalid("its key is not for this algorithm (`alg`)"),
+        ErrorKind::InvalidIssuer => Denial::invalid("it is of another issuer (`iss`)"),
+        ErrorKind::InvalidAudience => Denial::invalid("it is meant for another service (`aud`)"),
+        ErrorKind::MissingRequiredClaim(name) => Denial::invalid(format!("it has no `{name}`")),
+        _ => Denial::invalid("it cannot be read, or has an unknown algorithm (`alg`)"),
     }
 }
