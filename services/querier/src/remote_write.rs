@@ -4,8 +4,8 @@
 mod counters;
 mod examples;
 mod message;
+mod outbox;
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +19,7 @@ use http::{HeaderMap, HeaderValue, header};
 
 use self::counters::{Counters, RECENT};
 use self::message::{Sample, TimeSeries, labels_of};
+use self::outbox::Outbox;
 use crate::config::RemoteWriteConfig;
 use crate::http::{Api, evaluated};
 use crate::outside::Outside;
@@ -108,8 +109,8 @@ struct Turn {
     /// The next minute to send.
     next: Minute,
     counters: Counters,
-    /// The remaining requests for that minute, once it has been read.
-    requests: Option<VecDeque<Bytes>>,
+    /// What is left of that minute, once it has been read.
+    outbox: Option<Outbox>,
     /// When the duty was last renewed, on the monotonic clock.
     held_at: Duration,
     /// Whether the catalog knows the next minute.
@@ -179,6 +180,8 @@ impl Sender {
             self.turn = None;
             return Ok(false);
         };
+        // While this querier was paused, another one may have sent further minutes.
+        self.turn.take_if(|turn| progress(turn) < known);
         match &mut self.turn {
             Some(turn) => (turn.held_at, turn.is_told) = (now, true),
             None => {
@@ -189,8 +192,8 @@ impl Sender {
                 let counters = Counters::default();
                 // If nobody has sent metrics before, the catalog does not know the first minute
                 // yet.
-                let (requests, held_at, is_told) = (None, now, known != 0);
-                self.turn = Some(Turn { first: next, next, counters, requests, held_at, is_told });
+                let (outbox, held_at, is_told) = (None, now, known != 0);
+                self.turn = Some(Turn { first: next, next, counters, outbox, held_at, is_told });
             }
         }
         Ok(true)
@@ -203,25 +206,24 @@ impl Sender {
         if now < due {
             return Ok((due - now).min(HELD_AGAIN));
         }
-        let mut requests = match turn.requests.take() {
-            Some(requests) => requests,
+        let outbox = match turn.outbox.take() {
+            Some(outbox) => outbox,
             None => self.read(turn).await?,
         };
-        if let Some(request) = requests.front() {
-            let posted = self.post(request.clone()).await;
-            if posted.is_ok() {
-                requests.pop_front();
-            }
-            turn.requests = Some(requests);
-            if matches!(posted?, Answer::Known) && turn.next == turn.first {
-                // The previous querier sent the minute, but stopped before it could report that.
-                turn.first = turn.next.saturating_add(1);
-                turn.counters = Counters::default();
-                turn.requests = Some(VecDeque::new());
+        let outbox = turn.outbox.insert(outbox);
+        if let Some(series) = outbox.request() {
+            match self.post(message::body(series)).await? {
+                // The previous querier sent some of the minute, and stopped before it reported that.
+                Answer::Known if turn.next == turn.first => outbox.known(),
+                Answer::Known | Answer::Done => outbox.done(),
             }
             return Ok(Duration::ZERO);
         }
         turn.next = turn.next.saturating_add(1);
+        if turn.outbox.take().is_some_and(|outbox| outbox.overlaps()) {
+            // Some series still end with the counters of the previous querier, and need their zero.
+            (turn.first, turn.counters) = (turn.next, Counters::default());
+        }
         // The catalog has to know the progress before another querier takes over.
         turn.is_told = false;
         let lag = now.saturating_sub(due).as_secs();
@@ -229,8 +231,8 @@ impl Sender {
         Ok(Duration::ZERO)
     }
 
-    /// Reads the next minute, and returns the requests to send.
-    async fn read(&self, turn: &mut Turn) -> Result<VecDeque<Bytes>, Problem> {
+    /// Reads the next minute.
+    async fn read(&self, turn: &mut Turn) -> Result<Outbox, Problem> {
         let minutes = turn.first.max((turn.next + 1).saturating_sub(RECENT))..turn.next + 1;
         let families = Families::of(&[Family::Operations, Family::Calls]);
         let wanted = Wanted { minutes, step: 1, families };
@@ -252,7 +254,7 @@ impl Sender {
         let mut series = turn.counters.count(turn.next, &read.rollup);
         examples::add(&self.api, tenants, turn.next, &mut series).await;
         let series = series.into_iter().map(|(_, series)| series);
-        Ok(message::bodies(&series.chain(slos).collect::<Vec<_>>()).into())
+        Ok(Outbox::new(series.chain(slos).collect()))
     }
 
     /// The series of SLOs at the end of a minute.

@@ -5,9 +5,6 @@ use bytes::Bytes;
 use clew_promql::Labels;
 use prost::Message;
 
-/// Maximum number of series in a request.
-const SERIES_MAX: usize = 2_000;
-
 /// A special value that marks the end of a series.
 pub(super) const STALE: f64 = f64::from_bits(0x7ff0_0000_0000_0002);
 
@@ -64,14 +61,11 @@ pub(super) fn labels_of(labels: &Labels) -> Vec<Label> {
     labels.iter().map(label).collect()
 }
 
-/// The bodies of the requests that send `timeseries`.
-pub(super) fn bodies(timeseries: &[TimeSeries]) -> Vec<Bytes> {
-    let body = |timeseries: &[TimeSeries]| {
-        let message = WriteRequest { timeseries: timeseries.to_vec() }.encode_to_vec();
-        // This only fails for messages of more than 4 GiB.
-        Bytes::from(snap::raw::Encoder::new().compress_vec(&message).unwrap_or_default())
-    };
-    timeseries.chunks(SERIES_MAX).map(body).collect()
+/// The body of the request that sends `timeseries`.
+pub(super) fn body(timeseries: &[TimeSeries]) -> Bytes {
+    let message = WriteRequest { timeseries: timeseries.to_vec() }.encode_to_vec();
+    // This only fails for messages of more than 4 GiB.
+    Bytes::from(snap::raw::Encoder::new().compress_vec(&message).unwrap_or_default())
 }
 
 #[cfg(test)]
@@ -83,9 +77,7 @@ mod tests {
         let labels = Labels::new([("__name__".into(), "a".into()), ("b".into(), "c".into())]);
         let samples = vec![Sample { value: 1.5, timestamp: 2 }];
         let series = TimeSeries { labels: labels_of(&labels), samples, exemplars: Vec::new() };
-        let bodies = bodies(&vec![series; SERIES_MAX + 1]);
-        assert_eq!(bodies.len(), 2);
-        let message = snap::raw::Decoder::new().decompress_vec(&bodies[1]).unwrap();
+        let message = snap::raw::Decoder::new().decompress_vec(&body(&[series])).unwrap();
         let length = |bytes: &[u8]| u8::try_from(bytes.len()).unwrap();
         let label = |name: &str, value: &str| {
             let (n, v) = (length(name.as_bytes()), length(value.as_bytes()));
