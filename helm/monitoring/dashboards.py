@@ -346,6 +346,11 @@ def tenants():
             panel("Redacted attributes", (top("clew_distributor_redacted_total", "tenant, action"),
                                           "{{tenant}} {{action}}"), unit="ops"),
         ]),
+        ("What takes most: attributes", [
+            panel("Bytes by attribute", (top("clew_distributor_attribute_bytes_total", "tenant, attribute"),
+                                         "{{tenant}} {{attribute}}"), unit="Bps",
+                  told="Estimated from a sample of the spans. Redaction rules can drop or cut an attribute."),
+        ]),
         ("Who sends most: services of the tenant that the data source is for", [
             panel(title, (f"topk(10, sum by (service) (rate({metric}[$__rate_interval])))", "{{service}}"),
                   unit=unit, source="spans")

@@ -17,6 +17,7 @@
 
 mod admission;
 mod answer;
+mod attributes;
 mod body;
 mod coding;
 mod config;

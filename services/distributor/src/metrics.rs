@@ -5,8 +5,10 @@ use std::sync::Arc;
 
 use clew_model::TenantId;
 use clew_redaction::Counts;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use prometheus::{HistogramVec, IntCounter, IntCounterVec, IntGauge};
+
+use crate::attributes::HeavyAttributes;
 
 /// Tenants with a label of their own; later ones are counted together.
 const TENANTS_MAX: usize = 1_000;
@@ -19,6 +21,7 @@ const OTHER_TENANTS: &str = "other tenants";
 pub(crate) struct IngestMetrics {
     spans_received: IntCounterVec,
     bytes_received: IntCounterVec,
+    attribute_bytes: IntCounterVec,
     spans_rejected: IntCounterVec,
     requests_refused: IntCounterVec,
     redacted: IntCounterVec,
@@ -44,6 +47,7 @@ pub(crate) struct TenantMetrics {
     pub(crate) spans_received: IntCounter,
     /// OTLP bytes after decompression.
     pub(crate) bytes_received: IntCounter,
+    pub(crate) attributes: Mutex<HeavyAttributes>,
 }
 
 impl IngestMetrics {
@@ -59,6 +63,11 @@ impl IngestMetrics {
             "Received bytes of OTLP, after decompression.",
             &["tenant"],
         );
+        let attribute_bytes = metrics.counters(
+            "clew_distributor_attribute_bytes_total",
+            "Received bytes of the 20 heaviest attributes of each tenant, estimated from a sample.",
+            &["tenant", "attribute"],
+        );
         let append_failures = metrics.counters(
             "clew_distributor_append_failures_total",
             "Batches that a shard did not acknowledge.",
@@ -68,7 +77,8 @@ impl IngestMetrics {
         for reason in ["no_leader", "timeout", "unavailable"] {
             append_failures.with_label_values(&[reason]).inc_by(0);
         }
-        let others = TenantMetrics::new(OTHER_TENANTS, &spans_received, &bytes_received);
+        let others =
+            TenantMetrics::new(OTHER_TENANTS, &spans_received, &bytes_received, &attribute_bytes);
         IngestMetrics {
             spans_rejected: metrics.counters(
                 "clew_distributor_spans_rejected_total",
@@ -105,6 +115,7 @@ impl IngestMetrics {
             ),
             spans_received,
             bytes_received,
+            attribute_bytes,
             tenants: RwLock::default(),
             others: Arc::new(others),
         }
@@ -124,8 +135,14 @@ impl IngestMetrics {
         if known.len() >= TENANTS_MAX && !known.contains_key(tenant) {
             return self.others.clone();
         }
-        let new =
-            || TenantMetrics::new(tenant.as_str(), &self.spans_received, &self.bytes_received);
+        let new = || {
+            TenantMetrics::new(
+                tenant.as_str(),
+                &self.spans_received,
+                &self.bytes_received,
+                &self.attribute_bytes,
+            )
+        };
         known.entry(tenant.clone()).or_insert_with(|| Arc::new(new())).clone()
     }
 
@@ -150,11 +167,17 @@ impl IngestMetrics {
 }
 
 impl TenantMetrics {
-    fn new(label: &str, spans: &IntCounterVec, bytes: &IntCounterVec) -> TenantMetrics {
+    fn new(
+        label: &str,
+        spans: &IntCounterVec,
+        bytes: &IntCounterVec,
+        attributes: &IntCounterVec,
+    ) -> TenantMetrics {
         TenantMetrics {
             label: label.to_owned(),
             spans_received: spans.with_label_values(&[label]),
             bytes_received: bytes.with_label_values(&[label]),
+            attributes: Mutex::new(HeavyAttributes::new(label, attributes)),
         }
     }
 }

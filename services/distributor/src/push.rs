@@ -167,7 +167,7 @@ impl Ingest {
             rejected: std::mem::take(&mut scan.rejected),
         };
         self.limit_spans(&tenant, rates, received_bytes, &outcome)?;
-        self.count(&tenant, received_bytes, &outcome);
+        self.count(&tenant, received_bytes, &scan, &outcome);
         let delivery = match outcome.accepted {
             0 => None,
             _ => Some(self.pack_first(tenant, received, scan, hold)?),
@@ -239,10 +239,11 @@ impl Ingest {
         taken
     }
 
-    fn count(&self, tenant: &TenantId, bytes: u64, outcome: &PushOutcome) {
+    fn count(&self, tenant: &TenantId, bytes: u64, scan: &Scan, outcome: &PushOutcome) {
         let metrics = self.metrics.tenant(tenant);
         metrics.bytes_received.inc_by(bytes);
         metrics.spans_received.inc_by(outcome.spans());
+        metrics.attributes.lock().count(scan);
         for (reason, spans, example) in outcome.rejected.iter() {
             self.metrics.rejected(&metrics, reason.as_str(), spans);
             tracing::debug!(%tenant, %reason, spans, example, "rejected spans");
