@@ -133,6 +133,34 @@ rpc:
       # -- The secret's key for the private key.
       keyKey: tls.key
 
+# Ports 3200, 4317 and 4318 (docs/kubernetes.md).
+server:
+  tls:
+    existingSecret:
+      # -- The secret that holds a server certificate for the full names of the services, and its
+      # authority. With `clientSecret`, it also has to be for the address 127.0.0.1. Empty for plain
+      # text.
+      name: ""
+      # -- The secret's key for the authority.
+      caKey: ca.crt
+      # -- The secret's key for the certificate.
+      certKey: tls.crt
+      # -- The secret's key for the private key.
+      keyKey: tls.key
+    clientSecret:
+      # -- The secret that holds the authority of clients, and a certificate from it for readiness
+      # probes, the prober, `helm test`, the collector and the ServiceMonitor. Empty: clients need no
+      # certificate.
+      name: ""
+      # -- The secret's key for the authority.
+      caKey: ca.crt
+      # -- The secret's key for the certificate.
+      certKey: tls.crt
+      # -- The secret's key for the private key.
+      keyKey: tls.key
+      # -- The secret's key for both in one file, as cert-manager's format `CombinedPEM` has them.
+      combinedKey: tls-combined.pem
+
 # Who may send spans, query and delete (docs/security.md).
 access:
   existingSecret:
@@ -629,6 +657,9 @@ monitoring:
     tenant: ""
     # -- With `access`: the environment variable of Grafana that holds its token.
     tokenVariable: CLEW_TOKEN
+    # -- With `server.tls`: the folder in Grafana's pod with the authority of the server (`ca.crt`)
+    # and, if clients need one, Grafana's certificate (`tls.crt`, `tls.key`).
+    tlsFolder: /etc/clew-tls
     # -- UID of a Prometheus that has the metrics of a collector's connectors, for the service map and
     # for links from traces to metrics. Empty to use Clew's own.
     prometheusUid: ""

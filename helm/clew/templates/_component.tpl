@@ -67,6 +67,11 @@
 {{- if .Values.slos }}{{ $_ := set $config.querier "slo" (dict "path" "/etc/clew/slos.yaml") }}{{ end -}}
 {{- if .Values.redaction }}{{ $_ := set $config "distributor" (dict "redaction" (dict "file" "/etc/clew/redaction.yaml")) }}{{ end -}}
 {{- if .Values.access.existingSecret.name }}{{ $_ := set $config "access" (dict "file" "/etc/clew-access/access.yaml") }}{{ end -}}
+{{- if .Values.server.tls.existingSecret.name -}}
+{{- $tls := dict "cert_file" "/etc/clew-server-tls/tls.crt" "key_file" "/etc/clew-server-tls/tls.key" -}}
+{{- if .Values.server.tls.clientSecret.name }}{{ $_ := set $tls "client_ca_file" "/etc/clew-client-tls/ca.crt" }}{{ end -}}
+{{- $_ := set $config "server" (dict "tls" $tls) -}}
+{{- end -}}
 {{- if not $isSingle -}}
 {{- $preset := .Files.Get (printf "presets/%s.yaml" .Values.preset) | fromYaml -}}
 {{- $metastore := include "clew.component" (dict "root" . "role" "metastore") | fromYaml -}}

@@ -90,6 +90,7 @@ affinity: {{- . | nindent 2 }}
 {{- $distributed := eq $root.Values.mode "distributed" -}}
 {{- $isStateful := has .role (list "single" "metastore" "ingester") -}}
 {{- $folder := include "clew.bucketFolder" $root -}}
+{{- $tls := include "clew.tls" (dict "root" $root "serves" true) | fromYaml -}}
 {{- $labels := include "clew.selectorLabels" . | fromYaml -}}
 metadata:
   labels:
@@ -175,7 +176,7 @@ spec:
           {{- end }}
         {{- include "clew.bucketEnv" $root | nindent 8 }}
         {{- include "clew.rpcTlsEnv" $root | nindent 8 }}
-        {{- with $root.Values.global.extraEnv }}
+        {{- with concat $tls.env $root.Values.global.extraEnv }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
         {{- with $c.extraEnv }}
@@ -198,11 +199,11 @@ spec:
         {{- end }}
       # Answered from the first moment, also while the log is read back.
       startupProbe:
-        {{- include "clew.probe" (dict "given" $c.startupProbe "path" "/status/version" "rest" (dict "periodSeconds" 2 "failureThreshold" 60)) | nindent 8 }}
+        {{- include "clew.serverProbe" (dict "root" $root "given" $c.startupProbe "path" "/status/version" "rest" (dict "periodSeconds" 2 "failureThreshold" 60)) | nindent 8 }}
       livenessProbe:
-        {{- include "clew.probe" (dict "given" $c.livenessProbe "path" "/status/version" "rest" (dict "periodSeconds" 10 "timeoutSeconds" 5 "failureThreshold" 6)) | nindent 8 }}
+        {{- include "clew.serverProbe" (dict "root" $root "given" $c.livenessProbe "path" "/status/version" "rest" (dict "periodSeconds" 10 "timeoutSeconds" 5 "failureThreshold" 6)) | nindent 8 }}
       readinessProbe:
-        {{- include "clew.probe" (dict "given" $c.readinessProbe "path" "/ready" "rest" (dict "periodSeconds" 3 "timeoutSeconds" 3 "failureThreshold" 2)) | nindent 8 }}
+        {{- include "clew.serverProbe" (dict "root" $root "given" $c.readinessProbe "path" "/ready" "rest" (dict "periodSeconds" 3 "timeoutSeconds" 3 "failureThreshold" 2)) | nindent 8 }}
       resources: {{- toYaml $c.resources | nindent 8 }}
       securityContext: {{- include "clew.containerSecurity" . | nindent 8 }}
       volumeMounts:
@@ -216,7 +217,7 @@ spec:
         {{- end }}
         {{- include "clew.rpcTlsMount" $root | nindent 8 }}
         {{- include "clew.accessMount" $root | nindent 8 }}
-        {{- with $c.extraVolumeMounts }}
+        {{- with concat $tls.mounts (default list $c.extraVolumeMounts) }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
     {{- with $c.extraContainers }}
@@ -245,7 +246,7 @@ spec:
     {{- end }}
     {{- include "clew.rpcTlsVolume" $root | nindent 4 }}
     {{- include "clew.accessVolume" $root | nindent 4 }}
-    {{- with $c.extraVolumes }}
+    {{- with concat $tls.volumes (default list $c.extraVolumes) }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
 {{- end -}}

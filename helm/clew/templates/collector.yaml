@@ -12,6 +12,11 @@
       "tls" (dict "insecure" true)
       "sending_queue" (dict "enabled" true "queue_size" 1000)
       "retry_on_failure" (dict "enabled" true "max_elapsed_time" "10m") }}
+{{- $tls := include "clew.tls" (dict "root" .) | fromYaml }}
+{{- if .Values.server.tls.existingSecret.name }}{{ $_ := set $exporter "tls" (dict "ca_file" "/etc/clew-server-ca/ca.crt") }}{{ end }}
+{{- if .Values.server.tls.clientSecret.name }}
+{{- $_ := merge $exporter.tls (dict "cert_file" "/etc/clew-client-tls/tls.crt" "key_file" "/etc/clew-client-tls/tls.key" "reload_interval" "5m") }}
+{{- end }}
 {{- $headers := dict }}
 {{- if and .Values.multitenancy $c.tenant }}{{ $_ := set $headers "X-Scope-OrgID" $c.tenant }}{{ end }}
 {{- if .Values.access.existingSecret.name }}{{ $_ := set $headers "Authorization" "Bearer ${env:CLEW_TOKEN}" }}{{ end }}
@@ -135,7 +140,13 @@ spec:
           securityContext: {{- include "clew.containerSecurity" . | nindent 12 }}
           volumeMounts:
             - {name: config, mountPath: /etc/otelcol, readOnly: true}
+            {{- with $tls.mounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         - name: config
           configMap: {name: {{ $name }}}
+        {{- with $tls.volumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
 {{- end }}

@@ -20,6 +20,23 @@
 {{- $headers := list }}
 {{- if .Values.multitenancy }}{{ $headers = append $headers (dict "name" "X-Scope-OrgID" "value" $source.tenant) }}{{ end }}
 {{- if .Values.access.existingSecret.name }}{{ $headers = append $headers (dict "name" "Authorization" "value" (printf "Bearer ${%s}" $source.tokenVariable)) }}{{ end }}
+{{- $plain := dict }}
+{{- $secure := dict }}
+{{- range $at, $header := $headers }}
+{{- $_ := set $plain (printf "httpHeaderName%d" (add1 $at)) $header.name }}
+{{- $_ := set $secure (printf "httpHeaderValue%d" (add1 $at)) $header.value }}
+{{- end }}
+{{- if .Values.server.tls.existingSecret.name }}
+{{- $_ := set $plain "tlsAuthWithCACert" true }}
+{{- $_ := set $secure "tlsCACert" (printf "$__file{%s/ca.crt}" $source.tlsFolder) }}
+{{- end }}
+{{- if .Values.server.tls.clientSecret.name }}
+{{- $_ := set $plain "tlsAuth" true }}
+{{- $_ := set $secure "tlsClientCert" (printf "$__file{%s/tls.crt}" $source.tlsFolder) }}
+{{- $_ := set $secure "tlsClientKey" (printf "$__file{%s/tls.key}" $source.tlsFolder) }}
+{{- end }}
+{{- /* Some versions of Grafana use TLS for streams only together with basic authentication. */}}
+{{- $streams := not .Values.server.tls.existingSecret.name }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -33,14 +50,14 @@ data:
         uid: {{ $uid | quote }}
         type: tempo
         access: proxy
-        url: http://{{ include "clew.queryHost" . }}:3200
+        url: {{ include "clew.scheme" . }}://{{ include "clew.queryHost" . }}:3200
         isDefault: {{ $source.isDefault }}
         jsonData:
           nodeGraph: {enabled: true}
           search: {hide: false}
           traceQuery: {timeShiftEnabled: false}
           spanBar: {type: Duration}
-          streamingEnabled: {search: true, metrics: true}
+          streamingEnabled: {search: {{ $streams }}, metrics: {{ $streams }}}
           serviceMap: {datasourceUid: {{ $metrics | quote }}}
           tracesToMetrics:
             datasourceUid: {{ $metrics | quote }}
@@ -67,32 +84,22 @@ data:
             tags: [{key: service.name, value: service_name}]
             profileTypeId: process_cpu:cpu:nanoseconds:cpu:nanoseconds
           {{- end }}
-          {{- with $headers }}
-          {{- range $at, $header := . }}
-          httpHeaderName{{ add1 $at }}: {{ $header.name }}
-          {{- end }}
-        secureJsonData:
-          {{- range $at, $header := . }}
-          httpHeaderValue{{ add1 $at }}: {{ $header.value | quote }}
-          {{- end }}
+          {{- if $plain }}
+          {{- toYaml $plain | nindent 10 }}
+        secureJsonData: {{- toYaml $secure | nindent 10 }}
           {{- end }}
       - name: {{ printf "%s metrics" $name | quote }}
         uid: {{ $ownMetrics | quote }}
         type: prometheus
         access: proxy
-        url: http://{{ include "clew.queryHost" . }}:3200/prometheus
+        url: {{ include "clew.scheme" . }}://{{ include "clew.queryHost" . }}:3200/prometheus
         jsonData:
           httpMethod: POST
           # Clew counts by the minute.
           timeInterval: 1m
           exemplarTraceIdDestinations: [{name: trace_id, datasourceUid: {{ $uid | quote }}}]
-          {{- with $headers }}
-          {{- range $at, $header := . }}
-          httpHeaderName{{ add1 $at }}: {{ $header.name }}
-          {{- end }}
-        secureJsonData:
-          {{- range $at, $header := . }}
-          httpHeaderValue{{ add1 $at }}: {{ $header.value | quote }}
-          {{- end }}
+          {{- if $plain }}
+          {{- toYaml $plain | nindent 10 }}
+        secureJsonData: {{- toYaml $secure | nindent 10 }}
           {{- end }}
 {{- end }}

@@ -2,6 +2,7 @@
 {{- $c := .Values.prober }}
 {{- $name := printf "%s-prober" (include "clew.fullname" .) }}
 {{- $context := dict "root" . "role" "prober" "component" $c }}
+{{- $tls := include "clew.tls" (dict "root" .) | fromYaml }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -56,7 +57,7 @@ spec:
             {{- with $c.extraArgs }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
-          {{- with concat (include "clew.tokenEnv" . | fromYamlArray) .Values.global.extraEnv $c.extraEnv }}
+          {{- with concat (include "clew.tokenEnv" . | fromYamlArray) $tls.env .Values.global.extraEnv $c.extraEnv }}
           env: {{- toYaml . | nindent 12 }}
           {{- end }}
           {{- with concat .Values.global.extraEnvFrom $c.extraEnvFrom }}
@@ -76,13 +77,13 @@ spec:
             {{- include "clew.probe" (dict "given" $c.readinessProbe "path" "/ready" "rest" (dict "periodSeconds" 10)) | nindent 12 }}
           resources: {{- toYaml $c.resources | nindent 12 }}
           securityContext: {{- include "clew.containerSecurity" . | nindent 12 }}
-          {{- with $c.extraVolumeMounts }}
+          {{- with concat $tls.mounts (default list $c.extraVolumeMounts) }}
           volumeMounts: {{- toYaml . | nindent 12 }}
           {{- end }}
         {{- with $c.extraContainers }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
-      {{- with $c.extraVolumes }}
+      {{- with concat $tls.volumes (default list $c.extraVolumes) }}
       volumes: {{- toYaml . | nindent 8 }}
       {{- end }}
 ---

@@ -24,9 +24,27 @@ spec:
         credentials: {name: {{ .name | quote }}, key: {{ .tokenKey | quote }}}
       {{- end }}
       {{- end }}
+      {{- $server := .Values.server.tls.existingSecret }}
+      {{- if $server.name }}
+      scheme: https
+      tlsConfig:
+        # Pods are scraped by their addresses, and all have the same certificate.
+        serverName: {{ include "clew.queryHost" . }}
+        ca: {secret: {name: {{ $server.name | quote }}, key: {{ $server.caKey | quote }}}}
+        {{- with .Values.server.tls.clientSecret }}
+        {{- if .name }}
+        cert: {secret: {name: {{ .name | quote }}, key: {{ .certKey | quote }}}}
+        keySecret: {name: {{ .name | quote }}, key: {{ .keyKey | quote }}}
+        {{- end }}
+        {{- end }}
+      {{- end }}
       relabelings:
         - sourceLabels: [__meta_kubernetes_service_label_app_kubernetes_io_component]
           targetLabel: role
+        {{- if $server.name }}
+        # The prober serves its own metrics in plain text.
+        - {sourceLabels: [role], regex: prober, targetLabel: __scheme__, replacement: http}
+        {{- end }}
         {{- with $monitor.relabelings }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

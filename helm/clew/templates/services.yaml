@@ -32,7 +32,7 @@ spec:
   ports:
     {{- $ports := list (dict "name" "http" "port" 3200) }}
     {{- if has $role (list "single" "distributor") }}
-    {{- $ports = concat $ports (list (dict "name" "otlp-grpc" "port" 4317 "appProtocol" "kubernetes.io/h2c") (dict "name" "otlp-http" "port" 4318)) }}
+    {{- $ports = concat $ports (list (dict "name" "otlp-grpc" "port" 4317 "appProtocol" (include "clew.grpcProtocol" $root)) (dict "name" "otlp-http" "port" 4318)) }}
     {{- end }}
     {{- range $port := $ports }}
     {{- $_ := set $port "targetPort" $port.name }}
@@ -58,7 +58,7 @@ spec:
   selector: {{- include "clew.selectorLabels" (dict "root" $root "role" $role) | nindent 4 }}
   ports:
     {{- if eq $role "distributor" }}
-    - {name: otlp-grpc, port: 4317, targetPort: otlp-grpc, protocol: TCP, appProtocol: kubernetes.io/h2c}
+    - {name: otlp-grpc, port: 4317, targetPort: otlp-grpc, protocol: TCP, appProtocol: {{ include "clew.grpcProtocol" $root }}}
     - {name: otlp-http, port: 4318, targetPort: otlp-http, protocol: TCP}
     {{- else if eq $role "single" }}
     - {name: http, port: 3200, targetPort: http, protocol: TCP}

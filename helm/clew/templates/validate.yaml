@@ -99,7 +99,22 @@
   {{- fail "config.rpc.tls: use rpc.tls.existingSecret, which also mounts the files" -}}
 {{- end -}}
 {{- if dig "server" "tls" "" .Values.config -}}
-  {{- fail "config.server.tls: the probes of the chart use plain HTTP. Terminate TLS at the ingress, gateway or service mesh" -}}
+  {{- fail "config.server.tls: use server.tls.existingSecret, which also mounts the files and adapts the probes" -}}
+{{- end -}}
+{{- with .Values.server.tls -}}
+  {{- if and .clientSecret.name (not .existingSecret.name) -}}
+    {{- fail "server.tls.clientSecret: also set server.tls.existingSecret. Client certificates need TLS" -}}
+  {{- end -}}
+  {{- range $which, $secret := . -}}
+    {{- range $key, $value := $secret -}}
+      {{- if and $secret.name (not $value) -}}
+        {{- fail (printf "server.tls.%s.%s: set the key in the secret" $which $key) -}}
+      {{- end -}}
+    {{- end -}}
+  {{- end -}}
+  {{- if and .existingSecret.name $.Values.monitoring.serviceMonitor.enabled (not (has $.Values.monitoring.serviceMonitor.namespace (list "" $.Release.Namespace))) -}}
+    {{- fail "monitoring.serviceMonitor.namespace: with server.tls, leave it empty. The Prometheus operator looks for certificates next to the ServiceMonitor" -}}
+  {{- end -}}
 {{- end -}}
 {{- with .Values.rpc.tls -}}
   {{- if and .existingSecret.name (not (and .existingSecret.caKey .existingSecret.certKey .existingSecret.keyKey .serverName)) -}}

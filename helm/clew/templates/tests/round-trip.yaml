@@ -1,4 +1,5 @@
 {{- if .Values.tests.enabled }}
+{{- $tls := include "clew.tls" (dict "root" .) | fromYaml }}
 apiVersion: v1
 kind: Pod
 metadata:
@@ -16,7 +17,7 @@ spec:
         # The release may still be starting. Helm gives up after five minutes.
         - --within=3m
         {{- include "clew.probeArgs" . | nindent 8 }}
-      {{- with concat (include "clew.tokenEnv" . | fromYamlArray) .Values.global.extraEnv }}
+      {{- with concat (include "clew.tokenEnv" . | fromYamlArray) $tls.env .Values.global.extraEnv }}
       env: {{- toYaml . | nindent 8 }}
       {{- end }}
       {{- with .Values.global.extraEnvFrom }}
@@ -24,4 +25,8 @@ spec:
       {{- end }}
       resources: {{- toYaml .Values.tests.resources | nindent 8 }}
       securityContext: {{- include "clew.containerSecurity" . | nindent 8 }}
+  {{- if $tls.volumes }}
+      volumeMounts: {{- toYaml $tls.mounts | nindent 8 }}
+  volumes: {{- toYaml $tls.volumes | nindent 4 }}
+  {{- end }}
 {{- end }}

@@ -79,6 +79,8 @@ CASES = {
     "access": merged(BUCKET, MONITORING, {
         "multitenancy": True, "access": {"existingSecret": {"name": "clew-access", "fileKey": "users"}},
         "monitoring": {"datasource": {"tenant": "team-a"}}, "collector": {"enabled": True, "tenant": "team-a"}}),
+    "server-tls": merged(BUCKET, MONITORING, {"collector": {"enabled": True}, "server": {"tls": {
+        "existingSecret": {"name": "server"}, "clientSecret": {"name": "client"}}}}),
     "secrets-azure": {"mode": "distributed", "bucket": {
         "url": "az://traces", "accountName": "account",
         "existingSecret": {"name": "azure", "accountKeyKey": "key"}}},

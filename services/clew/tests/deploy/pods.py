@@ -13,12 +13,15 @@ import random
 import re
 import shutil
 import signal
+import socket
+import ssl
 import subprocess
 import tempfile
+import urllib.request
 
 import chart
 from cluster import wait_until
-from harness import BINARY, clean_env, http
+from harness import BINARY, clean_env, http, run_clew
 
 NAMESPACE = "tracing"
 
@@ -38,6 +41,7 @@ class Pod:
         self.role = self.labels["app.kubernetes.io/component"]
         self.dir = nodes.dir / name
         self.process = None
+        self.env, self.folders = {}, {}
         self.log = nodes.dir / f"{name}.log"
 
     @property
@@ -102,6 +106,7 @@ class Pod:
                         else self._field(source["fieldRef"]["fieldPath"]))
             env[variable["name"]] = text
         env = {name: self._placed(text, folders) for name, text in env.items()}
+        self.env, self.folders = env, folders
         arguments = [self._placed(each, folders) for each in self.container["args"]]
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen([BINARY, *arguments], stdout=log, stderr=log,
@@ -110,10 +115,21 @@ class Pod:
 
     def probe(self, kind):
         """Whether a probe is good, as the kubelet sees it."""
-        get = self.container[kind]["httpGet"]
-        url = f"http://{self.ip}:{self.ports[get['port']]}{get['path']}"
+        probe = self.container[kind]
+        if "exec" in probe:
+            arguments = [self._placed(each, self.folders) for each in probe["exec"]["command"][1:]]
+            return run_clew(*arguments, env=self.env).returncode == 0
         with contextlib.suppress(OSError):
-            return http("GET", url, timeout=5).status == 200
+            if "tcpSocket" in probe:
+                socket.create_connection((self.ip, self.ports[probe["tcpSocket"]["port"]]), 5).close()
+                return True
+            get = probe["httpGet"]
+            url = f"{get.get('scheme', 'http').lower()}://{self.ip}:{self.ports[get['port']]}{get['path']}"
+            # The kubelet checks no certificates.
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+            with urllib.request.urlopen(url, timeout=5, context=context) as response:
+                return response.status == 200
         return False
 
     def wait_for(self, probe):

@@ -135,7 +135,8 @@ REFUSED = {
     "monitor-without-the-token": ({"access": {"existingSecret": {"name": "s"}}, "monitoring": {
         "serviceMonitor": {"enabled": True, "namespace": "elsewhere"}}}, "next to the ServiceMonitor"),
     "public-tls": (merged(BUCKET, {"config": {"server": {"tls": {"cert_file": "/x"}}}}),
-                   "use plain HTTP"),
+                   "server.tls.existingSecret"),
+    "clients-without-tls": ({"server": {"tls": {"clientSecret": {"name": "x"}}}}, "need TLS"),
     "nameless-rpc-tls": (merged(BUCKET, {"rpc": {"tls": {
         "serverName": "", "existingSecret": {"name": "s"}}}}), "set serverName"),
     "scaled-ingester": (merged(BUCKET, {"ingester": {"autoscaling": {"enabled": True}}}),
