@@ -23,6 +23,6 @@ pub struct TenantLimits {
     pub metrics_range_max: Option<Duration>,
     /// Series of a metrics query. It can only be lower than the setting.
     pub series_max: Option<u64>,
-    /// The share of the queries that run at the same time, in percent.
+    /// The share of the queries that run at the same time, and of their memory, in percent.
     pub queries_percent: Option<u32>,
 }

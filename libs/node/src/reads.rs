@@ -8,10 +8,12 @@
 //!   queries cannot wait for each other in a circle.
 //! - Parts of queries that this process runs for others have turns of their own. They call nobody,
 //!   while the queries that wait for them may occupy all other turns.
+//! - The queries of a tenant can be limited to a share of the budget.
 //! - What does not fit is refused, with advice.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use clew_model::ErrorKind;
@@ -43,6 +45,9 @@ const SMALL_MAX: u64 = 16 << 20;
 /// The least time after which it makes sense to come back.
 const RETRY_AFTER_LEAST: Duration = Duration::from_secs(1);
 
+/// The reason of a [`Problem`] if a tenant has used up its share.
+pub const OVER_SHARE: &str = "read_memory_share";
+
 tokio::task_local! {
     /// That of the query which the task works on.
     static CURRENT: Account;
@@ -69,11 +74,24 @@ pub enum Refused {
         /// When they will be done, at their present pace.
         retry_after: Duration,
     },
+    /// Its tenant has used up its share.
+    #[error(
+        "the queries of this tenant need {asked} of memory, the limit is {limit} \
+         (queries_percent): run fewer at a time, or use a smaller limit or a shorter time range"
+    )]
+    OverShare {
+        limit: Bytes,
+        asked: Bytes,
+        /// `None` if the query would not fit alone either.
+        retry_after: Option<Duration>,
+    },
 }
 
 impl From<Refused> for Problem {
     fn from(refused: Refused) -> Problem {
-        let problem = Problem::new(refused.kind(), "read_memory", refused.to_string());
+        let is_of_tenant = matches!(refused, Refused::OverShare { .. });
+        let reason = if is_of_tenant { OVER_SHARE } else { "read_memory" };
+        let problem = Problem::new(refused.kind(), reason, refused.to_string());
         Problem { retry_after: refused.retry_after(), ..problem }
     }
 }
@@ -81,9 +99,9 @@ impl From<Refused> for Problem {
 impl Refused {
     /// What the caller should do about it.
     pub const fn kind(self) -> ErrorKind {
-        match self {
-            Refused::TooLarge { .. } => ErrorKind::Invalid,
-            Refused::Busy { .. } => ErrorKind::Overloaded,
+        match self.retry_after() {
+            None => ErrorKind::Invalid,
+            Some(_) => ErrorKind::Overloaded,
         }
     }
 
@@ -92,6 +110,7 @@ impl Refused {
         match self {
             Refused::TooLarge { .. } => None,
             Refused::Busy { retry_after } => Some(retry_after),
+            Refused::OverShare { retry_after, .. } => retry_after,
         }
     }
 }
@@ -107,6 +126,8 @@ struct Shared {
     /// processes.
     roots: Turns,
     leaves: Turns,
+    /// What the tenants with a share hold, while they have queries.
+    tenants: Mutex<BTreeMap<String, Weak<AtomicU64>>>,
     clock: Clock,
     gauge: IntGauge,
     refused: IntCounterVec,
@@ -137,6 +158,7 @@ impl ReadBudget {
             held: AtomicU64::new(0),
             roots: Turns::new(large, WAITING_MAX, clock),
             leaves: Turns::new(large, WAITING_MAX, clock),
+            tenants: Mutex::default(),
             clock: clock.clone(),
             gauge: metrics.gauge("clew_read_memory_bytes", "Memory that queries are using."),
             refused,
@@ -155,7 +177,21 @@ impl ReadBudget {
 
     /// Runs a query that a client of `tenant` asked.
     pub async fn root<F: Future>(&self, tenant: &str, query: F) -> F::Output {
-        self.open(tenant, &self.0.roots, query).await
+        self.open(tenant, &self.0.roots, None, query).await
+    }
+
+    /// The same for a tenant whose queries together may hold `percent` of the budget.
+    pub async fn root_within<F: Future>(&self, tenant: &str, percent: u32, query: F) -> F::Output {
+        let share = (percent < 100).then(|| self.share(tenant, percent));
+        self.open(tenant, &self.0.roots, share, query).await
+    }
+
+    fn share(&self, tenant: &str, percent: u32) -> Share {
+        let mut tenants = self.0.tenants.lock();
+        tenants.retain(|_, held| held.strong_count() > 0);
+        let held = tenants.get(tenant).and_then(Weak::upgrade).unwrap_or_default();
+        tenants.insert(tenant.to_owned(), Arc::downgrade(&held));
+        Share { limit: (self.0.limit.saturating_mul(percent.into()) / 100).max(SMALL_MAX), held }
     }
 
     /// Runs a part of a query. If the query itself runs in this task, the part is on its account.
@@ -163,14 +199,21 @@ impl ReadBudget {
         if CURRENT.try_with(|_| ()).is_ok() {
             return part.await;
         }
-        self.open(tenant, &self.0.leaves, part).await
+        self.open(tenant, &self.0.leaves, None, part).await
     }
 
-    async fn open<F: Future>(&self, tenant: &str, turns: &Turns, query: F) -> F::Output {
+    async fn open<F: Future>(
+        &self,
+        tenant: &str,
+        turns: &Turns,
+        share: Option<Share>,
+        query: F,
+    ) -> F::Output {
         let account = Account(Arc::new(Inner {
             budget: self.clone(),
             tenant: Arc::from(tenant),
             turns: turns.clone(),
+            share,
             held: AtomicU64::new(0),
             turn: Mutex::new(None),
         }));
@@ -190,6 +233,12 @@ impl std::fmt::Debug for ReadBudget {
     }
 }
 
+/// What the queries of a tenant may hold together, and what they do.
+struct Share {
+    limit: u64,
+    held: Arc<AtomicU64>,
+}
+
 /// What one query holds.
 #[derive(Clone)]
 struct Account(Arc<Inner>);
@@ -198,6 +247,7 @@ struct Inner {
     budget: ReadBudget,
     tenant: Arc<str>,
     turns: Turns,
+    share: Option<Share>,
     held: AtomicU64,
     /// Its turn among the large ones, or its place in their line.
     turn: Mutex<Option<Arc<Turn>>>,
@@ -214,6 +264,7 @@ impl Inner {
         if !is_small {
             self.wait_for_turn().await?;
         }
+        self.check_share(bytes, own)?;
         // A quarter is for small queries alone.
         let room = if is_small { *limit } else { limit - limit / 4 };
         let grown = |held: u64| held.checked_add(bytes).filter(|held| *held <= room);
@@ -222,10 +273,28 @@ impl Inner {
         }
         gauge.add(signed(bytes));
         self.held.fetch_add(bytes, Ordering::Relaxed);
+        if let Some(share) = &self.share {
+            share.held.fetch_add(bytes, Ordering::Relaxed);
+        }
         Ok(())
     }
 
+    /// Queries that grow at the same moment may pass together. The budget still bounds them.
+    fn check_share(&self, bytes: u64, own: u64) -> Result<(), Refused> {
+        let Some(Share { limit, held }) = &self.share else { return Ok(()) };
+        let asked = held.load(Ordering::Relaxed).saturating_add(bytes);
+        if asked <= *limit {
+            return Ok(());
+        }
+        let wait = self.turns.time_left(Some(&self.tenant)).clamp(RETRY_AFTER_LEAST, PATIENCE);
+        let retry_after = (own <= *limit).then_some(wait);
+        Err(Refused::OverShare { limit: Bytes(*limit), asked: Bytes(asked), retry_after })
+    }
+
     fn give_back(&self, bytes: u64) {
+        if let Some(share) = &self.share {
+            share.held.fetch_sub(bytes, Ordering::Relaxed);
+        }
         self.held.fetch_sub(bytes, Ordering::Relaxed);
         self.budget.0.held.fetch_sub(bytes, Ordering::Relaxed);
         self.budget.0.gauge.sub(signed(bytes));
@@ -282,6 +351,8 @@ impl Hold {
                 let reason = match refused {
                     Refused::TooLarge { .. } => "too_large",
                     Refused::Busy { .. } => "busy",
+                    // The querier counts it with the other limits of tenants.
+                    Refused::OverShare { .. } => return,
                 };
                 account.budget.0.refused.with_label_values(&[reason]).inc();
             })?;
@@ -350,6 +421,20 @@ mod tests {
         let mut hold = hold();
         hold.grow(bytes).await?;
         Ok(hold)
+    }
+
+    #[tokio::test]
+    async fn a_tenant_stays_within_its_share() {
+        let budget = budget(&ManualTime::at(UnixNanos(0)));
+        let ask = |tenant, mebi: u64| budget.root_within(tenant, 25, held(mebi * MIB));
+        let first = ask("a", 40).await.unwrap();
+        let refused = ask("a", 40).await.unwrap_err();
+        assert!(refused.to_string().contains("80MiB of memory, the limit is 64MiB"), "{refused}");
+        assert_eq!(refused.kind(), ErrorKind::Overloaded);
+        assert!(ask("b", 40).await.is_ok());
+        drop(first);
+        assert!(ask("a", 64).await.is_ok());
+        assert_eq!(ask("a", 65).await.unwrap_err().kind(), ErrorKind::Invalid);
     }
 
     #[tokio::test]

@@ -25,9 +25,10 @@ pub struct Config {
     pub query: QueryConfig,
     /// Maximum number of queries that run at the same time.
     pub concurrent_queries_max: usize,
-    /// Percentage of `concurrent_queries_max` that the queries of one tenant may use. Further ones
-    /// wait for their turn. `clew tenant limit` changes this for a single tenant, as well as the
-    /// limits on the time range and the series of its queries.
+    /// Percentage of `concurrent_queries_max` and of `read_memory_max` that the queries of one
+    /// tenant may use. Further ones wait for their turn, or are refused for lack of memory. `clew
+    /// tenant limit` changes this for a single tenant, as well as the limits on the time range and
+    /// the series of its queries.
     pub tenant_queries_percent: u32,
     /// Maximum number of queries that wait for their turn. Further ones are refused with status
     /// 429.

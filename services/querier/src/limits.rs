@@ -94,12 +94,16 @@ impl Limits {
         }
     }
 
-    /// Maximum number of concurrent queries over these tenants.
-    pub(crate) fn queries_at_once(&self, tenants: &[TenantId]) -> usize {
+    /// The share of concurrent queries, and of their memory, for queries over these tenants.
+    pub(crate) fn percent(&self, tenants: &[TenantId]) -> u32 {
         let own = self.own(tenants);
         let percents = own.iter().map(|own| own.queries_percent.unwrap_or(self.queries_percent));
-        let percent = percents.filter(|percent| *percent > 0).min().unwrap_or(100);
-        (self.queries_max.saturating_mul(percent as usize) / 100).max(1)
+        percents.filter(|percent| *percent > 0).min().unwrap_or(100)
+    }
+
+    /// Maximum number of concurrent queries over these tenants.
+    pub(crate) fn queries_at_once(&self, tenants: &[TenantId]) -> usize {
+        (self.queries_max.saturating_mul(self.percent(tenants) as usize) / 100).max(1)
     }
 
     /// Rejects a search without a time range if one of the tenants has a limit for it.
@@ -133,8 +137,8 @@ impl Limits {
         }
     }
 
-    /// Checks the result of a metrics query. Functions of series can leave some out, so that the engine
-    /// cannot refuse the query earlier.
+    /// Checks the result of a metrics query. Quantiles and comparisons can have more series than
+    /// the engine has counted.
     ///
     /// # Errors
     /// If there are more series than one of the tenants is allowed.

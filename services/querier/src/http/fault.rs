@@ -5,6 +5,7 @@ use std::time::Duration;
 use axum::response::{IntoResponse, Response};
 use clew_model::{ErrorKind, TenantError};
 use clew_node::Problem;
+use clew_node::reads::OVER_SHARE;
 use clew_node::status::http_status;
 use http::{HeaderValue, StatusCode, header};
 
@@ -53,7 +54,8 @@ impl From<Problem> for Fault {
             ErrorKind::Unavailable | ErrorKind::Overloaded | ErrorKind::Fenced
         );
         let retry_after = retryable.then(|| problem.retry_after.unwrap_or(RETRY_AFTER_DEFAULT));
-        Fault { retry_after, ..Fault::new(status, problem.message) }
+        let limit = (problem.reason == OVER_SHARE).then_some(Limit::Queries);
+        Fault { retry_after, limit, ..Fault::new(status, problem.message) }
     }
 }
 

@@ -154,7 +154,7 @@ pub(crate) async fn admitted<T>(
     let span =
         tracing::info_span!(target: TRACE_TARGET, "query", route, code = tracing::field::Empty);
     let names = tenants.iter().map(TenantId::as_str).collect::<Vec<_>>().join("|");
-    let query = api.deps.reads.root(&names, query);
+    let query = api.deps.reads.root_within(&names, api.limits.percent(tenants), query);
     let at_once = api.limits.queries_at_once(tenants);
     let limited = api.gate.enter(&api.metrics, clock, &names, at_once, query);
     let deadline = api.config.query_timeout.0;
