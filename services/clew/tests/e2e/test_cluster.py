@@ -10,6 +10,7 @@ import pytest
 
 from cluster import Cluster, ClusterLedger, Load, wait_until
 from harness import http, run_clew
+from test_rollups import counted
 
 SETTINGS = ["metastore.shards=6", "ingester.flush.spans_max=2000", "ingester.flush.age_max=5s"]
 
@@ -87,8 +88,14 @@ def test_any_node_may_die_under_load(cluster):
             cluster.wait_healthy()
     print("reads", load.reads, "longest without a complete one", round(load.outage, 1), "s")
     cluster.verify(ledger)
+    # Rollups count every span once, although some were sent again.
+    doubtful = set(ledger.unknown)
+    spans = sum(len(spans) for trace, spans in ledger.acked.items() if trace not in doubtful)
+    spans += sum(len(cluster.nodes[0].trace_spans(trace)) for trace in doubtful)
+    assert counted(cluster.nodes[0]) == spans
     cluster.flush()
     cluster.verify(ledger)
+    assert counted(cluster.nodes[1]) == spans
 
 
 def test_a_node_that_stands_still_is_passed_over_and_believes_nothing_old(cluster):
