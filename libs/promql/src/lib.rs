@@ -35,7 +35,7 @@ pub use self::grid::Grid;
 pub use self::labels::{Labels, NAME};
 pub use self::listing::{Listed, Listing};
 pub use self::metric::{METADATA, Metadata, exposed};
-pub use self::objective::{Indicator, Objective};
+pub use self::objective::{Indicator, Objective, Source};
 pub use self::plan::Plan;
 pub use self::reading::{Limits, Reading};
 pub use self::row::{Row, Value};

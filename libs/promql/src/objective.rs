@@ -31,7 +31,15 @@ pub struct Objective {
     pub target: f64,
     /// The window of the SLO, in minutes.
     pub minutes: u32,
-    pub indicator: Arc<dyn Indicator>,
+    pub source: Source,
+}
+
+/// Where the requests of an SLO come from.
+#[derive(Debug, Clone)]
+pub enum Source {
+    Rollups(Arc<dyn Indicator>),
+    /// The caller [adds](crate::Reading::add_recorded) them under this key.
+    Record(u64),
 }
 
 /// The value of a series.
@@ -182,6 +190,28 @@ impl Watched {
         is_meant.then_some(Watched { objective, counted, constants })
     }
 
+    /// How to count it in rollups, if they can answer it.
+    pub(crate) fn indicator(&self) -> Option<&dyn Indicator> {
+        match &self.objective.source {
+            Source::Rollups(indicator) => Some(&**indicator),
+            Source::Record(_) => None,
+        }
+    }
+
+    /// Whether it needs the requests in this record.
+    pub(crate) fn reads_record(&self, key: u64) -> bool {
+        !self.counted.is_empty()
+            && matches!(self.objective.source, Source::Record(own) if own == key)
+    }
+
+    /// Adds good requests and all requests between two times.
+    pub(crate) fn add(&mut self, (good, total): (u64, u64), start: i64, end: i64) {
+        if total > 0 {
+            let pair = (good as f64, total as f64);
+            self.counted.iter_mut().for_each(|one| one.selected.add_pair(pair, start, end));
+        }
+    }
+
     /// Its series, each with the index of the selection that reads it.
     pub(crate) fn finish(self) -> Vec<(usize, Row)> {
         let Watched { objective, counted, constants: mut rows } = self;
@@ -238,7 +268,7 @@ mod tests {
             name: "orders".to_owned(),
             target: 0.8,
             minutes: 1_440,
-            indicator: Arc::new(Spans),
+            source: Source::Rollups(Arc::new(Spans)),
         };
         let limits = Limits { series_max: 100, values_max: 1_000 };
         let plan = Plan::new(query, Grid::instant(now)).unwrap();

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use clew_rollup::{Families, Family, Figures, Minute, Rollup, Series, Wanted};
+use clew_rollup::{Families, Family, Minute, Rollup, Series, Wanted};
 
 use crate::error::Error;
 use crate::eval;
@@ -106,7 +106,8 @@ impl Reading {
 
     /// The rollups to read, by time.
     pub fn wanted(&self) -> Vec<Wanted> {
-        let watched = self.watched.iter().flat_map(|watched| &watched.counted);
+        let watched = self.watched.iter().filter(|watched| watched.indicator().is_some());
+        let watched = watched.flat_map(|watched| &watched.counted);
         let watched = watched.map(|counted| &counted.selected);
         let of_watched = match watched.clone().next() {
             Some(_) => Families::of(&[Family::Operations]),
@@ -142,8 +143,9 @@ impl Reading {
             for (series, figures) in all {
                 if !self.known.contains_key(series) {
                     let targets = self.targets(series)?;
-                    let concerned =
-                        |at: &usize| self.watched[*at].objective.indicator.concerns(series);
+                    let concerned = |at: &usize| {
+                        self.watched[*at].indicator().is_some_and(|it| it.concerns(series))
+                    };
                     let watched = (0..self.watched.len()).filter(concerned).collect();
                     if self.known.len() >= KNOWN_MAX {
                         self.known.clear();
@@ -159,11 +161,26 @@ impl Reading {
                 }
                 let (from, until) = self.times(minute, step);
                 for at in &known.watched {
-                    self.watched[*at].add(series, figures, from, until);
+                    let requests =
+                        self.watched[*at].indicator().map(|it| it.count(series, figures));
+                    self.watched[*at].add(requests.unwrap_or_default(), from, until);
                 }
             }
         }
         Ok(())
+    }
+
+    /// Whether the query needs the requests in the record of an SLO.
+    pub fn reads_record(&self, key: u64) -> bool {
+        self.watched.iter().any(|watched| watched.reads_record(key))
+    }
+
+    /// Adds good requests and all requests in a step of a record.
+    pub fn add_recorded(&mut self, key: u64, minute: Minute, step: u32, requests: (u64, u64)) {
+        let (from, until) = self.times(minute, step);
+        for watched in self.watched.iter_mut().filter(|watched| watched.reads_record(key)) {
+            watched.add(requests, from, until);
+        }
     }
 
     /// For each selection, the cells that a minute overlaps, and the share of the minute in each.
@@ -349,17 +366,6 @@ impl Window {
             Window::Rise(range) | Window::Rate(range) => time.saturating_sub(range),
         };
         [time, from, alive]
-    }
-}
-
-impl Watched {
-    /// Adds what happened in a series between two times.
-    fn add(&mut self, series: &Series, figures: &Figures, start: i64, end: i64) {
-        let (good, total) = self.objective.indicator.count(series, figures);
-        if total > 0 {
-            let pair = (good as f64, total as f64);
-            self.counted.iter_mut().for_each(|one| one.selected.add_pair(pair, start, end));
-        }
     }
 }
 

@@ -36,6 +36,24 @@ impl Slo {
         1.0 - self.target
     }
 
+    /// Whether rollups cannot answer it, so that it needs a [`Record`](crate::Record).
+    pub const fn needs_spans(&self) -> bool {
+        self.total.needs_spans() || self.good.needs_spans()
+    }
+
+    /// TraceQL filters for the good requests and for all of them. In OpenSLO, the filter for good
+    /// ones may also select spans that do not count at all.
+    pub fn filters(&self) -> [String; 2] {
+        let good = format!("{{ ({}) && ({}) }}", self.total.inner(), self.good.inner());
+        [good, self.total.text().to_owned()]
+    }
+
+    /// The key of its record. It depends on the filters alone, so an SLO keeps its past if it gets
+    /// another name, target or window.
+    pub fn key(&self) -> u64 {
+        clew_ring::hash::hash(0, self.filters().concat().as_bytes())
+    }
+
     /// Whether requests in a series of rollups may count.
     pub fn concerns(&self, series: &Series) -> bool {
         self.total.concerns(series)

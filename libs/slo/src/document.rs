@@ -260,7 +260,7 @@ mod tests {
             ("target", json!("x"), "slos[0].target: invalid number \"x\""),
             ("window", json!("1y"), "slos[0].window"),
             ("window", json!("100d"), "slos[0].window: use a duration from 1m to 90d"),
-            ("filter", json!("{ .a = 1 }"), "slos[0].filter: only"),
+            ("filter", json!("{} >> {}"), "slos[0].filter: use a single filter"),
             ("traget", json!(1), "slos[0].traget: unknown key"),
             ("faster_than", json!([]), "slos[0].faster_than: use a string"),
         ] {

@@ -10,20 +10,20 @@ use clew_rollup::{Figures, Minute, Rollup, Series};
 use crate::definition::Slo;
 
 const HOUR: u32 = 60;
-const DAY: u32 = 24 * HOUR;
+pub(crate) const DAY: u32 = 24 * HOUR;
 
 /// The longest window of an SLO, in minutes.
 pub const MINUTES_MAX: u32 = 90 * DAY;
 
 /// How many minutes the steps of each level have, the shortest first, and how far back they reach at least.
-const LEVELS: [(u32, u32); 3] = [(1, 6 * HOUR), (HOUR, 3 * DAY), (DAY, MINUTES_MAX)];
+pub(crate) const LEVELS: [(u32, u32); 3] = [(1, 6 * HOUR), (HOUR, 3 * DAY), (DAY, MINUTES_MAX)];
 
 /// Minutes that are read again every time, because their spans may still be arriving.
-const ARRIVING: u32 = 15;
+pub(crate) const ARRIVING: u32 = 15;
 
 /// After so many minutes, all steps of the first level are read again: spans may have arrived late, or have been
 /// deleted.
-const READ_AGAIN_AFTER: u32 = 60;
+pub(crate) const READ_AGAIN_AFTER: u32 = 60;
 
 /// Steps of one part: their rollups are in memory at the same time.
 const STEPS_MAX: u32 = 240;
@@ -50,7 +50,7 @@ impl Outcome {
     }
 }
 
-/// Minutes of which a rollup is needed.
+/// Minutes that have to be counted.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Part {
     /// The first minute.
@@ -82,11 +82,11 @@ impl<'a> BySeries<'a> {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct History {
     /// What happened in each step, by its first minute, for each of [`LEVELS`].
-    steps: [BTreeMap<Minute, Outcome>; LEVELS.len()],
+    pub(crate) steps: [BTreeMap<Minute, Outcome>; LEVELS.len()],
     /// The minute at which it ends; 0 if nothing was read yet.
-    until: Minute,
+    pub(crate) until: Minute,
     /// When all steps of the first level were read.
-    read_at: Minute,
+    pub(crate) read_at: Minute,
 }
 
 impl History {
@@ -96,7 +96,7 @@ impl History {
         // Another caller may have looked at the clock a little earlier.
         let until =
             if self.until.saturating_sub(until) <= 1 { until.max(self.until) } else { until };
-        let levels = levels(slo, until);
+        let levels = levels(slo.minutes(), until);
         let is_known = levels[0].contains(&self.until) || self.until == until;
         let mut parts = Vec::new();
         if is_known {
@@ -135,7 +135,7 @@ impl History {
     }
 
     /// Adds up steps that are too old for their level.
-    fn merge_old(&mut self, levels: &[Range<Minute>; LEVELS.len()]) {
+    pub(crate) fn merge_old(&mut self, levels: &[Range<Minute>; LEVELS.len()]) {
         for (level, range) in levels.iter().enumerate() {
             let kept = self.steps[level].split_off(&range.start);
             let old = std::mem::replace(&mut self.steps[level], kept);
@@ -157,6 +157,13 @@ impl History {
         sum
     }
 
+    /// The first minute, the length and the requests of every step that has any.
+    pub fn steps(&self) -> impl Iterator<Item = (Minute, u32, Outcome)> {
+        self.steps.iter().zip(LEVELS).flat_map(|(steps, (length, _))| {
+            steps.iter().map(move |(minute, outcome)| (*minute, length, *outcome))
+        })
+    }
+
     /// The minute at which it ends.
     pub const fn until(&self) -> Minute {
         self.until
@@ -169,14 +176,14 @@ impl History {
 }
 
 /// The minutes of each level for a history that ends at `until`. Each begins where a step of the next level does.
-fn levels(slo: &Slo, until: Minute) -> [Range<Minute>; LEVELS.len()] {
+pub(crate) fn levels(window: u32, until: Minute) -> [Range<Minute>; LEVELS.len()] {
     let begin = |back: u32, length: u32| {
         let minute = until.saturating_sub(back);
         minute - minute % length
     };
     let minutes = begin(LEVELS[0].1, HOUR);
     let hours = begin(LEVELS[1].1, DAY);
-    let days = begin(slo.minutes().max(30 * DAY), DAY);
+    let days = begin(window.max(30 * DAY), DAY);
     [minutes..until, hours..minutes, days..hours]
 }
 

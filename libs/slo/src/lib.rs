@@ -3,6 +3,7 @@
 //!
 //! - [`read`]: SLOs from documents, in Clew's own form or as OpenSLO.
 //! - [`History`]: good and all requests of one SLO over time, from rollups.
+//! - [`Record`]: the same from spans, for SLOs that rollups cannot answer. It is stored.
 //! - [`State`]: what that means.
 
 mod burn;
@@ -11,6 +12,7 @@ mod document;
 mod error;
 mod history;
 mod openslo;
+mod record;
 mod selection;
 
 pub use self::burn::{Burning, State, WINDOWS, Window};
@@ -18,4 +20,5 @@ pub use self::definition::Slo;
 pub use self::document::{read, read_one};
 pub use self::error::Error;
 pub use self::history::{BySeries, History, MINUTES_MAX, Outcome, Part};
+pub use self::record::Record;
 pub use self::selection::Selection;

@@ -1,4 +1,4 @@
-//! Which spans count, as a TraceQL filter on what rollups know of a span.
+//! Which spans count, as a TraceQL filter.
 
 use std::time::Duration;
 
@@ -6,16 +6,13 @@ use clew_rollup::{Figures, Series, Service, pattern_of};
 
 use clew_traceql::{Field, Filter, Intrinsic, Kind, Scope, SpanValues, Static, Status};
 
-/// The fields that rollups know, as they are written.
-const KNOWN: &str =
-    "resource.service.name, resource.service.namespace, name, kind, status and duration";
-
 /// See the [module](self).
 #[derive(Debug, Clone)]
 pub struct Selection {
     text: String,
     filter: Filter,
     by_duration: bool,
+    needs_spans: bool,
 }
 
 impl PartialEq for Selection {
@@ -35,14 +32,20 @@ impl Selection {
             return Err("use a single filter in braces, such as { kind = server }".to_owned());
         };
         let fields: Vec<Field> = expr.fields().iter().flat_map(|field| field.fields()).collect();
-        let unknown = fields.iter().find(|field| !is_known(field));
-        if unknown.is_some() || expr.fields().iter().any(|field| field.fields().is_empty()) {
-            return Err(format!(
-                "only {KNOWN} can be used: this is what Clew keeps of expired spans"
-            ));
-        }
+        let needs_spans = !fields.iter().all(is_known)
+            || expr.fields().iter().any(|field| field.fields().is_empty());
         let by_duration = fields.contains(&Field::Intrinsic(Intrinsic::Duration));
-        Ok(Selection { text: query.to_string(), filter: Filter::new(expr), by_duration })
+        Ok(Selection {
+            text: query.to_string(),
+            filter: Filter::new(expr),
+            by_duration,
+            needs_spans,
+        })
+    }
+
+    /// Whether it uses fields that rollups do not know.
+    pub(crate) const fn needs_spans(&self) -> bool {
+        self.needs_spans
     }
 
     /// The filter as TraceQL.
@@ -233,10 +236,11 @@ mod tests {
     }
 
     #[test]
-    fn what_rollups_do_not_know_is_refused() {
+    fn what_rollups_do_not_know_needs_spans() {
         for filter in ["{ .a = 1 }", "{ span.http.status_code = 500 }", "{ event:name = \"x\" }"] {
-            assert!(Selection::parse(filter).unwrap_err().contains("can be used"), "{filter}");
+            assert!(Selection::parse(filter).unwrap().needs_spans(), "{filter}");
         }
+        assert!(!Selection::parse(&of_service("a", Some("b"), Some("c"))).unwrap().needs_spans());
         assert!(Selection::parse("{} | rate()").is_err());
         assert!(Selection::parse("{").is_err());
     }

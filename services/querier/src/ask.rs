@@ -17,6 +17,11 @@ pub(crate) struct TimeRange {
 impl TimeRange {
     pub(crate) const ALL: TimeRange = TimeRange { start: UnixNanos(0), end: UnixNanos(u64::MAX) };
 
+    /// The time that the steps of a grid cover.
+    pub(crate) fn of(grid: Grid) -> TimeRange {
+        TimeRange { start: UnixNanos(grid.after().saturating_add(1)), end: UnixNanos(grid.until()) }
+    }
+
     /// Whether the range overlaps the period from `min` to `max`, including both ends.
     pub(crate) fn overlaps(&self, min: UnixNanos, max: UnixNanos) -> bool {
         min <= self.end && self.start <= max
@@ -64,10 +69,7 @@ pub(crate) struct MetricsAsk {
 impl MetricsAsk {
     /// The time range in which spans must start to count.
     pub(crate) fn range(&self) -> TimeRange {
-        TimeRange {
-            start: UnixNanos(self.grid.after().saturating_add(1)),
-            end: UnixNanos(self.grid.until()),
-        }
+        TimeRange::of(self.grid)
     }
 
     /// Whether series and values that were computed from some of the spans still exist when all

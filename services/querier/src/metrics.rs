@@ -22,6 +22,8 @@ pub(crate) struct QuerierMetrics {
     pub(crate) remote_write_lag: IntGauge,
     /// By outcome.
     pub(crate) slo_evaluations: IntCounterVec,
+    /// By outcome.
+    pub(crate) slo_records: IntCounterVec,
 }
 
 impl QuerierMetrics {
@@ -60,7 +62,16 @@ impl QuerierMetrics {
         for result in ["done", "failed"] {
             slo_evaluations.with_label_values(&[result]).inc_by(0);
         }
+        let slo_records = metrics.counters(
+            "clew_querier_slo_records_total",
+            "Updates of the stored counts of SLOs that filter by attributes: stored or failed.",
+            &["result"],
+        );
+        for result in ["stored", "failed"] {
+            slo_records.with_label_values(&[result]).inc_by(0);
+        }
         QuerierMetrics {
+            slo_records,
             slo_evaluations,
             remote_write,
             remote_write_lag: metrics.gauge(

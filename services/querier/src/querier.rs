@@ -128,7 +128,8 @@ impl Querier {
     }
 
     /// Runs background work until `stop`: reports damaged blocks to the metastore, removes old
-    /// files from the disk cache, and sends metrics. Only the first call has an effect.
+    /// files from the disk cache, sends metrics, and looks after SLOs. Only the first call has an
+    /// effect.
     pub async fn run(&self, stop: Stop) {
         let background = self.background.lock().take();
         let Some(Background { outside, reporter, disk }) = background else {
@@ -141,7 +142,8 @@ impl Querier {
         };
         let remote_write = remote_write::run(&self.api, outside.clone(), &stop);
         let slos = slo::watch(&self.api, outside, &stop);
-        futures::join!(reporter.run(stop.clone()), upkeep, remote_write, slos);
+        let records = slo::record(&self.api, &stop);
+        futures::join!(reporter.run(stop.clone()), upkeep, remote_write, slos, records);
     }
 }
 

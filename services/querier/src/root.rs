@@ -57,6 +57,7 @@ use self::quarantine::Reports;
 pub(crate) use self::search::{Explanation, FoundTraces, metrics_of};
 use self::shards::Shards;
 pub use self::shards::{Leader, Router};
+pub(crate) use self::slos::{Extent, StoredRecords};
 pub use self::spread::Peer;
 use self::spread::Spread;
 pub(crate) use self::tags::{TagNames, TagValues};

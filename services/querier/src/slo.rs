@@ -1,25 +1,29 @@
-//! Service level objectives. They come from files or the API, and are computed from rollups when
-//! requested. One querier at a time monitors them and sends alerts to Alertmanager.
+//! Service level objectives. They come from files or the API, and are computed from rollups or
+//! [records] when requested. One querier at a time monitors them and sends alerts to Alertmanager.
 
 mod alerts;
 mod files;
 mod known;
+mod recorder;
+mod records;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_model::{TenantId, UnixNanos};
+use clew_catalog::DeletionId;
+use clew_model::TenantId;
 use clew_node::Problem;
-use clew_promql::{Indicator, Objective};
+use clew_promql::{Indicator, Objective, Source};
 use clew_rollup::{Families, Family, Figures, Minute, Rollup, Series, Wanted};
-use clew_slo::{BySeries, History, Part, Slo, State};
+use clew_slo::{BySeries, History, Part, Record, Slo, State};
 use parking_lot::Mutex;
 
 pub(crate) use self::alerts::watch;
 use self::known::Known;
+pub(crate) use self::recorder::record;
 use crate::http::Api;
-use crate::root::Missing;
+use crate::root::{Extent, Missing};
 
 /// If data was missing, everything is read again after this time.
 const MISSING_AGAIN: Duration = Duration::from_secs(600);
@@ -39,6 +43,8 @@ struct Counted {
     missing: Missing,
     /// Since when there are any, on the monotonic clock.
     missing_since: Duration,
+    /// The latest deletion that was under way when they were counted.
+    deletion: Option<DeletionId>,
 }
 
 /// An SLO and its current state.
@@ -47,7 +53,9 @@ pub(crate) struct Standing {
     pub(crate) slo: Slo,
     pub(crate) state: State,
     /// When the first request was counted.
-    pub(crate) since: Option<UnixNanos>,
+    pub(crate) since: Option<Minute>,
+    /// `None` if rollups answer it.
+    pub(crate) record: Option<Record>,
 }
 
 /// All SLOs of some tenants.
@@ -71,10 +79,29 @@ impl Api {
                 slos.iter().filter(|slo| self.is_of(slo, tenant)).cloned().collect();
             if !own.is_empty() {
                 let missing = &mut standings.missing;
-                standings.slos.extend(self.counted(tenant, own, missing).await?);
+                standings.slos.extend(self.standings_of(tenant, own, missing).await?);
             }
         }
         Ok(standings)
+    }
+
+    async fn standings_of(
+        &self,
+        tenant: &TenantId,
+        slos: Vec<Slo>,
+        missing: &mut Missing,
+    ) -> Result<Vec<Standing>, Problem> {
+        let extent = self.root.extent(tenant).await?;
+        let of_rollups = slos.iter().filter(|slo| !slo.needs_spans()).cloned().collect();
+        let mut histories = self.counted(tenant, of_rollups, extent, missing).await?.into_iter();
+        let records = Box::pin(self.records(tenant, &slos, extent, missing)).await;
+        let standing = |slo: Slo| {
+            let record = records.get(&slo.key()).cloned();
+            let history =
+                record.as_ref().map(Record::history).cloned().or_else(|| histories.next())?;
+            Some(Standing { state: State::of(&slo, &history), since: history.since(), slo, record })
+        };
+        Ok(slos.into_iter().filter_map(standing).collect())
     }
 
     /// The SLOs of a tenant, for its metrics. Several tenants together have none.
@@ -87,9 +114,33 @@ impl Api {
             name: slo.name.clone(),
             target: slo.target,
             minutes: slo.minutes(),
-            indicator: Arc::new(OfSlo(slo.clone())),
+            source: match slo.needs_spans() {
+                true => Source::Record(slo.key()),
+                false => Source::Rollups(Arc::new(OfSlo(slo.clone()))),
+            },
         };
         own.map(objective).collect()
+    }
+
+    async fn slos_of(&self, tenant: &TenantId) -> Vec<Slo> {
+        let known = self.known_slos().await;
+        known.slos.iter().filter(|slo| self.is_of(slo, tenant)).cloned().collect()
+    }
+
+    async fn tenants_with_slos(&self) -> Vec<TenantId> {
+        if !self.config.multitenancy_enabled {
+            return vec![TenantId::single()];
+        }
+        let known = self.known_slos().await;
+        let named: BTreeSet<&str> =
+            known.slos.iter().filter_map(|slo| slo.tenant.as_deref()).collect();
+        named.into_iter().filter_map(|name| TenantId::parse(name).ok()).collect()
+    }
+
+    /// Where histories end. They include the current minute, so that a fault is noticed as soon as
+    /// possible.
+    fn next_minute(&self) -> Minute {
+        Minute::try_from(self.deps.clock.now_unix().as_seconds() / 60 + 1).unwrap_or(Minute::MAX)
     }
 
     /// Without multitenancy, all SLOs belong to the only tenant.
@@ -97,18 +148,16 @@ impl Api {
         !self.config.multitenancy_enabled || slo.tenant.as_deref() == Some(tenant.as_str())
     }
 
-    /// Updates the histories of a tenant's SLOs.
+    /// Updates the histories of SLOs that rollups answer, and returns them in the same order.
     async fn counted(
         &self,
         tenant: &TenantId,
         slos: Vec<Slo>,
+        extent: Extent,
         missing: &mut Missing,
-    ) -> Result<Vec<Standing>, Problem> {
-        let minute = self.deps.clock.now_unix().as_seconds() / 60;
-        // The current minute is included, so that a fault is noticed as soon as possible.
-        let until = Minute::try_from(minute + 1).unwrap_or(Minute::MAX);
-        let now = self.deps.clock.monotonic();
-        let mut counted = self.slos.take(tenant, slos, now);
+    ) -> Result<Vec<History>, Problem> {
+        let (until, now) = (self.next_minute(), self.deps.clock.monotonic());
+        let mut counted = self.slos.take(tenant, slos, extent, now);
         let mut parts: BTreeMap<Part, Vec<usize>> = BTreeMap::new();
         for (at, (slo, history)) in counted.histories.iter_mut().enumerate() {
             for part in history.advance(slo, until) {
@@ -131,7 +180,7 @@ impl Api {
         }
         self.slos.counted.lock().insert(tenant.clone(), counted.clone());
         missing.merge(counted.missing);
-        Ok(counted.histories.into_iter().map(Standing::of).collect())
+        Ok(counted.histories.into_iter().map(|(_, history)| history).collect())
     }
 }
 
@@ -147,8 +196,11 @@ fn count(histories: &mut [(Slo, History)], part: &Part, of: &[usize], rollup: &R
 
 impl Slos {
     /// The cached history of a tenant's SLOs. New and changed ones start without any.
-    fn take(&self, tenant: &TenantId, slos: Vec<Slo>, now: Duration) -> Counted {
+    fn take(&self, tenant: &TenantId, slos: Vec<Slo>, extent: Extent, now: Duration) -> Counted {
         let mut known = self.counted.lock().get(tenant).cloned().unwrap_or_default();
+        if extent.is_small || extent.deletion > known.deletion {
+            known = Counted::default();
+        }
         if known.missing.is_empty() {
             known.missing_since = now;
         } else if now.saturating_sub(known.missing_since) >= MISSING_AGAIN {
@@ -160,7 +212,7 @@ impl Slos {
             (slo, history)
         };
         let histories = slos.into_iter().map(with_history).collect();
-        Counted { histories, ..known }
+        Counted { histories, deletion: extent.deletion, ..known }
     }
 }
 
@@ -176,13 +228,5 @@ impl Indicator for OfSlo {
     fn count(&self, series: &Series, figures: &Figures) -> (u64, u64) {
         let outcome = self.0.count(series, figures);
         (outcome.good, outcome.total)
-    }
-}
-
-impl Standing {
-    fn of((slo, history): (Slo, History)) -> Standing {
-        let state = State::of(&slo, &history);
-        let since = history.since().map(|minute| UnixNanos::from_seconds(u64::from(minute) * 60));
-        Standing { slo, state, since }
     }
 }

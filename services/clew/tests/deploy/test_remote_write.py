@@ -85,12 +85,13 @@ def send(server, first, count):
 
 def test_a_receiver_gets_every_span_once(start, receiver, tmp_path):
     slos = tmp_path / "slos.yaml"
-    slos.write_text("slos: [{name: orders, service: shop, target: 99}]")
+    slos.write_text("slos: [{name: orders, service: shop, target: 99},"
+                    " {name: real, service: shop, filter: '{ span.synthetic = nil }', target: 99}]")
     server = start(f"querier.remote_write.url={receiver.url}/api/v1/write", f"querier.slo.path={slos}")
     send(server, 1, 40)
     wait_until(lambda: receiver.counted() == 40, "the first spans", PATIENCE)
-    [series] = receiver.ask("query", query="slo:sli_error:ratio_rate5m")["result"]
-    assert (series["metric"]["sloth_service"], series["value"][1]) == ("shop", "0")
+    found = receiver.ask("query", query="slo:sli_error:ratio_rate5m")["result"]
+    assert {each["metric"]["sloth_id"]: each["value"][1] for each in found} == {"shop-orders": "0", "shop-real": "0"}
     exemplars = receiver.ask("query_exemplars", query="traces_spanmetrics_latency_bucket",
                              start=time.time() - 3_600, end=time.time())
     trace = exemplars[0]["exemplars"][0]["labels"]["trace_id"]

@@ -1,16 +1,24 @@
 """SLOs over the spans of services: what they answer, and who evaluates them in a cluster."""
 
+import json
+import time
+
 import pytest
 
 from cluster import Cluster, wait_until
 from harness import free_ports, http
 from ledger import Ledger, request, span
+from test_compaction import FAST, command
 
 SLOS = """
 slos:
   - {name: errors, service: shop, target: 99, window: 7d, requests_min: 50}
   - {name: speed, service: shop, faster_than: 100ms, target: 90}
 """
+BY_ROUTE = """
+  - {name: cart, filter: '{ span.http.route = "/cart" }', faster_than: 100ms, target: 99.9, requests_min: 5}
+"""
+HOUR = 3_600 * 10**9
 SERVER, CLIENT = 2, 3
 OK, ERROR = 0, 2
 
@@ -107,9 +115,78 @@ def test_slos_are_set_by_api(clew, tmp_path):
     assert slos(server, **of_b) == {} and ask("GET", "errors").status == 404
 
 
+def open_slo(total, good):
+    ratio = {key: {"metricSource": {"type": "clew", "spec": {"query": query}}}
+             for key, query in (("total", total), ("good", good))}
+    return json.dumps({"apiVersion": "openslo/v1", "kind": "SLO", "metadata": {"name": "open"}, "spec": {
+        "service": "shop", "indicator": {"spec": {"ratioMetric": ratio}},
+        "timeWindow": [{"duration": "28d"}], "objectives": [{"target": 0.99}]}})
+
+
+def stored_records(server):
+    return server.metric('clew_querier_slo_records_total{result="stored"}')
+
+
+def test_slos_on_attributes_outlive_their_spans(clew, tmp_path):
+    server = clew(*FAST, "compactor.window=1s", f"querier.slo.path={tmp_path}")
+    ledger = Ledger(server)
+    for hours in (0, 2, 30, 200):
+        requests(ledger, 10, http__route="/cart", start=time.time_ns() - hours * HOUR)
+    server.flush()
+    requests(ledger, 4, http__route="/cart", status=ERROR)
+    requests(ledger, 6, http__route="/cart", duration=200_000_000)
+    requests(ledger, 7, http__route="/other")
+    server.kill9()
+    (tmp_path / "a.yaml").write_text(open_slo('{ span.http.route =~ "/c.*" }', "{ status != error }"))
+    (tmp_path / "b.yaml").write_text(SLOS + BY_ROUTE)
+    server.start()
+
+    def check():
+        found = slos(server)
+        cart = found["cart"]
+        assert [window["total"] for window in cart["windows"]] == [20, 20, 20, 20, 30, 30, 40, 50]
+        assert (cart["good"], cart["page"], cart["source"], cart["backfilling"]) == (40, True, "spans", False)
+        assert "as far as their spans were still stored" in cart["note"]
+        assert (found["open"]["good"], found["open"]["total"]) == (46, 50)
+        assert (found["speed"]["total"], found["speed"]["source"]) == (57, "rollups")
+        for window, ratio in (("5m", 0.5), ("30d", 0.2)):
+            query = f'slo:sli_error:ratio_rate{window}{{sloth_slo="cart"}}'
+            [series] = server.get("/prometheus/api/v1/query", query=query).json()["data"]["result"]
+            assert float(series["value"][1]) == pytest.approx(ratio, rel=0.01)
+
+    check()
+    wait_until(lambda: stored_records(server) >= 2, "stored records")
+    server.flush()
+    assert command(server, "tenant", "set", "single-tenant", "--retention", "1s").returncode == 0
+    wait_until(lambda: not server.found_ids("{}"), "the end of the spans")
+    server.kill9()
+    server.start()
+    check()
+    requests(Ledger(server), 3, http__route="/cart", start=time.time_ns() - HOUR)
+    assert slos(server)["cart"]["total"] == 53
+    assert http("DELETE", f"{server.url}/api/tenant?name=single-tenant").status == 200
+    assert {slo["total"] for slo in slos(server).values()} == {0}
+
+
+def test_the_past_of_a_tenant_with_many_blocks_is_counted_in_the_background(clew):
+    server = clew("metastore.shards=1", roles=["metastore", "ingester", "distributor", "querier"])
+    ledger = Ledger(server)
+    for day in range(34):
+        requests(ledger, 2, tier="gold", start=time.time_ns() - day * 24 * HOUR)
+        server.flush()
+    body = json.dumps({"filter": '{ .tier = "gold" }', "target": 99, "window": "90d"}).encode()
+    assert http("PUT", f"{server.url}/api/slos/gold", body=body).status == 200
+    first = slos(server)["gold"]
+    assert first["windows"][0]["total"] == 2
+    assert first["total"] == 68 or "still being counted" in first["note"]
+    wait_until(lambda: not slos(server)["gold"]["backfilling"], "the past")
+    requests(ledger, 1, tier="gold", start=time.time_ns() - HOUR // 6)
+    assert slos(server)["gold"]["total"] == 69
+
+
 def test_one_node_evaluates_slos_for_alerts(clew, tmp_path):
     path = tmp_path / "slos.yaml"
-    path.write_text(SLOS)
+    path.write_text(SLOS + BY_ROUTE)
     # Nobody listens there, and nobody has to: there is nothing to tell.
     (port,) = free_ports(1)
     cluster = Cluster(clew, settings=[
@@ -118,7 +195,14 @@ def test_one_node_evaluates_slos_for_alerts(clew, tmp_path):
     def busy():
         return [node for node in cluster.alive() if node.metric("clew_querier_slo_evaluations_total") > 0]
 
+    def recording():
+        return list(filter(stored_records, cluster.alive()))
+
     [first] = wait_until(busy, "a node that evaluates SLOs")
+    [_] = wait_until(recording, "a node that records them")
     first.kill9()
     [second] = wait_until(busy, "another node that does")
     assert second is not first
+    requests(Ledger(second), 3, http__route="/cart")
+    [_] = wait_until(recording, "a node that goes on recording")
+    assert [slos(node)["cart"]["total"] for node in cluster.alive()] == [3, 3]

@@ -91,9 +91,10 @@ def test_queries_of_a_tenant(server):
     assert refused.status == 400 and "start and end are missing" in refused.text, refused
     refused = ask(server, metrics, **by_name)
     assert refused.status == 400 and "more than 3 series, the limit is 3 (series_max)" in refused.text, refused
-    # What a query leaves out does not count.
-    ranked = {**by_name, "q": by_name["q"] + " | topk(2)"}
-    assert ask(server, metrics, **ranked).status == 200
+    # Series take memory even if the result leaves them out.
+    for q in (f"{by_name['q']} | topk(2)", f"({by_name['q']}) * 2"):
+        refused = ask(server, metrics, **{**by_name, "q": q})
+        assert refused.status == 400 and "more than 3 series" in refused.text, refused
     assert ask(server, metrics, **{**by_name, "q": "{} | rate() by (kind)"}).status == 200
     refused = ask(server, metrics, **{**by_name, "start": now - 3_600})
     assert refused.status == 400 and "exceeds 30m (metrics_range_max): it is 1h1m" in refused.text, refused
@@ -152,3 +153,6 @@ def test_secrets_of_a_tenant_are_not_stored(server):
     for action in ["drop", "hash", "mask"]:
         assert f'clew_distributor_redacted_total{{action="{action}",tenant="private"}} 1' in text
     assert 'clew_distributor_redacted_total{action="drop",tenant="public"}' not in text
+    # What takes room is named, as far as it is stored.
+    heavy = 'clew_distributor_attribute_bytes_total{{attribute="span.password",tenant="{}"}}'
+    assert heavy.format("public") + " 21" in text and heavy.format("private") not in text

@@ -176,6 +176,7 @@ pub(crate) async fn evaluated(
     let (mut missing, mut hold) = (Missing::default(), reads::hold());
     let wanted = reading.wanted();
     check(&wanted)?;
+    reading = api.add_records(tenants, reading, &mut missing).await?;
     for wanted in wanted {
         let part = api.root.rollups(tenants, &wanted).await?;
         missing.merge(part.missing);

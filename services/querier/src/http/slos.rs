@@ -6,7 +6,8 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use clew_model::TenantId;
-use clew_slo::{Slo, WINDOWS};
+use clew_rollup::Minute;
+use clew_slo::{Record, Slo, WINDOWS};
 use http::{HeaderMap, Method, StatusCode};
 use serde_json::{Value, json};
 
@@ -84,7 +85,7 @@ pub(crate) async fn slo(
     .await
 }
 
-fn shown(Standing { slo, state, since }: &Standing) -> Value {
+fn shown(Standing { slo, state, since, record }: &Standing) -> Value {
     let window = |((outcome, rate), window): (&(clew_slo::Outcome, f64), clew_slo::Window)| {
         json!({
             "window": window.name,
@@ -100,7 +101,8 @@ fn shown(Standing { slo, state, since }: &Standing) -> Value {
         "description": slo.description,
         "target": slo.target,
         "windowSeconds": slo.window.as_secs(),
-        "since": since.map(|since| since.as_seconds()),
+        "since": since.map(seconds),
+        "source": if record.is_some() { "spans" } else { "rollups" },
         "good": state.promised.good,
         "total": state.promised.total,
         "sli": state.promised.error_ratio().map(|ratio| 1.0 - ratio),
@@ -113,5 +115,26 @@ fn shown(Standing { slo, state, since }: &Standing) -> Value {
     if let Some(tenant) = &slo.tenant {
         shown["tenant"] = json!(tenant);
     }
+    if let Some(record) = record {
+        shown["recordedSince"] = json!(seconds(record.began()));
+        shown["backfilling"] = json!(record.is_backfilling());
+        shown["note"] = json!(note(slo, record));
+    }
     shown
+}
+
+/// Says so if a part of the window was counted in hindsight, or not at all.
+fn note(slo: &Slo, record: &Record) -> Option<String> {
+    let start = record.history().until().saturating_sub(slo.minutes());
+    let (minute, what) = match record.uncounted_before().filter(|minute| *minute > start) {
+        Some(minute) if record.is_backfilling() => (minute, "are still being counted"),
+        Some(minute) => (minute, "are missing: counting them exceeded a limit of queries"),
+        None => (record.began(), "were counted as far as their spans were still stored"),
+    };
+    let time = prost_types::Timestamp { seconds: seconds(minute), nanos: 0 };
+    (minute > start).then(|| format!("requests before {time} {what}"))
+}
+
+fn seconds(minute: Minute) -> i64 {
+    i64::from(minute) * 60
 }

@@ -2,6 +2,7 @@
 //! counts those of split traces. Together, they become series.
 
 use async_trait::async_trait;
+use clew_block::Grid;
 use clew_model::TenantId;
 use clew_node::Problem;
 use clew_node::reads::{self, Hold};
@@ -349,20 +350,51 @@ impl Root {
         Ok(Answer { value, missing })
     }
 
+    /// For each filter, the number of spans that pass it in each step. All read the same cut.
+    ///
+    /// # Errors
+    /// [`Problem`] if a limit is exceeded, or if nothing can be read.
+    pub(crate) async fn count_spans<const N: usize>(
+        &self,
+        tenant: &TenantId,
+        filters: &[String; N],
+        grid: Grid,
+        as_stored: bool,
+    ) -> Result<Answer<[Vec<f64>; N]>, Problem> {
+        let part = |filter: &String| {
+            let query = format!("{filter} | count_over_time()");
+            let request = MetricsRequest { query, series_max: 1, as_stored, ..Default::default() };
+            self.part(request, grid).map_err(problem_of)
+        };
+        let parts = filters.iter().map(part).collect::<Result<Vec<_>, _>>()?;
+        let (range, progress) = (TimeRange::of(grid), &SeriesProgress::default());
+        let measuring = Measuring { parts: &parts, range, progress, shown: None };
+        let (of_tenants, missing) = self.run(std::slice::from_ref(tenant), &measuring).await?;
+        let mut measured = of_tenants.into_iter().flat_map(|of_tenant| of_tenant.measured);
+        let mut next = || Some(measured.next()?.finish(grid.step()).pop()?.values);
+        Ok(Answer { value: std::array::from_fn(|_| next().unwrap_or_default()), missing })
+    }
+
     fn part_of(&self, query: &MetricsQuery, ask: &MetricsAsk) -> Result<Part, QueryError> {
-        let limits = &self.config.query;
         let expr = MetricsExpr::Query(Box::new(query.clone()));
         let request = MetricsRequest {
             query: Query { body: Body::Metrics(expr), hints: Vec::new() }.to_string(),
-            after_unix_nanos: ask.grid.after(),
-            step_nanos: ask.grid.step(),
-            steps: ask.grid.count(),
             exemplars: ask.exemplars,
-            // The result of others can have fewer series than they count.
-            series_max: if ask.grows() { ask.series_max } else { limits.series_max },
+            series_max: ask.series_max,
             as_stored: ask.as_stored,
-            weight_attribute: limits.weight_attribute.clone(),
             ..MetricsRequest::default()
+        };
+        self.part(request, ask.grid)
+    }
+
+    fn part(&self, request: MetricsRequest, grid: Grid) -> Result<Part, QueryError> {
+        let limits = &self.config.query;
+        let request = MetricsRequest {
+            after_unix_nanos: grid.after(),
+            step_nanos: grid.step(),
+            steps: grid.count(),
+            weight_attribute: limits.weight_attribute.clone(),
+            ..request
         };
         let plan = MetricsPlan::from_request(&request, limits.samples_max)?;
         Ok(Part { request, plan })

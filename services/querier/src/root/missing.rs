@@ -41,6 +41,11 @@ impl Missing {
         self.places.is_empty()
     }
 
+    /// Whether a later query may be able to read more.
+    pub(crate) fn is_temporary(&self) -> bool {
+        self.reasons().any(|reason| !matches!(reason, "quarantined" | "gap"))
+    }
+
     /// The label values for metrics.
     pub(crate) fn reasons(&self) -> impl Iterator<Item = &'static str> {
         self.reasons.iter().copied()

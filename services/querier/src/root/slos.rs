@@ -1,13 +1,38 @@
-//! SLOs that were set by API, which the metastore stores.
+//! What the metastore stores for SLOs: those that were set by API, and records of their requests.
 
-use clew_catalog::{FeatureLevel, SetSlo};
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use clew_catalog::{DeletionId, FeatureLevel, RecordSlo, SetSlo};
 use clew_model::TenantId;
 use clew_node::Problem;
 use clew_node::rpc::MESSAGE_BYTES_MAX;
 use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
-use clew_proto::metastore::v1::{SlosRequest, StoredSlo};
+use clew_proto::metastore::v1::{SlosRequest, SlosResponse, StoredSlo};
 
-use super::Root;
+use super::{Missing, Root};
+
+/// Up to this many blocks and spans, it is cheap to count everything that a tenant has.
+const FEW_BLOCKS: usize = 32;
+const FEW_SPANS: u64 = 500_000;
+
+/// The encoded records of a tenant.
+#[derive(Debug, Default)]
+pub(crate) struct StoredRecords {
+    pub(crate) by_key: BTreeMap<u64, Bytes>,
+    /// The revision of the catalog that they are from.
+    pub(crate) revision: u64,
+}
+
+/// What decides how much of a tenant's past is counted again.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Extent {
+    /// Whether all of it can be counted every time. Then spans of any age show at once, such as
+    /// recorded ones that somebody replays to try an SLO.
+    pub(crate) is_small: bool,
+    /// The latest deletion that is under way.
+    pub(crate) deletion: Option<DeletionId>,
+}
 
 impl Root {
     /// The SLOs of all tenants.
@@ -18,9 +43,45 @@ impl Root {
         if self.router.feature_level() < FeatureLevel::SLOS_ARE_SET {
             return Ok(Vec::new());
         }
+        Ok(self.ask_for_slos(SlosRequest::default()).await?.slos)
+    }
+
+    /// Whether every node of the cluster knows records of SLOs.
+    pub(crate) fn keeps_records(&self) -> bool {
+        self.router.feature_level() >= FeatureLevel::SLOS_ARE_RECORDED
+    }
+
+    /// # Errors
+    /// [`Problem`] if the metastore is unavailable.
+    pub(crate) async fn stored_records(&self, tenant: &TenantId) -> Result<StoredRecords, Problem> {
+        if !self.keeps_records() {
+            return Ok(StoredRecords::default());
+        }
+        let response = self.ask_for_slos(SlosRequest { records_of: tenant.to_string() }).await?;
+        Ok(StoredRecords { by_key: response.records, revision: response.revision })
+    }
+
+    async fn ask_for_slos(&self, request: SlosRequest) -> Result<SlosResponse, Problem> {
         let mut client = CompactionServiceClient::new(self.metastore.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX);
-        Ok(client.slos(SlosRequest::default()).await?.into_inner().slos)
+        Ok(client.slos(request).await?.into_inner())
+    }
+
+    /// # Errors
+    /// [`Problem`] if the metastore is unavailable, or there are too many records.
+    pub(crate) async fn store_record(&self, request: RecordSlo) -> Result<(), Problem> {
+        self.propose(request, "slo_record_refused").await
+    }
+
+    /// # Errors
+    /// [`Problem`] if there is no view of the catalog.
+    pub(crate) async fn extent(&self, tenant: &TenantId) -> Result<Extent, Problem> {
+        // If the view is old, the queries that follow report it.
+        let view = self.views.take(tenant, &mut Missing::default()).await?;
+        let spans = || view.blocks(tenant).map(|(_, block)| block.spans);
+        let is_small = spans().nth(FEW_BLOCKS).is_none() && spans().sum::<u64>() <= FEW_SPANS;
+        let own = view.deletions().filter(|deletion| deletion.tenant == *tenant);
+        Ok(Extent { is_small, deletion: own.map(|deletion| deletion.id).max() })
     }
 
     /// Sets an SLO, or removes it if the document is empty.

@@ -35,7 +35,10 @@ const ENDS_AFTER: Duration = Duration::from_secs(300);
 const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
 
 /// Number of traces in an alert.
-const TRACES: u32 = 5;
+const TRACES: usize = 5;
+
+/// They are the slowest among this many of the newest ones.
+const CANDIDATES: u32 = 200;
 
 /// How far back to search for traces, and the window of the diagnosis.
 const FAULT: Duration = Duration::from_secs(1_800);
@@ -81,47 +84,52 @@ struct Alerts {
 }
 
 impl Alerts {
-    /// Tells Alertmanager which alerts apply and which ones have ended.
+    /// Tells Alertmanager which alerts apply and which ones have ended. A tenant that cannot be
+    /// evaluated keeps its alerts, and does not hold back those of others.
     async fn evaluate(&mut self) -> Result<(), Problem> {
-        let (mut burning, mut alerts) = (BTreeSet::new(), Vec::new());
-        for tenant in self.tenants().await {
-            let standings = self.api.standings(std::slice::from_ref(&tenant));
-            let reads = &self.api.deps.reads;
-            let Standings { slos, missing, .. } =
-                Box::pin(reads.root(tenant.as_str(), standings)).await?;
-            if let Some(missing) = missing.message() {
-                tracing::info!(%tenant, missing, "evaluated the SLOs without some of the spans");
-            }
-            for standing in &slos {
-                let burns = standing.state.burning;
-                for (severity, _) in
-                    [("page", burns.page), ("ticket", burns.ticket)].iter().filter(|(_, is)| *is)
-                {
-                    let Slo { service, name, .. } = &standing.slo;
-                    let key = (tenant.to_string(), service.clone(), name.clone(), *severity);
-                    alerts.push(self.alert(&key, Some(self.annotations(&tenant, standing).await)));
-                    burning.insert(key);
+        let (mut burning, mut alerts, mut result) = (BTreeSet::new(), Vec::new(), Ok(()));
+        for tenant in self.api.tenants_with_slos().await {
+            match self.burning(&tenant).await {
+                Ok(found) => {
+                    for (key, annotations) in found {
+                        alerts.push(self.alert(&key, Some(annotations)));
+                        burning.insert(key);
+                    }
+                }
+                Err(problem) => {
+                    burning
+                        .extend(self.told.iter().filter(|key| key.0 == tenant.as_str()).cloned());
+                    result = Err(problem);
                 }
             }
         }
-        let ended: Vec<&Key> = self.told.difference(&burning).collect();
-        alerts.extend(ended.into_iter().map(|key| self.alert(key, None)));
+        alerts.extend(self.told.difference(&burning).map(|key| self.alert(key, None)));
         if !alerts.is_empty() {
             self.tell(&Value::Array(alerts)).await?;
         }
         self.told = burning;
-        Ok(())
+        result
     }
 
-    /// The tenants with SLOs.
-    async fn tenants(&self) -> Vec<TenantId> {
-        if !self.api.config.multitenancy_enabled {
-            return vec![TenantId::single()];
+    /// The alerts of a tenant that apply, with their annotations.
+    async fn burning(&self, tenant: &TenantId) -> Result<Vec<(Key, Value)>, Problem> {
+        let standings = self.api.standings(std::slice::from_ref(tenant));
+        let Standings { slos, missing, .. } =
+            Box::pin(self.api.deps.reads.root(tenant.as_str(), standings)).await?;
+        if let Some(missing) = missing.message() {
+            tracing::info!(%tenant, missing, "evaluated the SLOs without some of the spans");
         }
-        let known = self.api.known_slos().await;
-        let named: BTreeSet<&str> =
-            known.slos.iter().filter_map(|slo| slo.tenant.as_deref()).collect();
-        named.into_iter().filter_map(|name| TenantId::parse(name).ok()).collect()
+        let mut found = Vec::new();
+        for standing in &slos {
+            let (burns, Slo { service, name, .. }) = (standing.state.burning, &standing.slo);
+            for (severity, applies) in [("page", burns.page), ("ticket", burns.ticket)] {
+                if applies {
+                    let key = (tenant.to_string(), service.clone(), name.clone(), severity);
+                    found.push((key, self.annotations(tenant, standing).await));
+                }
+            }
+        }
+        Ok(found)
     }
 
     /// An alert with its annotations or, if there are none, the end of the alert.
@@ -191,7 +199,7 @@ impl Alerts {
         let ask = SearchAsk {
             query: slo.bad(),
             range: Some(TimeRange { start, end: now }),
-            limit: TRACES,
+            limit: CANDIDATES,
             spans_per_spanset: 1,
             ..SearchAsk::default()
         };
@@ -202,7 +210,7 @@ impl Alerts {
         let Ok(found) = found else { return Vec::new() };
         let mut traces = found.value.response.traces;
         traces.sort_by_key(|trace| std::cmp::Reverse(trace.duration_ms));
-        traces.into_iter().map(|trace| trace.trace_id).collect()
+        traces.into_iter().take(TRACES).map(|trace| trace.trace_id).collect()
     }
 
     /// Sends alerts to every member of an Alertmanager cluster, as it requires.

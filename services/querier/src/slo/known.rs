@@ -17,7 +17,7 @@ use crate::http::Api;
 const READ_EVERY: Duration = Duration::from_secs(5);
 
 /// How long the metastore may take to respond. After that, the last known SLOs are used.
-const ANSWERED_WITHIN: Duration = Duration::from_secs(2);
+pub(super) const ANSWERED_WITHIN: Duration = Duration::from_secs(2);
 
 /// The SLOs when they were last read.
 #[derive(Debug, Default, Clone)]

@@ -13,6 +13,8 @@ export interface Slo {
   budgetLeft: number;
   page: boolean;
   ticket: boolean;
+  /** Set if a part of the window was counted in hindsight, or not yet. */
+  note?: string | null;
   query: { total: string; good: string; bad: string };
 }
 

@@ -44,6 +44,7 @@ function Row({ slo }: { slo: Slo }) {
     <tr>
       <td title={description}>
         <b>{name}</b> <span class="faint">{service}</span>
+        {slo.note && <div class="faint">{slo.note}</div>}
       </td>
       <td class={kind}>{text}</td>
       <td>

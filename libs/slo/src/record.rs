@@ -1,0 +1,140 @@
+//! The history of an SLO that is counted from spans. It is stored, because it has to outlive them.
+//! See `docs/design/slo-records.md`.
+
+mod codec;
+#[cfg(test)]
+mod tests;
+
+use clew_rollup::Minute;
+
+use crate::history::{
+    ARRIVING, DAY, History, LEVELS, MINUTES_MAX, Outcome, Part, READ_AGAIN_AFTER, levels,
+};
+
+/// The clock of the node that wrote a record may be this many minutes ahead.
+const SKEW_MAX: u32 = 5;
+
+/// Larger records are written less often: about this many steps per minute.
+const STEPS_PER_MINUTE: usize = 120;
+
+/// See the [module](self).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Record {
+    history: History,
+    /// When recording began. Earlier requests were counted from the spans that were left.
+    began: Minute,
+    /// How far back the past has been counted.
+    from: Minute,
+    /// Whether the time before `from` will never be counted.
+    is_cut: bool,
+}
+
+impl Record {
+    /// A record that ends at the beginning of a minute, with nothing counted yet.
+    pub fn new(until: Minute) -> Record {
+        let history = History { until, ..History::default() };
+        Record { history, began: until.saturating_sub(1), from: until, is_cut: false }
+    }
+
+    pub const fn history(&self) -> &History {
+        &self.history
+    }
+
+    /// The minute in which recording began.
+    pub const fn began(&self) -> Minute {
+        self.began
+    }
+
+    /// The minute before which spans have not been counted, if a window can reach that far.
+    pub fn uncounted_before(&self) -> Option<Minute> {
+        (self.from > self.history.until.saturating_sub(MINUTES_MAX)).then_some(self.from)
+    }
+
+    /// Whether some of the [past](Record::past) is still to be counted.
+    pub fn is_backfilling(&self) -> bool {
+        !self.is_cut && self.uncounted_before().is_some()
+    }
+
+    /// Gives up on the rest of the past.
+    pub const fn cut_past(&mut self) {
+        self.is_cut = true;
+    }
+
+    /// Whether it is time to store a newer version.
+    pub fn is_due(&self, until: Minute) -> bool {
+        let age = until.abs_diff(self.history.until) as usize;
+        self.is_backfilling() || age >= self.history.steps().count() / STEPS_PER_MINUTE
+    }
+
+    /// Goes on until the beginning of a minute. Returns what is new or may have got late spans,
+    /// which has to be [counted](Record::count) then.
+    pub fn advance(&mut self, until: Minute) -> Vec<Part> {
+        if self.history.until.saturating_sub(until) > SKEW_MAX {
+            self.turn_back(until);
+        }
+        let history = &mut self.history;
+        let mut start = history.until.saturating_sub(ARRIVING);
+        history.until = history.until.max(until);
+        let [minutes, hours, days] = levels(MINUTES_MAX, history.until);
+        if history.until.abs_diff(history.read_at) >= READ_AGAIN_AFTER {
+            start = start.min(minutes.start);
+            history.read_at = history.until;
+        }
+        // Days are limited by their number, so that a clock that jumps ahead does not drop them.
+        history.merge_old(&[minutes, hours, 0..days.end]);
+        let shortened =
+            |part: Part| Part { start: part.start.max(start - start % part.step), ..part };
+        self.days().filter(|part| part.end > start).map(shortened).collect()
+    }
+
+    /// After a clock was far ahead, recent minutes are in steps that are too long. They are counted
+    /// again.
+    fn turn_back(&mut self, until: Minute) {
+        for (steps, range) in self.history.steps.iter_mut().zip(levels(MINUTES_MAX, until)) {
+            steps.retain(|minute, _| *minute < range.end);
+        }
+        (self.history.until, self.history.read_at) = (until, 0);
+        (self.began, self.from, self.is_cut) = (self.began.min(until), until, false);
+    }
+
+    /// All of its time in as few parts as possible, the newest first.
+    pub fn whole(&self) -> impl Iterator<Item = Part> + use<> {
+        let levels = levels(MINUTES_MAX, self.history.until).into_iter().zip(LEVELS);
+        let parts =
+            levels.map(|(range, (step, _))| Part { start: range.start, end: range.end, step });
+        parts.filter(|part| part.start < part.end)
+    }
+
+    /// The same in parts of at most a day.
+    fn days(&self) -> impl Iterator<Item = Part> {
+        self.whole().flat_map(|Part { start, end, step }| {
+            let starts = (start..end).step_by(DAY as usize).rev();
+            starts.map(move |start| Part { start, end: end.min(start.saturating_add(DAY)), step })
+        })
+    }
+
+    /// The next part of the past to count.
+    pub fn past(&self) -> Option<Part> {
+        self.days().find(|part| part.start < self.from).filter(|_| self.is_backfilling())
+    }
+
+    /// Takes the requests in each step of a part. A step that now has fewer than before stays as it
+    /// is, because its spans have expired.
+    pub fn count(&mut self, part: &Part, outcomes: impl IntoIterator<Item = Outcome>) {
+        let Some(level) = LEVELS.iter().position(|(step, _)| *step == part.step) else { return };
+        let steps = (part.start..part.end).step_by(part.step as usize).zip(outcomes);
+        for (minute, Outcome { good, total }) in steps.filter(|(_, outcome)| outcome.total > 0) {
+            let known = self.history.steps[level].entry(minute).or_default();
+            if total >= known.total {
+                *known = Outcome { good: good.min(total), total };
+            }
+        }
+        let [.., days] = &mut self.history.steps;
+        while days.len() > (MINUTES_MAX / DAY) as usize {
+            days.pop_first();
+        }
+        if part.end >= self.from {
+            self.from = self.from.min(part.start);
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! The stored form of a record.
+
+use std::collections::BTreeMap;
+
+use clew_rollup::Minute;
+use prost::Message;
+
+use super::Record;
+use crate::history::{History, Outcome};
+
+const VERSION: u32 = 1;
+
+#[derive(Message)]
+struct RecordMessage {
+    #[prost(uint32, tag = "1")]
+    version: u32,
+    #[prost(uint32, tag = "2")]
+    began: Minute,
+    #[prost(uint32, tag = "3")]
+    from: Minute,
+    #[prost(uint32, tag = "4")]
+    until: Minute,
+    #[prost(uint32, tag = "5")]
+    read_at: Minute,
+    #[prost(bool, tag = "6")]
+    is_cut: bool,
+    /// Minutes, hours and days.
+    #[prost(message, repeated, tag = "7")]
+    levels: Vec<LevelMessage>,
+}
+
+/// Each list has an entry for every step with requests.
+#[derive(Message)]
+struct LevelMessage {
+    /// Minutes since the start of the previous step.
+    #[prost(uint32, repeated, tag = "1")]
+    distances: Vec<u32>,
+    #[prost(uint64, repeated, tag = "2")]
+    total: Vec<u64>,
+    /// Usually a much shorter number than that of good requests.
+    #[prost(uint64, repeated, tag = "3")]
+    bad: Vec<u64>,
+}
+
+impl Record {
+    pub fn encode(&self) -> Vec<u8> {
+        let Record { history: History { ref steps, until, read_at }, began, from, is_cut } = *self;
+        let levels = steps.iter().map(LevelMessage::of).collect();
+        RecordMessage { version: VERSION, began, from, until, read_at, is_cut, levels }
+            .encode_to_vec()
+    }
+
+    /// `None` if the bytes are damaged, or from a later release.
+    pub fn decode(bytes: &[u8]) -> Option<Record> {
+        let message = RecordMessage::decode(bytes).ok().filter(|read| read.version == VERSION)?;
+        let RecordMessage { began, from, until, read_at, is_cut, levels, .. } = message;
+        let steps: Vec<_> = levels.iter().map(LevelMessage::steps).collect::<Option<_>>()?;
+        let history = History { steps: steps.try_into().ok()?, until, read_at };
+        Some(Record { history, began, from, is_cut })
+    }
+}
+
+impl LevelMessage {
+    fn of(steps: &BTreeMap<Minute, Outcome>) -> LevelMessage {
+        let (mut level, mut previous) = (LevelMessage::default(), 0);
+        for (minute, Outcome { good, total }) in steps {
+            level.distances.push(minute - previous);
+            level.total.push(*total);
+            level.bad.push(total.saturating_sub(*good));
+            previous = *minute;
+        }
+        level
+    }
+
+    fn steps(&self) -> Option<BTreeMap<Minute, Outcome>> {
+        let mut minute: Minute = 0;
+        let step = |(at, distance): (usize, &u32)| {
+            minute = minute.checked_add(*distance)?;
+            let total = *self.total.get(at)?;
+            Some((minute, Outcome { good: total.checked_sub(*self.bad.get(at)?)?, total }))
+        };
+        self.distances.iter().enumerate().map(step).collect()
+    }
+}
