@@ -98,7 +98,7 @@ def documented():
             else:
                 out[key] = (told, kind)
 
-    walk(ROOT / "services" / "clew" / "src" / "config.rs", "Config", "")
+    walk(ROOT / "services" / "wiring" / "src" / "config.rs", "Config", "")
     return out
 
 

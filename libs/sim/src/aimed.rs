@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use clew_catalog::{ReplicaId, State};
 use clew_ring::ShardId;
+use clew_wiring::Role;
 
 use crate::chaos::Chaos;
-use crate::node::{Node, Role};
+use crate::node::Node;
 
 /// How often it is looked whether the moment has come.
 const LOOK: Duration = Duration::from_millis(100);
@@ -99,7 +100,7 @@ impl Chaos {
     /// Whether a node believes that it leads a shard.
     fn leads(&self, node: &Node, shard: ShardId) -> bool {
         let Some(running) = self.cluster.running(node) else { return false };
-        let Some(handle) = running.probe.lock().ingester.clone() else { return false };
+        let Some(handle) = running.ingester() else { return false };
         handle.reports().iter().any(|report| report.shard == shard.0 && report.leads)
     }
 
@@ -191,7 +192,7 @@ impl Chaos {
         // Much may have happened meanwhile.
         let can_lose = self.cluster.can_lose_a_disk();
         if can_lose {
-            self.wipes.lock().0 += 1;
+            self.count_loss(loses);
             self.pause_now(&holders.leader);
             self.cluster.crash(loses).await;
             self.cluster.wipe(loses);
@@ -207,7 +208,8 @@ impl Chaos {
     /// Holders of a shard when one of them may lose its disk.
     fn may_lose_one(&self) -> Option<Holders> {
         let holders = self.holders()?;
-        (self.cluster.can_lose_a_disk() && self.may_lose(&holders.leader)).then_some(holders)
+        let may_lose = holders.others.iter().all(|node| self.may_lose(node));
+        (self.cluster.can_lose_a_disk() && may_lose).then_some(holders)
     }
 
     /// A replica lags until the others have purged their logs, while another one loses its disk. It
@@ -221,7 +223,7 @@ impl Chaos {
         self.set_cut(lags, &ingesters, true);
         self.sleep(self.millis(8_000, 16_000)).await;
         if self.cluster.can_lose_a_disk() {
-            self.wipes.lock().0 += 1;
+            self.count_loss(loses);
             self.cluster.crash(loses).await;
             self.cluster.wipe(loses);
             self.cluster.start(loses);

@@ -9,6 +9,7 @@ use clew_catalog::{BucketMark, ClusterId};
 use clew_node::rpc::Channel;
 use clew_node::{Process, Rng};
 use clew_storage::simulated::{SimulatedStore, Weather as BucketWeather};
+use clew_wiring::Role;
 use parking_lot::Mutex;
 
 use crate::actors::Haste;
@@ -16,7 +17,7 @@ use crate::aimed::Aimed;
 use crate::cluster::Cluster;
 use crate::journal::Journal;
 use crate::network::{Name, Weather};
-use crate::node::{Node, Role};
+use crate::node::Node;
 
 /// Faults of nodes at the same time.
 const DOWN_MAX: usize = 3;
@@ -213,7 +214,7 @@ impl Chaos {
     /// A node finds another bucket where its own should be: an empty one, as below a mount that is
     /// missing, or somebody else's. Some start so, to others it comes back so after it was away.
     async fn other_bucket(&self) {
-        let is_used = |node: &&Node| node.role != Role::Distributor;
+        let is_used = |node: &&Node| node.roles != [Role::Distributor];
         let nodes: Vec<Node> = self.cluster.present().filter(is_used).cloned().collect();
         let at = usize::try_from(self.rng.below(nodes.len() as u64)).unwrap_or(0);
         let node = &nodes[at];
@@ -258,7 +259,7 @@ impl Chaos {
 
     /// Restarts the nodes of a role in order, one after the other.
     async fn rolling(&self) {
-        let role = self.any_node().role;
+        let role = self.any_node().roles[0];
         self.journal.note(format_args!("rolling restart of {role:?}"));
         let nodes: Vec<Node> = self.cluster.of(role).cloned().collect();
         for node in nodes {
@@ -286,11 +287,16 @@ impl Chaos {
 
     pub(crate) fn may_lose(&self, node: &Node) -> bool {
         let wipes = self.wipes.lock();
-        match node.role {
-            Role::Metastore => wipes.1 == 0,
-            Role::Ingester => wipes.0 < WIPES_MAX,
-            Role::Distributor | Role::Querier | Role::Compactor => false,
-        }
+        let (is_member, has_shards) = (node.runs(Role::Metastore), node.runs(Role::Ingester));
+        (is_member || has_shards)
+            && (!is_member || wipes.1 == 0)
+            && (!has_shards || wipes.0 < WIPES_MAX)
+    }
+
+    pub(crate) fn count_loss(&self, node: &Node) {
+        let mut wipes = self.wipes.lock();
+        wipes.0 += usize::from(node.runs(Role::Ingester));
+        wipes.1 += usize::from(node.runs(Role::Metastore));
     }
 
     async fn lose_a_disk(&self) {
@@ -305,10 +311,7 @@ impl Chaos {
             }
             self.sleep(Duration::from_millis(250)).await;
         }
-        match node.role {
-            Role::Metastore => self.wipes.lock().1 += 1,
-            _ => self.wipes.lock().0 += 1,
-        }
+        self.count_loss(&node);
         self.cluster.crash(&node).await;
         self.cluster.wipe(&node);
         self.sleep(self.millis(100, 5_000)).await;

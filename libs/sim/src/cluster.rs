@@ -5,110 +5,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_catalog::{ReplicaId, State};
-use clew_compactor::SamplingConfig;
-use clew_node::config::{AutoBytes, Bytes, Span};
 use clew_node::rpc::{Channel, Pool};
 use clew_node::{Clock, Problem, Rng};
 use clew_raft::SimulatedDisk;
+use clew_wiring::Role;
 use parking_lot::Mutex;
 use tempfile::TempDir;
 
 use crate::journal::Journal;
+use crate::layout::Layout;
 use crate::network::Name;
-use crate::node::{Node, Outside, Role, Running, Settings};
+use crate::node::{Node, Outside, Running};
 use crate::time::Skew;
 
 /// Leaders of one process that openraft may end because they are superseded. It takes a rare
 /// coincidence; one that happens again and again is a defect.
 const SUPERSEDED_MAX: u64 = 2;
-
-/// How many nodes of each kind there are.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Shape {
-    /// Members of the metastore.
-    pub metastores: usize,
-    pub ingesters: usize,
-    pub distributors: usize,
-    pub queriers: usize,
-    pub compactors: usize,
-    pub shards: u32,
-    /// Ingesters, and as many compactors, that may join later on.
-    pub spares: usize,
-}
-
-impl Shape {
-    /// What seeds are run with: enough of everything.
-    pub const USUAL: Shape = Shape {
-        metastores: 3,
-        ingesters: 4,
-        distributors: 2,
-        queriers: 2,
-        compactors: 2,
-        shards: 16,
-        spares: 1,
-    };
-
-    /// Fewer shards, so that more happens to each.
-    pub const SMALL: Shape = Shape { shards: 4, ..Shape::USUAL };
-
-    fn roles(&self) -> impl Iterator<Item = (Role, usize)> {
-        [
-            (Role::Metastore, self.metastores),
-            (Role::Ingester, self.ingesters + self.spares),
-            (Role::Distributor, self.distributors),
-            (Role::Querier, self.queriers),
-            (Role::Compactor, self.compactors + self.spares),
-        ]
-        .into_iter()
-    }
-}
-
-/// The settings of a simulated cluster: what takes an hour in production takes a minute here. How
-/// often raft's leaders show that they are alive is production's, or the least that it allows.
-pub(crate) fn settings(shape: &Shape, heartbeat: Span) -> Settings {
-    let members = (0..shape.metastores).map(|at| format!("meta-{at}:9095")).collect();
-    let metastore = clew_metastore::Config {
-        members,
-        shards: shape.shards,
-        snapshot_commands: 60,
-        raft_heartbeat: heartbeat,
-        dead_after: Span::seconds(20),
-        ..clew_metastore::Config::default()
-    };
-    let mut ingester = clew_ingester::Config::default();
-    ingester.flush.spans_max = 400;
-    ingester.flush.age_max = Span::seconds(12);
-    ingester.flush.zstd_level = 1;
-    ingester.raft_heartbeat = heartbeat;
-    let querier = clew_querier::Config {
-        multitenancy_enabled: true,
-        view_age_max: Span::seconds(10),
-        query_timeout: Span::seconds(20),
-        concurrent_queries_max: crate::noisy::AT_ONCE,
-        cache_bytes: AutoBytes::Bytes(64 << 20),
-        filter_cache_bytes: Bytes::mebi(64),
-        ..clew_querier::Config::default()
-    };
-    let compactor = clew_compactor::Config {
-        poll_interval: Span::seconds(2),
-        lease: Span::seconds(10),
-        fan_in: 4,
-        window: Span::seconds(40),
-        settle: Span::seconds(5),
-        grace: Span::seconds(60),
-        orphan_interval: Span::seconds(20),
-        zstd_level: 1,
-        trace_horizon: ingester.trace_horizon,
-        sampling: SamplingConfig {
-            rules: crate::sampled::RULES.map(str::to_owned).to_vec(),
-            traces_per_hour_min: 0,
-            ..SamplingConfig::default()
-        },
-        ..clew_compactor::Config::default()
-    };
-    let distributor = clew_distributor::Config::default();
-    Settings { metastore, ingester, distributor, querier, compactor }
-}
 
 /// The nodes, those that run and those that do not.
 pub(crate) struct Cluster {
@@ -126,9 +38,9 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// The nodes of a shape, none of which runs.
+    /// The nodes of a layout, none of which runs.
     pub(crate) fn new(
-        shape: &Shape,
+        layout: Layout,
         outside: Outside,
         clock: Clock,
         journal: Journal,
@@ -137,17 +49,17 @@ impl Cluster {
         let folder = tempfile::tempdir()?;
         let mut nodes = Vec::new();
         let mut absent = BTreeSet::new();
-        for (role, count) in shape.roles() {
-            for at in 0..count {
-                let name: Name = format!("{}-{at}", role.name()).into();
+        for group in layout.groups() {
+            for at in 0..group.count + group.spares {
+                let name: Name = format!("{}-{at}", group.name).into();
                 let own = folder.path().join(&*name);
                 std::fs::create_dir_all(&own)?;
-                if matches!(role, Role::Ingester | Role::Compactor) && at + shape.spares >= count {
+                if at >= group.count {
                     absent.insert(name.clone());
                 }
                 nodes.push(Node {
                     name,
-                    role,
+                    roles: group.roles,
                     zone: format!("zone-{}", at % 3),
                     disk: SimulatedDisk::new(Rng::seeded(rng.next_u64())),
                     folder: own,
@@ -160,14 +72,9 @@ impl Cluster {
         Ok(Cluster { outside, nodes, clock, journal, rng, running, absent, wiped, _folder: folder })
     }
 
-    /// Where clients reach the nodes of a role.
-    pub(crate) fn addrs(&self, role: Role) -> Vec<String> {
-        self.of(role).map(Node::client_addr).collect()
-    }
-
     /// The nodes of a role that are part of the cluster.
     pub(crate) fn of(&self, role: Role) -> impl Iterator<Item = &Node> {
-        self.present().filter(move |node| node.role == role)
+        self.present().filter(move |node| node.runs(role))
     }
 
     /// The nodes that are part of the cluster, whether they run or not.
@@ -326,9 +233,8 @@ impl Cluster {
     /// The members of the metastore that run.
     pub(crate) fn members(&self) -> Vec<(Name, clew_metastore::Metastore)> {
         let running = self.running.lock();
-        let member = |(name, running): (&Name, &Running)| {
-            Some((name.clone(), running.probe.lock().metastore.clone()?))
-        };
+        let member =
+            |(name, running): (&Name, &Running)| Some((name.clone(), running.metastore()?));
         running.iter().filter_map(member).collect()
     }
 

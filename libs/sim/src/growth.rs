@@ -10,9 +10,10 @@ use clew_metastore_client::MetastoreClient;
 use clew_model::ErrorKind;
 use clew_node::Problem;
 use clew_ring::NodeId;
+use clew_wiring::Role;
 
 use crate::chaos::Chaos;
-use crate::node::{Node, Role};
+use crate::node::Node;
 
 /// Ingesters that stay: a shard needs three.
 const INGESTERS_MIN: usize = 3;
@@ -59,6 +60,7 @@ impl Chaos {
         };
         let mut able = may_leave(Role::Ingester, INGESTERS_MIN);
         able.extend(may_leave(Role::Compactor, 1));
+        able.retain(|node| !node.runs(Role::Metastore));
         let Some(node) = self.any_of(able) else { return };
         // One at a time, and never when others are in trouble: a drain needs all that stay.
         if self.down() > 0 || self.is_any_draining() {

@@ -19,6 +19,7 @@ mod growth;
 mod http_client;
 mod invariants;
 mod journal;
+mod layout;
 mod ledger;
 mod network;
 mod node;
@@ -31,21 +32,7 @@ mod shrink;
 mod stalled;
 mod time;
 
-// The wiring of the binary, which has no library to depend on: the same files.
-#[allow(dead_code, reason = "the binary uses all of it")]
-#[path = "../../../services/clew/src/beat.rs"]
-mod beat;
-#[path = "../../../services/clew/src/inside.rs"]
-mod inside;
-#[path = "../../../services/clew/src/ownership.rs"]
-mod ownership;
-#[allow(dead_code, reason = "the binary uses all of it")]
-#[path = "../../../services/clew/src/router.rs"]
-mod router;
-#[path = "../../../services/clew/src/topology.rs"]
-mod topology;
-
-pub use cluster::Shape;
+pub use layout::Layout;
 pub use planted::{PLANTED, WITHIN};
 pub use run::{Options, Report, run};
 pub use shrink::smallest;

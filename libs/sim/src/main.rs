@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use clap::Parser;
-use clew_sim::{Options, PLANTED, Report, Shape, run, smallest};
+use clew_sim::{Layout, Options, PLANTED, Report, run, smallest};
 
 // As in production; a sixth of the time is spent on memory.
 #[global_allocator]
@@ -33,6 +33,9 @@ struct Args {
     /// How long things go wrong in each run, in virtual seconds.
     #[arg(long, default_value_t = 180)]
     seconds: u64,
+    /// How the roles are spread over processes. By default, the seed decides.
+    #[arg(long, value_enum)]
+    layout: Option<Layout>,
     /// Four shards rather than sixteen.
     #[arg(long)]
     small: bool,
@@ -75,7 +78,8 @@ fn main() -> ExitCode {
     let options = |seed, shows| Options {
         seed,
         chaos: Duration::from_secs(args.seconds),
-        shape: if args.small { Shape::SMALL } else { Shape::USUAL },
+        layout: args.layout.unwrap_or(Layout::of(seed)),
+        shards: if args.small { 4 } else { 16 },
         shows,
         planted: args.planted.clone(),
         only: args.only.clone().map(|only| only.0),

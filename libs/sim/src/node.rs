@@ -1,31 +1,20 @@
-//! One simulated process: a role built from its settings and a simulated world, wired as the binary
-//! wires it, started, stopped in order, or ended where it is.
+//! One simulated process: the server that the binary runs, on a simulated platform.
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
-use clew_catalog::{FeatureRange, RegisterNode, Roles, SharedTopology};
-use clew_metastore_client::MetastoreClient;
-use clew_model::ErrorKind;
-use clew_node::rpc::{Channel, Pool};
-use clew_node::{Clock, CpuTime, Deps, Metrics, Problem, Process, ReadBudget, Rng, Stop, Tasks};
-use clew_proto::metastore::v1::HeartbeatRequest;
-use clew_raft::{Host, LogStore, SimulatedDisk};
-use clew_ring::NodeId;
+use axum::Router;
+use clew_node::rpc::Pool;
+use clew_node::{Clock, CpuTime, Deps, Metrics, Process, ReadBudget, Rng, Stop, Tasks};
+use clew_raft::{LogStore, SimulatedDisk};
 use clew_storage::Bucket;
 use clew_storage::simulated::SimulatedStore;
+use clew_wiring::{Config, Error, Platform, Role, Server, Stages};
 use parking_lot::Mutex;
-use tokio::sync::watch;
-use tonic::service::RoutesBuilder;
 
-use crate::inside::Inside;
 use crate::network::{Name, Network};
-use crate::ownership::Ownership;
 use crate::raft_link::RaftLink;
-use crate::router::ClusterRouter;
 use crate::time::{NoProcessorTime, Skew, clock};
-use crate::{beat, topology};
 
 /// Cores that every node says it has.
 const CORES: usize = 4;
@@ -33,74 +22,21 @@ const CORES: usize = 4;
 /// The memory of a simulated node, in bytes.
 const MEMORY: u64 = 1 << 30;
 
-/// How long the way down may take before the process ends all the same, as in the binary.
-const DRAIN_MAX: Duration = Duration::from_secs(30);
-
-/// Between two attempts to join the cluster, as in the binary.
-const JOIN_DELAY: Duration = Duration::from_millis(500);
-
-/// How long a process waits for the bucket's answer, as in the binary.
-const BUCKET_ANSWERS: Duration = Duration::from_secs(5);
-
-/// How long the members of the metastore may take to agree on another leader, as in the binary.
-const HAND_OVER_MAX: Duration = Duration::from_secs(4);
-
-/// What a node does. Each does one thing.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Role {
-    Metastore,
-    Ingester,
-    Distributor,
-    Querier,
-    Compactor,
-}
-
-impl Role {
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Role::Metastore => "meta",
-            Role::Ingester => "ing",
-            Role::Distributor => "dist",
-            Role::Querier => "query",
-            Role::Compactor => "comp",
-        }
-    }
-
-    fn announced(self) -> Roles {
-        Roles::default().with(match self {
-            Role::Metastore => Roles::METASTORE,
-            Role::Ingester => Roles::INGESTER,
-            Role::Distributor => Roles::DISTRIBUTOR,
-            Role::Querier => Roles::QUERIER,
-            Role::Compactor => Roles::COMPACTOR,
-        })
-    }
-}
-
-/// The settings of all roles: those of production, with times that fit into some minutes.
-#[derive(Debug, Clone)]
-pub(crate) struct Settings {
-    pub(crate) metastore: clew_metastore::Config,
-    pub(crate) ingester: clew_ingester::Config,
-    pub(crate) distributor: clew_distributor::Config,
-    pub(crate) querier: clew_querier::Config,
-    pub(crate) compactor: clew_compactor::Config,
-}
-
 /// What is outside of a node and outlives its processes.
 #[derive(Clone)]
 pub(crate) struct Outside {
     pub(crate) began: tokio::time::Instant,
     pub(crate) network: Network,
     pub(crate) store: SimulatedStore,
-    pub(crate) settings: Settings,
+    /// What the settings of all nodes have in common.
+    pub(crate) settings: Config,
 }
 
 /// A node, whether its process runs or not.
 #[derive(Clone)]
 pub(crate) struct Node {
     pub(crate) name: Name,
-    pub(crate) role: Role,
+    pub(crate) roles: &'static [Role],
     pub(crate) zone: String,
     pub(crate) disk: SimulatedDisk,
     /// For the few small files next to the log.
@@ -114,18 +50,66 @@ impl Node {
         format!("{}:9095", self.name)
     }
 
-    /// Where clients reach it.
-    pub(crate) fn client_addr(&self) -> String {
-        format!("{}:80", self.name)
+    /// Where clients send spans.
+    pub(crate) fn otlp_addr(&self) -> String {
+        format!("{}:4318", self.name)
+    }
+
+    /// Where clients send queries.
+    pub(crate) fn http_addr(&self) -> String {
+        format!("{}:3200", self.name)
+    }
+
+    pub(crate) fn runs(&self, role: Role) -> bool {
+        self.roles.contains(&role)
+    }
+
+    fn config(&self, outside: &Outside) -> Config {
+        let mut config = outside.settings.clone();
+        config.roles = self.roles.to_vec();
+        config.data_dir = self.folder.display().to_string();
+        config.rpc_addr = self.rpc_addr();
+        config.node.name = self.name.to_string();
+        config.node.zone = self.zone.clone();
+        config
+    }
+
+    fn deps(&self, outside: &Outside, rng: Rng) -> Deps {
+        let (clock, metrics) = (clock(outside.began, self.skew.clone()), Metrics::new());
+        Deps {
+            memory: MEMORY,
+            reads: ReadBudget::new(MEMORY / 4, CORES * 4, &clock, &metrics),
+            clock,
+            rng,
+            tasks: Tasks::new(CORES * 2),
+            cpu: CpuTime::new(NoProcessorTime, &metrics),
+            metrics,
+        }
+    }
+
+    fn platform(&self, outside: &Outside, config: &Config, deps: &Deps) -> Platform {
+        let (network, from, clock) =
+            (outside.network.clone(), self.name.clone(), deps.clock.clone());
+        Platform {
+            cores: CORES,
+            pool: Pool::over(network.connector(&from)),
+            transport: Box::new(move |addresses| {
+                let (network, from, clock) = (network.clone(), from.clone(), clock.clone());
+                Arc::new(RaftLink { network, from, addresses, clock })
+            }),
+            log: config.has_log().then(|| LogStore::simulated(&self.disk, deps)),
+            disk: None,
+            bucket: Bucket::simulated(&outside.store, &self.name, deps),
+            outside: None,
+            stages: Stages::default(),
+        }
     }
 }
 
 /// What is known of a process from outside.
 #[derive(Default)]
 pub(crate) struct Probe {
-    pub(crate) metastore: Option<clew_metastore::Metastore>,
-    pub(crate) ingester: Option<clew_ingester::Handle>,
-    pub(crate) store: Option<Arc<LogStore>>,
+    pub(crate) server: Option<Arc<Server>>,
     pub(crate) metrics: Option<Metrics>,
     pub(crate) ready: bool,
     /// Why it ended by itself.
@@ -150,9 +134,17 @@ impl Running {
         process.spawn(async move {
             let probe = own.probe.clone();
             let ended = Box::pin(run(node, outside, own)).await;
-            probe.lock().ended = Some(ended);
+            probe.lock().ended = Some(ended.map_err(|error| error.to_string()));
         });
         running
+    }
+
+    pub(crate) fn metastore(&self) -> Option<clew_metastore::Metastore> {
+        self.probe.lock().server.as_ref()?.metastore().cloned()
+    }
+
+    pub(crate) fn ingester(&self) -> Option<clew_ingester::Handle> {
+        self.probe.lock().server.as_ref()?.ingester().cloned()
     }
 
     /// How often it counted a replica that stopped without being asked to: over an error, and as a
@@ -183,397 +175,39 @@ impl Running {
     }
 }
 
-/// Two groups of tasks that end one after the other, as in the binary.
-struct Phase {
-    stop: Stop,
-    tasks: Tasks,
-}
-
-impl Phase {
-    fn new() -> Phase {
-        Phase { stop: Stop::new(), tasks: Tasks::new(1) }
-    }
-
-    async fn end(&self) {
-        self.stop.stop();
-        self.tasks.finish().await;
-    }
-}
-
-async fn run(node: Node, outside: Outside, own: Running) -> Result<(), String> {
-    let metrics = Metrics::new();
-    own.probe.lock().metrics = Some(metrics.clone());
-    let clock = clock(outside.began, node.skew.clone());
-    let deps = Deps {
-        memory: MEMORY,
-        reads: ReadBudget::new(MEMORY / 4, CORES * 4, &clock, &metrics),
-        clock,
-        rng: own.process.rng(),
-        tasks: Tasks::new(CORES * 2),
-        cpu: CpuTime::new(NoProcessorTime, &metrics),
-        metrics,
+async fn run(node: Node, outside: Outside, own: Running) -> Result<(), Error> {
+    let (config, deps) = (node.config(&outside), node.deps(&outside, own.process.rng()));
+    own.probe.lock().metrics = Some(deps.metrics.clone());
+    let platform = node.platform(&outside, &config, &deps);
+    let server = Arc::new(clew_wiring::build(config.clone(), deps, platform).await?);
+    own.probe.lock().server = Some(server.clone());
+    let network = &outside.network;
+    let serve = |addr, router: Option<Router>| {
+        if let Some(router) = router {
+            network.serve(addr, node.name.clone(), own.process.clone(), router);
+        }
     };
-    let wiring = Wiring::new(node, outside, own, deps);
+    serve(node.rpc_addr(), config.has_internal_port().then(|| server.internal_router()));
+    if let Some(host) = server.host() {
+        network.serve_raft(node.rpc_addr(), node.name.clone(), own.process.clone(), host.clone());
+    }
     let serving = async {
-        wiring.serve().await?;
-        wiring.own.probe.lock().ready = true;
-        std::future::pending::<Result<(), String>>().await
+        let started = server.start().await?;
+        serve(node.http_addr(), started.queries);
+        server.ready().await?;
+        serve(node.otlp_addr(), started.otlp);
+        own.probe.lock().ready = true;
+        std::future::pending().await
     };
     let ended = tokio::select! {
         biased;
-        () = wiring.own.leave.stopped() => Ok(()),
-        () = wiring.restart.stopped() => Err("it wants to be started again".to_owned()),
-        failed = wiring.log_failed() => Err(failed),
+        () = own.leave.stopped() => Ok(()),
+        error = server.failed() => Err(error),
         failed = serving => failed,
     };
-    wiring.own.probe.lock().ready = false;
-    wiring.leaving.stop();
-    let clock = wiring.deps.clock.clone();
-    // A failed log takes the process down at once: its writes are refused by now.
-    if ended.is_ok() {
-        // Whether it was done or took too long, it ends now.
-        let _ = clock.timeout(DRAIN_MAX, wiring.down()).await;
-    }
-    if let Some(store) = &wiring.store {
-        store.close();
-    }
+    own.probe.lock().ready = false;
+    server.shut_down().await;
     ended
-}
-
-/// A process while it runs.
-struct Wiring {
-    node: Node,
-    outside: Outside,
-    own: Running,
-    deps: Deps,
-    pool: Pool,
-    bucket: Bucket,
-    ownership: Option<Ownership>,
-    topology: watch::Sender<SharedTopology>,
-    store: Option<Arc<LogStore>>,
-    host: Option<Host>,
-    members: Vec<String>,
-    /// What runs besides the roles, and ends after them.
-    beside: Phase,
-    logs: Phase,
-    leaving: Stop,
-    /// A role requests a restart of the process.
-    restart: Stop,
-}
-
-impl Wiring {
-    fn new(node: Node, outside: Outside, own: Running, deps: Deps) -> Wiring {
-        let topology = watch::Sender::new(SharedTopology::default());
-        let pool = Pool::over(outside.network.connector(&node.name));
-        let has_log = matches!(node.role, Role::Metastore | Role::Ingester);
-        let store = has_log.then(|| LogStore::simulated(&node.disk, &deps));
-        own.probe.lock().store = store.clone();
-        let host = store.clone().map(|store| {
-            let addresses = topology::addresses(topology.subscribe());
-            let (network, from) = (outside.network.clone(), node.name.clone());
-            let link = RaftLink { network, from, addresses, clock: deps.clock.clone() };
-            Host::new(store, Arc::new(link), deps.clone())
-        });
-        let bucket = Bucket::simulated(&outside.store, &node.name, &deps);
-        let ownership = (node.role != Role::Distributor).then(|| {
-            let (clock, addr) = (deps.clock.clone(), node.rpc_addr());
-            let writes = node.role != Role::Querier;
-            Ownership::new(&bucket, clock, &addr, writes, topology.subscribe())
-        });
-        let bucket = match &ownership {
-            Some(ownership) => bucket.owned_by(Arc::new(ownership.clone())),
-            None => bucket,
-        };
-        let members = outside.settings.metastore.members.clone();
-        let (beside, logs, leaving) = (Phase::new(), Phase::new(), Stop::new());
-        Wiring {
-            node,
-            outside,
-            own,
-            deps,
-            pool,
-            bucket,
-            ownership,
-            topology,
-            store,
-            host,
-            members,
-            beside,
-            logs,
-            leaving,
-            restart: Stop::new(),
-        }
-    }
-
-    async fn log_failed(&self) -> String {
-        match &self.store {
-            Some(store) => {
-                let mut failed = store.failed();
-                let reason = failed.wait_for(Option::is_some).await;
-                reason.ok().and_then(|reason| reason.clone()).unwrap_or_default()
-            }
-            None => std::future::pending().await,
-        }
-    }
-
-    /// Builds the role and lets it work.
-    async fn serve(&self) -> Result<(), String> {
-        let inside = Inside::new();
-        let network = &self.outside.network;
-        let own = self.own.process.clone();
-        if let Some(host) = &self.host {
-            let (addr, name) = (self.node.rpc_addr(), self.node.name.clone());
-            network.serve(addr.clone(), name.clone(), own.clone(), inside.router());
-            network.serve_raft(addr, name, own.clone(), host.clone());
-        }
-        let mut routes = RoutesBuilder::default();
-        let here = self.metastore(&inside, &mut routes).await?;
-        let (metastore, watched) = match here {
-            Some(here) => (here.clone(), vec![here]),
-            None => {
-                let members = self.members.iter().map(|addr| self.pool.get(addr));
-                let members = members.collect::<Result<Vec<_>, _>>().map_err(|e| e.to_string())?;
-                (Channel::first_of(members.clone()), members)
-            }
-        };
-        if let Some(ownership) = &self.ownership {
-            ownership.set_metastore(metastore.clone());
-        }
-        let (clock, stop) = (self.deps.clock.clone(), self.beside.stop.clone());
-        let following =
-            topology::follow(watched, clock.clone(), self.topology.clone(), stop.clone());
-        self.beside.tasks.spawn(following);
-        let ingester = match self.node.role {
-            Role::Ingester => Some(self.ingester(&metastore, &inside, routes).await?),
-            _ => {
-                self.register(&metastore).await?;
-                None
-            }
-        };
-        self.front(&metastore)?;
-        let beat = HeartbeatRequest {
-            node: self.node.name.to_string(),
-            addr: self.node.rpc_addr(),
-            features: Some(clew_proto::metastore::v1::FeatureRange {
-                oldest: FeatureRange::OURS.oldest.0,
-                newest: FeatureRange::OURS.newest.0,
-            }),
-            ..HeartbeatRequest::default()
-        };
-        let leaving = self.leaving.clone();
-        let register = self.registration()?;
-        // Its disk is simulated, and has no size.
-        let signs = beat::Signs { beat, data_dir: PathBuf::new() };
-        let beats = beat::run(signs, metastore, register, ingester.clone(), clock, leaving, stop);
-        self.beside.tasks.spawn(beats);
-        let is_read_back = async {
-            match ingester {
-                Some(ingester) => ingester.ready().await.map_err(|error| error.to_string()),
-                None => Ok(()),
-            }
-        };
-        futures::try_join!(self.check_bucket(), is_read_back)?;
-        Ok(())
-    }
-
-    async fn check_bucket(&self) -> Result<(), String> {
-        let Some(ownership) = &self.ownership else { return Ok(()) };
-        ownership.begin(BUCKET_ANSWERS).await.map_err(|error| error.to_string())?;
-        self.beside.tasks.spawn(ownership.clone().run(self.beside.stop.clone()));
-        Ok(())
-    }
-
-    async fn metastore(
-        &self,
-        inside: &Inside,
-        routes: &mut RoutesBuilder,
-    ) -> Result<Option<Channel>, String> {
-        let Some(host) = self.host.as_ref().filter(|_| self.node.role == Role::Metastore) else {
-            return Ok(None);
-        };
-        let parts = clew_metastore::Parts {
-            host: host.clone(),
-            pool: self.pool.clone(),
-            addr: self.node.rpc_addr(),
-            members: self.members.clone(),
-            cores: CORES,
-            features: FeatureRange::OURS,
-            stop: self.beside.stop.clone(),
-            bucket: self.bucket.clone(),
-            data_dir: self.node.folder.clone(),
-            restart: self.restart.clone(),
-        };
-        let config = self.outside.settings.metastore.clone();
-        let vacant = config.look(&self.deps, &parts).await.map_err(|error| error.to_string())?;
-        if let Some(vacant) = vacant {
-            let mut routes = RoutesBuilder::default();
-            routes.add_service(vacant.server());
-            inside.put(routes.routes());
-            vacant.wait().await;
-        }
-        let built = config.build(self.deps.clone(), parts).await;
-        let metastore = built.map_err(|error| error.to_string())?;
-        self.own.probe.lock().metastore = Some(metastore.clone());
-        routes.add_service(metastore.server());
-        routes.add_service(metastore.cluster_server());
-        routes.add_service(metastore.member_server());
-        routes.add_service(metastore.compaction_server());
-        routes.add_service(metastore.catalog_server());
-        inside.put(routes.clone().routes());
-        metastore.form().await.map_err(|error| error.to_string())?;
-        let (controller, stop) = (metastore.clone(), self.beside.stop.clone());
-        self.beside.tasks.spawn(async move { controller.run(stop).await });
-        let mut own = RoutesBuilder::default();
-        own.add_service(metastore.server());
-        own.add_service(metastore.cluster_server());
-        own.add_service(metastore.compaction_server());
-        Ok(Some(Channel::local(own.routes())))
-    }
-
-    async fn ingester(
-        &self,
-        metastore: &Channel,
-        inside: &Inside,
-        mut routes: RoutesBuilder,
-    ) -> Result<clew_ingester::Handle, String> {
-        let host = self.host.clone().ok_or("an ingester has a log")?;
-        let ingester = loop {
-            let parts = clew_ingester::Parts {
-                host: host.clone(),
-                bucket: self.bucket.clone(),
-                metastore: metastore.clone(),
-                node: self.id()?,
-                addr: self.node.rpc_addr(),
-                zone: self.node.zone.clone(),
-                data_dir: self.node.folder.clone(),
-                roles: self.node.role.announced(),
-                cores: CORES,
-                topology: self.topology.subscribe(),
-            };
-            match self.outside.settings.ingester.clone().build(self.deps.clone(), parts).await {
-                Ok(ingester) => break ingester,
-                Err(error) if error.kind() == ErrorKind::Unavailable => {
-                    self.deps.clock.sleep(JOIN_DELAY).await;
-                }
-                Err(error) => return Err(error.to_string()),
-            }
-        };
-        routes.add_service(ingester.server());
-        inside.put(routes.clone().routes());
-        self.pool.set_here(&self.node.rpc_addr(), Channel::local(routes.routes()));
-        let handle = ingester.handle();
-        self.own.probe.lock().ingester = Some(handle.clone());
-        self.logs.tasks.spawn(ingester.run(self.logs.stop.clone()));
-        Ok(handle)
-    }
-
-    /// Tells the metastore of a node that holds no shards.
-    async fn register(&self, metastore: &Channel) -> Result<(), String> {
-        loop {
-            match self.register_once(metastore).await {
-                Ok(()) => return Ok(()),
-                Err(problem) if problem.kind == ErrorKind::Unavailable => {
-                    self.deps.clock.sleep(JOIN_DELAY).await;
-                }
-                Err(problem) => return Err(problem.to_string()),
-            }
-        }
-    }
-
-    async fn register_once(&self, metastore: &Channel) -> Result<(), Problem> {
-        let node = self.registration();
-        let node = node.map_err(|error| Problem::new(ErrorKind::Invalid, "node", error))?;
-        let catalog = MetastoreClient::new(metastore.clone(), self.deps.clock.clone());
-        Ok(catalog.apply(node).await?)
-    }
-
-    /// This node, as the metastore shall know it.
-    fn registration(&self) -> Result<RegisterNode, String> {
-        Ok(RegisterNode {
-            node: self.id()?,
-            addr: self.node.rpc_addr(),
-            zone: self.node.zone.clone(),
-            capacity: u32::try_from(CORES).unwrap_or(1),
-            roles: self.node.role.announced(),
-            features: FeatureRange::OURS,
-        })
-    }
-
-    /// Builds what clients talk to, and what works on its own.
-    fn front(&self, metastore: &Channel) -> Result<(), String> {
-        let settings = self.outside.settings.clone();
-        let horizon = settings.ingester.trace_horizon;
-        let router = || {
-            let (topology, addr) = (self.topology.subscribe(), self.node.rpc_addr());
-            let (pool, clock) = (self.pool.clone(), self.deps.clock.clone());
-            Arc::new(ClusterRouter::new(topology, pool, &addr, None, horizon.0, clock))
-        };
-        let routes = match self.node.role {
-            Role::Metastore | Role::Ingester => return Ok(()),
-            Role::Distributor => {
-                let parts =
-                    clew_distributor::Parts { router: router(), multitenancy_enabled: true };
-                let built = settings.distributor.build(self.deps.clone(), parts);
-                built.map_err(|error| error.to_string())?.router()
-            }
-            Role::Querier => {
-                let parts = clew_querier::Parts {
-                    metastore: metastore.clone(),
-                    shards: router(),
-                    bucket: self.bucket.clone(),
-                    version: clew_querier::VersionInfo::default(),
-                    outside: None,
-                };
-                let built = settings.querier.build(self.deps.clone(), parts);
-                let querier = built.map_err(|error| error.to_string())?;
-                let (worker, stop) = (querier.clone(), self.beside.stop.clone());
-                self.beside.tasks.spawn(async move { worker.run(stop).await });
-                let mut routes = RoutesBuilder::default();
-                routes.add_service(querier.block_server());
-                let (addr, name) = (self.node.rpc_addr(), self.node.name.clone());
-                let inside = routes.routes().into_axum_router();
-                self.outside.network.serve(addr, name, self.own.process.clone(), inside);
-                querier.router()
-            }
-            Role::Compactor => {
-                let parts = clew_compactor::Parts {
-                    metastore: metastore.clone(),
-                    bucket: self.bucket.clone(),
-                    node: self.id()?,
-                    topology: self.topology.subscribe(),
-                };
-                let built = settings.compactor.build(self.deps.clone(), parts);
-                let compactor = built.map_err(|error| error.to_string())?;
-                self.beside.tasks.spawn(compactor.run(self.beside.stop.clone()));
-                return Ok(());
-            }
-        };
-        let (addr, name) = (self.node.client_addr(), self.node.name.clone());
-        self.outside.network.serve(addr, name, self.own.process.clone(), routes);
-        Ok(())
-    }
-
-    fn id(&self) -> Result<NodeId, String> {
-        NodeId::parse(&self.node.name).map_err(|error| error.to_string())
-    }
-
-    async fn down(&self) {
-        let (ingester, metastore) = {
-            let probe = self.own.probe.lock();
-            (probe.ingester.clone(), probe.metastore.clone())
-        };
-        if let Some(ingester) = ingester {
-            ingester.step_down().await;
-        }
-        if let Some(metastore) = metastore {
-            metastore.step_down(HAND_OVER_MAX).await;
-        }
-        self.logs.end().await;
-        self.beside.end().await;
-        if let Some(host) = &self.host {
-            host.shutdown().await;
-        }
-    }
 }
 
 /// The wall clock that clients have.

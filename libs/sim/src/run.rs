@@ -11,17 +11,19 @@ use clew_node::rpc::Channel;
 use clew_node::{Process, Rng, Stop};
 use clew_raft::GroupOptions;
 use clew_storage::simulated::SimulatedStore;
+use clew_wiring::Role;
 use parking_lot::Mutex;
 
 use crate::actors::{Actors, Haste, QUERIES, Tally};
 use crate::chaos::Chaos;
-use crate::cluster::{Cluster, Shape, settings};
+use crate::cluster::Cluster;
 use crate::http_client::HttpClient;
 use crate::invariants::Rules;
 use crate::journal::{Journal, Polls};
+use crate::layout::{Layout, settings};
 use crate::ledger::Ledger;
 use crate::network::{Name, Network};
-use crate::node::{Node, Outside, Role, outside_clock};
+use crate::node::{Node, Outside, outside_clock};
 use crate::planted::shown_by;
 use crate::sampled::SAMPLED;
 
@@ -73,8 +75,9 @@ pub struct Options {
     pub seed: u64,
     /// How long things go wrong, in virtual time.
     pub chaos: Duration,
-    /// The nodes.
-    pub shape: Shape,
+    pub layout: Layout,
+    /// With fewer shards, more happens to each.
+    pub shards: u32,
     /// Whether every event is printed.
     pub shows: bool,
     /// A planted defect that should be found.
@@ -87,7 +90,15 @@ impl Options {
     /// The usual run of a seed.
     pub fn of(seed: u64) -> Options {
         let chaos = Duration::from_secs(180);
-        Options { seed, chaos, shape: Shape::USUAL, shows: false, planted: None, only: None }
+        Options {
+            seed,
+            chaos,
+            layout: Layout::of(seed),
+            shards: 16,
+            shows: false,
+            planted: None,
+            only: None,
+        }
     }
 }
 
@@ -150,9 +161,9 @@ async fn simulate(options: &Options, polls: Polls) -> std::io::Result<Report> {
         began,
         network: network.clone(),
         store: SimulatedStore::default(),
-        settings: settings(&options.shape, heartbeat(options)),
+        settings: settings(options.layout, options.shards, heartbeat(options)),
     };
-    let cluster = Cluster::new(&options.shape, outside, clock.clone(), journal.clone(), fork())?;
+    let cluster = Cluster::new(options.layout, outside, clock.clone(), journal.clone(), fork())?;
     let cluster = Arc::new(cluster);
     let name: Name = "client".into();
     let actors = Actors {
@@ -160,8 +171,8 @@ async fn simulate(options: &Options, polls: Polls) -> std::io::Result<Report> {
         ledger: Ledger::default(),
         journal: journal.clone(),
         rng: fork(),
-        distributors: cluster.addrs(Role::Distributor),
-        queriers: cluster.addrs(Role::Querier),
+        distributors: cluster.of(Role::Distributor).map(Node::otlp_addr).collect(),
+        queriers: cluster.of(Role::Querier).map(Node::http_addr).collect(),
         tally: Arc::default(),
         haste: Haste::default(),
     };
@@ -285,8 +296,11 @@ impl Scene {
         self.check_logs();
         self.check_members();
         self.check_deletions().await;
-        for querier in &self.actors.queriers {
-            self.actors.crowd(querier).await;
+        // Without calls to other nodes, searches take no virtual time, so none of them waits.
+        if self.cluster.nodes.len() > 1 {
+            for querier in &self.actors.queriers {
+                self.actors.crowd(querier).await;
+            }
         }
     }
 
@@ -372,10 +386,17 @@ impl Scene {
     fn check_logs(&self) {
         for node in self.cluster.of(Role::Ingester) {
             let groups = self.cluster.running(node).and_then(|running| {
-                let store = running.probe.lock().store.clone()?;
-                Some(store.groups_on_disk().ok()?.len())
+                let server = running.probe.lock().server.clone()?;
+                Some(
+                    server
+                        .log()?
+                        .groups_on_disk()
+                        .ok()?
+                        .len()
+                        .saturating_sub(node.runs(Role::Metastore).into()),
+                )
             });
-            let (groups, entries) = (groups.unwrap_or(0), node.disk.log_entries());
+            let (groups, entries) = (groups.unwrap_or(0), node.disk.shard_entries());
             if entries > groups * ENTRIES_LEFT_MAX {
                 self.journal.violation(
                     "heal",

@@ -24,12 +24,12 @@ use clew_node::config::ConfigError;
 use clew_node::http_server::ConnectionId;
 use clew_node::tls::ClientNames;
 use clew_node::{Clock, Deps, Stop};
+use clew_wiring::{Config, Role};
 use parking_lot::Mutex;
 use prometheus::IntCounterVec;
 
 use self::file::File;
 use self::keys::Source;
-use crate::config::{Config, Role};
 use crate::outside::Fetch;
 
 /// How long the log is quiet after a refusal, for each reason. The metric counts all.

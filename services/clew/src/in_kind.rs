@@ -4,8 +4,7 @@
 use axum::body::Body;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-
-use crate::inside::is_grpc;
+use clew_wiring::is_grpc;
 
 /// The response to a request of either kind. A gRPC response to another kind of request becomes a
 /// refusal.

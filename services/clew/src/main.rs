@@ -2,36 +2,12 @@
 
 mod access;
 mod allocator;
-mod beat;
-mod blocks;
-mod catalog;
 mod cli;
-mod clocks;
-mod cluster;
-mod config;
-mod delete;
-mod diagnose;
-mod explain;
-mod fsck;
 mod in_kind;
-mod inside;
-mod instant;
-mod member;
-mod migrate;
 mod outside;
-mod ownership;
-mod parquet;
-mod probe;
-mod roles;
-mod router;
-mod scale;
 mod serve;
 mod status;
-mod tenant;
-mod token;
-mod topology;
 mod vitals;
-mod web;
 mod wrong_clock;
 
 use std::io::Write as _;
@@ -39,9 +15,13 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory as _, Parser};
 use clew_node::config::Loaded;
+use clew_tools::cli::{MigrateConfig, Probe};
+use clew_tools::{
+    blocks, catalog, cluster, delete, diagnose, explain, fsck, migrate, probe, tenant, token,
+};
+use clew_wiring::Config;
 
 use crate::cli::{Cli, Command};
-use crate::config::Config;
 
 /// Exit code for an invalid command line or setting (`EX_USAGE` in sysexits.h).
 const EXIT_USAGE: u8 = 64;
@@ -130,7 +110,7 @@ fn printed(command: impl AsyncFnOnce(()) -> Result<String, String>) -> ExitCode 
     })
 }
 
-fn probe(options: cli::Probe) -> ExitCode {
+fn probe(options: Probe) -> ExitCode {
     match probe::Settings::of(&options) {
         Ok(settings) if options.once => {
             let within = options.within.unwrap_or_default();
@@ -143,10 +123,10 @@ fn probe(options: cli::Probe) -> ExitCode {
     }
 }
 
-fn migrate(options: cli::MigrateConfig) -> ExitCode {
+fn migrate(options: MigrateConfig) -> ExitCode {
     match migrate::run(&options.file) {
         Ok(migrated) => {
-            complain_plainly(&migrated.report);
+            eprint!("{}", migrated.report);
             print(&migrated.yaml)
         }
         Err(message) => usage(&message),
@@ -173,13 +153,4 @@ fn print(text: &str) -> ExitCode {
 #[allow(clippy::print_stderr, reason = "the logger may not be set up yet")]
 fn complain(message: &str) {
     eprintln!("clew: {message}");
-}
-
-fn warn(message: &str) {
-    complain(&format!("warning: {message}"));
-}
-
-#[allow(clippy::print_stderr, reason = "a report that must not mix with the output")]
-fn complain_plainly(text: &str) {
-    eprint!("{text}");
 }

@@ -6,12 +6,10 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use clew_querier::{Outside, Posted};
+use clew_tools::web;
 use http::{HeaderMap, header};
 use reqwest::redirect::Policy;
 use tokio::sync::OnceCell;
-
-use crate::cli::Login;
-use crate::web;
 
 /// The largest file that is fetched, in bytes.
 const FILE_BYTES_MAX: usize = 1 << 20;
@@ -26,7 +24,8 @@ pub(crate) struct Web(OnceCell<reqwest::Client>);
 #[async_trait]
 impl Outside for Web {
     async fn post(&self, url: &str, headers: HeaderMap, body: Bytes) -> Result<Posted, String> {
-        let client = self.0.get_or_try_init(|| async { web::client(&Login::default()) }).await?;
+        let made = async || reqwest::Client::builder().build();
+        let client = self.0.get_or_try_init(made).await.map_err(|error| web::causes(&error))?;
         let sent = client.post(url).headers(headers).body(body).send().await;
         let mut response = sent.map_err(|error| web::causes(&error))?;
         let status = response.status();

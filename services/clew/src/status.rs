@@ -11,23 +11,17 @@ use axum::extract::{Request, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get, post};
-use clew_catalog::SharedTopology;
 use clew_model::ErrorKind;
-use clew_node::rpc::Channel;
 use clew_node::{Metrics, Problem};
 use clew_proto::shard::v1::FlushRequest;
 use clew_proto::shard::v1::shard_service_client::ShardServiceClient;
 use clew_ring::NodeId;
+use clew_tools::{cluster, tenant};
+use clew_wiring::{Config, Started, is_grpc};
 use serde_json::json;
-use tokio::sync::watch;
 use tower::ServiceExt;
 
-use crate::cluster;
-use crate::config::Config;
 use crate::in_kind;
-use crate::inside::is_grpc;
-use crate::router::ClusterRouter;
-use crate::tenant;
 
 /// The state of a process. Cheap to clone.
 #[derive(Clone)]
@@ -37,20 +31,7 @@ struct Inner {
     config: Config,
     metrics: Metrics,
     ready: AtomicBool,
-    api: OnceLock<Api>,
-}
-
-/// What exists only after the roles are built.
-struct Api {
-    querier: Option<Router>,
-    insight: Insight,
-}
-
-/// What a process knows about its cluster.
-pub(crate) struct Insight {
-    pub(crate) metastore: Channel,
-    pub(crate) topology: watch::Receiver<SharedTopology>,
-    pub(crate) router: Arc<ClusterRouter>,
+    api: OnceLock<Started>,
 }
 
 impl Status {
@@ -69,8 +50,8 @@ impl Status {
     }
 
     /// Adds the query API. Only the first call has an effect.
-    pub(crate) fn set_api(&self, querier: Option<Router>, insight: Insight) {
-        if self.0.api.set(Api { querier, insight }).is_err() {
+    pub(crate) fn set_api(&self, started: Started) {
+        if self.0.api.set(started).is_err() {
             tracing::error!("the query API was set twice");
         }
     }
@@ -162,7 +143,7 @@ async fn version() -> String {
 /// The state of the cluster, as JSON or as a page for browsers.
 async fn cluster_status(State(status): State<Status>, headers: HeaderMap) -> Response {
     let Some(api) = status.0.api.get() else { return starting() };
-    let Insight { metastore, topology, .. } = &api.insight;
+    let Started { metastore, topology, .. } = api;
     let topology = topology.borrow().clone();
     let account = match cluster::ask(metastore.clone()).await {
         Ok(account) => account,
@@ -180,7 +161,7 @@ async fn cluster_status(State(status): State<Status>, headers: HeaderMap) -> Res
 /// What each tenant has in the bucket, as `clew tenant list --json` prints it.
 async fn tenants(State(status): State<Status>) -> Response {
     let Some(api) = status.0.api.get() else { return starting() };
-    match tenant::all_json(api.insight.metastore.clone()).await {
+    match tenant::all_json(api.metastore.clone()).await {
         Ok(body) => ([(header::CONTENT_TYPE, "application/json")], body).into_response(),
         Err(problem) => (StatusCode::SERVICE_UNAVAILABLE, format!("{problem}\n")).into_response(),
     }
@@ -189,7 +170,7 @@ async fn tenants(State(status): State<Status>) -> Response {
 /// Flushes all shards on all nodes, and responds when the blocks are in the catalog.
 async fn flush(State(status): State<Status>) -> Response {
     let Some(api) = status.0.api.get() else { return starting() };
-    let leaders = api.insight.router.leading_nodes();
+    let leaders = api.router.leading_nodes();
     let flushes = leaders.into_iter().map(|(node, leader)| async move {
         let flushed = ShardServiceClient::new(leader).flush(FlushRequest::default()).await;
         flushed.map_err(|status| not_flushed(&node, status))
@@ -227,7 +208,7 @@ fn starting() -> Response {
 /// Passes all other requests to the query API.
 async fn query(State(status): State<Status>, request: Request) -> Response {
     let Some(api) = status.0.api.get() else { return starting() };
-    let Some(querier) = &api.querier else {
+    let Some(querier) = &api.queries else {
         return (StatusCode::NOT_FOUND, "this process does not run the querier role\n")
             .into_response();
     };

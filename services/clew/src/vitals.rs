@@ -9,11 +9,10 @@ use clew_catalog::{NodeState, Roles, SharedTopology, Topology};
 use clew_node::rpc::Channel;
 use clew_node::{Clock, Metrics, Stop};
 use clew_proto::metastore::v1::StatusResponse;
+use clew_tools::cluster;
+use clew_wiring::{Config, Role};
 use prometheus::{IntGauge, IntGaugeVec};
 use tokio::sync::watch;
-
-use crate::cluster;
-use crate::config::{Config, Role};
 
 /// Time between two updates of the cluster's metrics.
 const LOOK_DELAY: Duration = Duration::from_secs(2);

@@ -10,7 +10,7 @@ use std::process::Command;
 use serde_json::Value;
 
 /// From the bottom up: a crate may depend on those in layers before its own.
-const LAYERS: [&[&str]; 7] = [
+const LAYERS: [&[&str]; 9] = [
     &["clew-model", "librocksdb-sys"],
     &[
         "clew-access",
@@ -41,7 +41,9 @@ const LAYERS: [&[&str]; 7] = [
         "clew-metastore",
         "clew-querier",
     ],
-    &["clew", "clew-sim"],
+    &["clew-wiring"],
+    &["clew-sim", "clew-tools"],
+    &["clew"],
 ];
 
 /// Depends on everything, for tests of one crate alone, and has no code.
@@ -171,6 +173,8 @@ fn files_are_short_and_say_what_they_are_for() {
         let is_test = file.components().any(|part| part.as_os_str() == "tests")
             || file.file_stem().is_some_and(|stem| stem.to_string_lossy().ends_with("tests"));
         assert!(is_test || lines_without_tests(&text) <= 800, "{shown} is too long");
+        let is_in_crate = file.strip_prefix(root()).unwrap().iter().any(|part| part == "src");
+        assert!(!is_in_crate || !text.contains("#[path"), "{shown}: depend on a crate instead");
         assert!(file.file_name().unwrap() != "mod.rs", "{shown}: use a file beside the folder");
     }
 }

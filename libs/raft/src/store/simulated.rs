@@ -14,6 +14,7 @@ use super::Op;
 use super::disk::{Disk, Visit};
 use super::keys;
 use crate::error::Error;
+use crate::ids::GroupId;
 
 type Content = BTreeMap<(&'static str, Vec<u8>), Bytes>;
 
@@ -98,10 +99,11 @@ impl SimulatedDisk {
         self.0.lock().cached.is_empty()
     }
 
-    /// How many log entries of all groups it holds.
-    pub fn log_entries(&self) -> usize {
-        let platter = self.0.lock();
-        platter.cached.keys().filter(|(family, _)| *family == keys::LOG).count()
+    /// How many log entries of shards it holds.
+    pub fn shard_entries(&self) -> usize {
+        let (platter, metastore) = (self.0.lock(), GroupId::metastore().to_bytes());
+        let entries = platter.cached.keys().filter(|(family, _)| *family == keys::LOG);
+        entries.filter(|(_, key)| !key.starts_with(&metastore)).count()
     }
 
     pub(super) fn open(&self) -> OpenDisk {
@@ -236,7 +238,6 @@ fn range<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::GroupId;
 
     fn op(value: u8) -> Op {
         Op::put_record(GroupId::metastore(), keys::Record::Vote, vec![value])

@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 
 use clew_catalog::State;
+use clew_wiring::Role;
 
 use super::Rule;
 use crate::cluster::Cluster;
 use crate::network::Name;
-use crate::node::Role;
 
 /// The leader of each term that was seen, by shard and incarnation.
 #[derive(Default)]
@@ -35,7 +35,7 @@ impl Rule for OneLeader {
         }
         let reports = cluster.of(Role::Ingester).flat_map(|node| {
             let running = cluster.running(node);
-            let ingester = running.and_then(|running| running.probe.lock().ingester.clone());
+            let ingester = running.and_then(|running| running.ingester());
             ingester.map(|ingester| ingester.reports()).unwrap_or_default()
         });
         for report in reports.filter(|report| report.leads) {

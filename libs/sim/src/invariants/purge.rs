@@ -2,11 +2,11 @@
 //! at or below the catalog's watermark.
 
 use clew_catalog::State;
+use clew_wiring::Role;
 
 use super::Rule;
 use crate::cluster::Cluster;
 use crate::network::Name;
-use crate::node::Role;
 
 pub(super) struct PurgedIsFlushed;
 
@@ -33,7 +33,7 @@ impl Rule for PurgedIsFlushed {
         }
         for node in cluster.of(Role::Ingester) {
             let Some(running) = cluster.running(node) else { continue };
-            let Some(handle) = running.probe.lock().ingester.clone() else { continue };
+            let Some(handle) = running.ingester() else { continue };
             for report in handle.reports() {
                 let log = state.shard_log(clew_ring::ShardId(report.shard));
                 let log = log.filter(|log| log.incarnation.0 == report.incarnation);

@@ -12,7 +12,14 @@ fn planted_defects_are_noticed() {
     let notice = || {
         while let Some((name, what)) = PLANTED.get(next.fetch_add(1, Ordering::Relaxed)) {
             let run = Command::new(env!("CARGO_BIN_EXE_clew-sim"))
-                .args(["--small", "--planted", name, "--seeds", &WITHIN.to_string()])
+                .args([
+                    "--small",
+                    "--layout=separate",
+                    "--planted",
+                    name,
+                    "--seeds",
+                    &WITHIN.to_string(),
+                ])
                 .output()
                 .unwrap();
             assert!(run.status.success(), "{name} is not noticed: {what}\n{run:?}");

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use clew_sim::{Options, Shape, run};
+use clew_sim::{Options, run};
 
-/// Every promise holds under a few seeds; `make sim` runs as many as you like.
+/// Every promise holds under a few seeds, with all layouts; `make sim` runs as many as you like.
 #[test]
 fn promises_hold() {
     // Two at a time: a run has one thread. Most shapes of trouble need no more than four shards.
@@ -13,8 +13,8 @@ fn promises_hold() {
         for half in [101..=103, 104..=106] {
             threads.spawn(move || {
                 for seed in half {
-                    let shape = if seed % 4 == 0 { Shape::USUAL } else { Shape::SMALL };
-                    let report = run(&Options { shape, ..Options::of(seed) }).unwrap();
+                    let shards = if seed % 4 == 0 { 16 } else { 4 };
+                    let report = run(&Options { shards, ..Options::of(seed) }).unwrap();
                     assert!(report.violations.is_empty(), "{report:#?}");
                 }
             });
@@ -26,9 +26,9 @@ fn promises_hold() {
 #[cfg_attr(not(tokio_unstable), ignore = "tokio's dice are seeded with --cfg tokio_unstable only")]
 #[test]
 fn a_seed_gives_one_course() {
-    for seed in 1..=2 {
+    for seed in 2..=3 {
         let chaos = Duration::from_secs(60);
-        let options = Options { chaos, shape: Shape::SMALL, ..Options::of(seed) };
+        let options = Options { chaos, shards: 4, ..Options::of(seed) };
         let first = run(&options).unwrap();
         assert!(first.events > 1_000, "{first:?}");
         assert_eq!(first, run(&options).unwrap());

@@ -11,12 +11,12 @@ use clew_access::Denial;
 use clew_model::wire::{put_bytes_field, put_varint_field};
 use clew_node::Clock;
 use clew_node::status::retry_info_details;
+use clew_wiring::is_grpc;
 use futures::StreamExt as _;
 use serde_json::json;
 use tonic::Code;
 
 use super::Port;
-use crate::inside::is_grpc;
 
 /// What a client can offer. Browsers then ask the user.
 const CHALLENGES: [&str; 2] = ["Basic realm=\"Clew\", charset=\"UTF-8\"", "Bearer realm=\"Clew\""];

@@ -10,6 +10,7 @@ use clew_access::{Entry, JwtConfig, Token};
 use clew_catalog::SharedTopology;
 use clew_node::rpc::{Channel, Dialer, Pool};
 use clew_storage::{Bucket, BucketConfig};
+use clew_wiring::ClusterRouter;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tonic::service::RoutesBuilder;
@@ -17,7 +18,6 @@ use tower::ServiceExt as _;
 
 use self::sign_on::{Provider, Signer};
 use super::*;
-use crate::router::ClusterRouter;
 use crate::status::Status;
 
 const EXPORT: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";

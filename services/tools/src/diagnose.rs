@@ -13,7 +13,7 @@ const ANSWER_BYTES_MAX: usize = 4 << 20;
 const ONLY_MAX: usize = 3;
 
 /// Returns the diagnosis as text, or as the server's JSON.
-pub(crate) async fn run(diagnose: Diagnose) -> Result<String, String> {
+pub async fn run(diagnose: Diagnose) -> Result<String, String> {
     let url = url_of(&diagnose)?;
     let Api { url: addr, caller } = &diagnose.api;
     let answer = web::ask(Method::GET, url, caller, ANSWER_BYTES_MAX).await;

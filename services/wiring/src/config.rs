@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// A role of a process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Role {
+pub enum Role {
     /// Accepts spans and sends them to the ingesters.
     Distributor,
     /// Stores recent spans and writes blocks to the bucket.
@@ -23,10 +23,10 @@ pub(crate) enum Role {
 }
 
 impl Role {
-    pub(crate) const ALL: [Role; 5] =
+    pub const ALL: [Role; 5] =
         [Role::Distributor, Role::Ingester, Role::Metastore, Role::Compactor, Role::Querier];
 
-    pub(crate) const fn as_str(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Role::Distributor => "distributor",
             Role::Ingester => "ingester",
@@ -40,91 +40,91 @@ impl Role {
 /// All settings of a process.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Config {
+pub struct Config {
     /// Roles that this process runs.
     #[serde(deserialize_with = "clew_node::config::words")]
-    pub(crate) roles: Vec<Role>,
+    pub roles: Vec<Role>,
     /// Folder for the data of this node.
-    pub(crate) data_dir: String,
+    pub data_dir: String,
     /// Address of the query API.
-    pub(crate) http_addr: String,
+    pub http_addr: String,
     /// Address for OTLP over gRPC.
-    pub(crate) otlp_grpc_addr: String,
+    pub otlp_grpc_addr: String,
     /// Address for OTLP over HTTP.
-    pub(crate) otlp_http_addr: String,
+    pub otlp_http_addr: String,
     /// Address for the other nodes of the cluster.
-    pub(crate) rpc_addr: String,
+    pub rpc_addr: String,
     /// How long to keep serving after SIGTERM while reporting "not ready", so that load balancers
     /// stop sending requests first.
-    pub(crate) shutdown_delay: Span,
+    pub shutdown_delay: Span,
     /// Take the tenant from the `X-Scope-OrgID` header. Otherwise all data belongs to a single
     /// tenant.
-    pub(crate) multitenancy_enabled: bool,
+    pub multitenancy_enabled: bool,
     /// Memory for the data of all queries that this process runs. `auto` is a quarter of the memory
     /// that the process may use: the limit of its container, or the memory of the machine.
-    pub(crate) read_memory_max: AutoBytes,
-    pub(crate) node: NodeConfig,
-    pub(crate) rpc: RpcConfig,
-    pub(crate) server: ServerConfig,
-    pub(crate) access: AccessConfig,
-    pub(crate) bucket: clew_storage::BucketConfig,
-    pub(crate) telemetry: clew_node::telemetry::Config,
-    pub(crate) distributor: clew_distributor::Config,
-    pub(crate) ingester: clew_ingester::Config,
-    pub(crate) metastore: clew_metastore::Config,
-    pub(crate) compactor: clew_compactor::Config,
-    pub(crate) querier: clew_querier::Config,
+    pub read_memory_max: AutoBytes,
+    pub node: NodeConfig,
+    pub rpc: RpcConfig,
+    pub server: ServerConfig,
+    pub access: AccessConfig,
+    pub bucket: clew_storage::BucketConfig,
+    pub telemetry: clew_node::telemetry::Config,
+    pub distributor: clew_distributor::Config,
+    pub ingester: clew_ingester::Config,
+    pub metastore: clew_metastore::Config,
+    pub compactor: clew_compactor::Config,
+    pub querier: clew_querier::Config,
 }
 
 /// The identity of this node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct NodeConfig {
+pub struct NodeConfig {
     /// Name of the node. It must be unique in the cluster and survive restarts. Empty: the node's
     /// address.
-    pub(crate) name: String,
+    pub name: String,
     /// Failure zone of the node. Replicas of a shard are spread across zones. Empty: unknown.
-    pub(crate) zone: String,
+    pub zone: String,
     /// Address at which other nodes reach this one, as `host:port`. Empty: `rpc_addr`.
-    pub(crate) advertise_addr: String,
+    pub advertise_addr: String,
 }
 
 /// The internal port.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct RpcConfig {
-    pub(crate) tls: clew_node::tls::MutualConfig,
+pub struct RpcConfig {
+    pub tls: clew_node::tls::MutualConfig,
 }
 
 /// The public ports: the query API, and OTLP over gRPC and HTTP.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct ServerConfig {
+pub struct ServerConfig {
     /// How long an idle HTTP/1 connection stays open. Use more than the idle timeout of a load
     /// balancer in front of Clew.
-    pub(crate) idle_timeout: Span,
+    pub idle_timeout: Span,
     /// Maximum number of idle connections per port. Beyond it, the connection that has been idle
     /// the longest is closed.
-    pub(crate) idle_connections_max: usize,
-    pub(crate) tls: clew_node::tls::ServerConfig,
+    pub idle_connections_max: usize,
+    pub tls: clew_node::tls::ServerConfig,
 }
 
 /// Who may use the public ports.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct AccessConfig {
+pub struct AccessConfig {
     /// YAML file with the credentials for the query API and the OTLP ports. `clew token new` adds
     /// entries to it. Changes take effect within seconds. Empty: anybody who can reach the ports
     /// may use them.
-    pub(crate) file: String,
+    pub file: String,
     /// Serve `/metrics` and `/status` without credentials.
-    pub(crate) anonymous_status: bool,
-    pub(crate) jwt: clew_access::JwtConfig,
+    pub anonymous_status: bool,
+    pub jwt: clew_access::JwtConfig,
 }
 
 impl AccessConfig {
     /// The identity provider whose tokens give access, if there is one.
-    pub(crate) fn issuer(&self, multitenancy: bool) -> Result<Option<Issuer>, ConfigError> {
+    pub fn issuer(&self, multitenancy: bool) -> Result<Option<Issuer>, ConfigError> {
         let made = Issuer::new(&self.jwt, multitenancy);
         made.map_err(|(key, message)| wrong(&format!("access.jwt.{key}"), &message))
     }
@@ -143,7 +143,7 @@ impl Default for ServerConfig {
 
 impl ServerConfig {
     /// The limits of a public port.
-    pub(crate) fn limits(&self) -> Limits {
+    pub fn limits(&self) -> Limits {
         Limits {
             idle_timeout: self.idle_timeout.0,
             idle_max: self.idle_connections_max,
@@ -185,12 +185,22 @@ impl Default for Config {
 
 impl Config {
     /// Whether this process runs the role.
-    pub(crate) fn runs(&self, role: Role) -> bool {
+    pub fn runs(&self, role: Role) -> bool {
         self.roles.contains(&role)
     }
 
+    /// Whether one of its roles keeps a raft log.
+    pub fn has_log(&self) -> bool {
+        self.runs(Role::Metastore) || self.runs(Role::Ingester)
+    }
+
+    /// Whether other nodes call this one. Queriers read blocks for each other.
+    pub fn has_internal_port(&self) -> bool {
+        self.has_log() || self.runs(Role::Querier)
+    }
+
     /// The address at which other nodes reach this one.
-    pub(crate) fn advertised(&self) -> &str {
+    pub fn advertised(&self) -> &str {
         let given = &self.node.advertise_addr;
         if given.is_empty() { &self.rpc_addr } else { given }
     }
@@ -227,13 +237,13 @@ impl Config {
     }
 
     /// The name of this node.
-    pub(crate) fn node_name(&self) -> &str {
+    pub fn node_name(&self) -> &str {
         let given = &self.node.name;
         if given.is_empty() { self.advertised() } else { given }
     }
 
     /// The bucket. By default, it is a folder in `data_dir`.
-    pub(crate) fn bucket(&self) -> clew_storage::BucketConfig {
+    pub fn bucket(&self) -> clew_storage::BucketConfig {
         let mut bucket = self.bucket.clone();
         if bucket.url.is_empty() {
             bucket.url = format!("{}/bucket", self.data_dir);
@@ -242,12 +252,12 @@ impl Config {
     }
 
     /// The URL of the bucket, without its password.
-    pub(crate) fn bucket_shown(&self) -> String {
+    pub fn bucket_shown(&self) -> String {
         clew_node::config::hide_password(&self.bucket().url)
     }
 
     /// Checks the settings, alone and together.
-    pub(crate) fn check(&self) -> Result<(), ConfigError> {
+    pub fn check(&self) -> Result<(), ConfigError> {
         if self.roles.is_empty() {
             return Err(wrong(
                 "roles",
@@ -344,7 +354,7 @@ impl Config {
     }
 
     /// The settings as YAML, secrets hidden.
-    pub(crate) fn to_yaml(&self) -> Result<String, ConfigError> {
+    pub fn to_yaml(&self) -> Result<String, ConfigError> {
         let shown = clew_node::config::shown(self)?;
         serde_yaml_ng::to_string(&shown).map_err(|error| wrong("config", &error.to_string()))
     }

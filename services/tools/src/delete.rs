@@ -12,7 +12,7 @@ use crate::web;
 const ANSWER_BYTES_MAX: usize = 64 << 20;
 
 /// Runs `clew delete` and returns what to print.
-pub(crate) async fn run(delete: Delete) -> Result<String, String> {
+pub async fn run(delete: Delete) -> Result<String, String> {
     let Delete { api, trace_ids, query, start, end, dry_run, list } = delete;
     if list {
         let answer = ask(&api, Method::GET, "/api/deletions", &[]).await?;

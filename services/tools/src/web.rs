@@ -6,9 +6,9 @@ use reqwest::{Client, Identity, Method, Url};
 use crate::cli::{Caller, Login};
 
 /// A response.
-pub(crate) struct Answer {
-    pub(crate) status: u16,
-    pub(crate) body: Vec<u8>,
+pub struct Answer {
+    pub status: u16,
+    pub body: Vec<u8>,
 }
 
 impl Answer {
@@ -97,10 +97,7 @@ pub(crate) fn signed(request: reqwest::RequestBuilder, caller: &Caller) -> reqwe
 ///
 /// # Errors
 /// A message for users: there is no response, or it is larger than `bytes_max`.
-pub(crate) async fn send(
-    request: reqwest::RequestBuilder,
-    bytes_max: usize,
-) -> Result<Answer, String> {
+pub async fn send(request: reqwest::RequestBuilder, bytes_max: usize) -> Result<Answer, String> {
     let mut response = request.send().await.map_err(|error| causes(&error))?;
     let status = response.status().as_u16();
     let mut body = Vec::new();
@@ -114,7 +111,7 @@ pub(crate) async fn send(
 }
 
 /// An error with its causes, which reqwest's own message omits.
-pub(crate) fn causes(error: &dyn std::error::Error) -> String {
+pub fn causes(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
     while let Some(cause) = source {

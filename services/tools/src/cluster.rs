@@ -32,14 +32,14 @@ const ANSWER_MAX: Duration = Duration::from_secs(300);
 const LOOK_DELAY: Duration = Duration::from_millis(500);
 
 /// The state of the cluster as the leader of the metastore sees it.
-pub(crate) async fn ask(metastore: Channel) -> Result<StatusResponse, Problem> {
+pub async fn ask(metastore: Channel) -> Result<StatusResponse, Problem> {
     let mut client =
         ClusterServiceClient::new(metastore).max_decoding_message_size(MESSAGE_BYTES_MAX);
     Ok(client.status(StatusRequest {}).await?.into_inner())
 }
 
 /// Runs `clew cluster` and returns what to print.
-pub(crate) async fn run(cluster: Cluster) -> Result<String, String> {
+pub async fn run(cluster: Cluster) -> Result<String, String> {
     let Reached { addr, channel } = cluster.member.reach(MutualConfig::default())?;
     let done = match cluster.command {
         ClusterCommand::Status { json } => status(&channel, json).await,
@@ -234,14 +234,14 @@ async fn grow(channel: &Channel, shard_count: u32) -> Result<String, Problem> {
 }
 
 /// A replica of a shard, its node and its state.
-pub(crate) struct Copy<'a> {
+pub struct Copy<'a> {
     replica: ReplicaId,
     node: String,
-    pub(crate) role: &'static str,
-    pub(crate) report: Option<&'a ReplicaReport>,
+    pub role: &'static str,
+    pub report: Option<&'a ReplicaReport>,
 }
 
-pub(crate) fn copies<'a>(
+pub fn copies<'a>(
     topology: &Topology,
     account: &'a StatusResponse,
     place: &ShardPlace,
@@ -289,7 +289,7 @@ fn is_healthy(place: &ShardPlace, copies: &[Copy<'_>]) -> bool {
 }
 
 /// The state of the cluster as JSON.
-pub(crate) fn json(topology: &Topology, account: &StatusResponse) -> Value {
+pub fn json(topology: &Topology, account: &StatusResponse) -> Value {
     let nodes = topology.nodes.iter().map(|info| {
         let status = account.nodes.iter().find(|status| status.node == info.node.as_str());
         json!({
@@ -437,7 +437,7 @@ fn feature_line(account: &StatusResponse) -> String {
 }
 
 /// The state of the cluster as an HTML page.
-pub(crate) fn page(topology: &Topology, account: &StatusResponse) -> String {
+pub fn page(topology: &Topology, account: &StatusResponse) -> String {
     let text = text(topology, account);
     let escaped = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
     format!(

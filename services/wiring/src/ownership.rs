@@ -31,6 +31,8 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tonic::{Response, Status};
 
+const LOG: &str = "clew::ownership";
+
 /// Objects of the catalog that are looked for.
 const SAMPLE: usize = 16;
 
@@ -134,7 +136,7 @@ impl Ownership {
         if let Error::Refused { .. } = last {
             return Err(last);
         }
-        tracing::warn!(error = %last, "the bucket has not been checked yet");
+        tracing::warn!(target: LOG, error = %last, "the bucket has not been checked yet");
         Ok(())
     }
 
@@ -199,7 +201,7 @@ impl Inner {
                 let now = self.clock.monotonic();
                 if known.refusal_said.is_none_or(|at| now.saturating_sub(at) >= SAID_EVERY) {
                     known.refusal_said = Some(now);
-                    tracing::error!(reason, "not writing to this bucket");
+                    tracing::error!(target: LOG, reason, "not writing to this bucket");
                 }
             }
             Err(error) => known.found = Some((began, Found::Unknown(error.to_string()))),
@@ -303,7 +305,7 @@ impl Inner {
         let mark = Bytes::from(BucketMark { cluster }.encode());
         match self.bucket.put_new(BucketMark::KEY, mark).await {
             Ok(_) => {
-                tracing::info!(%cluster, "the bucket now belongs to this cluster");
+                tracing::info!(target: LOG, %cluster, "the bucket now belongs to this cluster");
                 Ok(())
             }
             Err(Error::Conflict { .. }) => Err(unknown("another node is marking the bucket")),

@@ -51,7 +51,7 @@ struct Report {
 }
 
 /// Runs `clew sampling`.
-pub(crate) async fn run(sampling: Sampling) -> Result<String, String> {
+pub async fn run(sampling: Sampling) -> Result<String, String> {
     let Sampling { member, command } = sampling;
     let (tenant, rules, options, spans_max, only) = match command {
         SamplingCommand::Try { file, tenant, spans_max, options } => {

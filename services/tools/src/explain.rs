@@ -24,7 +24,7 @@ const COLUMNS: [(&str, &str); 9] = [
 ];
 
 /// Returns the plan and the steps as text.
-pub(crate) async fn run(explain: Explain) -> Result<String, String> {
+pub async fn run(explain: Explain) -> Result<String, String> {
     let url = url_of(&explain)?;
     let Api { url: addr, caller } = &explain.api;
     let answer = web::ask(Method::GET, url, caller, ANSWER_BYTES_MAX).await;

@@ -21,7 +21,7 @@ use tokio::sync::watch;
 const SWITCH_MAX: Duration = Duration::from_secs(600);
 
 /// The leaders of the shards, as far as this process knows.
-pub(crate) struct ClusterRouter {
+pub struct ClusterRouter {
     topology: watch::Receiver<SharedTopology>,
     pool: Pool,
     /// The address of this node.
@@ -48,7 +48,7 @@ struct Routes {
 }
 
 impl ClusterRouter {
-    pub(crate) fn new(
+    pub fn new(
         topology: watch::Receiver<SharedTopology>,
         pool: Pool,
         addr: &str,
@@ -61,7 +61,7 @@ impl ClusterRouter {
     }
 
     /// The nodes that lead a shard.
-    pub(crate) fn leading_nodes(&self) -> BTreeMap<NodeId, Channel> {
+    pub fn leading_nodes(&self) -> BTreeMap<NodeId, Channel> {
         self.routes().nodes.clone()
     }
 

@@ -12,6 +12,8 @@ use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
 use clew_raft::{Addresses, GroupId, NodeAddr};
 use tokio::sync::watch;
 
+const LOG: &str = "clew::topology";
+
 /// Delay before asking the metastore again after a failure.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
@@ -27,7 +29,7 @@ pub(crate) async fn follow(
 ) {
     for member in members.iter().cycle() {
         if let Some(Err(problem)) = stop.or(follow_one(member, &clock, &topology)).await {
-            tracing::debug!(%problem, "cannot follow the state of the cluster");
+            tracing::debug!(target: LOG, %problem, "cannot follow the state of the cluster");
         }
         if stop.or(clock.sleep(RETRY_DELAY)).await.is_none() {
             return;

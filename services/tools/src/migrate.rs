@@ -13,22 +13,22 @@ use std::io::Read as _;
 use std::path::Path;
 
 use clew_node::config::{ConfigError, Loaded};
+use clew_wiring::Config;
 use serde_json::{Map, Value};
 
 use self::rules::Rule;
 use self::source::Source;
-use crate::config::Config;
 
 /// The largest file that is read, in bytes.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// The converted configuration.
 #[derive(Debug)]
-pub(crate) struct Migrated {
+pub struct Migrated {
     /// The settings that differ from Clew's defaults.
-    pub(crate) yaml: String,
+    pub yaml: String,
     /// What became of each key.
-    pub(crate) report: String,
+    pub report: String,
 }
 
 /// What became of a key.
@@ -52,7 +52,7 @@ struct Entry {
 ///
 /// # Errors
 /// If it cannot be read, or holds no configuration of Tempo.
-pub(crate) fn run(file: &Path) -> Result<Migrated, String> {
+pub fn run(file: &Path) -> Result<Migrated, String> {
     let name = file.display();
     let unreadable = |error: std::io::Error| format!("cannot read {name}: {error}");
     let mut bytes = Vec::new();

@@ -35,7 +35,7 @@ struct Account {
 }
 
 /// Does what `clew tenant` was told.
-pub(crate) async fn run(tenant: Tenant) -> Result<String, String> {
+pub async fn run(tenant: Tenant) -> Result<String, String> {
     match tenant.command {
         TenantCommand::List { json, member } => {
             let metastore = member.reach(MutualConfig::default())?;
@@ -93,7 +93,7 @@ impl From<Limits> for TenantLimits {
 }
 
 /// What `/status/tenants` answers, from the metastore behind `channel`.
-pub(crate) async fn all_json(channel: Channel) -> Result<String, String> {
+pub async fn all_json(channel: Channel) -> Result<String, String> {
     let metastore = Reached { addr: "metastore".to_owned(), channel };
     Ok(listed_json(&accounts(&metastore, None).await?))
 }

@@ -33,7 +33,7 @@ const ASKED_AT_ONCE: usize = 2_000;
 type Objects = BTreeMap<ObjectKey, Arc<ObjectMeta>>;
 
 /// Runs `clew fsck`.
-pub(crate) async fn run(fsck: Fsck, print: &mut dyn FnMut(&str)) -> Result<(), String> {
+pub async fn run(fsck: Fsck, print: &mut dyn FnMut(&str)) -> Result<(), String> {
     let Fsck { member, verify: deep, repair: repairs, adopt: adopts, options } = fsck;
     let (bucket, metastore) = bucket_and_metastore(options, member)?;
     if adopts {

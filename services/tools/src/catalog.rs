@@ -28,7 +28,7 @@ use crate::member::Reached;
 const COPY_BYTES: u64 = 64 << 20;
 
 /// Runs `clew catalog`.
-pub(crate) async fn run(catalog: Catalog, print: &mut dyn FnMut(&str)) -> Result<(), String> {
+pub async fn run(catalog: Catalog, print: &mut dyn FnMut(&str)) -> Result<(), String> {
     let Catalog { member, command } = catalog;
     let Reached { addr, channel } = member.reach(MutualConfig::default())?;
     let at = |problem: Problem| format!("{addr}: {problem}");

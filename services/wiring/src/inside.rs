@@ -42,7 +42,7 @@ impl Inside {
 }
 
 /// Whether these are the headers of a gRPC request or answer.
-pub(crate) fn is_grpc(headers: &HeaderMap) -> bool {
+pub fn is_grpc(headers: &HeaderMap) -> bool {
     let content_type = headers.get(CONTENT_TYPE).map(|value| value.as_bytes().to_ascii_lowercase());
     content_type.is_some_and(|content_type| content_type.starts_with(b"application/grpc"))
 }

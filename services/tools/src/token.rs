@@ -11,7 +11,7 @@ use crate::cli::{self, NewToken, TokenCommand};
 use crate::instant::rfc3339;
 
 /// Runs `clew token` and returns what to print: the new token.
-pub(crate) fn run(token: cli::Token) -> Result<String, String> {
+pub fn run(token: cli::Token) -> Result<String, String> {
     let TokenCommand::New(new) = token.command;
     let (token, entry) = make(&new, &Rng::from_os(), Clock::system().now_unix());
     let entry = entry.to_yaml().map_err(|error| error.to_string())?;
@@ -22,9 +22,7 @@ pub(crate) fn run(token: cli::Token) -> Result<String, String> {
         None => {
             // What is wrong with it would only show when the file is used.
             Entry::parse_all(&entry).map_err(|error| error.to_string())?;
-            crate::complain_plainly(&format!(
-                "add this to the file that access.file names:\n\n{entry}\n"
-            ));
+            eprint!("add this to the file that access.file names:\n\n{entry}\n");
         }
     }
     Ok(format!("{}\n", token.reveal()))

@@ -349,7 +349,7 @@ mod tests {
 
     #[test]
     fn every_setting_that_rules_name_exists() {
-        let known = clew_node::config::shown(&crate::config::Config::default()).unwrap();
+        let known = clew_node::config::shown(&clew_wiring::Config::default()).unwrap();
         for (pattern, rule) in RULES {
             if let Rule::Set { key, .. } = rule {
                 let found = key.split('.').try_fold(&known, |tree, part| tree.get(part));

@@ -5,7 +5,7 @@ mod listing;
 mod parked;
 mod quarantined;
 mod read;
-pub(crate) mod sampling;
+pub mod sampling;
 mod spans;
 
 use std::collections::BTreeMap;
@@ -16,20 +16,20 @@ use clew_model::{ErrorKind, TenantId};
 use clew_node::Deps;
 use clew_node::tls::MutualConfig;
 use clew_storage::Bucket;
+use clew_wiring::Config;
 
 pub(crate) use self::quarantined::{Quarantined, lift_one, quarantined};
 use self::read::open;
 pub(crate) use self::read::{Fault, verify};
 use crate::cli::{Analyse, BlockCommand, Blocks};
 use crate::cluster::catalog;
-use crate::config::Config;
 use crate::member::{Member, Reached};
 
 /// Number of threads for decoding.
 const COMPUTE_THREADS: usize = 2;
 
 /// Runs `clew block` and writes its output to `sink` in pieces.
-pub(crate) async fn run(blocks: Blocks, sink: &mut dyn FnMut(&[u8])) -> Result<(), String> {
+pub async fn run(blocks: Blocks, sink: &mut dyn FnMut(&[u8])) -> Result<(), String> {
     let Blocks { member, command } = blocks;
     let print = &mut |text: &str| sink(text.as_bytes());
     match command {
@@ -119,7 +119,7 @@ fn known_name(tenant: &str) -> Result<TenantId, String> {
 }
 
 /// Runs `clew analyse`.
-pub(crate) async fn analyse(analyse: Analyse, print: &mut dyn FnMut(&str)) -> Result<(), String> {
+pub async fn analyse(analyse: Analyse, print: &mut dyn FnMut(&str)) -> Result<(), String> {
     let Analyse { member, tenant, top, options } = analyse;
     let (bucket, metastore) = bucket_and_metastore(options, member)?;
     if let Some(tenant) = &tenant {

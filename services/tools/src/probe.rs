@@ -38,11 +38,13 @@ use self::door::Door;
 use self::trace::KnownTrace;
 use crate::cli;
 
+const LOG: &str = "clew::probe";
+
 /// Number of traces remembered, to read them again later.
 const REMEMBERED_MAX: usize = 256;
 
 /// What to probe.
-pub(crate) struct Settings {
+pub struct Settings {
     door: Door,
     timeout: Duration,
 }
@@ -52,7 +54,7 @@ impl Settings {
     ///
     /// # Errors
     /// An option is invalid.
-    pub(crate) fn of(options: &cli::Probe) -> Result<Settings, String> {
+    pub fn of(options: &cli::Probe) -> Result<Settings, String> {
         let door = Door::new(&options.otlp_url, &options.url, &options.caller)?;
         Ok(Settings { door, timeout: options.timeout })
     }
@@ -216,7 +218,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 /// The report, if a check failed.
-pub(crate) async fn once(settings: Settings, within: Duration) -> Result<String, String> {
+pub async fn once(settings: Settings, within: Duration) -> Result<String, String> {
     let deps = Deps::system(1);
     let until = deps.clock.monotonic().saturating_add(within);
     let mut prober = Prober::new(settings, &deps);
@@ -245,7 +247,7 @@ pub(crate) async fn once(settings: Settings, within: Duration) -> Result<String,
 ///
 /// # Errors
 /// The port or the signal handlers are not available.
-pub(crate) async fn run(
+pub async fn run(
     settings: Settings,
     listen: SocketAddr,
     interval: Duration,
@@ -269,13 +271,15 @@ pub(crate) async fn run(
     let mut terminate = signal(SignalKind::terminate()).map_err(|error| error.to_string())?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(|error| error.to_string())?;
     let mut prober = Prober::new(settings, &deps);
-    tracing::info!(%listen, interval_seconds = interval.as_secs_f64(), "probing");
+    tracing::info!(target: LOG, %listen, interval_seconds = interval.as_secs_f64(), "probing");
     let rounds = async {
         loop {
             for made in prober.round().await {
                 if !made.outcome.is_good() {
                     let (check, outcome) = (made.check.as_str(), made.outcome.as_str());
-                    tracing::warn!(check, outcome, detail = made.outcome.detail(), "check failed");
+                    tracing::warn!(
+                        target: LOG, check, outcome, detail = made.outcome.detail(), "check failed"
+                    );
                 }
                 metrics.note(&made, &deps.clock);
             }
@@ -302,7 +306,7 @@ async fn render(State(metrics): State<Metrics>) -> impl IntoResponse {
 ///
 /// # Errors
 /// It is not ready, or does not respond.
-pub(crate) async fn health(options: cli::Health) -> Result<String, String> {
+pub async fn health(options: cli::Health) -> Result<String, String> {
     let url = format!("{}/ready", options.url.trim_end_matches('/'));
     door::get_ready(&url, &options.login, &Clock::system()).await.map(|()| "ready\n".to_owned())
 }

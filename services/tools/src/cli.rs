@@ -1,0 +1,28 @@
+//! The options of the commands. Their doc comments are the text of `--help`.
+
+mod api;
+mod bucket;
+mod cluster;
+mod settings;
+mod tenants;
+
+use std::time::Duration;
+
+pub use self::api::*;
+pub use self::bucket::*;
+pub use self::cluster::*;
+pub use self::settings::*;
+pub use self::tenants::*;
+
+/// The environment variable that holds a token for commands.
+const TOKEN_VARIABLE: &str = "CLEW_TOKEN";
+
+/// The environment variable that names a client certificate for commands.
+const CERTIFICATE_VARIABLE: &str = "CLEW_CLIENT_CERT";
+
+fn duration(text: &str) -> Result<Duration, String> {
+    match clew_node::config::parse_duration(text)? {
+        Duration::ZERO => Err("use more than 0s".to_owned()),
+        duration => Ok(duration),
+    }
+}

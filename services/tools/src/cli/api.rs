@@ -1,0 +1,158 @@
+//! The options of commands that call the public ports.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use clew_node::config::Secret;
+
+use super::{CERTIFICATE_VARIABLE, TOKEN_VARIABLE, duration};
+
+/// A query to explain.
+#[derive(Debug, Clone, Args)]
+pub struct Explain {
+    /// The TraceQL query
+    pub(crate) query: String,
+    #[command(flatten)]
+    pub(crate) api: Api,
+    /// Number of traces for a search to find
+    #[arg(long, default_value_t = 20)]
+    pub(crate) limit: u32,
+    /// Search only this far back, such as 1h
+    #[arg(long, value_name = "DURATION")]
+    pub(crate) since: Option<String>,
+}
+
+/// What to diagnose.
+#[derive(Debug, Clone, Args)]
+pub struct Diagnose {
+    /// Only requests to this service, and what they lead to
+    #[arg(long, value_name = "NAME", conflicts_with = "query")]
+    pub(crate) service: Option<String>,
+    /// Only requests that match this TraceQL query
+    #[arg(long, value_name = "QUERY")]
+    pub(crate) query: Option<String>,
+    /// Look this far back, such as 30m; default: 1h
+    #[arg(long, value_name = "DURATION", conflicts_with_all = ["start", "end"])]
+    pub(crate) since: Option<String>,
+    /// Approximate start of the problem: seconds since 1970, or a time such as 2026-01-31T12:00:00Z
+    #[arg(long, value_name = "TIME")]
+    pub(crate) start: Option<String>,
+    /// Approximate end of the problem; default: now
+    #[arg(long, value_name = "TIME")]
+    pub(crate) end: Option<String>,
+    /// What to explain: latency or errors; default: whichever got worse
+    #[arg(long, value_parser = ["latency", "errors"])]
+    pub(crate) about: Option<String>,
+    /// Print JSON
+    #[arg(long)]
+    pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) api: Api,
+}
+
+/// How to reach the query API.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct Api {
+    /// Address of the query API
+    #[arg(
+        long,
+        visible_alias = "api",
+        value_name = "URL",
+        default_value = "http://127.0.0.1:3200"
+    )]
+    pub(crate) url: String,
+    #[command(flatten)]
+    pub(crate) caller: Caller,
+}
+
+/// Who sends requests.
+#[derive(Debug, Clone, Default, Args)]
+pub(crate) struct Caller {
+    /// Tenant; needed when multitenancy is enabled
+    #[arg(long, value_name = "TENANT")]
+    pub(crate) tenant: Option<String>,
+    #[command(flatten)]
+    pub(crate) login: Login,
+}
+
+/// What a server with access control wants to see.
+#[derive(Debug, Clone, Default, Args)]
+pub(crate) struct Login {
+    /// Token from `clew token new`, if the server has access control. Use the variable where others can
+    /// see your processes
+    #[arg(long, value_name = "TOKEN", env = TOKEN_VARIABLE, hide_env_values = true)]
+    pub(crate) token: Option<Secret>,
+    /// PEM file with a client certificate and its key, if the server requires one
+    #[arg(long = "client-cert", value_name = "FILE", env = CERTIFICATE_VARIABLE)]
+    pub(crate) certificate: Option<PathBuf>,
+}
+
+/// What to delete.
+#[derive(Debug, Args)]
+pub struct Delete {
+    #[command(flatten)]
+    pub(crate) api: Api,
+    /// ID of a trace to delete; repeat for several
+    #[arg(long = "trace-id", value_name = "ID", conflicts_with = "query")]
+    pub(crate) trace_ids: Vec<String>,
+    /// Delete all traces that match this TraceQL query
+    #[arg(long, value_name = "QUERY")]
+    pub(crate) query: Option<String>,
+    /// With --query: only traces that end at or after this Unix time in seconds
+    #[arg(long, value_name = "SECONDS", requires = "query")]
+    pub(crate) start: Option<u64>,
+    /// With --query: only traces that start at or before this Unix time in seconds
+    #[arg(long, value_name = "SECONDS", requires = "query")]
+    pub(crate) end: Option<u64>,
+    /// Show what would be deleted, without deleting it
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// List deletions and their results
+    #[arg(long, conflicts_with_all = ["trace_ids", "query", "dry_run"])]
+    pub(crate) list: bool,
+}
+
+/// What to probe, and how.
+#[derive(Debug, Args)]
+pub struct Probe {
+    /// Address that accepts OTLP over HTTP, without /v1/traces
+    #[arg(long, value_name = "URL", default_value = "http://127.0.0.1:4318")]
+    pub(crate) otlp_url: String,
+    /// Address of the query API
+    #[arg(
+        long,
+        visible_alias = "query-url",
+        value_name = "URL",
+        default_value = "http://127.0.0.1:3200"
+    )]
+    pub(crate) url: String,
+    #[command(flatten)]
+    pub(crate) caller: Caller,
+    /// How long to wait for the acknowledgement, and then for each read
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration)]
+    pub(crate) timeout: Duration,
+    /// Run one round, and exit with 0 if everything was found
+    #[arg(long)]
+    pub once: bool,
+    /// With --once: retry for this long if something does not respond
+    #[arg(long, value_name = "DURATION", requires = "once", value_parser = duration)]
+    pub within: Option<Duration>,
+    /// Time between rounds
+    #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = duration)]
+    pub interval: Duration,
+    /// Address to serve /metrics and /ready on
+    #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:3201")]
+    pub listen: SocketAddr,
+}
+
+/// Which process to ask.
+#[derive(Debug, Args)]
+pub struct Health {
+    /// Address of its HTTP port
+    #[arg(long, value_name = "URL", default_value = "http://127.0.0.1:3200")]
+    pub(crate) url: String,
+    #[command(flatten)]
+    pub(crate) login: Login,
+}

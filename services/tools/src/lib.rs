@@ -1,0 +1,23 @@
+//! The tools of operators: what the commands of `clew` do, except for `serve`. The status pages of a
+//! server show the same reports as [`cluster`] and [`tenant`].
+//!
+//! Errors are messages for the user.
+
+pub mod blocks;
+pub mod catalog;
+pub mod cli;
+mod clocks;
+pub mod cluster;
+pub mod delete;
+pub mod diagnose;
+pub mod explain;
+pub mod fsck;
+mod instant;
+mod member;
+pub mod migrate;
+mod parquet;
+pub mod probe;
+mod scale;
+pub mod tenant;
+pub mod token;
+pub mod web;

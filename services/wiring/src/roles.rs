@@ -1,0 +1,292 @@
+//! Connects the roles of a process: those in this process with in-process channels, others with
+//! sockets. Only this file knows the difference.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use clew_catalog::{FeatureRange, RegisterNode, Roles, SharedTopology};
+use clew_ingester::Ingester;
+use clew_metastore_client::MetastoreClient;
+use clew_node::config::ConfigError;
+use clew_node::rpc::Channel;
+use clew_node::{Deps, Problem, Tasks};
+use clew_querier::{Querier, VersionInfo};
+use clew_raft::PeerServer;
+use clew_ring::NodeId;
+use tokio::sync::watch;
+use tonic::service::{Routes, RoutesBuilder};
+
+use crate::beat::Heartbeats;
+use crate::config::{Config, Role};
+use crate::error::Error;
+use crate::router::ClusterRouter;
+use crate::server::Server;
+use crate::topology;
+
+const LOG: &str = "clew::roles";
+
+/// Delay between attempts to join the cluster.
+const JOIN_DELAY: Duration = Duration::from_millis(500);
+
+/// What the public ports of a process serve.
+#[derive(Clone)]
+pub struct Started {
+    /// The routes of the distributor, to be served once the process is [ready](Server::ready).
+    pub otlp: Option<Router>,
+    /// The routes of the querier.
+    pub queries: Option<Router>,
+    /// The metastore, in this process or another one.
+    pub metastore: Channel,
+    pub topology: watch::Receiver<SharedTopology>,
+    pub router: Arc<ClusterRouter>,
+}
+
+impl Server {
+    /// Starts the roles in the order of their dependencies. This waits for the metastore, so it may
+    /// never finish.
+    ///
+    /// # Errors
+    /// A role cannot start.
+    pub async fn start(&self) -> Result<Started, Error> {
+        let (config, platform) = (&self.config, &self.platform);
+        let mut routes = RoutesBuilder::default();
+        if let Some(host) = &self.host {
+            routes.add_service(PeerServer::server(host.clone()));
+        }
+        self.start_metastore(&mut routes).await?;
+        self.inside.put(routes.clone().routes());
+        let metastore = self.follow_metastore()?;
+        let ingester = self.join(&metastore).await?;
+        if let Some(ingester) = &ingester {
+            routes.add_service(ingester.server());
+        }
+        platform.pool.set_here(config.advertised(), Channel::local(routes.clone().routes()));
+        let router = Arc::new(ClusterRouter::new(
+            self.topology.subscribe(),
+            platform.pool.clone(),
+            config.advertised(),
+            ingester.as_ref().map(Ingester::service),
+            config.ingester.trace_horizon.0,
+            self.deps.clock.clone(),
+        ));
+        let otlp = self.start_distributor(&router)?;
+        let querier = self.start_querier(&metastore, &router)?;
+        if let Some(querier) = &querier {
+            routes.add_service(querier.server()).add_service(querier.block_server());
+        }
+        self.inside.put(routes.routes());
+        self.start_compactor(&metastore)?;
+        if let Some(ingester) = ingester {
+            self.ingester.get_or_init(|| ingester.handle());
+            platform.stages.logs.spawn(|stop| ingester.run(stop));
+        }
+        self.start_heartbeats(&metastore)?;
+        let queries = querier.as_ref().map(Querier::router);
+        Ok(Started { otlp, queries, metastore, topology: self.topology.subscribe(), router })
+    }
+
+    async fn start_metastore(&self, routes: &mut RoutesBuilder) -> Result<(), Error> {
+        let Server { config, deps, platform, .. } = self;
+        let Some(host) = self.host().filter(|_| config.runs(Role::Metastore)) else {
+            return Ok(());
+        };
+        let parts = clew_metastore::Parts {
+            host: host.clone(),
+            pool: platform.pool.clone(),
+            addr: config.advertised().to_owned(),
+            members: self.members.clone(),
+            cores: platform.cores,
+            features: FeatureRange::OURS,
+            stop: platform.stages.background.stop.clone(),
+            bucket: platform.bucket.clone(),
+            data_dir: config.data_dir.clone().into(),
+            restart: self.restart.clone(),
+        };
+        if let Some(vacant) = config.metastore.look(deps, &parts).await? {
+            self.inside.put(Routes::new(vacant.server()));
+            vacant.wait().await;
+        }
+        let metastore = config.metastore.clone().build(deps.clone(), parts).await?;
+        self.metastore.get_or_init(|| metastore.clone());
+        routes
+            .add_service(metastore.server())
+            .add_service(metastore.cluster_server())
+            .add_service(metastore.member_server())
+            .add_service(metastore.compaction_server())
+            .add_service(metastore.catalog_server());
+        self.inside.put(routes.clone().routes());
+        metastore.form().await?;
+        platform.stages.background.spawn(|stop| async move { metastore.run(stop).await });
+        Ok(())
+    }
+
+    /// Connects to the metastore, and keeps the topology up to date.
+    fn follow_metastore(&self) -> Result<Channel, Error> {
+        let (metastore, watched) = match self.metastore() {
+            Some(here) => {
+                let routes = Routes::new(here.server())
+                    .add_service(here.cluster_server())
+                    .add_service(here.compaction_server());
+                let here = Channel::local(routes);
+                (here.clone(), vec![here])
+            }
+            None => {
+                let members = self.members.iter().map(|addr| self.platform.pool.get(addr));
+                let members = members.collect::<Result<Vec<_>, _>>()?;
+                (Channel::first_of(members.clone()), members)
+            }
+        };
+        if let Some(ownership) = &self.ownership {
+            ownership.set_metastore(metastore.clone());
+        }
+        let (clock, known) = (self.deps.clock.clone(), self.topology.clone());
+        self.platform.stages.background.spawn(|stop| topology::follow(watched, clock, known, stop));
+        Ok(metastore)
+    }
+
+    /// Registers this node as soon as the metastore is available.
+    async fn join(&self, metastore: &Channel) -> Result<Option<Ingester>, Error> {
+        loop {
+            match self.try_to_join(metastore.clone()).await {
+                Err(error) if error.is_metastore_away() => {
+                    let members = self.members.join(", ");
+                    tracing::warn!(target: LOG, %error, members, "waiting for the metastore");
+                    self.deps.clock.sleep(JOIN_DELAY).await;
+                }
+                done => return done,
+            }
+        }
+    }
+
+    /// An ingester registers its node while it is built.
+    async fn try_to_join(&self, metastore: Channel) -> Result<Option<Ingester>, Error> {
+        let Server { config, deps, platform, .. } = self;
+        let registration = self.registration()?;
+        let Some(host) = self.host().filter(|_| config.runs(Role::Ingester)) else {
+            let catalog = MetastoreClient::new(metastore, deps.clock.clone());
+            catalog.apply(registration).await.map_err(Problem::from)?;
+            return Ok(None);
+        };
+        let parts = clew_ingester::Parts {
+            host: host.clone(),
+            bucket: platform.bucket.clone(),
+            metastore,
+            node: registration.node,
+            addr: registration.addr,
+            zone: registration.zone,
+            data_dir: config.data_dir.clone().into(),
+            roles: registration.roles,
+            cores: platform.cores,
+            topology: self.topology.subscribe(),
+        };
+        Ok(Some(config.ingester.clone().build(deps.clone(), parts).await?))
+    }
+
+    fn start_distributor(&self, router: &Arc<ClusterRouter>) -> Result<Option<Router>, Error> {
+        let Server { config, deps, platform, .. } = self;
+        if !config.runs(Role::Distributor) {
+            return Ok(None);
+        }
+        let multitenancy_enabled = config.multitenancy_enabled;
+        let parts = clew_distributor::Parts { router: router.clone(), multitenancy_enabled };
+        // It has its own threads, so that decompressing a request does not wait for a flush.
+        let deps = Deps { tasks: Tasks::new(platform.cores), ..deps.clone() };
+        let distributor = config.distributor.clone().build(deps, parts)?;
+        platform.stages.otlp.spawn(|stop| distributor.keep_current(stop));
+        Ok(Some(distributor.router()))
+    }
+
+    fn start_querier(
+        &self,
+        metastore: &Channel,
+        router: &Arc<ClusterRouter>,
+    ) -> Result<Option<Querier>, Error> {
+        let Server { config, deps, platform, .. } = self;
+        if !config.runs(Role::Querier) {
+            return Ok(None);
+        }
+        let mut settings = config.querier.clone();
+        settings.multitenancy_enabled = config.multitenancy_enabled;
+        settings.replace_ids = config.ingester.replace_ids;
+        let version =
+            VersionInfo { version: env!("CARGO_PKG_VERSION").to_owned(), ..VersionInfo::default() };
+        let parts = clew_querier::Parts {
+            metastore: metastore.clone(),
+            shards: router.clone(),
+            bucket: platform.bucket.clone(),
+            version,
+            outside: platform.outside.clone(),
+        };
+        let querier = settings.build(deps.clone(), parts)?;
+        let worker = querier.clone();
+        platform.stages.api.spawn(|stop| async move { worker.run(stop).await });
+        Ok(Some(querier))
+    }
+
+    fn start_compactor(&self, metastore: &Channel) -> Result<(), Error> {
+        let Server { config, deps, platform, .. } = self;
+        if !config.runs(Role::Compactor) {
+            return Ok(());
+        }
+        let parts = clew_compactor::Parts {
+            metastore: metastore.clone(),
+            bucket: platform.bucket.clone(),
+            node: node_id(config)?,
+            topology: self.topology.subscribe(),
+        };
+        let mut settings = config.compactor.clone();
+        settings.trace_horizon = config.ingester.trace_horizon;
+        settings.replace_ids = config.ingester.replace_ids;
+        // It has its own threads, so that flushes and queries do not wait for a merge.
+        let deps = Deps { tasks: Tasks::new(settings.jobs_max), ..deps.clone() };
+        let compactor = settings.build(deps, parts)?;
+        platform.stages.background.spawn(|stop| compactor.run(stop));
+        Ok(())
+    }
+
+    fn start_heartbeats(&self, metastore: &Channel) -> Result<(), Error> {
+        let heartbeats = Heartbeats {
+            node: self.registration()?,
+            ingester: self.ingester().cloned(),
+            disk: self.platform.disk.clone(),
+            clock: self.deps.clock.clone(),
+            leaving: self.leaving.clone(),
+        };
+        self.platform.stages.background.spawn(|stop| heartbeats.run(metastore.clone(), stop));
+        Ok(())
+    }
+
+    fn registration(&self) -> Result<RegisterNode, Error> {
+        let config = &self.config;
+        Ok(RegisterNode {
+            node: node_id(config)?,
+            addr: config.advertised().to_owned(),
+            zone: config.node.zone.clone(),
+            capacity: u32::try_from(self.platform.cores).unwrap_or(1).max(1),
+            roles: announced(config),
+            features: FeatureRange::OURS,
+        })
+    }
+}
+
+fn node_id(config: &Config) -> Result<NodeId, Error> {
+    let name = config.node_name();
+    NodeId::parse(name).map_err(|error| {
+        let message = format!("invalid node name {name:?}: {error}");
+        ConfigError::Key { key: "node.name".to_owned(), message }.into()
+    })
+}
+
+/// The roles in the form of the catalog.
+fn announced(config: &Config) -> Roles {
+    config.roles.iter().fold(Roles::default(), |roles, role| {
+        roles.with(match role {
+            Role::Distributor => Roles::DISTRIBUTOR,
+            Role::Ingester => Roles::INGESTER,
+            Role::Metastore => Roles::METASTORE,
+            Role::Compactor => Roles::COMPACTOR,
+            Role::Querier => Roles::QUERIER,
+        })
+    })
+}

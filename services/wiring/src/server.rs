@@ -1,0 +1,201 @@
+//! What the roles of a process share, and how the process becomes ready, fails and shuts down.
+
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use axum::Router;
+use clew_catalog::SharedTopology;
+use clew_metastore::Metastore;
+use clew_node::rpc::Pool;
+use clew_node::{Deps, Stop};
+use clew_raft::{Addresses, Host, LogStore, Transport};
+use clew_storage::Bucket;
+use tokio::sync::watch;
+
+use crate::config::{Config, Role};
+use crate::error::Error;
+use crate::inside::Inside;
+use crate::ownership::Ownership;
+use crate::stage::Stages;
+use crate::topology;
+
+const LOG: &str = "clew::serve";
+
+/// How long a process waits for the bucket's answer before it serves without one.
+const BUCKET_ANSWERS: Duration = Duration::from_secs(5);
+
+/// How long the members of the metastore may take to agree on another leader.
+const HAND_OVER_MAX: Duration = Duration::from_secs(4);
+
+/// How long the shutdown may take before the process exits anyway.
+const DRAIN_MAX: Duration = Duration::from_secs(30);
+
+/// What a process runs on: a real machine, or a simulated one.
+pub struct Platform {
+    pub cores: usize,
+    /// Connections to other nodes.
+    pub pool: Pool,
+    /// Creates what carries the messages of raft groups.
+    pub transport: Box<dyn Fn(Addresses) -> Arc<dyn Transport> + Send + Sync>,
+    /// Needed if [`Config::has_log`].
+    pub log: Option<Arc<LogStore>>,
+    /// A folder on the disk whose free space is reported to the metastore.
+    pub disk: Option<PathBuf>,
+    pub bucket: Bucket,
+    /// Servers outside of the cluster.
+    pub outside: Option<Arc<dyn clew_querier::Outside>>,
+    /// Shared with the caller, whose ports close in step with the roles.
+    pub stages: Stages,
+}
+
+/// The roles of one process.
+pub struct Server {
+    pub(crate) config: Config,
+    pub(crate) deps: Deps,
+    pub(crate) platform: Platform,
+    pub(crate) host: Option<Host>,
+    pub(crate) ownership: Option<Ownership>,
+    pub(crate) inside: Inside,
+    pub(crate) topology: watch::Sender<SharedTopology>,
+    /// The addresses of the metastore's members.
+    pub(crate) members: Vec<String>,
+    pub(crate) metastore: OnceLock<Metastore>,
+    pub(crate) ingester: OnceLock<clew_ingester::Handle>,
+    /// Given when the process has to restart.
+    pub(crate) restart: Stop,
+    /// Given when the shutdown begins.
+    pub(crate) leaving: Stop,
+}
+
+/// Prepares a process. The caller serves [`Server::internal_router`] and then calls
+/// [`Server::start`], because the members of the metastore need that port to find each other.
+///
+/// # Errors
+/// The members of the metastore cannot be resolved.
+pub async fn build(config: Config, deps: Deps, mut platform: Platform) -> Result<Server, Error> {
+    let topology = watch::Sender::new(SharedTopology::default());
+    let ownership = ownership(&config, &deps, &platform.bucket, topology.subscribe());
+    if let Some(ownership) = &ownership {
+        platform.bucket = platform.bucket.owned_by(Arc::new(ownership.clone()));
+    }
+    let transport = (platform.transport)(topology::addresses(topology.subscribe()));
+    Ok(Server {
+        host: platform.log.clone().map(|log| Host::new(log, transport, deps.clone())),
+        members: config.metastore_members().await?,
+        config,
+        deps,
+        platform,
+        ownership,
+        topology,
+        inside: Inside::new(),
+        metastore: OnceLock::new(),
+        ingester: OnceLock::new(),
+        restart: Stop::new(),
+        leaving: Stop::new(),
+    })
+}
+
+/// The guard of the bucket, if this process uses a lasting one.
+fn ownership(
+    config: &Config,
+    deps: &Deps,
+    bucket: &Bucket,
+    topology: watch::Receiver<SharedTopology>,
+) -> Option<Ownership> {
+    let writes = config.has_log() || config.runs(Role::Compactor);
+    let is_used = writes || config.runs(Role::Querier);
+    // One in memory is always as new as its process.
+    (is_used && !config.bucket().is_in_memory())
+        .then(|| Ownership::new(bucket, deps.clock.clone(), config.advertised(), writes, topology))
+}
+
+impl Server {
+    /// The routes of the internal port. Each service answers as soon as it exists.
+    pub fn internal_router(&self) -> Router {
+        self.inside.router()
+    }
+
+    /// The raft groups of this process.
+    pub fn host(&self) -> Option<&Host> {
+        self.host.as_ref()
+    }
+
+    pub fn log(&self) -> Option<&LogStore> {
+        self.platform.log.as_deref()
+    }
+
+    /// The member of the metastore in this process, once it has started.
+    pub fn metastore(&self) -> Option<&Metastore> {
+        self.metastore.get()
+    }
+
+    /// The ingester in this process, once it has started.
+    pub fn ingester(&self) -> Option<&clew_ingester::Handle> {
+        self.ingester.get()
+    }
+
+    /// After [`Server::start`], waits until the bucket is checked and the logs are read back.
+    ///
+    /// # Errors
+    /// The bucket is not the cluster's, its store lacks a feature, or a log cannot be read.
+    pub async fn ready(&self) -> Result<(), Error> {
+        let is_read_back = async {
+            match self.ingester() {
+                Some(ingester) => Ok(ingester.ready().await?),
+                None => Ok(()),
+            }
+        };
+        futures::try_join!(self.check_bucket(), is_read_back).map(drop)
+    }
+
+    async fn check_bucket(&self) -> Result<(), Error> {
+        let Some(ownership) = &self.ownership else { return Ok(()) };
+        ownership.begin(BUCKET_ANSWERS).await?;
+        self.platform.stages.background.spawn(|stop| ownership.clone().run(stop));
+        Ok(())
+    }
+
+    /// Completes when the process cannot continue.
+    pub async fn failed(&self) -> Error {
+        self.restart.or(self.log_failed()).await.unwrap_or(Error::Restart)
+    }
+
+    async fn log_failed(&self) -> Error {
+        let Some(log) = self.log() else { return std::future::pending().await };
+        let mut failed = log.failed();
+        let reason = failed.wait_for(Option::is_some).await;
+        let reason = reason.ok().and_then(|reason| reason.clone()).unwrap_or_default();
+        tracing::error!(target: LOG, reason, "cannot write the log");
+        Error::LogFailed(reason)
+    }
+
+    /// Stops whatever has started, and closes the log.
+    pub async fn shut_down(&self) {
+        self.leaving.stop();
+        if self.deps.clock.timeout(DRAIN_MAX, self.drain()).await.is_none() {
+            tracing::warn!(target: LOG, "shutdown took too long, exiting anyway");
+        }
+        if let Some(log) = self.log() {
+            log.close();
+        }
+    }
+
+    async fn drain(&self) {
+        let Stages { otlp, logs, background, api } = &self.platform.stages;
+        otlp.end().await;
+        // The shards are handed over first, since that needs the metastore.
+        if let Some(ingester) = self.ingester() {
+            ingester.step_down().await;
+        }
+        if let Some(metastore) = self.metastore() {
+            metastore.step_down(HAND_OVER_MAX).await;
+        }
+        logs.end().await;
+        background.end().await;
+        api.end().await;
+        if let Some(host) = &self.host {
+            host.shutdown().await;
+        }
+    }
+}
