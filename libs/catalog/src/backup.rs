@@ -8,13 +8,12 @@
 
 use clew_model::UnixNanos;
 use clew_ring::{ShardId, hash};
-use prost::Message;
 
 use crate::error::DecodeError;
 use crate::ident::{ClusterId, Incarnation, LogPoint};
-use crate::shard::ShardLog;
 use crate::state::State;
-use crate::wire::{self, PointMessage};
+use crate::wire::with::fixed;
+use crate::wire::{self, Message, get, messages, put};
 
 /// How many bytes of a backup to read for its summary.
 pub const BACKUP_HEAD_BYTES: u64 = 256 << 10;
@@ -88,36 +87,17 @@ pub struct BackupSummary {
     pub state_hash: u64,
 }
 
-#[derive(Clone, PartialEq, Message)]
-struct SummaryMessage {
-    #[prost(uint32, tag = "1")]
-    version: u32,
-    #[prost(bytes = "vec", tag = "2")]
-    cluster: Vec<u8>,
-    #[prost(uint64, tag = "3")]
-    incarnation: u64,
-    #[prost(uint64, tag = "4")]
-    revision: u64,
-    #[prost(fixed64, tag = "5")]
-    at: u64,
-    #[prost(uint64, tag = "6")]
-    objects: u64,
-    #[prost(message, repeated, tag = "7")]
-    watermarks: Vec<WatermarkMessage>,
-    #[prost(uint64, tag = "8")]
-    state_bytes: u64,
-    #[prost(fixed64, tag = "9")]
-    state_hash: u64,
-}
-
-#[derive(Clone, Copy, PartialEq, Message)]
-struct WatermarkMessage {
-    #[prost(uint32, tag = "1")]
-    shard: u32,
-    #[prost(uint64, tag = "2")]
-    incarnation: u64,
-    #[prost(message, optional, tag = "3")]
-    point: Option<PointMessage>,
+messages! {
+    BackupSummary {
+        2: cluster,
+        3: incarnation,
+        4: revision,
+        5: at,
+        6: objects,
+        7: watermarks,
+        8: state_bytes,
+        9: state_hash with fixed,
+    }
 }
 
 /// A catalog as it was, with what the backup says of it.
@@ -134,23 +114,18 @@ impl Backup {
     pub fn encode(state: &State, at: UnixNanos) -> Option<Vec<u8>> {
         let cluster = state.cluster()?;
         let encoded = state.encode();
-        let watermark = |(shard, log): (ShardId, &ShardLog)| WatermarkMessage {
-            shard: shard.0,
-            incarnation: log.incarnation.0,
-            point: Some(log.watermark.into()),
-        };
-        let summary = SummaryMessage {
-            version: BACKUP_VERSION,
-            cluster: cluster.0.to_vec(),
+        let logs = state.shard_logs();
+        let summary = BackupSummary {
+            cluster,
             incarnation: state.incarnation(),
             revision: state.revision(),
-            at: at.0,
+            at,
             objects: state.objects().len() as u64,
-            watermarks: state.shard_logs().map(watermark).collect(),
+            watermarks: logs.map(|(shard, log)| (shard, log.incarnation, log.watermark)).collect(),
             state_bytes: encoded.len() as u64,
             state_hash: hash::hash(STATE_SEED, &encoded),
-        }
-        .encode_to_vec();
+        };
+        let summary = wire::encode(BACKUP_VERSION, |out| summary.write(out));
         let mut bytes = Vec::with_capacity(HEAD_BYTES + summary.len() + encoded.len());
         bytes.extend_from_slice(MAGIC);
         bytes.extend_from_slice(&u32::try_from(summary.len()).ok()?.to_le_bytes());
@@ -199,25 +174,7 @@ fn split(bytes: &[u8]) -> Result<(BackupSummary, &[u8]), DecodeError> {
     if hash::hash(SUMMARY_SEED, summary) != u64::from_le_bytes(*expected) {
         return Err(DecodeError::Inconsistent { what: "backup summary" });
     }
-    let message = SummaryMessage::decode(summary)?;
-    if message.version != BACKUP_VERSION {
-        return Err(DecodeError::Unsupported { version: message.version });
-    }
-    let watermark = |message: &WatermarkMessage| {
-        let shard = wire::shard(message.shard)?;
-        Ok((shard, Incarnation(message.incarnation), wire::point(message.point)))
-    };
-    let summary = BackupSummary {
-        cluster: ClusterId(wire::id16(&message.cluster)?),
-        incarnation: message.incarnation,
-        revision: message.revision,
-        at: UnixNanos(message.at),
-        objects: message.objects,
-        watermarks: message.watermarks.iter().map(watermark).collect::<Result<_, DecodeError>>()?,
-        state_bytes: message.state_bytes,
-        state_hash: message.state_hash,
-    };
-    Ok((summary, rest))
+    Ok((wire::decode(BACKUP_VERSION, summary, BackupSummary::read)?, rest))
 }
 
 #[cfg(test)]

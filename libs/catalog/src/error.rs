@@ -1,6 +1,7 @@
 //! Why encoded catalog data was refused.
 
 use clew_model::ErrorKind;
+use clew_model::wire::WireError;
 
 /// These bytes are not a snapshot, view, list of changes or outcome of a catalog.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -26,6 +27,12 @@ impl DecodeError {
             DecodeError::Unsupported { .. } => ErrorKind::Internal,
             DecodeError::Malformed | DecodeError::Inconsistent { .. } => ErrorKind::Corrupt,
         }
+    }
+}
+
+impl From<WireError> for DecodeError {
+    fn from(_: WireError) -> DecodeError {
+        DecodeError::Malformed
     }
 }
 

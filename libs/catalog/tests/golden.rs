@@ -346,6 +346,22 @@ fn opens(name: &str, state: &State) {
     assert_eq!(opened.view(&[]), state.view(&[]));
 }
 
+/// What the metastore sends to other nodes and to the bucket.
+#[test]
+fn answers_are_written_as_ever() {
+    let (mut state, mut answers) = (State::new(), Vec::new());
+    let history = [history(), since_level_2(), since_level_3()].concat();
+    for ((at, command), index) in history.iter().zip(1..) {
+        answers.extend(state.apply(index, &command.encode(*at)).encode());
+    }
+    answers.extend(state.topology().encode());
+    answers.extend(state.members().encode());
+    answers.extend(state.view(&[]).encode());
+    answers.extend(encode_changes(&state.changes_since(1).unwrap()));
+    answers.extend(Backup::encode(&state, UnixNanos(7)).unwrap());
+    assert_eq!(golden("answers-level-3.hex", &answers), answers);
+}
+
 /// The message with fields that no release knows yet, in itself and in the messages in it that the
 /// paths lead to (`10.1` is field 1 of field 10).
 fn grown(message: &[u8], paths: &[&str]) -> Vec<u8> {

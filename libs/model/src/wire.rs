@@ -144,8 +144,12 @@ impl<'a> Reader<'a> {
         Ok(Some(Field { number, value }))
     }
 
+    /// Reads a number without a tag, as in a packed field.
+    ///
+    /// # Errors
+    /// It is cut off, or too long.
     #[inline]
-    fn varint(&mut self) -> Result<u64, WireError> {
+    pub fn varint(&mut self) -> Result<u64, WireError> {
         if let [byte, rest @ ..] = self.rest
             && *byte < 0x80
         {

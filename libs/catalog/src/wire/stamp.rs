@@ -1,41 +1,31 @@
 //! Giving a command another time than its proposer's, without knowing what it is.
 
 use clew_model::UnixNanos;
-use prost::Message;
 
-use super::job_commands::RenewJobMessage;
-use crate::command::Command;
+use super::command::{AT, RENEW_JOB};
+use super::scalars::Stored;
+use super::{Field, Fields, Writer, get};
+use crate::command::{Command, RenewJob};
 use crate::compaction::LEASE_MAX;
-
-/// The parts of a command that tell times. Their tags are those of the whole message.
-#[derive(Clone, PartialEq, Message)]
-struct TimesMessage {
-    /// Optional here, so that a zero is written, too.
-    #[prost(fixed64, optional, tag = "2")]
-    at: Option<u64>,
-    #[prost(message, optional, tag = "21")]
-    renew: Option<RenewJobMessage>,
-}
 
 impl Command {
     /// An encoded command with the time `at` instead of its own, because the leader knows the time
     /// better.
     pub fn stamp(command: &[u8], at: UnixNanos) -> Vec<u8> {
-        let mut stamped = command.to_vec();
+        let mut out = Writer { bytes: command.to_vec(), ..Writer::default() };
+        let times =
+            Fields::parse(command, |fields| Ok((get(fields, AT)?, get(fields, RENEW_JOB)?)));
         // Anything that is not a command is refused later.
-        if let Ok(TimesMessage { at: before, renew }) = TimesMessage::decode(command) {
-            let before = before.unwrap_or(0);
-            let longest = u64::try_from(LEASE_MAX.as_nanos()).unwrap_or(u64::MAX);
-            let renew = renew.map(|renew| RenewJobMessage {
-                expires_at: at
-                    .0
-                    .saturating_add(renew.expires_at.saturating_sub(before).min(longest)),
-                ..renew
-            });
+        if let Ok((UnixNanos(before), renew)) = times {
             // Of a field that is there twice the last one counts.
-            stamped.extend(TimesMessage { at: Some(at.0), renew }.encode_to_vec());
+            at.put(&mut out, AT);
+            if let Some(RenewJob { job, expires_at }) = renew {
+                let lease = expires_at.0.saturating_sub(before).min(LEASE_MAX.stored());
+                let expires_at = UnixNanos(at.0.saturating_add(lease));
+                RenewJob { job, expires_at }.put(&mut out, RENEW_JOB);
+            }
         }
-        stamped
+        out.bytes
     }
 }
 

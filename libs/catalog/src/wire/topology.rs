@@ -1,163 +1,132 @@
-//! The encoding of topologies, and of who leads a shard.
+//! The encodings of nodes and shards, and of the topology.
 
-use clew_ring::ShardId;
-use prost::Message;
+use std::sync::Arc;
 
-use super::limits::{LimitsMessage, limits, limits_message};
-use super::{GenerationMessage, NodeMessage, ReplicaMessage};
+use clew_ring::{MapGeneration, MapShard, NodeId, ShardId};
+
+use super::with::{Keyed, entries, packed, unless_default, values};
+use super::{Fields, Message, Result, Writer, decode, encode, get, messages, put};
 use crate::error::DecodeError;
-use crate::ident::{ClusterId, Incarnation, ReplicaId};
-use crate::shard::{ShardLead, ShardPlace};
+use crate::generation::Generation;
+use crate::ident::{DiskId, ReplicaId};
+use crate::member::{NodeInfo, ReplicaInfo};
+use crate::shard::{ShardLead, ShardPlace, ShardView};
 use crate::topology::Topology;
 
-/// The version of this encoding that this release writes.
 const TOPOLOGY_VERSION: u32 = 1;
 
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct LeadMessage {
-    #[prost(uint64, tag = "1")]
-    term: u64,
-    #[prost(uint64, tag = "2")]
-    leader: u64,
-    #[prost(uint64, tag = "3")]
-    members_index: u64,
-    #[prost(uint64, repeated, tag = "4")]
-    voters: Vec<u64>,
-    #[prost(uint64, repeated, tag = "5")]
-    learners: Vec<u64>,
-}
-
-#[derive(Clone, PartialEq, Message)]
-struct PlaceMessage {
-    #[prost(uint32, tag = "1")]
-    shard: u32,
-    #[prost(uint64, tag = "2")]
-    incarnation: u64,
-    #[prost(uint64, repeated, tag = "3")]
-    first: Vec<u64>,
-    #[prost(uint64, repeated, tag = "4")]
-    placed: Vec<u64>,
-    #[prost(message, optional, tag = "5")]
-    lead: Option<LeadMessage>,
-    #[prost(bool, tag = "6")]
-    awaits: bool,
-}
-
-#[derive(Clone, PartialEq, Message)]
-struct TopologyMessage {
-    #[prost(uint32, tag = "1")]
-    version: u32,
-    #[prost(uint64, tag = "2")]
-    revision: u64,
-    #[prost(bytes = "vec", optional, tag = "3")]
-    cluster: Option<Vec<u8>>,
-    #[prost(message, repeated, tag = "4")]
-    nodes: Vec<NodeMessage>,
-    #[prost(message, repeated, tag = "5")]
-    replicas: Vec<ReplicaMessage>,
-    #[prost(message, repeated, tag = "6")]
-    generations: Vec<GenerationMessage>,
-    #[prost(message, repeated, tag = "7")]
-    shards: Vec<PlaceMessage>,
-    #[prost(uint32, tag = "8")]
-    feature_level: u32,
-    #[prost(message, repeated, tag = "9")]
-    limits: Vec<LimitsMessage>,
-}
-
-fn numbers(replicas: &[ReplicaId]) -> Vec<u64> {
-    replicas.iter().map(|replica| replica.0).collect()
-}
-
-fn replicas(numbers: &[u64]) -> Vec<ReplicaId> {
-    numbers.iter().copied().map(ReplicaId).collect()
-}
-
-pub(crate) fn lead_message(lead: &ShardLead) -> LeadMessage {
-    LeadMessage {
-        term: lead.term,
-        leader: lead.leader.0,
-        members_index: lead.members_index,
-        voters: numbers(&lead.voters),
-        learners: numbers(&lead.learners),
+messages! {
+    Topology {
+        2: revision,
+        3: cluster,
+        4: nodes,
+        5: replicas,
+        6: generations,
+        7: shards with values,
+        8: feature_level with unless_default,
+        9: limits with entries,
     }
-}
-
-pub(crate) fn lead(message: &LeadMessage) -> ShardLead {
+    NodeInfo {
+        1: node,
+        2: addr,
+        3: zone,
+        4: capacity,
+        5: roles,
+        6: first_seen,
+        7: last_seen,
+        8: state,
+        9: replica with zero_is_none,
+    }
+    ReplicaInfo { 1: replica, 2: disk, 3: node }
+    MapShard { 1: shard, 2: group }
+    ShardView { 1: shard, 2: incarnation, 3: watermark, 4: replicas with packed }
     ShardLead {
-        term: message.term,
-        leader: ReplicaId(message.leader),
-        members_index: message.members_index,
-        voters: replicas(&message.voters),
-        learners: replicas(&message.learners),
+        1: term,
+        2: leader,
+        3: members_index,
+        4: voters with packed,
+        5: learners with packed,
+    }
+    ShardPlace {
+        1: shard,
+        2: incarnation,
+        3: first with packed,
+        4: placed with packed,
+        5: lead,
+        6: awaits,
     }
 }
 
 impl Topology {
-    /// The topology as bytes, to send it.
+    /// The topology as bytes.
     pub fn encode(&self) -> Vec<u8> {
-        let place = |place: &ShardPlace| PlaceMessage {
-            shard: place.shard.0,
-            incarnation: place.incarnation.0,
-            first: numbers(&place.first),
-            placed: numbers(&place.placed),
-            lead: place.lead.as_ref().map(lead_message),
-            awaits: place.awaits,
-        };
-        TopologyMessage {
-            version: TOPOLOGY_VERSION,
-            revision: self.revision,
-            cluster: self.cluster.map(|cluster| cluster.0.to_vec()),
-            nodes: self.nodes.iter().map(super::node_message).collect(),
-            replicas: self.replicas.iter().map(super::replica_message).collect(),
-            generations: self.generations.iter().map(super::generation_message).collect(),
-            shards: self.shards.values().map(place).collect(),
-            feature_level: super::level_number(self.feature_level),
-            limits: self.limits.iter().map(limits_message).collect(),
-        }
-        .encode_to_vec()
+        encode(TOPOLOGY_VERSION, |out| self.write(out))
     }
 
     /// The topology in `bytes`.
     ///
     /// # Errors
-    /// [`DecodeError`] when they are not the encoding of a topology.
-    pub fn decode(bytes: &[u8]) -> Result<Topology, DecodeError> {
-        let message = TopologyMessage::decode(bytes)?;
-        match message.version {
-            TOPOLOGY_VERSION => {}
-            0 => return Err(DecodeError::Malformed),
-            version => return Err(DecodeError::Unsupported { version }),
-        }
-        let place = |place: &PlaceMessage| -> Result<(ShardId, ShardPlace), DecodeError> {
-            let shard = super::shard(place.shard)?;
-            let place = ShardPlace {
-                shard,
-                incarnation: Incarnation(place.incarnation),
-                first: replicas(&place.first),
-                placed: replicas(&place.placed),
-                lead: place.lead.as_ref().map(lead),
-                awaits: place.awaits,
-            };
-            Ok((shard, place))
-        };
-        let cluster = match &message.cluster {
-            Some(cluster) => Some(ClusterId(super::id16(cluster)?)),
-            None => None,
-        };
-        Ok(Topology {
-            revision: message.revision,
-            cluster,
-            feature_level: super::level(message.feature_level),
-            nodes: message.nodes.iter().map(super::node_info).collect::<Result<_, _>>()?,
-            replicas: message.replicas.iter().map(super::replica_info).collect::<Result<_, _>>()?,
-            generations: message
-                .generations
-                .iter()
-                .map(super::generation)
-                .collect::<Result<_, _>>()?,
-            shards: message.shards.iter().map(place).collect::<Result<_, _>>()?,
-            limits: message.limits.iter().map(limits).collect::<Result<_, _>>()?,
-        })
+    /// They are something else, or come from a later release.
+    pub fn decode(bytes: &[u8]) -> Result<Topology> {
+        decode(TOPOLOGY_VERSION, bytes, Topology::read)
+    }
+}
+
+impl Message for Generation {
+    fn write(&self, out: &mut Writer) {
+        (self.map.generation(), self.map.shards().to_vec(), self.created_at).write(out);
+    }
+
+    fn read(fields: Fields<'_>) -> Result<Self> {
+        let (generation, shards, created_at) = Message::read(fields)?;
+        let map = MapGeneration::new(generation, shards)
+            .map_err(|_| DecodeError::Inconsistent { what: "map generation" })?;
+        Ok(Generation { map: Arc::new(map), created_at })
+    }
+}
+
+impl Keyed for NodeInfo {
+    type Key = NodeId;
+
+    fn key(&self) -> Self::Key {
+        self.node.clone()
+    }
+}
+
+impl Keyed for ReplicaInfo {
+    type Key = DiskId;
+
+    fn key(&self) -> Self::Key {
+        self.disk
+    }
+}
+
+impl Keyed for ShardView {
+    type Key = ShardId;
+
+    fn key(&self) -> Self::Key {
+        self.shard
+    }
+}
+
+impl Keyed for ShardPlace {
+    type Key = ShardId;
+
+    fn key(&self) -> Self::Key {
+        self.shard
+    }
+}
+
+/// No replica has the ID 0.
+mod zero_is_none {
+    use super::*;
+
+    pub(super) fn put(out: &mut Writer, number: u32, replica: &Option<ReplicaId>) {
+        super::put(out, number, &replica.unwrap_or(ReplicaId(0)));
+    }
+
+    pub(super) fn get(fields: Fields<'_>, number: u32) -> Result<Option<ReplicaId>> {
+        let replica: ReplicaId = super::get(fields, number)?;
+        Ok((replica.0 > 0).then_some(replica))
     }
 }

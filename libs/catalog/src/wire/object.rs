@@ -1,0 +1,170 @@
+//! The encodings of objects and their blocks, and of what is damaged or lost.
+
+use std::sync::Arc;
+
+use clew_model::{TenantId, TraceId, UnixNanos};
+use clew_ring::ShardId;
+
+use super::with::{Keyed, fixed};
+use super::{Field, Fields, Message, Result, Writer, ensure, get, messages, put};
+use crate::error::DecodeError;
+use crate::gap::Gap;
+use crate::ident::{Incarnation, JobId};
+use crate::key::{CompactedKey, FlushKey, ObjectKey};
+use crate::object::{ObjectMeta, Quarantine, TenantBlock};
+
+messages! {
+    ObjectMeta {
+        1: key,
+        2: size,
+        3: from,
+        4: through,
+        5: level,
+        6: created_at,
+        7: tenants,
+        8: data_at with data_at,
+        9: revision,
+    }
+    TenantBlock {
+        1: tenant with place_or_name,
+        3: offset,
+        4: length,
+        5: footer_length,
+        6: min_time,
+        7: max_time,
+        8: spans,
+        9: traces,
+        10: splits,
+        11: ids with id_range,
+    }
+    FlatKey { 1: kind, 2: shard, 3: incarnation, 4: through, 5: random with fixed, 6: job }
+    Quarantine { 1: object, 2: tenant, 3: reason, 4: at, 5: min_time, 6: max_time }
+    Gap {
+        1: shard,
+        2: incarnation,
+        3: from,
+        4: through,
+        5: object,
+        6: min_time,
+        7: max_time,
+        8: at,
+    }
+}
+
+/// The fields of both kinds of [`ObjectKey`].
+struct FlatKey {
+    kind: u32,
+    shard: ShardId,
+    incarnation: u64,
+    through: u64,
+    random: u64,
+    job: u64,
+}
+
+impl Message for ObjectKey {
+    fn write(&self, out: &mut Writer) {
+        let flat = match *self {
+            ObjectKey::Flush(FlushKey { shard, incarnation, through, random }) => {
+                FlatKey { kind: 0, shard, incarnation: incarnation.0, through, random, job: 0 }
+            }
+            ObjectKey::Compacted(CompactedKey { shard, job, random }) => {
+                FlatKey { kind: 1, shard, incarnation: 0, through: 0, random, job: job.0 }
+            }
+        };
+        flat.write(out);
+    }
+
+    fn read(fields: Fields<'_>) -> Result<Self> {
+        match FlatKey::read(fields)? {
+            FlatKey { kind: 0, shard, incarnation, through, random, job: 0 } => {
+                Ok(ObjectKey::flush(shard, Incarnation(incarnation), through, random))
+            }
+            FlatKey { kind: 1, shard, incarnation: 0, through: 0, random, job } => {
+                Ok(ObjectKey::compacted(shard, JobId(job), random))
+            }
+            _ => Err(DecodeError::Inconsistent { what: "object key" }),
+        }
+    }
+}
+
+/// A shared object comes from a catalog, so it has to be valid. One in a command is checked when the
+/// command is applied.
+impl Message for Arc<ObjectMeta> {
+    fn write(&self, out: &mut Writer) {
+        ObjectMeta::write(self, out);
+    }
+
+    fn read(fields: Fields<'_>) -> Result<Self> {
+        let object = ObjectMeta::read(fields)?;
+        ensure(object.validate().is_ok(), "object")?;
+        Ok(Arc::new(object))
+    }
+}
+
+impl Keyed for Arc<ObjectMeta> {
+    type Key = ObjectKey;
+
+    fn key(&self) -> Self::Key {
+        self.key
+    }
+}
+
+impl Keyed for Quarantine {
+    type Key = (TenantId, ObjectKey);
+
+    fn key(&self) -> Self::Key {
+        (self.tenant.clone(), self.object)
+    }
+}
+
+/// Missing in objects that were written before there was compaction: then it is `created_at`.
+mod data_at {
+    use super::*;
+
+    pub(super) fn put(out: &mut Writer, number: u32, at: &UnixNanos) {
+        at.put(out, number);
+    }
+
+    pub(super) fn get(fields: Fields<'_>, number: u32) -> Result<UnixNanos> {
+        const CREATED_AT: u32 = 6;
+        super::get::<Option<_>>(fields, number)?.map_or_else(|| super::get(fields, CREATED_AT), Ok)
+    }
+}
+
+/// Two fields: the tenant's place in the table of a snapshot, counted from 1, or else its name.
+mod place_or_name {
+    use super::*;
+
+    pub(super) fn put(out: &mut Writer, number: u32, tenant: &TenantId) {
+        match out.tenants.binary_search(tenant) {
+            Ok(at) => super::put(out, number, &(at as u64 + 1)),
+            Err(_) => super::put(out, number + 1, tenant),
+        }
+    }
+
+    pub(super) fn get(fields: Fields<'_>, number: u32) -> Result<TenantId> {
+        let Some(at) = super::get::<u32>(fields, number)?.checked_sub(1) else {
+            return super::get(fields, number + 1);
+        };
+        ensure(fields.only(number + 1).all.is_empty(), "tenant place")?;
+        let tenant = fields.tenants.get(at as usize).cloned();
+        tenant.ok_or(DecodeError::Inconsistent { what: "tenant place" })
+    }
+}
+
+/// The lowest and the highest trace ID, or nothing.
+mod id_range {
+    use super::*;
+
+    pub(super) fn put(out: &mut Writer, number: u32, ids: &Option<(TraceId, TraceId)>) {
+        super::put(out, number, &ids.map(|(low, high)| vec![low, high]));
+    }
+
+    pub(super) fn get(fields: Fields<'_>, number: u32) -> Result<Option<(TraceId, TraceId)>> {
+        match super::get::<Vec<TraceId>>(fields, number)?[..] {
+            [] => Ok(None),
+            [low, high] => Ok(Some((low, high))),
+            _ => Err(DecodeError::Inconsistent { what: "trace ids" }),
+        }
+    }
+}
