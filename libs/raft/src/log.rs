@@ -7,7 +7,6 @@ use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clew_model::planted;
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
 use parking_lot::Mutex;
@@ -190,8 +189,7 @@ impl GroupLog {
             key: keys::entry(self.group, entry.log_id.index),
             value: codec::frame(&codec::entry_to_msg(entry)),
         });
-        let sync = if planted("bug::log_not_synced") { Sync::No } else { Sync::Yes };
-        self.store.write(ops.collect(), sync).await?;
+        self.store.write(ops.collect(), Sync::Yes).await?;
         self.state.lock().push(entries, self.limits.tail_bytes_max);
         Ok(())
     }
@@ -370,9 +368,6 @@ impl RaftLogStorage<Types> for LogStorage {
     }
 
     async fn save_vote(&mut self, vote: &RaftVote) -> Result<(), StorageError> {
-        if planted("bug::vote_not_saved") {
-            return Ok(());
-        }
         let value = codec::frame(&codec::vote_to_msg(vote));
         let op = Op::put_record(self.log.group, Record::Vote, value);
         let written = self.log.store.write(vec![op], Sync::Yes).await;

@@ -1,13 +1,13 @@
 //! The nodes of a simulated cluster and what can be done to them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use clew_catalog::{ReplicaId, State};
 use clew_node::rpc::{Channel, Pool};
 use clew_node::{Clock, Problem, Rng};
-use clew_raft::SimulatedDisk;
 use clew_wiring::Role;
 use parking_lot::Mutex;
 use tempfile::TempDir;
@@ -16,6 +16,7 @@ use crate::journal::Journal;
 use crate::layout::Layout;
 use crate::network::Name;
 use crate::node::{Node, Outside, Running};
+use crate::planted;
 use crate::time::Skew;
 
 /// Leaders of one process that openraft may end because they are superseded. It takes a rare
@@ -61,7 +62,7 @@ impl Cluster {
                     name,
                     roles: group.roles,
                     zone: format!("zone-{}", at % 3),
-                    disk: SimulatedDisk::new(Rng::seeded(rng.next_u64())),
+                    disk: planted::disk(Rng::seeded(rng.next_u64())),
                     folder: own,
                     skew: Skew::default(),
                 });
@@ -179,9 +180,7 @@ impl Cluster {
     pub(crate) fn wipe(&self, node: &Node) {
         self.journal.note(format_args!("wipe {}", node.name));
         node.disk.wipe();
-        let gone = std::fs::remove_dir_all(&node.folder);
-        let made = gone.and_then(|()| std::fs::create_dir_all(&node.folder));
-        if let Err(error) = made {
+        if let Err(error) = empty(&node.folder) {
             self.journal.violation("harness", format_args!("{error}"));
         }
         let replicas: Vec<ReplicaId> = self
@@ -263,4 +262,15 @@ impl Cluster {
             self.crash(node).await;
         }
     }
+}
+
+/// Removes the files next to a log.
+fn empty(folder: &Path) -> std::io::Result<()> {
+    for file in std::fs::read_dir(folder)? {
+        let file = file?.path();
+        if !planted::outlives_its_disk(&file) {
+            std::fs::remove_file(file)?;
+        }
+    }
+    Ok(())
 }

@@ -1,6 +1,7 @@
 //! The nodes that a simulated cluster consists of, and their settings.
 
 use clew_compactor::SamplingConfig;
+use clew_model::planted;
 use clew_node::config::{AutoBytes, Bytes, Span};
 use clew_wiring::{Config, Role};
 
@@ -91,7 +92,7 @@ pub(crate) fn settings(layout: Layout, shards: u32, heartbeat: Span) -> Config {
         fan_in: 4,
         window: Span::seconds(40),
         settle: Span::seconds(5),
-        grace: Span::seconds(60),
+        grace: Span::seconds(if planted("bug::no_grace") { 0 } else { 60 }),
         orphan_interval: Span::seconds(20),
         zstd_level: 1,
         sampling: SamplingConfig {

@@ -1,4 +1,11 @@
-//! The defects that can be planted in production code to see that a run notices them.
+//! The defects that can be planted to see that a run notices them. Where possible, they sit below
+//! the production code: in the simulated disk, or in the settings.
+
+use std::path::Path;
+
+use clew_model::planted;
+use clew_node::Rng;
+use clew_raft::SimulatedDisk;
 
 use crate::aimed::Aimed;
 
@@ -37,4 +44,20 @@ pub(crate) fn shown_by(name: &str) -> Option<Aimed> {
         "bug::no_grace" => Some(Aimed::LeaderCutOff),
         _ => None,
     }
+}
+
+/// An empty disk, with the defects that are planted in it.
+pub(crate) fn disk(rng: Rng) -> SimulatedDisk {
+    let disk = SimulatedDisk::new(rng);
+    if planted("bug::log_not_synced") {
+        disk.skip_syncs_of_entries();
+    }
+    if planted("bug::vote_not_saved") {
+        disk.drop_votes();
+    }
+    disk
+}
+
+pub(crate) fn outlives_its_disk(file: &Path) -> bool {
+    planted("bug::disk_keeps_id") && file.ends_with(clew_ingester::DISK_ID_FILE)
 }

@@ -8,7 +8,6 @@ use clew_catalog::{
 };
 use clew_metastore_client::MetastoreClient;
 use clew_model::id::{from_hex, to_hex};
-use clew_model::planted;
 use clew_node::rpc::Channel;
 use clew_node::{Deps, Stop};
 use clew_proto::metastore::v1::ReplicaReport;
@@ -227,10 +226,7 @@ fn disk_id(deps: &Deps, data_dir: &Path) -> Result<DiskId, IngesterError> {
             })
         }
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-            let id = match planted("bug::disk_keeps_id") {
-                true => id_of_folder(data_dir),
-                false => random_id(deps),
-            };
+            let id = random_id(deps);
             write_synced(&path, to_hex(&id).as_bytes())?;
             Ok(DiskId(id))
         }
@@ -250,12 +246,6 @@ fn write_synced(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
         Some(folder) => std::fs::File::open(folder)?.sync_all(),
         None => Ok(()),
     }
-}
-
-/// A planted defect: an emptied disk passes for the one before.
-fn id_of_folder(folder: &Path) -> [u8; 16] {
-    let half = clew_ring::hash::hash(0, folder.as_os_str().as_encoded_bytes()).to_be_bytes();
-    std::array::from_fn(|at| half[at % half.len()])
 }
 
 fn random_id(deps: &Deps) -> [u8; 16] {

@@ -35,7 +35,8 @@ struct Platter {
     sync_min: Duration,
     sync_max: Duration,
     fail_next_sync: bool,
-    lies: bool,
+    skips_syncs_of_entries: bool,
+    drops_votes: bool,
 }
 
 impl SimulatedDisk {
@@ -50,7 +51,8 @@ impl SimulatedDisk {
             sync_min: Duration::from_micros(200),
             sync_max: Duration::from_millis(3),
             fail_next_sync: false,
-            lies: false,
+            skips_syncs_of_entries: false,
+            drops_votes: false,
         })))
     }
 
@@ -65,9 +67,14 @@ impl SimulatedDisk {
         self.0.lock().fail_next_sync = true;
     }
 
-    /// From now on a sync says that it has done its work and does nothing.
-    pub fn set_lies(&self, lies: bool) {
-        self.0.lock().lies = lies;
+    /// A planted defect: from now on, a write with log entries is not synced.
+    pub fn skip_syncs_of_entries(&self) {
+        self.0.lock().skips_syncs_of_entries = true;
+    }
+
+    /// A planted defect: from now on, votes are not saved.
+    pub fn drop_votes(&self) {
+        self.0.lock().drops_votes = true;
     }
 
     /// The power fails. Of the writes that were not synced, only the first few are left; chance
@@ -180,14 +187,16 @@ impl Disk for OpenDisk {
 
     fn write(&self, ops: &mut dyn Iterator<Item = &Op>, sync: bool) -> Result<(), Error> {
         self.with(|platter| {
-            let ops: Vec<Op> = ops.cloned().collect();
+            let ops: Vec<Op> =
+                ops.filter(|op| !(platter.drops_votes && is_vote(op))).cloned().collect();
+            let is_skipped = platter.skips_syncs_of_entries && ops.iter().any(is_entry);
             for op in &ops {
                 change(&mut platter.cached, op);
             }
             if !ops.is_empty() {
                 platter.unsynced.push(ops);
             }
-            if !sync || platter.lies {
+            if !sync || is_skipped {
                 return Ok(());
             }
             if std::mem::take(&mut platter.fail_next_sync) {
@@ -203,6 +212,15 @@ impl Disk for OpenDisk {
     fn drop_files(&self, _: &'static str, _: &[u8], _: &[u8]) -> Result<(), Error> {
         Ok(())
     }
+}
+
+fn is_entry(op: &Op) -> bool {
+    matches!(op, Op::Put { family: keys::LOG, .. })
+}
+
+fn is_vote(op: &Op) -> bool {
+    let Op::Put { family: keys::META, key, .. } = op else { return false };
+    keys::record_group(key, keys::Record::Vote).is_some()
 }
 
 fn change(content: &mut Content, op: &Op) {
