@@ -26,7 +26,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 pub(crate) use self::complaints::Complaints;
 use self::files::{Contents, Files, Named, Sides};
 pub use self::names::ClientNames;
-pub(crate) use self::refusal::Refusal;
+pub(crate) use self::refusal::FailedHandshake;
 use crate::config::ConfigError;
 use crate::{Clock, Stop};
 
@@ -251,8 +251,8 @@ impl Credentials {
             Err(error) => error,
         };
         let port = self.0.files.port;
-        match Refusal::of(&error) {
-            Some(Refusal { reason, text }) => {
+        match FailedHandshake::of(&error) {
+            Some(FailedHandshake { reason, text }) => {
                 self.0.refused(reason);
                 if self.0.complaints.is_news(&format!("{reason} {}", peer.ip())) {
                     tracing::warn!(port, %peer, reason, "refused a client: {text}");

@@ -81,7 +81,7 @@ impl State {
     }
 
     /// The entries from `start` on, if the tail holds the first of them.
-    fn cached(&self, start: u64, end: u64, budget: &mut Budget) -> Option<Vec<RaftEntry>> {
+    fn cached(&self, start: u64, end: u64, budget: &mut ReadLimit) -> Option<Vec<RaftEntry>> {
         let first = self.tail.front()?.log_id.index;
         let skip = usize::try_from(start.checked_sub(first)?).ok()?;
         let wanted = self.tail.iter().skip(skip).take_while(|entry| entry.log_id.index < end);
@@ -90,14 +90,14 @@ impl State {
 }
 
 /// A limit in bytes that lets at least one entry pass.
-struct Budget {
+struct ReadLimit {
     bytes_left: Option<usize>,
     used: bool,
 }
 
-impl Budget {
-    fn new(bytes_max: Option<usize>) -> Budget {
-        Budget { bytes_left: bytes_max, used: false }
+impl ReadLimit {
+    fn new(bytes_max: Option<usize>) -> ReadLimit {
+        ReadLimit { bytes_left: bytes_max, used: false }
     }
 
     fn admits(&mut self, entry: &RaftEntry) -> bool {
@@ -149,7 +149,7 @@ impl GroupLog {
         end: u64,
         bytes_max: Option<usize>,
     ) -> Result<Vec<RaftEntry>, Error> {
-        let mut budget = Budget::new(bytes_max);
+        let mut budget = ReadLimit::new(bytes_max);
         let (start, end) = {
             let state = self.state.lock();
             let last_next = state.last.map_or(0, |last| last.index + 1);
@@ -167,7 +167,12 @@ impl GroupLog {
         runtime::blocking(move || log.stored(start, end, &mut budget)).await
     }
 
-    fn stored(&self, start: u64, end: u64, budget: &mut Budget) -> Result<Vec<RaftEntry>, Error> {
+    fn stored(
+        &self,
+        start: u64,
+        end: u64,
+        budget: &mut ReadLimit,
+    ) -> Result<Vec<RaftEntry>, Error> {
         let (start, end) = (keys::entry(self.group, start), keys::entry(self.group, end));
         let mut entries = Vec::new();
         self.store.read(|disk| {

@@ -21,7 +21,7 @@ pub struct Listed {
 
 /// Which bytes of an object to read.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Span {
+pub(crate) enum Extent {
     /// These bytes; not empty.
     Range(Range<u64>),
     /// The last bytes, at most this many; not 0.
@@ -60,7 +60,7 @@ pub(crate) trait Backend: Send + Sync + 'static {
     async fn create(&self, key: &str, body: Bytes) -> Result<Creation, Error>;
 
     /// Reads part of an object; may return fewer bytes than asked for, which the caller checks.
-    async fn read(&self, key: &str, span: Span) -> Result<Read, Error>;
+    async fn read(&self, key: &str, extent: Extent) -> Result<Read, Error>;
 
     /// The size of an object in bytes.
     async fn size(&self, key: &str) -> Result<u64, Error>;

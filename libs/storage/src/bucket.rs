@@ -10,7 +10,7 @@ use clew_node::Deps;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 
-use crate::backend::{Backend, Creation, Listed, Page, Read, Span};
+use crate::backend::{Backend, Creation, Extent, Listed, Page, Read};
 use crate::config::{BucketConfig, Place};
 use crate::connect::{OpenDisk, connect};
 use crate::disk::Disk;
@@ -262,7 +262,7 @@ impl Bucket {
             return Ok(Bytes::new());
         }
         let read = || async {
-            let read = self.backend.read(key, Span::Range(range.clone())).await;
+            let read = self.backend.read(key, Extent::Range(range.clone())).await;
             self.check_read(key, &range, read).await
         };
         let attempt = || self.hedged(wanted, &read);
@@ -280,7 +280,7 @@ impl Bucket {
             return Err(Error::Invalid { reason });
         }
         let read = || async {
-            let Read { bytes, size } = self.backend.read(key, Span::Tail(length)).await?;
+            let Read { bytes, size } = self.backend.read(key, Extent::Tail(length)).await?;
             let wanted = length.min(size);
             let bytes = exactly(key, bytes, wanted)?;
             Ok(Tail { bytes, object_size: size })

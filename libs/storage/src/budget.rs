@@ -10,16 +10,16 @@ const COST: i64 = 10;
 
 /// A budget of extra requests, full at first. Clones share it.
 #[derive(Debug, Clone)]
-pub struct Budget {
+pub struct ExtraRequests {
     saved: Arc<AtomicI64>,
     saved_max: i64,
 }
 
-impl Budget {
+impl ExtraRequests {
     /// A budget that saves up to `extra_max` extra requests, for bursts.
-    pub fn of(extra_max: u32) -> Budget {
+    pub fn of(extra_max: u32) -> ExtraRequests {
         let saved_max = i64::from(extra_max) * COST;
-        Budget { saved: Arc::new(AtomicI64::new(saved_max)), saved_max }
+        ExtraRequests { saved: Arc::new(AtomicI64::new(saved_max)), saved_max }
     }
 
     /// Counts a request.
@@ -42,7 +42,7 @@ mod tests {
 
     #[test]
     fn ten_requests_pay_for_one() {
-        let budget = Budget::of(2);
+        let budget = ExtraRequests::of(2);
         assert!(budget.spend() && budget.spend() && !budget.spend());
         (0..9).for_each(|_| budget.earn());
         assert!(!budget.spend());

@@ -19,7 +19,7 @@ use clew_model::UnixNanos;
 use clew_node::{Deps, Rng, Tasks};
 use object_store::local::LocalFileSystem;
 
-use crate::backend::{Backend, Creation, Page, Read, Span};
+use crate::backend::{Backend, Creation, Extent, Page, Read};
 use crate::config::ConfigError;
 use crate::error::{Error, Operation};
 use crate::remote::Remote;
@@ -70,8 +70,8 @@ impl Backend for Disk {
         }
     }
 
-    async fn read(&self, key: &str, span: Span) -> Result<Read, Error> {
-        self.files.read(key, span).await
+    async fn read(&self, key: &str, extent: Extent) -> Result<Read, Error> {
+        self.files.read(key, extent).await
     }
 
     async fn size(&self, key: &str) -> Result<u64, Error> {

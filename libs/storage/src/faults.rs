@@ -9,7 +9,7 @@ use bytes::Bytes;
 use clew_node::Clock;
 use parking_lot::Mutex;
 
-use crate::backend::{Backend, Creation, Page, Read, Span};
+use crate::backend::{Backend, Creation, Extent, Page, Read};
 use crate::bucket::Bucket;
 use crate::error::{Error, Operation};
 
@@ -124,8 +124,8 @@ impl Backend for Faulty {
         self.run(Operation::Put, key, self.backend.create(key, body)).await.1
     }
 
-    async fn read(&self, key: &str, span: Span) -> Result<Read, Error> {
-        let (fault, read) = self.run(Operation::Get, key, self.backend.read(key, span)).await;
+    async fn read(&self, key: &str, extent: Extent) -> Result<Read, Error> {
+        let (fault, read) = self.run(Operation::Get, key, self.backend.read(key, extent)).await;
         let Read { bytes, size } = read?;
         let bytes = match fault {
             Some(Fault::Truncate(length)) => bytes.slice(..length.min(bytes.len())),

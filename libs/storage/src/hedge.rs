@@ -11,7 +11,7 @@ use std::time::Duration;
 use clew_node::Clock;
 use futures::future::{Either, select};
 
-use crate::budget::Budget;
+use crate::budget::ExtraRequests;
 use crate::error::Error;
 use crate::metrics::{ExtraRead, StorageMetrics};
 
@@ -26,14 +26,14 @@ const BYTES_PER_SECOND: u64 = 16 << 20;
 pub(crate) struct Hedger {
     after: Duration,
     clock: Clock,
-    budget: Budget,
+    budget: ExtraRequests,
     metrics: StorageMetrics,
 }
 
 impl Hedger {
     /// One that asks again after `after`, and the time that the bytes need.
     pub(crate) fn new(after: Duration, clock: Clock, metrics: StorageMetrics) -> Hedger {
-        Hedger { after, clock, budget: Budget::of(HEDGES_SAVED_MAX), metrics }
+        Hedger { after, clock, budget: ExtraRequests::of(HEDGES_SAVED_MAX), metrics }
     }
 
     /// The response of `read`, which is repeated if it takes long. If one request fails for a

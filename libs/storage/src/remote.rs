@@ -19,7 +19,7 @@ use object_store::{
 };
 
 use crate::answer::{Answer, Missing};
-use crate::backend::{Backend, Creation, Listed, Page, Read, Span};
+use crate::backend::{Backend, Creation, Extent, Listed, Page, Read};
 use crate::error::{Error, Operation};
 
 /// A provider and the prefix inside it that the bucket lives under.
@@ -99,7 +99,7 @@ impl Remote {
         if size == 0 {
             return Ok(Read { bytes: Bytes::new(), size });
         }
-        self.read(key, Span::Range(size.saturating_sub(length)..size)).await
+        self.read(key, Extent::Range(size.saturating_sub(length)..size)).await
     }
 }
 
@@ -141,14 +141,14 @@ impl Backend for Remote {
         }
     }
 
-    async fn read(&self, key: &str, span: Span) -> Result<Read, Error> {
-        let part = match &span {
-            Span::Range(range) => range.clone(),
-            Span::Tail(_) => 0..0,
+    async fn read(&self, key: &str, extent: Extent) -> Result<Read, Error> {
+        let part = match &extent {
+            Extent::Range(range) => range.clone(),
+            Extent::Tail(_) => 0..0,
         };
-        let (range, tail) = match span {
-            Span::Range(range) => (GetRange::Bounded(range), None),
-            Span::Tail(length) => (GetRange::Suffix(length), Some(length)),
+        let (range, tail) = match extent {
+            Extent::Range(range) => (GetRange::Bounded(range), None),
+            Extent::Tail(length) => (GetRange::Suffix(length), Some(length)),
         };
         let options = GetOptions { range: Some(range), ..GetOptions::default() };
         let result = match self.store.get_opts(&self.path(key), options).await {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clew_node::{Backoff, Clock, Rng};
 
-use crate::budget::Budget;
+use crate::budget::ExtraRequests;
 use crate::error::{Error, Operation};
 use crate::metrics::StorageMetrics;
 
@@ -48,7 +48,7 @@ pub(crate) struct Retrier {
     pub(crate) policy: RetryPolicy,
     pub(crate) clock: Clock,
     pub(crate) rng: Rng,
-    budget: Budget,
+    budget: ExtraRequests,
     metrics: StorageMetrics,
 }
 
@@ -59,7 +59,7 @@ impl Retrier {
         rng: Rng,
         metrics: StorageMetrics,
     ) -> Retrier {
-        Retrier { policy, clock, rng, budget: Budget::of(RETRIES_SAVED_MAX), metrics }
+        Retrier { policy, clock, rng, budget: ExtraRequests::of(RETRIES_SAVED_MAX), metrics }
     }
 
     /// The first success of `attempt`, or the last failure. `bytes` is what is to be transferred;

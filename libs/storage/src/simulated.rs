@@ -13,7 +13,7 @@ use clew_node::{Clock, Deps, Rng};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::backend::{Backend, Creation, Listed, Page, Read, Span};
+use crate::backend::{Backend, Creation, Extent, Listed, Page, Read};
 use crate::bucket::Bucket;
 use crate::error::{Error, Operation};
 
@@ -223,7 +223,7 @@ impl Backend for Link {
         .await
     }
 
-    async fn read(&self, key: &str, span: Span) -> Result<Read, Error> {
+    async fn read(&self, key: &str, extent: Extent) -> Result<Read, Error> {
         let truncates = self.rng.below(1_000) < self.store.0.lock().weather.truncates;
         let read = self.request(Operation::Get, key, |content| {
             let Some((body, _)) = content.objects.get(key) else {
@@ -233,9 +233,9 @@ impl Backend for Link {
                 return Err(missing(key));
             };
             let size = body.len() as u64;
-            let (start, end) = match span {
-                Span::Range(range) => (range.start.min(size), range.end.min(size)),
-                Span::Tail(length) => (size.saturating_sub(length), size),
+            let (start, end) = match extent {
+                Extent::Range(range) => (range.start.min(size), range.end.min(size)),
+                Extent::Tail(length) => (size.saturating_sub(length), size),
             };
             let place = |at: u64| usize::try_from(at).unwrap_or(usize::MAX);
             let bytes = body.slice(place(start)..place(end.max(start)));

@@ -19,7 +19,7 @@ use prost::Message as _;
 use tokio::sync::{Notify, oneshot, watch};
 
 use crate::IngesterError;
-use crate::head::Budget;
+use crate::head::HeadMemory;
 use crate::metrics::ShardMetrics;
 
 /// Log bytes that may be committed and not yet in the head. A read waits for them.
@@ -34,7 +34,7 @@ const BATCH_OVERHEAD_BYTES: usize = 32;
 
 /// Batches on their way into one shard's log.
 pub(crate) struct AppendQueue {
-    waiting: Mutex<Waiting>,
+    waiting: Mutex<PendingBatches>,
     arrived: Notify,
     bytes_max: usize,
     entry_bytes_max: usize,
@@ -42,7 +42,7 @@ pub(crate) struct AppendQueue {
 }
 
 #[derive(Default)]
-struct Waiting {
+struct PendingBatches {
     batches: VecDeque<(Batch, oneshot::Sender<Outcome>)>,
     bytes: usize,
     closed: bool,
@@ -60,7 +60,7 @@ enum Failure {
 /// How far the log is ahead of the head.
 pub(crate) struct AheadOf {
     consumed: watch::Receiver<u64>,
-    budget: Arc<Budget>,
+    budget: Arc<HeadMemory>,
     leadership: watch::Receiver<Leadership>,
     /// Entries not seen in the head yet: (log index, bytes).
     entries: VecDeque<(u64, usize)>,
@@ -71,7 +71,7 @@ impl AheadOf {
     /// The log is where the head is, whose progress is `consumed` and whose memory is `budget`.
     pub(crate) fn new(
         consumed: watch::Receiver<u64>,
-        budget: Arc<Budget>,
+        budget: Arc<HeadMemory>,
         leadership: watch::Receiver<Leadership>,
     ) -> AheadOf {
         AheadOf { consumed, budget, leadership, entries: VecDeque::new(), bytes: 0 }
@@ -309,7 +309,7 @@ mod tests {
     fn the_log_is_ahead_by_what_the_head_has_not_taken() {
         let consumed = watch::Sender::new(4);
         let leads = watch::Sender::new(Leadership { is_leader: true, ..Leadership::default() });
-        let budget = Arc::new(Budget::new(1));
+        let budget = Arc::new(HeadMemory::new(1));
         let mut head = AheadOf::new(consumed.subscribe(), budget, leads.subscribe());
         head.push(5, AHEAD_BYTES_MAX - 1);
         assert!(!head.is_too_far());

@@ -19,7 +19,7 @@ use clew_storage::Bucket;
 use futures::future::join_all;
 use tokio::sync::watch;
 
-use crate::head::Budget;
+use crate::head::HeadMemory;
 use crate::hosting::{Hosted, Hosting};
 use crate::metrics::IngesterMetrics;
 use crate::service::ShardServer;
@@ -87,7 +87,7 @@ impl Config {
             replica: member.replica()?,
             member,
             host: parts.host,
-            budget: Arc::new(Budget::new(config.head_bytes_max.as_usize())),
+            budget: Arc::new(HeadMemory::new(config.head_bytes_max.as_usize())),
             config,
             deps,
             bucket: parts.bucket,

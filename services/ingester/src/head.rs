@@ -32,14 +32,14 @@ const BATCH_BYTES_MAX: u64 = 256 << 20;
 
 /// Memory of all heads of a process.
 #[derive(Debug)]
-pub(crate) struct Budget {
+pub(crate) struct HeadMemory {
     used: AtomicUsize,
     max: usize,
 }
 
-impl Budget {
-    pub(crate) fn new(max: usize) -> Budget {
-        Budget { used: AtomicUsize::new(0), max }
+impl HeadMemory {
+    pub(crate) fn new(max: usize) -> HeadMemory {
+        HeadMemory { used: AtomicUsize::new(0), max }
     }
 
     /// Bytes in use and the bound, if the bound is reached.
@@ -70,7 +70,7 @@ pub(crate) struct Head {
     unpack: Mutex<Unpack>,
     consumed: watch::Sender<u64>,
     flushed: watch::Sender<u64>,
-    budget: Arc<Budget>,
+    budget: Arc<HeadMemory>,
     /// What this head has taken from the budget.
     charged: AtomicUsize,
     /// Goes into hash tables, so that senders cannot aim at their buckets.
@@ -116,7 +116,7 @@ pub(crate) enum Slice {
 }
 
 impl Head {
-    pub(crate) fn new(budget: Arc<Budget>, hash_seed: u64) -> Head {
+    pub(crate) fn new(budget: Arc<HeadMemory>, hash_seed: u64) -> Head {
         Head {
             segments: RwLock::new(Segments {
                 from: 0,
@@ -316,7 +316,7 @@ impl Drop for Head {
 /// has to be read.
 pub fn read_entry(data: &Bytes) -> (u64, u64) {
     let metrics = crate::metrics::IngesterMetrics::new(&clew_node::Metrics::new()).shard;
-    let head = Head::new(Arc::new(Budget::new(usize::MAX)), 0);
+    let head = Head::new(Arc::new(HeadMemory::new(usize::MAX)), 0);
     let recent = Arc::new(RecentFlushes::new(Duration::ZERO));
     let log_id = LogId { term: 1, replica: clew_raft::ReplicaId(1), index: 1 };
     let entry = CommittedEntry { log_id, data: Some(data.clone()) };

@@ -27,7 +27,7 @@ use parking_lot::RwLock;
 use tokio::sync::{Notify, oneshot, watch};
 
 use crate::boot::Membership;
-use crate::head::Budget;
+use crate::head::HeadMemory;
 use crate::metrics::IngesterMetrics;
 use crate::shard::{Shard, ShardParts};
 use crate::{Config, IngesterError};
@@ -93,7 +93,7 @@ pub(crate) struct Hosting {
     pub(crate) deps: Deps,
     pub(crate) bucket: Bucket,
     pub(crate) metastore: MetastoreClient,
-    pub(crate) budget: Arc<Budget>,
+    pub(crate) budget: Arc<HeadMemory>,
     pub(crate) metrics: IngesterMetrics,
     pub(crate) topology: watch::Receiver<SharedTopology>,
     pub(crate) hosted: Hosted,

@@ -18,7 +18,7 @@ use tokio::sync::Notify;
 use tokio::sync::watch;
 
 use crate::append::{AheadOf, AppendQueue, crash_point};
-use crate::head::{Budget, Head, Intake, Segment, Stretch};
+use crate::head::{Head, HeadMemory, Intake, Segment, Stretch};
 use crate::metrics::IngesterMetrics;
 use crate::split::RecentFlushes;
 use crate::unbuilt::Smaller;
@@ -56,7 +56,7 @@ pub(crate) struct ShardParts {
     pub(crate) deps: Deps,
     pub(crate) bucket: Bucket,
     pub(crate) metastore: MetastoreClient,
-    pub(crate) budget: Arc<Budget>,
+    pub(crate) budget: Arc<HeadMemory>,
     pub(crate) metrics: IngesterMetrics,
 }
 
@@ -72,7 +72,7 @@ pub(crate) struct Shard {
     pub(crate) head: Arc<Head>,
     pub(crate) recent: Arc<RecentFlushes>,
     pub(crate) metrics: IngesterMetrics,
-    budget: Arc<Budget>,
+    budget: Arc<HeadMemory>,
     queue: AppendQueue,
     /// Whether this node leads and the head stands at the catalog's watermark or beyond.
     leading: watch::Sender<bool>,
@@ -81,7 +81,7 @@ pub(crate) struct Shard {
     pub(crate) sealed: Notify,
     rebuild: Notify,
     gauges: Gauges,
-    waiting: Mutex<Waiting>,
+    waiting: Mutex<UnflushedSince>,
     pub(crate) smaller: Smaller,
 }
 
@@ -285,7 +285,7 @@ impl Shard {
             if !self.group.leadership().borrow().is_leader {
                 // A follower keeps the log and nothing else.
                 self.head.reset(self.group.watermark().map_or(0, |id| id.index));
-                *self.waiting.lock() = Waiting::default();
+                *self.waiting.lock() = UnflushedSince::default();
                 self.gauges.unflushed_age.set(0);
             }
             match ended {
@@ -479,9 +479,9 @@ fn is_aged(age: Duration, size: impl FnOnce() -> (u64, usize), flush: &FlushConf
 /// Since when spans wait to be flushed. A head that is built anew, because no block could be made
 /// of it, say, makes them no younger.
 #[derive(Debug, Default)]
-struct Waiting(Option<(u64, Duration)>);
+struct UnflushedSince(Option<(u64, Duration)>);
 
-impl Waiting {
+impl UnflushedSince {
     /// The oldest segment begins behind log index `from` and took its first spans at `first_at`.
     fn since(&mut self, from: u64, first_at: Option<Duration>) -> Option<Duration> {
         if self.0.is_none_or(|(known, _)| known != from) {
@@ -527,7 +527,7 @@ mod tests {
     #[test]
     fn spans_wait_from_the_first_entry_until_their_flush() {
         let at = |seconds| Some(Duration::from_secs(seconds));
-        let mut waiting = Waiting::default();
+        let mut waiting = UnflushedSince::default();
         assert_eq!(waiting.since(5, None), None, "a quiet log, whatever elections write to it");
         assert_eq!(waiting.since(5, at(10)), at(10));
         // The head was built anew from the same place.

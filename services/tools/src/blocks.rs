@@ -20,7 +20,7 @@ use clew_wiring::Config;
 
 pub(crate) use self::quarantined::{Quarantined, lift_one, quarantined};
 use self::read::open;
-pub(crate) use self::read::{Fault, verify};
+pub(crate) use self::read::{ReadError, verify};
 use crate::cli::{Analyse, BlockCommand, Blocks};
 use crate::cluster::catalog;
 use crate::member::{Member, Reached};
@@ -106,11 +106,11 @@ pub async fn run(blocks: Blocks, sink: &mut dyn FnMut(&[u8])) -> Result<(), Stri
 }
 
 /// Whether the error is about the block itself, not about access to it.
-fn is_of_the_block(fault: &Fault) -> bool {
+fn is_of_the_block(fault: &ReadError) -> bool {
     matches!(fault.kind(), ErrorKind::Corrupt | ErrorKind::NotFound)
 }
 
-fn of_object(key: ObjectKey, fault: &Fault) -> String {
+fn of_object(key: ObjectKey, fault: &ReadError) -> String {
     format!("{key}: {fault}")
 }
 

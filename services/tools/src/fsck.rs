@@ -21,7 +21,7 @@ use futures::TryStreamExt;
 
 use self::findings::{Broken, Findings, Harm, Suspect};
 use crate::blocks::{
-    Fault, bucket_and_metastore, every_object, lift_one, quarantined, verify, view,
+    ReadError, bucket_and_metastore, every_object, lift_one, quarantined, verify, view,
 };
 use crate::cli::Fsck;
 use crate::cluster::apply;
@@ -166,7 +166,7 @@ async fn harm_of_object(
     match size {
         Ok(size) if size == registered => Ok(None),
         Ok(size) => Ok(Some(Harm::Damaged(format!("it has {size} bytes, expected {registered}")))),
-        Err(error) => harm_of(key, &Fault::Storage(error)).map(Some),
+        Err(error) => harm_of(key, &ReadError::Storage(error)).map(Some),
     }
 }
 
@@ -174,7 +174,7 @@ async fn harm_of_object(
 ///
 /// # Errors
 /// The block cannot be checked, so nothing is known about it.
-fn harm_of(key: ObjectKey, fault: &Fault) -> Result<Harm, String> {
+fn harm_of(key: ObjectKey, fault: &ReadError) -> Result<Harm, String> {
     match fault.kind() {
         ErrorKind::Corrupt => Ok(Harm::Damaged(fault.to_string())),
         ErrorKind::NotFound => Ok(Harm::Missing),

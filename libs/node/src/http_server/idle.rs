@@ -16,11 +16,11 @@ pub(super) struct Idle {
     clock: Clock,
     connections_max: usize,
     timeout: Duration,
-    waiting: Mutex<Waiting>,
+    waiting: Mutex<IdleConnections>,
 }
 
 #[derive(Default)]
-struct Waiting {
+struct IdleConnections {
     next: u64,
     /// What ends each connection, by the order in which they became idle.
     connections: BTreeMap<u64, Stop>,

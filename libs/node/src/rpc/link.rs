@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
-use crate::tls::{Complaints, Credentials, Refusal};
+use crate::tls::{Complaints, Credentials, FailedHandshake};
 
 /// How an alert of TLS begins (RFC 8446 section 5.1). HTTP/2 never begins so: it would be the
 /// length of a frame of more than a megabyte.
@@ -113,7 +113,7 @@ impl Link {
 }
 
 fn explained(error: Error, target: &Target) -> Error {
-    match Refusal::of(&error) {
+    match FailedHandshake::of(&error) {
         Some(refusal) => Error::new(ErrorKind::InvalidData, target.refused(&refusal.text)),
         None => error,
     }

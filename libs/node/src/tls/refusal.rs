@@ -7,19 +7,19 @@ use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
 /// Why a handshake failed.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Refusal {
+pub(crate) struct FailedHandshake {
     /// A word for metrics.
     pub(crate) reason: &'static str,
     /// What the other side did.
     pub(crate) text: String,
 }
 
-impl Refusal {
+impl FailedHandshake {
     /// What `error` says about the other side; nothing if the connection just broke, as that of a
     /// probe that only looks whether the port is open.
-    pub(crate) fn of(error: &io::Error) -> Option<Refusal> {
+    pub(crate) fn of(error: &io::Error) -> Option<FailedHandshake> {
         let error = error.get_ref()?.downcast_ref::<Error>()?;
-        let refusal = |reason, text: String| Some(Refusal { reason, text });
+        let refusal = |reason, text: String| Some(FailedHandshake { reason, text });
         match error {
             Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
                 refusal("plain_text", "it does not speak TLS".to_owned())
@@ -89,8 +89,8 @@ fn of_alert(alert: AlertDescription) -> String {
 mod tests {
     use super::*;
 
-    fn of(error: Error) -> Refusal {
-        Refusal::of(&io::Error::new(io::ErrorKind::InvalidData, error)).unwrap()
+    fn of(error: Error) -> FailedHandshake {
+        FailedHandshake::of(&io::Error::new(io::ErrorKind::InvalidData, error)).unwrap()
     }
 
     #[test]
@@ -102,6 +102,6 @@ mod tests {
         assert!(unknown.text.contains("not signed by a known CA"), "{unknown:?}");
         let refused = of(Error::AlertReceived(AlertDescription::UnknownCA));
         assert_eq!(refused.reason, "refused_by_peer");
-        assert_eq!(Refusal::of(&io::Error::from(io::ErrorKind::UnexpectedEof)), None);
+        assert_eq!(FailedHandshake::of(&io::Error::from(io::ErrorKind::UnexpectedEof)), None);
     }
 }

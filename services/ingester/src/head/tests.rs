@@ -55,7 +55,7 @@ impl Fixture {
         let recent = RecentFlushes::new(Duration::from_secs(3600));
         recent.load(Vec::new());
         let metrics = IngesterMetrics::new(&Metrics::new()).shard;
-        let head = Head::new(Arc::new(Budget::new(1 << 30)), 7);
+        let head = Head::new(Arc::new(HeadMemory::new(1 << 30)), 7);
         let stretch = head.reset(0);
         let intake = Intake { recent: Arc::new(recent), now: Duration::ZERO, metrics };
         Fixture { head, stretch, intake }

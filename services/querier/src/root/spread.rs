@@ -24,7 +24,7 @@ use clew_proto::query::v1::LeafRequest;
 use clew_proto::query::v1::block_service_client::BlockServiceClient;
 use clew_proto::query::v1::leaf_request::Place;
 use clew_ring::hash::hash;
-use clew_storage::Budget;
+use clew_storage::ExtraRequests;
 use futures::future::{Either, join_all, select};
 use parking_lot::Mutex;
 use tonic::{Code, Status};
@@ -60,7 +60,7 @@ pub struct Peer {
 pub(super) struct Spread {
     clock: Clock,
     hedge_after: Duration,
-    hedges: Budget,
+    hedges: ExtraRequests,
     away: Mutex<BTreeMap<NodeId, Away>>,
 }
 
@@ -71,7 +71,7 @@ struct Away {
 
 impl Spread {
     pub(super) fn new(clock: Clock, hedge_after: Duration) -> Spread {
-        let hedges = Budget::of(HEDGES_SAVED_MAX);
+        let hedges = ExtraRequests::of(HEDGES_SAVED_MAX);
         Spread { clock, hedge_after, hedges, away: Mutex::default() }
     }
 

@@ -11,7 +11,7 @@ use clew_storage::Bucket;
 
 /// Why a block cannot be read or does not match the catalog.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Fault {
+pub(crate) enum ReadError {
     /// Reading from the bucket failed.
     #[error(transparent)]
     Storage(#[from] clew_storage::Error),
@@ -28,13 +28,13 @@ pub(crate) enum Fault {
     },
 }
 
-impl Fault {
+impl ReadError {
     /// [`ErrorKind::Corrupt`] means that the block is damaged. Other kinds say nothing about it.
     pub(crate) fn kind(&self) -> ErrorKind {
         match self {
-            Fault::Storage(error) => error.kind(),
-            Fault::Block(error) => error.kind(),
-            Fault::Spans { .. } => ErrorKind::Corrupt,
+            ReadError::Storage(error) => error.kind(),
+            ReadError::Block(error) => error.kind(),
+            ReadError::Spans { .. } => ErrorKind::Corrupt,
         }
     }
 }
@@ -44,7 +44,7 @@ pub(crate) async fn open(
     bucket: &Bucket,
     key: ObjectKey,
     place: &TenantBlock,
-) -> Result<Block, Fault> {
+) -> Result<Block, ReadError> {
     let end = place.offset.saturating_add(place.length);
     let mut tail_length = u64::from(place.footer_length).min(place.length);
     loop {
@@ -73,14 +73,18 @@ pub(crate) async fn verify(
     bucket: &Bucket,
     key: ObjectKey,
     place: &TenantBlock,
-) -> Result<(), Fault> {
+) -> Result<(), ReadError> {
     match verify_once(bucket, key, place).await {
         Err(fault) if fault.kind() == ErrorKind::Corrupt => verify_once(bucket, key, place).await,
         verified => verified,
     }
 }
 
-async fn verify_once(bucket: &Bucket, key: ObjectKey, place: &TenantBlock) -> Result<(), Fault> {
+async fn verify_once(
+    bucket: &Bucket,
+    key: ObjectKey,
+    place: &TenantBlock,
+) -> Result<(), ReadError> {
     let block = open(bucket, key, place).await?;
     let mut spans = 0;
     for number in 0..block.pages().entries().len() {
@@ -88,7 +92,7 @@ async fn verify_once(bucket: &Bucket, key: ObjectKey, place: &TenantBlock) -> Re
         spans += traces.iter().map(|trace| trace.spans.len() as u64).sum::<u64>();
     }
     if spans != place.spans {
-        return Err(Fault::Spans { found: spans, stated: place.spans });
+        return Err(ReadError::Spans { found: spans, stated: place.spans });
     }
     let ranges = block.search_ranges()?;
     let wanted = [
@@ -116,7 +120,7 @@ pub(super) async fn page(
     place: &TenantBlock,
     block: &Block,
     number: usize,
-) -> Result<Vec<Trace>, Fault> {
+) -> Result<Vec<Trace>, ReadError> {
     let Some(entry) = block.pages().entries().get(number) else { return Ok(Vec::new()) };
     let ranges = [at(place, &entry.bytes), at(place, &entry.columns)];
     let read = bucket.get_ranges(&key.to_string(), &ranges).await?;
