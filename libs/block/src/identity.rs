@@ -1,65 +1,54 @@
 //! What a catalog says of a block, to notice when the bucket holds another block in its place: whole
 //! and with checksums that hold, so nothing but its footer tells.
 
-use clew_model::TenantId;
+use clew_model::TenantBlock;
 
 use crate::error::BlockError;
 use crate::footer::Footer;
 
 /// See the [module](self).
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Identity {
-    /// Whose block it is.
-    pub tenant: TenantId,
+pub struct Identity<'a> {
+    pub place: &'a TenantBlock,
     /// The shard that its object's key names.
     pub shard: u64,
     /// The incarnation and the last log index that the key of a flushed object names; nothing for a
     /// merged one.
     pub flush: Option<(u64, u64)>,
-    /// How many spans it holds.
-    pub spans: u64,
-    /// How many traces it holds.
-    pub traces: u64,
-    /// How many of them may have spans elsewhere.
-    pub split: u64,
-    /// The earliest start of a span, nanoseconds since the epoch.
-    pub min_start: u64,
-    /// The latest end of a span. One before `min_start` is the same as that.
-    pub max_end: u64,
 }
 
-impl Identity {
+impl Identity<'_> {
     /// Whether the block with this footer is the one.
     ///
     /// # Errors
     /// [`BlockError::Corrupt`] naming what is another's.
     pub fn check(&self, footer: &Footer) -> Result<(), BlockError> {
-        let origin = footer.origin;
+        let (origin, place) = (footer.origin, self.place);
         let is_same_flush =
             self.flush.is_none_or(|flush| flush == (origin.incarnation, origin.through));
-        let later = |end: u64| end.max(self.min_start);
+        let later = |end: u64| end.max(place.min_time.0);
         let checks = [
-            (footer.tenant == self.tenant, "the block belongs to another tenant"),
+            (footer.tenant == place.tenant, "the block belongs to another tenant"),
             (origin.shard == self.shard, "the block belongs to another shard"),
             (is_same_flush, "the block belongs to another flush"),
             (
-                footer.spans == self.spans,
+                footer.spans == place.spans,
                 "the block has a different number of spans than the catalog says",
             ),
             (
-                footer.traces == self.traces,
+                footer.traces == place.traces,
                 "the block has a different number of traces than the catalog says",
             ),
             (
-                footer.split == self.split,
+                footer.split == place.splits,
                 "the block has a different number of split traces than the catalog says",
             ),
             (
-                footer.min_start == self.min_start,
+                footer.min_start == place.min_time.0,
                 "the spans of the block start at another time than the catalog says",
             ),
             (
-                later(footer.max_end) == later(self.max_end),
+                later(footer.max_end) == later(place.max_time.0),
                 "the spans of the block end at another time than the catalog says",
             ),
         ];
@@ -72,6 +61,8 @@ impl Identity {
 
 #[cfg(test)]
 mod tests {
+    use clew_model::{TenantId, UnixNanos};
+
     use super::*;
     use crate::footer::{FORMAT_VERSION, Origin};
     use crate::heritage::Heritage;
@@ -95,19 +86,6 @@ mod tests {
         }
     }
 
-    fn identity() -> Identity {
-        Identity {
-            tenant: TenantId::single(),
-            shard: 3,
-            flush: Some((2, 20)),
-            spans: 9,
-            traces: 4,
-            split: 1,
-            min_start: 100,
-            max_end: 200,
-        }
-    }
-
     #[test]
     fn another_blocks_footer_is_noticed() {
         type Change = fn(&mut Footer);
@@ -122,21 +100,24 @@ mod tests {
             |footer| footer.min_start = 101,
             |footer| footer.max_end = 199,
         ];
-        assert!(identity().check(&footer()).is_ok());
+        let place = footer().place(0).unwrap();
+        let identity = Identity { place: &place, shard: 3, flush: Some((2, 20)) };
+        assert!(identity.check(&footer()).is_ok());
         for change in changes {
             let mut other = footer();
             change(&mut other);
-            let refused = identity().check(&other);
+            let refused = identity.check(&other);
             assert!(matches!(refused, Err(BlockError::Corrupt { .. })), "{other:?}");
         }
         // A merged block tells no flush, and a time that was raised is the same.
-        let merged = Identity { flush: None, ..identity() };
+        let merged = Identity { flush: None, ..identity };
         assert!(
             merged
                 .check(&Footer { origin: Origin { shard: 3, ..Origin::default() }, ..footer() })
                 .is_ok()
         );
-        let raised = Identity { max_end: 100, ..identity() };
+        let place = TenantBlock { max_time: UnixNanos(100), ..place.clone() };
+        let raised = Identity { place: &place, ..identity };
         assert!(raised.check(&Footer { max_end: 50, ..footer() }).is_ok());
     }
 }

@@ -5,7 +5,7 @@
 //! - [`Block`]: opened from the tail of a block, names the byte ranges of everything else and
 //!   reads them: [`BlockSearch`] for lookups, [`Page`] for spans.
 //! - [`Merge`]: from many blocks of one tenant to the traces of one.
-//! - [`pack`]: joins the blocks of several tenants into one object; [`TenantEntry::of`] finds them
+//! - [`pack`]: joins the blocks of several tenants into one object; [`Footer::place`] finds them
 //!   again, from the object's end.
 //!
 //! Pure and synchronous: everything works on byte buffers handed in. Stored bytes are verified
@@ -62,7 +62,7 @@ pub use heritage::{Cover, Heritage};
 pub use identity::Identity;
 pub use index::{BlockSearch, IndexPart, OpenPart, Shelf};
 pub use merge::{InputError, Merge, MergeStep, Merged, PageWanted};
-pub use object::{TenantEntry, pack, pack_last};
+pub use object::{pack, pack_last};
 pub use page::{BlockRecords, Page, PageDirectory, PageEntry};
 pub use removed::RemovedTraces;
 pub use row_columns::{RowColumns, ServiceVisitor, TraceVisitor};

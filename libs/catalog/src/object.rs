@@ -1,7 +1,8 @@
 //! What the catalog knows about an object: its place in its shard's log and its directory of tenant
 //! blocks.
 
-use clew_model::{TenantId, TraceId, UnixNanos};
+pub use clew_model::TenantBlock;
+use clew_model::{TenantId, UnixNanos};
 use clew_ring::ShardId;
 
 use crate::ident::{Incarnation, LogPoint};
@@ -18,39 +19,6 @@ pub const LEVEL_MAX: u32 = 8;
 
 /// The level of objects that keep the rollups of spans whose time is over, and no spans.
 pub const ROLLUP_LEVEL: u32 = LEVEL_MAX + 1;
-
-/// One tenant's block inside an object.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TenantBlock {
-    pub tenant: TenantId,
-    /// Where the block begins in the object, in bytes.
-    pub offset: u64,
-    /// How long it is, in bytes, with its footer.
-    pub length: u64,
-    /// How long its footer is, in bytes; it ends the block.
-    pub footer_length: u32,
-    /// The earliest start of its spans.
-    pub min_time: UnixNanos,
-    /// The latest end of its spans. Some clients send spans that end before they start, so the
-    /// catalog raises it to `min_time` if necessary.
-    pub max_time: UnixNanos,
-    /// How many spans it holds.
-    pub spans: u64,
-    /// How many traces it holds spans of.
-    pub traces: u64,
-    /// How many of those traces may have spans elsewhere.
-    pub splits: u64,
-    /// The lowest and the highest trace ID, if a compaction divided the traces of the tenant into
-    /// several blocks. Flushed blocks can have any trace ID, so they have no range.
-    pub ids: Option<(TraceId, TraceId)>,
-}
-
-impl TenantBlock {
-    /// Whether the block can hold a trace of that id, as far as the catalog knows.
-    pub fn may_hold(&self, id: &TraceId) -> bool {
-        self.ids.is_none_or(|(lowest, highest)| lowest <= *id && *id <= highest)
-    }
-}
 
 /// An object of the catalog.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -114,7 +82,7 @@ pub enum ObjectError {
         /// The first tenant at a wrong place.
         tenant: TenantId,
     },
-    /// A block outside the object or a footer outside its block.
+    /// A block outside the object or a tail outside its block.
     #[error("a block is outside the object: tenant '{tenant}'")]
     BlockRange {
         /// The block's tenant.
@@ -156,7 +124,7 @@ impl ObjectMeta {
         }
         let fits = |block: &TenantBlock| {
             block.offset.checked_add(block.length).is_some_and(|end| end <= self.size)
-                && u64::from(block.footer_length) <= block.length
+                && u64::from(block.tail_length) <= block.length
         };
         match self.tenants.iter().find(|block| !fits(block)) {
             Some(block) => Err(ObjectError::BlockRange { tenant: block.tenant.clone() }),
@@ -220,6 +188,8 @@ pub struct Quarantine {
 
 #[cfg(test)]
 mod tests {
+    use clew_model::TraceId;
+
     use super::*;
 
     fn object() -> ObjectMeta {
@@ -227,7 +197,7 @@ mod tests {
             tenant: TenantId::parse(tenant).unwrap(),
             offset,
             length: 50,
-            footer_length: 10,
+            tail_length: 10,
             min_time: UnixNanos(5),
             max_time: UnixNanos(5),
             spans: 1,
@@ -275,7 +245,7 @@ mod tests {
             (|o| o.size = u64::MAX, "the size of the object is out of range: 18446744073709551615"),
             (|o| o.size = 99, "a block is outside the object: tenant 'b'"),
             (|o| o.tenants[0].offset = u64::MAX, "a block is outside the object: tenant 'a'"),
-            (|o| o.tenants[0].footer_length = 51, "a block is outside the object: tenant 'a'"),
+            (|o| o.tenants[0].tail_length = 51, "a block is outside the object: tenant 'a'"),
             (|o| o.tenants.swap(0, 1), "the tenants of the object are not sorted and unique: 'a'"),
         ];
         for (change, message) in cases {

@@ -81,7 +81,7 @@ mod tests {
                 tenant: TenantId::single(),
                 offset: 0,
                 length: 100,
-                footer_length: 10,
+                tail_length: 10,
                 min_time: UnixNanos(1),
                 max_time: UnixNanos(2),
                 spans: 1,

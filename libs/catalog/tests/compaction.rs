@@ -135,7 +135,7 @@ impl World {
             tenant: tenant.clone(),
             offset: at * 100,
             length: 100,
-            footer_length: 10,
+            tail_length: 10,
             min_time: UnixNanos(self.spans_at.unwrap_or(self.time - SECOND)),
             max_time: UnixNanos(self.spans_at.unwrap_or(self.time)),
             spans: pieces.iter().filter(|(_, other)| other == tenant).count() as u64,

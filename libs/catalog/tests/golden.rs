@@ -16,7 +16,7 @@ fn history() -> Vec<(UnixNanos, Command)> {
         tenant: TenantId::parse(tenant).unwrap(),
         offset,
         length,
-        footer_length: 64,
+        tail_length: 64,
         min_time: UnixNanos(1_700_000_000_000_000_001),
         max_time: UnixNanos(1_700_000_060_000_000_002),
         spans: 300,

@@ -19,7 +19,7 @@ fn block(tenant: TenantId, at: u64) -> TenantBlock {
         tenant,
         offset: at * 100,
         length: 100,
-        footer_length: 20,
+        tail_length: 20,
         min_time: UnixNanos(1_000 + at),
         max_time: UnixNanos(2_000 + at),
         spans: 10,

@@ -77,7 +77,7 @@ fn flush(incarnation: u64, from: u64, through: u64, random: u64) -> CommitFlush 
         tenant: TenantId::single(),
         offset: 0,
         length: 900,
-        footer_length: 100,
+        tail_length: 100,
         min_time: AT,
         max_time: UnixNanos(AT.0 - 1),
         spans: 3,

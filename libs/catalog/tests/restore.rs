@@ -246,7 +246,7 @@ fn block(spans: u64) -> TenantBlock {
         tenant: TenantId::parse("anvil").unwrap(),
         offset: 0,
         length: 100,
-        footer_length: 10,
+        tail_length: 10,
         min_time: UnixNanos(5),
         max_time: UnixNanos(9),
         spans,

@@ -11,6 +11,7 @@
 //!   per identity, chosen by a fixed total order, so merging is associative, commutative and
 //!   idempotent.
 
+mod block;
 pub mod error;
 pub mod id;
 pub mod otlp;
@@ -20,6 +21,7 @@ pub mod time;
 pub mod trace;
 pub mod wire;
 
+pub use block::TenantBlock;
 pub use error::{ErrorKind, ModelError};
 pub use id::{IdError, SpanId, TraceId};
 pub use planted::planted;

@@ -16,7 +16,7 @@ use clew_block::{
 };
 use clew_loadtest::expect::SeriesClass;
 use clew_loadtest::workload::{DataSet, GENERATOR_VERSION, Wave};
-use clew_model::{TenantId, UnixNanos};
+use clew_model::TenantId;
 use clew_node::Deps;
 use clew_proto::query::v1::MetricsRequest;
 use clew_query::{
@@ -128,17 +128,9 @@ async fn put_block(
     bucket.put_new(key, block.into()).await?;
     Ok(BlockRef {
         object: Arc::from(key),
-        tenant: footer.tenant,
+        place: footer.place(length).ok_or("the block is cut off")?,
         shard: footer.origin.shard,
         flush: None,
-        offset: 0,
-        length,
-        tail_length: footer.tail_length,
-        min_time: UnixNanos(footer.min_start),
-        max_time: UnixNanos(footer.max_end),
-        spans: footer.spans,
-        traces: footer.traces,
-        splits: footer.split,
         deleted: Arc::from([]),
     })
 }

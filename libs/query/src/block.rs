@@ -147,7 +147,7 @@ impl SpanSource for BlockSource {
     }
 
     async fn split_ids(&self) -> Result<Vec<TraceId>, QueryError> {
-        if self.block.splits == 0 {
+        if self.block.place.splits == 0 {
             return Ok(Vec::new());
         }
         let opened = self.opened().await?;

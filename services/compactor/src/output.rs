@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_block::{TenantEntry, pack, pack_last};
+use clew_block::{pack, pack_last};
 use clew_catalog::{JobSpec, LogPoint, ObjectKey, ObjectMeta, TenantBlock, TenantTerms};
 use clew_model::{TenantId, TraceId, UnixNanos};
 
@@ -105,6 +105,7 @@ impl<'a> Output<'a> {
         let ids_of = |tenant: &TenantId| {
             ids.iter().find(|(whose, _)| whose == tenant).and_then(|(_, ids)| *ids)
         };
+        let with_ids = |block: TenantBlock| TenantBlock { ids: ids_of(&block.tenant), ..block };
         let metrics = self.context.metrics;
         metrics.output_objects.inc();
         metrics.output_bytes.inc_by(size);
@@ -118,26 +119,8 @@ impl<'a> Output<'a> {
             created_at: UnixNanos(0),
             data_at: UnixNanos(0),
             revision: 0,
-            tenants: entries.into_iter().map(|entry| tenant_block(entry, &ids_of)).collect(),
+            tenants: entries.into_iter().map(with_ids).collect(),
         });
         Ok(())
-    }
-}
-
-fn tenant_block(
-    entry: TenantEntry,
-    ids_of: &impl Fn(&TenantId) -> Option<(TraceId, TraceId)>,
-) -> TenantBlock {
-    TenantBlock {
-        ids: ids_of(&entry.tenant),
-        tenant: entry.tenant,
-        offset: entry.offset,
-        length: entry.length,
-        footer_length: entry.tail_length,
-        min_time: UnixNanos(entry.min_start),
-        max_time: UnixNanos(entry.max_end),
-        spans: entry.spans,
-        traces: entry.traces,
-        splits: entry.split,
     }
 }

@@ -37,7 +37,7 @@ impl InputBlock {
         place: TenantBlock,
     ) -> Result<InputBlock, CompactorError> {
         let name = object.to_string();
-        let mut tail_length = u64::from(place.footer_length).min(place.length);
+        let mut tail_length = u64::from(place.tail_length).min(place.length);
         loop {
             let end = place.offset.saturating_add(place.length);
             let tail = bucket.get_range(&name, end - tail_length..end).await;
@@ -149,16 +149,11 @@ impl InputBlock {
 }
 
 /// What the catalog says of a tenant's block in an object.
-pub fn identity_of(object: ObjectKey, place: &TenantBlock) -> Identity {
+pub fn identity_of(object: ObjectKey, place: &TenantBlock) -> Identity<'_> {
     Identity {
-        tenant: place.tenant.clone(),
+        place,
         shard: u64::from(object.shard().0),
         flush: object.flushed().map(|(incarnation, through)| (incarnation.0, through)),
-        spans: place.spans,
-        traces: place.traces,
-        split: place.splits,
-        min_start: place.min_time.0,
-        max_end: place.max_time.0,
     }
 }
 

@@ -14,7 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use clew_block::{Block, BlockMeta, BlockOptions, Heritage, Origin, TableRows, TraceFilter};
 use clew_catalog::{CommitFlush, FlushOutcome, ObjectKey, ObjectMeta, TenantBlock};
-use clew_model::{ErrorKind, TenantId, UnixNanos, planted};
+use clew_model::{ErrorKind, TenantId, planted};
 use clew_node::{Backoff, Phase};
 use clew_raft::LogId;
 
@@ -248,7 +248,7 @@ impl Shard {
         let mut filters = BTreeMap::new();
         for block in &object.tenants {
             let end = block.offset + block.length;
-            let tail = end - u64::from(block.footer_length)..end;
+            let tail = end - u64::from(block.tail_length)..end;
             let opened = Block::open(&self.bucket.get_range(&name, tail).await?)?;
             filters.insert(block.tenant.clone(), TraceFilter::clone(opened.filter()));
         }
@@ -281,24 +281,8 @@ fn build_object(
         overflow.push((tenant.clone(), opened.rollup_overflow(&block)?));
         blocks.push((tenant, Vec::from(block)));
     }
-    let (bytes, entries) = clew_block::pack(blocks)?;
-    let spans = entries.iter().map(|entry| entry.spans).sum();
-    let blocks = entries.into_iter().map(tenant_block).collect();
+    let (bytes, blocks) = clew_block::pack(blocks)?;
+    let spans = blocks.iter().map(|entry| entry.spans).sum();
     overflow.retain(|(_, count)| *count > 0);
     Ok(Built { bytes: Bytes::from(bytes), blocks, filters, sections, overflow, spans })
-}
-
-fn tenant_block(entry: clew_block::TenantEntry) -> TenantBlock {
-    TenantBlock {
-        tenant: entry.tenant,
-        offset: entry.offset,
-        length: entry.length,
-        footer_length: entry.tail_length,
-        min_time: UnixNanos(entry.min_start),
-        max_time: UnixNanos(entry.max_end),
-        spans: entry.spans,
-        traces: entry.traces,
-        splits: entry.split,
-        ids: None,
-    }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use clew_block::{BlockError, Footer, Heritage, TenantEntry};
+use clew_block::{BlockError, Footer, Heritage};
 use clew_catalog::{
     FoundObject, Incarnation, LEVEL_MAX, LogPoint, LogRange, ObjectKey, ObjectMeta, ROLLUP_LEVEL,
     TenantBlock,
@@ -68,9 +68,9 @@ pub(crate) async fn read(
     let mut end = listed.size;
     while end > 0 {
         let footer = source.footer(end).await?;
-        let entry = TenantEntry::of(&footer, end).ok_or("a block starts before its object")?;
+        let entry = footer.place(end).ok_or("a block starts before its object")?;
         end = entry.offset;
-        footers.push((footer, tenant_block(entry)));
+        footers.push((footer, entry));
     }
     footers.reverse();
     describe(key, listed, &footers)
@@ -145,20 +145,5 @@ fn level(key: ObjectKey, heritage: &Heritage, replaces: &BTreeSet<ObjectKey>) ->
         0 => 2,
         ROLLUP_LEVEL => ROLLUP_LEVEL,
         level => level.min(LEVEL_MAX),
-    }
-}
-
-fn tenant_block(entry: TenantEntry) -> TenantBlock {
-    TenantBlock {
-        tenant: entry.tenant,
-        offset: entry.offset,
-        length: entry.length,
-        footer_length: entry.tail_length,
-        min_time: UnixNanos(entry.min_start),
-        max_time: UnixNanos(entry.max_end),
-        spans: entry.spans,
-        traces: entry.traces,
-        splits: entry.split,
-        ids: None,
     }
 }

@@ -485,7 +485,7 @@ mod tests {
                 tenant: TenantId::single(),
                 offset: 0,
                 length: 10,
-                footer_length: 5,
+                tail_length: 5,
                 min_time: UnixNanos(1),
                 max_time: UnixNanos(2),
                 spans: 1,

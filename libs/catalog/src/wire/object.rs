@@ -29,7 +29,7 @@ messages! {
         1: tenant with place_or_name,
         3: offset,
         4: length,
-        5: footer_length,
+        5: tail_length,
         6: min_time,
         7: max_time,
         8: spans,

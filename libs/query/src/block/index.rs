@@ -46,7 +46,7 @@ impl BlockSource {
         let shelf = || CachedParts {
             cache: self.reader.cache.clone(),
             object: Arc::clone(&self.block.object),
-            offset: self.block.offset,
+            offset: self.block.place.offset,
         };
         let is_large = index_length(&block) > self.reader.whole_max;
         let search = match is_large.then(|| block.search_in_parts(Arc::new(shelf()))).flatten() {

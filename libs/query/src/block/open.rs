@@ -19,9 +19,11 @@ impl BlockSource {
     }
 
     async fn open(&self, via: Via) -> Result<Entry, QueryError> {
-        let mut tail_length = u64::from(self.block.tail_length).min(self.block.length);
+        let mut tail_length = u64::from(self.block.place.tail_length).min(self.block.place.length);
         loop {
-            let tail = self.read(self.block.length - tail_length..self.block.length, via).await?;
+            let tail = self
+                .read(self.block.place.length - tail_length..self.block.place.length, via)
+                .await?;
             let bytes = tail.bytes.clone();
             let opened = self.compute(move || Ok(Block::open(&bytes))).await?;
             let needed = match opened {
@@ -37,7 +39,7 @@ impl BlockSource {
                 }
             };
             // The catalog may list a shorter tail than the block has, but not a shorter block.
-            if needed <= tail_length || needed > self.block.length {
+            if needed <= tail_length || needed > self.block.place.length {
                 return Err(self.corrupt("footer", "the block is longer than the catalog says"));
             }
             tail_length = needed;

@@ -123,10 +123,10 @@ impl BlockSource {
 
     /// Converts a range of the block to a range of the object.
     pub(super) fn place(&self, range: &Range<u64>) -> Result<Range<u64>, QueryError> {
-        if range.start > range.end || range.end > self.block.length {
+        if range.start > range.end || range.end > self.block.place.length {
             return Err(self.corrupt("footer", "a section is outside of the block"));
         }
-        let offset = self.block.offset;
+        let offset = self.block.place.offset;
         Ok(offset.saturating_add(range.start)..offset.saturating_add(range.end))
     }
 }

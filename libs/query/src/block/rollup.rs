@@ -34,7 +34,7 @@ impl BlockSource {
         if plan.replaces_ids() {
             rollup.replace_ids();
         }
-        let spans = usize::try_from(self.block.spans).unwrap_or(usize::MAX);
+        let spans = usize::try_from(self.block.place.spans).unwrap_or(usize::MAX);
         Ok(Some(OfIndex { rollup, undecided: Vec::new(), split, spans }))
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use clew_block::{BlockError, Identity};
-use clew_model::{TenantId, TraceId, UnixNanos};
+use clew_model::{TenantBlock, TraceId};
 use clew_node::Tasks;
 use clew_storage::Bucket;
 
@@ -17,43 +17,19 @@ use crate::source::{SourceInfo, SourceKind};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BlockRef {
     pub object: Arc<str>,
-    pub tenant: TenantId,
+    pub place: TenantBlock,
     /// The shard in the object's key.
     pub shard: u64,
     /// The incarnation and the last log index in the key of a flushed object.
     pub flush: Option<(u64, u64)>,
-    /// Offset of the block in the object, in bytes.
-    pub offset: u64,
-    /// In bytes.
-    pub length: u64,
-    /// Number of bytes at the end of the block that are read to open it.
-    pub tail_length: u32,
-    /// The earliest start of a span.
-    pub min_time: UnixNanos,
-    /// The latest end of a span.
-    pub max_time: UnixNanos,
-    pub spans: u64,
-    /// Number of traces with spans in the block.
-    pub traces: u64,
-    /// Number of these traces that may also have spans elsewhere.
-    pub splits: u64,
     /// Deleted traces that are still in the block, in ascending order. They are hidden from
     /// queries.
     pub deleted: Arc<[TraceId]>,
 }
 
 impl BlockRef {
-    pub(super) fn identity(&self) -> Identity {
-        Identity {
-            tenant: self.tenant.clone(),
-            shard: self.shard,
-            flush: self.flush,
-            spans: self.spans,
-            traces: self.traces,
-            split: self.splits,
-            min_start: self.min_time.0,
-            max_end: self.max_time.0,
-        }
+    pub(super) fn identity(&self) -> Identity<'_> {
+        Identity { place: &self.place, shard: self.shard, flush: self.flush }
     }
 }
 
@@ -92,13 +68,13 @@ impl BlockReader {
     /// The block as a source. This does not read anything yet.
     pub fn source(&self, block: BlockRef) -> BlockSource {
         let info = SourceInfo {
-            name: Arc::from(format!("{}@{}", block.object, block.offset)),
+            name: Arc::from(format!("{}@{}", block.object, block.place.offset)),
             kind: SourceKind::Block,
-            spans: block.spans,
-            traces: block.traces,
-            bytes: block.length,
-            min_time: block.min_time,
-            max_time: block.max_time,
+            spans: block.place.spans,
+            traces: block.place.traces,
+            bytes: block.place.length,
+            min_time: block.place.min_time,
+            max_time: block.place.max_time,
         };
         BlockSource {
             reader: self.clone(),
@@ -129,7 +105,7 @@ impl BlockSource {
     }
 
     fn key(&self, part: Part) -> Key {
-        Key { object: Arc::clone(&self.block.object), offset: self.block.offset, part }
+        Key { object: Arc::clone(&self.block.object), offset: self.block.place.offset, part }
     }
 
     pub(super) fn cached(&self, part: Part) -> Option<Cached> {

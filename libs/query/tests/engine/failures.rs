@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_trait::async_trait;
 use clew_block::{RowSet, SpanTable};
-use clew_model::{ErrorKind, Trace, TraceId};
+use clew_model::{ErrorKind, TenantBlock, Trace, TraceId};
 use clew_node::Deps;
 use clew_proto::query::v1::{FetchRequest, FoundTrace, SearchRequest, TagNamesRequest};
 use clew_query::{
@@ -221,7 +221,7 @@ fn traces_of_one_start_are_ordered_by_id_over_all_sources() {
             let mut table = SpanTable::new(3);
             table.push(&encode(&trace, &span)).unwrap();
             let block = put_block(&bucket, &format!("block-{id}"), &table).await;
-            assert_eq!(block.max_time.0, span.start);
+            assert_eq!(block.place.max_time.0, span.start);
             sources.push(counted(reader.source(block)));
         }
         let outcome = engine.search(&dynamic(&sources), &plan("{}", 2)).await.unwrap();
@@ -312,7 +312,8 @@ fn a_catalog_that_knows_a_shorter_tail_costs_one_more_read() {
     run(async {
         let Setup { bucket, reader, .. } = setup();
         let block = put_block(&bucket, "block", &table(1..9, true)).await;
-        let source = reader.source(BlockRef { tail_length: 30, ..block });
+        let source = reader
+            .source(BlockRef { place: TenantBlock { tail_length: 30, ..block.place }, ..block });
         assert_eq!(source.split_ids().await.unwrap().len(), 8);
         // The trailer has the footer's length, and the footer that of the tail.
         assert!((2..=3).contains(&source.reads()));
@@ -325,10 +326,11 @@ fn a_damaged_block_is_named_and_the_others_answer() {
         let Setup { bucket, reader, engine } = setup();
         let good = put_block(&bucket, "good", &table(50..60, false)).await;
         let block = put_block(&bucket, "old", &table(1..9, false)).await;
-        let object = bucket.get_range("old", 0..block.offset + block.length).await.unwrap();
-        for at in 0..block.length {
+        let object =
+            bucket.get_range("old", 0..block.place.offset + block.place.length).await.unwrap();
+        for at in 0..block.place.length {
             let mut damaged = object.to_vec();
-            damaged[usize::try_from(block.offset + at).unwrap()] ^= 0x10;
+            damaged[usize::try_from(block.place.offset + at).unwrap()] ^= 0x10;
             let key = format!("damaged-{at}");
             bucket.put_new(&key, damaged.into()).await.unwrap();
             let damaged = BlockRef { object: Arc::from(key.as_str()), ..block.clone() };
@@ -337,7 +339,7 @@ fn a_damaged_block_is_named_and_the_others_answer() {
             let outcome = engine.search(&dynamic(&sources), &plan("{}", 100)).await.unwrap();
             let [failure] = &outcome.failed[..] else { panic!("byte {at}: {:?}", outcome.failed) };
             assert_eq!(failure.error.kind(), ErrorKind::Corrupt, "byte {at}: {}", failure.error);
-            assert_eq!(&*failure.source, format!("{key}@{}", block.offset));
+            assert_eq!(&*failure.source, format!("{key}@{}", block.place.offset));
             assert!(failure.error.to_string().starts_with(&format!("{key}@")));
             assert_eq!(ids(&outcome.response), [59, 58, 57, 56, 55, 54, 53, 52, 51, 50]);
         }
@@ -405,9 +407,10 @@ fn another_block_in_the_place_of_one_is_damage() {
         let Setup { bucket, reader, engine } = setup();
         let one = put_block(&bucket, "one", &table(1..9, false)).await;
         let other = put_block(&bucket, "other", &table(11..19, false)).await;
-        assert_eq!((one.traces, one.spans), (other.traces, other.spans));
-        let (min_time, max_time) = (one.min_time, one.max_time);
-        let swapped = BlockRef { min_time, max_time, ..other };
+        assert_eq!((one.place.traces, one.place.spans), (other.place.traces, other.place.spans));
+        let (min_time, max_time) = (one.place.min_time, one.place.max_time);
+        let swapped =
+            BlockRef { place: TenantBlock { min_time, max_time, ..other.place }, ..other };
         let flushed = BlockRef { flush: Some((1, 77)), ..one };
         for wrong in [swapped, flushed] {
             let sources: Vec<Arc<dyn SpanSource>> = vec![Arc::new(reader.source(wrong))];

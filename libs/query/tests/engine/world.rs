@@ -9,7 +9,7 @@ use clew_block::{
     Block, BlockMeta, BlockOptions, BlockWriter, Footer, Heritage, Merge, MergeStep, Origin,
     SpanTable, TableRows, TraceMarks, write_block,
 };
-use clew_model::{TenantId, Trace, TraceId, UnixNanos};
+use clew_model::{TenantId, Trace, TraceId};
 use clew_node::Deps;
 use clew_proto::query::v1::{
     FetchRequest, FoundTrace, MetricsRequest, SearchRequest, SearchResponse,
@@ -389,17 +389,9 @@ async fn put_bytes(bucket: &Bucket, key: &str, block: &[u8]) -> BlockRef {
     bucket.put_new(key, object.into()).await.unwrap();
     BlockRef {
         object: Arc::from(key),
-        tenant: footer.tenant,
+        place: footer.place(offset + block.len() as u64).unwrap(),
         shard: footer.origin.shard,
         flush: None,
-        offset,
-        length: block.len() as u64,
-        tail_length: footer.tail_length,
-        min_time: UnixNanos(footer.min_start),
-        max_time: UnixNanos(footer.max_end),
-        spans: footer.spans,
-        traces: footer.traces,
-        splits: footer.split,
         deleted: Arc::from([]),
     }
 }

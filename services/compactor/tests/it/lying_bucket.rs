@@ -278,22 +278,10 @@ impl World {
         };
         let rows = TableRows { table: &table, rows_max: u32::MAX };
         let block = write_block(&[rows], &BlockOptions::default(), meta).unwrap();
-        let (bytes, entries) = pack(vec![(tenant, block)]).unwrap();
+        let (bytes, tenants) = pack(vec![(tenant, block)]).unwrap();
         let key = ObjectKey::flush(ShardId(0), Incarnation(1), number + 1, number);
         let size = bytes.len() as u64;
         self.honest.put_new(&key.to_string(), bytes.into()).await.unwrap();
-        let tenants = entries.into_iter().map(|entry| TenantBlock {
-            tenant: entry.tenant,
-            offset: entry.offset,
-            length: entry.length,
-            footer_length: entry.tail_length,
-            min_time: UnixNanos(entry.min_start),
-            max_time: UnixNanos(entry.max_end),
-            spans: entry.spans,
-            traces: entry.traces,
-            splits: entry.split,
-            ids: None,
-        });
         let object = ObjectMeta {
             key,
             size,
@@ -303,7 +291,7 @@ impl World {
             created_at: UnixNanos(0),
             data_at: UnixNanos(0),
             revision: 0,
-            tenants: tenants.collect(),
+            tenants,
         };
         assert_eq!(self.metastore.propose(CommitFlush { object }), FlushOutcome::Applied);
         self.watermark += 1;

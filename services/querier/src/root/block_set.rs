@@ -31,7 +31,7 @@ pub(super) fn encode(blocks: &[BlockRef]) -> BlockSet {
             object: object.to_string(),
             offset: block.offset,
             length: block.length,
-            footer_length: block.footer_length,
+            tail_length: block.tail_length,
             min_unix_nanos: block.min_time.0,
             max_unix_nanos: block.max_time.0,
             spans: block.spans,
@@ -61,7 +61,7 @@ pub(super) fn decode(tenant: &TenantId, set: Option<BlockSet>) -> Result<Vec<Blo
         let object = ObjectKey::parse(&block.object).map_err(|error| invalid(error.to_string()))?;
         let end = block.offset.checked_add(block.length);
         let fits = end.is_some_and(|end| end <= OBJECT_BYTES_MAX)
-            && u64::from(block.footer_length) <= block.length;
+            && u64::from(block.tail_length) <= block.length;
         let list = usize::try_from(block.deleted).ok().and_then(|list| lists.get(list));
         match list {
             Some(list) if fits => Ok(BlockRef {
@@ -70,7 +70,7 @@ pub(super) fn decode(tenant: &TenantId, set: Option<BlockSet>) -> Result<Vec<Blo
                     tenant: tenant.clone(),
                     offset: block.offset,
                     length: block.length,
-                    footer_length: block.footer_length,
+                    tail_length: block.tail_length,
                     min_time: UnixNanos(block.min_unix_nanos),
                     max_time: UnixNanos(block.max_unix_nanos),
                     spans: block.spans,
@@ -122,7 +122,7 @@ mod tests {
                 tenant: TenantId::single(),
                 offset: 8,
                 length: 1_000 + through,
-                footer_length: 90,
+                tail_length: 90,
                 min_time: UnixNanos(5),
                 max_time: UnixNanos(6),
                 spans: 7,
@@ -158,7 +158,7 @@ mod tests {
             |set| set.blocks[0].object = "flush/../x".to_owned(),
             |set| set.blocks[0].offset = u64::MAX,
             |set| set.blocks[0].length = u64::MAX - 1_000,
-            |set| set.blocks[0].footer_length = u32::MAX,
+            |set| set.blocks[0].tail_length = u32::MAX,
             |set| set.blocks[0].deleted = 1,
             |set| set.deleted.push(vec![1, 2, 3].into()),
         ];

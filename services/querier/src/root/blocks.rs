@@ -152,20 +152,11 @@ fn name_of(block: &BlockRef) -> String {
 }
 
 fn place_of(block: &BlockRef) -> clew_query::BlockRef {
-    let known = &block.block;
     clew_query::BlockRef {
         object: Arc::from(block.object.to_string()),
-        tenant: known.tenant.clone(),
+        place: block.block.clone(),
         shard: u64::from(block.object.shard().0),
         flush: block.object.flushed().map(|(incarnation, through)| (incarnation.0, through)),
-        offset: known.offset,
-        length: known.length,
-        tail_length: known.footer_length,
-        min_time: known.min_time,
-        max_time: known.max_time,
-        spans: known.spans,
-        traces: known.traces,
-        splits: known.splits,
         deleted: Arc::clone(&block.deleted),
     }
 }

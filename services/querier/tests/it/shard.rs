@@ -11,7 +11,6 @@ use clew_block::{
 };
 use clew_catalog::{
     CommitFlush, FlushOutcome, Incarnation, LogPoint, ObjectKey, ObjectMeta, Request as _, ShardId,
-    TenantBlock,
 };
 use clew_model::{ErrorKind, TenantId, Trace, TraceId, UnixNanos};
 use clew_node::{Problem, Tasks};
@@ -188,22 +187,7 @@ impl FakeShard {
             }
             blocks.push((tenant, writer.finish().unwrap()));
         }
-        let (bytes, entries) = pack(blocks).unwrap();
-        let tenants = entries
-            .into_iter()
-            .map(|entry| TenantBlock {
-                tenant: entry.tenant,
-                offset: entry.offset,
-                length: entry.length,
-                footer_length: entry.tail_length,
-                min_time: UnixNanos(entry.min_start),
-                max_time: UnixNanos(entry.max_end),
-                spans: entry.spans,
-                traces: entry.traces,
-                splits: entry.split,
-                ids: None,
-            })
-            .collect();
+        let (bytes, tenants) = pack(blocks).unwrap();
         let object = ObjectMeta {
             key: ObjectKey::flush(self.shard, self.incarnation, through, through),
             size: bytes.len() as u64,

@@ -46,7 +46,7 @@ pub(crate) async fn open(
     place: &TenantBlock,
 ) -> Result<Block, ReadError> {
     let end = place.offset.saturating_add(place.length);
-    let mut tail_length = u64::from(place.footer_length).min(place.length);
+    let mut tail_length = u64::from(place.tail_length).min(place.length);
     loop {
         let tail = bucket.get_range(&key.to_string(), end - tail_length..end).await?;
         match Block::open(&tail) {

@@ -1,0 +1,37 @@
+//! Where a block lies and what is known of it without reading it. Writers of blocks tell this to the
+//! catalog, and the catalog tells it to readers.
+
+use crate::{TenantId, TraceId, UnixNanos};
+
+/// One tenant's block inside an object.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TenantBlock {
+    pub tenant: TenantId,
+    /// Where the block begins in the object, in bytes.
+    pub offset: u64,
+    /// How long it is, in bytes, with its footer.
+    pub length: u64,
+    /// How many bytes at its end are read to open it.
+    pub tail_length: u32,
+    /// The earliest start of its spans.
+    pub min_time: UnixNanos,
+    /// The latest end of its spans. Some clients send spans that end before they start, so the
+    /// catalog raises it to `min_time` if necessary.
+    pub max_time: UnixNanos,
+    /// How many spans it holds.
+    pub spans: u64,
+    /// How many traces it holds spans of.
+    pub traces: u64,
+    /// How many of those traces may have spans elsewhere.
+    pub splits: u64,
+    /// The lowest and the highest trace ID, if a compaction divided the traces of the tenant into
+    /// several blocks. Flushed blocks can have any trace ID, so they have no range.
+    pub ids: Option<(TraceId, TraceId)>,
+}
+
+impl TenantBlock {
+    /// Whether the block can hold a trace of that id, as far as the catalog knows.
+    pub fn may_hold(&self, id: &TraceId) -> bool {
+        self.ids.is_none_or(|(lowest, highest)| lowest <= *id && *id <= highest)
+    }
+}
