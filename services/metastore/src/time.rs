@@ -50,7 +50,7 @@ struct Kept {
     timeline: Option<Timeline>,
     /// On the monotonic clock.
     looked: Duration,
-    saved: Duration,
+    saved: Option<Duration>,
     complained: Option<Duration>,
     wrong_since: Option<Duration>,
     /// The catalog's revision at the last look.
@@ -85,7 +85,7 @@ impl Time {
                 None
             }
         });
-        let kept = Kept { timeline, looked: now, saved: now, ..Kept::default() };
+        let kept = Kept { timeline, looked: now, ..Kept::default() };
         Time {
             path,
             kept: Mutex::new(kept),
@@ -255,8 +255,9 @@ impl Metastore {
                 inner.complain(&moment.clocks);
             }
             let now = inner.deps.clock.monotonic();
-            if now.saturating_sub(inner.time.kept.lock().saved) >= SAVE {
-                inner.time.kept.lock().saved = now;
+            // The first one is saved at once: without it, a restart has to believe the clock.
+            let saved = inner.time.kept.lock().saved;
+            if saved.is_none_or(|saved| now.saturating_sub(saved) >= SAVE) {
                 self.save_time().await;
             }
         }
@@ -268,6 +269,7 @@ impl Metastore {
         let inner = &self.0;
         let timeline = inner.time.kept.lock().timeline.as_ref().map(Timeline::encode);
         let Some(bytes) = timeline else { return };
+        inner.time.kept.lock().saved = Some(inner.deps.clock.monotonic());
         let path = inner.time.path.clone();
         let written = inner.deps.tasks.compute(move || write_synced(&path, &bytes)).await;
         let written = written.map_err(MetastoreError::from).and_then(|written| {
