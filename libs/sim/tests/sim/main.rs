@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use clew_sim::{Options, run};
+use clew_sim::{Layout, Options, run};
 
 /// Every promise holds under a few seeds, with all layouts; `make sim` runs as many as you like.
 #[test]
@@ -20,6 +20,16 @@ fn promises_hold() {
             });
         }
     });
+}
+
+/// With these seeds, a new node finds another bucket, and crashes after its clock has jumped.
+#[test]
+fn a_single_node_survives_early_faults() {
+    for seed in 1..=2 {
+        let (chaos, layout) = (Duration::from_secs(40), Layout::Single);
+        let report = run(&Options { chaos, layout, shards: 4, ..Options::of(seed) }).unwrap();
+        assert!(report.violations.is_empty(), "{report:#?}");
+    }
 }
 
 /// One seed gives one order of events, one next random number and one end, however often it is run.
