@@ -9,7 +9,8 @@ use clew_raft::SimulatedDisk;
 
 use crate::aimed::Aimed;
 
-/// Seeds, from the first on, within which each of them is noticed, also in a small cluster.
+/// Seeds, from the first on, within which each of them is noticed, in a small cluster with
+/// [separate](crate::Layout::Separate) roles.
 pub const WITHIN: u64 = 12;
 
 /// Name and meaning of every planted defect.

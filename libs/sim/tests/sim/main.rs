@@ -22,7 +22,7 @@ fn promises_hold() {
     });
 }
 
-/// With these seeds, a new node finds another bucket, and crashes after its clock has jumped.
+/// With these seeds, a new node finds another bucket, or crashes after its clock has jumped.
 #[test]
 fn a_single_node_survives_early_faults() {
     for seed in 1..=2 {
