@@ -64,7 +64,18 @@ impl<'a> ByteReader<'a> {
         Ok(u64::from_le_bytes(self.array()?))
     }
 
+    #[inline]
     pub(crate) fn varint(&mut self) -> Result<u64, BlockError> {
+        match self.rest {
+            [byte @ ..0x80, rest @ ..] => {
+                self.rest = rest;
+                Ok(u64::from(*byte))
+            }
+            _ => self.long_varint(),
+        }
+    }
+
+    fn long_varint(&mut self) -> Result<u64, BlockError> {
         let mut value = 0u64;
         for at in 0..10 {
             let Some((&byte, rest)) = self.rest.split_first() else {
@@ -79,6 +90,7 @@ impl<'a> ByteReader<'a> {
         Err(self.corrupt("a number is too long"))
     }
 
+    #[inline]
     pub(crate) fn varint_u32(&mut self) -> Result<u32, BlockError> {
         u32::try_from(self.varint()?).map_err(|_| self.corrupt("a number is too large"))
     }

@@ -45,16 +45,19 @@ impl Grid {
     }
 
     /// The end of the last step.
+    #[inline]
     pub const fn until(&self) -> u64 {
         self.end_of(self.count - 1)
     }
 
     /// The end of a step, in nanoseconds since the epoch.
+    #[inline]
     pub const fn end_of(&self, step: u32) -> u64 {
         self.after + self.step * (step as u64 + 1)
     }
 
     /// The step that a time lies in, or [`NO_STEP`].
+    #[inline]
     pub fn step_of(&self, time: u64) -> u32 {
         if time <= self.after || time > self.until() {
             return NO_STEP;

@@ -70,7 +70,7 @@ pub use row_values::{EachValue, ValueVisitor};
 pub use rows::{LookupResult, RowSet, ValueRows};
 pub use table::{NEWEST_STEP, Pushed, ROWS_MAX, RowFacts, SpanTable};
 pub use tags::{TagName, TagValue, TagValueSink, TagValuesEnd};
-pub use traces::{TraceEntry, TraceExtent, TraceTable};
+pub use traces::{ServiceSpans, TraceEntry, TraceExtent, TraceTable};
 pub use writer::{
     BlockMeta, BlockOptions, BlockWriter, TableRows, TraceMarks, write_block, write_rollup,
 };

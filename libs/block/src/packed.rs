@@ -43,15 +43,13 @@ fn put_bits(out: &mut Vec<u8>, block: impl Iterator<Item = u64>, width: u32) {
     for value in block {
         pending |= u128::from(value) << filled;
         filled += width;
-        while filled >= 8 {
-            out.push(pending.to_le_bytes()[0]);
-            pending >>= 8;
-            filled -= 8;
+        if filled >= 64 {
+            out.extend_from_slice(&pending.to_le_bytes()[..8]);
+            pending >>= 64;
+            filled -= 64;
         }
     }
-    if filled > 0 {
-        out.push(pending.to_le_bytes()[0]);
-    }
+    out.extend_from_slice(&pending.to_le_bytes()[..filled.div_ceil(8) as usize]);
 }
 
 /// What a block's values are made from.
@@ -176,19 +174,49 @@ impl Column {
     }
 }
 
+/// Numbers in memory, each with as many bits as the largest one needs.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Numbers {
+    width: usize,
+    /// Padded, so that a whole word can be read at every number.
+    bits: Vec<u8>,
+}
+
+impl Numbers {
+    pub(crate) fn new(values: impl ExactSizeIterator<Item = u64> + Clone) -> Numbers {
+        let width = u64::BITS - values.clone().fold(0, |all, value| all | value).leading_zeros();
+        let mut bits = Vec::with_capacity((values.len() * width as usize).div_ceil(8) + 8);
+        put_bits(&mut bits, values, width);
+        bits.extend([0; 8]);
+        Numbers { width: width as usize, bits }
+    }
+
+    /// Zero past the end.
+    #[inline]
+    pub(crate) fn get(&self, at: usize) -> u64 {
+        bits_at(&self.bits, at.wrapping_mul(self.width), self.width)
+    }
+
+    pub(crate) const fn memory_bytes(&self) -> usize {
+        self.bits.len()
+    }
+}
+
 /// Fills `values` with numbers of `width` bits each.
 fn unpack_bits(bits: &[u8], width: usize, values: &mut [u64]) {
-    // The last word that is read begins at the last value.
-    let is_near = width <= 57 && (values.len() * width) / 8 + 8 <= bits.len();
+    /// Room for a block of the widest numbers. With a power of two, a mask replaces bounds checks.
+    const ROOM: usize = BLOCK * 8;
     if width == 0 {
         values.fill(0);
-    } else if is_near {
-        let mask = (1 << width) - 1;
-        let mut at = 0;
+    } else if width <= 57 {
+        let mut near = [0; ROOM + 8];
+        let length = (values.len() * width).div_ceil(8).min(bits.len());
+        near[..length].copy_from_slice(&bits[..length]);
+        let (mask, mut at) = ((1 << width) - 1, 0usize);
         for value in values {
-            let word = bits.get(at / 8..).and_then(<[u8]>::first_chunk::<8>);
-            *value = u64::from_le_bytes(*word.unwrap_or(&[0; 8])) >> (at % 8) & mask;
-            at += width;
+            let word = near[at / 8 % ROOM..].first_chunk().unwrap_or(&[0; 8]);
+            *value = u64::from_le_bytes(*word) >> (at % 8) & mask;
+            at = at.wrapping_add(width);
         }
     } else {
         for (at, value) in values.iter_mut().enumerate() {

@@ -16,13 +16,13 @@ use crate::rows::RowSet;
 use crate::source::IndexSource;
 use crate::table::{SpanTable, TableView};
 use crate::term::{KeyScope, SENDER_WEIGHT};
-use crate::traces::{TraceEntry, TraceExtent};
+use crate::traces::TraceEntry;
 
 /// Takes what is known of a trace.
 pub type TraceVisitor<'a> = dyn FnMut(u32, u64, Option<(&str, &str)>) + 'a;
 
 /// Takes a trace, the step in which all of its spans start (`None` if there are several), and its rows.
-pub type ServiceVisitor<'a> = dyn FnMut(&TraceEntry, Option<u32>, &[u32]) + 'a;
+pub type ServiceVisitor<'a> = dyn FnMut(TraceEntry<'_>, Option<u32>, &[u32]) + 'a;
 
 /// See the [module](self).
 pub trait RowColumns {
@@ -141,11 +141,12 @@ fn visit_all(source: &impl IndexSource, visit: &mut TraceVisitor<'_>) -> Result<
 /// The step in which all spans of a trace start, [`NO_STEP`] if they lie outside; `None` if they may start in
 /// several. Most traces are shorter than a step.
 #[inline]
-fn step_of_all(trace: &TraceExtent, grid: &Grid, last: &mut Found) -> Option<u32> {
-    let first = grid.step_near(trace.start, last);
-    let is_outside = trace.end <= grid.after() || trace.start > grid.until();
-    let is_short = first != NO_STEP && first == grid.step_near(trace.end, last);
-    (is_outside || is_short).then_some(first)
+fn step_of_all(trace: TraceEntry<'_>, grid: &Grid) -> Option<u32> {
+    let (start, end) = (trace.start(), trace.end());
+    match grid.step_of(start) {
+        NO_STEP => (end <= grid.after() || start > grid.until()).then_some(NO_STEP),
+        first => (end <= grid.end_of(first)).then_some(first),
+    }
 }
 
 impl RowColumns for &BlockSearch {
@@ -157,12 +158,12 @@ impl RowColumns for &BlockSearch {
         let (mut steps, mut last) = (Vec::with_capacity(rows.len()), Found::default());
         let columns = self.columns();
         BlockSearch::traces(self).for_each_run(rows, |_, trace, rows| {
-            if let Some(step) = step_of_all(trace, grid, &mut last) {
+            if let Some(step) = step_of_all(trace, grid) {
                 steps.resize(steps.len() + rows.len(), step);
                 return;
             }
             columns.for_each_start(rows, |start| {
-                steps.push(grid.step_near(trace.start.saturating_add(start), &mut last));
+                steps.push(grid.step_near(trace.start().saturating_add(start), &mut last));
             });
         });
         // Without its trace table at hand an index knows none of the starts.
@@ -173,7 +174,7 @@ impl RowColumns for &BlockSearch {
     fn starts(&self, rows: &[u32]) -> Vec<u64> {
         let (mut starts, columns) = (Vec::with_capacity(rows.len()), self.columns());
         BlockSearch::traces(self).for_each_run(rows, |_, trace, rows| {
-            columns.for_each_start(rows, |start| starts.push(trace.start.saturating_add(start)));
+            columns.for_each_start(rows, |start| starts.push(trace.start().saturating_add(start)));
         });
         // Without its trace table at hand an index knows none of the starts.
         starts.resize(rows.len(), 0);
@@ -236,11 +237,8 @@ impl RowColumns for &BlockSearch {
     }
 
     fn visit_services(&self, rows: &[u32], grid: &Grid, visit: &mut ServiceVisitor<'_>) -> bool {
-        let (table, mut last) = (BlockSearch::traces(self), Found::default());
-        table.for_each_run(rows, |ordinal, extent, rows| {
-            if let Some(trace) = table.get(ordinal) {
-                visit(trace, step_of_all(extent, grid, &mut last), rows);
-            }
+        BlockSearch::traces(self).for_each_run(rows, |_, trace, rows| {
+            visit(trace, step_of_all(trace, grid), rows);
         });
         true
     }
@@ -285,6 +283,10 @@ impl TableView<'_> {
     }
 }
 
+fn gather<T: Copy + Default>(column: &[T], rows: &[u32]) -> Vec<T> {
+    rows.iter().map(|row| column.get(*row as usize).copied().unwrap_or_default()).collect()
+}
+
 impl RowColumns for TableView<'_> {
     fn row_count(&self) -> u32 {
         self.row_limit()
@@ -292,13 +294,11 @@ impl RowColumns for TableView<'_> {
 
     fn steps(&self, rows: &[u32], grid: &Grid) -> Vec<u32> {
         let mut last = Found::default();
-        let mut step = |(start, _)| grid.step_near(start, &mut last);
-        rows.iter().map(|row| self.table().row_start_end(*row).map_or(NO_STEP, &mut step)).collect()
+        rows.iter().map(|row| grid.step_near(self.table().row_start(*row), &mut last)).collect()
     }
 
     fn starts(&self, rows: &[u32]) -> Vec<u64> {
-        let starts = rows.iter().map(|row| self.table().row_start_end(*row));
-        starts.map(|period| period.map_or(0, |(start, _)| start)).collect()
+        rows.iter().map(|row| self.table().row_start(*row)).collect()
     }
 
     fn sizes(&self, rows: &[u32]) -> Vec<u64> {
@@ -306,11 +306,11 @@ impl RowColumns for TableView<'_> {
     }
 
     fn durations(&self, rows: &[u32]) -> Vec<u64> {
-        self.each(rows, |row| row.period.nanos())
+        gather(&self.table().scanned().durations, rows)
     }
 
     fn resources(&self, rows: &[u32]) -> Vec<u32> {
-        self.each(rows, |row| row.resource)
+        gather(&self.table().scanned().resources, rows)
     }
 
     fn kinds(&self, rows: &[u32]) -> Vec<u32> {

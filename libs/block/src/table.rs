@@ -68,6 +68,26 @@ pub(crate) struct Row {
     next: u32,
 }
 
+/// Copies of the fields of [`Row`] that metrics read of all spans. A pass over one of these moves an
+/// eighth of the memory, while whoever reads a whole row still has one cache miss.
+#[derive(Debug, Default)]
+pub(crate) struct Scanned {
+    /// Zero if the span has no times.
+    starts: Vec<u64>,
+    pub(crate) durations: Vec<u64>,
+    pub(crate) resources: Vec<u32>,
+}
+
+impl Scanned {
+    const ROW_BYTES: usize = 8 + 8 + 4;
+
+    fn push(&mut self, period: Period, resource: u32) {
+        self.starts.push(period.start);
+        self.durations.push(period.nanos());
+        self.resources.push(resource);
+    }
+}
+
 /// What is kept of a trace.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct TraceRows {
@@ -89,6 +109,7 @@ pub struct SpanTable {
     chunks: Vec<Bytes>,
     chunk_bytes: usize,
     rows: Vec<Row>,
+    scanned: Scanned,
     /// The trace of each row, apart because a search looks at it for every row it finds.
     trace_of: Vec<u32>,
     traces: Vec<TraceRows>,
@@ -118,6 +139,7 @@ impl SpanTable {
             chunks: Vec::new(),
             chunk_bytes: 0,
             rows: Vec::new(),
+            scanned: Scanned::default(),
             trace_of: Vec::new(),
             traces: Vec::new(),
             newest_starts: Vec::new(),
@@ -175,6 +197,7 @@ impl SpanTable {
             self.bounds = Some((first.min(start), last.max(end)));
             self.note_identity(trace, row, id.0, view.kind);
             self.trace_of.push(trace);
+            self.scanned.push(period, resource);
             self.rows.push(Row {
                 period,
                 span_id: id.0,
@@ -336,7 +359,7 @@ impl SpanTable {
     /// About how many bytes of memory the table takes, with the buffers it keeps.
     pub fn memory_bytes(&self) -> usize {
         self.chunk_bytes
-            + self.rows.capacity() * (size_of::<Row>() + 4)
+            + self.rows.capacity() * (size_of::<Row>() + Scanned::ROW_BYTES + 4)
             + self.traces.capacity() * size_of::<TraceRows>()
             + self.trace_index.capacity() * 5
             + self.identities.capacity() * 9
@@ -347,6 +370,10 @@ impl SpanTable {
 
     pub(crate) fn rows(&self) -> &[Row] {
         &self.rows
+    }
+
+    pub(crate) fn scanned(&self) -> &Scanned {
+        &self.scanned
     }
 
     pub(crate) fn traces(&self) -> &[TraceRows] {

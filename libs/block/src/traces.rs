@@ -7,44 +7,21 @@
 //! weight (4 bytes, a float), number of services; then per service entry text ordinal, span count,
 //! error count.
 
-use std::collections::BTreeMap;
+mod write;
+
 use std::ops::Range;
 use std::sync::Arc;
 
 use clew_model::trace::{ServiceStats, TraceSummary};
-use clew_model::wire::put_varint;
 use clew_model::{TraceId, UnixNanos};
 
-use crate::codec::{ByteReader, narrow, put_bytes};
+pub(crate) use self::write::{NewTrace, TracesWriter};
+use crate::codec::{ByteReader, narrow};
 use crate::error::BlockError;
+use crate::packed::Numbers;
 
 const SECTION: &str = "trace table";
 const FLAG_SPLIT: u64 = 1;
-
-/// What a block says about a trace: the facts hold for the spans in the block.
-#[derive(Debug, Clone, PartialEq)]
-pub struct TraceEntry {
-    /// The trace's id.
-    pub id: TraceId,
-    /// Its rows.
-    pub rows: Range<u32>,
-    /// The index of its first page in the page directory.
-    pub page: u32,
-    /// The earliest start, nanoseconds since the epoch.
-    pub start: u64,
-    /// The latest end, never before the start.
-    pub end: u64,
-    /// Service and name of the root span, if the root is here.
-    pub root: Option<(Arc<str>, Arc<str>)>,
-    /// How many spans have status error.
-    pub errors: u32,
-    /// Spans and errors by service, in the order of the services' names.
-    pub services: Vec<ServiceStats>,
-    /// Whether spans of the trace may lie elsewhere.
-    pub split: bool,
-    /// How many traces this one stands for under sampling; 1 if it was not sampled.
-    pub weight: f32,
-}
 
 /// When a trace happened and how large it is, as far as one place holds it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,199 +36,209 @@ pub struct TraceExtent {
     pub spans: u32,
 }
 
-impl TraceEntry {
+/// What a block says about a trace: the facts hold for the spans in the block.
+#[derive(Debug, Clone, Copy)]
+pub struct TraceEntry<'a> {
+    table: &'a TraceTable,
+    /// Less than the number of traces.
+    at: usize,
+}
+
+/// The spans that a service has in a trace.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ServiceSpans<'a> {
+    pub name: &'a Arc<str>,
+    /// A small number that identifies the name within the block.
+    pub number: usize,
+    pub spans: u32,
+    pub errors: u32,
+}
+
+impl<'a> TraceEntry<'a> {
+    #[inline]
+    pub fn id(self) -> TraceId {
+        self.table.ids[self.at]
+    }
+
+    #[inline]
+    pub fn rows(self) -> Range<u32> {
+        let ends = &self.table.row_ends;
+        self.at.checked_sub(1).map_or(0, |before| ends[before])..ends[self.at]
+    }
+
+    /// The earliest start, in nanoseconds since the epoch.
+    #[inline]
+    pub fn start(self) -> u64 {
+        self.table.earliest.saturating_add(self.table.starts.get(self.at))
+    }
+
+    /// Nanoseconds from the earliest start to the latest end.
+    #[inline]
+    pub fn duration(self) -> u64 {
+        self.table.durations.get(self.at)
+    }
+
+    #[inline]
+    pub fn end(self) -> u64 {
+        self.start().saturating_add(self.duration())
+    }
+
+    #[inline]
+    pub fn extent(self) -> TraceExtent {
+        let spans = narrow(self.rows().len());
+        TraceExtent { id: self.id(), start: self.start(), end: self.end(), spans }
+    }
+
+    /// Service and name of the root span, if the root is here.
+    pub fn root(self) -> Option<(&'a Arc<str>, &'a Arc<str>)> {
+        let TraceTable { texts, root_services, root_names, .. } = self.table;
+        let text = |column: &Numbers| texts.get(index(column.get(self.at)).checked_sub(1)?);
+        text(root_services).zip(text(root_names))
+    }
+
+    /// Number of spans with the status error.
+    pub fn errors(self) -> u32 {
+        small(self.table.errors.get(self.at))
+    }
+
+    /// In the order of their names.
+    #[inline]
+    pub fn services(self) -> impl Iterator<Item = ServiceSpans<'a>> {
+        let TraceTable { texts, service_ends: ends, services: [names, spans, errors], .. } =
+            self.table;
+        let first = self.at.checked_sub(1).map_or(0, |before| ends.get(before));
+        (index(first)..index(ends.get(self.at))).map(|at| {
+            let number = index(names.get(at));
+            let (spans, errors) = (small(spans.get(at)), small(errors.get(at)));
+            ServiceSpans { name: &texts[number], number, spans, errors }
+        })
+    }
+
+    /// Whether spans of the trace may be stored elsewhere.
+    pub fn is_split(self) -> bool {
+        self.table.flags.get(self.at) & FLAG_SPLIT != 0
+    }
+
+    /// How many traces this one stands for under sampling; 1 if it was not sampled.
+    pub fn weight(self) -> f32 {
+        self.table.weights.get(self.at).copied().unwrap_or(1.0)
+    }
+
     /// The facts as the model states them.
-    pub fn summary(&self) -> TraceSummary {
-        let (root_service, root_name) = self.root.clone().unzip();
-        TraceSummary {
-            id: self.id,
-            start: UnixNanos(self.start),
-            end: UnixNanos(self.end),
-            root_service,
-            root_name,
-            span_count: self.rows.end - self.rows.start,
-            error_count: self.errors,
-            services: self.services.clone(),
-        }
-    }
-}
-
-/// Collects texts, each once.
-#[derive(Debug, Default)]
-pub(crate) struct Texts {
-    ordinals: BTreeMap<Arc<str>, u32>,
-    texts: Vec<Arc<str>>,
-}
-
-impl Texts {
-    pub(crate) fn intern(&mut self, text: &str) -> u32 {
-        if let Some(ordinal) = self.ordinals.get(text) {
-            return *ordinal;
-        }
-        let ordinal = narrow(self.texts.len());
-        let text: Arc<str> = Arc::from(text);
-        self.ordinals.insert(Arc::clone(&text), ordinal);
-        self.texts.push(text);
-        ordinal
-    }
-
-    pub(crate) fn get(&self, ordinal: u32) -> &str {
-        self.texts.get(ordinal as usize).map_or("", |text| text)
-    }
-}
-
-/// A trace on its way into the table; texts are ordinals.
-#[derive(Debug)]
-pub(crate) struct NewTrace {
-    pub(crate) id: TraceId,
-    pub(crate) spans: u32,
-    pub(crate) page: u32,
-    pub(crate) start: u64,
-    pub(crate) end: u64,
-    /// Service and name.
-    pub(crate) root: Option<(u32, u32)>,
-    pub(crate) errors: u32,
-    /// Service, spans, errors.
-    pub(crate) services: Range<usize>,
-    pub(crate) split: bool,
-    pub(crate) weight: f32,
-}
-
-/// Collects the table.
-#[derive(Debug, Default)]
-pub(crate) struct TracesWriter {
-    pub(crate) texts: Texts,
-    pub(crate) traces: Vec<NewTrace>,
-    pub(crate) services: Vec<(u32, u32, u32)>,
-}
-
-impl TracesWriter {
-    pub(crate) fn finish(&self, earliest: u64) -> Vec<u8> {
-        let mut out = Vec::with_capacity(self.traces.len() * 48);
-        put_varint(&mut out, self.traces.len() as u64);
-        for trace in &self.traces {
-            out.extend_from_slice(&trace.id.0);
-        }
-        put_varint(&mut out, self.texts.texts.len() as u64);
-        for text in &self.texts.texts {
-            put_bytes(&mut out, text.as_bytes());
-        }
-        let mut column = |value: &dyn Fn(&NewTrace) -> u64| {
-            for trace in &self.traces {
-                put_varint(&mut out, value(trace));
-            }
+    pub fn summary(self) -> TraceSummary {
+        let (root_service, root_name) = self.root().unzip();
+        let stats = |ServiceSpans { name, spans, errors, .. }| ServiceStats {
+            name: Arc::clone(name),
+            spans,
+            errors,
         };
-        let coded = |text: Option<u32>| text.map_or(0, |text| u64::from(text) + 1);
-        column(&|trace| u64::from(trace.spans));
-        let page_before = std::cell::Cell::new(0);
-        column(&|trace| u64::from(trace.page - page_before.replace(trace.page)));
-        column(&|trace| trace.start.saturating_sub(earliest));
-        column(&|trace| trace.end - trace.start);
-        column(&|trace| coded(trace.root.map(|root| root.0)));
-        column(&|trace| coded(trace.root.map(|root| root.1)));
-        column(&|trace| u64::from(trace.errors));
-        column(&|trace| if trace.split { FLAG_SPLIT } else { 0 });
-        for trace in &self.traces {
-            out.extend_from_slice(&trace.weight.to_le_bytes());
+        TraceSummary {
+            id: self.id(),
+            start: UnixNanos(self.start()),
+            end: UnixNanos(self.end()),
+            root_service: root_service.cloned(),
+            root_name: root_name.cloned(),
+            span_count: narrow(self.rows().len()),
+            error_count: self.errors(),
+            services: self.services().map(stats).collect(),
         }
-        for trace in &self.traces {
-            put_varint(&mut out, trace.services.len() as u64);
-        }
-        for trace in &self.traces {
-            for (service, spans, errors) in &self.services[trace.services.clone()] {
-                put_varint(&mut out, u64::from(*service));
-                put_varint(&mut out, u64::from(*spans));
-                put_varint(&mut out, u64::from(*errors));
-            }
-        }
-        out
     }
 }
 
-/// The traces of a block, ascending by id.
-#[derive(Debug, Clone, Default)]
+/// The traces of a block, ascending by ID. Nearly every query needs this table, so it is kept in
+/// packed columns: the tables of many blocks fit into a small cache.
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct TraceTable {
-    traces: Vec<TraceEntry>,
-    /// The end of each trace's rows, apart because it is looked at for every row that is found.
+    ids: Vec<TraceId>,
     row_ends: Vec<u32>,
-    /// What is looked at of every trace that is found.
-    extents: Vec<TraceExtent>,
-    /// Whether some stand for others.
-    has_weights: bool,
+    /// What starts are relative to.
+    earliest: u64,
+    starts: Numbers,
+    durations: Numbers,
+    texts: Vec<Arc<str>>,
+    root_services: Numbers,
+    root_names: Numbers,
+    errors: Numbers,
+    flags: Numbers,
+    /// Empty if each trace stands for itself alone.
+    weights: Vec<f32>,
+    /// Where the entries of each trace end in `services`.
+    service_ends: Numbers,
+    /// The number of an existing text, spans and errors.
+    services: [Numbers; 3],
 }
 
 impl TraceTable {
-    /// A table without traces.
-    pub(crate) const fn empty() -> TraceTable {
-        TraceTable {
-            traces: Vec::new(),
-            row_ends: Vec::new(),
-            extents: Vec::new(),
-            has_weights: false,
-        }
-    }
-
     /// Reads the raw table of a block whose earliest start is `earliest`.
     pub(crate) fn parse(raw: &[u8], earliest: u64) -> Result<TraceTable, BlockError> {
         let ids = TraceTable::ids(raw)?;
         let mut reader = ByteReader::new(SECTION, raw);
         reader.varint()?;
         reader.take(ids.len() * 16)?;
-        if !ids.is_sorted_by(|a, b| a < b) {
+        if !ids.is_sorted_by(|a, b| order(a) < order(b)) {
             return Err(reader.corrupt("its traces are not sorted"));
         }
         let text_count = reader.count(1)?;
         let texts: Vec<Arc<str>> =
             (0..text_count).map(|_| reader.text().map(Arc::from)).collect::<Result<_, _>>()?;
-        let mut traces = read_rows(&mut reader, ids)?;
-        read_times(&mut reader, &mut traces, earliest)?;
-        read_roots(&mut reader, &mut traces, &texts)?;
-        for trace in &mut traces {
-            trace.errors = reader.varint_u32()?;
-        }
-        for trace in &mut traces {
-            trace.split = reader.varint()? & FLAG_SPLIT != 0;
-        }
-        for trace in &mut traces {
-            trace.weight = f32::from_le_bytes(reader.array()?);
-        }
-        read_services(&mut reader, &mut traces, &texts)?;
-        let row_ends = traces.iter().map(|trace| trace.rows.end).collect();
-        let extent = |trace: &TraceEntry| TraceExtent {
-            id: trace.id,
-            start: trace.start,
-            end: trace.end,
-            spans: trace.rows.end - trace.rows.start,
-        };
-        let extents = traces.iter().map(extent).collect();
-        let has_weights = traces.iter().any(|trace| trace.weight > 1.0);
-        Ok(TraceTable { traces, row_ends, extents, has_weights })
+        let mut columns = ColumnReader { reader, traces: ids.len(), values: Vec::new() };
+        let row_ends = columns.ends()?;
+        // The page directory knows the pages of traces, too.
+        columns.ends()?;
+        let starts = columns.packed(u64::MAX - earliest)?;
+        let durations = columns.packed(u64::MAX - earliest)?;
+        let root_services = columns.packed(text_count as u64)?;
+        let root_names = columns.packed(text_count as u64)?;
+        let errors = columns.packed(u32::MAX.into())?;
+        let flags = columns.packed(u64::MAX)?;
+        let weights = columns.weights()?;
+        let service_ends = columns.ends()?;
+        let services = columns.services(service_ends.last().copied().unwrap_or(0), text_count)?;
+        let service_ends = Numbers::new(service_ends.iter().copied().map(u64::from));
+        Ok(TraceTable {
+            ids,
+            row_ends,
+            earliest,
+            starts,
+            durations,
+            texts,
+            root_services,
+            root_names,
+            errors,
+            flags,
+            weights,
+            service_ends,
+            services,
+        })
     }
 
     /// The ids in a raw table, ascending.
     pub(crate) fn ids(raw: &[u8]) -> Result<Vec<TraceId>, BlockError> {
         let mut reader = ByteReader::new(SECTION, raw);
-        (0..reader.count(16)?).map(|_| reader.array().map(TraceId)).collect()
+        let count = reader.count(16)?;
+        Ok(reader.take(count * 16)?.as_chunks().0.iter().copied().map(TraceId).collect())
     }
 
     /// All traces, ascending by id. The position is the trace's ordinal.
-    pub fn entries(&self) -> &[TraceEntry] {
-        &self.traces
+    pub fn entries(&self) -> impl ExactSizeIterator<Item = TraceEntry<'_>> {
+        (0..self.ids.len()).map(|at| TraceEntry { table: self, at })
     }
 
     /// The ordinal of a trace.
     pub fn find(&self, id: &TraceId) -> Option<u32> {
-        self.traces.binary_search_by(|trace| trace.id.cmp(id)).ok().map(narrow)
+        self.ids.binary_search_by_key(&order(id), order).ok().map(narrow)
     }
 
     /// A trace by its ordinal.
-    pub fn get(&self, ordinal: u32) -> Option<&TraceEntry> {
-        self.traces.get(ordinal as usize)
+    #[inline]
+    pub fn get(&self, ordinal: u32) -> Option<TraceEntry<'_>> {
+        let at = ordinal as usize;
+        (at < self.ids.len()).then_some(TraceEntry { table: self, at })
     }
 
     /// Whether some traces stand for others that were removed.
     pub const fn has_weights(&self) -> bool {
-        self.has_weights
+        !self.weights.is_empty()
     }
 
     /// How many traces one stands for, by its ordinal.
@@ -261,12 +248,7 @@ impl TraceTable {
             clippy::cast_sign_loss,
             reason = "a whole number, unless it is damaged"
         )]
-        self.get(ordinal).map_or(1, |trace| trace.weight.max(1.0) as u64)
-    }
-
-    /// When and how large a trace is, by its ordinal.
-    pub fn extent(&self, ordinal: u32) -> Option<&TraceExtent> {
-        self.extents.get(ordinal as usize)
+        self.get(ordinal).map_or(1, |trace| trace.weight().max(1.0) as u64)
     }
 
     /// The ordinal of the trace that a row belongs to.
@@ -287,6 +269,7 @@ impl TraceTable {
             let Some(next) = self.row_ends.get(at) else { break };
             end = *next;
             ordinals.push(narrow(at));
+            at += 1;
         }
         ordinals
     }
@@ -294,6 +277,9 @@ impl TraceTable {
     /// The ordinal of the trace that has a row, which is `at` or a later one.
     #[inline]
     fn trace_from(&self, mut at: usize, row: u32) -> usize {
+        if self.row_ends.get(at).is_none_or(|end| row < *end) {
+            return at;
+        }
         // It is mostly near: double the step until it is passed, then search.
         let mut step = 1;
         while self.row_ends.get(at + step).is_some_and(|end| *end <= row) {
@@ -309,119 +295,110 @@ impl TraceTable {
     pub(crate) fn for_each_run(
         &self,
         rows: &[u32],
-        mut visit: impl FnMut(u32, &TraceExtent, &[u32]),
+        mut visit: impl FnMut(u32, TraceEntry<'_>, &[u32]),
     ) {
         let (mut rows, mut at) = (rows, 0);
         while let Some(row) = rows.first() {
             at = self.trace_from(at, *row);
-            let (Some(end), Some(extent)) = (self.row_ends.get(at), self.extents.get(at)) else {
-                return;
-            };
+            let Some(end) = self.row_ends.get(at) else { return };
             let near = &rows[..rows.len().min((*end - *row) as usize)];
-            let (run, rest) = rows.split_at(near.partition_point(|row| row < end));
-            visit(narrow(at), extent, run);
-            rows = rest;
+            let is_whole = near.last().is_some_and(|last| last < end);
+            let length = if is_whole { near.len() } else { near.partition_point(|row| row < end) };
+            let (run, rest) = rows.split_at(length);
+            visit(narrow(at), TraceEntry { table: self, at }, run);
+            (rows, at) = (rest, at + 1);
         }
     }
 
     /// How many rows there are.
     pub fn row_count(&self) -> u32 {
-        self.traces.last().map_or(0, |trace| trace.rows.end)
+        self.row_ends.last().copied().unwrap_or(0)
     }
 
     /// About how many bytes of memory the table takes.
     pub fn memory_bytes(&self) -> usize {
-        let services: usize = self.traces.iter().map(|trace| trace.services.len()).sum();
-        self.traces.len() * (size_of::<TraceEntry>() + size_of::<TraceExtent>() + 4)
-            + services * size_of::<ServiceStats>()
+        let Self { starts, durations, root_services, root_names, errors, flags, .. } = self;
+        let columns =
+            [starts, durations, root_services, root_names, errors, flags, &self.service_ends];
+        let packed = columns.into_iter().chain(&self.services).map(Numbers::memory_bytes);
+        let texts = self.texts.iter().map(|text| 2 * size_of::<Arc<str>>() + text.len());
+        size_of::<TraceTable>()
+            + size_of_val(&*self.ids)
+            + size_of_val(&*self.row_ends)
+            + size_of_val(&*self.weights)
+            + packed.chain(texts).sum::<usize>()
+    }
+}
+
+/// The order of IDs, in a form that is quick to compare.
+const fn order(id: &TraceId) -> u128 {
+    u128::from_be_bytes(id.0)
+}
+
+#[inline]
+fn small(number: u64) -> u32 {
+    u32::try_from(number).unwrap_or(u32::MAX)
+}
+
+#[inline]
+fn index(number: u64) -> usize {
+    usize::try_from(number).unwrap_or(usize::MAX)
+}
+
+/// Reads the columns of a raw table, one after the other.
+struct ColumnReader<'a> {
+    reader: ByteReader<'a>,
+    traces: usize,
+    /// The numbers that were read last.
+    values: Vec<u64>,
+}
+
+impl ColumnReader<'_> {
+    fn read(&mut self, count: usize, max: u64) -> Result<&[u64], BlockError> {
+        let mut reader = self.reader;
+        if count > reader.remaining() {
+            return Err(reader.corrupt("it ends too early"));
+        }
+        self.values.resize(count, 0);
+        for value in &mut self.values {
+            *value = Some(reader.varint()?).filter(|value| *value <= max).ok_or_else(too_large)?;
+        }
+        self.reader = reader;
+        Ok(&self.values)
+    }
+
+    fn packed(&mut self, max: u64) -> Result<Numbers, BlockError> {
+        Ok(Numbers::new(self.read(self.traces, max)?.iter().copied()))
+    }
+
+    /// The running totals of a column of lengths.
+    fn ends(&mut self) -> Result<Vec<u32>, BlockError> {
+        let (mut ends, mut end) = (Vec::with_capacity(self.traces), 0u32);
+        for _ in 0..self.traces {
+            end = end.checked_add(self.reader.varint_u32()?).ok_or_else(too_large)?;
+            ends.push(end);
+        }
+        Ok(ends)
+    }
+
+    fn weights(&mut self) -> Result<Vec<f32>, BlockError> {
+        let stored = self.reader.take(self.traces * 4)?.as_chunks().0;
+        let weights = stored.iter().copied().map(f32::from_le_bytes);
+        Ok(if weights.clone().any(|weight| weight > 1.0) { weights.collect() } else { Vec::new() })
+    }
+
+    fn services(&mut self, count: u32, texts: usize) -> Result<[Numbers; 3], BlockError> {
+        let values = self.read((count as usize).saturating_mul(3), u32::MAX.into())?;
+        let entries = values.as_chunks::<3>().0;
+        if entries.iter().any(|[name, ..]| index(*name) >= texts) {
+            return Err(BlockError::corrupt(SECTION, "a string is missing"));
+        }
+        Ok(std::array::from_fn(|at| Numbers::new(entries.iter().map(|entry| entry[at]))))
     }
 }
 
 const fn too_large() -> BlockError {
     BlockError::corrupt(SECTION, "a number is too large")
-}
-
-fn text_at(texts: &[Arc<str>], ordinal: u64) -> Result<Arc<str>, BlockError> {
-    let text = usize::try_from(ordinal).ok().and_then(|ordinal| texts.get(ordinal));
-    text.cloned().ok_or_else(|| BlockError::corrupt(SECTION, "a string is missing"))
-}
-
-/// Reads how many spans each trace has and its page.
-fn read_rows(
-    reader: &mut ByteReader<'_>,
-    ids: Vec<TraceId>,
-) -> Result<Vec<TraceEntry>, BlockError> {
-    let mut traces = Vec::with_capacity(ids.len());
-    let mut row = 0u32;
-    for id in ids {
-        let end = row.checked_add(reader.varint_u32()?).ok_or_else(too_large)?;
-        traces.push(TraceEntry {
-            id,
-            rows: row..end,
-            page: 0,
-            start: 0,
-            end: 0,
-            root: None,
-            errors: 0,
-            services: Vec::new(),
-            split: false,
-            weight: 1.0,
-        });
-        row = end;
-    }
-    let mut page = 0u32;
-    for trace in &mut traces {
-        page = page.checked_add(reader.varint_u32()?).ok_or_else(too_large)?;
-        trace.page = page;
-    }
-    Ok(traces)
-}
-
-fn read_times(
-    reader: &mut ByteReader<'_>,
-    traces: &mut [TraceEntry],
-    earliest: u64,
-) -> Result<(), BlockError> {
-    for trace in traces.iter_mut() {
-        trace.start = earliest.checked_add(reader.varint()?).ok_or_else(too_large)?;
-    }
-    for trace in traces {
-        trace.end = trace.start.checked_add(reader.varint()?).ok_or_else(too_large)?;
-    }
-    Ok(())
-}
-
-fn read_roots(
-    reader: &mut ByteReader<'_>,
-    traces: &mut [TraceEntry],
-    texts: &[Arc<str>],
-) -> Result<(), BlockError> {
-    let services =
-        traces.iter().map(|_| reader.varint()).collect::<Result<Vec<_>, BlockError>>()?;
-    for (trace, service) in traces.iter_mut().zip(services) {
-        trace.root = match (service.checked_sub(1), reader.varint()?.checked_sub(1)) {
-            (Some(service), Some(name)) => Some((text_at(texts, service)?, text_at(texts, name)?)),
-            (None, None) => None,
-            _ => return Err(reader.corrupt("a root is incomplete")),
-        };
-    }
-    Ok(())
-}
-
-fn read_services(
-    reader: &mut ByteReader<'_>,
-    traces: &mut [TraceEntry],
-    texts: &[Arc<str>],
-) -> Result<(), BlockError> {
-    let counts = traces.iter().map(|_| reader.count(3)).collect::<Result<Vec<_>, BlockError>>()?;
-    for (trace, services) in traces.iter_mut().zip(counts) {
-        for _ in 0..services {
-            let name = text_at(texts, reader.varint()?)?;
-            let (spans, errors) = (reader.varint_u32()?, reader.varint_u32()?);
-            trace.services.push(ServiceStats { name, spans, errors });
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]
@@ -440,9 +417,8 @@ mod tests {
         ) {
             let mut end = 0;
             let row_ends = lengths.iter().map(|length| { end += length; end }).collect();
-            let extent = TraceExtent { id: TraceId([0; 16]), start: 0, end: 0, spans: 0 };
-            let extents = vec![extent; lengths.len()];
-            let table = TraceTable { row_ends, extents, ..TraceTable::default() };
+            let ids = vec![TraceId([0; 16]); lengths.len()];
+            let table = TraceTable { row_ends, ids, ..TraceTable::default() };
             let mut runs = Vec::new();
             let all: Vec<u32> = rows.iter().copied().collect();
             table.for_each_run(&all, |trace, _, rows| {

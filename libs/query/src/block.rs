@@ -53,7 +53,7 @@ fn without_deleted(
     let mut gone = RowSet::new();
     for id in deleted {
         if let Some(trace) = traces.find(id).and_then(|ordinal| traces.get(ordinal)) {
-            gone.insert_range(trace.rows.clone());
+            gone.insert_range(trace.rows());
         }
     }
     if gone.is_empty() {

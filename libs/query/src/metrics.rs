@@ -7,6 +7,7 @@
 //! [merged](Measured::absorb) in any order, and become [series](Measured::finish) at the end.
 
 mod bucket;
+mod cells;
 mod columns;
 mod compare;
 mod counts;

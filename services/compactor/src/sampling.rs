@@ -100,7 +100,7 @@ impl Sampling {
         for input in inputs {
             let table = input.trace_table(context.bucket).await?;
             let read = move || {
-                late.add(table.entries());
+                late.add(&table);
                 let known = known_of(&table, judge.as_mut());
                 (judge, late, known)
             };
@@ -207,12 +207,12 @@ fn count(counts: &mut BTreeMap<String, Counts>, rule: &str, spans: usize, stays:
 }
 
 fn known_of(table: &TraceTable, mut judge: Option<&mut Judge>) -> Vec<Known> {
-    let known = table.entries().iter().map(|entry| {
+    let known = table.entries().map(|entry| {
         let (verdict, class) = match &mut judge {
             Some(judge) => judge.read(entry),
             None => (Verdict::Unknown, None),
         };
-        Known { id: entry.id, weight: entry.weight, class, verdict }
+        Known { id: entry.id(), weight: entry.weight(), class, verdict }
     });
     known.collect()
 }

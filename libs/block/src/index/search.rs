@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use clew_model::TraceId;
 use clew_traceql::plan::{Condition, Field, Scope, Test};
@@ -52,7 +52,7 @@ pub(crate) struct SearchParts {
 }
 
 /// Stands for a trace table that is not at hand.
-static NO_TRACES: TraceTable = TraceTable::empty();
+static NO_TRACES: LazyLock<TraceTable> = LazyLock::new(TraceTable::default);
 
 impl BlockSearch {
     pub(crate) fn new(search: SearchParts) -> BlockSearch {
@@ -184,7 +184,7 @@ impl BlockSearch {
 
     /// The block's traces.
     pub fn traces(&self) -> &TraceTable {
-        self.parts.traces().map_or(&NO_TRACES, Arc::as_ref)
+        self.parts.traces().map_or_else(|| &*NO_TRACES, Arc::as_ref)
     }
 
     /// The block's columns.
@@ -200,7 +200,7 @@ impl BlockSearch {
     pub fn row_start_end(&self, row: u32) -> Option<(u64, u64)> {
         let (traces, columns) = (self.traces(), self.columns());
         let trace = traces.get(traces.trace_of_row(row)?)?;
-        let start = trace.start.saturating_add(columns.start_in_trace(row)?);
+        let start = trace.start().saturating_add(columns.start_in_trace(row)?);
         Some((start, start.saturating_add(columns.duration(row)?)))
     }
 }
@@ -348,10 +348,10 @@ impl IndexSource for BlockSearch {
     ) -> Result<(), BlockError> {
         for (ordinal, trace) in (0..).zip(self.traces().entries()) {
             let facts = TraceFacts {
-                start: trace.start,
-                end: trace.end,
-                root: trace.root.as_ref().map(|(service, name)| (&**name, &**service)),
-                uncertain: trace.split,
+                start: trace.start(),
+                end: trace.end(),
+                root: trace.root().map(|(service, name)| (&**name, &**service)),
+                uncertain: trace.is_split(),
             };
             if visit(ordinal, &facts).is_break() {
                 break;
@@ -371,7 +371,7 @@ impl IndexSource for BlockSearch {
 
     fn add_trace_rows(&self, trace: u32, rows: &mut RowSet) {
         if let Some(trace) = self.traces().get(trace) {
-            rows.insert_range(trace.rows.clone());
+            rows.insert_range(trace.rows());
         }
     }
 }

@@ -41,8 +41,8 @@ impl SpanTable {
         }
         let (shortest, longest, exact) = duration_bounds(condition)?;
         let passes = |row: &u32| {
-            let row = self.rows.get(*row as usize);
-            row.is_some_and(|row| (shortest..=longest).contains(&row.period.nanos()))
+            let nanos = self.scanned.durations.get(*row as usize);
+            nanos.is_some_and(|nanos| (shortest..=longest).contains(nanos))
         };
         *rows = rows.iter().filter(passes).collect();
         Some(exact)
@@ -73,6 +73,15 @@ impl SpanTable {
     /// The end is never before the start.
     pub fn row_start_end(&self, row: u32) -> Option<(u64, u64)> {
         self.row_period(row).map(|period| (period.start, period.end))
+    }
+
+    /// The same start alone; zero if there is no such row.
+    #[inline]
+    pub(crate) fn row_start(&self, row: u32) -> u64 {
+        match self.scanned.starts.get(row as usize) {
+            Some(start @ 1..) => *start,
+            _ => self.row_period(row).map_or(0, |period| period.start),
+        }
     }
 
     fn row_period(&self, row: u32) -> Option<Period> {
@@ -440,8 +449,8 @@ impl IndexSource for TableView<'_> {
 
     fn rows_by_duration(&self, shortest: u64, longest: u64) -> RowSet {
         (0..self.rows_max)
-            .zip(&self.table.rows)
-            .filter(|(_, row)| (shortest..=longest).contains(&row.period.nanos()))
+            .zip(&self.table.scanned.durations)
+            .filter(|(_, nanos)| (shortest..=longest).contains(*nanos))
             .map(|(at, _)| at)
             .collect()
     }

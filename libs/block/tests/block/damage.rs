@@ -23,7 +23,7 @@ fn read_all(bytes: &Bytes) -> Result<(Vec<Trace>, String), BlockError> {
     let opened = open(bytes)?;
     let mut traces = Vec::new();
     for entry in opened.search.traces().entries() {
-        traces.extend(opened.trace(&entry.id)?);
+        traces.extend(opened.trace(&entry.id())?);
     }
     let mut answers =
         format!("{:?} {:?}", opened.block.split_ids(), opened.search.tag_names(None)?);

@@ -334,7 +334,7 @@ proptest! {
             prop_assert_eq!(&from_traces, &from_tables);
         }
         let (a, b) = (open(&from_traces).unwrap(), open(&from_tables).unwrap());
-        prop_assert_eq!(a.search.traces().entries(), b.search.traces().entries());
+        prop_assert_eq!(a.search.traces(), b.search.traces());
     }
 
     #[test]
@@ -386,7 +386,7 @@ fn split_marks_reach_the_block() {
     assert!(opened.block.split_ids().contains(&id));
     assert_eq!(opened.block.footer().split, 1);
     let entry = opened.search.traces().find(&id).unwrap();
-    assert!(opened.search.traces().get(entry).unwrap().split);
+    assert!(opened.search.traces().get(entry).unwrap().is_split());
 }
 
 #[test]

@@ -125,11 +125,11 @@ fn describe(
     let mut rows: Vec<u32> = Vec::new();
     for ordinal in ordinals {
         let Some(trace) = index.traces().get(ordinal) else { continue };
-        if !plan.admits_duration(trace.end.saturating_sub(trace.start)) {
+        if !plan.admits_duration(trace.duration()) {
             continue;
         }
         let (mut matched, first) = (0, rows.len());
-        for row in matches.range(trace.rows.clone()) {
+        for row in matches.range(trace.rows()) {
             matched += 1;
             if rows.len() - first < plan.spans_per_spanset() {
                 rows.push(row);
@@ -153,7 +153,7 @@ fn sender_weights(
     plan: &SearchPlan,
     ordinals: impl Iterator<Item = u32>,
 ) -> Result<Vec<u64>, BlockError> {
-    let rows = |ordinal| index.traces().get(ordinal).map(|trace| trace.rows.clone().collect());
+    let rows = |ordinal| index.traces().get(ordinal).map(|trace| trace.rows().collect());
     plan.senders().of_traces(&index, ordinals.map(|ordinal| rows(ordinal).unwrap_or_default()))
 }
 

@@ -28,18 +28,18 @@ impl RowIndex for BlockSearch {
     }
 
     fn candidate(&self, ordinal: u32) -> Option<Candidate> {
-        Some(Candidate::new(ordinal, self.traces().extent(ordinal)?))
+        Some(Candidate::new(ordinal, &self.traces().get(ordinal)?.extent()))
     }
 
     fn add_rows(&self, ordinal: u32, rows: &mut RowSet) {
         if let Some(trace) = self.traces().get(ordinal) {
-            rows.insert_range(trace.rows.clone());
+            rows.insert_range(trace.rows());
         }
     }
 
     fn has_row(&self, ordinal: u32, rows: &RowSet) -> bool {
         let trace = self.traces().get(ordinal);
-        trace.is_some_and(|trace| rows.range(trace.rows.clone()).next().is_some())
+        trace.is_some_and(|trace| rows.range(trace.rows()).next().is_some())
     }
 
     fn find(&self, id: &TraceId) -> Option<u32> {
@@ -52,7 +52,7 @@ impl RowIndex for BlockSearch {
 
     /// A block contains every span once, in the order of the model.
     fn trace_rows(&self, ordinal: u32) -> Option<Box<dyn TraceRows + '_>> {
-        let rows = self.traces().get(ordinal)?.rows.clone();
+        let rows = self.traces().get(ordinal)?.rows();
         Some(Box::new(BlockTrace { index: self, rows }))
     }
 

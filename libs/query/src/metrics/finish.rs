@@ -10,8 +10,7 @@ use clew_traceql::value::Static;
 use super::counts::Counts;
 use super::examples::Example;
 use super::plan::{MetricsPlan, is_time};
-use super::sketch::quantile;
-use super::tally::{Group, Line, by_step};
+use super::tally::{Group, Line};
 use super::{Measured, compare};
 use crate::QueryError;
 
@@ -101,14 +100,14 @@ impl Finish<'_> {
     fn series(&self, group: &[Exact], line: Line) -> Vec<Series> {
         let mut labels = self.labels(group);
         if let MetricsFunction::QuantileOverTime(_, shares) = &self.plan.query().function {
-            let run = line.sketch.into_run();
+            let mut steps: Vec<_> = line.sketch.into_steps().collect();
             let of_share = |share: &f64| {
                 let mut labels = labels.clone();
                 labels.push((Arc::from(QUANTILE_LABEL), Exact(Static::Float(*share))));
                 let mut values = self.no_values();
-                for (step, counts) in by_step(&run) {
-                    if let Some(value) = values.get_mut(step as usize) {
-                        *value = quantile(counts, *share) / self.unit;
+                for (step, distribution) in &mut steps {
+                    if let Some(value) = values.get_mut(*step as usize) {
+                        *value = distribution.quantile(*share) / self.unit;
                     }
                 }
                 Series { labels, values, exemplars: Vec::new() }

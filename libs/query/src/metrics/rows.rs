@@ -1,23 +1,26 @@
 //! Evaluates metrics on the index of a source, without decoding a span.
 
-use std::collections::HashMap;
-
 use clew_block::{BlockError, NO_STEP, RowSet};
 use clew_model::TraceId;
 use clew_traceql::series::Exact;
 use clew_traceql::value::Static;
+use rustc_hash::FxHashMap;
 
 use super::bucket::bucket_of;
+use super::cells::{Cells, extent};
 use super::columns::{Coded, Names, Rows};
 use super::compare::compare_rows;
 use super::counts::Counts;
 use super::examples::{choose, sample};
 use super::plan::MetricsPlan;
-use super::sketch::{self, Values as _};
+use super::sketch::Distribution;
 use super::tally::{Fold, Tally};
 use super::told::Told;
 use crate::QueryError;
 use crate::select::{Passing, RowIndex, passing};
+
+/// With more cells than this per row, a table costs more than looking up the group of each row.
+const CELLS_PER_ROW: usize = 32;
 
 /// The partial result of one source.
 #[derive(Debug)]
@@ -138,9 +141,7 @@ impl Counting {
             let Some((numbers, more)) = rows.numbers(&measured.field)? else { return Ok(None) };
             unknown.unite(&more);
             for (step, number) in steps.iter_mut().zip(&numbers) {
-                if number.is_nan() {
-                    *step = NO_STEP;
-                }
+                *step = if number.is_nan() { NO_STEP } else { *step };
             }
             values = numbers;
         }
@@ -159,40 +160,49 @@ impl Counting {
         Ok(Some(Counting { steps, values, groups, weights, undecided }))
     }
 
-    fn count(&self, tally: &mut Tally) -> Result<(), QueryError> {
-        let inside = || self.steps.iter().copied().filter(|step| *step != NO_STEP);
-        let (Some(first), Some(last)) = (inside().min(), inside().max()) else { return Ok(()) };
-        if !self.weights.is_empty() {
+    fn count(mut self, tally: &mut Tally) -> Result<(), QueryError> {
+        let Some(steps) = extent(&self.steps) else { return Ok(()) };
+        let size = steps.len().saturating_mul(self.groups.len());
+        if size > self.steps.len().saturating_mul(CELLS_PER_ROW).min(tally.bounds().cells) {
             return self.one_by_one(tally);
         }
-        if tally.fold() == Fold::Sketch {
-            return sketch::count(self, |group, counts| {
-                tally.add_run(&self.groups.values(group as usize), counts)
-            });
-        }
-        let width = (last - first) as usize + 1;
-        let cells = width.saturating_mul(self.groups.len());
-        if cells > tally.bounds().cells.max(self.steps.len()) {
-            return self.one_by_one(tally);
-        }
-        let mut counts = vec![0u64; cells];
-        let mut values = Vec::new();
-        let place = |step: u32, group: u32| group as usize * width + (step - first) as usize;
+        let cells = Cells::new(std::mem::take(&mut self.steps), &self.groups.codes, steps, size);
         match tally.fold() {
-            Fold::Count => self.each(|step, group, _| counts[place(step, group)] += 1),
-            fold => {
-                values = vec![fold.nothing(); cells];
-                self.each(|step, group, value| {
-                    let at = place(step, group);
-                    counts[at] += 1;
-                    values[at] = fold.join(values[at], value);
-                });
-            }
+            Fold::Sketch => self.distribute(&cells, tally),
+            fold => self.fold(&cells, fold, tally),
         }
+    }
+
+    fn weight(&self, at: usize) -> u64 {
+        self.weights.get(at).copied().unwrap_or(1)
+    }
+
+    fn fold(&self, cells: &Cells, fold: Fold, tally: &mut Tally) -> Result<(), QueryError> {
+        let counts = cells.fold(0u64, |count, at| *count = count.saturating_add(self.weight(at)));
+        let values = match fold {
+            Fold::Count => Vec::new(),
+            _ => cells.fold(fold.nothing(), |known, at| {
+                *known = fold.join(*known, fold.repeat(self.values[at], self.weight(at)));
+            }),
+        };
+        let mut values = values.chunks(cells.steps.len());
+        for (group, counts) in counts.chunks(cells.steps.len()).enumerate() {
+            let values = values.next().unwrap_or_default();
+            tally.add_steps(&self.groups.values(group), cells.steps.start, counts, values)?;
+        }
+        Ok(())
+    }
+
+    fn distribute(&self, cells: &Cells, tally: &mut Tally) -> Result<(), QueryError> {
+        let sizes = cells.fold(0usize, |size, _| *size += 1);
+        let empty = |size: &usize| Distribution::new(Vec::new(), Vec::with_capacity(*size));
+        let mut table: Vec<Distribution> = sizes.iter().map(empty).collect();
+        cells.visit(&mut table, |cell, at| cell.add(self.values[at], self.weight(at)));
+        let mut table = table.into_iter().zip(sizes);
         for group in 0..self.groups.len() {
-            let range = group * width..(group + 1) * width;
-            let values = values.get(range.clone()).unwrap_or_default();
-            tally.add_steps(&self.groups.values(group), first, &counts[range], values)?;
+            let steps = cells.steps.clone().zip(&mut table);
+            let used = steps.filter_map(|(step, (cell, size))| (size > 0).then_some((step, cell)));
+            tally.add_distributions(&self.groups.values(group), used)?;
         }
         Ok(())
     }
@@ -204,36 +214,14 @@ impl Counting {
         (value, self.groups.values(group as usize))
     }
 
-    /// Used if there are many groups with few spans each, or if spans stand for others.
+    /// Used if there are many groups with few spans each.
     fn one_by_one(&self, tally: &mut Tally) -> Result<(), QueryError> {
         let inside = self.steps.iter().enumerate().filter(|(_, step)| **step != NO_STEP);
         for (at, step) in inside {
             let (value, group) = self.describe(at);
-            tally.add(&group, *step, value, self.weights.get(at).copied().unwrap_or(1))?;
+            tally.add(&group, *step, value, self.weight(at))?;
         }
         Ok(())
-    }
-}
-
-impl sketch::Values for Counting {
-    /// Visits the rows that count.
-    #[inline]
-    fn each(&self, mut visit: impl FnMut(u32, u32, f64)) {
-        let mut count = |step: &u32, group: u32, value: f64| {
-            if *step != NO_STEP {
-                visit(*step, group, value);
-            }
-        };
-        let steps = self.steps.iter();
-        match (&*self.groups.codes, &*self.values) {
-            ([], []) => steps.for_each(|step| count(step, 0, 0.0)),
-            (groups, []) => steps.zip(groups).for_each(|(step, group)| count(step, *group, 0.0)),
-            ([], values) => steps.zip(values).for_each(|(step, value)| count(step, 0, *value)),
-            (groups, values) => {
-                let rows = steps.zip(groups).zip(values);
-                rows.for_each(|((step, group), value)| count(step, *group, *value));
-            }
-        }
     }
 }
 
@@ -266,7 +254,7 @@ impl Groups {
             self.parts = (0..).take(column.names.values.len()).map(|code| vec![code]).collect();
             self.codes = column.codes;
         } else {
-            let mut known: HashMap<(u32, u32), u32> = HashMap::new();
+            let mut known: FxHashMap<(u32, u32), u32> = FxHashMap::default();
             let mut parts: Vec<Vec<u32>> = Vec::new();
             let mut last = ((u32::MAX, u32::MAX), 0);
             for (group, code) in self.codes.iter_mut().zip(column.codes) {

@@ -3,17 +3,15 @@
 
 use std::sync::Arc;
 
-use clew_block::{Grid, NO_STEP, TraceEntry};
-use clew_model::trace::ServiceStats;
+use clew_block::{Grid, NO_STEP, ServiceSpans, TraceEntry};
 use clew_traceql::ast::MetricsFunction;
 use clew_traceql::plan::{Intrinsic, Scope};
 use clew_traceql::series::Exact;
 use clew_traceql::value::{CompareOp, Static, Status};
 use clew_traceql::{FieldExpr, FieldRef};
-use rustc_hash::FxHashMap;
 
 use super::columns::Rows;
-use super::tally::Tally;
+use super::tally::{Line, Tally};
 use crate::QueryError;
 
 /// Which spans of a service count.
@@ -74,70 +72,70 @@ impl ByService {
         if is_weighted {
             return Ok(None);
         }
-        let (mut counts, mut rest) = (Counts::default(), Vec::new());
+        // Each service may need a count for every step.
+        let services_max = tally.bounds().cells / grid.count() as usize;
+        let (mut lines, mut rest) = (Lines::default(), Vec::new());
         let is_known =
             rows.columns.visit_services(rows.rows, grid, &mut |trace, step, rows| match step {
                 Some(NO_STEP) => {}
-                Some(step) if self.knows(trace, rows.len()) => counts.add(self, trace, step),
+                Some(step) if self.knows(trace, rows.len()) && lines.used < services_max => {
+                    lines.add(self, trace, step);
+                }
                 _ => rest.extend_from_slice(rows),
             });
         if !is_known {
             return Ok(None);
         }
-        counts.into_tally(self, tally)?;
+        for (group, line) in lines.by_number.into_iter().flatten() {
+            tally.add_steps(group.as_slice(), line.first, &line.counts, &[])?;
+        }
         Ok(Some(rest))
     }
 
     /// Whether the table accounts for all `rows` of a trace.
-    fn knows(self, trace: &TraceEntry, rows: usize) -> bool {
-        let spans: usize = trace.services.iter().map(|service| self.spans(service) as usize).sum();
-        // If the name is empty here, the attribute may have a value that is not a string.
-        let is_named = || trace.services.iter().all(|service| !service.name.is_empty());
-        spans == rows && (!self.apart || is_named())
+    fn knows(self, trace: TraceEntry<'_>, rows: usize) -> bool {
+        // If a name is empty here, the attribute may have a value that is not a string. Names are
+        // sorted, so that one would be the first.
+        let is_named = || trace.services().next().is_some_and(|first| !first.name.is_empty());
+        self.spans(trace) == rows && (!self.apart || is_named())
     }
 
-    const fn spans(self, service: &ServiceStats) -> u32 {
+    fn spans(self, trace: TraceEntry<'_>) -> usize {
         match self.which {
-            Which::All => service.spans,
-            Which::Failed => service.errors,
+            Which::All => trace.rows().len(),
+            Which::Failed => trace.errors() as usize,
         }
     }
 }
 
-/// The address of a service's name, which is stored once per block, and a step.
-type Place = (usize, u32);
-
-/// The service, if the query groups by it, and its number of spans.
-type Count = (Option<Arc<str>>, u64);
-
+/// Counts by service and step.
 #[derive(Default)]
-struct Counts(FxHashMap<Place, Count>);
+struct Lines {
+    /// Each with its service, if the query groups by it.
+    by_number: Vec<Option<(Option<Exact>, Line)>>,
+    used: usize,
+}
 
-impl Counts {
-    fn add(&mut self, by: ByService, trace: &TraceEntry, step: u32) {
-        for service in &trace.services {
-            let spans = by.spans(service);
-            if spans > 0 {
-                let name = by.apart.then_some(&service.name);
-                let address = name.map_or(0, |name| name.as_ptr().addr());
-                let known = self.0.entry((address, step)).or_insert_with(|| (name.cloned(), 0));
-                known.1 += u64::from(spans);
-            }
+impl Lines {
+    fn add(&mut self, by: ByService, trace: TraceEntry<'_>, step: u32) {
+        if !by.apart {
+            return self.line(0, None).count(step, by.spans(trace) as u64);
+        }
+        for ServiceSpans { name, number, spans, errors } in trace.services() {
+            let spans = if by.which == Which::All { spans } else { errors };
+            self.line(number, Some(name)).count(step, u64::from(spans));
         }
     }
 
-    fn into_tally(self, by: ByService, tally: &mut Tally) -> Result<(), QueryError> {
-        let mut counts: Vec<_> = self.0.into_iter().collect();
-        counts.sort_unstable_by_key(|(place, _)| *place);
-        for of_service in counts.chunk_by(|a, b| a.0.0 == b.0.0) {
-            let name = of_service.first().and_then(|(_, (name, _))| name.clone());
-            let group: Vec<Exact> =
-                name.map(|name| Exact(Static::String(name))).into_iter().collect();
-            debug_assert_eq!(group.len(), usize::from(by.apart));
-            let steps: Vec<_> =
-                of_service.iter().map(|((_, step), (_, spans))| (*step, *spans)).collect();
-            tally.add_counts(&group, &steps)?;
+    #[inline]
+    fn line(&mut self, number: usize, name: Option<&Arc<str>>) -> &mut Line {
+        if number >= self.by_number.len() {
+            self.by_number.resize(number + 1, None);
         }
-        Ok(())
+        let (_, line) = self.by_number[number].get_or_insert_with(|| {
+            self.used += 1;
+            (name.map(|name| Exact(Static::String(Arc::clone(name)))), Line::default())
+        });
+        line
     }
 }

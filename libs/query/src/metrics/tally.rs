@@ -6,7 +6,7 @@ use std::sync::Arc;
 use clew_traceql::series::Exact;
 use clew_traceql::value::Static;
 
-use super::sketch::{Key, Sketch, key, step_of};
+use super::sketch::{Bucket, Distribution, Sketch};
 use crate::QueryError;
 
 /// The values of the fields that a query groups by.
@@ -42,6 +42,13 @@ impl Fold {
             Fold::Sum => left + right,
             Fold::Count | Fold::Sketch => 0.0,
         }
+    }
+
+    /// The result of joining a value this many times.
+    #[inline]
+    #[allow(clippy::cast_precision_loss, reason = "series are doubles")]
+    pub(super) fn repeat(self, value: f64, times: u64) -> f64 {
+        if self == Fold::Sum { value * times as f64 } else { value }
     }
 
     const fn has_values(self) -> bool {
@@ -90,8 +97,17 @@ impl Line {
         }
     }
 
+    /// Adds spans to a line without values.
+    #[inline]
+    pub(super) fn count(&mut self, step: u32, count: u64) {
+        match self.counts.get_mut(step.wrapping_sub(self.first) as usize) {
+            Some(known) => *known = known.saturating_add(count),
+            None => self.add(step, count, 0.0, Fold::Count),
+        }
+    }
+
     fn cells(&self) -> usize {
-        self.counts.len() + self.values.len() + self.sketch.len()
+        self.counts.len() + self.values.len() + self.sketch.cells()
     }
 }
 
@@ -113,7 +129,7 @@ pub(crate) struct Tally {
 }
 
 /// Maximum size of a cell in memory.
-const CELL_BYTES: usize = size_of::<(Key, u64)>();
+const CELL_BYTES: usize = size_of::<(Bucket, u64)>();
 
 /// Size of a group's values in memory.
 fn bytes_of(group: &[Exact]) -> usize {
@@ -149,19 +165,27 @@ impl Tally {
         group: &[Exact],
         change: impl FnOnce(&mut Line),
     ) -> Result<(), QueryError> {
-        if !self.lines.contains_key(group) {
-            if self.lines.len() >= self.bounds.series {
-                return Err(QueryError::TooManySeries { limit: self.bounds.series as u64 });
+        let line = match self.lines.get_mut(group) {
+            Some(line) => line,
+            None => {
+                if self.lines.len() >= self.bounds.series {
+                    return Err(QueryError::TooManySeries { limit: self.bounds.series as u64 });
+                }
+                self.names += bytes_of(group);
+                self.lines.entry(Arc::from(group)).or_default()
             }
-            self.names += bytes_of(group);
-            self.lines.insert(Arc::from(group), Line::default());
-        }
-        if let Some(line) = self.lines.get_mut(group) {
-            let before = line.cells();
-            change(line);
-            self.cells = (self.cells + line.cells()).saturating_sub(before);
-        }
-        if self.cells > self.bounds.cells {
+        };
+        let before = line.cells();
+        change(line);
+        self.cells = (self.cells + line.cells()).saturating_sub(before);
+        if self.cells > self.bounds.cells { self.make_room() } else { Ok(()) }
+    }
+
+    /// Fails unless this frees a tenth of the room: with less, it would soon be needed again.
+    fn make_room(&mut self) -> Result<(), QueryError> {
+        self.lines.values_mut().for_each(|line| line.sketch.shrink());
+        self.cells = self.lines.values().map(Line::cells).sum();
+        if self.cells > self.bounds.cells - self.bounds.cells / 10 {
             return Err(QueryError::TooManySamples { limit: self.bounds.cells as u64 });
         }
         Ok(())
@@ -177,11 +201,12 @@ impl Tally {
     ) -> Result<(), QueryError> {
         let fold = self.fold;
         self.change(group, |line| match fold {
-            Fold::Sketch if weight == 1 => line.sketch.add(step, value),
-            Fold::Sketch => line.sketch.add_run(vec![(key(step, value), weight)]),
-            #[allow(clippy::cast_precision_loss, reason = "series are doubles")]
-            Fold::Sum => line.add(step, weight, value * weight as f64, fold),
-            _ => line.add(step, weight, value, fold),
+            Fold::Sketch => {
+                let mut one = Distribution::default();
+                one.add(value, weight);
+                line.sketch.add(step, one);
+            }
+            _ => line.add(step, weight, fold.repeat(value, weight), fold),
         })
     }
 
@@ -190,9 +215,11 @@ impl Tally {
         group: &[Exact],
         counts: &[(u32, u64)],
     ) -> Result<(), QueryError> {
-        let fold = self.fold;
+        let steps = || counts.iter().map(|(step, _)| *step);
         self.change(group, |line| {
-            counts.iter().for_each(|(step, count)| line.add(*step, *count, fold.nothing(), fold));
+            // The line grows once, not with every step.
+            steps().min().into_iter().chain(steps().max()).for_each(|end| line.count(end, 0));
+            counts.iter().for_each(|(step, count)| line.count(*step, *count));
         })
     }
 
@@ -211,21 +238,29 @@ impl Tally {
             return Ok(());
         };
         self.change(group, |line| {
-            for (at, count) in counts.iter().enumerate().take(to + 1).skip(from) {
-                let step = first.saturating_add(u32::try_from(at).unwrap_or(u32::MAX));
-                let value = values.get(at).copied().unwrap_or(fold.nothing());
-                line.add(step, *count, value, fold);
+            let step = |at: usize| first.saturating_add(u32::try_from(at).unwrap_or(u32::MAX));
+            let begin = line.place(step(from), fold);
+            line.place(step(to), fold);
+            for (known, count) in line.counts[begin..].iter_mut().zip(&counts[from..]) {
+                *known = known.saturating_add(*count);
+            }
+            for (known, value) in line.values.iter_mut().skip(begin).zip(values.iter().skip(from)) {
+                *known = fold.join(*known, *value);
             }
         })
     }
 
-    /// Adds counts of a distribution, in ascending order.
-    pub(super) fn add_run(
+    /// Adds the distributions of some steps.
+    pub(super) fn add_distributions(
         &mut self,
         group: &[Exact],
-        run: Vec<(Key, u64)>,
+        steps: impl IntoIterator<Item = (u32, Distribution)>,
     ) -> Result<(), QueryError> {
-        self.change(group, |line| line.sketch.add_run(run))
+        let mut steps = steps.into_iter().peekable();
+        if steps.peek().is_none() {
+            return Ok(());
+        }
+        self.change(group, |line| steps.for_each(|(step, more)| line.sketch.add(step, more)))
     }
 
     pub(super) fn absorb(&mut self, other: Tally) -> Result<(), QueryError> {
@@ -238,7 +273,7 @@ impl Tally {
         for (group, line) in other.lines {
             let Line { first, counts, values, sketch } = line;
             self.add_steps(&group, first, &counts, &values)?;
-            self.change(&group, |line| line.sketch.absorb(sketch))?;
+            self.add_distributions(&group, sketch.into_steps())?;
         }
         Ok(())
     }
@@ -266,10 +301,4 @@ impl Tally {
     pub(super) fn into_lines(self) -> impl Iterator<Item = (Group, Line)> {
         self.lines.into_iter()
     }
-}
-
-/// Splits the counts of a distribution by step.
-pub(super) fn by_step(run: &[(Key, u64)]) -> impl Iterator<Item = (u32, &[(Key, u64)])> {
-    let steps = run.chunk_by(|a, b| step_of(a.0) == step_of(b.0));
-    steps.filter_map(|counts| Some((step_of(counts.first()?.0), counts)))
 }

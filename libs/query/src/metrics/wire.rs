@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use clew_model::TraceId;
 use clew_proto::query::v1::metrics_value::{Array, Value};
-use clew_proto::query::v1::{MetricsExemplar, MetricsResponse, MetricsSeries, MetricsValue};
+use clew_proto::query::v1::{
+    MetricsDistribution, MetricsExemplar, MetricsResponse, MetricsSeries, MetricsValue,
+};
 use clew_traceql::series::Exact;
 use clew_traceql::value::Static;
 
@@ -12,7 +14,7 @@ use super::Measured;
 use super::counts::Counts;
 use super::examples::Example;
 use super::plan::MetricsPlan;
-use super::sketch::{Key, step_of};
+use super::sketch::{BUCKET_MAX, Bucket, Distribution};
 use super::tally::{Fold, Line};
 use super::told::Told;
 use crate::QueryError;
@@ -24,18 +26,12 @@ impl Measured {
         let Measured { counts: Counts { tally, examples }, split, told, inspected, .. } = self;
         let series = tally.into_lines().map(|(group, line)| {
             let Line { first, counts, values, sketch } = line;
-            let run = sketch.into_run();
-            let mut before = 0;
             MetricsSeries {
                 group: group.iter().map(|value| message_of(&value.0)).collect(),
                 first_step: first,
                 counts,
                 values,
-                bucket_counts: run.iter().map(|(_, count)| *count).collect(),
-                buckets: run
-                    .iter()
-                    .map(|(key, _)| key - std::mem::replace(&mut before, *key))
-                    .collect(),
+                distributions: sketch.into_steps().map(message_of_distribution).collect(),
             }
         });
         MetricsResponse {
@@ -62,12 +58,13 @@ impl Measured {
         let has_values = matches!(measured.counts.tally.fold(), Fold::Min | Fold::Max | Fold::Sum);
         let width = plan.group_width();
         for series in series {
-            let MetricsSeries { group, first_step, counts, values, buckets, bucket_counts } =
-                series;
-            let run = run_of(&buckets, &bucket_counts).ok_or_else(unreadable)?;
+            let MetricsSeries { group, first_step, counts, values, distributions } = series;
+            let distributions: Option<Vec<_>> =
+                distributions.into_iter().map(distribution_of).collect();
+            let distributions = distributions.ok_or_else(unreadable)?;
             let fits = u64::from(first_step).saturating_add(counts.len() as u64) <= steps
                 && values.len() == if has_values { counts.len() } else { 0 }
-                && run.last().is_none_or(|(key, _)| u64::from(step_of(*key)) < steps)
+                && distributions.iter().all(|(step, _)| u64::from(*step) < steps)
                 && group.len() == width;
             if !fits {
                 return Err(unreadable());
@@ -75,9 +72,7 @@ impl Measured {
             let group: Vec<Exact> =
                 group.into_iter().map(|value| Exact(value_of(value, 0))).collect();
             measured.counts.tally.add_steps(&group, first_step, &counts, &values)?;
-            if !run.is_empty() {
-                measured.counts.tally.add_run(&group, run)?;
-            }
+            measured.counts.tally.add_distributions(&group, distributions)?;
         }
         for exemplar in exemplars {
             let example = example_of(exemplar).filter(|example| example.group.len() == width);
@@ -118,20 +113,20 @@ fn unreadable() -> QueryError {
     QueryError::bad("the response of a leaf", "its series do not match the request")
 }
 
-/// The keys with their counts, or `None` if the keys are not in ascending order.
-fn run_of(distances: &[u64], counts: &[u64]) -> Option<Vec<(Key, u64)>> {
-    if distances.len() != counts.len() {
-        return None;
-    }
-    let (mut key, mut run) = (0u64, Vec::with_capacity(counts.len()));
-    for (distance, count) in distances.iter().zip(counts) {
-        if *distance == 0 && !run.is_empty() {
-            return None;
-        }
-        key = key.checked_add(*distance)?;
-        run.push((key, *count));
-    }
-    Some(run)
+fn message_of_distribution((step, distribution): (u32, Distribution)) -> MetricsDistribution {
+    let (buckets, counts) = distribution.counts.into_iter().unzip();
+    let loose: Vec<_> = distribution.loose.into_iter().map(Bucket::to_le_bytes).collect();
+    MetricsDistribution { step, buckets, counts, loose: loose.into_flattened().into() }
+}
+
+/// `None` if the message is malformed.
+fn distribution_of(message: MetricsDistribution) -> Option<(u32, Distribution)> {
+    let MetricsDistribution { step, buckets, counts, loose } = message;
+    let (loose, []) = loose.as_chunks() else { return None };
+    let loose: Vec<Bucket> = loose.iter().copied().map(Bucket::from_le_bytes).collect();
+    let bits = loose.iter().chain(&buckets).fold(0, |all, bucket| all | bucket);
+    let fits = buckets.len() == counts.len() && bits <= BUCKET_MAX;
+    fits.then(|| (step, Distribution::new(buckets.into_iter().zip(counts).collect(), loose)))
 }
 
 fn message_of(value: &Static) -> MetricsValue {

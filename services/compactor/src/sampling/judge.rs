@@ -48,16 +48,16 @@ impl Judge {
     }
 
     /// Notes a trace of an input, and judges it by the table of its block.
-    pub(super) fn read(&mut self, entry: &TraceEntry) -> (Verdict, Option<Class>) {
+    pub(super) fn read(&mut self, entry: TraceEntry<'_>) -> (Verdict, Option<Class>) {
         let facts = Facts {
-            start: entry.start,
-            duration: entry.end - entry.start,
-            errors: entry.errors > 0,
-            root: entry.root.as_ref().map(|(service, name)| (&**service, &**name)),
+            start: entry.start(),
+            duration: entry.duration(),
+            errors: entry.errors() > 0,
+            root: entry.root().map(|(service, name)| (&**service, &**name)),
         };
         let class = Class::of(&facts);
         if let Some(class) = class {
-            self.classes.add(class, Draw::of(&entry.id));
+            self.classes.add(class, Draw::of(&entry.id()));
         }
         let rule = self.rules.first(self.age, |_, query| judge(query, &facts).ok_or(()));
         if self.rules.iter().any(|rule| rule.is_budgeted) {
@@ -65,7 +65,7 @@ impl Judge {
             let likely = |_, query: &_| Ok::<_, Infallible>(judge(query, &facts) == Some(true));
             let Ok(rule) = rule.or_else(|()| self.rules.first(self.age, likely));
             let rule = rule.and_then(|at| self.rules.iter().nth(at));
-            self.budget.add(rule.map(Arc::as_ref), entry.rows.end - entry.rows.start, entry.weight);
+            self.budget.add(rule.map(Arc::as_ref), entry.extent().spans, entry.weight());
         }
         (rule.map_or(Verdict::Unknown, Verdict::Rule), class)
     }

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use clew_block::{RemovedTraces, TraceEntry};
+use clew_block::{RemovedTraces, TraceEntry, TraceTable};
 use clew_catalog::{JobSpec, TenantBlock};
 use clew_model::{TenantId, TraceId, planted};
 use futures::stream::{self, StreamExt};
@@ -51,9 +51,10 @@ impl Late {
     }
 
     /// Notes the late ones among the traces of an input.
-    pub(super) fn add(&mut self, traces: &[TraceEntry]) {
+    pub(super) fn add(&mut self, table: &TraceTable) {
         let (before, after) = (self.before, self.after);
-        for trace in traces.iter().filter(|trace| trace.start < before || trace.start > after) {
+        let traces = table.entries().map(TraceEntry::extent);
+        for trace in traces.filter(|trace| trace.start < before || trace.start > after) {
             let low = trace.start.saturating_sub(self.horizon);
             let high = trace.end.saturating_add(self.horizon);
             self.ids.insert(trace.id);

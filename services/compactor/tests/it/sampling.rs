@@ -118,7 +118,7 @@ async fn find(world: &World) -> Found {
         }
         let section = block.footer().section_range(clew_block::SectionKind::Traces).unwrap();
         for entry in block.trace_table(&at(section.start, section.end)).unwrap().entries() {
-            found.weights.insert(entry.id, entry.weight);
+            found.weights.insert(entry.id(), entry.weight());
         }
         let section = block.rollup_range().unwrap();
         let rollup = block.rollup(&at(section.start, section.end)).unwrap();

@@ -13,6 +13,7 @@ use clew_traceql::value::Static;
 
 use super::{INTRINSICS, Selected, VALUES_MAX, attribute_of, group, is_said, is_told, too_many};
 use crate::QueryError;
+use crate::metrics::cells::extent;
 use crate::metrics::columns::Rows;
 use crate::metrics::tally::Tally;
 use crate::select::{RowIndex, rows_passing};
@@ -166,9 +167,7 @@ impl Cells {
             // Nothing can start in an empty window.
             (Some(_), None) => vec![NO_STEP; rows.rows.len()],
         };
-        let valid = || steps.iter().copied().filter(|step| *step != NO_STEP);
-        let first = valid().min().unwrap_or(0);
-        let width = valid().max().map_or(1, |last| last - first + 1);
+        let (first, width) = extent(steps).map_or((0, 1), |all| (all.start, all.end - all.start));
         let mut of_row = vec![NO_STEP; rows.columns.row_count() as usize];
         let mut cells = vec![NO_STEP; rows.rows.len()];
         for (at, (row, step)) in rows.rows.iter().zip(steps).enumerate() {

@@ -1,0 +1,56 @@
+//! Tables by group and step, in which rows are aggregated without hashing.
+
+use std::ops::Range;
+
+use clew_block::NO_STEP;
+
+/// The steps from the first to the last one that counts.
+pub(super) fn extent(steps: &[u32]) -> Option<Range<u32>> {
+    // `NO_STEP` is the highest number, and the lowest after adding one.
+    let first = steps.iter().copied().min()?;
+    let end = steps.iter().map(|step| step.wrapping_add(1)).max()?;
+    (first < end).then_some(first..end)
+}
+
+/// Assigns rows to the cells of a table, with a line for each group and a column for each step.
+pub(super) struct Cells {
+    /// Outside of the table for rows that do not count.
+    of_rows: Vec<u32>,
+    pub(super) steps: Range<u32>,
+    size: usize,
+}
+
+impl Cells {
+    pub(super) fn new(
+        mut of_rows: Vec<u32>,
+        groups: &[u32],
+        steps: Range<u32>,
+        size: usize,
+    ) -> Cells {
+        let width = steps.end - steps.start;
+        let place = |step: &mut u32, group: u32| {
+            let cell = group.wrapping_mul(width).wrapping_add(step.wrapping_sub(steps.start));
+            *step = if *step == NO_STEP { NO_STEP } else { cell };
+        };
+        match groups {
+            [] => of_rows.iter_mut().for_each(|step| place(step, 0)),
+            _ => of_rows.iter_mut().zip(groups).for_each(|(step, group)| place(step, *group)),
+        }
+        Cells { of_rows, steps, size }
+    }
+
+    /// Calls `visit` with the cell and the index of each row that counts.
+    pub(super) fn visit<T>(&self, table: &mut [T], visit: impl Fn(&mut T, usize)) {
+        for (at, cell) in self.of_rows.iter().enumerate() {
+            if let Some(cell) = table.get_mut(*cell as usize) {
+                visit(cell, at);
+            }
+        }
+    }
+
+    pub(super) fn fold<T: Clone>(&self, empty: T, visit: impl Fn(&mut T, usize)) -> Vec<T> {
+        let mut table = vec![empty; self.size];
+        self.visit(&mut table, visit);
+        table
+    }
+}
