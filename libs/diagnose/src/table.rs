@@ -1,13 +1,12 @@
 //! Rollups in a form in which periods can be compared: sums over minutes, with numbers instead of
 //! names.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use clew_rollup::{Class, Figures, Minute, Rollup, Series, Service, Side};
-use rustc_hash::{FxHashMap, FxHashSet};
+use clew_rollup::{Class, Figures, Minute, Rollup, Series, Service, Side, without_ids};
+use rustc_hash::FxHashMap;
 
 use crate::votes::{Poll, vote};
 
@@ -102,23 +101,21 @@ pub(crate) struct Table {
 impl Table {
     /// The table of all requests, or only of what the calls of one service lead to.
     pub(crate) fn new(rollup: &Rollup, service: Option<&str>) -> Table {
-        let all: FxHashSet<&Series> =
-            rollup.minutes().flat_map(|(_, series)| series.keys()).collect();
-        // Sorted by name, so that results are reproducible.
-        let mut all: Vec<&Series> = all.into_iter().collect();
-        all.sort_unstable();
+        let all = rollup.series();
+        // Numbered by name, so that results are reproducible.
+        let mut sorted: Vec<usize> = (0..all.len()).collect();
+        sorted.sort_unstable_by_key(|at| &all[*at]);
         let mut names = Names::default();
-        let within = service.map(|service| reached_from(&all, service));
-        let slots: FxHashMap<&Series, Vec<Slot>> = all
-            .into_iter()
-            .map(|series| (series, names.slots(series, service, within.as_ref())))
-            .filter(|(_, slots)| !slots.is_empty())
-            .collect();
+        let within = service.map(|service| reached_from(all, service));
+        let mut slots = vec![Vec::new(); all.len()];
+        for at in sorted {
+            slots[at] = names.slots(&all[at], service, within.as_ref());
+        }
         let mut minutes = Vec::new();
-        for (minute, series) in rollup.minutes() {
+        for (minute, cells) in rollup.indexed() {
             let mut period = Period { minutes: 1, ..Period::default() };
-            for (series, figures) in series {
-                for slot in slots.get(series).into_iter().flatten() {
+            for (at, figures) in cells {
+                for slot in &slots[at] {
                     let known = match *slot {
                         Slot::Request(class) => period.requests.entry(class).or_default(),
                         Slot::Spent(class, place) => {
@@ -270,7 +267,7 @@ impl Names {
 }
 
 /// The services that calls of `service` lead to, including itself.
-fn reached_from<'a>(all: &[&'a Series], service: &str) -> BTreeSet<&'a Service> {
+fn reached_from<'a>(all: &'a [Series], service: &str) -> BTreeSet<&'a Service> {
     let mut calls: BTreeMap<&Service, Vec<&Service>> = BTreeMap::new();
     let mut next = Vec::new();
     for series in all {
@@ -287,50 +284,4 @@ fn reached_from<'a>(all: &[&'a Series], service: &str) -> BTreeSet<&'a Service> 
         }
     }
     reached
-}
-
-/// Replaces each part of an operation's name that looks like an ID with `*`: `GET /user/8123`
-/// becomes `GET /user/*`.
-fn without_ids(name: &str) -> Cow<'_, str> {
-    if !name.bytes().any(|byte| byte.is_ascii_digit()) {
-        return Cow::Borrowed(name);
-    }
-    let mut plain = String::with_capacity(name.len());
-    for part in name.split_inclusive(|c: char| !c.is_alphanumeric() && c != '-') {
-        let end = part.trim_end_matches(|c: char| !c.is_alphanumeric() && c != '-');
-        if is_id(end) {
-            plain.push('*');
-            plain.push_str(&part[end.len()..]);
-        } else {
-            plain.push_str(part);
-        }
-    }
-    Cow::Owned(plain)
-}
-
-/// Numbers, and longer words of digits and letters up to f. `v2` and `s3` are not IDs.
-fn is_id(part: &str) -> bool {
-    let digits = part.bytes().filter(u8::is_ascii_digit).count();
-    let is_hex = part.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-');
-    digits > 0 && (digits == part.len() || (is_hex && part.len() >= 8) || digits >= 4)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn ids_in_names_do_not_make_operations() {
-        for (name, plain) in [
-            ("GetCart", "GetCart"),
-            ("GET /user/8123", "GET /user/*"),
-            ("GET /user/8123/cart?x=1", "GET /user/*/cart?x=*"),
-            ("/api/v1/orders/{id}", "/api/v1/orders/{id}"),
-            ("/t/4bf92f35-77b3-4da6-a3ce-929d0e0e4736", "/t/*"),
-            ("lock order-20261", "lock *"),
-            ("s3.Put ü", "s3.Put ü"),
-        ] {
-            assert_eq!(without_ids(name), plain);
-        }
-    }
 }

@@ -49,7 +49,7 @@ impl Listing {
 
     /// Adds the series of a rollup.
     pub fn add(&mut self, rollup: &Rollup) {
-        for series in rollup.minutes().flat_map(|(_, series)| series.keys()) {
+        for series in rollup.series() {
             if self.is_full() {
                 return;
             }

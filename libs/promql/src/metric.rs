@@ -156,6 +156,12 @@ pub(crate) fn families_of(is_meant: impl Fn(&str) -> bool) -> Families {
     Families::of(&operations.into_iter().chain(calls).collect::<Vec<_>>())
 }
 
+/// Whether any of the meant metrics has buckets.
+pub(crate) fn has_buckets(is_meant: impl Fn(&str) -> bool) -> bool {
+    let mut all = [OPERATION, SERVED, CALLED].into_iter().flatten();
+    all.any(|metric| matches!(metric.counts, Counts::Buckets(_)) && is_meant(metric.name))
+}
+
 /// The labels for a series of a rollup, without the metric's name.
 pub(crate) fn labels_of(series: &Series) -> Labels {
     let named = |service: &Service, name: &'static str, namespace: &'static str| {

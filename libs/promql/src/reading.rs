@@ -8,7 +8,7 @@ use crate::error::Error;
 use crate::eval;
 use crate::grid::Grid;
 use crate::labels::Labels;
-use crate::metric::{Measured, Quantity, families_of, labels_of, metrics_of};
+use crate::metric::{Measured, Quantity, families_of, has_buckets, labels_of, metrics_of};
 use crate::objective::{Objective, Watched};
 use crate::plan::{MINUTE, Plan, Selection, Window};
 use crate::row::{Row, Value, nameless};
@@ -123,9 +123,11 @@ impl Reading {
         edges.sort_unstable();
         edges.dedup();
         let selectors = || self.plan.selectors();
-        let families = families_of(|name| selectors().any(|selector| selector.names(name)));
-        let families = Families::from_bits(families.bits() | of_watched.bits());
-        wanted::between(&edges, self.now, families)
+        let is_meant = |name: &str| selectors().any(|selector| selector.names(name));
+        let families = Families::from_bits(families_of(is_meant).bits() | of_watched.bits());
+        let histograms = has_buckets(is_meant) || !self.watched.is_empty();
+        let parts = wanted::between(&edges, self.now, families).into_iter();
+        parts.map(|part| Wanted { histograms, ..part }).collect()
     }
 
     /// Adds a rollup with steps of this many minutes. Rollups of several places or tenants are

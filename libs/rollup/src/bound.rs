@@ -5,11 +5,9 @@
 //! first. The order in which parts are added does not matter either: a series that is kept in the
 //! sum is kept in every part of it, so none of its figures are lost earlier.
 
-use std::collections::HashMap;
-
-use crate::figures::Figures;
+use crate::rollup::Cells;
 use crate::series::{Class, Series, Service};
-use crate::{Families, Family, Rollup};
+use crate::{Family, Rollup};
 
 /// Number of series of a tenant that are kept per minute, the same in all places.
 pub const SERIES_MAX: usize = 10_000;
@@ -19,42 +17,33 @@ impl Rollup {
     /// number of figures that were added to the latter.
     pub fn bound(&mut self, series_max: usize) -> usize {
         let mut moved = 0;
-        for series in self.minutes.values_mut().filter(|series| series.len() > series_max) {
-            for excess in beyond(series, series_max) {
-                let Some(figures) = series.remove(&excess) else { continue };
-                series.entry(Series::Other(excess.family())).or_default().absorb(&figures);
+        for cells in self.minutes.values_mut().filter(|cells| cells.len() > series_max) {
+            for excess in beyond(self.series.all(), cells, series_max) {
+                let Some(figures) = cells.remove(&excess) else { continue };
+                let other = self.series.number(Series::Other(self.series[excess].family()));
+                cells.entry(other).or_default().absorb(&figures);
                 moved += 1;
             }
         }
-        moved
-    }
-
-    /// Removes all other families.
-    pub fn keep(&mut self, families: Families) {
-        if Family::ALL.into_iter().all(|family| families.has(family)) {
-            return;
+        if moved > 0 {
+            self.forget_unused();
         }
-        self.minutes.retain(|_, series| {
-            series.retain(|series, _| families.has(series.family()));
-            !series.is_empty()
-        });
+        moved
     }
 }
 
-/// The series that exceed the limit.
-fn beyond(known: &HashMap<Series, Figures>, series_max: usize) -> Vec<Series> {
-    let named = |series: &&Series| !matches!(series, Series::Other(_));
-    let mut all: Vec<&Series> = known.keys().filter(named).collect();
+/// The numbers of the series that exceed the limit.
+fn beyond(series: &[Series], cells: &Cells, series_max: usize) -> Vec<u32> {
+    let all = cells.keys().map(|number| (&series[*number as usize], *number));
+    let mut all: Vec<_> = all.filter(|(series, _)| !matches!(series, Series::Other(_))).collect();
     if all.len() <= series_max {
         return Vec::new();
     }
     all.sort_unstable();
-    let mut turns: Vec<(usize, &Series)> = Vec::with_capacity(all.len());
-    for of_service in all.chunk_by(|a, b| turn_of(a) == turn_of(b)) {
-        turns.extend(of_service.iter().copied().enumerate());
-    }
-    turns.sort_unstable();
-    turns.split_off(series_max).into_iter().map(|(_, series)| series.clone()).collect()
+    let services = all.chunk_by(|a, b| turn_of(a.0) == turn_of(b.0));
+    let mut turns: Vec<_> = services.flat_map(|own| own.iter().enumerate()).collect();
+    turns.sort_by_key(|(turn, _)| *turn);
+    turns[series_max..].iter().map(|(_, (_, number))| *number).collect()
 }
 
 /// Series are kept in turns. Those with the same turn are adjacent when sorted.
@@ -90,7 +79,8 @@ mod tests {
             rollup.figures(5, &request(service, operation)).count(10, false, 0);
         }
         assert_eq!(rollup.bound(4), 3);
-        let (_, series) = rollup.minutes().next().unwrap();
+        let series: std::collections::HashMap<_, _> = rollup.minutes().next().unwrap().1.collect();
+        assert_eq!(rollup.series().len(), 5);
         let kept = [request(1, 1), request(1, 2), request(2, 7), request(3, 9)];
         assert!(kept.iter().all(|kept| series.contains_key(kept)), "{series:?}");
         assert_eq!(series[&Series::Other(Family::Requests)].count, 3);

@@ -2,15 +2,14 @@
 //!
 //! Names are numbers here, so the name of a service with a million spans is hashed only once.
 
-use std::collections::HashMap;
-use std::hash::Hash;
 use std::ops::Range;
 use std::sync::Arc;
 
 use clew_model::otlp::AnyValueView;
 use clew_model::otlp::view::resource_attributes;
-use rustc_hash::FxHashMap;
 
+use crate::durations::{Durations, bucket_of};
+use crate::numbers::Numbers;
 use crate::trace::Walk;
 use crate::{
     Class, Connection, Families, Family, Figures, Minute, Rollup, Series, Service, Side, minute_of,
@@ -26,10 +25,14 @@ pub struct Wanted {
     /// multiples of this number.
     pub step: u32,
     pub families: Families,
+    /// Histograms are most of the work. Without them, all durations are in the lowest bucket, but
+    /// their sums are right.
+    pub histograms: bool,
 }
 
 impl Wanted {
-    pub const ALL: Wanted = Wanted { minutes: 0..Minute::MAX, step: 1, families: Families::ALL };
+    pub const ALL: Wanted =
+        Wanted { minutes: 0..Minute::MAX, step: 1, families: Families::ALL, histograms: true };
 
     /// The first of the combined minutes, or `None` if the minute does not count.
     pub fn place_of(&self, minute: Minute) -> Option<Minute> {
@@ -70,31 +73,16 @@ pub(crate) enum Numbered {
     Gap { class: ClassNumber, client: ServiceNumber, server: ServiceNumber, operation: TextNumber },
 }
 
-/// Numbers distinct things.
-#[derive(Debug)]
-struct Numbers<T> {
-    things: Vec<T>,
-    known: HashMap<T, u32>,
-}
+/// Durations wait until there are this many. Then they are sorted by bucket all at once, which is
+/// much cheaper than inserting each into its histogram.
+const WAITING_MAX: usize = 1 << 20;
 
-impl<T: Clone + Eq + Hash> Numbers<T> {
-    fn new() -> Numbers<T> {
-        Numbers { things: Vec::new(), known: HashMap::new() }
-    }
-
-    fn add(&mut self, thing: T) -> u32 {
-        let number = u32::try_from(self.things.len()).unwrap_or(u32::MAX);
-        self.things.push(thing.clone());
-        self.known.insert(thing, number);
-        number
-    }
-
-    fn number(&mut self, thing: T) -> u32 {
-        match self.known.get(&thing) {
-            Some(number) => *number,
-            None => self.add(thing),
-        }
-    }
+/// A series in a minute.
+#[derive(Debug, Default)]
+struct Cell {
+    figures: Figures,
+    /// The number of the last trace that was counted here.
+    trace: u64,
 }
 
 #[derive(Debug)]
@@ -104,8 +92,11 @@ pub struct Counter {
     texts: Numbers<Arc<str>>,
     services: Numbers<(TextNumber, TextNumber)>,
     classes: Numbers<(TextNumber, TextNumber)>,
-    /// Figures, with the number of the last trace that was counted there.
-    cells: FxHashMap<(Minute, Numbered), (Figures, u64)>,
+    /// Numbers the cells.
+    places: Numbers<(Minute, Numbered)>,
+    cells: Vec<Cell>,
+    /// Cell and bucket of the durations that are not in histograms yet.
+    waiting: Vec<(u32, u16)>,
     /// The number of the current trace.
     pub(crate) trace: u64,
     pub(crate) walk: Walk,
@@ -116,10 +107,12 @@ impl Counter {
         Counter {
             wanted,
             replaces_ids: false,
-            texts: Numbers::new(),
-            services: Numbers::new(),
-            classes: Numbers::new(),
-            cells: FxHashMap::default(),
+            texts: Numbers::default(),
+            services: Numbers::default(),
+            classes: Numbers::default(),
+            places: Numbers::default(),
+            cells: Vec::new(),
+            waiting: Vec::new(),
             trace: 0,
             walk: Walk::default(),
         }
@@ -141,7 +134,7 @@ impl Counter {
     /// The number for a string, of which only the first [`TEXT_BYTES_MAX`] bytes count.
     pub fn text(&mut self, text: &str) -> TextNumber {
         let text = beginning(text);
-        let known = self.texts.known.get(text).copied();
+        let known = self.texts.find(text);
         TextNumber(known.unwrap_or_else(|| self.texts.add(Arc::from(text))))
     }
 
@@ -179,12 +172,26 @@ impl Counter {
 
     /// Returns and resets what was counted. Numbers of names stay valid.
     pub fn take(&mut self) -> Rollup {
-        let cells = std::mem::take(&mut self.cells);
+        self.fill_histograms();
+        let places = std::mem::take(&mut self.places).into_all();
         let mut rollup = Rollup { without_ids: self.replaces_ids, ..Rollup::default() };
-        for ((minute, series), (figures, _)) in cells {
-            rollup.minutes.entry(minute).or_default().insert(self.series(series), figures);
+        let mut distinct = Numbers::default();
+        for ((minute, series), cell) in places.into_iter().zip(std::mem::take(&mut self.cells)) {
+            rollup.minutes.entry(minute).or_default().insert(distinct.number(series), cell.figures);
+        }
+        for series in distinct.into_all() {
+            rollup.series.add(self.series(series));
         }
         rollup
+    }
+
+    fn fill_histograms(&mut self) {
+        let histograms = Durations::of_each(self.cells.len(), &self.waiting);
+        for (cell, more) in self.cells.iter_mut().zip(histograms) {
+            let earlier = std::mem::replace(&mut cell.figures.durations, more);
+            cell.figures.durations.absorb(&earlier);
+        }
+        self.waiting.clear();
     }
 
     pub(crate) fn is_wanted(&self, family: Family) -> bool {
@@ -192,6 +199,7 @@ impl Counter {
     }
 
     /// Counts one event of a series. `start` is in nanoseconds since 1970.
+    #[inline]
     pub(crate) fn count(
         &mut self,
         start: u64,
@@ -200,13 +208,20 @@ impl Counter {
         failed: bool,
         bytes: u64,
     ) {
-        if let Some(minute) = self.wanted.place_of(minute_of(start)) {
-            let (figures, last) = self.cells.entry((minute, series)).or_default();
-            figures.count(nanos, failed, bytes);
-            let is_repeated = std::mem::replace(last, self.trace) == self.trace;
-            if is_repeated && matches!(series, Numbered::Own { .. } | Numbered::Gap { .. }) {
-                figures.repeated += 1;
-            }
+        let Some(minute) = self.wanted.place_of(minute_of(start)) else { return };
+        let number = self.places.number((minute, series));
+        if number as usize == self.cells.len() {
+            self.cells.push(Cell::default());
+        }
+        let Cell { figures, trace } = &mut self.cells[number as usize];
+        figures.add_to_totals(nanos, failed, bytes);
+        let is_repeated = std::mem::replace(trace, self.trace) == self.trace;
+        if matches!(series, Numbered::Own { .. } | Numbered::Gap { .. }) {
+            figures.repeated += u64::from(is_repeated);
+        }
+        self.waiting.push((number, if self.wanted.histograms { bucket_of(nanos) } else { 0 }));
+        if self.waiting.len() >= WAITING_MAX {
+            self.fill_histograms();
         }
     }
 
@@ -222,12 +237,12 @@ impl Counter {
     }
 
     pub(crate) fn text_of(&self, number: TextNumber) -> &Arc<str> {
-        &self.texts.things[number.0 as usize]
+        &self.texts[number.0]
     }
 
     /// The name and the namespace of a service.
     pub(crate) fn names_of(&self, service: ServiceNumber) -> (TextNumber, TextNumber) {
-        self.services.things[service.0 as usize]
+        self.services[service.0]
     }
 
     fn service_of(&self, service: ServiceNumber) -> Service {
@@ -239,7 +254,7 @@ impl Counter {
     }
 
     fn class_of(&self, class: ClassNumber) -> Class {
-        let (service, operation) = self.classes.things[class.0 as usize];
+        let (service, operation) = self.classes[class.0];
         Class {
             service: Arc::clone(self.text_of(service)),
             operation: Arc::clone(self.text_of(operation)),

@@ -1,6 +1,8 @@
 //! A histogram of durations. Quantiles have an error of less than 1 %, however many histograms are
 //! added.
 
+use std::hint::select_unpredictable;
+
 /// Each power of two is divided into 2 to the power of this many buckets of equal width.
 const FRACTION_BITS: u32 = 6;
 
@@ -11,7 +13,8 @@ pub struct Durations {
 }
 
 /// The bucket of a duration: its exponent, followed by the leading bits of the fraction.
-fn bucket_of(nanos: u64) -> u16 {
+#[inline]
+pub(crate) fn bucket_of(nanos: u64) -> u16 {
     let bits = u64::BITS - nanos.leading_zeros();
     let shift = bits.saturating_sub(FRACTION_BITS + 1);
     let number = (u64::from(shift) << FRACTION_BITS) + (nanos >> shift);
@@ -32,7 +35,42 @@ pub(crate) fn bucket_numbered(number: u64) -> Option<u16> {
     u16::try_from(number).ok().filter(|bucket| *bucket <= bucket_of(u64::MAX))
 }
 
+/// A stable counting sort by small keys.
+fn sorted<T: Copy + Default>(items: &[T], key: impl Fn(&T) -> usize) -> Vec<T> {
+    let mut next = vec![0; items.iter().map(&key).max().map_or(0, |last| last + 1)];
+    items.iter().for_each(|item| next[key(item)] += 1);
+    let mut before = 0;
+    next.iter_mut().for_each(|count| before += std::mem::replace(count, before));
+    let mut sorted = vec![T::default(); items.len()];
+    for item in items {
+        let place = &mut next[key(item)];
+        sorted[*place] = *item;
+        *place += 1;
+    }
+    sorted
+}
+
 impl Durations {
+    /// Builds `count` histograms at once, from pairs of the number of a histogram and a bucket.
+    pub(crate) fn of_each(count: usize, durations: &[(u32, u16)]) -> Vec<Durations> {
+        let by_bucket = sorted(durations, |(_, bucket)| usize::from(*bucket));
+        let by_number = sorted(&by_bucket, |(number, _)| *number as usize);
+        let (mut all, mut runs) = (vec![Durations::default(); count], Vec::new());
+        for of_one in by_number.chunk_by(|a, b| a.0 == b.0) {
+            runs.resize(runs.len().max(of_one.len()), (0, 0));
+            // Written without a branch, because it would be unpredictable.
+            let (mut at, mut before, mut run) = (0, of_one[0].1, 0);
+            for (_, bucket) in of_one {
+                let is_same = std::mem::replace(&mut before, *bucket) == *bucket;
+                at += usize::from(!is_same);
+                run = select_unpredictable(is_same, run, 0) + 1;
+                runs[at] = (*bucket, run);
+            }
+            all[of_one[0].0 as usize].buckets = runs[..=at].to_vec();
+        }
+        all
+    }
+
     /// Adds a duration.
     pub fn count(&mut self, nanos: u64) {
         self.add(bucket_of(nanos), 1);
@@ -50,20 +88,22 @@ impl Durations {
             self.buckets.clone_from(&other.buckets);
             return;
         }
-        if other.buckets.len() < self.buckets.len() / 8 {
+        if other.buckets.len() <= 1 + self.buckets.len() / 8 {
             other.buckets.iter().for_each(|(bucket, count)| self.add(*bucket, *count));
             return;
         }
         let mut sum = Vec::with_capacity(self.buckets.len() + other.buckets.len());
-        let mut known = self.buckets.iter().copied().peekable();
-        for (bucket, count) in &other.buckets {
-            while let Some(before) = known.next_if(|(known, _)| known < bucket) {
-                sum.push(before);
-            }
-            let here = known.next_if(|(known, _)| known == bucket).map_or(0, |(_, count)| count);
-            sum.push((*bucket, here.saturating_add(*count)));
+        let (mut own, mut others) = (&*self.buckets, &*other.buckets);
+        // Written without a branch, because it would be unpredictable.
+        while let (Some(left), Some(right)) = (own.first(), others.first()) {
+            let (has_left, has_right) = (left.0 <= right.0, right.0 <= left.0);
+            let count = select_unpredictable(has_left, left.1, 0)
+                .saturating_add(select_unpredictable(has_right, right.1, 0));
+            sum.push((left.0.min(right.0), count));
+            (own, others) = (&own[usize::from(has_left)..], &others[usize::from(has_right)..]);
         }
-        sum.extend(known);
+        sum.extend_from_slice(own);
+        sum.extend_from_slice(others);
         self.buckets = sum;
     }
 

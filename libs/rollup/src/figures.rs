@@ -19,11 +19,17 @@ pub struct Figures {
 
 impl Figures {
     pub fn count(&mut self, nanos: u64, failed: bool, bytes: u64) {
+        self.add_to_totals(nanos, failed, bytes);
+        self.durations.count(nanos);
+    }
+
+    /// Counts an event everywhere but in the histogram.
+    #[inline]
+    pub(crate) fn add_to_totals(&mut self, nanos: u64, failed: bool, bytes: u64) {
         self.count += 1;
         self.errors += u64::from(failed);
         self.bytes = self.bytes.saturating_add(bytes);
         self.nanos = self.nanos.saturating_add(nanos);
-        self.durations.count(nanos);
     }
 
     pub fn absorb(&mut self, other: &Figures) {

@@ -2,10 +2,9 @@
 //! series.
 
 use std::borrow::Cow;
-use std::collections::HashMap;
 use std::sync::Arc;
 
-use crate::{Class, Figures, Rollup, Series};
+use crate::{Class, Rollup, Series};
 
 /// Replaces each part of an operation's name that looks like an ID with `*`: `GET /user/8123`
 /// becomes `GET /user/*`.
@@ -78,16 +77,11 @@ impl Rollup {
         if std::mem::replace(&mut self.without_ids, true) {
             return;
         }
-        for series in self.minutes.values_mut() {
-            let with_ids: HashMap<Series, Series> = series
-                .keys()
-                .filter_map(|series| Some((series.clone(), series.without_ids()?)))
-                .collect();
-            for (known, plain) in with_ids {
-                let figures: Figures = series.remove(&known).unwrap_or_default();
-                series.entry(plain).or_default().absorb(&figures);
-            }
-        }
+        let all = std::mem::take(&mut self.series).into_all().into_iter();
+        let plain = all.map(|series| self.series.number(series.without_ids().unwrap_or(series)));
+        let numbers: Vec<u32> = plain.collect();
+        let minutes = std::mem::take(&mut self.minutes);
+        self.add_renumbered(minutes, &numbers);
     }
 
     /// Whether IDs were [replaced](Rollup::replace_ids), so that names differ from those of spans.

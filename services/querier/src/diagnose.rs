@@ -10,7 +10,7 @@ use std::ops::Range;
 use clew_diagnose::{About, Diagnosis, Question, diagnose};
 use clew_model::TenantId;
 use clew_node::reads::Hold;
-use clew_rollup::{Families, Minute, Rollup, Series, Wanted};
+use clew_rollup::{Minute, Rollup, Series, Wanted};
 
 use self::evidence::Evidence;
 use crate::http::{Api, Fault};
@@ -114,7 +114,7 @@ impl Reading<'_> {
         if let Some(query) = &ask.query {
             return sample::rollup(api, tenants, query, minutes, missing).await;
         }
-        let wanted = Wanted { minutes, step: 1, families: Families::ALL };
+        let wanted = Wanted { minutes, ..Wanted::ALL };
         let answer = api.root.rollups(tenants, &wanted).await?;
         missing.merge(answer.missing);
         holds.push(answer.value.hold);

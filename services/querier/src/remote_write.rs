@@ -235,7 +235,7 @@ impl Sender {
     async fn read(&self, turn: &mut Turn) -> Result<Outbox, Problem> {
         let minutes = turn.first.max((turn.next + 1).saturating_sub(RECENT))..turn.next + 1;
         let families = Families::of(&[Family::Operations, Family::Calls]);
-        let wanted = Wanted { minutes, step: 1, families };
+        let wanted = Wanted { minutes, families, ..Wanted::ALL };
         let tenants = std::slice::from_ref(&self.tenant);
         let read = self.api.deps.reads.root(self.tenant.as_str(), async {
             let answer = self.api.root.rollups(tenants, &wanted).await?;

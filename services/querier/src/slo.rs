@@ -166,7 +166,12 @@ impl Api {
         }
         for (part, of) in parts {
             let families = Families::of(&[Family::Operations]);
-            let wanted = Wanted { minutes: part.start..part.end, step: part.step, families };
+            let wanted = Wanted {
+                minutes: part.start..part.end,
+                step: part.step,
+                families,
+                histograms: true,
+            };
             let answer = self.root.rollups(std::slice::from_ref(tenant), &wanted).await?;
             counted.missing.merge(answer.missing);
             let (rollup, hold) = (answer.value.rollup, answer.value.hold);

@@ -23,8 +23,8 @@ use crate::traces::NewTrace;
 /// whenever somebody asks. That takes spans of several days.
 const FIGURES_MAX: usize = 1 << 20;
 
-/// The minutes that count as one: as they are, and by the hour.
-pub(super) const STEPS: [u32; 2] = [1, 60];
+/// The minutes that count as one: as they are, by the hour, and by the day.
+pub(super) const STEPS: [u32; 3] = [1, 60, 24 * 60];
 
 /// The same where a rollup is all that is left.
 const STEPS_ALONE: [u32; 2] = [60, 24 * 60];

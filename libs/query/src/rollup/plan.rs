@@ -37,7 +37,8 @@ impl RollupPlan {
             return Err(QueryError::bad("step", "must be at least one minute"));
         }
         let families = Families::from_bits(request.families);
-        let wanted = Wanted { minutes: from_minute..until_minute, step, families };
+        let histograms = !request.without_histograms;
+        let wanted = Wanted { minutes: from_minute..until_minute, step, families, histograms };
         let split = decode_ids(&request.split_ids)?;
         Ok(RollupPlan::new(wanted).replacing_ids(request.replace_ids).with_split(split))
     }
@@ -50,12 +51,13 @@ impl RollupPlan {
 
     /// The request for this plan.
     pub fn request(&self) -> RollupRequest {
-        let Wanted { minutes, step, families } = &self.wanted;
+        let Wanted { minutes, step, families, histograms } = &self.wanted;
         RollupRequest {
             from_minute: minutes.start,
             until_minute: minutes.end,
             step_minutes: *step,
             families: families.bits(),
+            without_histograms: !histograms,
             split_ids: encode_ids(self.split.ids()).into(),
             replace_ids: self.replaces_ids,
         }

@@ -228,7 +228,7 @@ type Shown = BTreeMap<(u32, Series), (u64, u64, u64, Vec<(u64, u64, u64)>)>;
 
 /// Everything except sizes, for which blocks only have the mean.
 fn shown(rollup: &Rollup) -> Shown {
-    let all = rollup.minutes().flat_map(|(minute, series)| series.iter().map(move |s| (minute, s)));
+    let all = rollup.minutes().flat_map(|(minute, series)| series.map(move |s| (minute, s)));
     all.map(|(minute, (series, figures))| {
         let durations = figures.durations.buckets().collect();
         let figures = (figures.count, figures.errors, figures.nanos, durations);
@@ -263,7 +263,7 @@ proptest! {
         small_steps: bool,
     ) {
         let families = Families::from_bits(families);
-        let wanted = Wanted { minutes: from..from + minutes, step, families };
+        let wanted = Wanted { minutes: from..from + minutes, step, families, histograms: true };
         let limits = if small_steps { tight() } else { QueryLimits::default() };
         let found = run(async { World::build(&layout, limits).await.rollup(&wanted).await });
         prop_assert_eq!(shown(&found), shown(&expected(&layout, &wanted)));

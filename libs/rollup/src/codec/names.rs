@@ -1,37 +1,51 @@
 //! The names of series. Series are sorted, so each is written as the difference to the previous
 //! one.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use clew_model::wire::put_varint;
+use hashbrown::{HashMap, HashSet};
 
 use super::{Damaged, Input};
-use crate::{Class, Connection, Family, Series, Service, Side};
+use crate::{Class, Connection, Families, Family, Series, Service, Side};
 
 /// Written instead of the number of a family for [`Series::Other`].
 const OTHER: u64 = 255;
 
 const UNKNOWN: Damaged = Damaged("unknown kind of series");
 
-/// Adds sorted series. Their strings are written as numbers.
-pub(super) fn put_series(out: &mut Vec<u8>, series: &[&Series], texts: &HashMap<&str, u64>) {
+/// Adds the strings, and then the series with numbers for their strings, both sorted. Returns the
+/// position of each series.
+pub(super) fn put_names(out: &mut Vec<u8>, series: &[Series]) -> Vec<u64> {
+    let distinct: HashSet<&str> = series.iter().flat_map(texts_of).map(|text| &**text).collect();
+    let mut texts: Vec<&str> = distinct.into_iter().collect();
+    texts.sort_unstable();
+    put_varint(out, texts.len() as u64);
+    for text in &texts {
+        put_varint(out, text.len() as u64);
+        out.extend_from_slice(text.as_bytes());
+    }
+    let texts: HashMap<&str, u64> = texts.into_iter().zip(0..).collect();
+    let fields = series.iter().map(|series| fields_of(series, &texts));
+    let mut sorted: Vec<(Vec<u64>, usize)> = fields.zip(0..).collect();
+    sorted.sort_unstable();
     put_varint(out, series.len() as u64);
-    let mut before = Vec::new();
-    for series in series {
-        let fields = fields_of(series, texts);
+    let (mut before, mut positions) = (Vec::new(), vec![0; series.len()]);
+    for ((fields, at), position) in sorted.into_iter().zip(0..) {
         let same = fields.iter().zip(&before).take_while(|(field, before)| field == before).count();
         put_varint(out, same as u64);
         fields[same..].iter().for_each(|field| put_varint(out, *field));
-        before = fields;
+        (before, positions[at]) = (fields, position);
     }
+    positions
 }
 
-/// Reads the output of [`put_series`].
+/// Reads the series of [`put_names`]. Those of other families are `None`, except for overflow series.
 pub(super) fn read_series(
     input: &mut Input<'_>,
     texts: &[Arc<str>],
-) -> Result<Vec<Series>, Damaged> {
+    families: Families,
+) -> Result<Vec<Option<Series>>, Damaged> {
     let count = input.count()?;
     let mut fields = Vec::new();
     let read = |_| {
@@ -47,13 +61,15 @@ pub(super) fn read_series(
         while fields.len() < count_fields(kind)? {
             fields.push(input.number()?);
         }
-        Fields { fields: &fields[1..], texts }.series(kind)
+        let is_it = |family: Family| u64::from(family.number()) == kind && families.has(family);
+        let is_wanted = kind == OTHER || Family::ALL.into_iter().any(is_it);
+        is_wanted.then(|| Fields { fields: &fields[1..], texts }.series(kind)).transpose()
     };
     (0..count).map(read).collect()
 }
 
 /// The strings of a series, in the order in which they are written.
-pub(super) fn texts_of(series: &Series) -> Vec<&Arc<str>> {
+fn texts_of(series: &Series) -> Vec<&Arc<str>> {
     match series {
         Series::Operation { service, name, .. } => vec![&service.name, &service.namespace, name],
         Series::Call { client, server, .. } => {

@@ -65,16 +65,21 @@ proptest! {
         until in 0u32..4,
         families in 0u32..64,
         hours: bool,
+        histograms: bool,
     ) {
         let (bytes, families) = (rollup.encode(&[1, 60]), Families::from_bits(families));
         prop_assert_eq!(&Rollup::decode(&bytes, &Wanted::ALL).unwrap(), &rollup);
         let step = if hours { 60 } else { 1 };
-        let wanted = Wanted { minutes: from * 60..until * 60, step, families };
+        let wanted = Wanted { minutes: from * 60..until * 60, step, families, histograms };
         let mut expected = Rollup::default();
         for (minute, series) in rollup.minutes() {
             let Some(place) = wanted.place_of(minute) else { continue };
-            for (series, figures) in series.iter().filter(|(s, _)| families.has(s.family())) {
-                expected.figures(place, series).absorb(figures);
+            for (series, figures) in series.filter(|(s, _)| families.has(s.family())) {
+                let sum = expected.figures(place, series);
+                sum.absorb(figures);
+                if !histograms {
+                    *sum.durations.numbered_mut() = vec![(0, sum.count)];
+                }
             }
         }
         prop_assert_eq!(Rollup::decode(&bytes, &wanted).unwrap(), expected);
@@ -88,6 +93,22 @@ proptest! {
         bytes[at] = with;
         let _ = Rollup::decode(&bytes, &Wanted::ALL);
     }
+}
+
+#[test]
+fn some_minutes_are_read_without_the_others() {
+    let series = Series::Request(Class { service: "shop".into(), operation: "buy".into() });
+    let of_minutes = |minutes: std::ops::Range<Minute>| {
+        let mut rollup = Rollup::default();
+        minutes.for_each(|minute| rollup.figures(minute, &series).count(minute.into(), false, 0));
+        rollup
+    };
+    let mut bytes = of_minutes(0..5_000).encode(&[1]);
+    assert_eq!(Rollup::decode(&bytes, &Wanted::ALL).unwrap(), of_minutes(0..5_000));
+    *bytes.last_mut().unwrap() = 0xff;
+    assert!(Rollup::decode(&bytes, &Wanted::ALL).is_err());
+    let wanted = Wanted { minutes: 2_000..2_100, ..Wanted::ALL };
+    assert_eq!(Rollup::decode(&bytes, &wanted).unwrap(), of_minutes(2_000..2_100));
 }
 
 #[test]

@@ -123,9 +123,9 @@ async fn find(world: &World) -> Found {
         let section = block.rollup_range().unwrap();
         let rollup = block.rollup(&at(section.start, section.end)).unwrap();
         for (_, series) in Rollup::decode(&rollup, &Wanted::ALL).unwrap().minutes() {
-            let is_operation = |series: &&Series| matches!(series, Series::Operation { .. });
-            let operations = series.keys().filter(is_operation);
-            found.counted += operations.map(|operation| series[operation].count).sum::<u64>();
+            let operations =
+                series.filter(|(series, _)| matches!(series, Series::Operation { .. }));
+            found.counted += operations.map(|(_, figures)| figures.count).sum::<u64>();
         }
     }
     found

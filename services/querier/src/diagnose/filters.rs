@@ -147,7 +147,7 @@ fn is_made_by(series: &Series, caller: &str) -> bool {
 
 fn per_minute(rollup: &Rollup, cause: &Cause) -> u64 {
     let of_minute = rollup.minutes().map(|(_, series)| {
-        let operation = series.iter().filter(|(series, _)| is_operation(series, cause));
+        let operation = series.filter(|(series, _)| is_operation(series, cause));
         operation.map(|(_, figures)| figures.count).sum::<u64>()
     });
     of_minute.max().unwrap_or(0)
@@ -157,7 +157,7 @@ fn per_minute(rollup: &Rollup, cause: &Cause) -> u64 {
 fn limit(rollup: &Rollup, minutes: Range<Minute>, is_meant: &dyn Fn(&Series) -> bool) -> Static {
     let mut durations = Durations::default();
     for (_, series) in rollup.minutes().filter(|(minute, _)| minutes.contains(minute)) {
-        let meant = series.iter().filter(|(series, _)| is_meant(series));
+        let meant = series.filter(|(series, _)| is_meant(series));
         meant.for_each(|(_, figures)| durations.absorb(&figures.durations));
     }
     Static::Duration(i64::try_from(durations.quantile(SLOW).unwrap_or(0)).unwrap_or(i64::MAX))

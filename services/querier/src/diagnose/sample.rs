@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use clew_model::{TenantId, Trace, TraceId, UnixNanos};
 use clew_query::{RolledUp, RollupPlan};
-use clew_rollup::{Families, MINUTE_NANOS, Minute, Rollup, Wanted};
+use clew_rollup::{MINUTE_NANOS, Minute, Rollup, Wanted};
 use futures::future::try_join_all;
 
 use crate::ask::{SearchAsk, TimeRange};
@@ -37,7 +37,7 @@ pub(super) async fn rollup(
         let range = TimeRange { start: UnixNanos(nanos(from) + 1), end: UnixNanos(nanos(to)) };
         traces.extend(find(api, tenants, query, range, missing).await?);
     }
-    let plan = RollupPlan::new(Wanted { minutes, step: 1, families: Families::ALL });
+    let plan = RollupPlan::new(Wanted { minutes, ..Wanted::ALL });
     let mut sum = RolledUp::default();
     for part in api.root.roll_up_traces(traces, &plan, missing).await? {
         sum.absorb(part);

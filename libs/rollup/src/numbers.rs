@@ -1,0 +1,72 @@
+//! Numbers distinct things, so that each is hashed and copied only once.
+
+use std::borrow::Borrow;
+use std::hash::{BuildHasher, Hash};
+use std::ops::Index;
+
+use hashbrown::{DefaultHashBuilder, HashTable};
+
+#[derive(Debug, Clone)]
+pub(crate) struct Numbers<T> {
+    things: Vec<T>,
+    /// Finds the first things. The others are added when somebody searches.
+    index: HashTable<u32>,
+    hasher: DefaultHashBuilder,
+}
+
+impl<T> Default for Numbers<T> {
+    fn default() -> Numbers<T> {
+        Numbers { things: Vec::new(), index: HashTable::new(), hasher: Default::default() }
+    }
+}
+
+impl<T: Eq + Hash> Numbers<T> {
+    /// Adds a thing that is known to be new.
+    pub(crate) fn add(&mut self, thing: T) -> u32 {
+        self.things.push(thing);
+        u32::try_from(self.things.len() - 1).unwrap_or(u32::MAX)
+    }
+
+    #[inline]
+    pub(crate) fn find<Q: Eq + Hash + ?Sized>(&mut self, thing: &Q) -> Option<u32>
+    where
+        T: Borrow<Q>,
+    {
+        if self.index.len() < self.things.len() {
+            self.index_the_rest();
+        }
+        let is_it = |number: &u32| self[*number].borrow() == thing;
+        self.index.find(self.hasher.hash_one(thing), is_it).copied()
+    }
+
+    fn index_the_rest(&mut self) {
+        let Numbers { things, index, hasher } = self;
+        let hash = |number: &u32| hasher.hash_one(&things[*number as usize]);
+        index.reserve(things.len() - index.len(), hash);
+        for number in (0..).take(things.len()).skip(index.len()) {
+            index.insert_unique(hash(&number), number, hash);
+        }
+    }
+
+    #[inline]
+    pub(crate) fn number(&mut self, thing: T) -> u32 {
+        self.find(&thing).unwrap_or_else(|| self.add(thing))
+    }
+
+    /// All things, in the order of their numbers.
+    pub(crate) fn all(&self) -> &[T] {
+        &self.things
+    }
+
+    pub(crate) fn into_all(self) -> Vec<T> {
+        self.things
+    }
+}
+
+impl<T> Index<u32> for Numbers<T> {
+    type Output = T;
+
+    fn index(&self, number: u32) -> &T {
+        &self.things[number as usize]
+    }
+}

@@ -1,0 +1,145 @@
+//! The figures of series by minute.
+
+use std::collections::hash_map::Entry;
+use std::collections::{BTreeMap, HashMap};
+
+use rustc_hash::FxHashMap;
+
+use crate::numbers::Numbers;
+use crate::{Figures, Minute, Series};
+
+/// The figures of one minute, by the numbers of their series.
+pub(crate) type Cells = FxHashMap<u32, Figures>;
+
+/// Most series occur in many minutes, so their names are stored once.
+#[derive(Debug, Clone, Default)]
+pub struct Rollup {
+    /// Each has figures in some minute.
+    pub(crate) series: Numbers<Series>,
+    pub(crate) minutes: BTreeMap<Minute, Cells>,
+    /// Whether IDs in the names of operations were replaced with `*`.
+    pub(crate) without_ids: bool,
+}
+
+impl Rollup {
+    /// The figures of a series in a minute, created if necessary.
+    pub fn figures(&mut self, minute: Minute, series: &Series) -> &mut Figures {
+        let number = self.series.find(series).unwrap_or_else(|| self.series.add(series.clone()));
+        self.minutes.entry(minute).or_default().entry(number).or_default()
+    }
+
+    pub fn absorb(&mut self, mut other: Rollup) {
+        if self.without_ids != other.without_ids {
+            self.replace_ids();
+            other.replace_ids();
+        }
+        if self.is_empty() {
+            *self = other;
+            return;
+        }
+        let series = other.series.into_all().into_iter();
+        let numbers: Vec<u32> = series.map(|series| self.series.number(series)).collect();
+        self.add_renumbered(other.minutes, &numbers);
+    }
+
+    /// Adds figures whose series have other numbers here.
+    pub(crate) fn add_renumbered(&mut self, minutes: BTreeMap<Minute, Cells>, numbers: &[u32]) {
+        for (minute, cells) in minutes {
+            let known = self.minutes.entry(minute).or_default();
+            known.reserve(cells.len().saturating_sub(known.len()));
+            for (number, figures) in cells {
+                match known.entry(numbers[number as usize]) {
+                    Entry::Occupied(known) => known.into_mut().absorb(&figures),
+                    Entry::Vacant(place) => drop(place.insert(figures)),
+                }
+            }
+        }
+    }
+
+    /// Subtracts a rollup that is part of this one. Whatever exceeded the [limit](Rollup::bound) is
+    /// subtracted from the sum of the others.
+    pub fn subtract(&mut self, part: &Rollup) {
+        if self.without_ids && !part.without_ids {
+            let mut part = part.clone();
+            part.replace_ids();
+            return self.subtract(&part);
+        }
+        let places = |series: &Series| {
+            [self.series.find(series), self.series.find(&Series::Other(series.family()))]
+        };
+        let places: Vec<_> = part.series().iter().map(places).collect();
+        for (minute, cells) in &part.minutes {
+            let Some(known) = self.minutes.get_mut(minute) else { continue };
+            for (number, figures) in cells {
+                let mut places = places[*number as usize].into_iter().flatten();
+                let from = places.find(|number| known.contains_key(number));
+                if let Some(Entry::Occupied(mut left)) = from.map(|from| known.entry(from)) {
+                    left.get_mut().subtract(figures);
+                    if left.get().count == 0 {
+                        left.remove();
+                    }
+                }
+            }
+        }
+        self.forget_unused();
+    }
+
+    /// Removes minutes and series without figures.
+    pub(crate) fn forget_unused(&mut self) {
+        self.minutes.retain(|_, cells| !cells.is_empty());
+        let mut is_used = vec![false; self.series().len()];
+        let numbers = self.minutes.values().flat_map(Cells::keys);
+        numbers.for_each(|number| is_used[*number as usize] = true);
+        if is_used.contains(&false) {
+            let all = std::mem::take(&mut self.series).into_all().into_iter().zip(is_used);
+            let keep = |(series, is_used)| if is_used { self.series.add(series) } else { u32::MAX };
+            let numbers: Vec<u32> = all.map(keep).collect();
+            let minutes = std::mem::take(&mut self.minutes);
+            self.add_renumbered(minutes, &numbers);
+        }
+    }
+
+    /// All series, in no particular order.
+    pub fn series(&self) -> &[Series] {
+        self.series.all()
+    }
+
+    /// All minutes in ascending order. Their series are not sorted.
+    pub fn minutes(
+        &self,
+    ) -> impl Iterator<Item = (Minute, impl ExactSizeIterator<Item = (&Series, &Figures)>)> {
+        let series = self.series();
+        let named = move |(at, figures): (usize, _)| (&series[at], figures);
+        self.indexed().map(move |(minute, cells)| (minute, cells.map(named)))
+    }
+
+    /// The same with positions in [`Rollup::series`], to look up what depends only on the series.
+    pub fn indexed(
+        &self,
+    ) -> impl Iterator<Item = (Minute, impl ExactSizeIterator<Item = (usize, &Figures)>)> {
+        self.minutes.iter().map(|(minute, cells)| {
+            (*minute, cells.iter().map(|(number, figures)| (*number as usize, figures)))
+        })
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.minutes.is_empty()
+    }
+
+    /// Approximate size in memory.
+    pub fn bytes(&self) -> usize {
+        let figures = self.minutes.values().flat_map(Cells::values);
+        let sizes = figures.map(|figures| size_of::<(u32, Figures)>() + figures.durations.bytes());
+        size_of_val(self.series()) + sizes.sum::<usize>()
+    }
+}
+
+/// The numbers of series do not matter.
+impl PartialEq for Rollup {
+    fn eq(&self, other: &Rollup) -> bool {
+        let [own, others] = [self, other].map(|rollup| {
+            rollup.minutes().map(|(minute, cells)| (minute, cells.collect::<HashMap<_, _>>()))
+        });
+        self.without_ids == other.without_ids && own.eq(others)
+    }
+}
