@@ -7,6 +7,7 @@
 
 mod cache;
 mod compare;
+mod diagnose;
 mod goals;
 mod nodes;
 mod report;
@@ -22,6 +23,7 @@ use clew_node::Deps;
 
 pub use self::cache::{CacheCost, CacheReport, run_cache};
 pub use self::compare::compare;
+pub use self::diagnose::{DiagnoseCost, DiagnoseReport, run_diagnose};
 pub use self::nodes::{NodesCost, NodesReport, run_nodes};
 pub use self::report::{BenchReport, Figure, QueryFigure};
 pub use self::sampling::{SamplingCost, SamplingReport, run_sampling};
@@ -198,6 +200,18 @@ impl Bench<'_> {
         self.deps.clock.sleep(LOOK).await;
         let after = server.process().usage()?;
         Ok(after.cpu.saturating_sub(before.cpu).as_secs_f64() / LOOK.as_secs_f64())
+    }
+
+    /// Waits for flushes and merges to end, whose CPU time would count for the next queries.
+    async fn settle(&self, server: &OwnServer) -> Result<(), Error> {
+        const IDLE_CORES: f64 = 0.05;
+        const LOOKS_MAX: usize = 300;
+        for _ in 0..LOOKS_MAX {
+            if self.idle(server).await? < IDLE_CORES {
+                break;
+            }
+        }
+        Ok(())
     }
 
     async fn send(

@@ -57,6 +57,9 @@ pub(crate) struct BenchArgs {
     /// minutes longer than sending twice
     #[arg(long, conflicts_with_all = ["nodes", "cache_share"])]
     sampling: bool,
+    /// Only measure the cost of diagnosing a fault that lasts for all these traces
+    #[arg(long, conflicts_with_all = ["nodes", "cache_share", "sampling"])]
+    diagnose: bool,
     /// Minimum number of queries of each class
     #[arg(long, default_value_t = 5)]
     repeat: u64,
@@ -95,34 +98,26 @@ pub(crate) async fn bench(args: &BenchArgs, deps: &Deps) -> Result<bool, Error> 
         label: args.label.clone(),
     };
     let progress = Progress::new(args.quiet);
-    if let Some(nodes) = args.nodes {
-        let told = |what: &str| progress.show(what);
+    let (told, json) = (|what: &str| progress.show(what), args.json.as_deref());
+    let (text, is_clean, written) = if let Some(nodes) = args.nodes {
         let report = bench::run_nodes(&options, nodes.into(), deps, told).await?;
-        progress.end();
-        print(&report.to_string())?;
-        write_json(args.json.as_deref(), &report)?;
-        return Ok(report.is_clean());
-    }
-    if let Some(share) = args.cache_share {
-        let told = |what: &str| progress.show(what);
+        (report.to_string(), report.is_clean(), write_json(json, &report))
+    } else if let Some(share) = args.cache_share {
         let report = bench::run_cache(&options, share, deps, told).await?;
-        progress.end();
-        print(&report.to_string())?;
-        write_json(args.json.as_deref(), &report)?;
-        return Ok(report.is_clean());
-    }
-    if args.sampling {
-        let report = bench::run_sampling(&options, deps, |what| progress.show(what)).await?;
-        progress.end();
-        print(&report.to_string())?;
-        write_json(args.json.as_deref(), &report)?;
-        return Ok(report.is_clean());
-    }
-    let report = bench::run(&options, deps, |what| progress.show(what)).await?;
+        (report.to_string(), report.is_clean(), write_json(json, &report))
+    } else if args.sampling {
+        let report = bench::run_sampling(&options, deps, told).await?;
+        (report.to_string(), report.is_clean(), write_json(json, &report))
+    } else if args.diagnose {
+        let report = bench::run_diagnose(&options, deps, told).await?;
+        (report.to_string(), report.is_clean(), write_json(json, &report))
+    } else {
+        let report = bench::run(&options, deps, told).await?;
+        (bench::to_table(&report), report.is_clean(), write_json(json, &report))
+    };
     progress.end();
-    print(&bench::to_table(&report))?;
-    write_json(args.json.as_deref(), &report)?;
-    Ok(report.is_clean())
+    print(&text)?;
+    written.map(|()| is_clean)
 }
 
 fn write_json(path: Option<&Path>, report: &impl serde::Serialize) -> Result<(), Error> {

@@ -132,6 +132,7 @@ pub async fn run_cache(
     let cache_bytes = index_bytes / share.max(1);
     progress("computing the expected responses");
     let truth = bench.truth(outcome.ledger).await?;
+    bench.settle(&server).await?;
     // Once to fill the cache, once to measure.
     bench.ask(&server, &truth, "blocks, to fill the cache", &mut progress).await?;
     let (cached, mut findings) =

@@ -106,6 +106,16 @@ impl Tempo {
         self.get(tenant, &path, "application/json").await
     }
 
+    /// Why requests were slow or failed.
+    ///
+    /// # Errors
+    /// [`Error::NoAnswer`].
+    pub async fn diagnose(&self, tenant: u64, range: Seconds) -> Result<Answer, Error> {
+        let Seconds { start, end } = range;
+        let path = format!("/api/diagnose?start={start}&end={end}");
+        self.get(tenant, &path, "application/json").await
+    }
+
     /// The names of attributes.
     ///
     /// # Errors

@@ -1,0 +1,114 @@
+//! The cost of a diagnosis: the workload of the benchmark for ten normal minutes, and then for ten
+//! in which one instance of a service is slow.
+
+use std::sync::Arc;
+
+use clew_node::Deps;
+use serde::Serialize;
+use serde_json::Value;
+
+use super::{Bench, Options, data_set_of};
+use crate::error::Error;
+use crate::measure::Stats;
+use crate::own_server::OwnServer;
+use crate::send::Pace;
+use crate::target::Seconds;
+use crate::workload::DataSet;
+
+/// The length of the fault, and of the time before it.
+const WINDOW_SECONDS: u64 = 600;
+const SECOND: u64 = 1_000_000_000;
+const CULPRIT: &str = "checkout";
+/// CPU milliseconds for a million spans in the window.
+const CPU_MUST: f64 = 300.0;
+
+#[derive(Debug, Clone, Serialize)]
+pub struct DiagnoseReport {
+    /// What the result is called in comparisons.
+    pub label: String,
+    /// Half of them are in the window.
+    pub spans: u64,
+    /// With the newest spans in memory.
+    pub recent: DiagnoseCost,
+    /// With all spans in blocks.
+    pub flushed: DiagnoseCost,
+}
+
+#[derive(Debug, Clone, Default, Serialize)]
+pub struct DiagnoseCost {
+    /// CPU milliseconds of each request. The first one fills the caches.
+    pub cpu_ms: Vec<f64>,
+    /// Number of responses that did not name the culprit first.
+    pub wrong: u64,
+}
+
+impl DiagnoseReport {
+    /// Whether every answer was right.
+    pub fn is_clean(&self) -> bool {
+        self.recent.wrong + self.flushed.wrong == 0
+    }
+}
+
+impl std::fmt::Display for DiagnoseReport {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        writeln!(f, "{} spans, half of them during the fault; CPU ms per diagnosis:", self.spans)?;
+        for (name, cost) in [("before a flush", &self.recent), ("in blocks", &self.flushed)] {
+            let Some((first, later)) = cost.cpu_ms.split_first() else { continue };
+            let mean = later.iter().sum::<f64>() / later.len().max(1) as f64;
+            let verdict = if mean <= CPU_MUST { "holds" } else { "misses" };
+            write!(f, "{name}: {first:.0} at first, then {mean:.0}, ")?;
+            writeln!(f, "required {CPU_MUST}: {verdict}; wrong responses: {}", cost.wrong)?;
+        }
+        Ok(())
+    }
+}
+
+/// Sends the workload with a fault, and asks for its cause before and after a flush.
+///
+/// # Errors
+/// [`Error::Server`] when the server does not start or flush, and those of sending and asking.
+pub async fn run_diagnose(
+    options: &Options,
+    deps: &Deps,
+    mut progress: impl FnMut(&str),
+) -> Result<DiagnoseReport, Error> {
+    let fault = format!("bad-instance,service={CULPRIT},from={WINDOW_SECONDS}s");
+    let usual = data_set_of(options);
+    let data_set = DataSet {
+        base_unix_nanos: usual.base_unix_nanos.next_multiple_of(60 * SECOND),
+        interval_nanos: (WINDOW_SECONDS * SECOND / options.traces.max(1)).max(1),
+        traces: options.traces.saturating_mul(2),
+        faults: vec![fault.parse().map_err(Error::Usage)?],
+        ..usual
+    };
+    data_set.check()?;
+    let bench = Bench { options, deps, data_set };
+    progress("sending");
+    let (mut server, stats) = (bench.start(&[]).await?, Arc::new(Stats::default()));
+    bench.send(&server, Pace::FlatOut, 0.0, &stats).await?;
+    progress("asking");
+    let recent = bench.diagnoses(&server).await?;
+    server.flush().await?;
+    let flushed = bench.diagnoses(&server).await?;
+    server.kill().await;
+    let (label, spans) = (options.label.clone(), stats.totals().spans_acked);
+    Ok(DiagnoseReport { label, spans, recent, flushed })
+}
+
+impl Bench<'_> {
+    async fn diagnoses(&self, server: &OwnServer) -> Result<DiagnoseCost, Error> {
+        self.settle(server).await?;
+        let start = self.data_set.base_unix_nanos / SECOND + WINDOW_SECONDS;
+        let window = Seconds { start, end: start + WINDOW_SECONDS };
+        let (tempo, mut cost) = (self.tempo(server)?, DiagnoseCost::default());
+        for _ in 0..=self.options.repeats.queries.max(1) {
+            let before = server.process().usage()?.cpu;
+            let answer = tempo.diagnose(0, window).await?;
+            let used = server.process().usage()?.cpu.saturating_sub(before);
+            cost.cpu_ms.push(used.as_secs_f64() * 1e3);
+            let answer: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
+            cost.wrong += u64::from(answer["causes"][0]["service"] != CULPRIT);
+        }
+        Ok(cost)
+    }
+}
