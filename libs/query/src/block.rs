@@ -49,6 +49,9 @@ fn without_deleted(
     deleted: &[TraceId],
     rows: Option<RowSet>,
 ) -> Option<RowSet> {
+    if deleted.is_empty() {
+        return rows;
+    }
     let traces = index.traces();
     let mut gone = RowSet::new();
     for id in deleted {

@@ -52,6 +52,9 @@ fn select_exactly(
     selection: &Selection,
     rows: RowSet,
 ) -> Result<Selected, BlockError> {
+    if rows.is_empty() {
+        return Ok(Selected::default());
+    }
     let (whole, cut) = match newest::newest(index, selection, &rows) {
         Some(newest) => newest,
         None => {

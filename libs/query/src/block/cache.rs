@@ -1,10 +1,7 @@
 //! Caches decoded parts of blocks in memory: footers, trace tables, indexes and pages. All queries
 //! share it, and its size is limited.
-//!
-//! Pages have a cache of their own. Every search needs the indexes of its blocks, which are large.
-//! In a shared cache, a query that decodes many pages would evict them. They would not get back in
-//! either, because `moka` (TinyLFU) admits an entry only if it is used more often than all the
-//! entries that it would replace, taken together.
+
+mod store;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,13 +9,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use clew_block::{Block, BlockSearch, IndexPart, OpenPart, Page, TraceTable};
 use futures::lock::Mutex as WaitingMutex;
-use moka::sync::Cache;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 
+use self::store::Store;
 use crate::QueryError;
 
 /// Approximate overhead of an entry.
-const ENTRY_BYTES: usize = 128;
+const ENTRY_BYTES: usize = 256;
 
 /// Which part of a block an entry contains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -30,6 +27,19 @@ pub(super) enum Part {
     /// A page by its number.
     Page(u32),
     Rollup,
+}
+
+impl Part {
+    /// What a byte of this part saves, compared with other parts: how much work it takes to read
+    /// it again, and how many queries need it.
+    const fn worth(self) -> u64 {
+        match self {
+            Part::Index(IndexPart::Columns(_) | IndexPart::Numbers) => 1,
+            Part::Page(_) | Part::Rollup | Part::Index(IndexPart::Postings(_)) => 8,
+            Part::Search | Part::Traces | Part::Index(_) => 64,
+            Part::Block => 256,
+        }
+    }
 }
 
 /// The key of an entry. Objects never change, so an entry is never stale.
@@ -59,19 +69,14 @@ pub(super) struct Entry {
     pub(super) bytes: usize,
 }
 
-/// Pages get one part in this many of the cache.
-const PAGE_SHARE: u64 = 4;
-
 /// The result for a part that is being created. Whoever holds the lock creates it.
 type Made = Arc<WaitingMutex<Option<Result<Entry, QueryError>>>>;
 
 /// The block cache of a process. Cheap to clone.
 #[derive(Clone)]
 pub struct BlockCache {
-    indexes: Cache<Key, Entry>,
-    pages: Cache<Key, Entry>,
-    /// Parts that are being created. `moka` could do this too, but its waiters depend on real time,
-    /// so simulations would not be reproducible.
+    store: Arc<RwLock<Store<Key, Cached>>>,
+    /// Parts that are being created.
     making: Arc<Mutex<HashMap<Key, Made>>>,
 }
 
@@ -104,33 +109,24 @@ impl Drop for Wanting<'_> {
 impl BlockCache {
     /// A cache for approximately `bytes_max` bytes.
     pub fn new(bytes_max: u64) -> BlockCache {
-        let weigh = |_: &Key, entry: &Entry| {
-            u32::try_from(entry.bytes.saturating_add(ENTRY_BYTES)).unwrap_or(u32::MAX)
-        };
-        let room = |bytes_max| Cache::builder().max_capacity(bytes_max).weigher(weigh).build();
-        let pages = bytes_max / PAGE_SHARE;
-        BlockCache { indexes: room(bytes_max - pages), pages: room(pages), making: Arc::default() }
-    }
-
-    /// Evicts now what is too much. The cache does so by itself some time later, which tests cannot
-    /// wait for.
-    pub fn settle(&self) {
-        self.indexes.run_pending_tasks();
-        self.pages.run_pending_tasks();
+        BlockCache { store: Arc::new(RwLock::new(Store::new(bytes_max))), making: Arc::default() }
     }
 
     /// Approximate size in bytes.
     pub fn bytes(&self) -> u64 {
-        self.indexes.weighted_size().saturating_add(self.pages.weighted_size())
+        self.store.read().bytes()
     }
 
     pub(super) fn get(&self, key: &Key) -> Option<Cached> {
-        self.room(key.part).get(key).map(|entry| entry.cached)
+        self.store.read().get(key).cloned()
     }
 
-    /// Adds an entry, if the cache admits it.
+    /// Adds an entry, unless it is too large.
     pub(super) fn keep(&self, key: Key, entry: Entry) {
-        self.room(key.part).insert(key, entry);
+        let (bytes, worth) = (entry.bytes.saturating_add(ENTRY_BYTES) as u64, key.part.worth());
+        let evicted = self.store.write().insert(key, entry.cached, bytes, worth);
+        // Freeing takes time, so it happens after the lock was released.
+        drop(evicted);
     }
 
     /// Returns the entry, or creates it with `make`. Others that need it in the meantime wait and
@@ -156,16 +152,6 @@ impl BlockCache {
         // From now on, others find it in the cache, or try again.
         self.making.lock().remove(&key);
         made.insert(result).clone().map(|entry| entry.cached)
-    }
-
-    /// The cache that a part belongs to.
-    fn room(&self, part: Part) -> &Cache<Key, Entry> {
-        match part {
-            Part::Page(_) => &self.pages,
-            Part::Block | Part::Traces | Part::Search | Part::Index(_) | Part::Rollup => {
-                &self.indexes
-            }
-        }
     }
 }
 

@@ -103,9 +103,9 @@ impl BlockSource {
                     let packed = entry.and_then(|entry| part_of(&bytes, &run.bytes, &entry.bytes));
                     let of_page =
                         entry.and_then(|entry| part_of(&columns, &run.columns, &entry.columns));
-                    let (packed, of_page) =
-                        (packed.unwrap_or_default(), of_page.unwrap_or_default());
-                    let page = block.page(*number, &packed, &of_page)?;
+                    // Without a copy, a cached page would keep the whole run in memory.
+                    let of_page = Bytes::copy_from_slice(&of_page.unwrap_or_default());
+                    let page = block.page(*number, &packed.unwrap_or_default(), &of_page)?;
                     Ok((*number, Arc::new(page)))
                 };
                 run.pages.iter().map(decode).collect::<Result<Vec<_>, _>>()

@@ -24,6 +24,10 @@ impl RowIndex for BlockSearch {
     }
 
     fn traces_of(&self, rows: &RowSet) -> RowSet {
+        // Without a match, the trace table need not be read.
+        if rows.is_empty() {
+            return RowSet::new();
+        }
         RowSet::from_ascending(&self.traces().traces_of_rows(rows.iter()))
     }
 

@@ -70,7 +70,7 @@ pub(super) fn split_traces(
         Set::All => None,
         Set::Some(rows) => Some(index.traces_of(&rows)),
     };
-    let count = traces.as_ref().map_or(u64::from(index.trace_count()), RowSet::len);
+    let count = traces.as_ref().map_or_else(|| u64::from(index.trace_count()), RowSet::len);
     // Look up the shorter list in the longer one.
     if count <= split.ids().len() as u64 {
         let candidate = |ordinal| index.candidate(ordinal).filter(|c| split.contains(&c.id));

@@ -265,7 +265,6 @@ async fn keeps_index_beside_pages() -> bool {
     for _ in 0..8 {
         let outcome = engine.fetch(&sources, &all).await.unwrap();
         reads.push(outcome.response.inspected.unwrap().reads);
-        cache.settle();
     }
     assert!(reads.iter().all(|reads| *reads > 0), "all pages fit: {reads:?}");
     let found = engine.search(&sources, &none).await.unwrap();

@@ -1,0 +1,158 @@
+//! A map of limited size that evicts the entries that are least worth keeping.
+//!
+//! To make room, it looks at a few entries, and evicts the one that has been idle for longest in
+//! relation to its worth and to how often it was used. So a scan of cheap entries does not evict
+//! valuable ones, and valuable ones still go once nobody needs them.
+
+use std::hash::Hash;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+
+use hashbrown::HashMap;
+
+/// Number of entries that are compared for an eviction.
+const CANDIDATES: usize = 8;
+
+/// Further uses do not protect an entry any longer.
+const USES_MAX: u64 = 16;
+
+/// One in this many new entries starts with all uses. If a repeated scan does not fit, these are
+/// still there the next time. Otherwise, each entry would go just before it is needed.
+const FAVOURED: usize = 8;
+
+pub(super) struct Store<K, V> {
+    bytes_max: u64,
+    bytes: u64,
+    slots: Vec<Slot<K, V>>,
+    places: HashMap<K, usize>,
+    /// Time is measured in inserted bytes, so that simulations can be repeated.
+    now: u64,
+    /// The state of a fixed sequence of scattered numbers.
+    sequence: u64,
+}
+
+struct Slot<K, V> {
+    key: K,
+    value: V,
+    bytes: u64,
+    worth: u64,
+    used_at: AtomicU64,
+    uses: AtomicU64,
+}
+
+impl<K: Clone + Eq + Hash, V> Store<K, V> {
+    pub(super) fn new(bytes_max: u64) -> Store<K, V> {
+        let (slots, places) = (Vec::new(), HashMap::new());
+        Store { bytes_max, bytes: 0, slots, places, now: 0, sequence: 0 }
+    }
+
+    pub(super) const fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    pub(super) fn get(&self, key: &K) -> Option<&V> {
+        let slot = &self.slots[*self.places.get(key)?];
+        // If two readers race, one use is lost, which does no harm.
+        slot.uses.store(USES_MAX.min(slot.uses.load(Relaxed) + 1), Relaxed);
+        slot.used_at.store(self.now, Relaxed);
+        Some(&slot.value)
+    }
+
+    /// Adds an entry, unless its key is known or it would take more than half of the room. An entry
+    /// of twice the `worth` may be idle for twice as long. Returns what was evicted.
+    pub(super) fn insert(&mut self, key: K, value: V, bytes: u64, worth: u64) -> Vec<V> {
+        let mut evicted = Vec::new();
+        if bytes > self.bytes_max / 2 || self.places.contains_key(&key) {
+            return evicted;
+        }
+        while bytes > self.bytes_max - self.bytes {
+            evicted.push(self.evict());
+        }
+        let uses = if self.pick(FAVOURED) == 0 { USES_MAX } else { 1 };
+        let (used_at, uses) = (AtomicU64::new(self.now), AtomicU64::new(uses));
+        self.places.insert(key.clone(), self.slots.len());
+        self.slots.push(Slot { key, value, bytes, worth: worth.max(1), used_at, uses });
+        self.bytes += bytes;
+        self.now += bytes;
+        evicted
+    }
+
+    /// There must be an entry.
+    fn evict(&mut self) -> V {
+        let candidates = [self.slots.len(); CANDIDATES].map(|count| self.pick(count));
+        let staleness = |at: &usize| {
+            let Slot { worth, used_at, uses, .. } = &self.slots[*at];
+            (self.now - used_at.load(Relaxed)) / (worth * uses.load(Relaxed))
+        };
+        let at = candidates.into_iter().max_by_key(staleness).unwrap_or(0);
+        let slot = self.slots.swap_remove(at);
+        self.places.remove(&slot.key);
+        if let Some(moved) = self.slots.get(at).and_then(|moved| self.places.get_mut(&moved.key)) {
+            *moved = at;
+        }
+        self.bytes -= slot.bytes;
+        slot.value
+    }
+
+    /// A number below `count`, from Knuth's linear congruential generator.
+    fn pick(&mut self, count: usize) -> usize {
+        self.sequence = self.sequence.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        usize::try_from((u128::from(self.sequence) * count as u128) >> 64).unwrap_or(0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ops::Range;
+
+    use super::*;
+
+    const BYTES: u64 = 10_000;
+
+    /// Room for a thousand entries.
+    fn store() -> Store<u32, u32> {
+        Store::new(1_000 * BYTES)
+    }
+
+    /// Asks for each key, adds those that are missing, and returns the number of hits.
+    fn scan(store: &mut Store<u32, u32>, keys: Range<u32>, worth: u64) -> usize {
+        let is_hit = |key: &u32| {
+            let found = store.get(key).inspect(|value| assert_eq!(*value, key)).is_some();
+            store.insert(*key, *key, BYTES, worth);
+            assert!(store.bytes() <= store.bytes_max);
+            found
+        };
+        keys.filter(is_hit).count()
+    }
+
+    #[test]
+    fn a_scan_of_cheap_entries_leaves_valuable_ones() {
+        let mut store = store();
+        scan(&mut store, 0..100, 64);
+        scan(&mut store, 1_000..6_000, 1);
+        assert_eq!(scan(&mut store, 0..100, 64), 100);
+    }
+
+    #[test]
+    fn valuable_entries_go_when_nobody_needs_them() {
+        let mut store = store();
+        scan(&mut store, 0..1_000, 64);
+        let hits: Vec<_> = (0..30).map(|_| scan(&mut store, 1_000..1_500, 1)).collect();
+        assert!(hits[29] > 450, "{hits:?}");
+    }
+
+    #[test]
+    fn a_repeated_scan_that_does_not_fit_still_has_hits() {
+        let mut store = store();
+        let hits: Vec<_> = (0..10).map(|_| scan(&mut store, 0..2_000, 1)).collect();
+        assert!(hits[9] > 500, "{hits:?}");
+    }
+
+    #[test]
+    fn a_huge_entry_evicts_nothing() {
+        let mut store = store();
+        scan(&mut store, 0..1_000, 1);
+        assert!(store.insert(1_000, 0, 600 * BYTES, 64).is_empty());
+        assert_eq!(store.get(&1_000), None);
+    }
+}
