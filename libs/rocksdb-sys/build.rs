@@ -48,10 +48,6 @@ fn main() -> Result<(), Box<dyn Error>> {
     let out = PathBuf::from(variable("OUT_DIR")?);
     let units = units(&package)?;
     let mut build = compiler(&package, &out);
-    if variable("PROFILE")? == "debug" {
-        // Takes half of the time to compile. Clew spends little time in RocksDB.
-        build.opt_level_str("g");
-    }
     let folder = shared_folder(&out, &build, &units)?;
     std::fs::create_dir_all(&folder)?;
     if !folder.join(LIBRARY).exists() {
