@@ -345,6 +345,17 @@ impl<'a> Columns<'a> {
         self.parts.chunk(self.pages.page_of_row(row)?)
     }
 
+    /// Asks for the columns of rows that ascend, without reading a value.
+    pub fn require(&self, mut rows: &[u32]) {
+        while let Some(number) = rows.first().and_then(|row| self.pages.page_of_row(*row)) {
+            self.parts.chunk(number);
+            let page = &self.pages.entries()[number];
+            let end = page.first_row.saturating_add(page.rows);
+            let near = &rows[..rows.len().min(page.rows as usize)];
+            rows = &rows[near.partition_point(|row| *row < end).max(1)..];
+        }
+    }
+
     /// The row's span id.
     pub fn span_id(&self, row: u32) -> Option<[u8; 8]> {
         self.chunk(row)?.span_id(row)

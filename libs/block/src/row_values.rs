@@ -1,6 +1,7 @@
 //! The values that given rows have under a field, from an index: what a search shows of spans that
 //! it found without decoding them, and what metrics group and measure by.
 
+use std::cell::OnceCell;
 use std::ops::ControlFlow;
 
 use clew_traceql::plan::{Field, Intrinsic, Scope, Test};
@@ -86,6 +87,7 @@ fn of_key(
         return Ok(cut(source.key_rows(key.handle)?));
     }
     let mut unknown = cut(source.rare_text_rows(key.handle)?);
+    let wanted = within.map(Within::new);
     let mut take = |term: &TermRef<'_>| {
         let value = match decode(term.code, term.value) {
             Some(Decoded::Value(value)) if term.code & code::ARRAY == 0 => Some(value),
@@ -97,13 +99,10 @@ fn of_key(
             Some(value) => visit(value, rows),
             None => rows.for_each(|row| unknown.insert(row)),
         };
-        if within.is_some() {
-            let mut rows = RowSet::new();
-            source.add_rows(&term.place, &mut rows)?;
-            hand_on(ValueRows::Set(&cut(rows)));
-        } else {
-            source.visit_rows(&term.place, &mut hand_on)?;
-        }
+        source.visit_rows(&term.place, &mut |rows| match &wanted {
+            Some(wanted) => wanted.visit(rows, &mut hand_on),
+            None => hand_on(rows),
+        })?;
         Ok(ControlFlow::Continue(()))
     };
     match test.map(probe::plan) {
@@ -130,6 +129,32 @@ fn of_key(
         })?;
     }
     Ok(unknown)
+}
+
+/// Selects some rows from the lists of many terms.
+struct Within<'a> {
+    set: &'a RowSet,
+    /// The same as plain bits, which are quicker to test.
+    bits: OnceCell<Vec<u64>>,
+}
+
+impl Within<'_> {
+    const fn new(set: &RowSet) -> Within<'_> {
+        Within { set, bits: OnceCell::new() }
+    }
+
+    fn visit(&self, rows: ValueRows<'_>, visit: impl FnOnce(ValueRows<'_>)) {
+        if let ValueRows::Set(rows) = rows {
+            return visit(ValueRows::Set(&RowSet(&rows.0 & &self.set.0)));
+        }
+        let (bits, mut kept) = (self.bits.get_or_init(|| self.set.to_bits()), Vec::new());
+        rows.for_each(|row| {
+            if bits.get(row as usize / 64).is_some_and(|word| word >> (row % 64) & 1 == 1) {
+                kept.push(row);
+            }
+        });
+        visit(ValueRows::List(&kept));
+    }
 }
 
 fn not_a_value() -> BlockError {

@@ -83,6 +83,13 @@ impl RowSet {
         self.0.range(range)
     }
 
+    /// A bit for each row up to the last one, lowest first.
+    pub fn to_bits(&self) -> Vec<u64> {
+        let mut bits = vec![0; self.0.max().map_or(0, |last| last as usize / 64 + 1)];
+        self.iter().for_each(|row| bits[row as usize / 64] |= 1 << (row % 64));
+        bits
+    }
+
     /// The smallest row at or after `row`.
     pub fn first_at_or_after(&self, row: u32) -> Option<u32> {
         self.0.range(row..).next()

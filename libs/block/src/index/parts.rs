@@ -216,6 +216,10 @@ impl Parts {
         }
     }
 
+    pub(crate) fn has_absent(&self) -> bool {
+        !self.absent.lock().unwrap_or_else(PoisonError::into_inner).is_empty()
+    }
+
     /// The parts that were touched since the last call and were not there.
     pub(crate) fn take_absent(&self) -> BTreeSet<IndexPart> {
         std::mem::take(&mut self.absent.lock().unwrap_or_else(PoisonError::into_inner))

@@ -67,6 +67,11 @@ impl BlockSearch {
         self.parts.take_absent()
     }
 
+    /// Whether a needed part was not there. The work will be done again, so it may stop now.
+    pub fn lacks_parts(&self) -> bool {
+        self.parts.has_absent()
+    }
+
     /// Hands in a part.
     pub fn supply(&self, part: IndexPart, opened: OpenPart) {
         self.parts.supply(part, opened);

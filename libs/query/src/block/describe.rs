@@ -64,7 +64,7 @@ impl BlockSource {
             let (matches, ordinals) = (Arc::clone(matches), ordinals.to_vec());
             move |index: &BlockSearch| {
                 let described = describe(&block, index, &plan, &matches, ordinals.clone())?;
-                Ok(if described.unknown.is_empty() {
+                Ok(if described.unknown.is_empty() && !index.lacks_parts() {
                     Ok(described.into_entries(index))
                 } else {
                     Err(described)
@@ -165,6 +165,10 @@ fn shown_rows(
     plan: &SearchPlan,
     rows: &[u32],
 ) -> Result<(Vec<Option<Span>>, RowSet), BlockError> {
+    index.columns().require(rows);
+    if index.lacks_parts() {
+        return Ok((Vec::new(), RowSet::new()));
+    }
     let set = RowSet::from_ascending(rows);
     let mut unknown = RowSet::new();
     let values: Vec<Values> = plan

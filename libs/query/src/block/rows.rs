@@ -60,6 +60,14 @@ impl RowIndex for BlockSearch {
         Some(Box::new(BlockTrace { index: self, rows }))
     }
 
+    fn require(&self, rows: &[u32]) {
+        BlockSearch::columns(self).require(rows);
+    }
+
+    fn lacks_parts(&self) -> bool {
+        BlockSearch::lacks_parts(self)
+    }
+
     fn duration(&self, row: u32) -> Option<u64> {
         BlockSearch::columns(self).duration(row)
     }

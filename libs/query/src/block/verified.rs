@@ -182,6 +182,14 @@ impl RowIndex for VerifiedIndex<'_> {
         RowIndex::trace_rows(self.index, ordinal)
     }
 
+    fn require(&self, rows: &[u32]) {
+        BlockSearch::columns(self.index).require(rows);
+    }
+
+    fn lacks_parts(&self) -> bool {
+        BlockSearch::lacks_parts(self.index)
+    }
+
     fn duration(&self, row: u32) -> Option<u64> {
         RowIndex::duration(self.index, row)
     }

@@ -23,6 +23,9 @@ use crate::view::status_of;
 /// Looking at more would take longer than the counting itself.
 const LOOKED_AT: usize = 512;
 
+/// The columns of a source with at most this many rows are quickly read.
+const SMALL_ROWS_MAX: u32 = 16_384;
+
 /// What a span is an example of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Sort {
@@ -144,13 +147,40 @@ impl Example {
 
 /// Indices of the rows that examples are chosen from: some of all rows, and some of the failed
 /// ones.
-pub(super) fn sample(index: &impl RowIndex, rows: &[u32]) -> Vec<usize> {
+pub(super) fn sample(index: &impl RowIndex, plan: &MetricsPlan, rows: Rows<'_>) -> Vec<usize> {
+    if plan.exemplars() == 0 {
+        return Vec::new();
+    }
     // Rows are ordered by random IDs, so taking every nth one is a fair sample.
-    let mut places: Vec<usize> = (0..rows.len()).step_by((rows.len() / LOOKED_AT).max(1)).collect();
-    places.extend(failed(index, rows));
+    let count = rows.rows.len();
+    let any: Vec<usize> = (0..count).step_by((count / LOOKED_AT).max(1)).collect();
+    let mut samples = [any, failed(index, rows.rows)];
+    if !plan.reads_columns() && plan.measured().is_none() && index.row_count() > SMALL_ROWS_MAX {
+        samples = samples.map(|sample| shortlist(plan, rows, sample));
+    }
+    let mut places = samples.concat();
     places.sort_unstable();
     places.dedup();
     places
+}
+
+/// Reduces a sample to the first and the slowest trace of each part of the time range. The whole
+/// sample would need all columns of a block, which the count itself does not.
+fn shortlist(plan: &MetricsPlan, rows: Rows<'_>, sample: Vec<usize>) -> Vec<usize> {
+    let sampled: Vec<u32> = sample.iter().map(|at| rows.rows[*at]).collect();
+    let (mut parts, mut rest) = (BTreeMap::new(), &*sample);
+    let is_known = rows.columns.visit_services(&sampled, plan.grid(), &mut |trace, step, own| {
+        let places = rest.split_off(..own.len()).unwrap_or_default();
+        if step != Some(NO_STEP) {
+            let step = plan.grid().step_of(trace.start().max(plan.grid().after() + 1));
+            let ranked = (trace.duration(), places);
+            let (_, slowest) = parts.entry(part_of(plan, step)).or_insert((places, ranked));
+            *slowest = ranked.max(*slowest);
+        }
+    });
+    let chosen = parts.into_values().flat_map(|(first, (_, slowest))| [first, slowest]);
+    let chosen: Vec<usize> = chosen.flatten().copied().collect();
+    if is_known { chosen } else { sample }
 }
 
 /// Chooses examples from a sample of the rows. `steps` has an entry for each row, [`NO_STEP`] if it

@@ -174,6 +174,19 @@ impl MetricsPlan {
         self.compiled.by_service
     }
 
+    /// Whether the query reads columns of all spans that it selects.
+    pub(super) fn reads_columns(&self) -> bool {
+        let is_column = |each: &Measured| match &each.field {
+            FieldRef::Attribute { scope, .. } => matches!(scope, None | Some(Scope::Resource)),
+            FieldRef::Intrinsic { intrinsic, .. } => {
+                matches!(intrinsic, Intrinsic::Duration | Intrinsic::Kind | Intrinsic::Status)
+            }
+            FieldRef::Parent => false,
+        };
+        let mut fields = self.by().iter().chain(self.measured());
+        self.selected().is_some() || self.by_service().is_none() && fields.any(is_column)
+    }
+
     pub(crate) fn told(&self) -> &SplitSet {
         &self.told
     }

@@ -50,7 +50,10 @@ pub(crate) fn measure(
     let split = split.iter().filter(inside).map(|split| split.id).collect();
     let count = rows.len();
     let mut counts = Counts::none(plan);
-    if !rows.is_empty() {
+    if plan.reads_columns() {
+        index.require(&rows);
+    }
+    if !rows.is_empty() && !index.lacks_parts() {
         let columns = index.columns();
         let within = (!all).then(|| RowSet::from_ascending(&rows));
         let rows = Rows { columns: columns.as_ref(), rows: &rows, within: within.as_ref() };
@@ -86,7 +89,7 @@ fn count_rows(
         match by_service.count(plan.grid(), is_weighted, rows, &mut counts.tally) {
             Ok(None) => {}
             Ok(Some(rest)) => {
-                let sample = sample(index, rows.rows).into_iter().map(|at| rows.rows[at]);
+                let sample = sample(index, plan, rows).into_iter().map(|at| rows.rows[at]);
                 let sample: Vec<u32> = sample.collect();
                 let sample = Rows { rows: &sample, within: None, ..rows };
                 let rest = Rows { rows: &rest, within: None, ..rows };
@@ -105,7 +108,7 @@ fn count_rows(
     let Some(counting) = Counting::new(index, plan, rows)? else { return Ok(None) };
     undecided.extend_from_slice(&counting.undecided);
     if plan.exemplars() > 0 {
-        let places = sample(index, rows.rows);
+        let places = sample(index, plan, rows);
         let (sample, steps): (Vec<u32>, Vec<u32>) =
             places.iter().map(|at| (rows.rows[*at], counting.steps[*at])).unzip();
         let sample = Rows { rows: &sample, ..rows };

@@ -47,6 +47,15 @@ pub(crate) trait RowIndex {
 
     fn columns(&self) -> Box<dyn RowColumns + '_>;
 
+    /// Announces that the columns of these rows, which ascend, will be needed.
+    fn require(&self, _rows: &[u32]) {}
+
+    /// Whether a part of the index has to be read first. The result will be discarded, so all that
+    /// is worth doing is to [announce](RowIndex::require) what else is needed.
+    fn lacks_parts(&self) -> bool {
+        false
+    }
+
     /// Traces that must not be shown any more.
     fn hidden(&self) -> Vec<u32> {
         Vec::new()
@@ -101,16 +110,7 @@ pub(crate) struct FilterRows {
 
 impl FilterRows {
     pub(super) fn new(rows: RowSet, index: &impl RowIndex) -> FilterRows {
-        let mut bits = Vec::new();
-        if index.is_scattered() {
-            for row in rows.iter() {
-                let word = row as usize / 64;
-                if word >= bits.len() {
-                    bits.resize(word + 1, 0);
-                }
-                bits[word] |= 1u64 << (row % 64);
-            }
-        }
+        let bits = if index.is_scattered() { rows.to_bits() } else { Vec::new() };
         FilterRows { rows, bits }
     }
 

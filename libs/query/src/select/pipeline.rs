@@ -29,7 +29,7 @@ pub(super) fn select(
     let whole = whole_traces(index, selection, traces);
     let split = split_traces(index, selection)?;
     let filters = if selection.decisive && !whole.is_empty() { lookups.all()? } else { None };
-    let Some(filters) = filters else {
+    let Some(filters) = filters.filter(|_| !index.lacks_parts()) else {
         return Ok(Selected { whole, split, ..Selected::default() });
     };
     let mut decided = Decided::default();
@@ -42,6 +42,15 @@ pub(super) fn select(
         if decided.take(candidate, index, pipeline, &filters).is_err() {
             // The error occurs again when the traces are decoded, and is reported then.
             return Ok(Selected { whole, split, ..Selected::default() });
+        }
+        if index.lacks_parts() {
+            // Each pass gets at least four times as far as the one before.
+            let ahead = (whole.len() - candidates.len()).max(selection.limit).saturating_mul(3);
+            let traces = candidates.take(ahead).filter_map(|next| index.trace_rows(next.ordinal));
+            for trace in traces {
+                index.require(&[trace.row(0), trace.row(trace.count().saturating_sub(1))]);
+            }
+            return Ok(Selected::default());
         }
     }
     decided.rows.sort_unstable();

@@ -274,12 +274,7 @@ async fn keeps_index_beside_pages() -> bool {
 #[test]
 fn pages_do_not_drive_out_indexes() {
     run(async {
-        // Caches estimate how often parts are used, with hashes that differ each time.
-        let mut kept = 0;
-        for _ in 0..5 {
-            kept += u32::from(keeps_index_beside_pages().await);
-        }
-        assert!(kept >= 3, "kept {kept} times of 5");
+        assert!(keeps_index_beside_pages().await);
     });
 }
 
