@@ -1,19 +1,23 @@
-//! Keeps the rollups of spans whose time is over, by the hour and by the day.
+//! Keeps the rollups of expired spans, by the hour and by the day.
 
 use std::sync::Arc;
 
-use clew_block::{BlockMeta, Origin, write_rollup};
-use clew_catalog::{JobSpec, ObjectMeta, TenantTerms};
-use clew_model::Period;
-use clew_rollup::{Rollup, SERIES_MAX, Wanted};
+use bytes::Bytes;
+use clew_block::{BlockError, BlockMeta, Origin, write_rollup};
+use clew_catalog::{JobSpec, ObjectKey, ObjectMeta, TenantTerms};
+use clew_model::{Period, Trace};
+use clew_query::count_trace;
+use clew_rollup::{Counter, Rollup, SERIES_MAX, Wanted};
 
 use crate::CompactorError;
 use crate::merge::{Context, MadeBlock};
 use crate::output::Output;
 use crate::pages::{InputBlock, damaged};
 
-/// Minutes of an hour.
-const HOUR: u32 = 60;
+const HOURS: Wanted = Wanted { step: 60, ..Wanted::ALL };
+
+/// With more figures than this, they are added to the sum, which limits its series.
+const FIGURES_MAX: usize = 1 << 17;
 
 /// Puts one block with the sum of a tenant's rollups into `output`. Traces that lie in several of the inputs were put
 /// together when those were merged; what is still apart counts as it lies.
@@ -29,16 +33,10 @@ pub(crate) async fn keep_rollups(
         let Some(place) = input.block(&terms.tenant) else { continue };
         let opened = InputBlock::open(context.bucket, input.key, place.clone()).await?;
         lineage.push(input.key.to_string());
-        let Some(bytes) = opened.rollup(context.bucket).await? else { continue };
-        let add = move || {
-            let hours = Wanted { step: HOUR, ..Wanted::ALL };
-            sum.absorb(Rollup::decode(&bytes, &hours)?);
-            sum.bound(SERIES_MAX);
-            Ok(sum)
+        sum = match opened.rollup(context.bucket).await? {
+            Some(stored) => add_stored(context, sum, stored, input.key).await?,
+            None => add_spans(context, sum, opened).await?,
         };
-        let piece = async { context.deps.tasks.compute(add).await };
-        let added: Result<Rollup, clew_rollup::Damaged> = context.throttle.paced(piece).await?;
-        sum = added.map_err(|error| damaged(input.key, &error.to_string()))?;
         period = period.covering(Period { start: place.min_time.0, end: place.max_time.0 });
     }
     if sum.is_empty() {
@@ -54,4 +52,68 @@ pub(crate) async fn keep_rollups(
     let piece = async { context.deps.tasks.compute(write).await };
     let bytes = context.throttle.paced(piece).await??;
     output.put(terms, MadeBlock { bytes, ids: None }).await
+}
+
+async fn add_stored(
+    context: &Context<'_>,
+    mut sum: Rollup,
+    stored: Bytes,
+    object: ObjectKey,
+) -> Result<Rollup, CompactorError> {
+    let add = move || {
+        sum.absorb(Rollup::decode(&stored, &HOURS)?);
+        sum.bound(SERIES_MAX);
+        Ok::<_, clew_rollup::Damaged>(sum)
+    };
+    let added = context.throttle.paced(context.deps.tasks.compute(add)).await?;
+    added.map_err(|error| damaged(object, &error.to_string()))
+}
+
+/// Counts the spans of a block without a rollup: it is from an earlier release, or had too many figures.
+async fn add_spans(
+    context: &Context<'_>,
+    sum: Rollup,
+    mut input: InputBlock,
+) -> Result<Rollup, CompactorError> {
+    let counter = Counter::new(HOURS).replacing_ids(context.config.replace_ids);
+    let mut counting = Box::new(Counting { sum, counter, open: None });
+    let pages = input.block.pages().entries().len();
+    for number in 0..pages {
+        let (stored, block) = (input.page(context.bucket, number).await?, input.block.clone());
+        let count = move || {
+            let page = block.page(number, &stored.packed, &stored.columns)?;
+            counting.add(page.all_traces(block.records())?, number + 1 == pages)?;
+            Ok::<_, BlockError>(counting)
+        };
+        let counted = context.throttle.paced(context.deps.tasks.compute(count)).await?;
+        counting = counted.map_err(|error| damaged(input.object, &error.to_string()))?;
+    }
+    Ok(counting.sum)
+}
+
+struct Counting {
+    sum: Rollup,
+    counter: Counter,
+    /// The last trace so far, which may continue on the next page.
+    open: Option<Trace>,
+}
+
+impl Counting {
+    /// Adds the traces of a page.
+    fn add(&mut self, traces: Vec<Trace>, is_last: bool) -> Result<(), BlockError> {
+        let mut whole = Vec::new();
+        for trace in traces {
+            match &mut self.open {
+                Some(open) if open.id == trace.id => open.spans.extend(trace.spans),
+                open => whole.extend(open.replace(trace)),
+            }
+        }
+        whole.extend(self.open.take_if(|_| is_last));
+        whole.iter().try_for_each(|trace| count_trace(trace, &mut self.counter))?;
+        if is_last || self.counter.len() > FIGURES_MAX {
+            self.sum.absorb(self.counter.take());
+            self.sum.bound(SERIES_MAX);
+        }
+        Ok(())
+    }
 }
