@@ -19,7 +19,7 @@ use crate::own_server::Setup;
 use crate::report::Report;
 use crate::send::{Cast, Extent, Pace, Plan, run as send};
 use crate::target::{Answer, Manners, Seconds, Tempo};
-use crate::verify::{Depth, Truth, verify};
+use crate::verify::{Depth, Truth, verify, verify_rollups};
 use crate::workload::{DataSet, GENERATOR_VERSION, TRACE_SPANS_MEAN};
 
 /// Connections to the server.
@@ -130,7 +130,8 @@ pub async fn run(
     progress(Progress::Checking("computing the expected responses"));
     let truth = Truth::new(outcome.ledger, &deps.tasks).await?;
     let step = |what: &str| progress(Progress::Checking(what));
-    let verified = verify(&truth, &tempo, options.depth, step).await?;
+    let mut verified = verify(&truth, &tempo, options.depth, step).await?;
+    verify_rollups(&truth, &tempo, &mut verified.findings).await?;
     cluster.kill().await;
     Ok(Report { verified: Some(verified), ..report })
 }

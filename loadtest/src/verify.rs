@@ -14,7 +14,9 @@ use crate::check::{
     is_absent,
 };
 use crate::error::Error;
-use crate::expect::{Answers, Class, Known, SeriesClass, VALUE_TAGS, classes, known_series};
+use crate::expect::{
+    Answers, Class, Known, SeriesClass, TraceFacts, VALUE_TAGS, classes, known_series,
+};
 use crate::ledger::Ledger;
 use crate::target::{Seconds, Tempo};
 use crate::workload::{Dice, Wave, World};
@@ -205,6 +207,35 @@ pub async fn verify(
     progress("attribute names and values");
     tags(truth, tempo, &mut verified).await?;
     Ok(verified)
+}
+
+/// Compares the numbers of spans and errors in the rollups of the first tenant with the ledger. The
+/// server must be a Clew that has no other spans.
+///
+/// # Errors
+/// [`Error::NoAnswer`] when the server cannot be asked. Wrong answers are findings.
+pub async fn verify_rollups(
+    truth: &Truth,
+    tempo: &Tempo,
+    findings: &mut Findings,
+) -> Result<(), Error> {
+    let (first, end) = (truth.range.start / 60, truth.range.end.div_ceil(60));
+    let traces = truth.answers.traces.iter().filter(|trace| trace.tenant == 0);
+    for (labels, only_errors) in [("", false), (r#"{status_code="STATUS_CODE_ERROR"}"#, true)] {
+        let count = |of: &TraceFacts| f64::from(if only_errors { of.errors } else { of.spans });
+        let least: f64 = traces.clone().filter(|trace| trace.sure).map(count).sum();
+        let most: f64 = traces.clone().map(count).sum();
+        let minutes = end - first;
+        let query = format!("sum(increase(traces_spanmetrics_calls_total{labels}[{minutes}m]))");
+        let answer = tempo.promql(0, &query, end * 60).await?;
+        let body: serde_json::Value = serde_json::from_slice(&answer.body).unwrap_or_default();
+        let found = body["data"]["result"][0]["value"][1].as_str();
+        let found = found.and_then(|text| text.parse().ok()).map_or(0.0, f64::round);
+        let wrong = (!(least..=most).contains(&found))
+            .then(|| format!("counted {found}, expected {least} to {most}"));
+        findings.note("rollups", &describe(&answer.uri, &query), Vec::from_iter(wrong));
+    }
+    Ok(())
 }
 
 fn describe(uri: &str, query: &str) -> String {

@@ -106,6 +106,16 @@ impl Tempo {
         self.get(tenant, &path, "application/json").await
     }
 
+    /// A PromQL query at a time in seconds since the epoch.
+    ///
+    /// # Errors
+    /// [`Error::NoAnswer`].
+    pub async fn promql(&self, tenant: u64, query: &str, time: u64) -> Result<Answer, Error> {
+        let query = utf8_percent_encode(query, NON_ALPHANUMERIC);
+        let path = format!("/prometheus/api/v1/query?query={query}&time={time}");
+        self.get(tenant, &path, "application/json").await
+    }
+
     /// Why requests were slow or failed.
     ///
     /// # Errors
