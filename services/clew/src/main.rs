@@ -26,6 +26,24 @@ use crate::cli::{Cli, Command};
 /// Exit code for an invalid command line or setting (`EX_USAGE` in sysexits.h).
 const EXIT_USAGE: u8 = 64;
 
+/// Printed below the settings.
+const ACCESS_SETUPS: &str = "
+# Common set-ups of access control (docs/security.md has the details):
+#
+# Tokens for collectors and Grafana, created with `clew token new`:
+#   access: {file: /etc/clew/access.yaml}
+#
+# Single sign-on, behind Grafana or an OIDC proxy:
+#   access:
+#     file: /etc/clew/access.yaml
+#     jwt: {issuer: https://login.example.com, keys: https://login.example.com/jwks, audience: [traces], rights: [read]}
+#
+# Mutual TLS between everything:
+#   access: {file: /etc/clew/access.yaml}
+#   server: {tls: {cert_file: server.crt, key_file: server.key, client_ca_file: clients.crt}}
+#   rpc: {tls: {cert_file: node.crt, key_file: node.key, ca_file: nodes.crt}}
+";
+
 fn main() -> ExitCode {
     match Cli::parse().command {
         Command::Serve(options) => match options.load() {
@@ -34,7 +52,7 @@ fn main() -> ExitCode {
         },
         Command::Config(options) => {
             let text = options.settings().and_then(|c| c.to_yaml().map_err(|e| e.to_string()));
-            text.map_or_else(|error| usage(&error), |text| print(&text))
+            text.map_or_else(|error| usage(&error), |text| print(&(text + ACCESS_SETUPS)))
         }
         Command::Cluster(command) => printed(async |_| cluster::run(command).await),
         Command::Explain(explain) => printed(async |_| explain::run(explain).await),

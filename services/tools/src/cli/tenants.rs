@@ -101,7 +101,7 @@ pub(crate) struct Limits {
     /// Series in the result of a metrics query; cannot be higher than the general limit
     #[arg(long, value_name = "SERIES")]
     pub(crate) series_max: Option<u64>,
-    /// Percentage of the queries of a node that may run at the same time
+    /// Percentage of a node's concurrent queries, and of their memory, that the tenant may use
     #[arg(long, value_name = "PERCENT")]
     pub(crate) queries_percent: Option<u32>,
 }
