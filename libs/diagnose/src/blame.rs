@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use clew_rollup::{Figures, Service};
+use clew_rollup::{Durations, Figures, Service};
 
 use crate::growth::{Growth, Sample, float, growth};
 use crate::table::{ANY, Period, Place, Table};
@@ -86,17 +86,14 @@ fn pairs(
 ) -> BTreeMap<(u32, u32), (Times, Times)> {
     let mut pairs = BTreeMap::new();
     let mut rest: BTreeMap<(u32, u32), (Times, Times)> = BTreeMap::new();
-    let none = Figures::default();
     let keys: BTreeSet<_> = before.spent.keys().chain(now.spent.keys()).copied().collect();
     for (class, place) in keys {
         let times = |period: &Period| {
-            let figures = period.spent.get(&(class, place)).unwrap_or(&none);
-            let figures = if is_in_question(place) {
-                figures.clone()
-            } else {
-                let Figures { count, repeated, nanos, .. } = *figures;
-                Figures { count, repeated, nanos, ..Figures::default() }
-            };
+            let mut figures = period.spent.get(&(class, place)).cloned().unwrap_or_default();
+            if is_in_question(place) {
+                let parts: Vec<_> = period.histograms((class, place)).collect();
+                figures.durations = Durations::sum(&parts);
+            }
             Times { independent: figures.count - figures.repeated.min(figures.count), figures }
         };
         let times = (times(before), times(now));
@@ -117,14 +114,14 @@ fn pairs(
 }
 
 /// Compares every place that has enough data in both periods. There is no evidence at a place if
-/// the time in the service, or on the way to it, changed no more than by chance.
-pub(crate) fn grown(table: &Table, before: &Period, now: &Period) -> Vec<Grown> {
+/// the time in the service, or on the way to it, changed no more than by chance, unless `everywhere` is set.
+pub(crate) fn grown(table: &Table, before: &Period, now: &Period, everywhere: bool) -> Vec<Grown> {
     let (all_before, all_now) = (before.all_requests(), now.all_requests());
     let requests = float(all_now.count.max(1));
     let risen = now.poll.risen_since(&before.poll);
     let is_in_question = |place: u32| {
         let (service, caller, _) = table.ends[place as usize];
-        table.has_few_minutes
+        everywhere
             || risen.contains(&Subject::Time(service, caller))
             || risen.contains(&Subject::Slowest(service, caller))
     };

@@ -16,12 +16,18 @@ const OTHERS: (f64, f64) = (1.0, 0.5);
 /// short of CPU is also slow to accept and to make calls.
 const OWN_SHARE_MIN: f64 = 0.2;
 
+/// With more visits and calls, even a few minutes show where something has changed. Then the search
+/// for the beginning of a fault compares only these places.
+const TIMES_MAX: u64 = 100_000;
+
 /// The evidence that requests became slower for a reason.
 pub(crate) fn evidence(table: &Table, before: &Period, now: &Period) -> f64 {
     if before.minutes == 0 || now.minutes == 0 {
         return 0.0;
     }
-    let grown = grown(table, before, now);
+    let times = now.spent.values().chain(before.spent.values()).map(|figures| figures.count);
+    let everywhere = table.has_few_minutes && times.fold(0, u64::saturating_add) <= TIMES_MAX;
+    let grown = grown(table, before, now, everywhere);
     let slow = suspects(table, &grown).first().map_or(0.0, |suspect| suspect.evidence);
     more(table, before, now).first().map_or(slow, |more| slow.max(more.evidence))
 }
@@ -37,7 +43,7 @@ pub(crate) fn causes(
     if before.minutes == 0 || now.minutes == 0 {
         return (Vec::new(), 0.0);
     }
-    let grown = grown(table, before, now);
+    let grown = grown(table, before, now, table.has_few_minutes);
     let named = slow_services(table, &grown, needed);
     let mut causes: Vec<Cause> =
         named.iter().map(|suspect| slow_service(table, &grown, suspect)).collect();

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use clew_rollup::{Class, Figures, Minute, Rollup, Series, Service, Side, without_ids};
+use clew_rollup::{Class, Durations, Figures, Minute, Rollup, Series, Service, Side, without_ids};
 use rustc_hash::FxHashMap;
 
 use crate::votes::{Poll, vote};
@@ -32,6 +32,8 @@ impl Place {
     }
 }
 
+type Histograms = FxHashMap<(u32, u32), Durations>;
+
 /// The figures of some minutes.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Period {
@@ -40,9 +42,11 @@ pub(crate) struct Period {
     /// Requests by class. If the question is about one service, these are the calls of that
     /// service.
     pub(crate) requests: BTreeMap<u32, Figures>,
-    /// By class and place.
+    /// By class and place, without histograms.
     pub(crate) spent: BTreeMap<(u32, u32), Figures>,
-    /// Whole calls, by client and server.
+    /// Their histograms, for each minute. Only those of suspicious places are ever added up.
+    histograms: Vec<Arc<Histograms>>,
+    /// Whole calls, by client and server, without histograms.
     pub(crate) calls: BTreeMap<(u32, u32), Figures>,
     /// Distinguishes changes from chance.
     pub(crate) poll: Poll,
@@ -55,13 +59,26 @@ impl Period {
         for (class, figures) in &other.requests {
             add(self.requests.entry(*class).or_default(), figures);
         }
+        // Most places are known, and both maps have the same order.
+        let (mut known, mut new) = (self.spent.iter_mut().peekable(), Vec::new());
         for (at, figures) in &other.spent {
-            add(self.spent.entry(*at).or_default(), figures);
+            while known.next_if(|(known, _)| *known < at).is_some() {}
+            match known.next_if(|(known, _)| *known == at) {
+                Some((_, sum)) => sum.absorb_totals(figures),
+                None => new.push((*at, figures.clone())),
+            }
         }
+        self.spent.extend(new);
         for (between, figures) in &other.calls {
             add(self.calls.entry(*between).or_default(), figures);
         }
+        self.histograms.extend_from_slice(&other.histograms);
         self.poll.absorb(&other.poll);
+    }
+
+    /// The histograms of a class and place, for the minutes that have one.
+    pub(crate) fn histograms(&self, at: (u32, u32)) -> impl Iterator<Item = &Durations> {
+        self.histograms.iter().filter_map(move |minute| minute.get(&at))
     }
 
     pub(crate) fn sum<'a>(periods: impl IntoIterator<Item = &'a Period>) -> Period {
@@ -114,18 +131,27 @@ impl Table {
         let mut minutes = Vec::new();
         for (minute, cells) in rollup.indexed() {
             let mut period = Period { minutes: 1, ..Period::default() };
+            let mut histograms = Histograms::default();
             for (at, figures) in cells {
                 for slot in &slots[at] {
-                    let known = match *slot {
-                        Slot::Request(class) => period.requests.entry(class).or_default(),
-                        Slot::Spent(class, place) => {
-                            period.spent.entry((class, place)).or_default()
+                    match *slot {
+                        Slot::Request(class) => {
+                            period.requests.entry(class).or_default().absorb(figures)
                         }
-                        Slot::Call(from, to) => period.calls.entry((from, to)).or_default(),
-                    };
-                    known.absorb(figures);
+                        Slot::Spent(class, place) => {
+                            period.spent.entry((class, place)).or_default().absorb_totals(figures);
+                            histograms
+                                .entry((class, place))
+                                .or_default()
+                                .absorb(&figures.durations);
+                        }
+                        Slot::Call(from, to) => {
+                            period.calls.entry((from, to)).or_default().absorb_totals(figures)
+                        }
+                    }
                 }
             }
+            period.histograms.push(Arc::new(histograms));
             if !period.requests.is_empty() || !period.spent.is_empty() {
                 minutes.push((minute, period));
             }

@@ -42,9 +42,10 @@ pub(crate) struct More {
 /// Whatever there is more of, with the strongest evidence first.
 pub(crate) fn more(table: &Table, before: &Period, now: &Period) -> Vec<More> {
     let request_ms = mean_ms(&before.all_requests());
-    let mut found = more_calls(table, before, now);
-    found.extend(more_of_a_class(before, now));
     let risen = now.poll.risen_since(&before.poll);
+    let has_more_calls = risen.iter().any(|subject| matches!(subject, Subject::Calls(..)));
+    let mut found = if has_more_calls { more_calls(table, before, now) } else { Vec::new() };
+    found.extend(more_of_a_class(before, now));
     let has_risen = |what: What| match what {
         What::Class(class) => risen.contains(&Subject::Class(class)),
         What::Calls(place) => match table.ends[place as usize] {

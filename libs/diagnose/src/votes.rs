@@ -287,12 +287,15 @@ impl Ranks {
 /// Computes the votes of every minute. `ends` has the service and the caller of each place, and
 /// whether it is a visit.
 pub(crate) fn vote(ends: &[(u32, Option<u32>, bool)], minutes: &mut [(Minute, Period)]) {
-    let mut all: BTreeMap<u32, Durations> = BTreeMap::new();
-    for ((_, place), figures) in minutes.iter().flat_map(|(_, period)| &period.spent) {
-        all.entry(*place).or_default().absorb(&figures.durations);
+    let mut all: BTreeMap<u32, Vec<&Durations>> = BTreeMap::new();
+    for (_, period) in minutes.iter() {
+        period
+            .spent
+            .keys()
+            .for_each(|at| all.entry(at.1).or_default().extend(period.histograms(*at)));
     }
     let ranks: BTreeMap<u32, Ranks> =
-        all.iter().map(|(place, durations)| (*place, Ranks::of(durations))).collect();
+        all.iter().map(|(place, parts)| (*place, Ranks::of(&Durations::sum(parts)))).collect();
     for (_, period) in minutes {
         period.poll = poll(ends, &ranks, period);
     }
@@ -307,15 +310,16 @@ fn poll(ends: &[(u32, Option<u32>, bool)], ranks: &BTreeMap<u32, Ranks>, period:
         add(Subject::Class(*class), float(*count));
         add(Subject::Failures, float(*errors));
     }
-    for ((_, place), figures) in &period.spent {
+    for (at @ (_, place), figures) in &period.spent {
         let Some((service, caller, is_visit)) = ends.get(*place as usize).copied() else {
             continue;
         };
         let Some(ranks) = ranks.get(place) else { continue };
         *counts.entry(Voters::Times(service, caller)).or_default() += figures.count;
-        let (sum, slowest) = ranks.sums(&figures.durations);
-        add(Subject::Time(service, caller), sum);
-        add(Subject::Slowest(service, caller), slowest);
+        for (sum, slowest) in period.histograms(*at).map(|durations| ranks.sums(durations)) {
+            add(Subject::Time(service, caller), sum);
+            add(Subject::Slowest(service, caller), slowest);
+        }
         if figures.errors > 0 {
             add(Subject::FailuresAt(*place), float(figures.errors));
         }

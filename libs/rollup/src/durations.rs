@@ -107,6 +107,21 @@ impl Durations {
         self.buckets = sum;
     }
 
+    /// The sum of many histograms, added in pairs so that no bucket is copied often.
+    pub fn sum(parts: &[&Durations]) -> Durations {
+        let (first, second) = parts.split_at(parts.len().div_ceil(2));
+        let mut sum = match first {
+            [] => return Durations::default(),
+            [only] => Durations::clone(only),
+            _ => Durations::sum(first),
+        };
+        match second {
+            [only] => sum.absorb(only),
+            _ => sum.absorb(&Durations::sum(second)),
+        }
+        sum
+    }
+
     /// Subtracts another histogram that is part of this one.
     pub(crate) fn subtract(&mut self, other: &Durations) {
         for (bucket, count) in &other.buckets {
