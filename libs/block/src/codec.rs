@@ -67,11 +67,19 @@ impl<'a> ByteReader<'a> {
     #[inline]
     pub(crate) fn varint(&mut self) -> Result<u64, BlockError> {
         match self.rest {
-            [byte @ ..0x80, rest @ ..] => {
-                self.rest = rest;
-                Ok(u64::from(*byte))
+            // One or two bytes, without a branch between them, which would be unpredictable.
+            [first, second, ..] if first & second & 0x80 == 0 => {
+                let more = first >> 7;
+                self.rest = &self.rest[1 + usize::from(more)..];
+                Ok(u64::from(first & 0x7f) | u64::from(second & more.wrapping_neg()) << 7)
             }
-            _ => self.long_varint(),
+            _ => {
+                // A copy lets the reader stay in registers.
+                let mut copy = *self;
+                let number = copy.long_varint();
+                self.rest = copy.rest;
+                number
+            }
         }
     }
 

@@ -18,6 +18,7 @@ use crate::error::BlockError;
 use crate::index::Parts;
 use crate::packed::{Column, put_column};
 use crate::page::{PageDirectory, PageEntry};
+use crate::rows::count_below;
 
 const SECTION: &str = "columns";
 const ID_BYTES: usize = 8;
@@ -351,8 +352,7 @@ impl<'a> Columns<'a> {
             self.parts.chunk(number);
             let page = &self.pages.entries()[number];
             let end = page.first_row.saturating_add(page.rows);
-            let near = &rows[..rows.len().min(page.rows as usize)];
-            rows = &rows[near.partition_point(|row| *row < end).max(1)..];
+            rows = &rows[count_below(rows, end).max(1)..];
         }
     }
 
@@ -423,7 +423,7 @@ impl<'a> Columns<'a> {
             let number = self.pages.page_of_row(*first).unwrap_or(0);
             let page = self.pages.entries().get(number);
             let end = page.map_or(u32::MAX, |page| page.first_row.saturating_add(page.rows));
-            let (here, rest) = rows.split_at(rows.partition_point(|row| *row < end).max(1));
+            let (here, rest) = rows.split_at(count_below(rows, end).max(1));
             rows = rest;
             let Some(chunk) = self.parts.chunk(number) else {
                 // Whoever asks does so again with the chunk, and never sees these.

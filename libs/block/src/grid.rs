@@ -16,8 +16,8 @@ pub const NO_STEP: u32 = u32::MAX;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Found {
     after: u64,
-    until: u64,
-    at: u32,
+    pub(crate) until: u64,
+    pub(crate) at: u32,
 }
 
 impl Grid {
@@ -75,7 +75,7 @@ impl Grid {
     }
 
     #[cold]
-    fn found(&self, time: u64) -> Found {
+    pub(crate) fn found(&self, time: u64) -> Found {
         match self.step_of(time) {
             NO_STEP if time <= self.after => Found { after: 0, until: self.after, at: NO_STEP },
             NO_STEP => Found { after: self.until(), until: u64::MAX, at: NO_STEP },

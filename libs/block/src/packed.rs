@@ -161,14 +161,7 @@ impl Column {
                 return;
             };
             let values = &mut values[..BLOCK.min(self.len() - block * BLOCK)];
-            unpack_bits(bits, width, values);
-            match unit {
-                1 => values.iter_mut().for_each(|value| *value = low.wrapping_add(*value)),
-                unit => {
-                    let whole = |value: u64| low.wrapping_add(value.wrapping_mul(unit));
-                    values.iter_mut().for_each(|value| *value = whole(*value));
-                }
-            }
+            unpack_bits(bits, width, values, |value| low.wrapping_add(value.wrapping_mul(unit)));
             visit(values);
         }
     }
@@ -202,25 +195,32 @@ impl Numbers {
     }
 }
 
-/// Fills `values` with numbers of `width` bits each.
-fn unpack_bits(bits: &[u8], width: usize, values: &mut [u64]) {
+/// Fills `values` with numbers of `width` bits each, converted by `whole`.
+#[inline]
+fn unpack_bits(bits: &[u8], width: usize, values: &mut [u64], whole: impl Fn(u64) -> u64) {
     /// Room for a block of the widest numbers. With a power of two, a mask replaces bounds checks.
     const ROOM: usize = BLOCK * 8;
     if width == 0 {
-        values.fill(0);
+        values.fill(whole(0));
     } else if width <= 57 {
-        let mut near = [0; ROOM + 8];
-        let length = (values.len() * width).div_ceil(8).min(bits.len());
-        near[..length].copy_from_slice(&bits[..length]);
+        let mut padded;
+        let near = match bits.first_chunk() {
+            Some(near) => near,
+            None => {
+                padded = [0; ROOM + 8];
+                padded[..bits.len()].copy_from_slice(bits);
+                &padded
+            }
+        };
         let (mask, mut at) = ((1 << width) - 1, 0usize);
         for value in values {
             let word = near[at / 8 % ROOM..].first_chunk().unwrap_or(&[0; 8]);
-            *value = u64::from_le_bytes(*word) >> (at % 8) & mask;
+            *value = whole(u64::from_le_bytes(*word) >> (at % 8) & mask);
             at = at.wrapping_add(width);
         }
     } else {
         for (at, value) in values.iter_mut().enumerate() {
-            *value = bits_at(bits, at * width, width);
+            *value = whole(bits_at(bits, at * width, width));
         }
     }
 }
@@ -239,6 +239,7 @@ fn bits_at(bytes: &[u8], at: usize, width: usize) -> u64 {
 }
 
 /// The same for any width, and near the end.
+#[cold]
 fn wide_bits_at(bytes: &[u8], at: usize, width: usize) -> u64 {
     let rest = bytes.get(at / 8..).unwrap_or_default();
     let near = &rest[..rest.len().min(9)];

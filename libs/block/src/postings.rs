@@ -343,15 +343,15 @@ fn read_postings(bytes: &[u8], count: u32, rows: u32) -> Result<PostingList, Blo
     if count as usize > bytes.len() {
         return Err(corrupt("a list is too short"));
     }
-    let mut list = Vec::with_capacity(count as usize);
-    let mut row = 0u32;
-    for at in 0..count {
-        let distance = reader.varint_u32()?;
-        row = row
-            .checked_add(distance)
-            .filter(|row| *row < rows && (at == 0 || distance > 0))
+    let mut list = vec![0; count as usize];
+    let (mut row, mut least) = (0u32, 0);
+    for place in &mut list {
+        let next = u64::from(row).saturating_add(reader.varint()?);
+        row = u32::try_from(next)
+            .ok()
+            .filter(|row| (least..rows).contains(row))
             .ok_or_else(|| corrupt("a list does not ascend, or is longer than the block"))?;
-        list.push(row);
+        (*place, least) = (row, row + 1);
     }
     reader.finish()?;
     Ok(PostingList::Sparse(list))

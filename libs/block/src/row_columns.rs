@@ -149,22 +149,37 @@ fn step_of_all(trace: TraceEntry<'_>, grid: &Grid) -> Option<u32> {
     }
 }
 
+/// Appends the steps of rows of one trace. These are sorted by start, so few starts have to be read.
+fn put_steps(steps: &mut Vec<u32>, mut rows: &[u32], grid: &Grid, start: impl Fn(u32) -> u64) {
+    while let [first, later @ ..] = rows {
+        let Found { until, at, .. } = grid.found(start(*first));
+        let is_along = |row: &u32| start(*row) <= until;
+        let along = match later.last().is_none_or(is_along) {
+            true => later.len(),
+            false => later.partition_point(is_along),
+        };
+        steps.resize(steps.len() + 1 + along, at);
+        rows = &later[along..];
+    }
+}
+
 impl RowColumns for &BlockSearch {
     fn row_count(&self) -> u32 {
         BlockSearch::row_count(self)
     }
 
     fn steps(&self, rows: &[u32], grid: &Grid) -> Vec<u32> {
-        let (mut steps, mut last) = (Vec::with_capacity(rows.len()), Found::default());
-        let columns = self.columns();
+        let (mut steps, columns) = (Vec::with_capacity(rows.len()), self.columns());
         BlockSearch::traces(self).for_each_run(rows, |_, trace, rows| {
-            if let Some(step) = step_of_all(trace, grid) {
-                steps.resize(steps.len() + rows.len(), step);
-                return;
+            match step_of_all(trace, grid) {
+                Some(step) => steps.resize(steps.len() + rows.len(), step),
+                None => {
+                    let offset = |row| columns.start_in_trace(row).unwrap_or(0);
+                    put_steps(&mut steps, rows, grid, |row| {
+                        trace.start().saturating_add(offset(row))
+                    });
+                }
             }
-            columns.for_each_start(rows, |start| {
-                steps.push(grid.step_near(trace.start().saturating_add(start), &mut last));
-            });
         });
         // Without its trace table at hand an index knows none of the starts.
         steps.resize(rows.len(), NO_STEP);

@@ -162,7 +162,8 @@ fn not_a_value() -> BlockError {
 }
 
 /// Takes a value with all rows that have it; `None` for values that the index does not hold as a whole.
-pub type EachValue<'a> = dyn FnMut(Option<&Static>, ValueRows<'_>) + 'a;
+/// Returns a number of rows: further values that have no more may come together, as `None`.
+pub type EachValue<'a> = dyn FnMut(Option<&Static>, ValueRows<'_>) -> u64 + 'a;
 
 /// Visits every value that spans have under an attribute, each element of an array by itself. Every value
 /// comes once. Whether rows may have come with several.
@@ -177,8 +178,13 @@ pub(crate) fn every(
     if !rare.is_empty() {
         visit(None, ValueRows::Set(&rare));
     }
+    let (mut few, mut unnamed) = (0, Vec::new());
     source.visit_terms(key.handle, None, &mut |term| {
         several |= term.code & code::ARRAY != 0;
+        if source.count_rows(&term.place) <= few {
+            source.visit_rows(&term.place, &mut |rows| rows.for_each(|row| unnamed.push(row)))?;
+            return Ok(ControlFlow::Continue(()));
+        }
         let value = match decode(term.code, term.value) {
             Some(Decoded::Value(value)) => Some(value),
             Some(Decoded::Long | Decoded::Incomparable) => None,
@@ -186,7 +192,7 @@ pub(crate) fn every(
         };
         source.visit_rows(&term.place, &mut |rows| {
             if !rows.is_empty() {
-                visit(value.as_ref(), rows);
+                few = visit(value.as_ref(), rows);
             }
         })?;
         Ok(ControlFlow::Continue(()))
@@ -196,16 +202,19 @@ pub(crate) fn every(
         source.visit_rare_numbers(key.handle, type_code, &mut |row, value| {
             rare.push((value, row));
         })?;
-        rare.sort_unstable();
+        rare.sort_unstable_by_key(|(value, _)| *value);
         let (values, rows): (Vec<u64>, Vec<u32>) = rare.into_iter().unzip();
         let mut rest = &*rows;
         for same in values.chunk_by(|a, b| a == b) {
             let (of_value, behind) = rest.split_at(same.len());
             rest = behind;
-            if let Some(Decoded::Value(value)) = decode(type_code, &same[0].to_be_bytes()) {
-                visit(Some(&value), ValueRows::List(of_value));
+            if of_value.len() as u64 <= few {
+                unnamed.extend_from_slice(of_value);
+            } else if let Some(Decoded::Value(value)) = decode(type_code, &same[0].to_be_bytes()) {
+                few = visit(Some(&value), ValueRows::List(of_value));
             }
         }
     }
+    visit(None, ValueRows::List(&unnamed));
     Ok(several)
 }

@@ -110,6 +110,17 @@ impl FromIterator<u32> for RowSet {
     }
 }
 
+/// How many of the rows, which ascend strictly, are below `end`. Quick if there are no gaps.
+#[inline]
+pub(crate) fn count_below(rows: &[u32], end: u32) -> usize {
+    let most = rows.first().map_or(0, |first| end.saturating_sub(*first));
+    let near = &rows[..rows.len().min(most as usize)];
+    match near.last() {
+        Some(last) if *last >= end => near.partition_point(|row| *row < end),
+        _ => near.len(),
+    }
+}
+
 /// The rows that have a value.
 #[derive(Debug, Clone, Copy)]
 pub enum ValueRows<'a> {
@@ -132,11 +143,22 @@ impl ValueRows<'_> {
     }
 
     /// Calls `visit` with each of them.
-    pub fn for_each(&self, visit: impl FnMut(u32)) {
+    #[inline]
+    pub fn for_each(&self, mut visit: impl FnMut(u32)) {
+        self.for_each_batch(&mut |rows| rows.iter().copied().for_each(&mut visit));
+    }
+
+    /// Calls `visit` with all of them, some at a time.
+    pub fn for_each_batch(&self, visit: &mut dyn FnMut(&[u32])) {
         match self {
-            ValueRows::Set(rows) => rows.iter().for_each(visit),
-            ValueRows::List(rows) => rows.iter().copied().for_each(visit),
-            ValueRows::One(row) => std::iter::once(*row).for_each(visit),
+            ValueRows::Set(rows) => {
+                let (mut rows, mut batch) = (rows.0.iter(), [0; 1024]);
+                while let some @ [_, ..] = rows.next_many(&mut batch) {
+                    visit(some);
+                }
+            }
+            ValueRows::List(rows) => visit(rows),
+            ValueRows::One(row) => visit(&[*row]),
         }
     }
 }

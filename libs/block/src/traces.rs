@@ -19,6 +19,7 @@ pub(crate) use self::write::{NewTrace, TracesWriter};
 use crate::codec::{ByteReader, narrow};
 use crate::error::BlockError;
 use crate::packed::Numbers;
+use crate::rows::count_below;
 
 const SECTION: &str = "trace table";
 const FLAG_SPLIT: u64 = 1;
@@ -45,13 +46,33 @@ pub struct TraceEntry<'a> {
 }
 
 /// The spans that a service has in a trace.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy)]
 pub struct ServiceSpans<'a> {
-    pub name: &'a Arc<str>,
+    table: &'a TraceTable,
+    at: usize,
+}
+
+impl<'a> ServiceSpans<'a> {
     /// A small number that identifies the name within the block.
-    pub number: usize,
-    pub spans: u32,
-    pub errors: u32,
+    #[inline]
+    pub fn number(self) -> usize {
+        index(self.table.services[0].get(self.at))
+    }
+
+    #[inline]
+    pub fn name(self) -> &'a Arc<str> {
+        &self.table.texts[self.number()]
+    }
+
+    #[inline]
+    pub fn spans(self) -> u32 {
+        small(self.table.services[1].get(self.at))
+    }
+
+    #[inline]
+    pub fn errors(self) -> u32 {
+        small(self.table.services[2].get(self.at))
+    }
 }
 
 impl<'a> TraceEntry<'a> {
@@ -104,14 +125,9 @@ impl<'a> TraceEntry<'a> {
     /// In the order of their names.
     #[inline]
     pub fn services(self) -> impl Iterator<Item = ServiceSpans<'a>> {
-        let TraceTable { texts, service_ends: ends, services: [names, spans, errors], .. } =
-            self.table;
+        let (table, ends) = (self.table, &self.table.service_ends);
         let first = self.at.checked_sub(1).map_or(0, |before| ends.get(before));
-        (index(first)..index(ends.get(self.at))).map(|at| {
-            let number = index(names.get(at));
-            let (spans, errors) = (small(spans.get(at)), small(errors.get(at)));
-            ServiceSpans { name: &texts[number], number, spans, errors }
-        })
+        (index(first)..index(ends.get(self.at))).map(|at| ServiceSpans { table, at })
     }
 
     /// Whether spans of the trace may be stored elsewhere.
@@ -127,10 +143,10 @@ impl<'a> TraceEntry<'a> {
     /// The facts as the model states them.
     pub fn summary(self) -> TraceSummary {
         let (root_service, root_name) = self.root().unzip();
-        let stats = |ServiceSpans { name, spans, errors, .. }| ServiceStats {
-            name: Arc::clone(name),
-            spans,
-            errors,
+        let stats = |of: ServiceSpans<'_>| ServiceStats {
+            name: Arc::clone(of.name()),
+            spans: of.spans(),
+            errors: of.errors(),
         };
         TraceSummary {
             id: self.id(),
@@ -229,6 +245,21 @@ impl TraceTable {
         self.ids.binary_search_by_key(&order(id), order).ok().map(narrow)
     }
 
+    /// Those of the IDs, which ascend, that are in the table.
+    pub fn among(&self, ids: &[TraceId]) -> Vec<TraceId> {
+        let (few, mut many) =
+            if ids.len() < self.ids.len() { (ids, &*self.ids) } else { (&*self.ids, ids) };
+        let is_in_both = |id: &TraceId| {
+            let (is_before, mut reach) = (|other: &TraceId| order(other) < order(id), 8);
+            while many.get(reach).is_some_and(is_before) {
+                reach *= 2;
+            }
+            many = &many[many[..reach.min(many.len())].partition_point(is_before)..];
+            many.first() == Some(id)
+        };
+        few.iter().copied().filter(is_in_both).collect()
+    }
+
     /// A trace by its ordinal.
     #[inline]
     pub fn get(&self, ordinal: u32) -> Option<TraceEntry<'_>> {
@@ -301,10 +332,7 @@ impl TraceTable {
         while let Some(row) = rows.first() {
             at = self.trace_from(at, *row);
             let Some(end) = self.row_ends.get(at) else { return };
-            let near = &rows[..rows.len().min((*end - *row) as usize)];
-            let is_whole = near.last().is_some_and(|last| last < end);
-            let length = if is_whole { near.len() } else { near.partition_point(|row| row < end) };
-            let (run, rest) = rows.split_at(length);
+            let (run, rest) = rows.split_at(count_below(rows, *end));
             visit(narrow(at), TraceEntry { table: self, at }, run);
             (rows, at) = (rest, at + 1);
         }

@@ -12,6 +12,7 @@ mod reads;
 mod rollup;
 mod rows;
 mod source;
+mod told;
 mod verified;
 
 use std::collections::BTreeSet;
@@ -111,8 +112,9 @@ impl SpanSource for BlockSource {
         let index = self.lend_index().await?;
         let verified = self.verify_texts(&index, plan.selection()).await?;
         let (plan, deleted) = (plan.clone(), Arc::clone(&self.block.deleted));
+        let tell = self.teller(&plan);
         let measured = move |index: &BlockSearch| {
-            measure(&VerifiedIndex::new(index, &verified, &deleted), &plan)
+            measure(&VerifiedIndex::new(index, &verified, &deleted), &plan, tell(index))
         };
         self.look_up(&index, measured).await?
     }

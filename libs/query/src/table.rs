@@ -15,7 +15,7 @@ use clew_traceql::value::Static;
 use parking_lot::RwLock;
 
 use crate::QueryError;
-use crate::metrics::{MetricsPlan, OfSource, measure};
+use crate::metrics::{MetricsPlan, OfSource, Told, measure};
 use crate::plan::SearchPlan;
 use crate::rollup::{OfIndex, RollupPlan, roll_up};
 use crate::search::judge_all;
@@ -308,7 +308,11 @@ impl SpanSource for TableSource {
 
     async fn measure(&self, plan: &MetricsPlan) -> Result<OfSource, QueryError> {
         let plan = plan.clone();
-        self.compute(move |table, rows_max| measure(&Cut { table, rows_max }, &plan)).await?
+        self.compute(move |table, rows_max| {
+            let cut = Cut { table, rows_max };
+            measure(&cut, &plan, Told::of(&cut, plan.told().ids()))
+        })
+        .await?
     }
 
     async fn roll_up(&self, plan: &RollupPlan) -> Result<OfIndex, QueryError> {

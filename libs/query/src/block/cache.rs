@@ -13,6 +13,7 @@ use parking_lot::{Mutex, RwLock};
 
 use self::store::Store;
 use crate::QueryError;
+use crate::metrics::Told;
 
 /// Approximate overhead of an entry.
 const ENTRY_BYTES: usize = 256;
@@ -27,6 +28,8 @@ pub(super) enum Part {
     /// A page by its number.
     Page(u32),
     Rollup,
+    /// The span IDs of some traces, by a hash of their IDs.
+    Told(u64),
 }
 
 impl Part {
@@ -36,7 +39,7 @@ impl Part {
         match self {
             Part::Index(IndexPart::Columns(_) | IndexPart::Numbers) => 1,
             Part::Page(_) | Part::Rollup | Part::Index(IndexPart::Postings(_)) => 8,
-            Part::Search | Part::Traces | Part::Index(_) => 64,
+            Part::Search | Part::Traces | Part::Told(_) | Part::Index(_) => 64,
             Part::Block => 256,
         }
     }
@@ -60,6 +63,7 @@ pub(super) enum Cached {
     Page(Arc<Page>),
     /// Decompressed, but not parsed.
     Rollup(Bytes),
+    Told(Told),
 }
 
 /// An entry with its size, which is fixed once it is created.

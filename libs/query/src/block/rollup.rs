@@ -69,8 +69,8 @@ impl BlockSource {
         }
         let mut told = Told::default();
         if plan.told().ids().iter().any(is_here) {
-            let (index, plan) = (self.lend_index().await?, plan.clone());
-            told = self.look_up(&index, move |index| Ok(Told::of(index, &plan))).await?;
+            let (index, tell) = (self.lend_index().await?, self.teller(plan));
+            told = self.look_up(&index, move |index| Ok(tell(index))).await?;
         }
         let plan = plan.clone();
         let measured = self.compute(move || Ok(measure_rollup(&rollup, &plan, told))).await?;

@@ -104,7 +104,7 @@ impl BlockSource {
         self.reader.tasks.compute(work).await?.map_err(QueryError::block(&self.info.name))
     }
 
-    fn key(&self, part: Part) -> Key {
+    pub(super) fn key(&self, part: Part) -> Key {
         Key { object: Arc::clone(&self.block.object), offset: self.block.place.offset, part }
     }
 

@@ -1,18 +1,19 @@
 //! The buckets of `histogram_over_time`: powers of two, each named by its upper bound, as in Tempo.
 
-/// The smallest power of two that is not less than the value, or 0 if the value is not positive.
+/// A double has this many exponents.
+pub(super) const EXPONENTS: usize = 1 << 11;
+const FRACTION_BITS: u32 = 52;
+
+/// The exponent bits of a value's bucket, which identify it.
 #[inline]
+pub(super) fn exponent_of(value: f64) -> u32 {
+    let positive = if value > 0.0 { value } else { 0.0 };
+    (positive.to_bits().wrapping_add((1 << FRACTION_BITS) - 1) >> FRACTION_BITS) as u32
+}
+
+/// The smallest power of two that is not less than the value, or 0 if the value is not positive.
 pub(super) fn bucket_of(value: f64) -> f64 {
-    if value <= 0.0 {
-        return 0.0;
-    }
-    let bits = value.to_bits();
-    const FRACTION: u64 = (1 << 52) - 1;
-    if bits & FRACTION == 0 {
-        return value;
-    }
-    let above = f64::from_bits((bits & !FRACTION) + (1 << 52));
-    if above.is_finite() { above } else { f64::MAX }
+    f64::from_bits(u64::from(exponent_of(value)) << FRACTION_BITS).min(f64::MAX)
 }
 
 #[cfg(test)]

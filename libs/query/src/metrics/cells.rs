@@ -7,8 +7,9 @@ use clew_block::NO_STEP;
 /// The steps from the first to the last one that counts.
 pub(super) fn extent(steps: &[u32]) -> Option<Range<u32>> {
     // `NO_STEP` is the highest number, and the lowest after adding one.
-    let first = steps.iter().copied().min()?;
-    let end = steps.iter().map(|step| step.wrapping_add(1)).max()?;
+    let widen =
+        |(first, end): (u32, u32), step: &u32| (first.min(*step), end.max(step.wrapping_add(1)));
+    let (first, end) = steps.iter().fold((NO_STEP, 0), widen);
     (first < end).then_some(first..end)
 }
 
@@ -39,18 +40,30 @@ impl Cells {
         Cells { of_rows, steps, size }
     }
 
-    /// Calls `visit` with the cell and the index of each row that counts.
-    pub(super) fn visit<T>(&self, table: &mut [T], visit: impl Fn(&mut T, usize)) {
+    /// Calls `visit` with the cell and the index of each row that counts, and returns the table.
+    pub(super) fn fold<T: Clone>(&self, empty: T, visit: impl Fn(&mut T, usize)) -> Vec<T> {
+        let mut table = vec![empty; self.size];
         for (at, cell) in self.of_rows.iter().enumerate() {
             if let Some(cell) = table.get_mut(*cell as usize) {
                 visit(cell, at);
             }
         }
+        table
     }
 
-    pub(super) fn fold<T: Clone>(&self, empty: T, visit: impl Fn(&mut T, usize)) -> Vec<T> {
-        let mut table = vec![empty; self.size];
-        self.visit(&mut table, visit);
+    /// Puts a value of each row into its cell. `sizes` has the number of rows of each cell.
+    pub(super) fn gather(
+        &self,
+        sizes: &[usize],
+        values: impl Iterator<Item = u32>,
+    ) -> Vec<Vec<u32>> {
+        let mut table: Vec<Vec<u32>> = sizes.iter().map(|size| vec![0; *size]).collect();
+        let mut free: Vec<_> = table.iter_mut().map(|cell| cell.iter_mut()).collect();
+        for (cell, value) in self.of_rows.iter().zip(values) {
+            if let Some(place) = free.get_mut(*cell as usize).and_then(Iterator::next) {
+                *place = value;
+            }
+        }
         table
     }
 }

@@ -2,14 +2,13 @@
 //!
 //! Every list has one entry for each selected row.
 
-use std::collections::HashMap;
-
 use clew_block::{BlockError, RowColumns, RowSet};
 use clew_model::otlp::view::resource_attributes;
 use clew_traceql::FieldRef;
 use clew_traceql::plan::{Field, Intrinsic, Scope};
 use clew_traceql::series::Exact;
 use clew_traceql::value::Static;
+use hashbrown::HashMap;
 
 use crate::view::{kind_of, static_of, status_of};
 
@@ -111,7 +110,7 @@ impl Rows<'_> {
         match field {
             FieldRef::Intrinsic { intrinsic: Intrinsic::Duration, .. } => {
                 #[allow(clippy::cast_precision_loss, reason = "series are doubles")]
-                let nanos = |nanos: u64| nanos as f64;
+                let nanos = |nanos: u64| i64::try_from(nanos).unwrap_or(i64::MAX) as f64;
                 let durations = self.columns.durations(self.rows);
                 Ok(Some((durations.into_iter().map(nanos).collect(), RowSet::new())))
             }

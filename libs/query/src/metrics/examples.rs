@@ -23,6 +23,9 @@ use crate::view::status_of;
 /// Looking at more would take longer than the counting itself.
 const LOOKED_AT: usize = 512;
 
+/// The same for each part of the time range that a large source covers.
+const LOOKED_AT_PER_PART: usize = 32;
+
 /// The columns of a source with at most this many rows are quickly read.
 const SMALL_ROWS_MAX: u32 = 16_384;
 
@@ -153,8 +156,9 @@ pub(super) fn sample(index: &impl RowIndex, plan: &MetricsPlan, rows: Rows<'_>) 
     }
     // Rows are ordered by random IDs, so taking every nth one is a fair sample.
     let count = rows.rows.len();
-    let any: Vec<usize> = (0..count).step_by((count / LOOKED_AT).max(1)).collect();
-    let mut samples = [any, failed(index, rows.rows)];
+    let wanted = looked_at(index, plan);
+    let any: Vec<usize> = (0..count).step_by((count / wanted).max(1)).collect();
+    let mut samples = [any, failed(index, rows.rows, wanted)];
     if !plan.reads_columns() && plan.measured().is_none() && index.row_count() > SMALL_ROWS_MAX {
         samples = samples.map(|sample| shortlist(plan, rows, sample));
     }
@@ -162,6 +166,21 @@ pub(super) fn sample(index: &impl RowIndex, plan: &MetricsPlan, rows: Rows<'_>) 
     places.sort_unstable();
     places.dedup();
     places
+}
+
+/// How many rows of a source are considered. A few of its traces show how many parts it covers.
+fn looked_at(index: &impl RowIndex, plan: &MetricsPlan) -> usize {
+    if index.row_count() <= SMALL_ROWS_MAX {
+        return LOOKED_AT;
+    }
+    let (traces, probes) = (index.trace_count(), LOOKED_AT / LOOKED_AT_PER_PART);
+    let some = (0..traces).step_by((traces as usize / probes).max(1));
+    let steps =
+        some.filter_map(|at| index.candidate(at)).map(|trace| plan.grid().step_of(trace.start.0));
+    let parts = steps.map(|step| (step != NO_STEP).then(|| part_of(plan, step)));
+    // If some traces are outside of the time range, so is a part of the sample.
+    let parts: Option<BTreeSet<usize>> = parts.collect();
+    parts.map_or(probes, |parts| parts.len().clamp(1, probes)) * LOOKED_AT_PER_PART
 }
 
 /// Reduces a sample to the first and the slowest trace of each part of the time range. The whole
@@ -249,7 +268,7 @@ fn service_of(resource: &[u8]) -> Arc<str> {
 }
 
 /// Indices of some failed spans among the rows.
-fn failed(index: &impl RowIndex, rows: &[u32]) -> Vec<usize> {
+fn failed(index: &impl RowIndex, rows: &[u32], wanted: usize) -> Vec<usize> {
     let condition = Condition {
         field: Field::Intrinsic(Intrinsic::Status),
         test: Test::Equals(Static::Status(Status::Error)),
@@ -257,6 +276,10 @@ fn failed(index: &impl RowIndex, rows: &[u32]) -> Vec<usize> {
     // A query must not fail just because there are no examples.
     let Ok(found) = index.lookup(&condition) else { return Vec::new() };
     let count = usize::try_from(found.rows.len()).unwrap_or(usize::MAX);
-    let some = found.rows.iter().step_by((count / LOOKED_AT).max(1));
-    some.filter_map(|row| rows.binary_search(&row).ok()).collect()
+    let some = found.rows.iter().step_by((count / wanted).max(1));
+    let place = |row: u32| match rows.get(row as usize) {
+        Some(there) if *there == row => Some(row as usize),
+        _ => rows.binary_search(&row).ok(),
+    };
+    some.filter_map(place).collect()
 }

@@ -37,6 +37,16 @@ pub(super) struct Measured {
 }
 
 impl Measured {
+    fn is_column(&self) -> bool {
+        match &self.field {
+            FieldRef::Attribute { scope, .. } => *scope == Some(Scope::Resource),
+            FieldRef::Intrinsic { intrinsic, .. } => {
+                matches!(intrinsic, Intrinsic::Duration | Intrinsic::Kind | Intrinsic::Status)
+            }
+            FieldRef::Parent => false,
+        }
+    }
+
     fn new(field: &FieldRef) -> Measured {
         Measured { field: field.clone(), value: Expression::new(&FieldExpr::Field(field.clone())) }
     }
@@ -176,15 +186,14 @@ impl MetricsPlan {
 
     /// Whether the query reads columns of all spans that it selects.
     pub(super) fn reads_columns(&self) -> bool {
-        let is_column = |each: &Measured| match &each.field {
-            FieldRef::Attribute { scope, .. } => matches!(scope, None | Some(Scope::Resource)),
-            FieldRef::Intrinsic { intrinsic, .. } => {
-                matches!(intrinsic, Intrinsic::Duration | Intrinsic::Kind | Intrinsic::Status)
-            }
-            FieldRef::Parent => false,
-        };
         let mut fields = self.by().iter().chain(self.measured());
-        self.selected().is_some() || self.by_service().is_none() && fields.any(is_column)
+        self.selected().is_some() || self.by_service().is_none() && fields.any(Measured::is_column)
+    }
+
+    /// Whether columns have all values that the query groups by or measures.
+    pub(super) fn needs_only_columns(&self) -> bool {
+        let mut fields = self.by().iter().chain(self.measured());
+        self.selected().is_none() && fields.all(Measured::is_column)
     }
 
     pub(crate) fn told(&self) -> &SplitSet {

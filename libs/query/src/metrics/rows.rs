@@ -6,18 +6,21 @@ use clew_traceql::series::Exact;
 use clew_traceql::value::Static;
 use rustc_hash::FxHashMap;
 
-use super::bucket::bucket_of;
+use super::bucket::{EXPONENTS, bucket_of, exponent_of};
 use super::cells::{Cells, extent};
 use super::columns::{Coded, Names, Rows};
 use super::compare::compare_rows;
 use super::counts::Counts;
 use super::examples::{choose, sample};
 use super::plan::MetricsPlan;
-use super::sketch::Distribution;
+use super::sketch::{self, Distribution};
 use super::tally::{Fold, Tally};
 use super::told::Told;
 use crate::QueryError;
 use crate::select::{Passing, RowIndex, passing};
+
+/// Lists for this many rows stay in the caches of the CPU.
+const BATCH_ROWS: usize = 1 << 16;
 
 /// With more cells than this per row, a table costs more than looking up the group of each row.
 const CELLS_PER_ROW: usize = 32;
@@ -39,6 +42,7 @@ pub struct OfSource {
 pub(crate) fn measure(
     index: &impl RowIndex,
     plan: &MetricsPlan,
+    told: Told,
 ) -> Result<Result<OfSource, QueryError>, BlockError> {
     let found = passing(index, plan.selection(), plan.pipeline(), plan.judges_spans())?;
     let Passing { rows, all, mut undecided, split } = found;
@@ -55,7 +59,7 @@ pub(crate) fn measure(
     }
     if !rows.is_empty() && !index.lacks_parts() {
         let columns = index.columns();
-        let within = (!all).then(|| RowSet::from_ascending(&rows));
+        let within = (!all && !plan.needs_only_columns()).then(|| RowSet::from_ascending(&rows));
         let rows = Rows { columns: columns.as_ref(), rows: &rows, within: within.as_ref() };
         match count_rows(index, plan, rows, &mut undecided, &mut counts)? {
             Some(Ok(())) => {}
@@ -67,7 +71,6 @@ pub(crate) fn measure(
             }
         }
     }
-    let told = Told::of(index, plan);
     Ok(Ok(OfSource { counts, undecided, split, told, rows: count }))
 }
 
@@ -83,25 +86,15 @@ fn count_rows(
         let steps = rows.columns.steps(rows.rows, plan.grid());
         return compare_rows(index, selected, rows, &steps, &mut counts.tally);
     }
-    if let Some(by_service) = plan.by_service() {
-        let first = rows.rows.get(..1).unwrap_or_default();
-        let is_weighted = plan.is_weighted(rows.columns, first);
-        match by_service.count(plan.grid(), is_weighted, rows, &mut counts.tally) {
-            Ok(None) => {}
-            Ok(Some(rest)) => {
-                let sample = sample(index, plan, rows).into_iter().map(|at| rows.rows[at]);
-                let sample: Vec<u32> = sample.collect();
-                let sample = Rows { rows: &sample, within: None, ..rows };
-                let rest = Rows { rows: &rest, within: None, ..rows };
-                let (Some(of_sample), Some(rest)) =
-                    (Counting::new(index, plan, sample)?, Counting::new(index, plan, rest)?)
-                else {
-                    return Ok(None);
-                };
-                let describe = |at| of_sample.describe(at);
-                counts.examples = choose(index, plan, sample, &of_sample.steps, describe);
-                return Ok(Some(rest.count(&mut counts.tally)));
+    let first = rows.rows.get(..1).unwrap_or_default();
+    if plan.needs_only_columns() && !plan.is_weighted(rows.columns, first) {
+        let rest = plan.by_service().map(|by| by.count(plan.grid(), rows, &mut counts.tally));
+        match rest.unwrap_or(Ok(None)) {
+            Ok(Some(rest)) => return count_in_batches(index, plan, rows, &rest, counts),
+            Ok(None) if rows.rows.len() > 2 * BATCH_ROWS => {
+                return count_in_batches(index, plan, rows, rows.rows, counts);
             }
+            Ok(None) => {}
             Err(error) => return Ok(Some(Err(error))),
         }
     }
@@ -116,6 +109,29 @@ fn count_rows(
         counts.examples = choose(index, plan, sample, &steps, describe);
     }
     Ok(Some(counting.count(&mut counts.tally)))
+}
+
+/// Chooses examples among all `rows`, and counts the `rest` of them. Columns have every value, so no
+/// trace remains undecided.
+fn count_in_batches(
+    index: &impl RowIndex,
+    plan: &MetricsPlan,
+    rows: Rows<'_>,
+    rest: &[u32],
+    counts: &mut Counts,
+) -> Result<Option<Result<(), QueryError>>, BlockError> {
+    let sample: Vec<u32> = sample(index, plan, rows).into_iter().map(|at| rows.rows[at]).collect();
+    let sample = Rows { rows: &sample, ..rows };
+    let Some(of_sample) = Counting::new(index, plan, sample)? else { return Ok(None) };
+    counts.examples = choose(index, plan, sample, &of_sample.steps, |at| of_sample.describe(at));
+    for batch in rest.chunks(BATCH_ROWS) {
+        let counting = Counting::new(index, plan, Rows { rows: batch, ..rows })?;
+        match counting.map(|counting| counting.count(&mut counts.tally)) {
+            Some(Ok(())) => {}
+            failed => return Ok(failed),
+        }
+    }
+    Ok(Some(Ok(())))
 }
 
 /// The selected rows by column, with one entry per row.
@@ -181,7 +197,10 @@ impl Counting {
     }
 
     fn fold(&self, cells: &Cells, fold: Fold, tally: &mut Tally) -> Result<(), QueryError> {
-        let counts = cells.fold(0u64, |count, at| *count = count.saturating_add(self.weight(at)));
+        let counts = match &*self.weights {
+            [] => cells.fold(0u64, |count, _| *count += 1),
+            _ => cells.fold(0u64, |count, at| *count = count.saturating_add(self.weight(at))),
+        };
         let values = match fold {
             Fold::Count => Vec::new(),
             _ => cells.fold(fold.nothing(), |known, at| {
@@ -198,9 +217,14 @@ impl Counting {
 
     fn distribute(&self, cells: &Cells, tally: &mut Tally) -> Result<(), QueryError> {
         let sizes = cells.fold(0usize, |size, _| *size += 1);
-        let empty = |size: &usize| Distribution::new(Vec::new(), Vec::with_capacity(*size));
-        let mut table: Vec<Distribution> = sizes.iter().map(empty).collect();
-        cells.visit(&mut table, |cell, at| cell.add(self.values[at], self.weight(at)));
+        let table = if self.weights.is_empty() {
+            let buckets = cells.gather(&sizes, self.values.iter().copied().map(sketch::bucket_of));
+            buckets.into_iter().map(|loose| Distribution::new(Vec::new(), loose)).collect()
+        } else {
+            cells.fold(Distribution::default(), |cell, at| {
+                cell.add(self.values[at], self.weight(at))
+            })
+        };
         let mut table = table.into_iter().zip(sizes);
         for group in 0..self.groups.len() {
             let steps = cells.steps.clone().zip(&mut table);
@@ -282,17 +306,15 @@ impl Groups {
 /// The histogram bucket of each value.
 fn buckets(values: &[f64]) -> Coded {
     let mut names = Names::default();
-    // The exponent of a power of two identifies it.
-    let mut known = [u32::MAX; 2048];
-    let code = |value: &f64| {
-        let bucket = if value.is_nan() { 0.0 } else { bucket_of(*value) };
-        let code = &mut known[(bucket.to_bits() >> 52) as usize & 2047];
-        if *code == u32::MAX {
-            *code = names.number(&Static::Float(bucket));
+    let mut codes: Vec<u32> = values.iter().copied().map(exponent_of).collect();
+    let mut known = [u32::MAX; EXPONENTS];
+    for (code, value) in codes.iter_mut().zip(values) {
+        let known = &mut known[*code as usize % EXPONENTS];
+        if *known == u32::MAX {
+            *known = names.number(&Static::Float(bucket_of(*value)));
         }
-        *code
-    };
-    let codes = values.iter().map(code).collect();
+        *code = *known;
+    }
     Coded { codes, names, unknown: RowSet::new() }
 }
 

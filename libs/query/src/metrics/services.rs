@@ -61,17 +61,13 @@ impl ByService {
     }
 
     /// Counts the rows of traces that lie within one step, and returns the other rows. `None` if
-    /// there is no trace table, or if some spans count several times.
+    /// there is no trace table. Each span must count once.
     pub(super) fn count(
         self,
         grid: &Grid,
-        is_weighted: bool,
         rows: Rows<'_>,
         tally: &mut Tally,
     ) -> Result<Option<Vec<u32>>, QueryError> {
-        if is_weighted {
-            return Ok(None);
-        }
         // Each service may need a count for every step.
         let services_max = tally.bounds().cells / grid.count() as usize;
         let (mut lines, mut rest) = (Lines::default(), Vec::new());
@@ -96,7 +92,7 @@ impl ByService {
     fn knows(self, trace: TraceEntry<'_>, rows: usize) -> bool {
         // If a name is empty here, the attribute may have a value that is not a string. Names are
         // sorted, so that one would be the first.
-        let is_named = || trace.services().next().is_some_and(|first| !first.name.is_empty());
+        let is_named = || trace.services().next().is_some_and(|first| !first.name().is_empty());
         self.spans(trace) == rows && (!self.apart || is_named())
     }
 
@@ -119,22 +115,25 @@ struct Lines {
 impl Lines {
     fn add(&mut self, by: ByService, trace: TraceEntry<'_>, step: u32) {
         if !by.apart {
-            return self.line(0, None).count(step, by.spans(trace) as u64);
+            return self.line(None).count(step, by.spans(trace) as u64);
         }
-        for ServiceSpans { name, number, spans, errors } in trace.services() {
-            let spans = if by.which == Which::All { spans } else { errors };
-            self.line(number, Some(name)).count(step, u64::from(spans));
+        for service in trace.services() {
+            let spans = if by.which == Which::All { service.spans() } else { service.errors() };
+            if spans > 0 {
+                self.line(Some(service)).count(step, u64::from(spans));
+            }
         }
     }
 
     #[inline]
-    fn line(&mut self, number: usize, name: Option<&Arc<str>>) -> &mut Line {
+    fn line(&mut self, service: Option<ServiceSpans<'_>>) -> &mut Line {
+        let number = service.map_or(0, ServiceSpans::number);
         if number >= self.by_number.len() {
             self.by_number.resize(number + 1, None);
         }
         let (_, line) = self.by_number[number].get_or_insert_with(|| {
             self.used += 1;
-            (name.map(|name| Exact(Static::String(Arc::clone(name)))), Line::default())
+            (service.map(|of| Exact(Static::String(Arc::clone(of.name())))), Line::default())
         });
         line
     }

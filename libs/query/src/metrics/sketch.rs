@@ -23,7 +23,8 @@ pub(super) const BUCKET_MAX: Bucket = (1 << (64 - DROPPED)) - 1;
 #[inline]
 pub(super) fn bucket_of(value: f64) -> Bucket {
     let bits = (value + 0.0).to_bits();
-    let ordered = if bits & SIGN == 0 { bits | SIGN } else { !bits };
+    // Negative values have all bits flipped, others only the sign.
+    let ordered = bits ^ ((bits.cast_signed() >> 63).cast_unsigned() | SIGN);
     (ordered >> DROPPED) as Bucket
 }
 

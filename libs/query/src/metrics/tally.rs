@@ -1,10 +1,12 @@
 //! Aggregates by group and step. Partial results can be merged in any order, with the same result.
 
-use std::collections::HashMap;
-use std::sync::Arc;
+use std::hash::BuildHasher;
+use std::ops::Range;
+use std::sync::{Arc, LazyLock};
 
 use clew_traceql::series::Exact;
 use clew_traceql::value::Static;
+use hashbrown::{DefaultHashBuilder, HashTable};
 
 use super::sketch::{Bucket, Distribution, Sketch};
 use crate::QueryError;
@@ -97,6 +99,39 @@ impl Line {
         }
     }
 
+    /// Adds the `used` entries of lists that begin with the step `first`.
+    fn add_steps(
+        &mut self,
+        first: u32,
+        used: Range<usize>,
+        counts: &[u64],
+        values: &[f64],
+        fold: Fold,
+    ) {
+        if used.is_empty() {
+            return;
+        }
+        let step = |at: usize| first.saturating_add(u32::try_from(at).unwrap_or(u32::MAX));
+        let begin = self.place(step(used.start), fold);
+        self.place(step(used.end - 1), fold);
+        for (known, count) in self.counts[begin..].iter_mut().zip(&counts[used.start..]) {
+            *known = known.saturating_add(*count);
+        }
+        for (known, value) in self.values.iter_mut().skip(begin).zip(values.iter().skip(used.start))
+        {
+            *known = fold.join(*known, *value);
+        }
+    }
+
+    fn absorb(&mut self, other: Line, fold: Fold) {
+        if self.cells() == 0 {
+            *self = other;
+            return;
+        }
+        self.add_steps(other.first, 0..other.counts.len(), &other.counts, &other.values, fold);
+        other.sketch.into_steps().for_each(|(step, more)| self.sketch.add(step, more));
+    }
+
     /// Adds spans to a line without values.
     #[inline]
     pub(super) fn count(&mut self, step: u32, count: u64) {
@@ -122,7 +157,10 @@ pub(super) struct Bounds {
 pub(crate) struct Tally {
     fold: Fold,
     bounds: Bounds,
-    lines: HashMap<Group, Line>,
+    /// Each with the hash of its group.
+    lines: Vec<(u64, Group, Line)>,
+    /// Hashes, and positions in `lines`.
+    places: HashTable<(u64, usize)>,
     cells: usize,
     /// Size of the groups' values in memory.
     names: usize,
@@ -143,7 +181,7 @@ fn bytes_of(group: &[Exact]) -> usize {
 
 impl Tally {
     pub(super) fn new(fold: Fold, bounds: Bounds) -> Tally {
-        Tally { fold, bounds, lines: HashMap::new(), cells: 0, names: 0 }
+        Tally { fold, bounds, lines: Vec::new(), places: HashTable::new(), cells: 0, names: 0 }
     }
 
     /// An empty tally with the same function and limits.
@@ -165,16 +203,25 @@ impl Tally {
         group: &[Exact],
         change: impl FnOnce(&mut Line),
     ) -> Result<(), QueryError> {
-        let line = match self.lines.get_mut(group) {
-            Some(line) => line,
-            None => {
-                if self.lines.len() >= self.bounds.series {
-                    return Err(QueryError::TooManySeries { limit: self.bounds.series as u64 });
-                }
-                self.names += bytes_of(group);
-                self.lines.entry(Arc::from(group)).or_default()
+        self.change_hashed(hash_of(group), group, || Arc::from(group), change)
+    }
+
+    fn change_hashed(
+        &mut self,
+        hash: u64,
+        group: &[Exact],
+        owned: impl FnOnce() -> Group,
+        change: impl FnOnce(&mut Line),
+    ) -> Result<(), QueryError> {
+        let is_it = |(known, at): &(u64, usize)| *known == hash && *self.lines[*at].1 == *group;
+        let at = match self.places.find(hash, is_it) {
+            Some((_, at)) => *at,
+            None if self.lines.len() >= self.bounds.series => {
+                return Err(QueryError::TooManySeries { limit: self.bounds.series as u64 });
             }
+            None => self.push(hash, owned(), Line::default()),
         };
+        let line = &mut self.lines[at].2;
         let before = line.cells();
         change(line);
         self.cells = (self.cells + line.cells()).saturating_sub(before);
@@ -183,8 +230,8 @@ impl Tally {
 
     /// Fails unless this frees a tenth of the room: with less, it would soon be needed again.
     fn make_room(&mut self) -> Result<(), QueryError> {
-        self.lines.values_mut().for_each(|line| line.sketch.shrink());
-        self.cells = self.lines.values().map(Line::cells).sum();
+        self.lines.iter_mut().for_each(|(.., line)| line.sketch.shrink());
+        self.cells = self.lines.iter().map(|(.., line)| line.cells()).sum();
         if self.cells > self.bounds.cells - self.bounds.cells / 10 {
             return Err(QueryError::TooManySamples { limit: self.bounds.cells as u64 });
         }
@@ -217,8 +264,12 @@ impl Tally {
     ) -> Result<(), QueryError> {
         let steps = || counts.iter().map(|(step, _)| *step);
         self.change(group, |line| {
-            // The line grows once, not with every step.
-            steps().min().into_iter().chain(steps().max()).for_each(|end| line.count(end, 0));
+            // A new line grows once, not with every step.
+            if let (true, Some(first), Some(last)) =
+                (line.counts.is_empty(), steps().min(), steps().max())
+            {
+                (line.first, line.counts) = (first, vec![0; (last - first) as usize + 1]);
+            }
             counts.iter().for_each(|(step, count)| line.count(*step, *count));
         })
     }
@@ -238,15 +289,7 @@ impl Tally {
             return Ok(());
         };
         self.change(group, |line| {
-            let step = |at: usize| first.saturating_add(u32::try_from(at).unwrap_or(u32::MAX));
-            let begin = line.place(step(from), fold);
-            line.place(step(to), fold);
-            for (known, count) in line.counts[begin..].iter_mut().zip(&counts[from..]) {
-                *known = known.saturating_add(*count);
-            }
-            for (known, value) in line.values.iter_mut().skip(begin).zip(values.iter().skip(from)) {
-                *known = fold.join(*known, *value);
-            }
+            line.add_steps(first, from..to + 1, counts, values, fold);
         })
     }
 
@@ -265,15 +308,17 @@ impl Tally {
 
     pub(super) fn absorb(&mut self, other: Tally) -> Result<(), QueryError> {
         if self.lines.is_empty() {
-            self.lines = other.lines;
-            self.cells = other.cells;
-            self.names = other.names;
+            *self = Tally { bounds: self.bounds, ..other };
             return Ok(());
         }
-        for (group, line) in other.lines {
-            let Line { first, counts, values, sketch } = line;
-            self.add_steps(&group, first, &counts, &values)?;
-            self.add_distributions(&group, sketch.into_steps())?;
+        let fold = self.fold;
+        for (hash, group, more) in other.lines {
+            self.change_hashed(
+                hash,
+                &group,
+                || Arc::clone(&group),
+                |line| line.absorb(more, fold),
+            )?;
         }
         Ok(())
     }
@@ -291,14 +336,28 @@ impl Tally {
 
     /// Puts back the line of a group that was taken out, unless the group exists.
     pub(super) fn put(&mut self, group: Group, line: Line) {
-        if !self.lines.contains_key(&group) {
-            self.cells += line.cells();
-            self.names += bytes_of(&group);
-            self.lines.insert(group, line);
+        let hash = hash_of(&group);
+        if self.places.find(hash, |(_, at)| self.lines[*at].1 == group).is_none() {
+            self.push(hash, group, line);
         }
     }
 
-    pub(super) fn into_lines(self) -> impl Iterator<Item = (Group, Line)> {
-        self.lines.into_iter()
+    /// Adds a new group, and returns its position.
+    fn push(&mut self, hash: u64, group: Group, line: Line) -> usize {
+        self.cells += line.cells();
+        self.names += bytes_of(&group);
+        self.places.insert_unique(hash, (hash, self.lines.len()), |(hash, _)| *hash);
+        self.lines.push((hash, group, line));
+        self.lines.len() - 1
     }
+
+    pub(super) fn into_lines(self) -> impl Iterator<Item = (Group, Line)> {
+        self.lines.into_iter().map(|(_, group, line)| (group, line))
+    }
+}
+
+/// The same in all tallies of a process, so that merging them hashes nothing again.
+fn hash_of(group: &[Exact]) -> u64 {
+    static HASHER: LazyLock<DefaultHashBuilder> = LazyLock::new(DefaultHashBuilder::default);
+    HASHER.hash_one(group)
 }

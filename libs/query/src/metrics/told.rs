@@ -4,14 +4,13 @@
 //! two places was counted twice, which is rare. Then the query is repeated without the traces of
 //! such spans.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use bytes::Bytes;
 use clew_block::RowSet;
 use clew_model::TraceId;
 use clew_proto::query::v1::SplitSpans;
+use hashbrown::HashSet;
 
-use super::plan::MetricsPlan;
 use crate::QueryError;
 use crate::ids::{decode_ids, encode_ids};
 use crate::select::RowIndex;
@@ -19,80 +18,92 @@ use crate::select::RowIndex;
 /// The last bytes of a span ID. Within a trace, they are nearly always unique.
 type Short = [u8; 4];
 
-/// The spans that each place has of some traces.
+/// The spans that each place has of some traces. Cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Told(Vec<(TraceId, Vec<Short>)>);
+pub(crate) struct Told(Vec<Arc<Fragments>>);
+
+/// Fragments of traces, each with the number of its spans, which follow each other in `spans`.
+#[derive(Debug, Default)]
+struct Fragments {
+    ids: Vec<TraceId>,
+    counts: Vec<u32>,
+    spans: Vec<Short>,
+}
 
 impl Told {
-    /// The spans that a source has of the traces that the plan asks about.
-    pub(crate) fn of(index: &impl RowIndex, plan: &MetricsPlan) -> Told {
-        let spans = |id: &TraceId| {
-            let ordinal = index.find(id)?;
+    /// The spans that a source has of these traces.
+    pub(crate) fn of(index: &impl RowIndex, ids: &[TraceId]) -> Told {
+        let mut found = Fragments::default();
+        for (id, ordinal) in ids.iter().filter_map(|id| Some((id, index.find(id)?))) {
             let mut rows = RowSet::new();
             index.add_rows(ordinal, &mut rows);
-            let short = |row: u32| index.span_id(row)?.last_chunk().copied();
-            let mut spans: Vec<Short> = rows.iter().filter_map(short).collect();
-            // Both sides of a call may have the same ID.
-            spans.sort_unstable();
-            spans.dedup();
-            Some((*id, spans))
-        };
-        Told(plan.told().ids().iter().filter_map(spans).collect())
+            let short = |row: u32| index.span_id(row)?.last_chunk::<4>().copied();
+            let before = found.spans.len();
+            found.spans.extend(rows.iter().filter_map(short));
+            found.ids.push(*id);
+            found.counts.push(u32::try_from(found.spans.len() - before).unwrap_or(u32::MAX));
+        }
+        Told(vec![Arc::new(found)])
+    }
+
+    pub(crate) fn ids(&self) -> impl Iterator<Item = &TraceId> {
+        self.0.iter().flat_map(|fragments| &fragments.ids)
     }
 
     pub(super) fn absorb(&mut self, other: Told) {
-        self.0.extend(other.0);
+        self.0.extend(other.0.into_iter().filter(|fragments| !fragments.ids.is_empty()));
     }
 
     /// Size in memory.
-    pub(super) fn bytes(&self) -> usize {
-        let spans = self.0.iter().map(|(_, spans)| size_of_val::<[Short]>(spans));
-        size_of_val::<[_]>(&self.0) + spans.sum::<usize>()
+    pub(crate) fn bytes(&self) -> usize {
+        let size = |of: &Arc<Fragments>| {
+            size_of_val(&*of.ids) + size_of_val(&*of.counts) + size_of_val(&*of.spans)
+        };
+        self.0.iter().map(size).sum()
     }
 
     /// The traces with a span that is stored in several places.
     pub(super) fn repeated(&self) -> Vec<TraceId> {
-        let mut places: BTreeMap<TraceId, Vec<&[Short]>> = BTreeMap::new();
-        for (id, spans) in &self.0 {
-            places.entry(*id).or_default().push(spans);
+        let mut all: Vec<(TraceId, &[Short])> = Vec::new();
+        for fragments in &self.0 {
+            let mut rest = &*fragments.spans;
+            let spans =
+                fragments.counts.iter().map_while(|count| rest.split_off(..*count as usize));
+            all.extend(fragments.ids.iter().copied().zip(spans));
         }
-        let is_repeated = |(id, places): (TraceId, Vec<&[Short]>)| {
-            let mut spans = places.concat();
-            spans.sort_unstable();
-            spans.windows(2).any(|pair| pair[0] == pair[1]).then_some(id)
-        };
-        places.into_iter().filter(|(_, places)| places.len() > 1).filter_map(is_repeated).collect()
+        all.sort_by_key(|(id, _)| u128::from_be_bytes(id.0));
+        let traces = all.chunk_by_mut(|a, b| a.0 == b.0);
+        traces.filter_map(|places| share_a_span(places).then_some(places[0].0)).collect()
     }
 
     pub(super) fn encode(&self) -> Option<SplitSpans> {
-        let count = |spans: &Vec<Short>| u32::try_from(spans.len()).unwrap_or(u32::MAX);
+        let spans: Vec<Short> = self.0.iter().flat_map(|of| &of.spans).copied().collect();
         (!self.0.is_empty()).then(|| SplitSpans {
-            trace_ids: encode_ids(self.0.iter().map(|(id, _)| id)).into(),
-            counts: self.0.iter().map(|(_, spans)| count(spans)).collect(),
-            spans: Bytes::from(
-                self.0.iter().flat_map(|(_, spans)| spans.concat()).collect::<Vec<_>>(),
-            ),
+            trace_ids: encode_ids(self.ids()).into(),
+            counts: self.0.iter().flat_map(|of| &of.counts).copied().collect(),
+            spans: spans.into_flattened().into(),
         })
     }
 
     pub(super) fn decode(message: Option<SplitSpans>) -> Result<Told, QueryError> {
         let SplitSpans { trace_ids, counts, spans } = message.unwrap_or_default();
-        let ids = decode_ids(&trace_ids)?;
-        let (mut spans, rest) = spans.as_chunks::<4>();
-        let mut told = Vec::with_capacity(ids.len());
-        for (id, count) in ids.iter().zip(&counts) {
-            let here = spans.split_at_checked(usize::try_from(*count).unwrap_or(usize::MAX));
-            let Some((here, after)) = here else { break };
-            told.push((*id, here.to_vec()));
-            spans = after;
+        let (ids, (spans, rest)) = (decode_ids(&trace_ids)?, spans.as_chunks());
+        let total: u64 = counts.iter().copied().map(u64::from).sum();
+        if ids.len() != counts.len() || total != spans.len() as u64 || !rest.is_empty() {
+            let reason = "its spans do not match its traces";
+            return Err(QueryError::bad("the response of a leaf", reason));
         }
-        let fits = told.len() == ids.len() && ids.len() == counts.len();
-        if !fits || !spans.is_empty() || !rest.is_empty() {
-            return Err(QueryError::bad(
-                "the response of a leaf",
-                "its spans do not match its traces",
-            ));
-        }
-        Ok(Told(told))
+        Ok(Told(vec![Arc::new(Fragments { ids, counts, spans: spans.to_vec() })]))
     }
+}
+
+/// Whether two places have the same span. Within one place, both sides of a call may have the same ID.
+fn share_a_span(places: &mut [(TraceId, &[Short])]) -> bool {
+    // The spans of the last place need not be remembered.
+    places.sort_unstable_by_key(|(_, spans)| spans.len());
+    let mut seen = HashSet::<u32>::new();
+    places.windows(2).any(|pair| {
+        seen.extend(pair[0].1.iter().copied().map(u32::from_ne_bytes));
+        pair[1].1.iter().any(|span| seen.contains(&u32::from_ne_bytes(*span)))
+    })
 }

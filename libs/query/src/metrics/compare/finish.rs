@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use clew_traceql::series::{Exact, Labels, Series};
 use clew_traceql::value::Static;
+use hashbrown::HashMap;
 
 use super::{Selected, VALUES_MAX};
 use crate::metrics::tally::{Group, Line, Tally};
@@ -26,7 +27,7 @@ fn spans(line: &Line) -> u64 {
 
 /// Separates lines of values from totals and markers, which are returned second.
 fn values_of(lines: impl Iterator<Item = (Group, Line)>) -> (Values, Vec<(Group, Line)>) {
-    let (mut values, mut others) = (Values::new(), Vec::new());
+    let (mut values, mut others) = (HashMap::<_, Vec<_>>::new(), Vec::new());
     for (group, line) in lines {
         match &*group {
             [attribute, value, side] if !value.0.is_nil() => {
@@ -36,14 +37,23 @@ fn values_of(lines: impl Iterator<Item = (Group, Line)>) -> (Values, Vec<(Group,
             _ => others.push((group, line)),
         }
     }
-    (values, others)
+    (values.into_iter().collect(), others)
 }
 
 /// Keeps the most frequent values; ties go to the smaller value. Returns whether any were dropped.
 fn keep_top(values: &mut Vec<(Group, Line)>, count: usize) -> bool {
-    values.sort_by_cached_key(|(group, line)| (Reverse(spans(line)), Arc::clone(group)));
-    let left_out = values.len() > count;
-    values.truncate(count);
+    let mut ranked: Vec<_> =
+        values.drain(..).map(|(group, line)| (spans(&line), group, line)).collect();
+    let order = |a: &(u64, Group, Line), b: &(u64, Group, Line)| {
+        (Reverse(a.0), &a.1[1]).cmp(&(Reverse(b.0), &b.1[1]))
+    };
+    let left_out = ranked.len() > count;
+    if left_out {
+        ranked.select_nth_unstable_by(count, order);
+        ranked.truncate(count);
+    }
+    ranked.sort_unstable_by(order);
+    values.extend(ranked.into_iter().map(|(_, group, line)| (group, line)));
     left_out
 }
 

@@ -41,6 +41,9 @@ pub(in crate::metrics) fn compare_rows(
         let found = cells.of_attribute(rows, &name)?;
         attributes.push((attribute_of(Scope::Span, &name), found));
     }
+    if index.lacks_parts() {
+        return Ok(Some(Ok(())));
+    }
     attributes.extend(cells.of_resources(rows));
     for (intrinsic, name) in INTRINSICS {
         let Some(coded) = rows.coded(&FieldRef::intrinsic(intrinsic))? else { continue };
@@ -96,7 +99,7 @@ impl Attribute {
 
     fn put_value(&mut self, value: &Static, spans: u64, sides: Sides) {
         self.values.push((spans, Exact(value.clone()), sides));
-        if self.values.len() >= VALUES_MAX * 4 {
+        if self.values.len() >= VALUES_MAX * 2 {
             self.keep_most();
         }
     }
@@ -186,20 +189,12 @@ impl Cells {
 
     fn count(&mut self, rows: ValueRows<'_>) {
         let Cells { of_row, counts, touched, .. } = self;
-        rows.for_each(|row| {
-            let cell = of_row.get(row as usize).copied().unwrap_or(NO_STEP);
-            if let Some(count) = counts.get_mut(cell as usize) {
-                if *count == 0 {
-                    touched.push(cell);
-                }
-                *count += 1;
-            }
-        });
+        rows.for_each_batch(&mut |rows| count_cells(rows, of_row, counts, touched));
     }
 
     fn place(&self, cell: usize) -> (usize, u32) {
-        let step = u32::try_from(cell % self.width).unwrap_or(0);
-        (cell / self.width, self.first + step)
+        let side = usize::from(cell >= self.width);
+        (side, self.first + u32::try_from(cell - side * self.width).unwrap_or(0))
     }
 
     /// Adds what was counted since the last call to an attribute.
@@ -208,6 +203,9 @@ impl Cells {
         // If an attribute has very many values, most of them need no list.
         let keeps = found.keeps(value, spans);
         let mut sides = Sides::default();
+        if keeps {
+            sides[0].reserve(self.touched.len());
+        }
         while let Some(cell) = self.touched.pop() {
             let count = std::mem::take(&mut self.counts[cell as usize]);
             self.all[cell as usize] += count;
@@ -240,6 +238,7 @@ impl Cells {
         let several = rows.columns.each_value(name, &mut |value, rows| {
             self.count(rows);
             self.take(value.unwrap_or(&Static::Nil), &mut found);
+            found.least
         })?;
         found.all = self.take_all();
         if several {
@@ -248,6 +247,7 @@ impl Cells {
                 rows.for_each(|row| {
                     has.get_mut(row as usize).into_iter().for_each(|has| *has = true)
                 });
+                u64::MAX
             })?;
             let having =
                 self.of_row.iter().zip(has).filter(|(cell, has)| *has && **cell != NO_STEP);
@@ -325,6 +325,22 @@ impl Cells {
         }
         found
     }
+}
+
+/// Counts rows in their cells, and lists the cells that were zero.
+fn count_cells(rows: &[u32], of_row: &[u32], counts: &mut [u64], touched: &mut Vec<u32>) {
+    let mut used = touched.len();
+    touched.resize(used + rows.len().min(counts.len() + 1), 0);
+    let list = touched.as_mut_slice();
+    for cell in rows.iter().filter_map(|row| of_row.get(*row as usize)) {
+        if let Some(count) = counts.get_mut(*cell as usize) {
+            // Written without a branch, because it would be unpredictable.
+            list[used] = *cell;
+            used += usize::from(*count == 0);
+            *count += 1;
+        }
+    }
+    touched.truncate(used);
 }
 
 fn extend(all: &mut Sides, more: &Sides) {
