@@ -1,5 +1,5 @@
 //! The cost of a diagnosis: the workload of the benchmark for ten normal minutes, and then for ten
-//! in which one instance of a service is slow.
+//! in which a service is slow.
 
 use std::sync::Arc;
 
@@ -72,7 +72,7 @@ pub async fn run_diagnose(
     deps: &Deps,
     mut progress: impl FnMut(&str),
 ) -> Result<DiagnoseReport, Error> {
-    let fault = format!("bad-instance,service={CULPRIT},from={WINDOW_SECONDS}s");
+    let fault = format!("slow-service,service={CULPRIT},from={WINDOW_SECONDS}s");
     let usual = data_set_of(options);
     let data_set = DataSet {
         base_unix_nanos: usual.base_unix_nanos.next_multiple_of(60 * SECOND),

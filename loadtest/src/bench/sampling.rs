@@ -71,6 +71,8 @@ pub struct SamplingReport {
     /// Traces with errors and slow ones, and how many of them are missing.
     pub special: u64,
     pub lost: u64,
+    /// The spans of these traces.
+    pub special_spans: u64,
     /// Kinds of requests, and how many of them have a count within three standard errors.
     pub kinds: u64,
     pub fair: u64,
@@ -119,8 +121,9 @@ impl std::fmt::Display for SamplingReport {
         )?;
         writeln!(
             f,
-            "missing of the {} traces with errors or more than 2 s: {}: {}",
+            "missing of the {} traces with errors or more than 2 s ({} spans): {}: {}",
             self.special,
+            self.special_spans,
             self.lost,
             verdict(self.lost == 0),
         )?;
@@ -184,6 +187,7 @@ pub async fn run_sampling(
         with,
         special: sent.special.len() as u64,
         lost,
+        special_spans: sent.special_spans,
         kinds: sent.kinds.len() as u64,
         fair: sent.kinds.iter().filter(|kind| is_fair(*kind)).count() as u64,
         counted,
@@ -196,6 +200,7 @@ struct Sent {
     spans: u64,
     /// Traces that rules keep.
     special: Vec<TraceId>,
+    special_spans: u64,
     /// Root spans by service and name, and those in other traces.
     kinds: BTreeMap<String, (u64, u64)>,
 }
@@ -210,6 +215,7 @@ impl Sent {
                 let is_special = has_errors || trace.end() - trace.start() > SLOW_NANOS;
                 if is_special {
                     sent.special.push(trace.id);
+                    sent.special_spans += trace.spans.len() as u64;
                 }
                 for root in trace.spans.iter().filter(|span| span.parent.is_none()) {
                     let service = &world.services[world.resources[root.resource].service].name;

@@ -6,6 +6,7 @@
 mod disk;
 mod failures;
 mod filters;
+mod large;
 mod metrics;
 mod pieces;
 mod pipelines;

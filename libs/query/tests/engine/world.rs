@@ -328,7 +328,7 @@ fn options(rollup: bool) -> BlockOptions {
     BlockOptions { page_bytes: 150, rollup, ..BlockOptions::default() }
 }
 
-fn meta() -> BlockMeta {
+pub fn meta() -> BlockMeta {
     BlockMeta {
         tenant: TenantId::single(),
         origin: Origin::default(),
@@ -380,7 +380,7 @@ pub async fn put_block(bucket: &Bucket, key: &str, table: &SpanTable) -> BlockRe
     put_bytes(bucket, key, &write_block(&[rows], &options, meta()).unwrap()).await
 }
 
-async fn put_bytes(bucket: &Bucket, key: &str, block: &[u8]) -> BlockRef {
+pub async fn put_bytes(bucket: &Bucket, key: &str, block: &[u8]) -> BlockRef {
     let footer = Footer::parse(block).unwrap();
     let mut object = b"another tenant's block".to_vec();
     let offset = object.len() as u64;

@@ -191,6 +191,8 @@ pub(crate) struct World {
     plan: FaultPlan,
     expected: BTreeSet<[u8; 8]>,
     watermark: u64,
+    /// How flushes are written.
+    pub(crate) blocks: BlockOptions,
 }
 
 pub(crate) fn message(put: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
@@ -277,7 +279,7 @@ impl World {
             heritage: Heritage::default(),
         };
         let rows = TableRows { table: &table, rows_max: u32::MAX };
-        let block = write_block(&[rows], &BlockOptions::default(), meta).unwrap();
+        let block = write_block(&[rows], &self.blocks, meta).unwrap();
         let (bytes, tenants) = pack(vec![(tenant, block)]).unwrap();
         let key = ObjectKey::flush(ShardId(0), Incarnation(1), number + 1, number);
         let size = bytes.len() as u64;

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_block::Block;
+use clew_block::{Block, BlockOptions};
 use clew_catalog::*;
 use clew_compactor::{Config, SamplingConfig};
 use clew_model::wire::{put_bytes_field, put_fixed64_field, put_varint_field};
@@ -218,4 +218,23 @@ async fn every_trace_stays_whole_or_goes_whole() {
     for seed in 0..6 {
         whole_or_gone(seed).await;
     }
+}
+
+#[tokio::test]
+async fn spans_of_a_block_without_a_rollup_are_counted_before_they_expire() {
+    let retention = Retention { age: Some(HOUR), bytes: None };
+    let rollups = Some(48 * HOUR);
+    let mut world = World::with(CompactionOptions { retention, rollups, ..options() });
+    world.metastore.propose(RaiseFeatureLevel { to: FeatureLevel::ROLLUPS_STAY });
+    // Most traces take several pages.
+    world.blocks = BlockOptions { rollup: false, page_bytes: 100, ..BlockOptions::default() };
+    let rng = Rng::seeded(1);
+    let traces: Vec<_> = (1..30).map(|id| (TraceId([id; 16]), trace(&rng))).collect();
+    let spans = traces.iter().flat_map(|(id, spans)| spans.iter().map(move |span| (id, span)));
+    flush(&mut world, spans.clone()).await;
+    world.metastore.ahead.store(u64::try_from(HOUR.as_nanos()).unwrap(), Ordering::Relaxed);
+    let _stop = world.start(Config { poll_interval: Span::millis(2), ..Config::default() });
+    world.settle().await;
+    let found = find(&world).await;
+    assert_eq!((found.spans.len(), found.counted), (0, spans.count() as u64));
 }

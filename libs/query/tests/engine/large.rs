@@ -1,0 +1,115 @@
+//! Sources that are large enough to be counted in batches, and to be read in parts.
+
+use std::sync::{Arc, LazyLock};
+
+use clew_block::{BlockOptions, SpanTable, TableRows, write_block};
+use clew_model::wire::{put_bytes_field, put_fixed64_field};
+use clew_node::Deps;
+use clew_proto::query::v1::{MetricsRequest, SearchRequest};
+use clew_query::{
+    BlockCache, BlockReader, Engine, MetricsPlan, QueryLimits, SearchPlan, SpanSource, TableSource,
+};
+use clew_storage::Bucket;
+use clew_traceql::series::Series;
+
+use super::run;
+use super::world::{meta, put_bytes};
+
+const SPANS: u64 = 140_000;
+/// Not a multiple of ten, so some traces have spans in two steps.
+const STEP: u64 = 35_003;
+
+/// Span number `n` starts at `n + 1`, and takes 1 to 100 ns. Ten in a row form a trace.
+fn span(n: u64) -> Vec<u8> {
+    let mut span = Vec::new();
+    let id = u128::from((n / 10 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15));
+    put_bytes_field(&mut span, 1, &id.to_be_bytes());
+    put_bytes_field(&mut span, 2, &(n + 1).to_be_bytes());
+    if !n.is_multiple_of(10) {
+        put_bytes_field(&mut span, 4, &n.to_be_bytes());
+    }
+    put_bytes_field(&mut span, 5, if n.is_multiple_of(10) { b"root" } else { b"call" });
+    put_fixed64_field(&mut span, 7, n + 1);
+    put_fixed64_field(&mut span, 8, n + 2 + n % 100);
+    if n % 1_000 == 7 {
+        put_bytes_field(&mut span, 15, &[3 << 3, 2]);
+    }
+    span
+}
+
+static STORED: LazyLock<(Arc<SpanTable>, Vec<u8>)> = LazyLock::new(|| {
+    let (mut scope, mut resource, mut request) = (Vec::new(), Vec::new(), Vec::new());
+    (0..SPANS).for_each(|n| put_bytes_field(&mut scope, 2, &span(n)));
+    put_bytes_field(&mut resource, 2, &scope);
+    put_bytes_field(&mut request, 1, &resource);
+    let mut table = SpanTable::new(1);
+    table.push(&request.into()).unwrap();
+    let options = BlockOptions { page_bytes: 8 << 10, rollup: false, ..BlockOptions::default() };
+    let block = write_block(&[TableRows { table: &table, rows_max: u32::MAX }], &options, meta());
+    (Arc::new(table), block.unwrap())
+});
+
+/// An engine, and the spans as a head and as a block.
+async fn setup(cache: &BlockCache) -> (Engine, [Arc<dyn SpanSource>; 2]) {
+    let (deps, (table, block)) = (Deps::system(2), &*STORED);
+    let bucket = Bucket::memory(&deps);
+    let block = put_bytes(&bucket, "block", block).await;
+    let block = BlockReader::new(bucket, cache.clone(), deps.tasks.clone()).source(block);
+    let head = TableSource::sealed("head", Arc::clone(table), u32::MAX, deps.tasks.clone());
+    (Engine::new(deps.tasks, QueryLimits::default()), [Arc::new(head), Arc::new(block)])
+}
+
+async fn series(engine: &Engine, source: &Arc<dyn SpanSource>, query: &str) -> Vec<Series> {
+    let (query, step_nanos, steps) = (query.to_owned(), STEP, 4);
+    let (series_max, exemplars) = (100, 12);
+    let request =
+        MetricsRequest { query, step_nanos, steps, series_max, exemplars, ..Default::default() };
+    let plan = MetricsPlan::from_request(&request, 100_000).unwrap();
+    engine.metrics(&[Arc::clone(source)], &plan).await.unwrap().response.finish(STEP)
+}
+
+#[test]
+fn every_span_of_a_large_source_counts_once() {
+    run(async {
+        let (engine, sources) = setup(&BlockCache::new(64 << 20)).await;
+        let counts = [STEP, STEP, STEP, SPANS - 3 * STEP].map(|count| count as f64);
+        for source in &sources {
+            for query in ["{} | count_over_time()", "{} | histogram_over_time(duration)"] {
+                let all = series(&engine, source, query).await;
+                let sum = |step: usize| all.iter().map(|each| each.values[step]).sum::<f64>();
+                assert_eq!([0, 1, 2, 3].map(sum), counts, "{query}");
+                let examples = all.iter().flat_map(|each| &each.exemplars);
+                let labels = examples.flat_map(|example| &example.labels);
+                assert!(labels.filter(|(_, value)| &*value.text() == "error").count() >= 4);
+            }
+            let slow = series(&engine, source, "{} | quantile_over_time(duration, .895)").await;
+            assert_eq!(slow[0].values, [90.0 / 1e9; 4]);
+        }
+    });
+}
+
+#[test]
+fn a_query_opens_only_the_parts_of_an_index_that_it_needs() {
+    let opened = async |query: &str| {
+        let cache = BlockCache::new(64 << 20);
+        let (engine, [_, block]) = setup(&cache).await;
+        if query.contains('|') {
+            series(&engine, &block, query).await;
+        } else {
+            let request = SearchRequest { query: query.to_owned(), limit: 5, ..Default::default() };
+            engine.search(&[block], &SearchPlan::from_request(&request).unwrap()).await.unwrap();
+        }
+        cache.bytes()
+    };
+    run(async {
+        let all = opened("{} | histogram_over_time(duration)").await;
+        for (query, share) in [
+            ("{ name = `absent` }", 15),
+            ("{ name = `root` } >> { name = `call` }", 3),
+            ("{} | rate()", 3),
+        ] {
+            let bytes = opened(query).await;
+            assert!(bytes * share < all, "{query}: {bytes} of {all}");
+        }
+    });
+}
