@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 
 use clew_catalog::{ConfirmDeleted, ObjectKey};
-use clew_model::planted;
 use clew_node::Stop;
 use futures::{StreamExt, TryStreamExt, stream};
 
@@ -50,11 +49,7 @@ impl Worker {
 
     /// Deletes some dead objects; how many.
     async fn delete_dead(&self) -> Result<usize, CompactorError> {
-        let grace = match planted("bug::no_grace") {
-            true => std::time::Duration::ZERO,
-            false => self.config.grace.0,
-        };
-        let names = self.metastore.garbage(grace, BATCH).await?;
+        let names = self.metastore.garbage(self.config.grace.0, BATCH).await?;
         let objects = self.delete(names, "dead").await;
         let count = objects.len();
         if count > 0 {
