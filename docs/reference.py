@@ -21,7 +21,7 @@ STRUCT = re.compile(r"((?:^ *///[^\n]*\n)*)(?:^#\[[^\n]*\]\n)*^pub(?:\(crate\))?
 FIELD = re.compile(r"((?:^ *///[^\n]*\n)*)((?:^ *#\[[^\n]*\]\n)*)^ *pub(?:\(crate\))? (\w+): ([^\n]+),$",
                    re.MULTILINE)
 
-KINDS = {"Bytes": "size", "AutoBytes": "size or auto", "Span": "duration", "bool": "true or false", "String": "text",
+KINDS = {"Bytes": "size", "AutoBytes": "size or auto", "HumanDuration": "duration", "bool": "true or false", "String": "text",
          "Secret": "secret", "Vec<String>": "list of texts", "f64": "number"}
 
 HEAD = """# Configuration

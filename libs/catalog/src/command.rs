@@ -15,9 +15,9 @@ use crate::limits::TenantLimits;
 use crate::member::{NodeState, Roles};
 use crate::object::{ObjectMeta, ROLLUP_LEVEL};
 use crate::outcome::{
-    ClaimOutcome, ClusterOutcome, DeletionOutcome, DutyOutcome, FlushOutcome, ForgetOutcome,
-    GapOutcome, GenerationOutcome, JobOutcome, LeadOutcome, LiftOutcome, OpenOutcome, Outcome,
-    PlaceOutcome, QuarantineOutcome, Refusal,
+    ClaimOutcome, ClusterOutcome, CommandError, DeletionOutcome, DutyOutcome, FlushOutcome,
+    ForgetOutcome, GapOutcome, GenerationOutcome, JobOutcome, LeadOutcome, LiftOutcome,
+    OpenOutcome, Outcome, PlaceOutcome, QuarantineOutcome,
 };
 use crate::sampling::TenantSampling;
 use crate::shard::ShardLead;
@@ -42,9 +42,9 @@ pub trait Request {
     /// The answer in an outcome of such a command.
     ///
     /// # Errors
-    /// The [`Refusal`] in the outcome, or [`Refusal::Mismatched`] for the outcome of another kind
+    /// The [`CommandError`] in the outcome, or [`CommandError::Mismatched`] for the outcome of another kind
     /// of command.
-    fn answer(outcome: Outcome) -> Result<Self::Answer, Refusal>;
+    fn answer(outcome: Outcome) -> Result<Self::Answer, CommandError>;
 }
 
 /// Creates the cluster with its first map generation. Repeating it changes nothing.
@@ -451,11 +451,11 @@ macro_rules! requests {
                 Command::$request(self)
             }
 
-            fn answer(outcome: Outcome) -> Result<$answer, Refusal> {
+            fn answer(outcome: Outcome) -> Result<$answer, CommandError> {
                 match outcome {
                     $pattern => Ok($value),
                     Outcome::Refused(refusal) => Err(refusal),
-                    _ => Err(Refusal::Mismatched),
+                    _ => Err(CommandError::Mismatched),
                 }
             }
         }

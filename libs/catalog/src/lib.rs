@@ -90,9 +90,9 @@ pub use object::{
     ROLLUP_LEVEL, TenantBlock,
 };
 pub use outcome::{
-    ClaimOutcome, ClusterOutcome, DeletionOutcome, DutyOutcome, FlushOutcome, ForgetOutcome,
-    GapOutcome, GenerationOutcome, JobOutcome, LeadOutcome, LiftOutcome, OpenOutcome, Outcome,
-    PlaceOutcome, QuarantineOutcome, Refusal,
+    ClaimOutcome, ClusterOutcome, CommandError, DeletionOutcome, DutyOutcome, FlushOutcome,
+    ForgetOutcome, GapOutcome, GenerationOutcome, JobOutcome, LeadOutcome, LiftOutcome,
+    OpenOutcome, Outcome, PlaceOutcome, QuarantineOutcome,
 };
 pub use planner::{
     CompactionOptions, LevelPlan, PlannedJob, SamplingAges, Signs, plan_feature_level, plan_places,

@@ -6,7 +6,7 @@ use clew_model::UnixNanos;
 use parking_lot::Mutex;
 
 use crate::command::Request;
-use crate::outcome::Refusal;
+use crate::outcome::CommandError;
 use crate::state::State;
 
 /// A catalog in memory. Clones share it.
@@ -37,12 +37,12 @@ impl MemoryCatalog {
     /// Proposes a request as of time `at`, through the same bytes as a replicated catalog.
     ///
     /// # Errors
-    /// The [`Refusal`], if the command was refused.
+    /// The [`CommandError`], if the command was refused.
     pub fn propose<R: Request>(
         &self,
         request: R,
         at: UnixNanos,
-    ) -> Result<Answered<R::Answer>, Refusal> {
+    ) -> Result<Answered<R::Answer>, CommandError> {
         let command = request.into_command().encode(at);
         let mut state = self.state.lock();
         let revision = state.revision() + 1;

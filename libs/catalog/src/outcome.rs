@@ -200,7 +200,7 @@ pub enum DutyOutcome {
 
 /// Why a command changed nothing, for every kind of command.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum CommandError {
     /// A command of a later release, or of a later version.
     #[error("the catalog does not support this command: version {version}")]
     Unsupported {
@@ -253,17 +253,17 @@ pub enum Refusal {
     Mismatched,
 }
 
-impl Refusal {
+impl CommandError {
     /// What the caller should do about it.
     pub fn kind(&self) -> ErrorKind {
         match self {
-            Refusal::Unsupported { .. } | Refusal::NotYet { .. } | Refusal::NoCluster => {
-                ErrorKind::Unavailable
-            }
-            Refusal::Malformed | Refusal::Invalid { .. } => ErrorKind::Invalid,
-            Refusal::UnknownNode | Refusal::UnknownReplica { .. } => ErrorKind::NotFound,
-            Refusal::Full { .. } => ErrorKind::Overloaded,
-            Refusal::Replayed { .. } | Refusal::Mismatched => ErrorKind::Internal,
+            CommandError::Unsupported { .. }
+            | CommandError::NotYet { .. }
+            | CommandError::NoCluster => ErrorKind::Unavailable,
+            CommandError::Malformed | CommandError::Invalid { .. } => ErrorKind::Invalid,
+            CommandError::UnknownNode | CommandError::UnknownReplica { .. } => ErrorKind::NotFound,
+            CommandError::Full { .. } => ErrorKind::Overloaded,
+            CommandError::Replayed { .. } | CommandError::Mismatched => ErrorKind::Internal,
         }
     }
 }
@@ -315,5 +315,5 @@ pub enum Outcome {
     /// Of [`crate::HoldDuty`].
     Duty(DutyOutcome),
     /// Of any command: nothing changed.
-    Refused(Refusal),
+    Refused(CommandError),
 }

@@ -33,7 +33,7 @@ use crate::gap::Gap;
 use crate::generation::Generation;
 use crate::ident::{ClusterId, Incarnation, LogPoint, RequestId};
 use crate::key::ObjectKey;
-use crate::outcome::Refusal;
+use crate::outcome::CommandError;
 use crate::shard::ShardLog;
 use crate::state::{Liveness, State};
 
@@ -73,12 +73,12 @@ impl State {
 /// `at`.
 ///
 /// # Errors
-/// [`Refusal::Invalid`] when the number of shards is impossible or cannot be known.
+/// [`CommandError::Invalid`] when the number of shards is impossible or cannot be known.
 pub fn restore(
     base: Result<State, Rebuilding>,
     listing: &Listing,
     at: UnixNanos,
-) -> Result<Restored, Refusal> {
+) -> Result<Restored, CommandError> {
     let verdict = merges::judge(listing);
     let (state, is_rebuilt) = match base {
         Ok(state) => (state, false),
@@ -101,16 +101,16 @@ pub fn restore(
 }
 
 /// The state of a cluster of which nothing is known but its objects.
-fn begin(rebuilding: Rebuilding, listing: &Listing, at: UnixNanos) -> Result<State, Refusal> {
+fn begin(rebuilding: Rebuilding, listing: &Listing, at: UnixNanos) -> Result<State, CommandError> {
     let Rebuilding { cluster, shard_count } = rebuilding;
     let seen = shards_seen(listing);
     let Some(count) = shard_count.or((seen > 0).then_some(seen)) else {
         let reason = "the bucket holds no objects: say how many shards there shall be".to_owned();
-        return Err(Refusal::Invalid { reason });
+        return Err(CommandError::Invalid { reason });
     };
     if count < seen {
         let reason = format!("the bucket holds objects of shard {}: {count} are too few", seen - 1);
-        return Err(Refusal::Invalid { reason });
+        return Err(CommandError::Invalid { reason });
     }
     let now = listing.found.iter().map(|found| found.object.data_at).max().unwrap_or(at);
     let mut state = State { cluster: Some(cluster), now, ..State::new() };
@@ -123,9 +123,9 @@ fn begin(rebuilding: Rebuilding, listing: &Listing, at: UnixNanos) -> Result<Sta
     Ok(state)
 }
 
-fn generation(number: u64, count: u32, at: UnixNanos) -> Result<Generation, Refusal> {
+fn generation(number: u64, count: u32, at: UnixNanos) -> Result<Generation, CommandError> {
     let map = MapGeneration::uniform(number, count)
-        .map_err(|error| Refusal::Invalid { reason: error.to_string() })?;
+        .map_err(|error| CommandError::Invalid { reason: error.to_string() })?;
     Ok(Generation { map: Arc::new(map), created_at: at })
 }
 
@@ -174,7 +174,7 @@ impl<'a> Restoring<'a> {
     }
 
     /// Adds a map generation if there are objects of more shards than the map has.
-    fn grow(&mut self, report: &mut Report) -> Result<(), Refusal> {
+    fn grow(&mut self, report: &mut Report) -> Result<(), CommandError> {
         let seen = shards_seen(self.listing);
         let newest = self.state.generations.last();
         let (number, count) =
@@ -336,7 +336,7 @@ impl<'a> Restoring<'a> {
         }
     }
 
-    fn finish(mut self, mut report: Report) -> Result<Restored, Refusal> {
+    fn finish(mut self, mut report: Report) -> Result<Restored, CommandError> {
         let state = &mut self.state;
         let seen = self.listing.present.iter().filter_map(ObjectKey::incarnation);
         let open = state.shards.values().map(|log| log.incarnation);

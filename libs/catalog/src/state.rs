@@ -42,7 +42,7 @@ use crate::key::ObjectKey;
 use crate::limits::TenantLimits;
 use crate::member::{NodeInfo, ReplicaInfo};
 use crate::object::{ObjectMeta, Quarantine};
-use crate::outcome::{LeadOutcome, Outcome, Refusal};
+use crate::outcome::{CommandError, LeadOutcome, Outcome};
 use crate::sampling::OwnSampling;
 use crate::shard::{ShardLog, ShardPlace};
 use crate::topology::Topology;
@@ -136,7 +136,7 @@ impl State {
     /// revision, the command was applied before and changes nothing.
     pub fn apply(&mut self, index: u64, command: &[u8]) -> Outcome {
         if index <= self.revision {
-            return Outcome::Refused(Refusal::Replayed { revision: self.revision });
+            return Outcome::Refused(CommandError::Replayed { revision: self.revision });
         }
         self.revision = index;
         let (at, command) = match Command::decode(command) {
@@ -149,7 +149,7 @@ impl State {
         self.now = self.now.max(at);
         let moves = command.moves_topology();
         if self.cluster.is_none() && !matches!(command, Command::CreateCluster(_)) {
-            return Outcome::Refused(Refusal::NoCluster);
+            return Outcome::Refused(CommandError::NoCluster);
         }
         let result = match command {
             Command::CreateCluster(command) => self.create_cluster(&command),

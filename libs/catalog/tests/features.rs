@@ -103,7 +103,7 @@ proptest! {
             prop_assert_eq!(state.feature_level(), highest);
             let level = before.feature_level();
             if needs > level {
-                prop_assert_eq!(outcome, Outcome::Refused(Refusal::NotYet { needs, level }));
+                prop_assert_eq!(outcome, Outcome::Refused(CommandError::NotYet { needs, level }));
                 let mut unaware = before;
                 apply_unknown(&mut unaware);
                 prop_assert_eq!(unaware.encode(), state.encode());
@@ -213,7 +213,7 @@ fn a_node_is_forgotten_unless_a_shard_needs_it() {
     apply(&mut state, &raise(2));
     assert_eq!(apply(&mut state, &forget(0)), Outcome::Forget(ForgetOutcome::HoldsReplicas));
     assert_eq!(apply(&mut state, &forget(1)), Outcome::Forget(ForgetOutcome::Forgotten));
-    assert_eq!(apply(&mut state, &forget(1)), Outcome::Refused(Refusal::UnknownNode));
+    assert_eq!(apply(&mut state, &forget(1)), Outcome::Refused(CommandError::UnknownNode));
     let left: Vec<_> = state.nodes().map(|info| info.node.clone()).collect();
     assert_eq!(left, [node(0)]);
 }
@@ -253,7 +253,7 @@ fn every_process_learns_the_limits_of_tenants() {
     let limit = |limits| Command::LimitTenant(LimitTenant { tenant: tenant.clone(), limits });
     let limits = TenantLimits { rate_spans: Some(10), ..TenantLimits::default() };
     let too_early = apply(&mut state, &limit(limits));
-    assert!(matches!(too_early, Outcome::Refused(Refusal::NotYet { .. })), "{too_early:?}");
+    assert!(matches!(too_early, Outcome::Refused(CommandError::NotYet { .. })), "{too_early:?}");
     apply(&mut state, &raise(4));
     assert_eq!(apply(&mut state, &limit(limits)), Outcome::TenantSet);
     assert_eq!(state.topology_revision(), state.revision());
@@ -264,7 +264,7 @@ fn every_process_learns_the_limits_of_tenants() {
         TenantLimits { queries_percent: Some(101), ..limits },
     ] {
         let refused = apply(&mut state, &limit(wrong));
-        assert!(matches!(refused, Outcome::Refused(Refusal::Invalid { .. })), "{refused:?}");
+        assert!(matches!(refused, Outcome::Refused(CommandError::Invalid { .. })), "{refused:?}");
     }
     assert_eq!(state.topology().limits_of(&tenant), limits);
     apply(&mut state, &limit(TenantLimits::default()));
@@ -287,14 +287,14 @@ fn slos_stay_until_they_or_their_tenant_are_removed() {
         State::decode(&state.encode()).unwrap().slos().map(|(_, name, _)| name.to_owned()).collect()
     };
     let too_early = apply(&mut state, &set("a", "{}"));
-    assert!(matches!(too_early, Outcome::Refused(Refusal::NotYet { .. })), "{too_early:?}");
+    assert!(matches!(too_early, Outcome::Refused(CommandError::NotYet { .. })), "{too_early:?}");
     apply(&mut state, &raise(4));
     for name in ["a", "b"] {
         assert_eq!(apply(&mut state, &set(name, "{}")), Outcome::TenantSet);
     }
     for (name, document) in [("", "{}".to_owned()), ("c", "x".repeat(SLO_BYTES_MAX + 1))] {
         let refused = apply(&mut state, &set(name, &document));
-        assert!(matches!(refused, Outcome::Refused(Refusal::Invalid { .. })), "{refused:?}");
+        assert!(matches!(refused, Outcome::Refused(CommandError::Invalid { .. })), "{refused:?}");
     }
     assert_eq!(names(&state), ["a", "b"]);
     apply(&mut state, &set("a", ""));
@@ -303,7 +303,7 @@ fn slos_stay_until_they_or_their_tenant_are_removed() {
         apply(&mut state, &set(&format!("more {at}"), "{}"));
     }
     let full = apply(&mut state, &set("one too many", "{}"));
-    assert!(matches!(full, Outcome::Refused(Refusal::Full { .. })), "{full:?}");
+    assert!(matches!(full, Outcome::Refused(CommandError::Full { .. })), "{full:?}");
     let request = RequestId([9; 16]);
     apply(&mut state, &Command::RemoveTenant(RemoveTenant { tenant: tenant.clone(), request }));
     assert!(names(&state).is_empty());
@@ -321,7 +321,7 @@ fn sampling_rules_stay_until_they_or_their_tenant_are_removed() {
         State::decode(&state.encode()).unwrap().sampling().map(|(_, own)| own.clone()).collect()
     };
     let too_early = apply(&mut state, &set(Some(rules("keep all"))));
-    assert!(matches!(too_early, Outcome::Refused(Refusal::NotYet { .. })), "{too_early:?}");
+    assert!(matches!(too_early, Outcome::Refused(CommandError::NotYet { .. })), "{too_early:?}");
     apply(&mut state, &raise(4));
     // None at all is something else than those of the settings.
     for sampling in [rules("keep all"), TenantSampling::default()] {
@@ -334,7 +334,7 @@ fn sampling_rules_stay_until_they_or_their_tenant_are_removed() {
         TenantSampling { ages: descending, ..Default::default() },
     ] {
         let refused = apply(&mut state, &set(Some(invalid)));
-        assert!(matches!(refused, Outcome::Refused(Refusal::Invalid { .. })), "{refused:?}");
+        assert!(matches!(refused, Outcome::Refused(CommandError::Invalid { .. })), "{refused:?}");
     }
     apply(&mut state, &set(None));
     assert!(known(&state).is_empty());
@@ -356,14 +356,20 @@ fn records_of_slos_are_bounded_and_go_with_their_tenant() {
     let keys = |state: &State| -> Vec<u64> {
         State::decode(&state.encode()).unwrap().slo_records(&tenant).map(|(key, _)| key).collect()
     };
-    assert!(matches!(apply(&mut state, &record(0, 1)), Outcome::Refused(Refusal::NotYet { .. })));
+    assert!(matches!(
+        apply(&mut state, &record(0, 1)),
+        Outcome::Refused(CommandError::NotYet { .. })
+    ));
     apply(&mut state, &raise(4));
     let large = apply(&mut state, &record(0, SLO_RECORD_BYTES_MAX + 1));
-    assert!(matches!(large, Outcome::Refused(Refusal::Invalid { .. })), "{large:?}");
+    assert!(matches!(large, Outcome::Refused(CommandError::Invalid { .. })), "{large:?}");
     for key in 0..TENANT_SLOS_MAX as u64 {
         assert_eq!(apply(&mut state, &record(key, 1)), Outcome::TenantSet);
     }
-    assert!(matches!(apply(&mut state, &record(999, 1)), Outcome::Refused(Refusal::Full { .. })));
+    assert!(matches!(
+        apply(&mut state, &record(999, 1)),
+        Outcome::Refused(CommandError::Full { .. })
+    ));
     // Later, one that is no longer written gives way.
     for key in [0, 999] {
         let later = record(key, 1).encode(UnixNanos::from_seconds(2_000_000_000));

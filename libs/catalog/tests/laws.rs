@@ -276,7 +276,7 @@ proptest! {
             prop_assert_eq!(twice.apply(index, &bytes), first.clone());
             let hash = twice.state_hash();
             let again = twice.apply(index, &bytes);
-            prop_assert_eq!(again, Outcome::Refused(Refusal::Replayed { revision: index }));
+            prop_assert_eq!(again, Outcome::Refused(CommandError::Replayed { revision: index }));
             prop_assert_eq!(twice.state_hash(), hash);
             let second = twice.apply(index + 1, &bytes);
             match (&first, &second) {

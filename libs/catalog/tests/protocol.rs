@@ -112,7 +112,7 @@ fn commit(catalog: &MemoryCatalog, flush: CommitFlush) -> FlushOutcome {
 fn nothing_works_before_the_cluster_exists() {
     let catalog = MemoryCatalog::new();
     let refusal = catalog.propose(flush(1, 0, 5, 1), AT).unwrap_err();
-    assert_eq!(refusal, Refusal::NoCluster);
+    assert_eq!(refusal, CommandError::NoCluster);
     assert_eq!(refusal.kind(), ErrorKind::Unavailable);
     create(&catalog);
     assert_eq!(catalog.read(|s| s.shard_map().newest().unwrap().shards().len()), 4);
@@ -179,7 +179,7 @@ fn logs_open_only_on_issued_replicas_of_known_shards() {
     let answer = catalog.propose(request(4, &[1]), AT).unwrap().answer;
     assert_eq!(answer, OpenOutcome::UnknownShard);
     let refused = |replicas| catalog.propose(request(0, replicas), AT).unwrap_err();
-    assert_eq!(refused(&[1, 2]), Refusal::UnknownReplica { replica: ReplicaId(2) });
+    assert_eq!(refused(&[1, 2]), CommandError::UnknownReplica { replica: ReplicaId(2) });
     assert_eq!(refused(&[]).kind(), ErrorKind::Invalid);
     assert_eq!(refused(&[1, 1]).kind(), ErrorKind::Invalid);
 }
@@ -199,7 +199,7 @@ fn a_replica_id_stays_with_its_disk() {
     let refusal = catalog
         .propose(IssueReplicaId { disk: DiskId([7; 16]), node, holds: None }, AT)
         .unwrap_err();
-    assert_eq!(refusal, Refusal::UnknownNode);
+    assert_eq!(refusal, CommandError::UnknownNode);
 }
 
 #[test]
@@ -237,7 +237,7 @@ fn a_lifted_quarantine_is_forgotten_by_the_catalog_and_its_readers() {
     catalog.propose(quarantine(), AT).unwrap();
     let mut reader = catalog.read(|state| state.view(&[]));
     let refused = catalog.propose(lift(), AT).unwrap_err();
-    assert!(matches!(refused, Refusal::NotYet { .. }), "older releases would misread it");
+    assert!(matches!(refused, CommandError::NotYet { .. }), "older releases would misread it");
     catalog.propose(RaiseFeatureLevel { to: FeatureLevel::QUARANTINES_MOVE }, AT).unwrap();
     let listed: Vec<_> = catalog.read(|state| {
         let listed = state.quarantined();

@@ -711,7 +711,7 @@ fn logs_disks_and_shards_that_the_backup_does_not_know_are_taken_up() {
     assert_eq!(state.shard_log(ShardId(2)).unwrap().incarnation, Incarnation(0));
     // A disk keeps the id of its logs; another one does not get it.
     let refused = propose(&mut state, issue(disk, Some(ReplicaId(1))));
-    assert!(matches!(refused, Outcome::Refused(Refusal::Invalid { .. })), "{refused:?}");
+    assert!(matches!(refused, Outcome::Refused(CommandError::Invalid { .. })), "{refused:?}");
     let kept = propose(&mut state, issue(disk, Some(ReplicaId(2))));
     assert_eq!(kept, Outcome::Replica(ReplicaId(2)));
     let Outcome::Replica(fresh) = propose(&mut state, issue(DiskId([3; 16]), None)) else {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_catalog::{Incarnation, ObjectMeta, Outcome, Refusal, Request, ShardId, View};
+use clew_catalog::{CommandError, Incarnation, ObjectMeta, Outcome, Request, ShardId, View};
 use clew_model::ErrorKind;
 use clew_node::rpc::{Channel, MESSAGE_BYTES_MAX};
 use clew_node::{Clock, Problem};
@@ -21,7 +21,7 @@ pub enum ApplyError {
     #[error("the metastore: {0}")]
     Metastore(#[from] Problem),
     #[error("the catalog refused: {0}")]
-    Refused(#[from] Refusal),
+    Refused(#[from] CommandError),
 }
 
 impl ApplyError {

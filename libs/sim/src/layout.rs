@@ -2,7 +2,7 @@
 
 use clew_compactor::SamplingConfig;
 use clew_model::planted;
-use clew_node::config::{AutoBytes, Bytes, Span};
+use clew_node::config::{AutoBytes, Bytes, HumanDuration};
 use clew_wiring::{Config, Role};
 
 /// How the roles are spread over processes.
@@ -64,36 +64,36 @@ impl Layout {
 
 /// The settings of a simulated cluster: what takes an hour in production takes a minute here. How
 /// often raft's leaders show that they are alive is production's, or the least that it allows.
-pub(crate) fn settings(layout: Layout, shards: u32, heartbeat: Span) -> Config {
+pub(crate) fn settings(layout: Layout, shards: u32, heartbeat: HumanDuration) -> Config {
     let metastore = clew_metastore::Config {
         members: layout.members(),
         shards,
         snapshot_commands: 60,
         raft_heartbeat: heartbeat,
-        dead_after: Span::seconds(20),
+        dead_after: HumanDuration::seconds(20),
         ..clew_metastore::Config::default()
     };
     let mut ingester = clew_ingester::Config::default();
     ingester.flush.spans_max = 400;
-    ingester.flush.age_max = Span::seconds(12);
+    ingester.flush.age_max = HumanDuration::seconds(12);
     ingester.flush.zstd_level = 1;
     ingester.raft_heartbeat = heartbeat;
     let querier = clew_querier::Config {
-        view_age_max: Span::seconds(10),
-        query_timeout: Span::seconds(20),
+        view_age_max: HumanDuration::seconds(10),
+        query_timeout: HumanDuration::seconds(20),
         concurrent_queries_max: crate::noisy::AT_ONCE,
         cache_bytes: AutoBytes::Bytes(64 << 20),
         filter_cache_bytes: Bytes::mebi(64),
         ..clew_querier::Config::default()
     };
     let compactor = clew_compactor::Config {
-        poll_interval: Span::seconds(2),
-        lease: Span::seconds(10),
+        poll_interval: HumanDuration::seconds(2),
+        lease: HumanDuration::seconds(10),
         fan_in: 4,
-        window: Span::seconds(40),
-        settle: Span::seconds(5),
-        grace: Span::seconds(if planted("bug::no_grace") { 0 } else { 60 }),
-        orphan_interval: Span::seconds(20),
+        window: HumanDuration::seconds(40),
+        settle: HumanDuration::seconds(5),
+        grace: HumanDuration::seconds(if planted("bug::no_grace") { 0 } else { 60 }),
+        orphan_interval: HumanDuration::seconds(20),
         zstd_level: 1,
         sampling: SamplingConfig {
             rules: crate::sampled::RULES.map(str::to_owned).to_vec(),

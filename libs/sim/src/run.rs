@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use clew_catalog::{ObjectKey, State};
-use clew_node::config::Span;
+use clew_node::config::HumanDuration;
 use clew_node::rpc::Channel;
 use clew_node::{Process, Rng, Stop};
 use clew_raft::GroupOptions;
@@ -50,9 +50,9 @@ const USUAL_HEARTBEAT: u64 = 10;
 
 /// How often raft's leaders show that they are alive in the other seeds: most events are
 /// heartbeats, which cost time and show little.
-const SLOW_HEARTBEAT: Span = Span(GroupOptions::HEARTBEAT_MAX);
+const SLOW_HEARTBEAT: HumanDuration = HumanDuration(GroupOptions::HEARTBEAT_MAX);
 
-fn heartbeat(options: &Options) -> Span {
+fn heartbeat(options: &Options) -> HumanDuration {
     // Some planted defects need elections to be noticed.
     if options.seed.is_multiple_of(USUAL_HEARTBEAT) || options.planted.is_some() {
         clew_ingester::Config::default().raft_heartbeat

@@ -420,7 +420,7 @@ fn exactly(key: &str, bytes: Bytes, wanted: u64) -> Result<Bytes, Error> {
 
 #[cfg(test)]
 mod tests {
-    use clew_node::config::Span;
+    use clew_node::config::HumanDuration;
 
     use super::*;
 
@@ -446,7 +446,7 @@ mod tests {
         };
         let after = BucketConfig::default().hedge_after;
         assert!(hedges("s3://traces", after) && hedges("gs://traces", after));
-        assert!(!hedges("s3://traces", Span::seconds(0)));
+        assert!(!hedges("s3://traces", HumanDuration::seconds(0)));
         assert!(!hedges(&folder.path().display().to_string(), after));
         assert!(!hedges("memory://", after));
     }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use clew_node::config::{Secret, Span, hide_password};
+use clew_node::config::{HumanDuration, Secret, hide_password};
 use serde::{Deserialize, Serialize};
 
 use crate::key;
@@ -113,7 +113,7 @@ pub struct BucketConfig {
     pub account_key: Secret,
     /// `s3`, `gs` and `az`: repeat a read that takes this much longer than its size suggests, and
     /// use the first response. At most one read in ten is repeated. 0: never.
-    pub hedge_after: Span,
+    pub hedge_after: HumanDuration,
 }
 
 impl Default for BucketConfig {
@@ -133,7 +133,7 @@ impl Default for BucketConfig {
             service_account_path: String::new(),
             account_name: String::new(),
             account_key: Secret::default(),
-            hedge_after: Span::millis(500),
+            hedge_after: HumanDuration::millis(500),
         }
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clew_node::Deps;
-use clew_node::config::Span;
+use clew_node::config::HumanDuration;
 use clew_storage::{Bucket, BucketConfig, Encryption};
 use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -72,7 +72,7 @@ async fn headers_of(change: impl FnOnce(&mut BucketConfig)) -> [Headers; 2] {
         access_key_id: "id".to_owned(),
         secret_access_key: "secret".to_owned().into(),
         // However slow this machine is, one request each.
-        hedge_after: Span::seconds(0),
+        hedge_after: HumanDuration::seconds(0),
         ..BucketConfig::at("s3://traces")
     };
     change(&mut config);

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use clew_model::ErrorKind;
 use clew_node::Deps;
-use clew_node::config::Span;
+use clew_node::config::HumanDuration;
 use clew_storage::{Bucket, BucketConfig, Error, Put};
 use futures::TryStreamExt;
 use parking_lot::Mutex;
@@ -202,7 +202,7 @@ async fn store_with(manners: Manners) -> (Store, Bucket) {
         region: "eu-central-1".to_owned(),
         access_key_id: "id".to_owned(),
         secret_access_key: "secret".to_owned().into(),
-        hedge_after: Span::seconds(0),
+        hedge_after: HumanDuration::seconds(0),
         ..BucketConfig::at("s3://traces")
     };
     let (deps, store) = (Deps::system(1), Store::default());

@@ -1,7 +1,7 @@
 //! Settings of the compactor.
 
 use clew_model::TenantId;
-use clew_node::config::{Bytes, Span};
+use clew_node::config::{Bytes, HumanDuration};
 use clew_proto::metastore::v1::{CompactionOptions, SamplingAges};
 use clew_query::SearchPlan;
 use clew_sampling::RuleSet;
@@ -16,9 +16,9 @@ pub struct Config {
     /// Share of a core that a job may use.
     pub cpu_share: f64,
     /// How often to look for work when there is none.
-    pub poll_interval: Span,
+    pub poll_interval: HumanDuration,
     /// How long a compactor may be silent before its job is given to another one.
-    pub lease: Span,
+    pub lease: HumanDuration,
     /// Number of blocks that triggers a merge.
     pub fan_in: u32,
     /// Maximum total size of the blocks that one job merges. Merged blocks larger than
@@ -27,9 +27,9 @@ pub struct Config {
     /// Maximum number of times that a span is merged.
     pub levels: u32,
     /// Length of the time windows. Only blocks of the same window are merged.
-    pub window: Span,
+    pub window: HumanDuration,
     /// How long after the end of a window its remaining blocks are merged.
-    pub settle: Span,
+    pub settle: HumanDuration,
     /// Tenants whose merged block is at least this large get an object of their own. Smaller blocks
     /// share objects.
     pub own_object_bytes: Bytes,
@@ -46,15 +46,15 @@ pub struct Config {
     /// Which traces stay when they get older.
     pub sampling: SamplingConfig,
     /// How long after a deletion is requested the data is removed from the bucket.
-    pub deletion_delay: Span,
+    pub deletion_delay: HumanDuration,
     /// How long replaced blocks stay in the bucket for queries that started before.
-    pub grace: Span,
+    pub grace: HumanDuration,
     /// How often to search the bucket for objects that are not in the catalog.
-    pub orphan_interval: Span,
+    pub orphan_interval: HumanDuration,
     /// Parts of a trace that are further apart than this may be searched like separate traces. Same
     /// as the setting of the ingester.
     #[serde(skip, default = "hour")]
-    pub trace_horizon: Span,
+    pub trace_horizon: HumanDuration,
     /// Whether metrics have `*` in the place of IDs in span names. Same as the setting of the ingester.
     #[serde(skip)]
     pub replace_ids: bool,
@@ -65,12 +65,12 @@ pub struct Config {
 #[serde(deny_unknown_fields)]
 pub struct RetentionConfig {
     /// Spans are deleted this long after they arrived. 0: never.
-    pub age: Span,
+    pub age: HumanDuration,
     /// Maximum bytes per tenant. The oldest blocks are deleted first. 0: no limit.
     pub bytes: Bytes,
     /// Rates, errors and durations of services are deleted this long after their spans arrived, but
     /// never before the spans. 0: never.
-    pub rollups: Span,
+    pub rollups: HumanDuration,
 }
 
 /// Which traces stay when they get older.
@@ -90,8 +90,8 @@ pub struct SamplingConfig {
 
 const HOUR: u64 = 3_600;
 
-fn hour() -> Span {
-    Span::seconds(HOUR)
+fn hour() -> HumanDuration {
+    HumanDuration::seconds(HOUR)
 }
 
 impl Default for Config {
@@ -99,28 +99,28 @@ impl Default for Config {
         Config {
             jobs_max: 1,
             cpu_share: 0.5,
-            poll_interval: Span::seconds(5),
-            lease: Span::seconds(60),
+            poll_interval: HumanDuration::seconds(5),
+            lease: HumanDuration::seconds(60),
             fan_in: 24,
             input_bytes_max: Bytes::mebi(512),
             levels: 2,
-            window: Span::seconds(24 * HOUR),
-            settle: Span::seconds(600),
+            window: HumanDuration::seconds(24 * HOUR),
+            settle: HumanDuration::seconds(600),
             own_object_bytes: Bytes::mebi(64),
             object_bytes_max: Bytes::mebi(128),
             block_spans_max: 1_000_000,
             block_bytes_max: Bytes::mebi(768),
             zstd_level: 3,
             retention: RetentionConfig {
-                age: Span::seconds(14 * 24 * HOUR),
+                age: HumanDuration::seconds(14 * 24 * HOUR),
                 bytes: Bytes(0),
-                rollups: Span::seconds(90 * 24 * HOUR),
+                rollups: HumanDuration::seconds(90 * 24 * HOUR),
             },
             sampling: SamplingConfig::default(),
-            deletion_delay: Span::seconds(600),
-            grace: Span::seconds(2_400),
-            orphan_interval: Span::seconds(HOUR),
-            trace_horizon: Span::seconds(HOUR),
+            deletion_delay: HumanDuration::seconds(600),
+            grace: HumanDuration::seconds(2_400),
+            orphan_interval: HumanDuration::seconds(HOUR),
+            trace_horizon: HumanDuration::seconds(HOUR),
             replace_ids: false,
         }
     }
@@ -206,7 +206,12 @@ impl Config {
         let rules = self.rules().unwrap_or_default();
         let ages = |tenant: Option<&TenantId>| SamplingAges {
             tenant: tenant.map(ToString::to_string).unwrap_or_default(),
-            ages: rules.naming(tenant).ages().into_iter().map(|age| nanos(Span(age))).collect(),
+            ages: rules
+                .naming(tenant)
+                .ages()
+                .into_iter()
+                .map(|age| nanos(HumanDuration(age)))
+                .collect(),
         };
         let own = rules.tenants();
         let sampling = std::iter::once(None).chain(own.iter().map(Some)).map(ages);
@@ -228,7 +233,7 @@ impl Config {
     }
 }
 
-pub(crate) fn nanos(span: Span) -> u64 {
+pub(crate) fn nanos(span: HumanDuration) -> u64 {
     u64::try_from(span.0.as_nanos()).unwrap_or(u64::MAX)
 }
 
@@ -248,7 +253,7 @@ mod tests {
             (|c| c.cpu_share = f64::NAN, "compactor.cpu_share: invalid value NaN"),
             (|c| c.fan_in = 1, "compactor.fan_in: invalid value 1"),
             (|c| c.block_spans_max = 0, "compactor.block_spans_max: invalid value 0"),
-            (|c| c.lease = Span::seconds(0), "compactor.lease: invalid value 0s"),
+            (|c| c.lease = HumanDuration::seconds(0), "compactor.lease: invalid value 0s"),
             (
                 |c| c.sampling.rules = vec!["keep 10%".to_owned()],
                 "compactor.sampling.rules: invalid rule \"keep 10%\"",

@@ -1,7 +1,7 @@
 //! What can go wrong in the compactor.
 
 use clew_block::BlockError;
-use clew_catalog::{ObjectKey, Refusal};
+use clew_catalog::{CommandError, ObjectKey};
 use clew_metastore_client::ApplyError;
 use clew_model::ErrorKind;
 use clew_node::Problem;
@@ -17,7 +17,7 @@ pub enum CompactorError {
     Metastore(#[from] Problem),
     /// The catalog refused a command.
     #[error("the catalog refused: {0}")]
-    Refused(#[from] Refusal),
+    Refused(#[from] CommandError),
     /// The bucket failed.
     #[error("the bucket: {0}")]
     Bucket(#[from] clew_storage::Error),

@@ -2,7 +2,7 @@
 
 use clew_model::otlp::ScanLimits;
 use clew_model::otlp::request::VALUE_DEPTH_MAX;
-use clew_node::config::{Bytes, Secret, Span};
+use clew_node::config::{Bytes, HumanDuration, Secret};
 use clew_redaction::{RuleError, RuleSet};
 use serde::{Deserialize, Serialize};
 
@@ -19,13 +19,13 @@ pub struct Config {
     /// Maximum size of a request body after decompression.
     pub decompressed_bytes_max: Bytes,
     /// How long a client may take to send a request body.
-    pub body_timeout: Span,
+    pub body_timeout: HumanDuration,
     /// How long a request body may stall, or arrive too slowly to be complete within
     /// `body_timeout`.
-    pub body_stall_max: Span,
+    pub body_stall_max: HumanDuration,
     /// Approximate age at which connections are closed after their current requests, so that
     /// clients reconnect and also reach new distributors. 0: never.
-    pub connection_age_max: Span,
+    pub connection_age_max: HumanDuration,
     /// Maximum number of spans in a request.
     pub spans_max: usize,
     /// Maximum size of an encoded span.
@@ -41,7 +41,7 @@ pub struct Config {
     pub bytes_in_flight_max: Bytes,
     /// How long a request should wait for earlier ones at most. New requests are refused while more
     /// bytes are in flight than were recently processed in this time.
-    pub queue_wait_max: Span,
+    pub queue_wait_max: HumanDuration,
     /// Decompressed OTLP bytes per second that a tenant may send to this process. 0: no limit.
     /// `clew tenant limit` sets other limits for single tenants, here and below.
     pub tenant_rate_bytes: Bytes,
@@ -55,12 +55,12 @@ pub struct Config {
     /// larger span is sent alone.
     pub batch_bytes_max: Bytes,
     /// How long the shards may take to acknowledge a request.
-    pub append_timeout: Span,
+    pub append_timeout: HumanDuration,
     /// How long to wait for the election of a leader if a shard has none. Counts towards
     /// `append_timeout`.
-    pub leader_wait: Span,
+    pub leader_wait: HumanDuration,
     /// How long clients are told to wait before they retry after a temporary failure.
-    pub retry_after: Span,
+    pub retry_after: HumanDuration,
     /// Origins of web pages that may send spans: `*` for all, or origins such as
     /// `https://shop.example`, in which one `*` matches any text. Empty: none.
     pub cors_origins: Vec<String>,
@@ -94,24 +94,24 @@ impl Default for Config {
         Config {
             body_bytes_max: Bytes::mebi(32),
             decompressed_bytes_max: Bytes::mebi(64),
-            body_timeout: Span::seconds(60),
-            body_stall_max: Span::seconds(10),
-            connection_age_max: Span::seconds(300),
+            body_timeout: HumanDuration::seconds(60),
+            body_stall_max: HumanDuration::seconds(10),
+            connection_age_max: HumanDuration::seconds(300),
             spans_max: 500_000,
             span_bytes_max: Bytes::mebi(16),
             span_parts_max: 10_000,
             value_depth_max: 32,
             requests_in_flight_max: 2_000,
             bytes_in_flight_max: Bytes::mebi(384),
-            queue_wait_max: Span::seconds(2),
+            queue_wait_max: HumanDuration::seconds(2),
             tenant_rate_bytes: Bytes(0),
             tenant_burst_bytes: Bytes::mebi(64),
             tenant_rate_spans: 0,
             tenant_burst_spans: 100_000,
             batch_bytes_max: Bytes::mebi(4),
-            append_timeout: Span::seconds(10),
-            leader_wait: Span::seconds(6),
-            retry_after: Span::seconds(1),
+            append_timeout: HumanDuration::seconds(10),
+            leader_wait: HumanDuration::seconds(6),
+            retry_after: HumanDuration::seconds(1),
             cors_origins: vec!["*".to_owned()],
             redaction: RedactionConfig::default(),
         }
@@ -262,7 +262,7 @@ mod tests {
         for (key, message) in [
             ("body_bytes_max", refused(|config| config.body_bytes_max = Bytes(0))),
             ("spans_max", refused(|config| config.spans_max = 0)),
-            ("append_timeout", refused(|config| config.append_timeout = Span::seconds(0))),
+            ("append_timeout", refused(|config| config.append_timeout = HumanDuration::seconds(0))),
             (
                 "redaction.rules",
                 refused(|config| config.redaction.rules = vec!["hash x".to_owned()]),

@@ -1,6 +1,6 @@
 //! Settings of the ingester.
 
-use clew_node::config::{Bytes, Span};
+use clew_node::config::{Bytes, HumanDuration};
 use clew_raft::GroupOptions;
 use serde::{Deserialize, Serialize};
 
@@ -22,15 +22,15 @@ pub struct Config {
     /// How often the leader of a shard sends a heartbeat. If none arrives for three to five times
     /// as long, another replica takes over. Use the same value on all nodes, and a higher one on
     /// slow networks.
-    pub raft_heartbeat: Span,
+    pub raft_heartbeat: HumanDuration,
     /// How long a write may wait until a majority of the replicas has stored it.
-    pub append_timeout: Span,
+    pub append_timeout: HumanDuration,
     /// How long a read may wait for spans that were acknowledged just before.
-    pub read_timeout: Span,
+    pub read_timeout: HumanDuration,
     /// Parts of a trace that arrive further apart than this may be searched like separate traces.
-    pub trace_horizon: Span,
+    pub trace_horizon: HumanDuration,
     /// How long clients are told to wait before they retry when `head_bytes_max` is reached.
-    pub retry_after: Span,
+    pub retry_after: HumanDuration,
     /// In metrics from spans, replace IDs in span names by `*`: `GET /user/8123` counts as
     /// `GET /user/*`. Use the same value on all nodes.
     pub replace_ids: bool,
@@ -46,13 +46,13 @@ pub struct FlushConfig {
     pub bytes_max: Bytes,
     /// Flush a shard when its oldest span has been in memory for this long, if there are at least
     /// `spans_min` spans.
-    pub age_target: Span,
+    pub age_target: HumanDuration,
     /// Shards with fewer spans, and less than a fifth of `bytes_max`, are not flushed before
     /// `age_max`.
     pub spans_min: u32,
     /// Flush a shard when its oldest span has been in memory for this long, however few spans there
     /// are.
-    pub age_max: Span,
+    pub age_max: HumanDuration,
     /// zstd compression level of spans in blocks.
     pub zstd_level: i32,
 }
@@ -64,11 +64,11 @@ impl Default for Config {
             head_bytes_max: Bytes::mebi(1024),
             entry_bytes_max: Bytes::mebi(2),
             append_queue_bytes_max: Bytes::mebi(32),
-            raft_heartbeat: Span(GroupOptions::default().heartbeat),
-            append_timeout: Span::seconds(10),
-            read_timeout: Span::seconds(10),
-            trace_horizon: Span::seconds(3600),
-            retry_after: Span::seconds(2),
+            raft_heartbeat: HumanDuration(GroupOptions::default().heartbeat),
+            append_timeout: HumanDuration::seconds(10),
+            read_timeout: HumanDuration::seconds(10),
+            trace_horizon: HumanDuration::seconds(3600),
+            retry_after: HumanDuration::seconds(2),
             replace_ids: false,
         }
     }
@@ -79,9 +79,9 @@ impl Default for FlushConfig {
         FlushConfig {
             spans_max: 250_000,
             bytes_max: Bytes::mebi(80),
-            age_target: Span::seconds(90),
+            age_target: HumanDuration::seconds(90),
             spans_min: 50_000,
-            age_max: Span::seconds(600),
+            age_max: HumanDuration::seconds(600),
             zstd_level: 3,
         }
     }
@@ -129,7 +129,7 @@ mod tests {
         let mut config = Config::default();
         config.flush.spans_max = 0;
         assert!(config.problem().unwrap().starts_with("ingester.flush.spans_max"));
-        let config = Config { raft_heartbeat: Span::millis(501), ..Config::default() };
+        let config = Config { raft_heartbeat: HumanDuration::millis(501), ..Config::default() };
         assert_eq!(
             config.problem().unwrap(),
             "ingester.raft_heartbeat: invalid value 501ms: use 20ms to 500ms"

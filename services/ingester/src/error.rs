@@ -52,7 +52,7 @@ pub enum IngesterError {
     #[error("the metastore: {0}")]
     Metastore(#[from] Problem),
     #[error("the catalog refused: {0}")]
-    Refused(#[from] clew_catalog::Refusal),
+    Refused(#[from] clew_catalog::CommandError),
     /// A request, entry or answer that cannot be read.
     #[error("cannot decode {what}: {reason}")]
     Decode {

@@ -152,7 +152,7 @@ impl Metastore {
             )));
         }
         let encoded = inner.deps.tasks.compute(move || Backup::encode(&state, at)).await?;
-        let encoded = encoded.ok_or(clew_catalog::Refusal::NoCluster)?;
+        let encoded = encoded.ok_or(clew_catalog::CommandError::NoCluster)?;
         let key = BackupKey { revision, random: inner.deps.rng.next_u64() };
         let bytes = encoded.len() as u64;
         inner.bucket.put_new(&key.to_string(), Bytes::from(encoded)).await?;

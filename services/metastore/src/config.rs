@@ -1,6 +1,6 @@
 //! Settings of the metastore.
 
-use clew_node::config::Span;
+use clew_node::config::HumanDuration;
 use clew_raft::GroupOptions;
 use serde::{Deserialize, Serialize};
 
@@ -26,16 +26,16 @@ pub struct Config {
     /// How often the leader of the metastore sends a heartbeat. If none arrives for three to five
     /// times as long, another member takes over. Use the same value on all members, and a higher
     /// one on slow networks.
-    pub raft_heartbeat: Span,
+    pub raft_heartbeat: HumanDuration,
     /// How long a request may wait for the leader of the metastore.
-    pub timeout: Span,
+    pub timeout: HumanDuration,
     /// How long an ingester may be unreachable before its replicas are moved to other nodes.
-    pub dead_after: Span,
+    pub dead_after: HumanDuration,
     /// Highest feature level that the cluster may adopt. It adopts the highest one that all nodes
     /// support, after which older releases cannot join. 0: no limit.
     pub feature_level_max: u32,
     /// How often a changed catalog is backed up to the bucket. 0: never.
-    pub backup_interval: Span,
+    pub backup_interval: HumanDuration,
     /// Number of backups to keep.
     pub backups_kept: u32,
 }
@@ -46,11 +46,11 @@ impl Default for Config {
             members: Vec::new(),
             shards: 0,
             snapshot_commands: 5_000,
-            raft_heartbeat: Span(GroupOptions::default().heartbeat),
-            timeout: Span::seconds(10),
-            dead_after: Span::seconds(120),
+            raft_heartbeat: HumanDuration(GroupOptions::default().heartbeat),
+            timeout: HumanDuration::seconds(10),
+            dead_after: HumanDuration::seconds(120),
             feature_level_max: 0,
-            backup_interval: Span::seconds(600),
+            backup_interval: HumanDuration::seconds(600),
             backups_kept: 48,
         }
     }

@@ -13,7 +13,7 @@ pub enum MetastoreError {
     Raft(#[from] clew_raft::Error),
     /// The catalog refused a command of the metastore itself.
     #[error("the catalog refused: {0}")]
-    Refused(#[from] clew_catalog::Refusal),
+    Refused(#[from] clew_catalog::CommandError),
     /// The data directory belongs to another cluster than the configured one.
     #[error("the catalog belongs to another cluster: {0}")]
     OtherCluster(clew_catalog::ClusterId),

@@ -204,7 +204,7 @@ pub(crate) async fn plant(
 pub(crate) fn keep(data_dir: &Path, deps: &Deps, state: &State) -> Result<(), MetastoreError> {
     let path = data_dir.join(RECOVERED_FILE);
     let bytes = Backup::encode(state, deps.clock.now_unix());
-    let bytes = bytes.ok_or(clew_catalog::Refusal::NoCluster)?;
+    let bytes = bytes.ok_or(clew_catalog::CommandError::NoCluster)?;
     write_synced(&path, &bytes).map_err(|source| disk(&path, source))
 }
 

@@ -351,7 +351,7 @@ impl Metastore {
             nodes.find(|info| info.node == node).map(|info| info.addr.clone())
         });
         let Some(addr) = known else {
-            return Err(MetastoreError::Refused(clew_catalog::Refusal::UnknownNode));
+            return Err(MetastoreError::Refused(clew_catalog::CommandError::UnknownNode));
         };
         if addr != message.addr {
             return Err(MetastoreError::SameName { node, here: message.addr, there: addr });

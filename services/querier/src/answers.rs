@@ -13,7 +13,7 @@ use clew_traceql::{FieldRef, Intrinsic, Kind, Status};
 use prost::Message;
 
 use crate::ask::{MetricsAsk, SearchAsk, TagNamesAsk, TagScope, TagValuesAsk};
-use crate::http::{Api, Fault};
+use crate::http::{Api, ApiError};
 use crate::root::{
     Answer, Counted, Explanation, Found, FoundTraces, Missing, SearchProgress, SeriesProgress,
     TagNames, TagValues, metrics_of,
@@ -30,7 +30,7 @@ pub(crate) async fn search(
     tenants: &[TenantId],
     ask: &SearchAsk,
     progress: &SearchProgress,
-) -> Result<Answer<FoundTraces>, Fault> {
+) -> Result<Answer<FoundTraces>, ApiError> {
     let mut answer = api.root.search(tenants, ask, progress).await?;
     let response = &mut answer.value.response;
     if let Some(message) = answer.missing.message() {
@@ -53,7 +53,7 @@ pub(crate) struct MetricsAnswer<T> {
 }
 
 impl<T: Message> MetricsAnswer<T> {
-    async fn new(response: T, explanation: Explanation, mut hold: Hold) -> Result<Self, Fault> {
+    async fn new(response: T, explanation: Explanation, mut hold: Hold) -> Result<Self, ApiError> {
         hold.set(MESSAGE_GROWTH * response.encoded_len() as u64).await.map_err(Problem::from)?;
         Ok(MetricsAnswer { response, explanation, hold })
     }
@@ -65,7 +65,7 @@ pub(crate) async fn metrics_range(
     tenants: &[TenantId],
     ask: &MetricsAsk,
     progress: &SeriesProgress,
-) -> Result<Answer<MetricsAnswer<tempopb::QueryRangeResponse>>, Fault> {
+) -> Result<Answer<MetricsAnswer<tempopb::QueryRangeResponse>>, ApiError> {
     let counted = api.root.metrics(tenants, ask, progress).await;
     let counted = counted.map_err(|problem| api.limits.fault_of(tenants, problem));
     let Answer { value, mut missing } = counted?;
@@ -88,7 +88,7 @@ pub(crate) async fn metrics_instant(
     tenants: &[TenantId],
     ask: &MetricsAsk,
     progress: &SeriesProgress,
-) -> Result<Answer<MetricsAnswer<tempopb::QueryInstantResponse>>, Fault> {
+) -> Result<Answer<MetricsAnswer<tempopb::QueryInstantResponse>>, ApiError> {
     let counted = api.root.metrics(tenants, ask, progress).await;
     let counted = counted.map_err(|problem| api.limits.fault_of(tenants, problem));
     let Answer { value, mut missing } = counted?;
@@ -198,7 +198,7 @@ pub(crate) async fn tag_names_v1(
     api: &Api,
     tenants: &[TenantId],
     ask: &TagNamesAsk,
-) -> Result<Answer<tempopb::SearchTagsResponse>, Fault> {
+) -> Result<Answer<tempopb::SearchTagsResponse>, ApiError> {
     let Answer { value, missing } = names(api, tenants, ask).await?;
     let mut tag_names: Vec<String> =
         value.scopes.into_iter().flat_map(|scope| scope.tags).collect();
@@ -216,7 +216,7 @@ pub(crate) async fn tag_names_v2(
     api: &Api,
     tenants: &[TenantId],
     ask: &TagNamesAsk,
-) -> Result<Answer<tempopb::SearchTagsV2Response>, Fault> {
+) -> Result<Answer<tempopb::SearchTagsV2Response>, ApiError> {
     let Answer { value, missing } = names(api, tenants, ask).await?;
     let mut scopes = value.scopes;
     if ask.scope.has_intrinsics() {
@@ -231,7 +231,7 @@ async fn names(
     api: &Api,
     tenants: &[TenantId],
     ask: &TagNamesAsk,
-) -> Result<Answer<TagNames>, Fault> {
+) -> Result<Answer<TagNames>, ApiError> {
     if ask.scope.leaf_scope().is_none() {
         return Ok(Answer { value: TagNames::default(), missing: Missing::default() });
     }
@@ -243,7 +243,7 @@ pub(crate) async fn tag_values_v1(
     api: &Api,
     tenants: &[TenantId],
     ask: &TagValuesAsk,
-) -> Result<Answer<tempopb::SearchTagValuesResponse>, Fault> {
+) -> Result<Answer<tempopb::SearchTagValuesResponse>, ApiError> {
     let readings = readings(ask).map(tag_v1).collect();
     let Answer { value, missing } = values(api, tenants, ask, readings).await?;
     let mut tag_values: Vec<String> = value.values.into_iter().map(|value| value.value).collect();
@@ -258,12 +258,12 @@ pub(crate) async fn tag_values_v2(
     api: &Api,
     tenants: &[TenantId],
     ask: &TagValuesAsk,
-) -> Result<Answer<tempopb::SearchTagValuesV2Response>, Fault> {
+) -> Result<Answer<tempopb::SearchTagValuesV2Response>, ApiError> {
     let read = readings(ask).map(|tag| clew_traceql::parse_field(tag).map(|_| tag.to_owned()));
     let (valid, wrong): (Vec<_>, Vec<_>) = read.partition(Result::is_ok);
     let valid: Vec<String> = valid.into_iter().flatten().collect();
     if let (true, Some(Err(error))) = (valid.is_empty(), wrong.last()) {
-        return Err(Fault::bad(format!("please provide a valid tagName: {error}")));
+        return Err(ApiError::bad(format!("please provide a valid tagName: {error}")));
     }
     let Answer { value, missing } = values(api, tenants, ask, valid).await?;
     let value = tempopb::SearchTagValuesV2Response {
@@ -284,7 +284,7 @@ async fn values(
     tenants: &[TenantId],
     ask: &TagValuesAsk,
     readings: Vec<String>,
-) -> Result<Answer<TagValues>, Fault> {
+) -> Result<Answer<TagValues>, ApiError> {
     let mut answer = Answer { value: TagValues::default(), missing: Missing::default() };
     for tag in readings {
         answer = match every_word(&tag, ask.limit) {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clew_model::{ErrorKind, TenantId};
-use clew_node::config::{AutoBytes, Bytes, Secret, Span, hide_password};
+use clew_node::config::{AutoBytes, Bytes, HumanDuration, Secret, hide_password};
 use serde::{Deserialize, Serialize};
 
 /// Settings of the querier.
@@ -36,13 +36,13 @@ pub struct Config {
     /// Maximum number of blocks that a query reads at the same time.
     pub concurrent_reads_max: usize,
     /// How long a query may take, including its time in the queue.
-    pub query_timeout: Span,
+    pub query_timeout: HumanDuration,
     /// How long a query waits while a shard or the metastore has no leader.
-    pub leader_wait: Span,
+    pub leader_wait: HumanDuration,
     /// How long to wait for blocks that another querier reads before reading them here as well.
-    pub hedge_after: Span,
+    pub hedge_after: HumanDuration,
     /// How long queries may use the last known catalog while the metastore is unavailable.
-    pub view_age_max: Span,
+    pub view_age_max: HumanDuration,
     /// Size of the catalog cache, as a number of objects.
     pub cached_objects_max: usize,
     /// Memory for cached parts of blocks: a quarter for spans, the rest for indexes. `auto` is an eighth
@@ -53,7 +53,7 @@ pub struct Config {
     /// Memory for the trace ID filters of blocks. They take about one byte per trace in the bucket.
     pub filter_cache_bytes: Bytes,
     /// Parts of a trace that are further apart than this may be searched like separate traces.
-    pub trace_horizon: Span,
+    pub trace_horizon: HumanDuration,
     /// Metrics from spans for another system.
     pub remote_write: RemoteWriteConfig,
     /// Service level objectives (SLOs) of the services that send spans.
@@ -101,7 +101,7 @@ pub struct DiskCacheConfig {
     pub bytes: Bytes,
     /// How long data stays in the cache after it was read from the bucket. This is also how long
     /// deleted data may remain there.
-    pub age_max: Span,
+    pub age_max: HumanDuration,
 }
 
 /// Limits of one request.
@@ -117,7 +117,7 @@ pub struct QueryConfig {
     /// Highest `spss` of a search. 0: unlimited.
     pub spans_per_spanset_max: u32,
     /// Longest time range of a search, from `start` to `end`. 0: unlimited.
-    pub search_range_max: Span,
+    pub search_range_max: HumanDuration,
     /// Maximum length of a TraceQL query.
     pub expression_bytes_max: Bytes,
     /// Maximum size of a trace in a response. 0: unlimited.
@@ -131,7 +131,7 @@ pub struct QueryConfig {
     /// Maximum size of the traces that a search fetches by ID in one step.
     pub fetched_bytes_max: Bytes,
     /// Longest time range of a metrics query, from `start` to `end`. 0: unlimited.
-    pub metrics_range_max: Span,
+    pub metrics_range_max: HumanDuration,
     /// Maximum number of series in a metrics query, before `topk` or `bottomk` leave some out.
     pub series_max: u32,
     /// Maximum number of values in all series of a metrics query. Each takes up to 16 bytes of memory.
@@ -154,15 +154,15 @@ impl Default for Config {
             tenant_queries_percent: 100,
             queued_queries_max: 2_000,
             concurrent_reads_max: 8,
-            query_timeout: Span::seconds(60),
-            leader_wait: Span::seconds(3),
-            hedge_after: Span(Duration::from_millis(500)),
-            view_age_max: Span::seconds(1_800),
+            query_timeout: HumanDuration::seconds(60),
+            leader_wait: HumanDuration::seconds(3),
+            hedge_after: HumanDuration(Duration::from_millis(500)),
+            view_age_max: HumanDuration::seconds(1_800),
             cached_objects_max: 250_000,
             cache_bytes: AutoBytes::Auto,
             disk_cache: DiskCacheConfig::default(),
             filter_cache_bytes: Bytes::mebi(128),
-            trace_horizon: Span::seconds(3_600),
+            trace_horizon: HumanDuration::seconds(3_600),
             remote_write: RemoteWriteConfig::default(),
             slo: SloConfig::default(),
             replace_ids: false,
@@ -175,7 +175,7 @@ impl Default for DiskCacheConfig {
         DiskCacheConfig {
             path: String::new(),
             bytes: Bytes::mebi(10 << 10),
-            age_max: Span::seconds(24 * 3_600),
+            age_max: HumanDuration::seconds(24 * 3_600),
         }
     }
 }
@@ -187,14 +187,14 @@ impl Default for QueryConfig {
             limit_max: 262_144,
             default_spans_per_spanset: 3,
             spans_per_spanset_max: 100,
-            search_range_max: Span::seconds(168 * 3_600),
+            search_range_max: HumanDuration::seconds(168 * 3_600),
             expression_bytes_max: Bytes(128 << 10),
             trace_bytes_max: Bytes::mebi(64),
             tag_values_bytes_max: Bytes(1_000_000),
             inspected_bytes_max: Bytes(16 << 30),
             inspected_spans_max: 50_000_000,
             fetched_bytes_max: Bytes::mebi(256),
-            metrics_range_max: Span::seconds(0),
+            metrics_range_max: HumanDuration::seconds(0),
             series_max: 10_000,
             samples_max: 10_000_000,
             weight_attribute: String::new(),
@@ -363,7 +363,7 @@ mod tests {
             (|c| c.http_api_prefix = "/{x}".to_owned(), "http_api_prefix"),
             (|c| c.concurrent_queries_max = 0, "concurrent_queries_max"),
             (|c| c.query.default_limit = 300_000, "query.default_limit"),
-            (|c| c.disk_cache.age_max = Span::seconds(0), "disk_cache.age_max"),
+            (|c| c.disk_cache.age_max = HumanDuration::seconds(0), "disk_cache.age_max"),
             (
                 |c| {
                     let path = "cache".to_owned();

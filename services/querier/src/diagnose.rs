@@ -13,7 +13,7 @@ use clew_node::reads::Hold;
 use clew_rollup::{Minute, Rollup, Series, Wanted};
 
 use self::evidence::Evidence;
-use crate::http::{Api, Fault};
+use crate::http::{Api, ApiError};
 use crate::root::{Answer, Missing};
 
 /// By default, requests are compared with those of this many minutes before. The longer times are
@@ -52,7 +52,7 @@ pub(crate) async fn answer(
     api: &Api,
     tenants: &[TenantId],
     ask: &DiagnoseAsk,
-) -> Result<Answer<Shown>, Fault> {
+) -> Result<Answer<Shown>, ApiError> {
     let mut missing = Missing::default();
     let reading = Reading { api, tenants, ask };
     let mut holds = Vec::new();
@@ -83,7 +83,7 @@ struct Reading<'a> {
 
 impl Reading<'_> {
     /// The minutes of the fault, and those to compare with.
-    async fn all(&self, holds: &mut Vec<Hold>, missing: &mut Missing) -> Result<Rollup, Fault> {
+    async fn all(&self, holds: &mut Vec<Hold>, missing: &mut Missing) -> Result<Rollup, ApiError> {
         let window = &self.ask.window;
         let mut rollup = self.minutes(window.clone(), holds, missing).await?;
         if let Some(baseline) = &self.ask.baseline {
@@ -109,7 +109,7 @@ impl Reading<'_> {
         minutes: Range<Minute>,
         holds: &mut Vec<Hold>,
         missing: &mut Missing,
-    ) -> Result<Rollup, Fault> {
+    ) -> Result<Rollup, ApiError> {
         let Reading { api, tenants, ask } = self;
         if let Some(query) = &ask.query {
             return sample::rollup(api, tenants, query, minutes, missing).await;

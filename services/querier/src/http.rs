@@ -8,8 +8,8 @@ mod deletions;
 mod diagnose;
 mod diff;
 mod duration;
+mod error;
 mod events;
-mod fault;
 mod gate;
 mod handlers;
 mod info;
@@ -34,7 +34,7 @@ use axum::routing::any;
 use clew_node::Deps;
 use tower_http::compression::CompressionLayer;
 
-pub(crate) use self::fault::Fault;
+pub(crate) use self::error::ApiError;
 pub(crate) use self::gate::{Gate, admitted};
 pub(crate) use self::metrics::{from_instant, from_range};
 pub(crate) use self::params::{from_search, from_tag_names, from_tag_values};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use clew_catalog::TenantLimits;
 use clew_model::TenantId;
-use clew_node::config::Span;
+use clew_node::config::HumanDuration;
 use clew_node::{Metrics, Problem};
 use clew_query::TOO_MANY_SERIES;
 use http::StatusCode;
@@ -16,7 +16,7 @@ use prometheus::IntCounterVec;
 
 use crate::ask::SearchAsk;
 use crate::config::{Config, QueryConfig};
-use crate::http::Fault;
+use crate::http::ApiError;
 use crate::root::Router;
 
 /// Maximum number of tenants with their own label in the metrics. Others are counted together.
@@ -81,9 +81,9 @@ impl Limits {
     /// The limits of a query over these tenants. The strictest ones apply.
     pub(crate) fn of(&self, tenants: &[TenantId]) -> QueryConfig {
         let (own, general) = (self.own(tenants), &self.general);
-        let strictest = |general: Span, own_of: fn(&TenantLimits) -> Option<Duration>| {
+        let strictest = |general: HumanDuration, own_of: fn(&TenantLimits) -> Option<Duration>| {
             let limits = own.iter().map(|own| own_of(own).unwrap_or(general.0));
-            Span(limits.filter(|limit| !limit.is_zero()).min().unwrap_or_default())
+            HumanDuration(limits.filter(|limit| !limit.is_zero()).min().unwrap_or_default())
         };
         let series = own_series_max(&own).and_then(|max| u32::try_from(max).ok());
         QueryConfig {
@@ -114,21 +114,21 @@ impl Limits {
         &self,
         tenants: &[TenantId],
         ask: SearchAsk,
-    ) -> Result<SearchAsk, Fault> {
+    ) -> Result<SearchAsk, ApiError> {
         let own = self.own(tenants);
         let longest = own.iter().filter_map(|own| own.search_range_max);
         let longest = longest.filter(|longest| !longest.is_zero()).min();
         let Some(longest) = longest.filter(|_| ask.range.is_none()) else { return Ok(ask) };
-        let (longest, limit) = (Span(longest), Limit::SearchRange);
+        let (longest, limit) = (HumanDuration(longest), Limit::SearchRange);
         let message = format!(
             "start and end are missing: a search can be about {longest} at most ({limit}), not about \
              all times"
         );
-        Err(Fault::bad(message).of_limit(limit))
+        Err(ApiError::bad(message).of_limit(limit))
     }
 
     /// Why a metrics query failed: the engine does not know whose limit it has reached.
-    pub(crate) fn fault_of(&self, tenants: &[TenantId], problem: Problem) -> Fault {
+    pub(crate) fn fault_of(&self, tenants: &[TenantId], problem: Problem) -> ApiError {
         let own = own_series_max(&self.own(tenants));
         let own = own.filter(|max| *max < u64::from(self.general.series_max));
         match own.filter(|_| problem.reason == TOO_MANY_SERIES) {
@@ -142,7 +142,7 @@ impl Limits {
     ///
     /// # Errors
     /// If there are more series than one of the tenants is allowed.
-    pub(crate) fn check_series(&self, tenants: &[TenantId], found: usize) -> Result<(), Fault> {
+    pub(crate) fn check_series(&self, tenants: &[TenantId], found: usize) -> Result<(), ApiError> {
         let Some(max) = own_series_max(&self.own(tenants)) else { return Ok(()) };
         if found as u64 <= max {
             return Ok(());
@@ -151,7 +151,7 @@ impl Limits {
     }
 
     /// Counts a rejected query, if a limit was the reason.
-    pub(crate) fn count(&self, tenants: &[TenantId], fault: &Fault) {
+    pub(crate) fn count(&self, tenants: &[TenantId], fault: &ApiError) {
         let Some(limit) = fault.limit else { return };
         let mut labels = self.labels.lock();
         for tenant in tenants {
@@ -168,13 +168,13 @@ impl Limits {
     }
 }
 
-fn too_many_series(found: &str, max: u64) -> Fault {
+fn too_many_series(found: &str, max: u64) -> ApiError {
     let message = format!(
         "the query has {found} series, the limit is {max} ({}); group by fields with fewer values, or \
          select fewer spans",
         Limit::Series
     );
-    Fault::new(StatusCode::BAD_REQUEST, message).of_limit(Limit::Series)
+    ApiError::new(StatusCode::BAD_REQUEST, message).of_limit(Limit::Series)
 }
 
 fn own_series_max(own: &[TenantLimits]) -> Option<u64> {
@@ -259,7 +259,7 @@ mod tests {
         let fault = limits.check_series(&tenants, 6).unwrap_err();
         assert!(fault.message.contains("6 series, the limit is 5 (series_max)"), "{fault:?}");
         limits.count(&tenants, &fault);
-        limits.count(&tenants, &Fault::bad("no limit"));
+        limits.count(&tenants, &ApiError::bad("no limit"));
         // Only the limit of a tenant counts as one.
         let problem = || Problem::new(ErrorKind::Invalid, TOO_MANY_SERIES, "the engine's words");
         let own = limits.fault_of(&tenants, problem());

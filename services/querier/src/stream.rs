@@ -29,8 +29,8 @@ use tonic::{Code, Request, Response, Status};
 use crate::answers::{self, MetricsAnswer};
 use crate::ask::SearchAsk;
 use crate::http::{
-    Api, Fault, admitted, from_instant, from_range, from_search, from_tag_names, from_tag_values,
-    tenants_of,
+    Api, ApiError, admitted, from_instant, from_range, from_search, from_tag_names,
+    from_tag_values, tenants_of,
 };
 use crate::root::{Answer, FoundTraces, SearchProgress, SeriesProgress};
 
@@ -49,7 +49,7 @@ const REQUEST_BYTES_MAX: usize = 1 << 20;
 type Answers<T> = BoxStream<'static, Result<T, Status>>;
 
 /// The messages of a query.
-pub(crate) type Parts<T> = mpsc::Receiver<Result<T, Fault>>;
+pub(crate) type Parts<T> = mpsc::Receiver<Result<T, ApiError>>;
 
 #[derive(Clone)]
 pub struct Streaming(Arc<Api>);
@@ -71,7 +71,7 @@ impl Streaming {
     }
 
     /// Rejects a request before it runs.
-    fn refuse(&self, tenants: &[TenantId], fault: Fault) -> Status {
+    fn refuse(&self, tenants: &[TenantId], fault: ApiError) -> Status {
         self.0.limits.count(tenants, &fault);
         status_of(fault)
     }
@@ -81,7 +81,7 @@ impl Streaming {
         &self,
         route: &'static str,
         tenants: Vec<TenantId>,
-        answer: impl Future<Output = Result<Answer<T>, Fault>> + Send + 'static,
+        answer: impl Future<Output = Result<Answer<T>, ApiError>> + Send + 'static,
         packets: impl FnOnce(T) -> I + Send + 'static,
     ) -> Response<Answers<T>>
     where
@@ -98,7 +98,7 @@ impl Streaming {
         &self,
         route: &'static str,
         tenants: Vec<TenantId>,
-        answer: impl Future<Output = Result<Answer<W>, Fault>> + Send + 'static,
+        answer: impl Future<Output = Result<Answer<W>, ApiError>> + Send + 'static,
         mut news: impl FnMut() -> Option<T> + Send + 'static,
         packets: impl FnOnce(W) -> (I, H) + Send + 'static,
     ) -> Parts<T>
@@ -362,7 +362,7 @@ fn respond<T: Send + 'static>(parts: Parts<T>) -> Response<Answers<T>> {
 }
 
 /// Converts status codes like Tempo.
-fn status_of(fault: Fault) -> Status {
+fn status_of(fault: ApiError) -> Status {
     let code = match fault.status {
         StatusCode::BAD_REQUEST | StatusCode::UNPROCESSABLE_ENTITY => Code::InvalidArgument,
         StatusCode::UNAUTHORIZED => Code::Unauthenticated,
@@ -448,7 +448,7 @@ mod tests {
             (StatusCode::NOT_FOUND, Code::NotFound),
             (StatusCode::INTERNAL_SERVER_ERROR, Code::Internal),
         ] {
-            assert_eq!(status_of(Fault::new(status, "x")).code(), code);
+            assert_eq!(status_of(ApiError::new(status, "x")).code(), code);
         }
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clew_catalog::CLOCKS_APART_MAX;
 use clew_model::UnixNanos;
 use clew_node::Problem;
-use clew_node::config::Span;
+use clew_node::config::HumanDuration;
 use clew_node::rpc::Channel;
 use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
 use clew_proto::metastore::v1::{ClockStatus, NodeStatus, StatusResponse, TrustClockRequest};
@@ -41,8 +41,8 @@ fn off(ahead: i64) -> Option<String> {
     (apart > CLOCKS_APART_MAX).then(|| format!("{} {way}", whole_seconds(apart)))
 }
 
-fn whole_seconds(duration: Duration) -> Span {
-    Span(Duration::from_secs(duration.as_secs()))
+fn whole_seconds(duration: Duration) -> HumanDuration {
+    HumanDuration(Duration::from_secs(duration.as_secs()))
 }
 
 /// The same for programs.

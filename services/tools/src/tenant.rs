@@ -7,7 +7,7 @@ use std::time::Duration;
 use clew_catalog::{LimitTenant, SetTenant, TenantLimits, TenantSettings, View};
 use clew_model::{TenantId, UnixNanos};
 use clew_node::Problem;
-use clew_node::config::{Bytes, Span};
+use clew_node::config::{Bytes, HumanDuration};
 use clew_node::rpc::{Channel, MESSAGE_BYTES_MAX};
 use clew_node::tls::MutualConfig;
 use clew_proto::metastore::v1::TenantsRequest;
@@ -176,7 +176,7 @@ fn retention(settings: &TenantSettings) -> (String, String) {
     let age = match settings.age {
         None => "default".to_owned(),
         Some(Duration::ZERO) => "forever".to_owned(),
-        Some(age) => Span(age).to_string(),
+        Some(age) => HumanDuration(age).to_string(),
     };
     let size = match settings.bytes {
         None => "default".to_owned(),
@@ -190,7 +190,7 @@ fn retention(settings: &TenantSettings) -> (String, String) {
 fn limits(limits: &TenantLimits) -> impl Iterator<Item = (&'static str, String)> {
     let size = |bytes: Option<u64>| bytes.map(|bytes| Bytes(bytes).to_string());
     let number = |number: Option<u64>| number.map(|number| number.to_string());
-    let time = |time: Option<Duration>| time.map(|time| Span(time).to_string());
+    let time = |time: Option<Duration>| time.map(|time| HumanDuration(time).to_string());
     let all = [
         ("rate-bytes", size(limits.rate_bytes)),
         ("burst-bytes", size(limits.burst_bytes)),

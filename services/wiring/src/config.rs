@@ -2,7 +2,7 @@
 
 use clap::ValueEnum;
 use clew_access::Issuer;
-use clew_node::config::{AutoBytes, ConfigError, Span};
+use clew_node::config::{AutoBytes, ConfigError, HumanDuration};
 use clew_node::http_server::Limits;
 use serde::{Deserialize, Serialize};
 
@@ -56,7 +56,7 @@ pub struct Config {
     pub rpc_addr: String,
     /// How long to keep serving after SIGTERM while reporting "not ready", so that load balancers
     /// stop sending requests first.
-    pub shutdown_delay: Span,
+    pub shutdown_delay: HumanDuration,
     /// Take the tenant from the `X-Scope-OrgID` header. Otherwise all data belongs to a single
     /// tenant.
     pub multitenancy_enabled: bool,
@@ -102,7 +102,7 @@ pub struct RpcConfig {
 pub struct ServerConfig {
     /// How long an idle HTTP/1 connection stays open. Use more than the idle timeout of a load
     /// balancer in front of Clew.
-    pub idle_timeout: Span,
+    pub idle_timeout: HumanDuration,
     /// Maximum number of idle connections per port. Beyond it, the connection that has been idle
     /// the longest is closed.
     pub idle_connections_max: usize,
@@ -134,7 +134,7 @@ impl Default for ServerConfig {
     fn default() -> Self {
         let Limits { idle_timeout, idle_max, .. } = Limits::default();
         ServerConfig {
-            idle_timeout: Span(idle_timeout),
+            idle_timeout: HumanDuration(idle_timeout),
             idle_connections_max: idle_max,
             tls: clew_node::tls::ServerConfig::default(),
         }
@@ -161,7 +161,7 @@ impl Default for Config {
             otlp_grpc_addr: "0.0.0.0:4317".to_owned(),
             otlp_http_addr: "0.0.0.0:4318".to_owned(),
             rpc_addr: "127.0.0.1:9095".to_owned(),
-            shutdown_delay: Span::seconds(0),
+            shutdown_delay: HumanDuration::seconds(0),
             multitenancy_enabled: false,
             read_memory_max: AutoBytes::Auto,
             node: NodeConfig {

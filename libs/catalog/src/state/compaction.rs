@@ -17,7 +17,7 @@ use crate::compaction::{JOB_INPUTS_MAX, STRIKES_MAX, STRIKES_OF_SILENCE};
 use crate::ident::JobId;
 use crate::key::ObjectKey;
 use crate::object::{LEVEL_MAX, ObjectMeta, ROLLUP_LEVEL};
-use crate::outcome::{JobOutcome, Outcome, Refusal};
+use crate::outcome::{CommandError, JobOutcome, Outcome};
 
 /// How many ended jobs are remembered, for workers that ask again.
 const FINISHED_MAX: usize = 1_024;
@@ -29,7 +29,7 @@ const JOBS_MAX: usize = 16_384;
 const TEXT_BYTES_MAX: usize = 512;
 
 impl State {
-    pub(super) fn begin_job(&mut self, command: BeginJob) -> Result<Outcome, Refusal> {
+    pub(super) fn begin_job(&mut self, command: BeginJob) -> Result<Outcome, CommandError> {
         let BeginJob { mut inputs, level, worker, request, expires_at } = command;
         if let Some(job) = self.jobs.values().find(|job| job.request == request) {
             return Ok(Outcome::Job(JobOutcome::Begun { job: job.job }));
@@ -119,7 +119,7 @@ impl State {
         Outcome::Job(JobOutcome::Renewed)
     }
 
-    pub(super) fn commit_job(&mut self, command: CommitJob) -> Result<Outcome, Refusal> {
+    pub(super) fn commit_job(&mut self, command: CommitJob) -> Result<Outcome, CommandError> {
         let CommitJob { job: id, outputs, kept, removed, sampled } = command;
         let Some(job) = self.jobs.get(&id) else {
             if planted("bug::commit_without_lease") && !self.finished.contains(&id) {
@@ -204,7 +204,7 @@ impl State {
         job: &Job,
         outputs: &[ObjectMeta],
         kept: &[ObjectKey],
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CommandError> {
         let mut keys = BTreeSet::new();
         for object in outputs {
             object.validate().map_err(|error| invalid(error.to_string()))?;
@@ -347,8 +347,8 @@ impl State {
     }
 }
 
-fn invalid(reason: impl Into<String>) -> Refusal {
-    Refusal::Invalid { reason: reason.into() }
+fn invalid(reason: impl Into<String>) -> CommandError {
+    CommandError::Invalid { reason: reason.into() }
 }
 
 fn cut(mut text: String) -> String {

@@ -12,7 +12,7 @@ use crate::command::{DeleteTraces, RemoveTenant, Removed, SetTenant};
 use crate::deletion::{DELETION_QUERY_BYTES_MAX, DELETION_TRACES_MAX, Deletion, DeletionScope};
 use crate::ident::{DeletionId, RequestId};
 use crate::key::ObjectKey;
-use crate::outcome::{DeletionOutcome, Outcome, Refusal};
+use crate::outcome::{CommandError, DeletionOutcome, Outcome};
 
 /// The most deletions under way.
 const PENDING_MAX: usize = 10_000;
@@ -24,15 +24,15 @@ const RECORDS_MAX: usize = 20_000;
 const SETTINGS_MAX: usize = 65_536;
 
 impl State {
-    pub(super) fn delete_traces(&mut self, command: DeleteTraces) -> Result<Outcome, Refusal> {
+    pub(super) fn delete_traces(&mut self, command: DeleteTraces) -> Result<Outcome, CommandError> {
         let DeleteTraces { tenant, mut ids, query, request } = command;
         if ids.is_empty() || ids.len() > DELETION_TRACES_MAX {
             let reason = format!("a deletion names 1 to {DELETION_TRACES_MAX} traces");
-            return Err(Refusal::Invalid { reason });
+            return Err(CommandError::Invalid { reason });
         }
         if query.len() > DELETION_QUERY_BYTES_MAX {
             let reason = format!("the query has more than {DELETION_QUERY_BYTES_MAX} bytes");
-            return Err(Refusal::Invalid { reason });
+            return Err(CommandError::Invalid { reason });
         }
         if let Some(known) = self.known_deletion(&request) {
             return Ok(Outcome::Deletion(DeletionOutcome::Accepted { deletion: known }));
@@ -43,7 +43,7 @@ impl State {
         self.add_deletion(tenant, scope, query, request)
     }
 
-    pub(super) fn remove_tenant(&mut self, command: RemoveTenant) -> Result<Outcome, Refusal> {
+    pub(super) fn remove_tenant(&mut self, command: RemoveTenant) -> Result<Outcome, CommandError> {
         let RemoveTenant { tenant, request } = command;
         if let Some(known) = self.known_deletion(&request) {
             return Ok(Outcome::Deletion(DeletionOutcome::Accepted { deletion: known }));
@@ -83,7 +83,7 @@ impl State {
         scope: DeletionScope,
         query: String,
         request: RequestId,
-    ) -> Result<Outcome, Refusal> {
+    ) -> Result<Outcome, CommandError> {
         let pending = self.deletions.values().filter(|known| known.done_at.is_none()).count();
         if pending >= PENDING_MAX {
             return Err(full("pending deletions", PENDING_MAX as u64));
@@ -179,7 +179,7 @@ impl State {
             .any(|deletion| deletion.tenant == *tenant && revision < deletion.id.0)
     }
 
-    pub(super) fn set_tenant(&mut self, command: SetTenant) -> Result<Outcome, Refusal> {
+    pub(super) fn set_tenant(&mut self, command: SetTenant) -> Result<Outcome, CommandError> {
         let SetTenant { tenant, settings } = command;
         if settings == crate::TenantSettings::default() {
             self.settings.remove(&tenant);

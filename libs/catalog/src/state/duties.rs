@@ -6,13 +6,13 @@ use super::State;
 use super::members::full;
 use crate::command::HoldDuty;
 use crate::duty::{DUTIES_MAX, DUTY_NAME_BYTES_MAX, DUTY_TIME_MAX, Duty};
-use crate::outcome::{DutyOutcome, Outcome, Refusal};
+use crate::outcome::{CommandError, DutyOutcome, Outcome};
 
 impl State {
-    pub(super) fn hold_duty(&mut self, command: HoldDuty) -> Result<Outcome, Refusal> {
+    pub(super) fn hold_duty(&mut self, command: HoldDuty) -> Result<Outcome, CommandError> {
         let HoldDuty { duty: name, node, time, progress } = command;
         if name.is_empty() || name.len() > DUTY_NAME_BYTES_MAX || time > DUTY_TIME_MAX {
-            return Err(Refusal::Invalid { reason: format!("no such duty: {name:.20}") });
+            return Err(CommandError::Invalid { reason: format!("no such duty: {name:.20}") });
         }
         let now = self.now;
         let nanos = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);

@@ -3,21 +3,21 @@
 use super::State;
 use crate::command::{Command, ForgetNode, RaiseFeatureLevel};
 use crate::feature::{FeatureLevel, FeatureRange};
-use crate::outcome::{ForgetOutcome, Outcome, Refusal};
+use crate::outcome::{CommandError, ForgetOutcome, Outcome};
 
 impl State {
     /// Whether the command may do anything at the level that the cluster has.
     ///
     /// A refusal must leave the same state as in a release that does not know the command. So this
     /// check comes first.
-    pub(super) fn check_level(&self, command: &Command) -> Result<(), Refusal> {
+    pub(super) fn check_level(&self, command: &Command) -> Result<(), CommandError> {
         let (needs, level) = (command.feature_level(), self.feature_level);
-        if needs <= level { Ok(()) } else { Err(Refusal::NotYet { needs, level }) }
+        if needs <= level { Ok(()) } else { Err(CommandError::NotYet { needs, level }) }
     }
 
     /// Refuses a node whose release does not support the level of the cluster. Allowed only at
     /// levels at which every replica does this.
-    pub(super) fn check_release(&self, features: FeatureRange) -> Result<(), Refusal> {
+    pub(super) fn check_release(&self, features: FeatureRange) -> Result<(), CommandError> {
         let level = self.feature_level;
         if level < FeatureLevel::LEVELS_ARE_KEPT || features.contains(level) {
             return Ok(());
@@ -27,7 +27,7 @@ impl State {
             "the cluster is at feature level {level}, but this release supports only {features}: \
              use a later release"
         );
-        Err(Refusal::Invalid { reason })
+        Err(CommandError::Invalid { reason })
     }
 
     pub(super) fn raise_feature_level(&mut self, command: &RaiseFeatureLevel) -> Outcome {
@@ -35,8 +35,8 @@ impl State {
         Outcome::FeatureLevel(self.feature_level)
     }
 
-    pub(super) fn forget_node(&mut self, command: &ForgetNode) -> Result<Outcome, Refusal> {
-        let info = self.nodes.get(&command.node).ok_or(Refusal::UnknownNode)?;
+    pub(super) fn forget_node(&mut self, command: &ForgetNode) -> Result<Outcome, CommandError> {
+        let info = self.nodes.get(&command.node).ok_or(CommandError::UnknownNode)?;
         let holds = |replica| {
             let topology = self.topology();
             topology.shards.values().any(|place| place.has(replica))

@@ -5,14 +5,14 @@ use crate::changes::ChangeKind;
 use crate::command::{AcceptGap, ClaimLog, ForgetGaps};
 use crate::gap::{GAPS_MAX, Gap};
 use crate::ident::LogPoint;
-use crate::outcome::{ClaimOutcome, GapOutcome, Outcome, Refusal};
+use crate::outcome::{ClaimOutcome, CommandError, GapOutcome, Outcome};
 use crate::shard::{ShardLog, ShardView};
 
 impl State {
-    pub(super) fn claim_log(&mut self, command: &ClaimLog) -> Result<Outcome, Refusal> {
+    pub(super) fn claim_log(&mut self, command: &ClaimLog) -> Result<Outcome, CommandError> {
         let ClaimLog { shard, incarnation, replica } = *command;
         if !self.replica_disks.contains_key(&replica) {
-            return Err(Refusal::UnknownReplica { replica });
+            return Err(CommandError::UnknownReplica { replica });
         }
         // Beyond what was ever issued it cannot be a log of this cluster.
         let is_possible = incarnation.0 > 0 && incarnation.0 <= self.last_incarnation;

@@ -4,10 +4,10 @@ use super::State;
 use super::members::full;
 use crate::command::LimitTenant;
 use crate::limits::{LIMITED_TENANTS_MAX, TenantLimits};
-use crate::outcome::{Outcome, Refusal};
+use crate::outcome::{CommandError, Outcome};
 
 impl State {
-    pub(super) fn limit_tenant(&mut self, command: LimitTenant) -> Result<Outcome, Refusal> {
+    pub(super) fn limit_tenant(&mut self, command: LimitTenant) -> Result<Outcome, CommandError> {
         let LimitTenant { tenant, limits } = command;
         check(&limits)?;
         if limits == TenantLimits::default() {
@@ -22,7 +22,7 @@ impl State {
     }
 }
 
-fn check(limits: &TenantLimits) -> Result<(), Refusal> {
+fn check(limits: &TenantLimits) -> Result<(), CommandError> {
     let reason = if limits.burst_bytes == Some(0) || limits.burst_spans == Some(0) {
         "a burst must be 1 or more"
     } else if limits.queries_percent.is_some_and(|percent| percent > 100) {
@@ -30,5 +30,5 @@ fn check(limits: &TenantLimits) -> Result<(), Refusal> {
     } else {
         return Ok(());
     };
-    Err(Refusal::Invalid { reason: reason.to_owned() })
+    Err(CommandError::Invalid { reason: reason.to_owned() })
 }

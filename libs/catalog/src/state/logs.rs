@@ -13,7 +13,9 @@ use crate::command::{CommitFlush, LiftQuarantine, OpenShardLog, QuarantineBlock}
 use crate::ident::{Incarnation, LogPoint};
 use crate::key::ObjectKey;
 use crate::object::{ObjectMeta, Quarantine};
-use crate::outcome::{FlushOutcome, LiftOutcome, OpenOutcome, Outcome, QuarantineOutcome, Refusal};
+use crate::outcome::{
+    CommandError, FlushOutcome, LiftOutcome, OpenOutcome, Outcome, QuarantineOutcome,
+};
 use crate::shard::{ShardLog, ShardView};
 
 /// The most replicas a log starts with.
@@ -23,7 +25,10 @@ pub(super) const LOG_REPLICAS_MAX: usize = 16;
 const REASON_BYTES_MAX: usize = 512;
 
 impl State {
-    pub(super) fn open_shard_log(&mut self, command: OpenShardLog) -> Result<Outcome, Refusal> {
+    pub(super) fn open_shard_log(
+        &mut self,
+        command: OpenShardLog,
+    ) -> Result<Outcome, CommandError> {
         let OpenShardLog { shard, replicas, replaces, request } = command;
         if !self.generations.iter().any(|generation| generation.map.contains(shard)) {
             return Ok(Outcome::Open(OpenOutcome::UnknownShard));
@@ -41,10 +46,10 @@ impl State {
         if replicas.is_empty() || replicas.len() > LOG_REPLICAS_MAX || unique.len() < replicas.len()
         {
             let reason = format!("a log needs 1 to {LOG_REPLICAS_MAX} different replicas");
-            return Err(Refusal::Invalid { reason });
+            return Err(CommandError::Invalid { reason });
         }
         if let Some(&replica) = replicas.iter().find(|id| !self.replica_disks.contains_key(id)) {
-            return Err(Refusal::UnknownReplica { replica });
+            return Err(CommandError::UnknownReplica { replica });
         }
         self.last_incarnation =
             self.last_incarnation.checked_add(1).ok_or_else(|| full("incarnations", u64::MAX))?;
@@ -65,9 +70,9 @@ impl State {
         Ok(Outcome::Open(OpenOutcome::Opened { incarnation }))
     }
 
-    pub(super) fn commit_flush(&mut self, command: CommitFlush) -> Result<Outcome, Refusal> {
+    pub(super) fn commit_flush(&mut self, command: CommitFlush) -> Result<Outcome, CommandError> {
         let CommitFlush { mut object } = command;
-        object.validate().map_err(|error| Refusal::Invalid { reason: error.to_string() })?;
+        object.validate().map_err(|error| CommandError::Invalid { reason: error.to_string() })?;
         let outcome = self.check_flush(&object)?;
         if outcome == FlushOutcome::Applied {
             if let Some(log) = self.shards.get_mut(&object.shard()) {
@@ -86,12 +91,14 @@ impl State {
     }
 
     /// What becomes of registering `object`, by the rules of the flush protocol.
-    fn check_flush(&self, object: &ObjectMeta) -> Result<FlushOutcome, Refusal> {
+    fn check_flush(&self, object: &ObjectMeta) -> Result<FlushOutcome, CommandError> {
         if self.objects.contains_key(&object.key) || self.dead.contains_key(&object.key) {
             return Ok(FlushOutcome::AlreadyApplied);
         }
         let Some(incarnation) = object.incarnation() else {
-            return Err(Refusal::Invalid { reason: "this is not the key of a flush".to_owned() });
+            return Err(CommandError::Invalid {
+                reason: "this is not the key of a flush".to_owned(),
+            });
         };
         let Some(log) = self.shards.get(&object.shard()) else {
             return Ok(FlushOutcome::UnknownShard);
@@ -114,7 +121,7 @@ impl State {
         }
         if object.through.term < watermark.term {
             let reason = format!("the term falls below the watermark's: {}", object.through);
-            return Err(Refusal::Invalid { reason });
+            return Err(CommandError::Invalid { reason });
         }
         Ok(FlushOutcome::Applied)
     }
@@ -138,7 +145,7 @@ impl State {
     pub(super) fn quarantine_block(
         &mut self,
         command: QuarantineBlock,
-    ) -> Result<Outcome, Refusal> {
+    ) -> Result<Outcome, CommandError> {
         let QuarantineBlock { object: key, tenant, mut reason } = command;
         let Some(block) = self.objects.get(&key).and_then(|object| object.block(&tenant)) else {
             return Ok(Outcome::Quarantine(QuarantineOutcome::UnknownBlock));

@@ -10,7 +10,7 @@ use crate::command::{CreateCluster, IssueReplicaId, RegisterNode, SetNodeState};
 use crate::generation::Generation;
 use crate::ident::ReplicaId;
 use crate::member::{NodeInfo, NodeState, ReplicaInfo, Roles};
-use crate::outcome::{ClusterOutcome, Outcome, Refusal};
+use crate::outcome::{ClusterOutcome, CommandError, Outcome};
 
 /// The most nodes the catalog remembers.
 pub(crate) const NODES_MAX: usize = 4_096;
@@ -28,7 +28,10 @@ const ZONE_BYTES_MAX: usize = 128;
 const CAPACITY_MAX: u32 = 1_000_000;
 
 impl State {
-    pub(super) fn create_cluster(&mut self, command: &CreateCluster) -> Result<Outcome, Refusal> {
+    pub(super) fn create_cluster(
+        &mut self,
+        command: &CreateCluster,
+    ) -> Result<Outcome, CommandError> {
         if let Some(cluster) = self.cluster {
             return Ok(Outcome::Cluster(if cluster == command.cluster {
                 ClusterOutcome::AlreadyCreated
@@ -37,7 +40,7 @@ impl State {
             }));
         }
         let map = MapGeneration::uniform(1, command.shard_count)
-            .map_err(|error| Refusal::Invalid { reason: error.to_string() })?;
+            .map_err(|error| CommandError::Invalid { reason: error.to_string() })?;
         let generation = Generation { map: Arc::new(map), created_at: self.now };
         self.cluster = Some(command.cluster);
         self.incarnation = 1;
@@ -48,10 +51,10 @@ impl State {
         Ok(Outcome::Cluster(ClusterOutcome::Created))
     }
 
-    pub(super) fn register_node(&mut self, command: RegisterNode) -> Result<Outcome, Refusal> {
+    pub(super) fn register_node(&mut self, command: RegisterNode) -> Result<Outcome, CommandError> {
         let RegisterNode { node, addr, zone, capacity, roles, features } = command;
         self.check_release(features)?;
-        let invalid = |reason: String| Err(Refusal::Invalid { reason });
+        let invalid = |reason: String| Err(CommandError::Invalid { reason });
         if addr.is_empty() || addr.len() > ADDR_BYTES_MAX {
             return invalid(format!("the address must have 1 to {ADDR_BYTES_MAX} bytes"));
         }
@@ -101,10 +104,13 @@ impl State {
         }
     }
 
-    pub(super) fn issue_replica_id(&mut self, command: IssueReplicaId) -> Result<Outcome, Refusal> {
+    pub(super) fn issue_replica_id(
+        &mut self,
+        command: IssueReplicaId,
+    ) -> Result<Outcome, CommandError> {
         let IssueReplicaId { disk, node, holds } = command;
         if !self.nodes.contains_key(&node) {
-            return Err(Refusal::UnknownNode);
+            return Err(CommandError::UnknownNode);
         }
         let is_other = |replica: ReplicaId| match self.replicas.get(&disk) {
             Some(known) => known.replica != replica,
@@ -112,7 +118,7 @@ impl State {
         };
         if let Some(replica) = holds.filter(|replica| is_other(*replica)) {
             let reason = format!("replica {replica} belongs to another disk");
-            return Err(Refusal::Invalid { reason });
+            return Err(CommandError::Invalid { reason });
         }
         if let Some(known) = self.replicas.get_mut(&disk) {
             let (replica, before) = (known.replica, std::mem::replace(&mut known.node, node));
@@ -144,13 +150,16 @@ impl State {
         }
     }
 
-    pub(super) fn set_node_state(&mut self, command: SetNodeState) -> Result<Outcome, Refusal> {
-        let node = self.nodes.get_mut(&command.node).ok_or(Refusal::UnknownNode)?;
+    pub(super) fn set_node_state(
+        &mut self,
+        command: SetNodeState,
+    ) -> Result<Outcome, CommandError> {
+        let node = self.nodes.get_mut(&command.node).ok_or(CommandError::UnknownNode)?;
         node.state = command.state;
         Ok(Outcome::NodeStateSet)
     }
 }
 
-pub(super) fn full(what: &str, limit: u64) -> Refusal {
-    Refusal::Full { what: what.to_owned(), limit }
+pub(super) fn full(what: &str, limit: u64) -> CommandError {
+    CommandError::Full { what: what.to_owned(), limit }
 }

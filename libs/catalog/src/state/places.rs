@@ -12,17 +12,17 @@ use crate::changes::ChangeKind;
 use crate::command::{AddGeneration, NoteLead, PlaceShard};
 use crate::generation::Generation;
 use crate::ident::{LogPoint, ReplicaId};
-use crate::outcome::{GenerationOutcome, LeadOutcome, Outcome, PlaceOutcome, Refusal};
+use crate::outcome::{CommandError, GenerationOutcome, LeadOutcome, Outcome, PlaceOutcome};
 
 /// The most map generations that live at the same time.
 const GENERATIONS_MAX: usize = 64;
 
 impl State {
-    pub(super) fn note_lead(&mut self, command: NoteLead) -> Result<Outcome, Refusal> {
+    pub(super) fn note_lead(&mut self, command: NoteLead) -> Result<Outcome, CommandError> {
         let NoteLead { shard, incarnation, lead, flushed } = command;
         let members = lead.voters.len() + lead.learners.len();
         if members > 2 * LOG_REPLICAS_MAX {
-            return Err(Refusal::Invalid { reason: format!("too many members: {members}") });
+            return Err(CommandError::Invalid { reason: format!("too many members: {members}") });
         }
         let log = self.shards.get_mut(&shard).filter(|log| log.incarnation == incarnation);
         let Some(log) = log else { return Ok(Outcome::Lead(LeadOutcome::Closed)) };
@@ -42,15 +42,15 @@ impl State {
         Ok(Outcome::Lead(LeadOutcome::Noted))
     }
 
-    pub(super) fn place_shard(&mut self, command: PlaceShard) -> Result<Outcome, Refusal> {
+    pub(super) fn place_shard(&mut self, command: PlaceShard) -> Result<Outcome, CommandError> {
         let PlaceShard { shard, incarnation, from, to } = command;
         let unique: BTreeSet<&ReplicaId> = to.iter().collect();
         if to.is_empty() || to.len() > LOG_REPLICAS_MAX || unique.len() < to.len() {
             let reason = format!("a log needs 1 to {LOG_REPLICAS_MAX} different replicas");
-            return Err(Refusal::Invalid { reason });
+            return Err(CommandError::Invalid { reason });
         }
         if let Some(&replica) = to.iter().find(|id| !self.replica_disks.contains_key(id)) {
-            return Err(Refusal::UnknownReplica { replica });
+            return Err(CommandError::UnknownReplica { replica });
         }
         let log = self.shards.get_mut(&shard).filter(|log| log.incarnation == incarnation);
         let Some(log) = log else { return Ok(Outcome::Place(PlaceOutcome::Closed)) };
@@ -64,7 +64,10 @@ impl State {
         Ok(Outcome::Place(PlaceOutcome::Placed))
     }
 
-    pub(super) fn add_generation(&mut self, command: &AddGeneration) -> Result<Outcome, Refusal> {
+    pub(super) fn add_generation(
+        &mut self,
+        command: &AddGeneration,
+    ) -> Result<Outcome, CommandError> {
         let newest = self.generations.last().map_or(0, |newest| newest.map.generation());
         let shards = self.generations.last().map_or(0, |newest| newest.map.shards().len());
         let count = usize::try_from(command.shard_count).unwrap_or(usize::MAX);
@@ -75,7 +78,7 @@ impl State {
             }
             return Ok(Outcome::Generation(GenerationOutcome::Conflict { newest }));
         }
-        let invalid = |reason: String| Refusal::Invalid { reason };
+        let invalid = |reason: String| CommandError::Invalid { reason };
         if count < shards {
             return Err(invalid(format!(
                 "there are already {shards} shards, and the number can only grow"

@@ -5,7 +5,7 @@ use clew_model::TenantId;
 
 use super::State;
 use crate::command::SetSampling;
-use crate::outcome::{Outcome, Refusal};
+use crate::outcome::{CommandError, Outcome};
 use crate::sampling::{OwnSampling, TenantSampling};
 
 /// The most bytes of all rules of a tenant.
@@ -18,13 +18,13 @@ pub const SAMPLING_TENANTS_MAX: usize = 4_000;
 const AGES_MAX: usize = 100;
 
 impl State {
-    pub(super) fn set_sampling(&mut self, command: SetSampling) -> Result<Outcome, Refusal> {
+    pub(super) fn set_sampling(&mut self, command: SetSampling) -> Result<Outcome, CommandError> {
         let SetSampling { tenant, sampling } = command;
         let Some(sampling) = sampling else {
             self.sampling.remove(&tenant);
             return Ok(Outcome::TenantSet);
         };
-        let invalid = |reason: String| Err(Refusal::Invalid { reason });
+        let invalid = |reason: String| Err(CommandError::Invalid { reason });
         if sampling.rules.iter().map(String::len).sum::<usize>() > SAMPLING_BYTES_MAX {
             return invalid(format!("the rules must have {SAMPLING_BYTES_MAX} bytes or less"));
         }
@@ -33,7 +33,7 @@ impl State {
         }
         if !self.sampling.contains_key(&tenant) && self.sampling.len() >= SAMPLING_TENANTS_MAX {
             let (what, limit) = ("tenants with sampling rules".to_owned(), SAMPLING_TENANTS_MAX);
-            return Err(Refusal::Full { what, limit: limit as u64 });
+            return Err(CommandError::Full { what, limit: limit as u64 });
         }
         // Rules that were there before are not for older traces once more.
         if self.sampling.get(&tenant).is_none_or(|own| own.sampling != sampling) {

@@ -8,7 +8,7 @@ use clew_model::{TenantId, UnixNanos};
 use super::State;
 use super::members::full;
 use super::slos::TENANT_SLOS_MAX;
-use crate::outcome::{Outcome, Refusal};
+use crate::outcome::{CommandError, Outcome};
 
 /// Maximum number of records of all tenants.
 const RECORDS_MAX: usize = 2_000;
@@ -38,11 +38,11 @@ pub(crate) struct SloRecord {
 }
 
 impl State {
-    pub(super) fn record_slo(&mut self, command: RecordSlo) -> Result<Outcome, Refusal> {
+    pub(super) fn record_slo(&mut self, command: RecordSlo) -> Result<Outcome, CommandError> {
         let RecordSlo { tenant, key, record, revision } = command;
         if record.len() > SLO_RECORD_BYTES_MAX {
             let reason = format!("the record of an SLO has more than {SLO_RECORD_BYTES_MAX} bytes");
-            return Err(Refusal::Invalid { reason });
+            return Err(CommandError::Invalid { reason });
         }
         if self.was_removed_since(&tenant, revision) {
             return Ok(Outcome::TenantSet);
@@ -57,7 +57,7 @@ impl State {
 
     /// Records are only dropped to make room, so that an SLO which was missing from its file for a
     /// while keeps its past.
-    fn make_room_for_record(&mut self, tenant: &TenantId) -> Result<(), Refusal> {
+    fn make_room_for_record(&mut self, tenant: &TenantId) -> Result<(), CommandError> {
         let is_tenant_full = self.slo_records(tenant).count() >= TENANT_SLOS_MAX;
         if !is_tenant_full && self.slo_records.len() < RECORDS_MAX {
             return Ok(());

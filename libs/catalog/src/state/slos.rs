@@ -5,7 +5,7 @@ use clew_model::TenantId;
 use super::State;
 use super::members::full;
 use crate::command::SetSlo;
-use crate::outcome::{Outcome, Refusal};
+use crate::outcome::{CommandError, Outcome};
 
 /// The most SLOs of a tenant.
 pub const TENANT_SLOS_MAX: usize = 200;
@@ -20,9 +20,9 @@ pub const SLO_NAME_BYTES_MAX: usize = 256;
 pub const SLO_BYTES_MAX: usize = 4 << 10;
 
 impl State {
-    pub(super) fn set_slo(&mut self, command: SetSlo) -> Result<Outcome, Refusal> {
+    pub(super) fn set_slo(&mut self, command: SetSlo) -> Result<Outcome, CommandError> {
         let SetSlo { tenant, name, document } = command;
-        let invalid = |reason: String| Err(Refusal::Invalid { reason });
+        let invalid = |reason: String| Err(CommandError::Invalid { reason });
         if name.is_empty() || name.len() > SLO_NAME_BYTES_MAX {
             return invalid(format!(
                 "the name of an SLO must have 1 to {SLO_NAME_BYTES_MAX} bytes"

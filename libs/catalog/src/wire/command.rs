@@ -13,7 +13,7 @@ use crate::command::{
 };
 use crate::error::DecodeError;
 use crate::feature::FeatureRange;
-use crate::outcome::Refusal;
+use crate::outcome::CommandError;
 
 /// The field with the proposer's time.
 pub(super) const AT: u32 = 2;
@@ -123,18 +123,18 @@ impl Command {
     /// The proposer's time and the command in `bytes`.
     ///
     /// # Errors
-    /// [`Refusal::Unsupported`] for a later version or an unknown command, [`Refusal::Invalid`] for
-    /// one that is too large or contains impossible values, [`Refusal::Malformed`] for other bytes.
-    pub fn decode(bytes: &[u8]) -> std::result::Result<(UnixNanos, Command), Refusal> {
+    /// [`CommandError::Unsupported`] for a later version or an unknown command, [`CommandError::Invalid`] for
+    /// one that is too large or contains impossible values, [`CommandError::Malformed`] for other bytes.
+    pub fn decode(bytes: &[u8]) -> std::result::Result<(UnixNanos, Command), CommandError> {
         if bytes.len() > COMMAND_BYTES_MAX {
             let reason = format!("larger than {COMMAND_BYTES_MAX} bytes: {}", bytes.len());
-            return Err(Refusal::Invalid { reason });
+            return Err(CommandError::Invalid { reason });
         }
         let read = |fields: Fields<'_>| Ok((get(fields, AT)?, get_command(fields)?));
         decode(COMMAND_VERSION, bytes, read).map_err(|error| match error {
-            DecodeError::Malformed => Refusal::Malformed,
-            DecodeError::Unsupported { version } => Refusal::Unsupported { version },
-            DecodeError::Inconsistent { .. } => Refusal::Invalid { reason: error.to_string() },
+            DecodeError::Malformed => CommandError::Malformed,
+            DecodeError::Unsupported { version } => CommandError::Unsupported { version },
+            DecodeError::Inconsistent { .. } => CommandError::Invalid { reason: error.to_string() },
         })
     }
 }
@@ -148,13 +148,13 @@ mod tests {
     #[test]
     fn later_commands_are_unsupported() {
         let later = encode(2, |out| put(out, AT, &UnixNanos(5)));
-        assert_eq!(Command::decode(&later), Err(Refusal::Unsupported { version: 2 }));
+        assert_eq!(Command::decode(&later), Err(CommandError::Unsupported { version: 2 }));
         let unknown_body = [8, 1, 17, 0, 0, 0, 0, 0, 0, 0, 0, 0xaa, 0x06, 0];
-        assert_eq!(Command::decode(&unknown_body), Err(Refusal::Unsupported { version: 1 }));
-        assert_eq!(Command::decode(&[]), Err(Refusal::Malformed));
+        assert_eq!(Command::decode(&unknown_body), Err(CommandError::Unsupported { version: 1 }));
+        assert_eq!(Command::decode(&[]), Err(CommandError::Malformed));
         assert!(matches!(
             Command::decode(&vec![0; COMMAND_BYTES_MAX + 1]),
-            Err(Refusal::Invalid { .. })
+            Err(CommandError::Invalid { .. })
         ));
     }
 

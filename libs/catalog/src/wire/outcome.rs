@@ -3,9 +3,9 @@
 use super::{Field, Fields, Message, Result, Writer, get};
 use crate::error::DecodeError;
 use crate::outcome::{
-    ClaimOutcome, ClusterOutcome, DeletionOutcome, DutyOutcome, FlushOutcome, ForgetOutcome,
-    GapOutcome, GenerationOutcome, JobOutcome, LeadOutcome, LiftOutcome, OpenOutcome, Outcome,
-    PlaceOutcome, QuarantineOutcome, Refusal,
+    ClaimOutcome, ClusterOutcome, CommandError, DeletionOutcome, DutyOutcome, FlushOutcome,
+    ForgetOutcome, GapOutcome, GenerationOutcome, JobOutcome, LeadOutcome, LiftOutcome,
+    OpenOutcome, Outcome, PlaceOutcome, QuarantineOutcome,
 };
 
 /// Each row has a code, which is field 1, the outcome, and the fields for what it carries. Earlier
@@ -64,16 +64,16 @@ outcomes! {
     90 => Generation(GenerationOutcome::Added { generation }), 2: generation;
     91 => Generation(GenerationOutcome::Conflict { newest }), 2: newest;
     92 => Generation(GenerationOutcome::AlreadyAdded { generation }), 2: generation;
-    100 => Refused(Refusal::Unsupported { version }), 2: version;
-    101 => Refused(Refusal::Malformed);
-    102 => Refused(Refusal::Invalid { reason }), 4: reason;
-    103 => Refused(Refusal::NoCluster);
-    104 => Refused(Refusal::UnknownNode);
-    105 => Refused(Refusal::UnknownReplica { replica }), 2: replica;
-    106 => Refused(Refusal::Full { limit, what }), 2: limit, 4: what;
-    107 => Refused(Refusal::Replayed { revision }), 2: revision;
-    108 => Refused(Refusal::Mismatched);
-    109 => Refused(Refusal::NotYet { needs, level }), 2: needs, 6: level;
+    100 => Refused(CommandError::Unsupported { version }), 2: version;
+    101 => Refused(CommandError::Malformed);
+    102 => Refused(CommandError::Invalid { reason }), 4: reason;
+    103 => Refused(CommandError::NoCluster);
+    104 => Refused(CommandError::UnknownNode);
+    105 => Refused(CommandError::UnknownReplica { replica }), 2: replica;
+    106 => Refused(CommandError::Full { limit, what }), 2: limit, 4: what;
+    107 => Refused(CommandError::Replayed { revision }), 2: revision;
+    108 => Refused(CommandError::Mismatched);
+    109 => Refused(CommandError::NotYet { needs, level }), 2: needs, 6: level;
     110 => Job(JobOutcome::Begun { job }), 2: job;
     111 => Job(JobOutcome::Renewed);
     112 => Job(JobOutcome::Committed);
@@ -125,16 +125,16 @@ mod tests {
         let watermark = LogPoint { term: 3, leader: 2, index: 900 };
         let incarnation = Incarnation(7);
         let refusals = [
-            Refusal::Unsupported { version: 9 },
-            Refusal::Malformed,
-            Refusal::Invalid { reason: "because".to_owned() },
-            Refusal::NoCluster,
-            Refusal::UnknownNode,
-            Refusal::UnknownReplica { replica: ReplicaId(4) },
-            Refusal::Full { what: "nodes".to_owned(), limit: 5 },
-            Refusal::Replayed { revision: 6 },
-            Refusal::Mismatched,
-            Refusal::NotYet { needs: FeatureLevel(3), level: FeatureLevel(2) },
+            CommandError::Unsupported { version: 9 },
+            CommandError::Malformed,
+            CommandError::Invalid { reason: "because".to_owned() },
+            CommandError::NoCluster,
+            CommandError::UnknownNode,
+            CommandError::UnknownReplica { replica: ReplicaId(4) },
+            CommandError::Full { what: "nodes".to_owned(), limit: 5 },
+            CommandError::Replayed { revision: 6 },
+            CommandError::Mismatched,
+            CommandError::NotYet { needs: FeatureLevel(3), level: FeatureLevel(2) },
         ];
         let outcomes = [
             Outcome::Cluster(ClusterOutcome::Created),

@@ -24,7 +24,7 @@ enum Colour {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Flush {
-    max_age: Span,
+    max_age: HumanDuration,
     max_bytes: Bytes,
     count: u32,
     share: f64,
@@ -38,7 +38,7 @@ impl Default for Sample {
             members: Vec::new(),
             colours: vec![Colour::Red],
             flush: Flush {
-                max_age: Span::seconds(60),
+                max_age: HumanDuration::seconds(60),
                 max_bytes: Bytes::mebi(64),
                 count: 5,
                 share: 0.5,
@@ -70,7 +70,7 @@ fn later_layers_win() {
     let yaml = "flush:\n  max_age: 2m\n  max_bytes: 1MiB\n";
     let env = [("CLEW_FLUSH_MAX_AGE", "90s"), ("HOME", "/x")];
     let sample = load_text(yaml, &env, &["http_addr=[::]:1", "flush.max_bytes=77"]).unwrap();
-    assert_eq!(sample.flush.max_age, Span::seconds(90));
+    assert_eq!(sample.flush.max_age, HumanDuration::seconds(90));
     assert_eq!(sample.flush.max_bytes, Bytes(77));
     assert_eq!(sample.http_addr, "[::]:1");
 }

@@ -5,21 +5,21 @@ use serde_json::Value;
 
 /// A duration written as `90s`, `1m30s`, `250ms`, `2h`, `14d` or `30 days`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Span(pub std::time::Duration);
+pub struct HumanDuration(pub std::time::Duration);
 
-impl Span {
+impl HumanDuration {
     /// A whole number of seconds.
-    pub const fn seconds(seconds: u64) -> Span {
-        Span(std::time::Duration::from_secs(seconds))
+    pub const fn seconds(seconds: u64) -> HumanDuration {
+        HumanDuration(std::time::Duration::from_secs(seconds))
     }
 
     /// A whole number of milliseconds.
-    pub const fn millis(millis: u64) -> Span {
-        Span(std::time::Duration::from_millis(millis))
+    pub const fn millis(millis: u64) -> HumanDuration {
+        HumanDuration(std::time::Duration::from_millis(millis))
     }
 }
 
-impl std::fmt::Display for Span {
+impl std::fmt::Display for HumanDuration {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let mut millis = self.0.as_millis();
         if millis == 0 {
@@ -89,14 +89,14 @@ fn seconds(unit: &str) -> Option<f64> {
     })
 }
 
-impl<'de> Deserialize<'de> for Span {
+impl<'de> Deserialize<'de> for HumanDuration {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let parsed = parse_duration(&text(&Value::deserialize(deserializer)?));
-        parsed.map(Span).map_err(serde::de::Error::custom)
+        parsed.map(HumanDuration).map_err(serde::de::Error::custom)
     }
 }
 
-impl Serialize for Span {
+impl Serialize for HumanDuration {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self)
     }
@@ -207,7 +207,7 @@ mod tests {
     #[test]
     fn durations_print_as_they_parse() {
         for text in ["0s", "250ms", "1m30s", "14d", "2h"] {
-            assert_eq!(Span(parse_duration(text).unwrap()).to_string(), text);
+            assert_eq!(HumanDuration(parse_duration(text).unwrap()).to_string(), text);
         }
     }
 

@@ -14,7 +14,7 @@ use clew_catalog::*;
 use clew_compactor::{Config, Parts};
 use clew_model::wire::{put_bytes_field, put_fixed64_field, put_varint_field};
 use clew_model::{TenantId, UnixNanos};
-use clew_node::config::Span;
+use clew_node::config::HumanDuration;
 use clew_node::rpc::Channel;
 use clew_node::{Clock, Deps, Rng, Stop};
 use clew_proto::metastore::v1 as proto;
@@ -368,7 +368,7 @@ impl World {
     }
 
     /// Starts a compactor, until what is given back stops.
-    fn start_compactor(&self, poll_interval: Span) -> Stop {
+    fn start_compactor(&self, poll_interval: HumanDuration) -> Stop {
         self.start(Config { poll_interval, ..Config::default() })
     }
 
@@ -377,7 +377,7 @@ impl World {
         let mut routes = RoutesBuilder::default();
         routes.add_service(MetastoreServiceServer::new(self.metastore.clone()));
         routes.add_service(CompactionServiceServer::new(self.metastore.clone()));
-        let orphan_interval = Span(4 * config.poll_interval.0);
+        let orphan_interval = HumanDuration(4 * config.poll_interval.0);
         let config = Config { orphan_interval, cpu_share: 1.0, ..config };
         let parts = Parts {
             metastore: Channel::local(routes.routes()),
@@ -399,7 +399,7 @@ impl World {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lying_bucket_loses_and_doubles_nothing() {
     let mut world = World::new();
-    let stop = world.start_compactor(Span::millis(5));
+    let stop = world.start_compactor(HumanDuration::millis(5));
     for round in 0..40 {
         if round % 2 == 0 {
             world.flush().await;
@@ -443,7 +443,7 @@ async fn jobs_that_fail_are_not_tried_without_a_pause() {
         world.plan.inject(Operation::Get, Fault::FailBefore);
     }
     let before = world.metastore.state.lock().revision();
-    let stop = world.start_compactor(Span::millis(1_000));
+    let stop = world.start_compactor(HumanDuration::millis(1_000));
     world.deps.clock.sleep(Duration::from_secs(60)).await;
     let commands = world.metastore.state.lock().revision() - before;
     // Rests of 1, 2, 4 and 8 seconds, and of 16 from then on.
@@ -471,7 +471,7 @@ async fn what_another_bucket_lacks_is_not_held_against_the_objects() {
         }
         let empty = Bucket::memory(&world.deps);
         world.lying = if is_refused { empty.owned_by(Arc::new(Elsewhere)) } else { empty };
-        let stop = world.start_compactor(Span::millis(1_000));
+        let stop = world.start_compactor(HumanDuration::millis(1_000));
         world.deps.clock.sleep(Duration::from_secs(120)).await;
         let parked = world.metastore.state.lock().strikes().any(|(_, s)| s.is_parked());
         assert_eq!(parked, is_parked, "refused: {is_refused}");

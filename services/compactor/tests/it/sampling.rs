@@ -11,7 +11,7 @@ use clew_compactor::{Config, SamplingConfig};
 use clew_model::wire::{put_bytes_field, put_fixed64_field, put_varint_field};
 use clew_model::{TenantId, TraceId, UnixNanos};
 use clew_node::Rng;
-use clew_node::config::Span;
+use clew_node::config::HumanDuration;
 use clew_rollup::{Rollup, Series, Wanted};
 
 use crate::lying_bucket::{World, message, options};
@@ -166,7 +166,7 @@ async fn whole_or_gone(seed: u64) {
     });
     let rules = RULES.map(str::to_owned).to_vec();
     let stop = world.start(Config {
-        poll_interval: Span::millis(2),
+        poll_interval: HumanDuration::millis(2),
         sampling: SamplingConfig { rules, traces_per_hour_min: 0, ..SamplingConfig::default() },
         ..Config::default()
     });

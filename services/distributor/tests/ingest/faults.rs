@@ -5,7 +5,7 @@ use std::time::Duration;
 use clew_distributor::Config;
 use clew_model::{ErrorKind, TenantId};
 use clew_node::Problem;
-use clew_node::config::Span;
+use clew_node::config::HumanDuration;
 use clew_ring::{Ring, ShardId};
 use http::StatusCode;
 
@@ -55,7 +55,7 @@ async fn places_that_fail_are_tried_in_order() {
 
 #[tokio::test]
 async fn one_shard_that_cannot_be_replaced_fails_the_whole_request() {
-    let config = Config { leader_wait: Span::seconds(0), ..Config::default() };
+    let config = Config { leader_wait: HumanDuration::seconds(0), ..Config::default() };
     let cluster = Cluster::new(8, false, config);
     let bad = places(&cluster, 5);
     for shard in &bad {
@@ -79,7 +79,7 @@ async fn one_shard_that_cannot_be_replaced_fails_the_whole_request() {
 
 #[tokio::test]
 async fn an_election_is_waited_for() {
-    let long = Span::seconds(100_000);
+    let long = HumanDuration::seconds(100_000);
     let config = Config { leader_wait: long, append_timeout: long, ..Config::default() };
     let cluster = Cluster::new(8, false, config);
     let places = places(&cluster, 5);

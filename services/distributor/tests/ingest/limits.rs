@@ -5,7 +5,7 @@ use std::time::Duration;
 use clew_distributor::{Config, TenantRates};
 use clew_model::{ErrorKind, TenantId};
 use clew_node::Problem;
-use clew_node::config::{Bytes as Size, Span};
+use clew_node::config::{Bytes as Size, HumanDuration};
 use clew_node::status::retry_delay;
 use http::StatusCode;
 
@@ -40,8 +40,11 @@ async fn an_overloaded_shard_is_answered_429_with_its_hint() {
 
 #[tokio::test]
 async fn requests_in_flight_are_bounded() {
-    let config =
-        Config { requests_in_flight_max: 1, retry_after: Span::seconds(3), ..Config::default() };
+    let config = Config {
+        requests_in_flight_max: 1,
+        retry_after: HumanDuration::seconds(3),
+        ..Config::default()
+    };
     let cluster = Cluster::new(1, false, config);
     cluster.shards.behave(0, Behaviour::Hang);
     let body = request(&[span(1, 1, "a")]);

@@ -12,7 +12,7 @@ use clew_traceql::series::Series;
 use super::filters::Filters;
 use super::{DiagnoseAsk, Shown};
 use crate::ask::{SearchAsk, TimeRange};
-use crate::http::{Api, Fault, from_instant};
+use crate::http::{Api, ApiError, from_instant};
 use crate::root::{Missing, SearchProgress, SeriesProgress};
 
 /// Number of traces of each kind in the response.
@@ -169,7 +169,7 @@ impl Evidence<'_> {
         &self,
         shown: &mut Shown,
         missing: &mut Missing,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), ApiError> {
         let minutes = shown.diagnosis.changed.minutes.clone();
         let Some(cause) = shown.diagnosis.causes.first_mut() else { return Ok(()) };
         let filters = Filters::of(cause, self.rollup, minutes.start);
@@ -228,7 +228,7 @@ impl Evidence<'_> {
         range: TimeRange,
         limit: u32,
         missing: &mut Missing,
-    ) -> Result<Vec<String>, Fault> {
+    ) -> Result<Vec<String>, ApiError> {
         let ask = SearchAsk {
             query: query.to_owned(),
             range: Some(range),
@@ -251,7 +251,7 @@ impl Evidence<'_> {
         known: &Shares,
         range: TimeRange,
         missing: &mut Missing,
-    ) -> Result<bool, Fault> {
+    ) -> Result<bool, ApiError> {
         let key = (only.attribute.clone(), only.value.clone());
         let value = known.literals.get(&key).zip(known.values.get(&key));
         let Some((spans, (literal, share))) = filter.strip_suffix(" }").zip(value) else {
@@ -272,7 +272,7 @@ impl Evidence<'_> {
         query: String,
         range: TimeRange,
         missing: &mut Missing,
-    ) -> Result<Vec<Series>, Fault> {
+    ) -> Result<Vec<Series>, ApiError> {
         let request =
             tempopb::QueryInstantRequest { query, start: range.start.0, end: range.end.0 };
         let now = self.api.deps.clock.now_unix();
@@ -287,7 +287,7 @@ impl Evidence<'_> {
         filter: &str,
         range: TimeRange,
         missing: &mut Missing,
-    ) -> Result<Shares, Fault> {
+    ) -> Result<Shares, ApiError> {
         let query = format!("{filter} | compare({{ }}, 20)");
         Ok(Shares::of(&self.series(query, range, missing).await?))
     }
@@ -298,7 +298,7 @@ impl Evidence<'_> {
         filter: &str,
         range: TimeRange,
         missing: &mut Missing,
-    ) -> Result<Option<String>, Fault> {
+    ) -> Result<Option<String>, ApiError> {
         let query = format!("{filter} | count_over_time() by (event.exception.type)");
         let series = self.series(query, range, missing).await?;
         let count = |series: &Series| series.values.first().copied().unwrap_or(0.0);

@@ -9,7 +9,7 @@ use clew_rollup::{MINUTE_NANOS, Minute, Rollup, Wanted};
 use futures::future::try_join_all;
 
 use crate::ask::{SearchAsk, TimeRange};
-use crate::http::{Api, Fault};
+use crate::http::{Api, ApiError};
 use crate::root::{Missing, SearchProgress};
 
 /// Maximum number of parts that the time range is divided into.
@@ -28,7 +28,7 @@ pub(super) async fn rollup(
     query: &str,
     minutes: Range<Minute>,
     missing: &mut Missing,
-) -> Result<Rollup, Fault> {
+) -> Result<Rollup, ApiError> {
     let size = u32::try_from(minutes.len()).unwrap_or(u32::MAX).div_ceil(PARTS_MAX).max(1);
     let mut traces = Vec::new();
     for from in minutes.clone().step_by(size as usize) {
@@ -51,7 +51,7 @@ async fn find(
     query: &str,
     range: TimeRange,
     missing: &mut Missing,
-) -> Result<Vec<Trace>, Fault> {
+) -> Result<Vec<Trace>, ApiError> {
     let ask = SearchAsk {
         query: query.to_owned(),
         range: Some(range),

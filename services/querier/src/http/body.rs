@@ -4,22 +4,22 @@ use clew_node::yaml;
 use http::StatusCode;
 use serde_json::Value;
 
-use super::fault::Fault;
+use super::error::ApiError;
 
 /// Maximum size of a request. Less of it is stored, without comments and spaces.
 const BODY_BYTES_MAX: usize = 64 << 10;
 
 /// Parses the body as YAML or JSON with a single document. `what` begins the error for one that is too
 /// large, such as `the SLO is`.
-pub(crate) fn document_in(body: &[u8], what: &str) -> Result<Value, Fault> {
+pub(crate) fn document_in(body: &[u8], what: &str) -> Result<Value, ApiError> {
     if body.len() > BODY_BYTES_MAX {
         let message = format!("{what} too long: at most {BODY_BYTES_MAX} bytes");
-        return Err(Fault::new(StatusCode::PAYLOAD_TOO_LARGE, message));
+        return Err(ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, message));
     }
     // JSON is also valid YAML, but the YAML reader returns numbers as strings.
     if let Ok(value) = serde_json::from_slice(body) {
         return Ok(value);
     }
-    let read = yaml::read(body).map_err(|error| Fault::bad(format!("invalid body: {error}")))?;
+    let read = yaml::read(body).map_err(|error| ApiError::bad(format!("invalid body: {error}")))?;
     Ok(read.root.to_json())
 }

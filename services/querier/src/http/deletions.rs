@@ -10,7 +10,7 @@ use http::{HeaderMap, Method, StatusCode, Uri};
 use serde_json::{Value, json};
 
 use super::Api;
-use super::fault::Fault;
+use super::error::ApiError;
 use super::gate::guarded;
 use super::query_string::Parameters;
 use super::reply::json as json_body;
@@ -65,7 +65,7 @@ pub(crate) async fn remove_tenant(
         let parameters = Parameters::parse(uri.query().unwrap_or(""))?;
         if parameters.get("name") != Some(tenant.as_str()) {
             let message = format!("confirm the deletion with the tenant's name: name={tenant}");
-            return Err(Fault::bad(message));
+            return Err(ApiError::bad(message));
         }
         let deletion = api.root.remove_tenant(&tenant).await?;
         let body = json!({ "tenant": tenant.as_str(), "deletions": [deletion] });
@@ -74,57 +74,57 @@ pub(crate) async fn remove_tenant(
     .await
 }
 
-fn allowed(api: &Api, method: &Method, wanted: Method) -> Result<(), Fault> {
+fn allowed(api: &Api, method: &Method, wanted: Method) -> Result<(), ApiError> {
     if *method != wanted {
         let message = format!("use {wanted}");
-        return Err(Fault::new(StatusCode::METHOD_NOT_ALLOWED, message));
+        return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, message));
     }
     if !api.config.deletions_enabled {
         let message = "deletions are disabled (querier.deletions_enabled)";
-        return Err(Fault::new(StatusCode::FORBIDDEN, message));
+        return Err(ApiError::new(StatusCode::FORBIDDEN, message));
     }
     Ok(())
 }
 
-fn only_tenant(api: &Api, headers: &HeaderMap) -> Result<TenantId, Fault> {
+fn only_tenant(api: &Api, headers: &HeaderMap) -> Result<TenantId, ApiError> {
     match <[TenantId; 1]>::try_from(tenant::tenants_of(headers, &api.config)?) {
         Ok([tenant]) => Ok(tenant),
-        Err(_) => Err(Fault::bad("a deletion must be for a single tenant")),
+        Err(_) => Err(ApiError::bad("a deletion must be for a single tenant")),
     }
 }
 
-fn ask_of(api: &Api, parameters: &Parameters) -> Result<DeletionAsk, Fault> {
+fn ask_of(api: &Api, parameters: &Parameters) -> Result<DeletionAsk, ApiError> {
     once_each(parameters)?;
     let dry_run = match parameters.iter().find(|(name, _)| *name == "dryRun") {
         None | Some((_, "false")) => false,
         // A parameter without a value counts as well. Whoever mentions a dry run must not lose
         // data.
         Some((_, "true" | "")) => true,
-        Some((_, other)) => return Err(Fault::bad(format!("invalid dryRun: {other}"))),
+        Some((_, other)) => return Err(ApiError::bad(format!("invalid dryRun: {other}"))),
     };
     let ids = parameters.iter().filter(|(name, _)| *name == "traceID").map(|(_, value)| value);
     let ids = ids.map(params::trace_id).collect::<Result<Vec<_>, _>>()?;
     if ids.iter().any(|id| id.0 == [0; 16]) {
-        return Err(Fault::bad("invalid traceID: must not be all zeros"));
+        return Err(ApiError::bad("invalid traceID: must not be all zeros"));
     }
     let query = parameters.get("q").map(str::to_owned);
     match (query, ids.is_empty()) {
-        (None, true) => Err(Fault::bad("use a query (q) or trace IDs (traceID)")),
+        (None, true) => Err(ApiError::bad("use a query (q) or trace IDs (traceID)")),
         (Some(_), false) => {
-            Err(Fault::bad("use either a query (q) or trace IDs (traceID), not both"))
+            Err(ApiError::bad("use either a query (q) or trace IDs (traceID), not both"))
         }
         (None, false) if ids.len() > IDS_MAX => {
-            Err(Fault::bad(format!("too many trace IDs: at most {IDS_MAX} at a time")))
+            Err(ApiError::bad(format!("too many trace IDs: at most {IDS_MAX} at a time")))
         }
         (None, false) => {
             if parameters.get("start").or(parameters.get("end")).is_some() {
-                return Err(Fault::bad("start and end can only be used with a query (q)"));
+                return Err(ApiError::bad("start and end can only be used with a query (q)"));
             }
             Ok(DeletionAsk { ids, search: None, dry_run })
         }
         (Some(query), true) => {
             if query.len() as u64 > api.config.query.expression_bytes_max.0 {
-                return Err(Fault::bad("the query is too long"));
+                return Err(ApiError::bad("the query is too long"));
             }
             let range = params::trace_range(parameters)?;
             let search = SearchAsk { query, range, ..SearchAsk::default() };
@@ -134,15 +134,15 @@ fn ask_of(api: &Api, parameters: &Parameters) -> Result<DeletionAsk, Fault> {
 }
 
 /// An unknown or repeated parameter may be a typo of one that limits the deletion.
-fn once_each(parameters: &Parameters) -> Result<(), Fault> {
+fn once_each(parameters: &Parameters) -> Result<(), ApiError> {
     const KNOWN: [&str; 4] = ["q", "start", "end", "dryRun"];
     let mut given = Vec::new();
     for (name, _) in parameters.iter().filter(|(name, _)| *name != "traceID") {
         if !KNOWN.contains(&name) {
-            return Err(Fault::bad(format!("unknown parameter: {name}")));
+            return Err(ApiError::bad(format!("unknown parameter: {name}")));
         }
         if given.contains(&name) {
-            return Err(Fault::bad(format!("duplicate parameter: {name}")));
+            return Err(ApiError::bad(format!("duplicate parameter: {name}")));
         }
         given.push(name);
     }

@@ -10,7 +10,7 @@ use clew_model::UnixNanos;
 use clew_rollup::{MINUTE_NANOS, Minute};
 use http::{HeaderMap, Uri};
 
-use super::fault::Fault;
+use super::error::ApiError;
 use super::gate::guarded;
 use super::metrics::{range, time};
 use super::params::expression;
@@ -50,7 +50,7 @@ fn read(
     parameters: &Parameters,
     limits: &QueryConfig,
     now: UnixNanos,
-) -> Result<DiagnoseAsk, Fault> {
+) -> Result<DiagnoseAsk, ApiError> {
     let (start, end) = range(parameters, limits, now)?;
     let window = minutes(("start", start), ("end", end))?;
     let baseline = match (time(parameters, "baseline_start")?, time(parameters, "baseline_end")?) {
@@ -58,13 +58,13 @@ fn read(
         (Some(start), Some(end)) => {
             Some(minutes(("baseline_start", start), ("baseline_end", end))?)
         }
-        _ => return Err(Fault::bad("use both baseline_start and baseline_end, or neither")),
+        _ => return Err(ApiError::bad("use both baseline_start and baseline_end, or neither")),
     };
     let baseline = baseline.map(|baseline| apart(baseline, &window)).transpose()?;
     let service = parameters.get("service").map(str::to_owned);
     let query = expression(parameters, &["q"], limits)?.filter(|query| !query.trim().is_empty());
     if service.is_some() && query.is_some() {
-        return Err(Fault::bad(
+        return Err(ApiError::bad(
             "give either service or q; a filter can name a service: \
              q={resource.service.name=\"checkout\"}",
         ));
@@ -83,19 +83,19 @@ fn read(
 }
 
 /// The minutes that a time range overlaps.
-fn minutes(start: (&str, u64), end: (&str, u64)) -> Result<Range<Minute>, Fault> {
+fn minutes(start: (&str, u64), end: (&str, u64)) -> Result<Range<Minute>, ApiError> {
     let ((start_name, start), (end_name, end)) = (start, end);
     if end <= start {
-        return Err(Fault::bad(format!("{end_name} must be later than {start_name}")));
+        return Err(ApiError::bad(format!("{end_name} must be later than {start_name}")));
     }
     let minute = |nanos: u64, name: &str| {
-        Minute::try_from(nanos).map_err(|_| Fault::bad(format!("invalid {name}: out of range")))
+        Minute::try_from(nanos).map_err(|_| ApiError::bad(format!("invalid {name}: out of range")))
     };
     let minutes =
         minute(start / MINUTE_NANOS, start_name)?..minute(end.div_ceil(MINUTE_NANOS), end_name)?;
     if minutes.len() > MINUTES_MAX {
         let hours = MINUTES_MAX / 60;
-        return Err(Fault::bad(format!(
+        return Err(ApiError::bad(format!(
             "{start_name} and {end_name} are more than {hours} hours apart; choose the time around the \
              change"
         )));
@@ -104,49 +104,49 @@ fn minutes(start: (&str, u64), end: (&str, u64)) -> Result<Range<Minute>, Fault>
 }
 
 /// Removes the minutes of the window from the baseline.
-fn apart(baseline: Range<Minute>, window: &Range<Minute>) -> Result<Range<Minute>, Fault> {
+fn apart(baseline: Range<Minute>, window: &Range<Minute>) -> Result<Range<Minute>, ApiError> {
     let apart = if baseline.start < window.start {
         baseline.start..baseline.end.min(window.start)
     } else {
         baseline.start.max(window.end)..baseline.end
     };
     if apart.is_empty() {
-        return Err(Fault::bad(
+        return Err(ApiError::bad(
             "the baseline is between start and end: choose a time before the fault",
         ));
     }
     Ok(apart)
 }
 
-fn about(parameters: &Parameters) -> Result<Option<About>, Fault> {
+fn about(parameters: &Parameters) -> Result<Option<About>, ApiError> {
     match parameters.get("about") {
         None => Ok(None),
         Some("latency") => Ok(Some(About::Latency)),
         Some("errors") => Ok(Some(About::Errors)),
         Some(text) => {
             let text = text.escape_debug();
-            Err(Fault::bad(format!("invalid about: \"{text}\"; use latency or errors")))
+            Err(ApiError::bad(format!("invalid about: \"{text}\"; use latency or errors")))
         }
     }
 }
 
-fn quantile(parameters: &Parameters) -> Result<f64, Fault> {
+fn quantile(parameters: &Parameters) -> Result<f64, ApiError> {
     let Some(text) = parameters.get("quantile") else { return Ok(QUANTILE) };
     let quantile = text.parse::<f64>().ok().filter(|quantile| *quantile > 0.0 && *quantile < 1.0);
     quantile.ok_or_else(|| {
         let text = text.escape_debug();
-        Fault::bad(format!(
+        ApiError::bad(format!(
             "invalid quantile: \"{text}\"; use a number between 0 and 1, such as 0.99"
         ))
     })
 }
 
-fn check_filter(query: &str) -> Result<(), Fault> {
+fn check_filter(query: &str) -> Result<(), ApiError> {
     let parsed =
-        clew_traceql::parse(query).map_err(|error| Fault::bad(format!("invalid q: {error}")))?;
+        clew_traceql::parse(query).map_err(|error| ApiError::bad(format!("invalid q: {error}")))?;
     match parsed.body {
         clew_traceql::ast::Body::Metrics(_) => {
-            Err(Fault::bad("invalid q: expected a filter for traces, not a metrics query"))
+            Err(ApiError::bad("invalid q: expected a filter for traces, not a metrics query"))
         }
         _ => Ok(()),
     }
@@ -158,7 +158,7 @@ mod tests {
 
     const NOW: UnixNanos = UnixNanos::from_seconds(600_030);
 
-    fn ask(query: &str) -> Result<DiagnoseAsk, Fault> {
+    fn ask(query: &str) -> Result<DiagnoseAsk, ApiError> {
         read(&Parameters::parse(query).unwrap(), &QueryConfig::default(), NOW)
     }
 

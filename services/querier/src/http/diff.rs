@@ -8,7 +8,7 @@ use axum::response::Response;
 use http::{HeaderMap, Method, StatusCode};
 use serde::Deserialize;
 
-use super::fault::Fault;
+use super::error::ApiError;
 use super::gate::guarded;
 use super::handlers::find;
 use super::query_string::Parameters;
@@ -48,13 +48,13 @@ pub(crate) async fn diff(
     guarded(&api, "diff", &headers, async {
         if method != Method::POST {
             let text = "use POST with a body such as {\"base\": {\"traceId\": \"…\"}, \"compare\": {\"traceId\": \"…\"}}";
-            return Err(Fault::new(StatusCode::METHOD_NOT_ALLOWED, text));
+            return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, text));
         }
         let tenants = tenant::tenants_of(&headers, &api.config)?;
         let request: DiffRequest = serde_json::from_slice(&body)
-            .map_err(|error| Fault::bad(format!("invalid body: {error}")))?;
+            .map_err(|error| ApiError::bad(format!("invalid body: {error}")))?;
         if let Some(format) = request.format.filter(|format| format != FORMAT) {
-            return Err(Fault::bad(format!("unsupported format {format:?}: use {FORMAT:?}")));
+            return Err(ApiError::bad(format!("unsupported format {format:?}: use {FORMAT:?}")));
         }
         let whole = async |named: Named| {
             let time = |number: Option<serde_json::Number>| {
@@ -85,7 +85,7 @@ pub(crate) async fn diff(
 }
 
 /// If part of a trace is missing, the comparison would list its spans as removed.
-fn complete(id: &str, found: Answer<FoundTrace>) -> Result<FoundTrace, Fault> {
+fn complete(id: &str, found: Answer<FoundTrace>) -> Result<FoundTrace, ApiError> {
     let Answer { value, missing } = found;
     let lacks = match value.too_large {
         true => Some("it is too large".to_owned()),
@@ -93,10 +93,10 @@ fn complete(id: &str, found: Answer<FoundTrace>) -> Result<FoundTrace, Fault> {
     };
     if let Some(lacks) = lacks {
         let text = format!("trace {id} is incomplete: {lacks}");
-        return Err(Fault::new(StatusCode::UNPROCESSABLE_ENTITY, text));
+        return Err(ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, text));
     }
     if value.trace.is_none() {
-        return Err(Fault::new(StatusCode::NOT_FOUND, format!("trace {id} not found")));
+        return Err(ApiError::new(StatusCode::NOT_FOUND, format!("trace {id} not found")));
     }
     Ok(value)
 }

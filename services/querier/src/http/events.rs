@@ -14,7 +14,7 @@ use clew_proto::tempopb::SearchResponse;
 use futures::stream;
 use http::{HeaderMap, StatusCode, header};
 
-use super::{Api, Fault};
+use super::{Api, ApiError};
 use crate::ask::SearchAsk;
 use crate::shape::SearchJson;
 use crate::stream::Streaming;
@@ -33,9 +33,9 @@ pub(super) async fn search_events(
     api: &Arc<Api>,
     tenants: Vec<TenantId>,
     ask: SearchAsk,
-) -> Result<Response, Fault> {
+) -> Result<Response, ApiError> {
     let mut parts = Streaming::new(Arc::clone(api)).search_parts("search_events", tenants, ask);
-    let stopping = || Fault::new(StatusCode::SERVICE_UNAVAILABLE, "the server is stopping");
+    let stopping = || ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "the server is stopping");
     let first = parts.recv().await.ok_or_else(stopping)??;
     let rest = stream::unfold(parts, |mut parts| async move {
         let part = parts.recv().await?;
@@ -51,18 +51,18 @@ pub(super) async fn search_events(
     Ok((headers, Body::from_stream(events)).into_response())
 }
 
-fn event_of(part: Result<SearchResponse, Fault>) -> Result<Bytes, Infallible> {
+fn event_of(part: Result<SearchResponse, ApiError>) -> Result<Bytes, Infallible> {
     let written = part.and_then(|response| {
         let missing = (!response.message.is_empty()).then_some(response.message.as_str());
         let json = SearchJson { response: &response, missing, explained: None };
         serde_json::to_string(&json).map_err(|error| {
             let message = format!("cannot encode the response: {error}");
-            Fault::new(StatusCode::INTERNAL_SERVER_ERROR, message)
+            ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, message)
         })
     });
     let text = match written {
         Ok(json) => format!("data: {json}\n\n"),
-        Err(Fault { status, message, .. }) => {
+        Err(ApiError { status, message, .. }) => {
             let json = serde_json::json!({ "status": status.as_u16(), "message": message });
             format!("event: error\ndata: {json}\n\n")
         }

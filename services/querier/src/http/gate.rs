@@ -12,7 +12,7 @@ use http::{HeaderMap, StatusCode};
 use tracing::Instrument;
 
 use super::Api;
-use super::fault::Fault;
+use super::error::ApiError;
 use super::tenant;
 use crate::limits::Limit;
 use crate::metrics::QuerierMetrics;
@@ -49,7 +49,7 @@ impl Gate {
         tenant: &str,
         at_once: usize,
         query: F,
-    ) -> Result<F::Output, Fault> {
+    ) -> Result<F::Output, ApiError> {
         let turn = self.turns.ask_within(tenant, at_once).ok_or_else(|| {
             let waiting = self.waiting_max;
             let message = format!(
@@ -69,7 +69,7 @@ impl Gate {
     }
 
     /// Explains why the query did not get its turn.
-    fn too_many(&self, turn: &Turn, tenant: &str, at_once: usize) -> Fault {
+    fn too_many(&self, turn: &Turn, tenant: &str, at_once: usize) -> ApiError {
         let told = "too many queries are running, try again later: the limit is";
         if turn.waits_for_own() {
             let limit = Limit::Queries;
@@ -80,11 +80,11 @@ impl Gate {
     }
 
     /// A refusal that says when those have ended who are in the way: of one tenant, or of all.
-    fn busy(&self, tenant: Option<&str>, message: String) -> Fault {
+    fn busy(&self, tenant: Option<&str>, message: String) -> ApiError {
         // Nobody stays in line for longer than the patience.
         let wait = self.turns.time_left(tenant).min(self.patience).max(RETRY_AFTER_LEAST);
-        let fault = Fault::new(StatusCode::TOO_MANY_REQUESTS, message);
-        Fault { retry_after: Some(wait), ..fault }
+        let fault = ApiError::new(StatusCode::TOO_MANY_REQUESTS, message);
+        ApiError { retry_after: Some(wait), ..fault }
     }
 }
 
@@ -130,7 +130,7 @@ pub(crate) async fn guarded<F>(
     query: F,
 ) -> Response
 where
-    F: Future<Output = Result<Response, Fault>>,
+    F: Future<Output = Result<Response, ApiError>>,
 {
     // If the tenants are invalid, the request fails later with the reason.
     let tenants = tenant::tenants_of(headers, &api.config).unwrap_or_default();
@@ -146,9 +146,9 @@ pub(crate) async fn admitted<T>(
     api: &Arc<Api>,
     route: &'static str,
     tenants: &[TenantId],
-    query: impl Future<Output = Result<T, Fault>>,
+    query: impl Future<Output = Result<T, ApiError>>,
     code_of: fn(&T) -> u16,
-) -> Result<T, Fault> {
+) -> Result<T, ApiError> {
     let clock = &api.deps.clock;
     let mut tally = Tally { api, route, began: clock.monotonic(), code: 499 };
     let span =
@@ -162,7 +162,7 @@ pub(crate) async fn admitted<T>(
     let answer = match answered {
         Some(Ok(answer)) => answer,
         Some(Err(fault)) => Err(fault),
-        None => Err(Fault::new(
+        None => Err(ApiError::new(
             StatusCode::GATEWAY_TIMEOUT,
             format!("the query took longer than {}", api.config.query_timeout),
         )),

@@ -12,8 +12,8 @@ use http::{HeaderMap, StatusCode, Uri};
 use prost::Message;
 
 use super::Api;
+use super::error::ApiError;
 use super::events::{search_events, wants_events};
-use super::fault::Fault;
 use super::gate::guarded;
 use super::query_string::Parameters;
 use super::reply::{json, json_of, marked, protobuf, wants_protobuf, weighted};
@@ -39,7 +39,7 @@ pub(super) struct Asked {
 }
 
 impl Asked {
-    pub(super) fn of(api: &Api, uri: &Uri, headers: &HeaderMap) -> Result<Asked, Fault> {
+    pub(super) fn of(api: &Api, uri: &Uri, headers: &HeaderMap) -> Result<Asked, ApiError> {
         Ok(Asked {
             tenants: tenant::tenants_of(headers, &api.config)?,
             parameters: Parameters::parse(uri.query().unwrap_or(""))?,
@@ -77,7 +77,7 @@ pub(crate) async fn trace_v1(
         let Answer { value, missing } = find_trace(&api, &asked, &id, None).await?;
         if value.too_large {
             let max = api.config.query.trace_bytes_max;
-            return Err(Fault::new(
+            return Err(ApiError::new(
                 StatusCode::UNPROCESSABLE_ENTITY,
                 format!("trace exceeds max size (max bytes: {})", max.0),
             ));
@@ -86,11 +86,11 @@ pub(crate) async fn trace_v1(
             // In version 1, the body cannot say that it is partial, and 404 would mean "does not
             // exist".
             return match missing.message() {
-                Some(message) => Err(Fault {
+                Some(message) => Err(ApiError {
                     retry_after: Some(std::time::Duration::from_secs(1)),
-                    ..Fault::new(StatusCode::SERVICE_UNAVAILABLE, message)
+                    ..ApiError::new(StatusCode::SERVICE_UNAVAILABLE, message)
                 }),
-                None => Err(Fault::new(StatusCode::NOT_FOUND, "")),
+                None => Err(ApiError::new(StatusCode::NOT_FOUND, "")),
             };
         };
         let bytes = traces_bytes(std::slice::from_ref(&trace));
@@ -116,7 +116,7 @@ pub(crate) async fn trace_v2(
     guarded(&api, "trace_v2", &headers, async {
         let asked = Asked::of(&api, &uri, &headers)?;
         if asked.parameters.get("span_pruning").is_some_and(|on| on != "false") {
-            return Err(Fault::unsupported("span_pruning"));
+            return Err(ApiError::unsupported("span_pruning"));
         }
         let prune = params::prune(&asked.parameters, &api.config.query)?;
         let Answer { value, mut missing } = find_trace(&api, &asked, &id, prune).await?;
@@ -169,7 +169,7 @@ pub(super) async fn find_trace(
     asked: &Asked,
     id: &str,
     prune: Option<Prune>,
-) -> Result<Answer<FoundTrace>, Fault> {
+) -> Result<Answer<FoundTrace>, ApiError> {
     find(api, &asked.tenants, id, &asked.parameters, prune).await
 }
 
@@ -179,7 +179,7 @@ pub(super) async fn find(
     id: &str,
     range: &Parameters,
     prune: Option<Prune>,
-) -> Result<Answer<FoundTrace>, Fault> {
+) -> Result<Answer<FoundTrace>, ApiError> {
     let id = params::trace_id(id)?;
     let range = params::trace_range(range)?;
     Ok(api.root.trace(tenants, id, range, prune).await?)
@@ -215,7 +215,7 @@ async fn search_in_events(
     api: &Arc<Api>,
     uri: &Uri,
     headers: &HeaderMap,
-) -> Result<Response, Fault> {
+) -> Result<Response, ApiError> {
     let asked = Asked::of(api, uri, headers)?;
     let now = api.deps.clock.now_unix();
     let ask = params::search(&asked.parameters, &api.limits.of(&asked.tenants), now);
@@ -299,10 +299,10 @@ tag_routes! {
     tag_values_v2 reads values_ask, answers answers::tag_values_v2 as TagValuesV2Json;
 }
 
-fn names_ask(api: &Api, asked: &Asked, _: &Uri) -> Result<TagNamesAsk, Fault> {
+fn names_ask(api: &Api, asked: &Asked, _: &Uri) -> Result<TagNamesAsk, ApiError> {
     params::tag_names(&asked.parameters, &api.config.query)
 }
 
-fn values_ask(api: &Api, asked: &Asked, uri: &Uri) -> Result<TagValuesAsk, Fault> {
+fn values_ask(api: &Api, asked: &Asked, uri: &Uri) -> Result<TagValuesAsk, ApiError> {
     params::tag_values(&asked.parameters, tag_of(uri.path())?, &api.config.query)
 }

@@ -6,7 +6,7 @@ use axum::extract::State;
 use axum::response::Response;
 
 use super::Api;
-use super::fault::Fault;
+use super::error::ApiError;
 use super::reply::json_of;
 
 /// The version of Tempo whose API this implements. It tells Grafana which features to use: search
@@ -19,7 +19,7 @@ pub(crate) async fn echo() -> &'static str {
 }
 
 /// `GET /api/status/buildinfo`
-pub(crate) async fn build_info(State(api): State<Arc<Api>>) -> Result<Response, Fault> {
+pub(crate) async fn build_info(State(api): State<Arc<Api>>) -> Result<Response, ApiError> {
     let version = &api.version;
     json_of(&serde_json::json!({
         "version": TEMPO_API_VERSION,

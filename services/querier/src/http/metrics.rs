@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use clew_block::Grid;
 use clew_model::UnixNanos;
-use clew_node::config::Span;
+use clew_node::config::HumanDuration;
 use clew_proto::tempopb;
 use clew_traceql::Static;
 use clew_traceql::ast::{Body, Query};
 
 use super::duration::parse_nanos;
-use super::fault::Fault;
+use super::error::ApiError;
 use super::params::{check_length, expression};
 use super::query_string::Parameters;
 use crate::ask::MetricsAsk;
@@ -63,7 +63,7 @@ impl MetricsRequest {
         limits: &QueryConfig,
         now: UnixNanos,
         instant: bool,
-    ) -> Result<MetricsRequest, Fault> {
+    ) -> Result<MetricsRequest, ApiError> {
         let (start, end) = ends(parameters, now)?;
         Ok(MetricsRequest {
             query: expression(parameters, &["q", "query"], limits)?.unwrap_or_default(),
@@ -76,7 +76,11 @@ impl MetricsRequest {
         })
     }
 
-    pub(super) fn check(self, limits: &QueryConfig, now: UnixNanos) -> Result<MetricsAsk, Fault> {
+    pub(super) fn check(
+        self,
+        limits: &QueryConfig,
+        now: UnixNanos,
+    ) -> Result<MetricsAsk, ApiError> {
         let query = parse_query(&self.query, limits)?;
         let end = self.end.unwrap_or(now.0);
         let start = self.start.unwrap_or(end.saturating_sub(SINCE));
@@ -96,7 +100,7 @@ impl MetricsRequest {
             true => Grid::new(start.saturating_sub(1), end - start.saturating_sub(1), 1),
             false => steps(start, end, step),
         };
-        let grid = grid.ok_or_else(|| Fault::bad("invalid end: out of range"))?;
+        let grid = grid.ok_or_else(|| ApiError::bad("invalid end: out of range"))?;
         let exemplars = match (self.instant, query.hint("exemplars")) {
             (true, _) | (_, Some(Static::Bool(false))) => 0,
             (false, Some(Static::Int(count))) => u32::try_from(*count).unwrap_or(0),
@@ -105,7 +109,7 @@ impl MetricsRequest {
         };
         let as_stored = query.hint("extrapolate") == Some(&Static::Bool(false));
         let Body::Metrics(expr) = query.body else {
-            return Err(Fault::bad(
+            return Err(ApiError::bad(
                 "invalid q: expected a metrics query, with a function such as rate()",
             ));
         };
@@ -127,7 +131,7 @@ pub(crate) fn metrics(
     limits: &QueryConfig,
     now: UnixNanos,
     instant: bool,
-) -> Result<MetricsAsk, Fault> {
+) -> Result<MetricsAsk, ApiError> {
     MetricsRequest::parse(parameters, limits, now, instant)?.check(limits, now)
 }
 
@@ -136,7 +140,7 @@ pub(crate) fn from_range(
     request: tempopb::QueryRangeRequest,
     limits: &QueryConfig,
     now: UnixNanos,
-) -> Result<MetricsAsk, Fault> {
+) -> Result<MetricsAsk, ApiError> {
     let request = MetricsRequest {
         query: request.query,
         start: unless_zero(request.start),
@@ -154,7 +158,7 @@ pub(crate) fn from_instant(
     request: tempopb::QueryInstantRequest,
     limits: &QueryConfig,
     now: UnixNanos,
-) -> Result<MetricsAsk, Fault> {
+) -> Result<MetricsAsk, ApiError> {
     let request = MetricsRequest {
         query: request.query,
         start: unless_zero(request.start),
@@ -170,12 +174,13 @@ fn unless_zero(number: u64) -> Option<u64> {
     (number != 0).then_some(number)
 }
 
-fn parse_query(text: &str, limits: &QueryConfig) -> Result<Query, Fault> {
+fn parse_query(text: &str, limits: &QueryConfig) -> Result<Query, ApiError> {
     check_length(text, limits)?;
     if text.trim().is_empty() {
-        return Err(Fault::bad("invalid q: expected a metrics query such as {} | rate()"));
+        return Err(ApiError::bad("invalid q: expected a metrics query such as {} | rate()"));
     }
-    clew_traceql::parse(text).map_err(|error| Fault::bad(format!("invalid TraceQL query: {error}")))
+    clew_traceql::parse(text)
+        .map_err(|error| ApiError::bad(format!("invalid TraceQL query: {error}")))
 }
 
 /// The time range of a query. The default is the last hour.
@@ -183,13 +188,13 @@ pub(super) fn range(
     parameters: &Parameters,
     limits: &QueryConfig,
     now: UnixNanos,
-) -> Result<(u64, u64), Fault> {
+) -> Result<(u64, u64), ApiError> {
     let (start, end) = ends(parameters, now)?;
     check_range(start, end, limits)?;
     Ok((start, end))
 }
 
-fn ends(parameters: &Parameters, now: UnixNanos) -> Result<(u64, u64), Fault> {
+fn ends(parameters: &Parameters, now: UnixNanos) -> Result<(u64, u64), ApiError> {
     let end = time(parameters, "end")?.unwrap_or(now.0);
     let start = match (time(parameters, "start")?, parameters.get("since")) {
         (Some(start), _) => start,
@@ -197,7 +202,7 @@ fn ends(parameters: &Parameters, now: UnixNanos) -> Result<(u64, u64), Fault> {
         (None, Some(since)) => {
             let since = parse_nanos(since).ok_or_else(|| {
                 let since = since.escape_debug();
-                Fault::bad(format!("invalid since: \"{since}\"; use a duration such as 1h30m"))
+                ApiError::bad(format!("invalid since: \"{since}\"; use a duration such as 1h30m"))
             })?;
             end.saturating_sub(since)
         }
@@ -205,27 +210,28 @@ fn ends(parameters: &Parameters, now: UnixNanos) -> Result<(u64, u64), Fault> {
     Ok((start, end))
 }
 
-fn check_range(start: u64, end: u64, limits: &QueryConfig) -> Result<(), Fault> {
+fn check_range(start: u64, end: u64, limits: &QueryConfig) -> Result<(), ApiError> {
     if end <= start {
-        return Err(Fault::bad(format!(
+        return Err(ApiError::bad(format!(
             "end must be greater than start. received start={start} end={end} (nanoseconds)"
         )));
     }
     let longest = limits.metrics_range_max;
     if !longest.0.is_zero() && u128::from(end - start) > longest.0.as_nanos() {
-        let (limit, asked) = (Limit::MetricsRange, Span(Duration::from_nanos(end - start)));
+        let (limit, asked) =
+            (Limit::MetricsRange, HumanDuration(Duration::from_nanos(end - start)));
         let message = format!(
             "range specified by start and end exceeds {longest} ({limit}): it is {asked}; ask for a \
              shorter one"
         );
-        return Err(Fault::bad(message).of_limit(limit));
+        return Err(ApiError::bad(message).of_limit(limit));
     }
     Ok(())
 }
 
 /// A point in time: seconds since 1970, possibly with a fraction, nanoseconds if there are more
 /// than ten digits, or RFC 3339.
-pub(super) fn time(parameters: &Parameters, name: &str) -> Result<Option<u64>, Fault> {
+pub(super) fn time(parameters: &Parameters, name: &str) -> Result<Option<u64>, ApiError> {
     let Some(text) = parameters.get(name) else { return Ok(None) };
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     let parsed = match text.split_once('.') {
@@ -245,40 +251,40 @@ pub(super) fn time(parameters: &Parameters, name: &str) -> Result<Option<u64>, F
     };
     parsed.map(Some).ok_or_else(|| {
         let text = text.escape_debug();
-        Fault::bad(format!(
+        ApiError::bad(format!(
             "invalid {name}: \"{text}\"; use seconds since 1970 or a time such as \
              2026-01-31T12:00:00Z"
         ))
     })
 }
 
-fn number(parameters: &Parameters, name: &str) -> Result<u32, Fault> {
+fn number(parameters: &Parameters, name: &str) -> Result<u32, ApiError> {
     let Some(text) = parameters.get(name) else { return Ok(0) };
     text.parse().map_err(|_| {
-        Fault::bad(format!(
+        ApiError::bad(format!(
             "invalid {name}: \"{}\"; use a number that is not negative",
             text.escape_debug()
         ))
     })
 }
 
-fn step(parameters: &Parameters) -> Result<Option<u64>, Fault> {
+fn step(parameters: &Parameters) -> Result<Option<u64>, ApiError> {
     let Some(text) = parameters.get("step") else { return Ok(None) };
     // Grafana sends seconds, possibly with a fraction, or a duration.
     let step = parse_nanos(text).or_else(|| parse_nanos(&format!("{text}s")));
     let step = step.filter(|step| *step > 0).ok_or_else(|| {
         let text = text.escape_debug();
-        Fault::bad(format!(
+        ApiError::bad(format!(
             "invalid step: \"{text}\"; use seconds or a duration greater than 0, such as 15s"
         ))
     })?;
     Ok(Some(step))
 }
 
-fn check_step(step: u64, range: u64) -> Result<(), Fault> {
+fn check_step(step: u64, range: u64) -> Result<(), ApiError> {
     if range / step > STEPS_MAX {
         let least = range.div_ceil(STEPS_MAX).div_ceil(MILLI);
-        return Err(Fault::bad(format!(
+        return Err(ApiError::bad(format!(
             "invalid step: there are more than {STEPS_MAX} steps between start and end; use at least \
              {least}ms"
         )));
@@ -314,7 +320,7 @@ mod tests {
 
     const NOW: UnixNanos = UnixNanos::from_seconds(10_000);
 
-    fn ask(query: &str) -> Result<MetricsAsk, Fault> {
+    fn ask(query: &str) -> Result<MetricsAsk, ApiError> {
         metrics(&Parameters::parse(query).unwrap(), &QueryConfig::default(), NOW, false)
     }
 

@@ -10,7 +10,7 @@ use clew_query::Outline;
 use http::{HeaderMap, StatusCode, Uri};
 
 use super::Api;
-use super::fault::Fault;
+use super::error::ApiError;
 use super::gate::guarded;
 use super::handlers::{Asked, find_trace};
 use super::query_string::Parameters;
@@ -47,7 +47,7 @@ pub(crate) async fn outline(
                 Some(_) => StatusCode::SERVICE_UNAVAILABLE,
                 None => StatusCode::NOT_FOUND,
             };
-            return Err(Fault::new(status, why.unwrap_or_else(|| "trace not found".to_owned())));
+            return Err(ApiError::new(status, why.unwrap_or_else(|| "trace not found".to_owned())));
         };
         let (message, weight) = (missing.message(), value.weight);
         let expected = SPAN_BYTES * trace.spans.len().min(limit) as u64;
@@ -63,15 +63,16 @@ pub(crate) async fn outline(
     .await
 }
 
-fn limit(parameters: &Parameters) -> Result<usize, Fault> {
+fn limit(parameters: &Parameters) -> Result<usize, ApiError> {
     let Some(given) = parameters.get("limit") else { return Ok(SPANS_DEFAULT) };
     let limit = given.parse().ok().filter(|limit| (1..=SPANS_MAX).contains(limit));
-    limit.ok_or_else(|| Fault::bad(format!("invalid limit {given:?}: use 1 to {SPANS_MAX}")))
+    limit.ok_or_else(|| ApiError::bad(format!("invalid limit {given:?}: use 1 to {SPANS_MAX}")))
 }
 
-fn below(parameters: &Parameters) -> Result<Option<SpanId>, Fault> {
+fn below(parameters: &Parameters) -> Result<Option<SpanId>, ApiError> {
     let Some(given) = parameters.get("below") else { return Ok(None) };
     let id = from_hex(given).and_then(|bytes| SpanId::from_wire(&bytes));
-    let wrong = || Fault::bad(format!("invalid below {given:?}: use a span ID of 16 hex digits"));
+    let wrong =
+        || ApiError::bad(format!("invalid below {given:?}: use a span ID of 16 hex digits"));
     id.map(Some).ok_or_else(wrong)
 }

@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 
 use clew_model::{TraceId, UnixNanos};
-use clew_node::config::Span;
+use clew_node::config::HumanDuration;
 use clew_proto::tempopb;
 use clew_query::Prune;
 
 use super::duration::parse_nanos;
-use super::fault::Fault;
+use super::error::ApiError;
 use super::logfmt;
 use super::query_string::Parameters;
 use super::tag_path::TagInPath;
@@ -35,17 +35,17 @@ const SECOND: u64 = 1_000_000_000;
 const MILLI: u64 = 1_000_000;
 
 /// Parses the trace ID in a path.
-pub(crate) fn trace_id(segment: &str) -> Result<TraceId, Fault> {
-    TraceId::parse_padded(segment).map_err(|error| Fault::bad(error.to_string()))
+pub(crate) fn trace_id(segment: &str) -> Result<TraceId, ApiError> {
+    TraceId::parse_padded(segment).map_err(|error| ApiError::bad(error.to_string()))
 }
 
 /// The time range of a look-up by ID. It is only a hint, so either end may be missing.
-pub(crate) fn trace_range(parameters: &Parameters) -> Result<Option<TimeRange>, Fault> {
+pub(crate) fn trace_range(parameters: &Parameters) -> Result<Option<TimeRange>, ApiError> {
     let (start, end) = (seconds(parameters, "start")?, seconds(parameters, "end")?);
     if let (Some(start), Some(end)) = (start, end)
         && end <= start
     {
-        return Err(Fault::bad(format!(
+        return Err(ApiError::bad(format!(
             "http parameter start must be before end. received start={start} end={end}"
         )));
     }
@@ -59,7 +59,10 @@ pub(crate) fn trace_range(parameters: &Parameters) -> Result<Option<TimeRange>, 
 }
 
 /// Which spans of a trace to keep, or `None` if there is no filter.
-pub(crate) fn prune(parameters: &Parameters, limits: &QueryConfig) -> Result<Option<Prune>, Fault> {
+pub(crate) fn prune(
+    parameters: &Parameters,
+    limits: &QueryConfig,
+) -> Result<Option<Prune>, ApiError> {
     let Some(query) = expression(parameters, &["q"], limits)? else { return Ok(None) };
     if query.trim().is_empty() {
         return Ok(None);
@@ -70,33 +73,37 @@ pub(crate) fn prune(parameters: &Parameters, limits: &QueryConfig) -> Result<Opt
         false => Some(0),
     };
     let down = depth(parameters, "match_depth", Some(0))?;
-    Ok(Some(Prune::new(&query, up, down).map_err(|error| Fault::bad(error.to_string()))?))
+    Ok(Some(Prune::new(&query, up, down).map_err(|error| ApiError::bad(error.to_string()))?))
 }
 
 /// Whether the response should explain how the search ran.
-pub(crate) fn explain(parameters: &Parameters) -> Result<bool, Fault> {
+pub(crate) fn explain(parameters: &Parameters) -> Result<bool, ApiError> {
     truth(parameters, "explain")
 }
 
 /// A boolean in any spelling that Go's parser accepts.
-fn truth(parameters: &Parameters, name: &str) -> Result<bool, Fault> {
+fn truth(parameters: &Parameters, name: &str) -> Result<bool, ApiError> {
     match parameters.get(name) {
         None | Some("0" | "f" | "F" | "false" | "FALSE" | "False") => Ok(false),
         Some("1" | "t" | "T" | "true" | "TRUE" | "True") => Ok(true),
         Some(text) => {
             let text = text.escape_debug();
-            Err(Fault::bad(format!("invalid {name}: \"{text}\" is neither true nor false")))
+            Err(ApiError::bad(format!("invalid {name}: \"{text}\" is neither true nor false")))
         }
     }
 }
 
 /// A number of generations, where -1 means all.
-fn depth(parameters: &Parameters, name: &str, default: Option<u32>) -> Result<Option<u32>, Fault> {
+fn depth(
+    parameters: &Parameters,
+    name: &str,
+    default: Option<u32>,
+) -> Result<Option<u32>, ApiError> {
     match integer(parameters, name)? {
         None => Ok(default),
         Some(-1) => Ok(None),
         Some(hops) if hops < -1 => {
-            Err(Fault::bad(format!("invalid {name}: must be at least -1, found {hops}")))
+            Err(ApiError::bad(format!("invalid {name}: must be at least -1, found {hops}")))
         }
         Some(hops) => Ok(Some(u32::try_from(hops).unwrap_or(u32::MAX))),
     }
@@ -106,7 +113,7 @@ pub(crate) fn search(
     parameters: &Parameters,
     limits: &QueryConfig,
     now: UnixNanos,
-) -> Result<SearchAsk, Fault> {
+) -> Result<SearchAsk, ApiError> {
     let query = expression(parameters, &["q", "query"], limits)?;
     let ask = SearchAsk {
         tags: search_tags(parameters, query.is_some())?,
@@ -122,7 +129,7 @@ pub(crate) fn search(
         limit: match integer(parameters, "limit")? {
             None => limits.default_limit,
             Some(limit) if limit <= 0 => {
-                return Err(Fault::bad("invalid limit: must be a positive number"));
+                return Err(ApiError::bad("invalid limit: must be a positive number"));
             }
             Some(limit) => u32::try_from(limit).unwrap_or(u32::MAX),
         },
@@ -130,40 +137,40 @@ pub(crate) fn search(
             // Tempo's command line sends zero for "not set".
             None | Some(0) => limits.default_spans_per_spanset,
             Some(spss) => u32::try_from(spss)
-                .map_err(|_| Fault::bad("invalid spss: must be a non-negative number"))?,
+                .map_err(|_| ApiError::bad("invalid spss: must be a non-negative number"))?,
         },
     };
     check_search(&ask, limits)?;
     Ok(ask)
 }
 
-fn check_search(ask: &SearchAsk, limits: &QueryConfig) -> Result<(), Fault> {
+fn check_search(ask: &SearchAsk, limits: &QueryConfig) -> Result<(), ApiError> {
     let SearchAsk { min_duration_nanos, max_duration_nanos, limit, spans_per_spanset, .. } = *ask;
     if max_duration_nanos != 0 && max_duration_nanos < min_duration_nanos {
-        return Err(Fault::bad("invalid maxDuration: must be greater than minDuration"));
+        return Err(ApiError::bad("invalid maxDuration: must be greater than minDuration"));
     }
     if limits.limit_max != 0 && limit > limits.limit_max {
         let max = limits.limit_max;
-        return Err(Fault::bad(format!("limit {limit} exceeds max limit {max}")));
+        return Err(ApiError::bad(format!("limit {limit} exceeds max limit {max}")));
     }
     if limits.spans_per_spanset_max != 0 && spans_per_spanset > limits.spans_per_spanset_max {
         let max = limits.spans_per_spanset_max;
-        return Err(Fault::bad(format!("spss {spans_per_spanset} exceeds max spss {max}")));
+        return Err(ApiError::bad(format!("spss {spans_per_spanset} exceeds max spss {max}")));
     }
     check_range(ask.range, limits)
 }
 
-fn check_range(range: Option<TimeRange>, limits: &QueryConfig) -> Result<(), Fault> {
+fn check_range(range: Option<TimeRange>, limits: &QueryConfig) -> Result<(), ApiError> {
     let Some(range) = range else { return Ok(()) };
     let longest = limits.search_range_max;
     let (start, end) = (range.start.as_seconds(), range.end.as_seconds());
     if !longest.0.is_zero() && end.saturating_sub(start) > longest.0.as_secs() {
-        let (limit, asked) = (Limit::SearchRange, Span::seconds(end - start));
+        let (limit, asked) = (Limit::SearchRange, HumanDuration::seconds(end - start));
         let message = format!(
             "range specified by start and end exceeds {longest} ({limit}). received start={start} \
              end={end}, which is {asked}"
         );
-        return Err(Fault::bad(message).of_limit(limit));
+        return Err(ApiError::bad(message).of_limit(limit));
     }
     Ok(())
 }
@@ -171,12 +178,15 @@ fn check_range(range: Option<TimeRange>, limits: &QueryConfig) -> Result<(), Fau
 fn search_tags(
     parameters: &Parameters,
     has_query: bool,
-) -> Result<BTreeMap<String, String>, Fault> {
+) -> Result<BTreeMap<String, String>, ApiError> {
     if let Some(text) = parameters.get("tags") {
         if has_query {
-            return Err(Fault::bad("invalid request: can't specify tags and q in the same query"));
+            return Err(ApiError::bad(
+                "invalid request: can't specify tags and q in the same query",
+            ));
         }
-        return logfmt::parse(text).map_err(|error| Fault::bad(format!("invalid tags: {error}")));
+        return logfmt::parse(text)
+            .map_err(|error| ApiError::bad(format!("invalid tags: {error}")));
     }
     // Clients from before `tags` and `q` send every tag as a separate parameter.
     if has_query || ["start", "end"].iter().any(|name| parameters.get(name).is_some()) {
@@ -195,9 +205,9 @@ fn search_tags(
 pub(crate) fn from_search(
     request: tempopb::SearchRequest,
     limits: &QueryConfig,
-) -> Result<SearchAsk, Fault> {
+) -> Result<SearchAsk, ApiError> {
     if !request.tags.is_empty() && !request.query.is_empty() {
-        return Err(Fault::bad("invalid request: can't specify tags and q in the same query"));
+        return Err(ApiError::bad("invalid request: can't specify tags and q in the same query"));
     }
     check_length(&request.query, limits)?;
     let ask = SearchAsk {
@@ -220,7 +230,7 @@ pub(crate) fn from_search(
 pub(crate) fn from_tag_names(
     request: tempopb::SearchTagsRequest,
     limits: &QueryConfig,
-) -> Result<TagNamesAsk, Fault> {
+) -> Result<TagNamesAsk, ApiError> {
     check_length(&request.query, limits)?;
     Ok(TagNamesAsk {
         scope: scope(&request.scope)?,
@@ -234,7 +244,7 @@ pub(crate) fn from_tag_names(
 pub(crate) fn from_tag_values(
     request: tempopb::SearchTagValuesRequest,
     limits: &QueryConfig,
-) -> Result<TagValuesAsk, Fault> {
+) -> Result<TagValuesAsk, ApiError> {
     check_length(&request.query, limits)?;
     Ok(TagValuesAsk {
         tag: request.tag_name,
@@ -250,15 +260,15 @@ const fn unless_zero(number: u32, default: u32) -> u32 {
     if number == 0 { default } else { number }
 }
 
-fn scope(name: &str) -> Result<TagScope, Fault> {
+fn scope(name: &str) -> Result<TagScope, ApiError> {
     TagScope::parse(name)
-        .ok_or_else(|| Fault::bad(format!("invalid scope: {}", name.escape_debug())))
+        .ok_or_else(|| ApiError::bad(format!("invalid scope: {}", name.escape_debug())))
 }
 
 pub(crate) fn tag_names(
     parameters: &Parameters,
     limits: &QueryConfig,
-) -> Result<TagNamesAsk, Fault> {
+) -> Result<TagNamesAsk, ApiError> {
     Ok(TagNamesAsk {
         scope: scope(parameters.get("scope").unwrap_or_default())?,
         query: expression(parameters, &["q"], limits)?.unwrap_or_default(),
@@ -271,7 +281,7 @@ pub(crate) fn tag_values(
     parameters: &Parameters,
     TagInPath { tag, decoded_again }: TagInPath,
     limits: &QueryConfig,
-) -> Result<TagValuesAsk, Fault> {
+) -> Result<TagValuesAsk, ApiError> {
     Ok(TagValuesAsk {
         tag,
         decoded_again,
@@ -286,37 +296,39 @@ pub(super) fn expression(
     parameters: &Parameters,
     names: &[&str],
     limits: &QueryConfig,
-) -> Result<Option<String>, Fault> {
+) -> Result<Option<String>, ApiError> {
     let Some(text) = names.iter().find_map(|name| parameters.get(name)) else { return Ok(None) };
     check_length(text, limits)?;
     Ok(Some(text.to_owned()))
 }
 
-pub(super) fn check_length(query: &str, limits: &QueryConfig) -> Result<(), Fault> {
+pub(super) fn check_length(query: &str, limits: &QueryConfig) -> Result<(), ApiError> {
     let (bytes, longest) = (query.len(), limits.expression_bytes_max);
     if bytes > longest.as_usize() {
         let message = format!("TraceQL query is too long: {bytes} bytes, at most {longest}");
-        return Err(Fault::bad(message));
+        return Err(ApiError::bad(message));
     }
     Ok(())
 }
 
-fn time_range(parameters: &Parameters) -> Result<Option<TimeRange>, Fault> {
+fn time_range(parameters: &Parameters) -> Result<Option<TimeRange>, ApiError> {
     let start = seconds(parameters, "start")?.unwrap_or(0);
     range_of(start, seconds(parameters, "end")?.unwrap_or(0))
 }
 
 /// The range between two times in seconds. Either both are set or none, where 0 for both means
 /// none.
-fn range_of(start: u64, end: u64) -> Result<Option<TimeRange>, Fault> {
+fn range_of(start: u64, end: u64) -> Result<Option<TimeRange>, ApiError> {
     if start == 0 && end == 0 {
         return Ok(None);
     }
     if start == 0 || end == 0 {
-        return Err(Fault::bad("please provide non-zero values for http parameters start and end"));
+        return Err(ApiError::bad(
+            "please provide non-zero values for http parameters start and end",
+        ));
     }
     if end < start {
-        return Err(Fault::bad(format!(
+        return Err(ApiError::bad(format!(
             "http parameter start must be before end. received start={start} end={end}"
         )));
     }
@@ -328,28 +340,28 @@ fn end_of(second: u64) -> UnixNanos {
     UnixNanos(second.saturating_mul(SECOND).saturating_add(SECOND - 1))
 }
 
-fn seconds(parameters: &Parameters, name: &str) -> Result<Option<u64>, Fault> {
+fn seconds(parameters: &Parameters, name: &str) -> Result<Option<u64>, ApiError> {
     let Some(text) = parameters.get(name) else { return Ok(None) };
     let seconds: u32 = text.parse().map_err(|_| {
         let text = text.escape_debug();
-        Fault::bad(format!("invalid {name}: \"{text}\" is not a number of seconds since 1970"))
+        ApiError::bad(format!("invalid {name}: \"{text}\" is not a number of seconds since 1970"))
     })?;
     Ok(Some(u64::from(seconds)))
 }
 
-fn integer(parameters: &Parameters, name: &str) -> Result<Option<i64>, Fault> {
+fn integer(parameters: &Parameters, name: &str) -> Result<Option<i64>, ApiError> {
     let Some(text) = parameters.get(name) else { return Ok(None) };
     let number = text.parse().map_err(|_| {
-        Fault::bad(format!("invalid {name}: \"{}\" is not an integer", text.escape_debug()))
+        ApiError::bad(format!("invalid {name}: \"{}\" is not an integer", text.escape_debug()))
     })?;
     Ok(Some(number))
 }
 
-fn duration(parameters: &Parameters, name: &str) -> Result<Option<u64>, Fault> {
+fn duration(parameters: &Parameters, name: &str) -> Result<Option<u64>, ApiError> {
     let Some(text) = parameters.get(name) else { return Ok(None) };
     let nanos = parse_nanos(text).ok_or_else(|| {
         let text = text.escape_debug();
-        Fault::bad(format!("invalid {name}: \"{text}\" is not a duration such as 1.5s"))
+        ApiError::bad(format!("invalid {name}: \"{text}\" is not a duration such as 1.5s"))
     })?;
     Ok(Some(nanos))
 }
@@ -365,7 +377,7 @@ mod tests {
 
     const NOW: UnixNanos = UnixNanos::from_seconds(1_000_000);
 
-    fn ask(query: &str) -> Result<SearchAsk, Fault> {
+    fn ask(query: &str) -> Result<SearchAsk, ApiError> {
         search(&Parameters::parse(query).unwrap(), &QueryConfig::default(), NOW)
     }
 

@@ -23,7 +23,7 @@ use self::ask::Asked;
 pub(crate) use self::exemplars::{SpanExample, examples_of_spans};
 use self::reply::{Data, Said, failure};
 use super::Api;
-use super::fault::Fault;
+use super::error::ApiError;
 use super::gate::admitted;
 use crate::config::QueryConfig;
 use crate::limits::Limit;
@@ -104,13 +104,13 @@ async fn respond(api: &Arc<Api>, call: Call, request: Request) -> Response {
     answered.unwrap_or_else(failure)
 }
 
-async fn answer(api: &Api, call: &Call, asked: &Asked) -> Result<Said, Fault> {
+async fn answer(api: &Api, call: &Call, asked: &Asked) -> Result<Said, ApiError> {
     match call {
         Call::Query => evaluate(api, asked, asked.instant(api.now())?, true).await,
         Call::QueryRange => evaluate(api, asked, asked.steps()?, false).await,
         Call::Exemplars => exemplars::answer(api, asked).await,
         Call::Series if asked.selectors()?.is_empty() => {
-            Err(Fault::bad("invalid match[]: expected at least one selector"))
+            Err(ApiError::bad("invalid match[]: expected at least one selector"))
         }
         Call::Series => list(api, asked, Listed::Series).await,
         Call::Labels => list(api, asked, Listed::Names).await,
@@ -137,7 +137,12 @@ impl Api {
 }
 
 /// Evaluates a query at the times of `grid`.
-async fn evaluate(api: &Api, asked: &Asked, grid: Grid, is_instant: bool) -> Result<Said, Fault> {
+async fn evaluate(
+    api: &Api,
+    asked: &Asked,
+    grid: Grid,
+    is_instant: bool,
+) -> Result<Said, ApiError> {
     let query = asked.query()?.to_owned();
     let check = |wanted: &[Wanted]| asked.check_range(wanted);
     let Evaluated { value, missing, hold } =
@@ -160,8 +165,8 @@ pub(crate) async fn evaluated(
     limits: &QueryConfig,
     query: String,
     grid: Grid,
-    check: impl Fn(&[Wanted]) -> Result<(), Fault>,
-) -> Result<Evaluated, Fault> {
+    check: impl Fn(&[Wanted]) -> Result<(), ApiError>,
+) -> Result<Evaluated, ApiError> {
     let limits = Limits {
         series_max: usize::try_from(limits.series_max).unwrap_or(usize::MAX),
         values_max: limits.samples_max,
@@ -190,12 +195,12 @@ pub(crate) async fn evaluated(
     Ok(Evaluated { value, missing, hold })
 }
 
-fn fault_of(error: clew_promql::Error) -> Fault {
+fn fault_of(error: clew_promql::Error) -> ApiError {
     let status = match error.is_in_text() {
         true => http::StatusCode::BAD_REQUEST,
         false => http::StatusCode::UNPROCESSABLE_ENTITY,
     };
-    let fault = Fault::new(status, error.to_string());
+    let fault = ApiError::new(status, error.to_string());
     match error {
         clew_promql::Error::TooLarge { what: "series", .. } => fault.of_limit(Limit::Series),
         _ => fault,
@@ -203,7 +208,7 @@ fn fault_of(error: clew_promql::Error) -> Fault {
 }
 
 /// Lists the series in the requested range.
-async fn list(api: &Api, asked: &Asked, listed: Listed) -> Result<Said, Fault> {
+async fn list(api: &Api, asked: &Asked, listed: Listed) -> Result<Said, ApiError> {
     let max = asked.limit()?.unwrap_or(LISTED_MAX).min(LISTED_MAX);
     // Ask for one more to know whether the list is complete.
     let mut listing = Listing::new(listed.clone(), asked.selectors()?, max + 1);
@@ -236,7 +241,7 @@ async fn list(api: &Api, asked: &Asked, listed: Listed) -> Result<Said, Fault> {
 }
 
 /// Descriptions of all metrics.
-fn metadata(asked: &Asked) -> Result<serde_json::Value, Fault> {
+fn metadata(asked: &Asked) -> Result<serde_json::Value, ApiError> {
     #[derive(Serialize)]
     struct Entry {
         r#type: &'static str,

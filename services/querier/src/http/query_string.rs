@@ -2,7 +2,7 @@
 
 use percent_encoding::percent_decode;
 
-use super::fault::Fault;
+use super::error::ApiError;
 
 /// Maximum number of parameters in a request.
 const PARAMETERS_MAX: usize = 1_000;
@@ -14,11 +14,11 @@ pub(crate) struct Parameters(Vec<(String, String)>);
 impl Parameters {
     /// Decodes a query string. `+` is a space, and a `%` that is not part of an escape stands for
     /// itself.
-    pub(crate) fn parse(query: &str) -> Result<Parameters, Fault> {
+    pub(crate) fn parse(query: &str) -> Result<Parameters, ApiError> {
         let mut pairs = Vec::new();
         for part in query.split('&').filter(|part| !part.is_empty()) {
             if pairs.len() == PARAMETERS_MAX {
-                return Err(Fault::bad(format!("more than {PARAMETERS_MAX} parameters")));
+                return Err(ApiError::bad(format!("more than {PARAMETERS_MAX} parameters")));
             }
             let (name, value) = part.split_once('=').unwrap_or((part, ""));
             pairs.push((decode(name)?, decode(value)?));
@@ -42,11 +42,11 @@ impl Parameters {
     }
 }
 
-fn decode(text: &str) -> Result<String, Fault> {
+fn decode(text: &str) -> Result<String, ApiError> {
     let spaced = text.replace('+', " ");
     let bytes: Vec<u8> = percent_decode(spaced.as_bytes()).collect();
     String::from_utf8(bytes)
-        .map_err(|_| Fault::bad("the query string is not valid UTF-8".to_owned()))
+        .map_err(|_| ApiError::bad("the query string is not valid UTF-8".to_owned()))
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 
-use super::fault::Fault;
+use super::error::ApiError;
 use crate::root::Missing;
 
 /// The header of a partial response. Its value says what is missing.
@@ -34,9 +34,9 @@ pub(crate) fn json(body: impl Into<Body>) -> Response {
     (StatusCode::OK, [(header::CONTENT_TYPE, JSON)], body.into()).into_response()
 }
 
-pub(crate) fn json_of(shape: &impl serde::Serialize) -> Result<Response, Fault> {
+pub(crate) fn json_of(shape: &impl serde::Serialize) -> Result<Response, ApiError> {
     let body = serde_json::to_vec(shape).map_err(|error| {
-        Fault::new(
+        ApiError::new(
             StatusCode::INTERNAL_SERVER_ERROR,
             format!("cannot encode the response: {error}"),
         )

@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::response::Response;
 use clew_catalog::TenantSampling;
 use clew_model::TenantId;
-use clew_node::config::{Bytes, Span};
+use clew_node::config::{Bytes, HumanDuration};
 use clew_query::SearchPlan;
 use clew_sampling::RuleSet;
 use http::{HeaderMap, Method, StatusCode};
@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Api;
 use super::body::document_in;
-use super::fault::Fault;
+use super::error::ApiError;
 use super::gate::guarded;
 use super::reply::json_of;
 use super::tenant::tenants_of;
@@ -38,23 +38,23 @@ pub(crate) async fn sampling(
 ) -> Response {
     guarded(&api, "sampling", &headers, async {
         let Ok([tenant]) = <[TenantId; 1]>::try_from(tenants_of(&headers, &api.config)?) else {
-            return Err(Fault::bad("sampling rules are for one tenant"));
+            return Err(ApiError::bad("sampling rules are for one tenant"));
         };
         if method == Method::PUT {
             let document = serde_json::from_value(document_in(&body, "the rules are")?);
             let document: Document =
-                document.map_err(|error| Fault::bad(format!("invalid body: {error}")))?;
+                document.map_err(|error| ApiError::bad(format!("invalid body: {error}")))?;
             let sampling = read(&document, api.config.trace_horizon)?;
             api.root.set_sampling(&tenant, Some(sampling)).await?;
             tracing::info!(%tenant, rules = document.rules.len(), "sampling rules were set by API");
             return json_of(&document);
         }
         if method != Method::GET && method != Method::DELETE {
-            return Err(Fault::new(StatusCode::METHOD_NOT_ALLOWED, "use GET, PUT or DELETE"));
+            return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "use GET, PUT or DELETE"));
         }
         let known = api.root.sampling(&tenant).await?.ok_or_else(|| {
             let message = "no sampling rules were set by API: those in compactor.sampling apply";
-            Fault::new(StatusCode::NOT_FOUND, message)
+            ApiError::new(StatusCode::NOT_FOUND, message)
         })?;
         if method == Method::DELETE {
             api.root.set_sampling(&tenant, None).await?;
@@ -66,20 +66,20 @@ pub(crate) async fn sampling(
 }
 
 /// What the catalog keeps of a document, if its rules can work.
-fn read(document: &Document, horizon: Span) -> Result<TenantSampling, Fault> {
-    let bad = |error: &dyn std::error::Error| Fault::bad(format!("rules: {error}"));
+fn read(document: &Document, horizon: HumanDuration) -> Result<TenantSampling, ApiError> {
+    let bad = |error: &dyn std::error::Error| ApiError::bad(format!("rules: {error}"));
     let rules = RuleSet::parse(&document.rules).map_err(|error| bad(&error))?;
     if let Some(rule) = rules.iter().find(|rule| rule.tenant.is_some()) {
         let message =
             format!("rules: leave out `for` in {:?}: all are for one tenant", rule.text());
-        return Err(Fault::bad(message));
+        return Err(ApiError::bad(message));
     }
     let bytes_per_day = document.bytes_per_day.map(|bytes| bytes.0).filter(|bytes| *bytes > 0);
     rules.check(horizon.0, bytes_per_day.is_some()).map_err(|error| bad(&error))?;
     for rule in rules.iter() {
         let Some(query) = &rule.when else { continue };
         SearchPlan::of_single_traces(query)
-            .map_err(|error| Fault::bad(format!("rules: {:?}: {error}", rule.text())))?;
+            .map_err(|error| ApiError::bad(format!("rules: {:?}: {error}", rule.text())))?;
     }
     let ages = rules.naming(None).ages();
     Ok(TenantSampling { rules: document.rules.clone(), ages, bytes_per_day })
@@ -95,7 +95,7 @@ mod tests {
     fn rules_are_checked_before_they_are_kept() {
         let read = |document| {
             let document: Document = serde_json::from_value(document).map_err(|e| e.to_string())?;
-            read(&document, Span::seconds(3_600)).map_err(|fault| fault.message)
+            read(&document, HumanDuration::seconds(3_600)).map_err(|fault| fault.message)
         };
         let rules = ["keep all when { status = error }", "keep 1% after 3d", "keep some after 6h"];
         let known = read(json!({"rules": rules, "bytes_per_day": "50GiB"})).unwrap();

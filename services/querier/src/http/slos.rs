@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::Api;
 use super::body::document_in;
-use super::fault::Fault;
+use super::error::ApiError;
 use super::gate::guarded;
 use super::reply::{json_of, marked};
 use super::tenant::tenants_of;
@@ -49,19 +49,19 @@ pub(crate) async fn slo(
 ) -> Response {
     guarded(&api, "slo", &headers, async {
         let Ok([tenant]) = <[TenantId; 1]>::try_from(tenants_of(&headers, &api.config)?) else {
-            return Err(Fault::bad("an SLO must belong to a single tenant"));
+            return Err(ApiError::bad("an SLO must belong to a single tenant"));
         };
         let document = match method {
             Method::PUT => {
                 let (slo, document) = clew_slo::read_one(&name, &document_in(&body, "the SLO is")?)
-                    .map_err(|error| Fault::bad(error.to_string()))?;
+                    .map_err(|error| ApiError::bad(error.to_string()))?;
                 if api.is_in_files(&tenant, &slo).await {
                     let Slo { service, name, .. } = slo;
                     let message = format!(
                         "the file in querier.slo.path has an SLO {name:?} of the service {service:?}: \
                          change it there, or use another name"
                     );
-                    return Err(Fault::new(StatusCode::CONFLICT, message));
+                    return Err(ApiError::new(StatusCode::CONFLICT, message));
                 }
                 api.set_slo(&tenant, &name, Some(&document)).await?;
                 tracing::info!(%tenant, name, "SLO set by API");
@@ -70,7 +70,7 @@ pub(crate) async fn slo(
             Method::GET | Method::DELETE => {
                 let document = api.stored_slo(&tenant, &name).await?.ok_or_else(|| {
                     let message = format!("there is no SLO {name:?} that was set by API");
-                    Fault::new(StatusCode::NOT_FOUND, message)
+                    ApiError::new(StatusCode::NOT_FOUND, message)
                 })?;
                 if method == Method::DELETE {
                     api.set_slo(&tenant, &name, None).await?;
@@ -78,7 +78,7 @@ pub(crate) async fn slo(
                 }
                 document
             }
-            _ => return Err(Fault::new(StatusCode::METHOD_NOT_ALLOWED, "use GET, PUT or DELETE")),
+            _ => return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "use GET, PUT or DELETE")),
         };
         json_of(&document)
     })

@@ -2,7 +2,7 @@
 
 use percent_encoding::percent_decode_str;
 
-use super::fault::Fault;
+use super::error::ApiError;
 
 /// The tag in a path, decoded once and, if it still looks encoded, twice.
 ///
@@ -16,10 +16,10 @@ pub(crate) struct TagInPath {
 }
 
 /// Extracts the tag between `/search/tag/` and `/values`.
-pub(crate) fn tag_of(path: &str) -> Result<TagInPath, Fault> {
+pub(crate) fn tag_of(path: &str) -> Result<TagInPath, ApiError> {
     let (_, rest) = path.split_once("/search/tag/").unwrap_or(("", ""));
     let Some(name) = rest.strip_suffix("/values").filter(|name| !name.is_empty()) else {
-        return Err(Fault::new(http::StatusCode::NOT_FOUND, "404 page not found"));
+        return Err(ApiError::new(http::StatusCode::NOT_FOUND, "404 page not found"));
     };
     let tag = decode(name)?;
     // If the result is not valid UTF-8, the name was not encoded twice: `span.per%cent`.
@@ -27,11 +27,11 @@ pub(crate) fn tag_of(path: &str) -> Result<TagInPath, Fault> {
     Ok(TagInPath { tag, decoded_again })
 }
 
-fn decode(text: &str) -> Result<String, Fault> {
+fn decode(text: &str) -> Result<String, ApiError> {
     percent_decode_str(text)
         .decode_utf8()
         .map(std::borrow::Cow::into_owned)
-        .map_err(|_| Fault::bad("the tag name is not valid UTF-8"))
+        .map_err(|_| ApiError::bad("the tag name is not valid UTF-8"))
 }
 
 /// Whether there are escapes, and every `%` is part of one.

@@ -3,32 +3,32 @@
 use clew_model::TenantId;
 use http::HeaderMap;
 
-use super::fault::Fault;
+use super::error::ApiError;
 use crate::Config;
 
 /// The header with the tenant, or several as `a|b`.
 pub(crate) const TENANT_HEADER: &str = "x-scope-orgid";
 
 /// The tenants of a request, sorted and without duplicates. There is always at least one.
-pub(crate) fn tenants_of(headers: &HeaderMap, config: &Config) -> Result<Vec<TenantId>, Fault> {
+pub(crate) fn tenants_of(headers: &HeaderMap, config: &Config) -> Result<Vec<TenantId>, ApiError> {
     if !config.multitenancy_enabled {
         return Ok(vec![TenantId::single()]);
     }
     let given = match headers.get(TENANT_HEADER) {
         None => "",
-        Some(value) => {
-            value.to_str().map_err(|_| Fault::bad("tenant ID contains unsupported characters"))?
-        }
+        Some(value) => value
+            .to_str()
+            .map_err(|_| ApiError::bad("tenant ID contains unsupported characters"))?,
     };
     if given.is_empty() || !config.multi_tenant_queries_enabled {
         return Ok(vec![TenantId::parse(given)?]);
     }
     if given.split('|').any(str::is_empty) {
-        return Err(Fault::bad("tenant ID has an empty part between '|'"));
+        return Err(ApiError::bad("tenant ID has an empty part between '|'"));
     }
     if given.split('|').count() > config.tenants_per_query_max {
         let max = config.tenants_per_query_max;
-        return Err(Fault::bad(format!("too many tenant IDs: at most {max}")));
+        return Err(ApiError::bad(format!("too many tenant IDs: at most {max}")));
     }
     Ok(TenantId::parse_federated(given)?)
 }
@@ -39,7 +39,7 @@ mod tests {
 
     use super::*;
 
-    fn ask(header: Option<&[u8]>, config: &Config) -> Result<Vec<String>, Fault> {
+    fn ask(header: Option<&[u8]>, config: &Config) -> Result<Vec<String>, ApiError> {
         let mut headers = HeaderMap::new();
         if let Some(header) = header {
             headers.insert(TENANT_HEADER, HeaderValue::from_bytes(header).unwrap());

@@ -15,7 +15,7 @@ use futures::stream;
 use http::StatusCode;
 use prost::Message;
 
-use super::{Api, Fault};
+use super::{Api, ApiError};
 use crate::answers::show_first_spanset;
 use crate::root::FoundTraces;
 use crate::shape::{SearchJson, write_found_trace};
@@ -44,7 +44,7 @@ impl Api {
         &self,
         expected: u64,
         encode: impl FnOnce() -> Result<Vec<u8>, ModelError> + Send + 'static,
-    ) -> Result<Bytes, Fault> {
+    ) -> Result<Bytes, ApiError> {
         self.written(expected, encode).await
     }
 
@@ -53,7 +53,7 @@ impl Api {
         &self,
         expected: u64,
         encode: impl FnOnce() -> Result<Vec<u8>, E> + Send + 'static,
-    ) -> Result<Bytes, Fault> {
+    ) -> Result<Bytes, ApiError> {
         let mut hold = reads::hold();
         hold.grow(expected).await.map_err(Problem::from)?;
         let bytes = self.root.compute(encode).await?.map_err(|error| unwritable(&error))?;
@@ -92,7 +92,7 @@ pub(super) fn search_body(
     missing: Option<&str>,
     explained: Option<&serde_json::Value>,
     clock: &Clock,
-) -> Result<Body, Fault> {
+) -> Result<Body, ApiError> {
     let FoundTraces { mut response, holds, .. } = found;
     let traces = std::mem::take(&mut response.traces);
     let (head, tail) = match form {
@@ -120,9 +120,9 @@ pub(super) fn search_body(
     Ok(Body::from_stream(stream::iter([Ok(first)].into_iter().chain(writing))))
 }
 
-fn unwritable(error: &dyn std::error::Error) -> Fault {
+fn unwritable(error: &dyn std::error::Error) -> ApiError {
     let message = format!("cannot encode the response: {error}");
-    Fault::new(StatusCode::INTERNAL_SERVER_ERROR, message)
+    ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, message)
 }
 
 impl Iterator for Writing {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clew_model::otlp::encode_for_clients;
 use clew_model::{TenantId, Trace};
-use clew_node::config::{Bytes, Span as Wait};
+use clew_node::config::{Bytes, HumanDuration};
 use clew_proto::tempopb;
 use clew_querier::{Config, QueryConfig};
 use prost::Message;
@@ -330,7 +330,7 @@ async fn queries_wait_their_turn_and_not_for_ever() {
     let config = Config {
         concurrent_queries_max: 1,
         queued_queries_max: 1,
-        query_timeout: Wait::seconds(30),
+        query_timeout: HumanDuration::seconds(30),
         ..Config::default()
     };
     let cluster = Cluster::waiting(1, config, Duration::from_secs(3_600));

@@ -114,7 +114,7 @@ impl Cluster {
 
     /// The same, waiting that long for leaders.
     pub(crate) fn waiting(shards: u32, config: Config, wait: Duration) -> Cluster {
-        let config = Config { leader_wait: clew_node::config::Span(wait), ..config };
+        let config = Config { leader_wait: clew_node::config::HumanDuration(wait), ..config };
         let metastore = FakeMetastore::default();
         create(&metastore, shards);
         let time = ManualTime::at(NOW);

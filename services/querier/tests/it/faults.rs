@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 use clew_model::TenantId;
-use clew_node::config::Span as Wait;
+use clew_node::config::HumanDuration;
 use clew_querier::Config;
 use serde_json::json;
 
@@ -223,7 +223,7 @@ async fn nothing_readable_is_a_503() {
 
 #[tokio::test]
 async fn without_a_metastore_the_last_view_serves() {
-    let config = Config { view_age_max: Wait::seconds(600), ..Config::default() };
+    let config = Config { view_age_max: HumanDuration::seconds(600), ..Config::default() };
     let cluster = Cluster::with(1, config);
     cluster.metastore.away.store(true, SeqCst);
     assert_eq!(cluster.get("/api/search").await.status, 503);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use clew_node::config::Span as Wait;
+use clew_node::config::HumanDuration;
 use clew_node::rpc::Channel;
 use clew_proto::tempopb::streaming_querier_client::StreamingQuerierClient;
 use clew_proto::tempopb::{QueryInstantRequest, QueryRangeRequest, SearchMetrics};
@@ -45,7 +45,8 @@ fn is_done(metrics: Option<&SearchMetrics>) -> bool {
 
 #[tokio::test]
 async fn series_grow_while_a_metrics_query_is_running() {
-    let config = Config { hedge_after: Wait(Duration::from_secs(3_600)), ..Config::default() };
+    let config =
+        Config { hedge_after: HumanDuration(Duration::from_secs(3_600)), ..Config::default() };
     let a = Cluster::with(1, config);
     for n in 1..=BLOCKS {
         a.append(0, &[root(n, n * 60)]);

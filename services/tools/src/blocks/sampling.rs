@@ -8,7 +8,7 @@ use clew_compactor::{Fate, Trial};
 use clew_model::trace::TraceSummary;
 use clew_model::{TenantId, Trace, TraceId};
 use clew_node::Problem;
-use clew_node::config::Span;
+use clew_node::config::HumanDuration;
 use clew_proto::metastore::v1::SamplingRequest;
 use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
 use clew_sampling::{RuleSet, Rules};
@@ -158,7 +158,7 @@ fn reasons(trace: &Trace, rules: &Rules) -> String {
             Fate::Depends => "may go",
         };
         let rule = rule.as_deref().unwrap_or("-");
-        let _ = writeln!(text, "{}\t{outcome}\t{rule}", Span(age));
+        let _ = writeln!(text, "{}\t{outcome}\t{rule}", HumanDuration(age));
         if fate == Fate::Goes {
             break;
         }
@@ -206,7 +206,7 @@ impl Report {
         let mut text = format!("{traces} traces with {spans} spans\n\nFROM AGE\tTRACES\tSPANS\n");
         for (age, _, kept) in &self.trials {
             let (traces, spans) = (percent(kept.traces, traces), percent(kept.spans, spans));
-            let _ = writeln!(text, "{}\t{traces:.1}%\t{spans:.1}%", Span(*age));
+            let _ = writeln!(text, "{}\t{traces:.1}%\t{spans:.1}%", HumanDuration(*age));
         }
         text.push_str("\nSERVICE\tOPERATION\tERRORS\tTRACES\tSTAY\n");
         let mut kinds: Vec<_> = self.kinds.iter().collect();

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use clew_node::config::{Span, parse_duration};
+use clew_node::config::{HumanDuration, parse_duration};
 use clew_node::yaml;
 use serde_json::Value;
 
@@ -300,7 +300,7 @@ fn duration(value: &Value) -> Result<Value, String> {
     };
     let rest = if years > 0 && rest.is_empty() { Duration::ZERO } else { parse_duration(rest)? };
     let total = rest.saturating_add(Duration::from_secs(years));
-    Ok(Span(total).to_string().into())
+    Ok(HumanDuration(total).to_string().into())
 }
 
 /// In an override, zero means that nothing is overridden.

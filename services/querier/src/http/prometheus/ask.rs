@@ -2,13 +2,13 @@
 
 use axum::extract::Request;
 use clew_model::TenantId;
-use clew_node::config::Span;
+use clew_node::config::HumanDuration;
 use clew_promql::{Grid, Selector};
 use clew_rollup::Wanted;
 use http::{Method, StatusCode, header};
 
 use super::super::duration::parse_nanos;
-use super::super::fault::Fault;
+use super::super::error::ApiError;
 use super::super::metrics::time;
 use super::super::query_string::Parameters;
 use super::super::tenant::tenants_of;
@@ -38,7 +38,7 @@ pub(super) struct Asked {
 }
 
 impl Asked {
-    pub(super) async fn read(request: Request, config: &Config) -> Result<Asked, Fault> {
+    pub(super) async fn read(request: Request, config: &Config) -> Result<Asked, ApiError> {
         let (parts, body) = request.into_parts();
         let tenants = tenants_of(&parts.headers, config)?;
         let mut text = String::new();
@@ -50,7 +50,7 @@ impl Asked {
             let body = axum::body::to_bytes(body, FORM_BYTES_MAX).await.map_err(|_| {
                 let message =
                     format!("the form is incomplete, or longer than {FORM_BYTES_MAX} bytes");
-                Fault::new(StatusCode::PAYLOAD_TOO_LARGE, message)
+                ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, message)
             })?;
             text.push_str(&String::from_utf8_lossy(&body));
         }
@@ -61,31 +61,31 @@ impl Asked {
         Ok(Asked { tenants, parameters, limits: config.query.clone() })
     }
 
-    pub(super) fn query(&self) -> Result<&str, Fault> {
+    pub(super) fn query(&self) -> Result<&str, ApiError> {
         let query = self.parameters.get("query");
-        let query = query.ok_or_else(|| Fault::bad("invalid query: expected a PromQL query"))?;
+        let query = query.ok_or_else(|| ApiError::bad("invalid query: expected a PromQL query"))?;
         self.check_length(query)?;
         Ok(query)
     }
 
-    fn check_length(&self, text: &str) -> Result<(), Fault> {
+    fn check_length(&self, text: &str) -> Result<(), ApiError> {
         let longest = self.limits.expression_bytes_max;
         if text.len() <= longest.as_usize() {
             return Ok(());
         }
         let bytes = text.len();
-        Err(Fault::bad(format!("PromQL query is too long: {bytes} bytes, at most {longest}")))
+        Err(ApiError::bad(format!("PromQL query is too long: {bytes} bytes, at most {longest}")))
     }
 
     /// The time of an instant query.
-    pub(super) fn instant(&self, now: i64) -> Result<Grid, Fault> {
+    pub(super) fn instant(&self, now: i64) -> Result<Grid, ApiError> {
         Ok(Grid::instant(self.time("time")?.unwrap_or(now)))
     }
 
     /// The times of a range query.
-    pub(super) fn steps(&self) -> Result<Grid, Fault> {
+    pub(super) fn steps(&self) -> Result<Grid, ApiError> {
         let needed = |name: &'static str| {
-            self.time(name)?.ok_or_else(|| Fault::bad(format!("missing parameter: {name}")))
+            self.time(name)?.ok_or_else(|| ApiError::bad(format!("missing parameter: {name}")))
         };
         let (start, end) = (needed("start")?, needed("end")?);
         let text = self.parameters.get("step").unwrap_or_default();
@@ -95,13 +95,13 @@ impl Asked {
             step.and_then(|nanos| i64::try_from(nanos / MILLI).ok()).filter(|step| *step > 0);
         let step = step.ok_or_else(|| {
             let text = text.escape_debug();
-            Fault::bad(format!("invalid step: \"{text}\"; use seconds or a duration such as 1m"))
+            ApiError::bad(format!("invalid step: \"{text}\"; use seconds or a duration such as 1m"))
         })?;
         let grid = Grid::range(start, end, step)
-            .ok_or_else(|| Fault::bad("invalid end: must not be before start"))?;
+            .ok_or_else(|| ApiError::bad("invalid end: must not be before start"))?;
         if grid.count() > STEPS_MAX {
             let least = (end - start) / (STEPS_MAX as i64 - 1) / 1_000 + 1;
-            return Err(Fault::bad(format!(
+            return Err(ApiError::bad(format!(
                 "invalid step: there are more than {STEPS_MAX} steps between start and end; use at least \
                  {least}s"
             )));
@@ -110,37 +110,37 @@ impl Asked {
     }
 
     /// The time range of a list or of exemplars.
-    pub(super) fn range(&self, now: i64) -> Result<(i64, i64), Fault> {
+    pub(super) fn range(&self, now: i64) -> Result<(i64, i64), ApiError> {
         let end = self.time("end")?.unwrap_or(now);
         let start = self.time("start")?.unwrap_or(end.saturating_sub(LISTED));
         match start <= end {
             true => Ok((start, end)),
-            false => Err(Fault::bad("invalid end: must not be before start")),
+            false => Err(ApiError::bad("invalid end: must not be before start")),
         }
     }
 
     /// Rejects queries that read more minutes than the settings allow.
-    pub(super) fn check_range(&self, wanted: &[Wanted]) -> Result<(), Fault> {
+    pub(super) fn check_range(&self, wanted: &[Wanted]) -> Result<(), ApiError> {
         let longest = self.limits.metrics_range_max;
         let minutes = wanted.iter().map(|part| part.minutes.len() as u64).sum::<u64>();
         // A range that does not start at a full minute overlaps one more.
         if longest.0.is_zero() || minutes * 60 <= longest.0.as_secs() + 60 {
             return Ok(());
         }
-        let (limit, asked) = (Limit::MetricsRange, Span::seconds(minutes * 60));
+        let (limit, asked) = (Limit::MetricsRange, HumanDuration::seconds(minutes * 60));
         let message = format!(
             "the query reads {asked}, but the limit is {longest} ({limit}); use a shorter range"
         );
-        Err(Fault::bad(message).of_limit(limit))
+        Err(ApiError::bad(message).of_limit(limit))
     }
 
     /// The selectors of a request for a list.
-    pub(super) fn selectors(&self) -> Result<Vec<Selector>, Fault> {
+    pub(super) fn selectors(&self) -> Result<Vec<Selector>, ApiError> {
         let given =
             self.parameters.iter().filter(|(name, text)| *name == "match[]" && !text.is_empty());
         let texts: Vec<&str> = given.map(|(_, text)| text).collect();
         if texts.len() > SELECTORS_MAX {
-            return Err(Fault::bad(format!(
+            return Err(ApiError::bad(format!(
                 "invalid match[]: more than {SELECTORS_MAX} selectors"
             )));
         }
@@ -152,14 +152,14 @@ impl Asked {
     }
 
     /// Maximum length of the list, or `None` for all.
-    pub(super) fn limit(&self) -> Result<Option<usize>, Fault> {
+    pub(super) fn limit(&self) -> Result<Option<usize>, ApiError> {
         let Some(text) = self.parameters.get("limit") else { return Ok(None) };
         match text.parse() {
             Ok(0) => Ok(None),
             Ok(limit) => Ok(Some(limit)),
             Err(_) => {
                 let text = text.escape_debug();
-                Err(Fault::bad(format!(
+                Err(ApiError::bad(format!(
                     "invalid limit: \"{text}\"; use a number that is not negative"
                 )))
             }
@@ -167,7 +167,7 @@ impl Asked {
     }
 
     /// A time in milliseconds since 1970.
-    fn time(&self, name: &str) -> Result<Option<i64>, Fault> {
+    fn time(&self, name: &str) -> Result<Option<i64>, ApiError> {
         let nanos = time(&self.parameters, name)?;
         Ok(nanos.map(|nanos| i64::try_from(nanos / MILLI).unwrap_or(i64::MAX)))
     }

@@ -11,7 +11,7 @@ use clew_traceql::series::{Exemplar, Series};
 use serde_json::{Value, json};
 
 use super::super::metrics::MetricsRequest;
-use super::super::{Api, Fault};
+use super::super::{Api, ApiError};
 use super::ask::Asked;
 use super::fault_of;
 use super::reply::Said;
@@ -39,7 +39,7 @@ const CODES: [(&str, &str); 3] =
     [("STATUS_CODE_UNSET", "unset"), ("STATUS_CODE_OK", "ok"), ("STATUS_CODE_ERROR", "error")];
 
 /// The exemplars of every series that a query reads.
-pub(super) async fn answer(api: &Api, asked: &Asked) -> Result<Said, Fault> {
+pub(super) async fn answer(api: &Api, asked: &Asked) -> Result<Said, ApiError> {
     let (start, end) = asked.range(api.now())?;
     let plan = Plan::new(asked.query()?, Grid::instant(0)).map_err(fault_of)?;
     let (mut found, mut missing) = (Vec::new(), Missing::default());
@@ -80,7 +80,7 @@ pub(crate) async fn examples_of_spans(
     api: &Api,
     tenants: &[TenantId],
     minute: Minute,
-) -> Result<Vec<SpanExample>, Fault> {
+) -> Result<Vec<SpanExample>, ApiError> {
     let start = u64::from(minute) * MINUTE_NANOS;
     let request = MetricsRequest {
         query: format!("{{}} | max_over_time(duration) by ({OPERATION})"),

@@ -8,7 +8,7 @@ use serde::ser::SerializeSeq;
 use serde::{Serialize, Serializer};
 
 use super::super::reply::{json, json_of, marked};
-use super::super::{Api, Fault};
+use super::super::{Api, ApiError};
 use crate::root::Missing;
 
 /// Approximate size of a value with its time as JSON.
@@ -39,7 +39,7 @@ impl Said {
         Said { data: Data::Json(data), missing, warnings: Vec::new(), hold }
     }
 
-    pub(super) async fn response(self, api: &Api) -> Result<Response, Fault> {
+    pub(super) async fn response(self, api: &Api) -> Result<Response, ApiError> {
         let Said { data, missing, mut warnings, hold } = self;
         warnings.extend(missing.message().map(|message| format!("partial response: {message}")));
         let bytes = data.bytes();
@@ -73,7 +73,7 @@ struct Success {
 }
 
 /// An error, with a status that tells the client how to react.
-pub(super) fn failure(fault: Fault) -> Response {
+pub(super) fn failure(fault: ApiError) -> Response {
     let kind = match fault.status {
         StatusCode::UNPROCESSABLE_ENTITY => "execution",
         StatusCode::GATEWAY_TIMEOUT => "timeout",

@@ -15,7 +15,7 @@ use crate::limits::Limit;
 const RETRY_AFTER_DEFAULT: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Fault {
+pub(crate) struct ApiError {
     pub(crate) status: StatusCode,
     pub(crate) message: String,
     pub(crate) retry_after: Option<Duration>,
@@ -23,31 +23,31 @@ pub(crate) struct Fault {
     pub(crate) limit: Option<Limit>,
 }
 
-impl Fault {
+impl ApiError {
     /// A fault without a retry hint.
-    pub(crate) fn new(status: StatusCode, message: impl Into<String>) -> Fault {
-        Fault { status, message: message.into(), retry_after: None, limit: None }
+    pub(crate) fn new(status: StatusCode, message: impl Into<String>) -> ApiError {
+        ApiError { status, message: message.into(), retry_after: None, limit: None }
     }
 
     /// Names the limit that caused the fault.
-    pub(crate) fn of_limit(self, limit: Limit) -> Fault {
-        Fault { limit: Some(limit), ..self }
+    pub(crate) fn of_limit(self, limit: Limit) -> ApiError {
+        ApiError { limit: Some(limit), ..self }
     }
 
     /// For requests that can never succeed.
-    pub(crate) fn bad(message: impl Into<String>) -> Fault {
-        Fault::new(StatusCode::BAD_REQUEST, message)
+    pub(crate) fn bad(message: impl Into<String>) -> ApiError {
+        ApiError::new(StatusCode::BAD_REQUEST, message)
     }
 
     /// For requests that this release does not support yet. This must be an error, because an empty
     /// response would mean "no data".
-    pub(crate) fn unsupported(what: &str) -> Fault {
-        Fault::bad(format!("{what} is not supported yet"))
+    pub(crate) fn unsupported(what: &str) -> ApiError {
+        ApiError::bad(format!("{what} is not supported yet"))
     }
 }
 
-impl From<Problem> for Fault {
-    fn from(problem: Problem) -> Fault {
+impl From<Problem> for ApiError {
+    fn from(problem: Problem) -> ApiError {
         let status = http_status(problem.kind);
         let retryable = matches!(
             problem.kind,
@@ -55,21 +55,21 @@ impl From<Problem> for Fault {
         );
         let retry_after = retryable.then(|| problem.retry_after.unwrap_or(RETRY_AFTER_DEFAULT));
         let limit = (problem.reason == OVER_SHARE).then_some(Limit::Queries);
-        Fault { retry_after, limit, ..Fault::new(status, problem.message) }
+        ApiError { retry_after, limit, ..ApiError::new(status, problem.message) }
     }
 }
 
-impl From<TenantError> for Fault {
-    fn from(error: TenantError) -> Fault {
+impl From<TenantError> for ApiError {
+    fn from(error: TenantError) -> ApiError {
         let status = match error {
             TenantError::Missing => StatusCode::UNAUTHORIZED,
             _ => StatusCode::BAD_REQUEST,
         };
-        Fault::new(status, error.to_string())
+        ApiError::new(status, error.to_string())
     }
 }
 
-impl IntoResponse for Fault {
+impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         let mut response = (self.status, self.message).into_response();
         if let Some(delay) = self.retry_after {
@@ -89,13 +89,14 @@ mod tests {
     fn problems_keep_their_status_and_hint() {
         let problem = Problem::new(ErrorKind::Unavailable, "no_leader", "no leader")
             .retry_after(Duration::from_millis(1_200));
-        let response = Fault::from(problem).into_response();
+        let response = ApiError::from(problem).into_response();
         assert_eq!(response.status(), StatusCode::SERVICE_UNAVAILABLE);
         assert_eq!(response.headers()[header::RETRY_AFTER], "2");
         let never = Problem::new(ErrorKind::Overloaded, "busy", "x").retry_after(Duration::MAX);
-        let response = Fault::from(never).into_response();
+        let response = ApiError::from(never).into_response();
         assert_eq!(response.headers()[header::RETRY_AFTER], u64::MAX.to_string());
-        let corrupt = Fault::from(Problem::new(ErrorKind::Corrupt, "damaged", "x")).into_response();
+        let corrupt =
+            ApiError::from(Problem::new(ErrorKind::Corrupt, "damaged", "x")).into_response();
         assert_eq!(corrupt.status(), StatusCode::INTERNAL_SERVER_ERROR);
         assert!(!corrupt.headers().contains_key(header::RETRY_AFTER));
     }
