@@ -321,6 +321,7 @@ mod tests {
             bytes_per_span,
         };
         let report = SamplingReport {
+            special_spans: 0,
             label: String::new(),
             traces: 50,
             spans: 1_000,

@@ -5,13 +5,14 @@ use std::sync::{Arc, LazyLock};
 use clew_block::{BlockOptions, SpanTable, TableRows, write_block};
 use clew_model::wire::{put_bytes_field, put_fixed64_field};
 use clew_node::Deps;
-use clew_proto::query::v1::{MetricsRequest, SearchRequest};
+use clew_proto::query::v1::MetricsRequest;
 use clew_query::{
-    BlockCache, BlockReader, Engine, MetricsPlan, QueryLimits, SearchPlan, SpanSource, TableSource,
+    BlockCache, BlockReader, Engine, MetricsPlan, QueryLimits, SpanSource, TableSource,
 };
 use clew_storage::Bucket;
 use clew_traceql::series::Series;
 
+use super::failures::plan;
 use super::run;
 use super::world::{meta, put_bytes};
 
@@ -96,8 +97,7 @@ fn a_query_opens_only_the_parts_of_an_index_that_it_needs() {
         if query.contains('|') {
             series(&engine, &block, query).await;
         } else {
-            let request = SearchRequest { query: query.to_owned(), limit: 5, ..Default::default() };
-            engine.search(&[block], &SearchPlan::from_request(&request).unwrap()).await.unwrap();
+            engine.search(&[block], &plan(query, 5)).await.unwrap();
         }
         cache.bytes()
     };

@@ -1,3 +1,5 @@
+//! Tests of the counts that are stored for an SLO.
+
 use std::ops::Range;
 
 use clew_model::id::to_hex;

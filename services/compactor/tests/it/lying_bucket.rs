@@ -256,7 +256,16 @@ impl World {
             request: RequestId([1; 16]),
         });
         let (expected, watermark) = (BTreeSet::new(), 0);
-        World { metastore, deps, honest, lying, plan, expected, watermark }
+        World {
+            metastore,
+            deps,
+            honest,
+            lying,
+            plan,
+            expected,
+            watermark,
+            blocks: BlockOptions::default(),
+        }
     }
 
     async fn flush(&mut self) {

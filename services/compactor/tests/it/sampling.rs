@@ -233,7 +233,8 @@ async fn spans_of_a_block_without_a_rollup_are_counted_before_they_expire() {
     let spans = traces.iter().flat_map(|(id, spans)| spans.iter().map(move |span| (id, span)));
     flush(&mut world, spans.clone()).await;
     world.metastore.ahead.store(u64::try_from(HOUR.as_nanos()).unwrap(), Ordering::Relaxed);
-    let _stop = world.start(Config { poll_interval: Span::millis(2), ..Config::default() });
+    let _stop =
+        world.start(Config { poll_interval: HumanDuration::millis(2), ..Config::default() });
     world.settle().await;
     let found = find(&world).await;
     assert_eq!((found.spans.len(), found.counted), (0, spans.count() as u64));
