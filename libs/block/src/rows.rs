@@ -95,6 +95,11 @@ impl RowSet {
         self.0.range(row..).next()
     }
 
+    fn fills_a_container(&self) -> bool {
+        let mut firsts = (0..=self.0.max().unwrap_or(0)).step_by(1 << 16);
+        firsts.any(|first| self.0.contains_range(first..=first | 0xffff))
+    }
+
     /// Adds rows that ascend and come in any relation to those there are.
     pub(crate) fn extend_sorted(&mut self, rows: &[u32]) {
         if self.0.append(rows.iter().copied()).is_err() {
@@ -151,6 +156,8 @@ impl ValueRows<'_> {
     /// Calls `visit` with all of them, some at a time.
     pub fn for_each_batch(&self, visit: &mut dyn FnMut(&[u32])) {
         match self {
+            // `next_many` of roaring 0.12 overflows on a run that fills a whole container.
+            ValueRows::Set(rows) if rows.fills_a_container() => visit(&Vec::from_iter(rows.iter())),
             ValueRows::Set(rows) => {
                 let (mut rows, mut batch) = (rows.0.iter(), [0; 1024]);
                 while let some @ [_, ..] = rows.next_many(&mut batch) {
@@ -189,6 +196,16 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn long_runs_of_rows_are_visited() {
+        for range in [0..65_535, 1..65_536, 0..65_536, 5..200_000] {
+            let (mut set, mut visited) = (RowSet::from_range(range.clone()), Vec::new());
+            set.0.optimize();
+            ValueRows::Set(&set).for_each(|row| visited.push(row));
+            assert!(visited.into_iter().eq(range));
+        }
+    }
 
     proptest! {
         #[test]
