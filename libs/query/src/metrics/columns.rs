@@ -141,7 +141,7 @@ impl Rows<'_> {
     }
 
     fn of_resources(&self, name: &str, names: &mut Names) -> Vec<u32> {
-        let of_resource = |ordinal| {
+        let mut of_resource = |ordinal| {
             let message = self.columns.resource_message(ordinal);
             // If a key is repeated, the first value counts. A damaged record has no values: whoever
             // reads its spans reports the damage.
@@ -149,8 +149,12 @@ impl Rows<'_> {
             let value = pair.and_then(|pair| static_of(&pair.value).ok().flatten());
             names.number(&value.filter(|value| !is_empty(value)).unwrap_or(Static::Nil))
         };
-        let codes: Vec<u32> = (0..self.columns.resource_count()).map(of_resource).collect();
-        let code = |resource: u32| codes.get(resource as usize).copied().unwrap_or(0);
+        // A few rows have only a few of the resources.
+        let mut codes = vec![None; self.columns.resource_count() as usize];
+        let code = |resource: u32| match codes.get_mut(resource as usize) {
+            Some(code) => *code.get_or_insert_with(|| of_resource(resource)),
+            None => of_resource(resource),
+        };
         self.columns.resources(self.rows).into_iter().map(code).collect()
     }
 

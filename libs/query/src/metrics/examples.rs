@@ -15,6 +15,7 @@ use clew_traceql::value::{Static, Status};
 
 use super::columns::Rows;
 use super::plan::MetricsPlan;
+use super::services::ByService;
 use super::tally::Group;
 use crate::select::RowIndex;
 use crate::view::status_of;
@@ -158,7 +159,9 @@ pub(super) fn sample(index: &impl RowIndex, plan: &MetricsPlan, rows: Rows<'_>) 
     let count = rows.rows.len();
     let wanted = looked_at(index, plan);
     let any: Vec<usize> = (0..count).step_by((count / wanted).max(1)).collect();
-    let mut samples = [any, failed(index, rows.rows, wanted)];
+    let have_all_failed = plan.by_service().is_some_and(ByService::counts_errors);
+    let failed = if have_all_failed { Vec::new() } else { failed(index, rows.rows, wanted) };
+    let mut samples = [any, failed];
     if !plan.reads_columns() && plan.measured().is_none() && index.row_count() > SMALL_ROWS_MAX {
         samples = samples.map(|sample| shortlist(plan, rows, sample));
     }

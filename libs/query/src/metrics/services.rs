@@ -60,6 +60,10 @@ impl ByService {
         counts.then_some(ByService { which, apart })
     }
 
+    pub(super) fn counts_errors(self) -> bool {
+        self.which == Which::Failed
+    }
+
     /// Counts the rows of traces that lie within one step, and returns the other rows. `None` if
     /// there is no trace table. Each span must count once.
     pub(super) fn count(

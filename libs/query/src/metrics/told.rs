@@ -73,7 +73,8 @@ impl Told {
         }
         all.sort_by_key(|(id, _)| u128::from_be_bytes(id.0));
         let traces = all.chunk_by_mut(|a, b| a.0 == b.0);
-        traces.filter_map(|places| share_a_span(places).then_some(places[0].0)).collect()
+        let mut seen = HashSet::new();
+        traces.filter_map(|places| share_a_span(places, &mut seen).then_some(places[0].0)).collect()
     }
 
     pub(super) fn encode(&self) -> Option<SplitSpans> {
@@ -98,10 +99,12 @@ impl Told {
 }
 
 /// Whether two places have the same span. Within one place, both sides of a call may have the same ID.
-fn share_a_span(places: &mut [(TraceId, &[Short])]) -> bool {
+fn share_a_span(places: &mut [(TraceId, &[Short])], seen: &mut HashSet<u32>) -> bool {
     // The spans of the last place need not be remembered.
     places.sort_unstable_by_key(|(_, spans)| spans.len());
-    let mut seen = HashSet::<u32>::new();
+    seen.clear();
+    // After a huge trace, clearing would be slow for all the others.
+    seen.shrink_to(1024);
     places.windows(2).any(|pair| {
         seen.extend(pair[0].1.iter().copied().map(u32::from_ne_bytes));
         pair[1].1.iter().any(|span| seen.contains(&u32::from_ne_bytes(*span)))
