@@ -1,6 +1,6 @@
-//! Compiles RocksDB from the sources of the published package `librocksdb-sys`. Most of the time that a
-//! file of RocksDB takes goes into headers that all files share, so they are compiled together in a few
-//! large units: 5 minutes of processor time rather than 60.
+//! Compiles RocksDB from the sources of the published package `librocksdb-sys`. Most of the time
+//! that a file of RocksDB takes goes into headers that all files share, so they are compiled
+//! together in a few large units: 5 minutes of processor time rather than 60.
 
 use std::error::Error;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -9,8 +9,8 @@ use std::process::Command;
 
 use serde_json::Value;
 
-/// What the units are made of: a source belongs to the first one that has a prefix of its path. They
-/// take about as long as each other, and up to 2 GB of memory.
+/// What the units are made of: a source belongs to the first one that has a prefix of its path.
+/// They take about as long as each other, and up to 2 GB of memory.
 const UNITS: [(&str, &[&str]); 6] = [
     ("db_impl", &["db/db_impl/", "db/compaction/"]),
     ("db", &["db/"]),

@@ -53,8 +53,8 @@ pub(crate) struct BenchArgs {
     /// means a tenth of the indexes. The full size is `--traces 500000`, 10 million spans
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..), conflicts_with = "nodes")]
     cache_share: Option<u64>,
-    /// Only measure what sampling rules keep, and what compaction costs with them and without; takes five
-    /// minutes longer than sending twice
+    /// Only measure what sampling rules keep, and what compaction costs with them and without;
+    /// takes five minutes longer than sending twice
     #[arg(long, conflicts_with_all = ["nodes", "cache_share"])]
     sampling: bool,
     /// Only measure the cost of diagnosing a fault that lasts for all these traces

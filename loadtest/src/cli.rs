@@ -157,9 +157,9 @@ pub(crate) struct WorkloadArgs {
     /// Number of tenants that take turns, in the header X-Scope-OrgID; 0 sends no such header
     #[arg(long, default_value_t = 0)]
     pub(crate) tenants: u64,
-    /// Something wrong with the traced system, as KIND,service=NAME,delay=200ms,from=8m,for=2m, with times from
-    /// the first trace on; may be given several times. Kinds: slow-service, slow-call, bad-instance, bad-version,
-    /// failing, retry-storm, n-plus-one, mix, slow-tenant
+    /// Something wrong with the traced system, as KIND,service=NAME,delay=200ms,from=8m,for=2m,
+    /// with times from the first trace on; may be given several times. Kinds: slow-service,
+    /// slow-call, bad-instance, bad-version, failing, retry-storm, n-plus-one, mix, slow-tenant
     #[arg(long = "fault", value_name = "FAULT")]
     faults: Vec<Fault>,
 }

@@ -131,7 +131,8 @@ fn shown(names: &[String]) -> String {
     names.join(", ").chars().filter(|c| !c.is_control()).take(NAMES_SHOWN_MAX).collect()
 }
 
-/// The JSON Web Token that a request has as bearer token, if it has one. Tokens of Clew have no dots.
+/// The JSON Web Token that a request has as bearer token, if it has one. Tokens of Clew have no
+/// dots.
 pub fn json_web_token(headers: &HeaderMap) -> Option<String> {
     match Presented::of(headers) {
         Ok(Presented::Bearer(token)) if token.matches('.').count() == 2 => Some(token),

@@ -62,7 +62,8 @@ pub struct Entry {
     /// The hash of the token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hash: Option<TokenHash>,
-    /// Instead of a token: a name in the certificate of the client, such as `DNS:collector.internal`.
+    /// Instead of a token: a name in the certificate of the client, such as
+    /// `DNS:collector.internal`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<String>,
     /// What it may do.

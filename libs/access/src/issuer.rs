@@ -25,8 +25,8 @@ pub struct JwtConfig {
     pub audience: Vec<String>,
     /// Where the provider has its public keys (JWKS): an `https://` address, or a file.
     pub keys: String,
-    /// Claim that lists the rights of somebody: `write`, `read`, `delete`, `operate`. Other words in
-    /// it are ignored. `a.b` stands for `b` within `a`.
+    /// Claim that lists the rights of somebody: `write`, `read`, `delete`, `operate`. Other words
+    /// in it are ignored. `a.b` stands for `b` within `a`.
     pub rights_claim: String,
     /// Rights of tokens without that claim.
     pub rights: Vec<String>,

@@ -78,7 +78,8 @@ struct IndexDirectory {
 }
 
 impl IndexDirectory {
-    /// Reads the section: the frames of posting lists (with their length in front), the pieces of the locator.
+    /// Reads the section: the frames of posting lists (with their length in front), the pieces of
+    /// the locator.
     fn parse(raw: &[u8], footer: &Footer) -> Result<IndexDirectory, BlockError> {
         let length = |kind| footer.section_range(kind).map(|range| range.end - range.start);
         let mut reader = ByteReader::new(SectionKind::IndexDirectory.as_str(), raw);
@@ -177,8 +178,8 @@ impl Block {
         RemovedTraces::parse(&self.verified(SectionKind::Removed, section)?)
     }
 
-    /// Whether some spans stand for others that their senders have not sent: their trace state may say so,
-    /// or an attribute of that name.
+    /// Whether some spans stand for others that their senders have not sent: their trace state may
+    /// say so, or an attribute of that name.
     pub fn has_sender_weights(&self, attribute: Option<&str>) -> bool {
         let has = |scope, name: &str| self.keys.find(scope, name.as_bytes()).is_some();
         has(KeyScope::Intrinsic, SENDER_WEIGHT)
@@ -224,8 +225,8 @@ impl Block {
         self.verified(SectionKind::Rollup, section)
     }
 
-    /// How many spans, calls and requests of `block`, which is all of its bytes, have no series of their own in its
-    /// rollup, because a minute had too many.
+    /// How many spans, calls and requests of `block`, which is all of its bytes, have no series of
+    /// their own in its rollup, because a minute had too many.
     ///
     /// # Errors
     /// [`BlockError::Corrupt`].
@@ -306,8 +307,8 @@ impl Block {
         self.searched(postings, parts)
     }
 
-    /// Opens the index for lookups that take its parts from `shelf`; `None` if the block does not say where they
-    /// are, as those of earlier writers.
+    /// Opens the index for lookups that take its parts from `shelf`; `None` if the block does not
+    /// say where they are, as those of earlier writers.
     pub fn search_in_parts(&self, shelf: Arc<dyn Shelf>) -> Option<BlockSearch> {
         let IndexDirectory { postings, locator } = self.directory.clone()?;
         let pages = self.pages.entries().len();

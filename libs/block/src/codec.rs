@@ -166,9 +166,9 @@ impl std::fmt::Debug for Compressor {
 }
 
 thread_local! {
-    /// The context of the last [`Decompressor`] of this thread: memory and nothing else, since each frame
-    /// begins anew. A new one asks the processor what it can do, for which a virtual machine may need as long as for
-    /// the bytes of a small section; blocks are opened by the thousand.
+    /// The context of the last [`Decompressor`] of this thread: memory and nothing else, since each
+    /// frame begins anew. A new one asks the processor what it can do, for which a virtual machine
+    /// may need as long as for the bytes of a small section; blocks are opened by the thousand.
     static SPARE: Cell<Option<zstd::bulk::Decompressor<'static>>> = const { Cell::new(None) };
 }
 

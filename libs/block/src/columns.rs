@@ -398,8 +398,8 @@ impl<'a> Columns<'a> {
         self.chunk(row)?.absent_parent(row)
     }
 
-    /// Calls `visit` with the start within its trace of each of the rows, which ascend and lie close
-    /// together.
+    /// Calls `visit` with the start within its trace of each of the rows, which ascend and lie
+    /// close together.
     pub(crate) fn for_each_start(&self, rows: &[u32], mut visit: impl FnMut(u64)) {
         let mut chunk = None;
         for row in rows {

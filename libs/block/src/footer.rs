@@ -63,8 +63,8 @@ pub enum SectionKind {
     Locator = 13,
     /// Columns of numbers that the dictionary does not have.
     Numbers = 14,
-    /// Where the frames of posting lists and the pieces of the locator are, each with a checksum. Earlier
-    /// writers left it out.
+    /// Where the frames of posting lists and the pieces of the locator are, each with a checksum.
+    /// Earlier writers left it out.
     IndexDirectory = 15,
     /// Which traces are linked to. Earlier writers left it out.
     Links = 16,

@@ -1,7 +1,7 @@
 //! Steps of time: where a span counts in a time series.
 
-/// A row of steps of equal length. Each is open at its beginning and closed at its end, by which it is
-/// called.
+/// A row of steps of equal length. Each is open at its beginning and closed at its end, by which it
+/// is called.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Grid {
     after: u64,
@@ -21,8 +21,8 @@ pub(crate) struct Found {
 }
 
 impl Grid {
-    /// `count` steps of `step` nanoseconds, the first of which begins behind `after`; `None` if there is
-    /// no step, or they end beyond what a clock can show.
+    /// `count` steps of `step` nanoseconds, the first of which begins behind `after`; `None` if
+    /// there is no step, or they end beyond what a clock can show.
     pub fn new(after: u64, step: u64, count: u32) -> Option<Grid> {
         let length = step.checked_mul(u64::from(count))?;
         after.checked_add(length)?;

@@ -1,9 +1,9 @@
 //! What a block tells about where it comes from, so that a catalog can be made anew from the blocks
 //! alone. It stands at the end of the footer; a block without it has the default.
 //!
-//! Stored as varints: level, arrival, objects of the merge, number of covered stretches, then of each
-//! incarnation, start and length; then 1 if it was thinned out, which is left out otherwise. More may
-//! follow.
+//! Stored as varints: level, arrival, objects of the merge, number of covered stretches, then of
+//! each incarnation, start and length; then 1 if it was thinned out, which is left out otherwise.
+//! More may follow.
 
 use clew_model::wire::put_varint;
 

@@ -1,5 +1,5 @@
-//! What a catalog says of a block, to notice when the bucket holds another block in its place: whole
-//! and with checksums that hold, so nothing but its footer tells.
+//! What a catalog says of a block, to notice when the bucket holds another block in its place:
+//! whole and with checksums that hold, so nothing but its footer tells.
 
 use clew_model::TenantBlock;
 
@@ -45,11 +45,11 @@ impl Identity<'_> {
             ),
             (
                 footer.min_start == place.min_time.0,
-                "the spans of the block start at another time than the catalog says",
+                "the spans of the block start at a different time than the catalog says",
             ),
             (
                 later(footer.max_end) == later(place.max_time.0),
-                "the spans of the block end at another time than the catalog says",
+                "the spans of the block end at a different time than the catalog says",
             ),
         ];
         match checks.into_iter().find(|(holds, _)| !holds) {

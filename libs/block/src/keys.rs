@@ -6,7 +6,8 @@
 //! then for each of rare texts, rare integers and rare doubles, if its flag is set, how many there
 //! are, and place and length (varints) of the posting list of the texts' rows, or of the columns of
 //! the numbers. The intrinsic keys come first in their fixed order, the others sorted by (scope,
-//! name), among them an intrinsic one that few blocks have; the position is the key's ordinal in terms.
+//! name), among them an intrinsic one that few blocks have; the position is the key's ordinal in
+//! terms.
 
 use std::ops::Range;
 

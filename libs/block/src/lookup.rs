@@ -400,8 +400,8 @@ fn trace_id(source: &impl IndexSource, text: &str) -> LookupResult {
     LookupResult::at_most(rows)
 }
 
-/// The rows that may have a link to a trace. The index knows IDs in lower-case hexadecimal digits; the query
-/// itself has to judge text in any other form.
+/// The rows that may have a link to a trace. The index knows IDs in lower-case hexadecimal digits;
+/// the query itself has to judge text in any other form.
 fn links(source: &impl IndexSource, text: &str) -> Option<LookupResult> {
     let id = TraceId::parse_padded(text).ok().filter(|id| id.to_string() == text)?;
     Some(LookupResult::at_most(source.rows_linking(&id.0)?))

@@ -1,11 +1,11 @@
-//! Merges blocks of one tenant, however large: traces come out one by one in the order of their ids,
-//! while of every block only the pages at hand are in memory. A trace of which one page of one block
-//! holds everything comes as a place in that page, from which
-//! [`BlockWriter::push_merged`](crate::BlockWriter::push_merged) carries its columns over; what lies
-//! in several places is put together and joined.
+//! Merges blocks of one tenant, however large: traces come out one by one in the order of their
+//! ids, while of every block only the pages at hand are in memory. A trace of which one page of one
+//! block holds everything comes as a place in that page, from which
+//! [`BlockWriter::push_merged`](crate::BlockWriter::push_merged) carries its columns over; what
+//! lies in several places is put together and joined.
 //!
-//! Nothing is fetched here. [`Merge::step`] names the pages that are needed to go on, whoever drives
-//! the merge reads and decodes them, says what shall not be kept, and hands them in.
+//! Nothing is fetched here. [`Merge::step`] names the pages that are needed to go on, whoever
+//! drives the merge reads and decodes them, says what shall not be kept, and hands them in.
 //!
 //! Invariants:
 //! - Ids ascend strictly, so what comes out can go straight into a [`crate::BlockWriter`].

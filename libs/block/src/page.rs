@@ -10,9 +10,9 @@
 //! Stored form: raw and packed length of the codes, raw and packed length of the text (varints),
 //! codes (zstd), text (zstd), plain bytes. In the order of writing: the smallest start of its
 //! traces (8 bytes, codes); number of traces (varint, codes); per trace its id (16 bytes, plain),
-//! its start minus the smallest (varint, codes), its rows here (varint, codes); the rows' shapes and
-//! the rows' scopes as columns of numbers; then every field's values in the order of fields, as in
-//! [`values`]. A trace larger than a page has pages of its own; the parts repeat its id.
+//! its start minus the smallest (varint, codes), its rows here (varint, codes); the rows' shapes
+//! and the rows' scopes as columns of numbers; then every field's values in the order of fields, as
+//! in [`values`]. A trace larger than a page has pages of its own; the parts repeat its id.
 
 mod carry;
 mod decode;

@@ -5,14 +5,14 @@
 //! for each further row its distance from the one before. The number of rows stands beside the
 //! list, so nothing in the list says which form it has.
 //!
-//! Lists are packed in zstd frames of about 64 KiB, which takes a third off them; a list lies in one
-//! frame and is named by its place in the frames' content as if they were one. Stored form of the
-//! section: the frames; per frame its raw and packed length (varints); the length of those numbers
-//! (4 bytes).
+//! Lists are packed in zstd frames of about 64 KiB, which takes a third off them; a list lies in
+//! one frame and is named by its place in the frames' content as if they were one. Stored form of
+//! the section: the frames; per frame its raw and packed length (varints); the length of those
+//! numbers (4 bytes).
 //!
-//! The same numbers with the CRC-32C of each packed frame stand in the index directory, which is read when a block
-//! is opened: with it frames are read one by one. Its form: per frame raw and packed length (varints) and the
-//! checksum (4 bytes).
+//! The same numbers with the CRC-32C of each packed frame stand in the index directory, which is
+//! read when a block is opened: with it frames are read one by one. Its form: per frame raw and
+//! packed length (varints) and the checksum (4 bytes).
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -33,8 +33,8 @@ const SECTION: &str = "postings";
 const FRAME_BYTES: usize = 64 << 10;
 const FRAME_LEVEL: i32 = 1;
 
-/// A list with one of so many rows is sorted by setting bits: a pass over so many rows costs about as
-/// much as sorting one.
+/// A list with one of so many rows is sorted by setting bits: a pass over so many rows costs about
+/// as much as sorting one.
 const SORTED_BY_BITS: u64 = 256;
 
 fn is_dense(count: u32, rows: u32) -> bool {
@@ -266,8 +266,8 @@ impl Postings {
         Decompressor::default().decompress(SECTION, packed, frame.raw_length)
     }
 
-    /// Adds the rows of the list at `place`, which has `count` of a block's `rows`, to `into`; nothing while its
-    /// frame is absent from `parts`.
+    /// Adds the rows of the list at `place`, which has `count` of a block's `rows`, to `into`;
+    /// nothing while its frame is absent from `parts`.
     pub(crate) fn add(
         &self,
         place: &Range<usize>,
@@ -285,7 +285,8 @@ impl Postings {
         Ok(())
     }
 
-    /// The list at `place`, which has `count` of a block's `rows`; nothing while its frame is absent from `parts`.
+    /// The list at `place`, which has `count` of a block's `rows`; nothing while its frame is
+    /// absent from `parts`.
     pub(crate) fn list(
         &self,
         place: &Range<usize>,

@@ -1,8 +1,8 @@
-//! The traces that were removed from a block with age, and from those that it replaces: what still comes
-//! of them later has to go, too.
+//! The traces that were removed from a block with age, and from those that it replaces: what still
+//! comes of them later has to go, too.
 //!
-//! Raw form: their number, then of each 48 bits of the hash of its ID, ascending, as the distance from the
-//! one before; all varints.
+//! Raw form: their number, then of each 48 bits of the hash of its ID, ascending, as the distance
+//! from the one before; all varints.
 
 use clew_model::TraceId;
 use clew_model::wire::put_varint;
@@ -11,8 +11,8 @@ use crate::codec::ByteReader;
 use crate::error::BlockError;
 use crate::hash::hash64;
 
-/// Bits of a hash that are left out. With a million traces in a list, one in 300 million others is taken
-/// for one of them.
+/// Bits of a hash that are left out. With a million traces in a list, one in 300 million others is
+/// taken for one of them.
 const LEFT_OUT: u32 = 16;
 
 /// Traces that were removed.

@@ -21,7 +21,8 @@ use crate::traces::TraceEntry;
 /// Takes what is known of a trace.
 pub type TraceVisitor<'a> = dyn FnMut(u32, u64, Option<(&str, &str)>) + 'a;
 
-/// Takes a trace, the step in which all of its spans start (`None` if there are several), and its rows.
+/// Takes a trace, the step in which all of its spans start (`None` if there are several), and its
+/// rows.
 pub type ServiceVisitor<'a> = dyn FnMut(TraceEntry<'_>, Option<u32>, &[u32]) + 'a;
 
 /// See the [module](self).
@@ -58,8 +59,8 @@ pub trait RowColumns {
         Vec::new()
     }
 
-    /// Whether some spans stand for others that their senders have not sent: their trace state may say so, or
-    /// an attribute of that name.
+    /// Whether some spans stand for others that their senders have not sent: their trace state may
+    /// say so, or an attribute of that name.
     fn has_sender_weights(&self, attribute: Option<&str>) -> bool;
 
     /// Visits the weights that trace states give to rows, all or those `within`.
@@ -72,15 +73,15 @@ pub trait RowColumns {
         visit: &mut ValueVisitor<'_>,
     ) -> Result<(), BlockError>;
 
-    /// Calls `visit` with the ordinal of every trace, how long it lasts in nanoseconds, and the name and
-    /// the service of its root, if that is here.
+    /// Calls `visit` with the ordinal of every trace, how long it lasts in nanoseconds, and the
+    /// name and the service of its root, if that is here.
     ///
     /// # Errors
     /// [`BlockError`]; none is known.
     fn visit_traces(&self, visit: &mut TraceVisitor<'_>) -> Result<(), BlockError>;
 
-    /// Visits the traces of the rows, with what is known of their services. Returns whether that is known: only a
-    /// block has a table of it.
+    /// Visits the traces of the rows, with what is known of their services. Returns whether that is
+    /// known: only a block has a table of it.
     fn visit_services(&self, _: &[u32], _: &Grid, _: &mut ServiceVisitor<'_>) -> bool {
         false
     }
@@ -92,8 +93,8 @@ pub trait RowColumns {
     fn resource_message(&self, ordinal: u32) -> &[u8];
 
     /// Visits the values that rows, all or those `within`, have under an attribute of spans, a name
-    /// or a status message. Returns the rows whose value the index does not hold as a whole; rows that
-    /// are neither visited nor returned have none.
+    /// or a status message. Returns the rows whose value the index does not hold as a whole; rows
+    /// that are neither visited nor returned have none.
     ///
     /// # Errors
     /// [`BlockError::Corrupt`] when the index is damaged.
@@ -107,8 +108,8 @@ pub trait RowColumns {
     /// The names of the attributes that spans have.
     fn attribute_names(&self) -> Vec<Arc<str>>;
 
-    /// Visits every value that spans have under an attribute, each once; elements of an array one by one.
-    /// Tells whether rows may have come with several values.
+    /// Visits every value that spans have under an attribute, each once; elements of an array one
+    /// by one. Tells whether rows may have come with several values.
     ///
     /// # Errors
     /// [`BlockError::Corrupt`] when the index is damaged.
@@ -138,8 +139,8 @@ fn visit_all(source: &impl IndexSource, visit: &mut TraceVisitor<'_>) -> Result<
     })
 }
 
-/// The step in which all spans of a trace start, [`NO_STEP`] if they lie outside; `None` if they may start in
-/// several. Most traces are shorter than a step.
+/// The step in which all spans of a trace start, [`NO_STEP`] if they lie outside; `None` if they
+/// may start in several. Most traces are shorter than a step.
 #[inline]
 fn step_of_all(trace: TraceEntry<'_>, grid: &Grid) -> Option<u32> {
     let (start, end) = (trace.start(), trace.end());
@@ -149,7 +150,8 @@ fn step_of_all(trace: TraceEntry<'_>, grid: &Grid) -> Option<u32> {
     }
 }
 
-/// Appends the steps of rows of one trace. These are sorted by start, so few starts have to be read.
+/// Appends the steps of rows of one trace. These are sorted by start, so few starts have to be
+/// read.
 fn put_steps(steps: &mut Vec<u32>, mut rows: &[u32], grid: &Grid, start: impl Fn(u32) -> u64) {
     while let [first, later @ ..] = rows {
         let Found { until, at, .. } = grid.found(start(*first));

@@ -58,7 +58,8 @@ pub(crate) fn by_value(
     }
 }
 
-/// Visits the weights that senders gave to spans, value by value; rows that are not visited have none.
+/// Visits the weights that senders gave to spans, value by value; rows that are not visited have
+/// none.
 pub(crate) fn sender_weights(
     source: &impl IndexSource,
     within: Option<&RowSet>,
@@ -161,12 +162,12 @@ fn not_a_value() -> BlockError {
     BlockError::corrupt("index", "a term is not a value")
 }
 
-/// Takes a value with all rows that have it; `None` for values that the index does not hold as a whole.
-/// Returns a number of rows: further values that have no more may come together, as `None`.
+/// Takes a value with all rows that have it; `None` for values that the index does not hold as a
+/// whole. Returns a number of rows: further values that have no more may come together, as `None`.
 pub type EachValue<'a> = dyn FnMut(Option<&Static>, ValueRows<'_>) -> u64 + 'a;
 
-/// Visits every value that spans have under an attribute, each element of an array by itself. Every value
-/// comes once. Whether rows may have come with several.
+/// Visits every value that spans have under an attribute, each element of an array by itself. Every
+/// value comes once. Whether rows may have come with several.
 pub(crate) fn every(
     source: &impl IndexSource,
     name: &str,

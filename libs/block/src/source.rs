@@ -81,8 +81,8 @@ pub(crate) trait IndexSource {
     /// Adds the rows of a term to `rows`.
     fn add_rows(&self, place: &Place, rows: &mut RowSet) -> Result<(), BlockError>;
 
-    /// Calls `visit` with the rows of a term in the form in which the index stores them. For the many
-    /// terms with few rows, building a set would cost more than visiting them.
+    /// Calls `visit` with the rows of a term in the form in which the index stores them. For the
+    /// many terms with few rows, building a set would cost more than visiting them.
     fn visit_rows(
         &self,
         place: &Place,
@@ -125,8 +125,8 @@ pub(crate) trait IndexSource {
     /// The rows whose span lasts at least `shortest` and at most `longest` nanoseconds.
     fn rows_by_duration(&self, shortest: u64, longest: u64) -> RowSet;
 
-    /// Keeps those of the rows, all without a parent's id, that are roots: a server span is the child
-    /// of the client span that shares its id.
+    /// Keeps those of the rows, all without a parent's id, that are roots: a server span is the
+    /// child of the client span that shares its id.
     fn keep_roots(&self, rows: &mut RowSet);
 
     /// Visits the traces with their ordinals.
@@ -135,7 +135,8 @@ pub(crate) trait IndexSource {
         visit: &mut dyn FnMut(u32, &TraceFacts<'_>) -> ControlFlow<()>,
     ) -> Result<(), BlockError>;
 
-    /// The rows whose spans may have a link to the trace of that id; `None` if the index does not know.
+    /// The rows whose spans may have a link to the trace of that id; `None` if the index does not
+    /// know.
     fn rows_linking(&self, trace: &[u8]) -> Option<RowSet>;
 
     /// The ordinal of a trace.

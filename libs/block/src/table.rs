@@ -68,8 +68,8 @@ pub(crate) struct Row {
     next: u32,
 }
 
-/// Copies of the fields of [`Row`] that metrics read of all spans. A pass over one of these moves an
-/// eighth of the memory, while whoever reads a whole row still has one cache miss.
+/// Copies of the fields of [`Row`] that metrics read of all spans. A pass over one of these moves
+/// an eighth of the memory, while whoever reads a whole row still has one cache miss.
 #[derive(Debug, Default)]
 pub(crate) struct Scanned {
     /// Zero if the span has no times.
@@ -284,8 +284,8 @@ impl SpanTable {
         }
     }
 
-    /// Whether the span of a row is the server's side of a call whose client's side has the same id and
-    /// lies below `rows_max`.
+    /// Whether the span of a row is the server's side of a call whose client's side has the same id
+    /// and lies below `rows_max`.
     pub(crate) fn is_called(&self, row: u32, rows_max: u32) -> bool {
         let (Some(span), Some(trace)) = (self.rows.get(row as usize), self.trace_of_row(row))
         else {

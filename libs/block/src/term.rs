@@ -112,8 +112,8 @@ pub(crate) mod intrinsic {
         ["name", "status", "kind", "statusMessage", "event:name", "root", "resource", "scope"];
 }
 
-/// How many spans one stands for that its sender has sampled: a double under this key, for spans whose
-/// trace state says so. Unlike those of [`intrinsic`], a table may lack the key.
+/// How many spans one stands for that its sender has sampled: a double under this key, for spans
+/// whose trace state says so. Unlike those of [`intrinsic`], a table may lack the key.
 pub(crate) const SENDER_WEIGHT: &str = "senderWeight";
 
 /// The bytes of one value, borrowed where they exist.

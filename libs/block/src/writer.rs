@@ -167,8 +167,8 @@ impl BlockWriter {
         self.assembler.add_trace(trace.id, marks, &spans)
     }
 
-    /// Gives the block another rollup than that of its spans: one that also has traces of a period, in
-    /// nanoseconds since the epoch, that are not in the block any more.
+    /// Gives the block another rollup than that of its spans: one that also has traces of a period,
+    /// in nanoseconds since the epoch, that are not in the block any more.
     pub fn keep_rollup(&mut self, rollup: &Rollup, period: Period) {
         self.assembler.keep_rollup(rollup.encode(&rollup::STEPS), period.start, period.end);
     }

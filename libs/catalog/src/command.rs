@@ -42,8 +42,8 @@ pub trait Request {
     /// The answer in an outcome of such a command.
     ///
     /// # Errors
-    /// The [`CommandError`] in the outcome, or [`CommandError::Mismatched`] for the outcome of another kind
-    /// of command.
+    /// The [`CommandError`] in the outcome, or [`CommandError::Mismatched`] for the outcome of
+    /// another kind of command.
     fn answer(outcome: Outcome) -> Result<Self::Answer, CommandError>;
 }
 
@@ -329,7 +329,8 @@ pub struct SetSlo {
     pub document: String,
 }
 
-/// Sets the sampling rules of a tenant, in the place of those in settings; without any, settings apply again.
+/// Sets the sampling rules of a tenant, in the place of those in settings; without any, settings
+/// apply again.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SetSampling {
     pub tenant: TenantId,

@@ -133,8 +133,8 @@ pub struct JobSpec {
     pub neighbours: Option<Vec<Arc<ObjectMeta>>>,
     /// How old the youngest spans are, if rules may remove traces of that age; else zero.
     pub age: Duration,
-    /// Other objects with spans of the traces that rules judge, of this shard and of others. Nothing
-    /// if that is not known; then no trace goes.
+    /// Other objects with spans of the traces that rules judge, of this shard and of others.
+    /// Nothing if that is not known; then no trace goes.
     pub around: Option<Vec<Arc<ObjectMeta>>>,
 }
 

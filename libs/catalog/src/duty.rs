@@ -1,4 +1,5 @@
-//! Duties: what one node at a time takes care of for the whole cluster, such as sending metrics elsewhere.
+//! Duties: what one node at a time takes care of for the whole cluster, such as sending metrics
+//! elsewhere.
 //!
 //! Whoever holds a duty tells how far it has got, so that the next one goes on from there.
 

@@ -1,5 +1,5 @@
-//! What single tenants may send and ask for. Every process of a cluster follows it with the topology, so a
-//! new limit applies at once and everywhere.
+//! What single tenants may send and ask for. Every process of a cluster follows it with the
+//! topology, so a new limit applies at once and everywhere.
 
 use std::time::Duration;
 

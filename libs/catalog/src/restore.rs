@@ -105,11 +105,11 @@ fn begin(rebuilding: Rebuilding, listing: &Listing, at: UnixNanos) -> Result<Sta
     let Rebuilding { cluster, shard_count } = rebuilding;
     let seen = shards_seen(listing);
     let Some(count) = shard_count.or((seen > 0).then_some(seen)) else {
-        let reason = "the bucket holds no objects: say how many shards there shall be".to_owned();
+        let reason = "the bucket has no objects: specify the number of shards".to_owned();
         return Err(CommandError::Invalid { reason });
     };
     if count < seen {
-        let reason = format!("the bucket holds objects of shard {}: {count} are too few", seen - 1);
+        let reason = format!("{count} shards are too few: the bucket has objects of shard {}", seen - 1);
         return Err(CommandError::Invalid { reason });
     }
     let now = listing.found.iter().map(|found| found.object.data_at).max().unwrap_or(at);

@@ -114,7 +114,8 @@ fn pairs(
 }
 
 /// Compares every place that has enough data in both periods. There is no evidence at a place if
-/// the time in the service, or on the way to it, changed no more than by chance, unless `everywhere` is set.
+/// the time in the service, or on the way to it, changed no more than by chance, unless
+/// `everywhere` is set.
 pub(crate) fn grown(table: &Table, before: &Period, now: &Period, everywhere: bool) -> Vec<Grown> {
     let (all_before, all_now) = (before.all_requests(), now.all_requests());
     let requests = float(all_now.count.max(1));

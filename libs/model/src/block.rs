@@ -1,5 +1,5 @@
-//! Where a block lies and what is known of it without reading it. Writers of blocks tell this to the
-//! catalog, and the catalog tells it to readers.
+//! Where a block lies and what is known of it without reading it. Writers of blocks tell this to
+//! the catalog, and the catalog tells it to readers.
 
 use crate::{TenantId, TraceId, UnixNanos};
 

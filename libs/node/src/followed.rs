@@ -1,5 +1,5 @@
-//! A file that is read again when it changes, so that what it says counts without a restart. While it is
-//! wrong, what it said before still counts.
+//! A file that is read again when it changes, so that what it says counts without a restart. While
+//! it is wrong, what it said before still counts.
 
 use std::io::Read as _;
 use std::sync::Arc;

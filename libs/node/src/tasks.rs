@@ -81,8 +81,8 @@ impl Tasks {
         if let Ok(turn) = Arc::clone(&turns).try_acquire_owned() {
             return start(turn).await.map_err(describe);
         }
-        // A task waits for the turn: the caller may be one of several futures that are not polled while
-        // another one of them waits for a turn, too, and would keep its own for ever.
+        // A task waits for the turn: the caller may be one of several futures that are not polled
+        // while another one of them waits for a turn, too, and would keep its own for ever.
         let waiting = self.tracker.track_future(async move {
             let turn = turns.acquire_owned().await.map_err(|_| TaskError::ShuttingDown)?;
             start(turn).await.map_err(describe)

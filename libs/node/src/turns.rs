@@ -93,8 +93,8 @@ impl Turns {
         Some(Turn { turns: self.clone(), tenant, number, has_come })
     }
 
-    /// How long it will take, at the present pace, until all those have had their turn who are at work or
-    /// in line: of one tenant, or of all.
+    /// How long it will take, at the present pace, until all those have had their turn who are at
+    /// work or in line: of one tenant, or of all.
     pub fn time_left(&self, tenant: Option<&str>) -> Duration {
         let lines = self.0.lock();
         let now = lines.clock.monotonic();

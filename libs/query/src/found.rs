@@ -135,8 +135,8 @@ pub(crate) fn multiply_weight(found: &mut FoundTrace, weight: u64) {
     }
 }
 
-/// Says of traces that were judged by their spans how many each of them stands for, if it stands for others
-/// that were removed with age.
+/// Says of traces that were judged by their spans how many each of them stands for, if it stands
+/// for others that were removed with age.
 pub fn multiply_weights(response: &mut SearchResponse, weights: &BTreeMap<TraceId, u64>) {
     for found in &mut response.traces {
         let id = TraceId::from_wire(&found.trace_id);

@@ -1,5 +1,5 @@
-//! How many spans one stands for that its sender has sampled: by its trace state, or by an attribute
-//! that a setting names. Where a span has both, the attribute counts.
+//! How many spans one stands for that its sender has sampled: by its trace state, or by an
+//! attribute that a setting names. Where a span has both, the attribute counts.
 
 use std::sync::Arc;
 

@@ -1,11 +1,13 @@
 //! Removes secrets and personal data from spans before they are stored.
 //!
 //! A [`RuleSet`] has the rules of all tenants. [`Rules::apply`] rewrites an OTLP request:
-//! - `drop`, `hash` and `cut` are about attributes of some name, wherever they are: in resources, scopes,
-//!   spans, events, links, and inside other attributes. The first rule with a matching name decides.
+//! - `drop`, `hash` and `cut` are about attributes of some name, wherever they are: in resources,
+//!   scopes, spans, events, links, and inside other attributes. The first rule with a matching name
+//!   decides.
 //! - `mask` is about parts of texts: of all attributes, and also of names and status messages.
 //!
-//! It comes before the request is checked, so damaged parts stay as they are: they are rejected later.
+//! It comes before the request is checked, so damaged parts stay as they are: they are rejected
+//! later.
 
 mod mask;
 mod rewrite;

@@ -32,7 +32,8 @@ const CARD_NUMBERS: [&str; 1] = [
     r"\b(?:[2-6][0-9]{12,18}|[2-6][0-9]{3}(?:[ -][0-9]{4}){3}|3[0-9]{3}[ -][0-9]{6}[ -][0-9]{5})\b",
 ];
 
-/// Hides what some expressions match. If an expression has groups, it hides the first group that matches.
+/// Hides what some expressions match. If an expression has groups, it hides the first group that
+/// matches.
 #[derive(Debug)]
 pub(crate) struct Mask {
     expressions: Vec<Regex>,
@@ -41,7 +42,8 @@ pub(crate) struct Mask {
 }
 
 impl Mask {
-    /// Reads the name of a kind of secrets, or an expression between slashes. Also gives what follows.
+    /// Reads the name of a kind of secrets, or an expression between slashes. Also gives what
+    /// follows.
     pub(crate) fn read(text: &str) -> Result<(Mask, &str), String> {
         if let Some(rest) = text.strip_prefix('/') {
             let end = rest.rfind('/').ok_or("end the expression with `/`")?;

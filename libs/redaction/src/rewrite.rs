@@ -272,8 +272,8 @@ fn name_of(raw: &[u8]) -> Cow<'_, str> {
         .map_or(Cow::Borrowed(""), String::from_utf8_lossy)
 }
 
-/// What of an attribute is hashed: texts and whole numbers as people write them, so that anybody with the key
-/// can calculate it. Nothing if it has no value.
+/// What of an attribute is hashed: texts and whole numbers as people write them, so that anybody
+/// with the key can calculate it. Nothing if it has no value.
 fn shown(raw: &[u8]) -> Option<Cow<'_, [u8]>> {
     let values = Reader::new(raw).flatten().filter(|field| field.number == VALUE);
     let values = values.filter_map(|field| field.bytes().ok());

@@ -56,7 +56,8 @@ pub(crate) struct Rule {
 }
 
 impl Rule {
-    /// Reads `drop NAME`, `hash NAME`, `cut NAME to LENGTH` or `mask SECRETS`, each with `for TENANT` or not.
+    /// Reads `drop NAME`, `hash NAME`, `cut NAME to LENGTH` or `mask SECRETS`, each with `for
+    /// TENANT` or not.
     pub(crate) fn parse(text: &str) -> Result<Rule, RuleError> {
         let text = text.trim();
         read(text).map_err(|reason| {

@@ -59,7 +59,8 @@ fn names_decide_what_happens_and_the_first_rule_counts() {
     ]);
     let after = json!([
         text("http.url", "äöüß/…"),
-        // printf %s alice@example.com | openssl dgst -sha256 -hmac 'a key of the cluster' | cut -c 1-16
+        // printf %s alice@example.com | openssl dgst -sha256 -hmac 'a key of the cluster' | cut -c
+        // 1-16
         text("user.email", "8b49b4ebba0b4362"),
         text("user.id", "b42c678994036886"),
         { "key": "user.none" },

@@ -114,8 +114,8 @@ impl Rules {
         ages
     }
 
-    /// The first rule that applies to a trace of that age, by its number. `matches` tells whether the
-    /// trace matches the query of a rule, which it gets with the number of the rule.
+    /// The first rule that applies to a trace of that age, by its number. `matches` tells whether
+    /// the trace matches the query of a rule, which it gets with the number of the rule.
     ///
     /// # Errors
     /// Those of `matches`.

@@ -61,8 +61,8 @@ impl Share {
         self == Share::ALL || draw.0 < self.0
     }
 
-    /// How many traces one that stays stands for: a whole number, which is rounded up for some traces
-    /// and down for others, so that sums are right on average.
+    /// How many traces one that stays stands for: a whole number, which is rounded up for some
+    /// traces and down for others, so that sums are right on average.
     pub fn weight(self, draw: Draw) -> f32 {
         if matches!(self, Share::ALL | Share::NONE) {
             return 1.0;

@@ -527,16 +527,16 @@ fn query(kind: u64, group: usize) -> String {
 /// The last whole minute there is, since the clocks of senders may say anything.
 const LAST_MINUTE: u32 = u32::MAX - u32::MAX % 60;
 
-/// A query that counts the spans of a group by their names, and its path. Spans answer it, since rollups know
-/// nothing of groups.
+/// A query that counts the spans of a group by their names, and its path. Spans answer it, since
+/// rollups know nothing of groups.
 fn count_of(group: GroupIndex) -> (String, String) {
     let query = format!("{{ .group = \"g{group}\" }} | count_over_time() by (name)");
     let path = format!("/api/metrics/query?start=60&end={LAST_MINUTE}&q={}", encoded(&query));
     (query, path)
 }
 
-/// A query that counts all spans by their names, and its path. Rollups answer it, since it wants whole minutes
-/// and no examples.
+/// A query that counts all spans by their names, and its path. Rollups answer it, since it wants
+/// whole minutes and no examples.
 fn count_all() -> (String, String) {
     let query = "{} | count_over_time() by (name) with (exemplars=false)".to_owned();
     let range = format!("start=60&end={LAST_MINUTE}&step={YEAR_SECONDS}");

@@ -1,5 +1,5 @@
-//! A tenant that asks for a lot at once. It may delay the next search of another tenant by a few of its own, and
-//! not by all of them.
+//! A tenant that asks for a lot at once. It may delay the next search of another tenant by a few of
+//! its own, and not by all of them.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -12,8 +12,8 @@ pub(crate) const AT_ONCE: usize = 8;
 /// Searches of the noisy tenant.
 const SEARCHES: usize = 20 * AT_ONCE;
 
-/// So many of them may end before the other tenant has its answer: those that run when it asks, and those that run
-/// beside its own search.
+/// So many of them may end before the other tenant has its answer: those that run when it asks, and
+/// those that run beside its own search.
 const ENDED_MAX: usize = 5 * AT_ONCE;
 
 /// By then, all searches of the noisy tenant have arrived, and most of them wait.

@@ -41,8 +41,8 @@ const STEP: Duration = Duration::from_millis(500);
 /// How long a new cluster may take to come together.
 const BEGIN_MAX: Duration = Duration::from_secs(60);
 
-/// How long after all faults have ended everything has to be in order. The last traces are thinned out after
-/// 100 seconds, and what that replaced goes a minute later.
+/// How long after all faults have ended everything has to be in order. The last traces are thinned
+/// out after 100 seconds, and what that replaced goes a minute later.
 const HEAL: Duration = Duration::from_secs(190);
 
 /// Every so many seeds raft keeps production's time.

@@ -1,6 +1,6 @@
-//! A tenant whose traces are thinned out with age. One half has a root that a rule keeps, and has to
-//! stay; the others go, each as a whole. Of some, the second half only comes when the first one may be gone: it
-//! has to follow, although a rule would keep it.
+//! A tenant whose traces are thinned out with age. One half has a root that a rule keeps, and has
+//! to stay; the others go, each as a whole. Of some, the second half only comes when the first one
+//! may be gone: it has to follow, although a rule would keep it.
 
 use std::time::Duration;
 
@@ -11,8 +11,8 @@ use crate::ledger::{SPANS, Trace};
 /// The tenant, which no other rule of a run is about.
 pub(crate) const SAMPLED: usize = 2;
 
-/// Only the first part of a trace has the root, so judging the parts one by one tears traces apart. The first
-/// rule keeps second halves that are judged alone.
+/// Only the first part of a trace has the root, so judging the parts one by one tears traces apart.
+/// The first rule keeps second halves that are judged alone.
 pub(crate) const RULES: [&str; 3] = [
     "keep all for tenant-2 when { name = `root` } !> { name = `second` }",
     "keep all for tenant-2 when { name = `root` && span:id =~ `[0-7].*` }",

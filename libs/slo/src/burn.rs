@@ -1,7 +1,7 @@
 //! How fast an error budget burns.
 //!
-//! An alert needs two windows: the long one shows that the problem matters, the short one that it still goes on
-//! (Google's SRE Workbook, chapter 5; the factors are those of Sloth).
+//! An alert needs two windows: the long one shows that the problem matters, the short one that it
+//! still goes on (Google's SRE Workbook, chapter 5; the factors are those of Sloth).
 
 use crate::definition::Slo;
 use crate::history::{History, Outcome};
@@ -31,7 +31,8 @@ pub const WINDOWS: [Window; 8] = [
     window("30d", 43_200),
 ];
 
-/// The long and the short window of an alert by their places in [`WINDOWS`], and how fast both have to burn.
+/// The long and the short window of an alert by their places in [`WINDOWS`], and how fast both have
+/// to burn.
 type Rule = (usize, usize, f64);
 
 const PAGE: [Rule; 2] = [(2, 0, 14.4), (4, 1, 6.0)];
@@ -56,8 +57,8 @@ pub struct State {
     pub promised: Outcome,
     /// The share of the error budget that is left; below 0 if more than all of it was used.
     pub budget_left: f64,
-    /// For each of [`WINDOWS`] the requests and the burn rate. At 1, the budget lasts for exactly the window of
-    /// the SLO.
+    /// For each of [`WINDOWS`] the requests and the burn rate. At 1, the budget lasts for exactly
+    /// the window of the SLO.
     pub rates: [(Outcome, f64); WINDOWS.len()],
     /// Whose attention it needs.
     pub burning: Burning,

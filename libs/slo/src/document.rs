@@ -48,7 +48,8 @@ pub fn read(documents: &[Value]) -> Result<Vec<Slo>, Error> {
     }
 }
 
-/// Reads a single SLO, which is called `name` whether the document says so or not. The document that comes back does.
+/// Reads a single SLO, which is called `name` whether the document says so or not. The document
+/// that comes back does.
 ///
 /// # Errors
 /// [`Error`] for the first part that cannot be used.

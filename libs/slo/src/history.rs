@@ -1,6 +1,8 @@
-//! Good and all requests of an SLO over time: recent ones by the minute, earlier ones by the hour and by the day.
+//! Good and all requests of an SLO over time: recent ones by the minute, earlier ones by the hour
+//! and by the day.
 //!
-//! Rollups of the last few minutes bring a history up to date, so that looking at an SLO often costs little.
+//! Rollups of the last few minutes bring a history up to date, so that looking at an SLO often
+//! costs little.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
@@ -15,14 +17,15 @@ pub(crate) const DAY: u32 = 24 * HOUR;
 /// The longest window of an SLO, in minutes.
 pub const MINUTES_MAX: u32 = 90 * DAY;
 
-/// How many minutes the steps of each level have, the shortest first, and how far back they reach at least.
+/// How many minutes the steps of each level have, the shortest first, and how far back they reach
+/// at least.
 pub(crate) const LEVELS: [(u32, u32); 3] = [(1, 6 * HOUR), (HOUR, 3 * DAY), (DAY, MINUTES_MAX)];
 
 /// Minutes that are read again every time, because their spans may still be arriving.
 pub(crate) const ARRIVING: u32 = 15;
 
-/// After so many minutes, all steps of the first level are read again: spans may have arrived late, or have been
-/// deleted.
+/// After so many minutes, all steps of the first level are read again: spans may have arrived late,
+/// or have been deleted.
 pub(crate) const READ_AGAIN_AFTER: u32 = 60;
 
 /// Steps of one part: their rollups are in memory at the same time.
@@ -90,8 +93,8 @@ pub struct History {
 }
 
 impl History {
-    /// Goes on until the beginning of a minute. Every part that this returns has to be [counted](History::count)
-    /// then.
+    /// Goes on until the beginning of a minute. Every part that this returns has to be
+    /// [counted](History::count) then.
     pub fn advance(&mut self, slo: &Slo, until: Minute) -> Vec<Part> {
         // Another caller may have looked at the clock a little earlier.
         let until =
@@ -175,7 +178,8 @@ impl History {
     }
 }
 
-/// The minutes of each level for a history that ends at `until`. Each begins where a step of the next level does.
+/// The minutes of each level for a history that ends at `until`. Each begins where a step of the
+/// next level does.
 pub(crate) fn levels(window: u32, until: Minute) -> [Range<Minute>; LEVELS.len()] {
     let begin = |back: u32, length: u32| {
         let minute = until.saturating_sub(back);

@@ -1,5 +1,5 @@
-//! Service level objectives over [rollups](clew_rollup): what users of a service may count on, how much of the
-//! error budget is left, and how fast it burns.
+//! Service level objectives over [rollups](clew_rollup): what users of a service may count on, how
+//! much of the error budget is left, and how fast it burns.
 //!
 //! - [`read`]: SLOs from documents, in Clew's own form or as OpenSLO.
 //! - [`History`]: good and all requests of one SLO over time, from rollups.

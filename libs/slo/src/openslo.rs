@@ -1,5 +1,5 @@
-//! OpenSLO v1: `SLO` documents whose indicator is a `ratioMetric` of type `clew`, inside or as an `SLI` of its
-//! own.
+//! OpenSLO v1: `SLO` documents whose indicator is a `ratioMetric` of type `clew`, inside or as an
+//! `SLI` of its own.
 
 use serde_json::Value;
 

@@ -9,7 +9,8 @@
 //!
 //! ```
 //! let query = clew_traceql::parse("{ span.http.status_code >= 500 && name =~ `GET .*` }")?;
-//! let filter = clew_traceql::Filter::new(query.as_filter().unwrap_or(&clew_traceql::FieldExpr::TRUE));
+//! let filter =
+//! clew_traceql::Filter::new(query.as_filter().unwrap_or(&clew_traceql::FieldExpr::TRUE));
 //! assert!(!filter.is_never());
 //! # Ok::<(), clew_traceql::QueryError>(())
 //! ```

@@ -1,8 +1,10 @@
-//! What sampling rules keep, and what they cost: the workload of the benchmark, compacted without rules and
-//! with the rules that the manual has as an example. Their ages are seconds instead of hours and days.
+//! What sampling rules keep, and what they cost: the workload of the benchmark, compacted without
+//! rules and with the rules that the manual has as an example. Their ages are seconds instead of
+//! hours and days.
 //!
-//! Traces are sent while nothing is merged. Then the server starts again, merges what it has, and removes
-//! traces twice as they get older. So the processor time from there on is that of compaction.
+//! Traces are sent while nothing is merged. Then the server starts again, merges what it has, and
+//! removes traces twice as they get older. So the processor time from there on is that of
+//! compaction.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,8 @@
-//! Faults that a data set has for some minutes, each with a known culprit: what a diagnosis must find.
+//! Faults that a data set has for some minutes, each with a known culprit: what a diagnosis must
+//! find.
 //!
-//! A trace is changed after it was made, by its own id alone, so that a data set without faults stays what it
-//! was, and one with faults can be made again.
+//! A trace is changed after it was made, by its own id alone, so that a data set without faults
+//! stays what it was, and one with faults can be made again.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -305,7 +306,8 @@ impl Traced<'_, '_> {
         }
     }
 
-    /// Makes a call and all below it again, one after the other. With `fails` only the last one succeeds.
+    /// Makes a call and all below it again, one after the other. With `fails` only the last one
+    /// succeeds.
     fn repeat(&mut self, at: usize, times: u32, fails: bool) {
         let places = self.places();
         let spans = &self.trace.spans;

@@ -137,7 +137,8 @@ impl World {
         world
     }
 
-    /// Adds an instance of a service that differs from the first one by an attribute of its resource.
+    /// Adds an instance of a service that differs from the first one by an attribute of its
+    /// resource.
     pub(super) fn deploy(&mut self, service: &str, (key, value): Attribute<'static>) {
         let Some(service) = self.services.iter().find(|known| known.name == service) else {
             return;

@@ -1,5 +1,5 @@
-//! Requests of a running node to servers outside of the cluster. Certificates are checked with the CAs of the
-//! operating system.
+//! Requests of a running node to servers outside of the cluster. Certificates are checked with the
+//! CAs of the operating system.
 
 use std::time::Duration;
 

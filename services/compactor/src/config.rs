@@ -55,7 +55,8 @@ pub struct Config {
     /// as the setting of the ingester.
     #[serde(skip, default = "hour")]
     pub trace_horizon: HumanDuration,
-    /// Whether metrics have `*` in the place of IDs in span names. Same as the setting of the ingester.
+    /// Whether metrics have `*` in the place of IDs in span names. Same as the setting of the
+    /// ingester.
     #[serde(skip)]
     pub replace_ids: bool,
 }
@@ -80,11 +81,11 @@ pub struct SamplingConfig {
     /// Rules like `keep 10% after 6h`. For each trace, the first rule that applies decides. Empty:
     /// all traces stay until they expire. See sampling.md.
     pub rules: Vec<String>,
-    /// Bytes per day and tenant that may stay in the bucket. Rules like `keep some after 6h` remove as many
-    /// traces as that takes. 0: no budget.
+    /// Bytes per day and tenant that may stay in the bucket. Rules like `keep some after 6h` remove
+    /// as many traces as that takes. 0: no budget.
     pub bytes_per_day: Bytes,
-    /// Number of traces that each shard keeps per hour and kind of request, even if the rules keep a
-    /// smaller share. A kind has the same root service, root operation and outcome.
+    /// Number of traces that each shard keeps per hour and kind of request, even if the rules keep
+    /// a smaller share. A kind has the same root service, root operation and outcome.
     pub traces_per_hour_min: usize,
 }
 

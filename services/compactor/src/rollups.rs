@@ -19,8 +19,8 @@ const HOURS: Wanted = Wanted { step: 60, ..Wanted::ALL };
 /// With more figures than this, they are added to the sum, which limits its series.
 const FIGURES_MAX: usize = 1 << 17;
 
-/// Puts one block with the sum of a tenant's rollups into `output`. Traces that lie in several of the inputs were put
-/// together when those were merged; what is still apart counts as it lies.
+/// Puts one block with the sum of a tenant's rollups into `output`. Traces that lie in several of
+/// the inputs were put together when those were merged; what is still apart counts as it lies.
 pub(crate) async fn keep_rollups(
     context: &Context<'_>,
     spec: &JobSpec,
@@ -69,7 +69,8 @@ async fn add_stored(
     added.map_err(|error| damaged(object, &error.to_string()))
 }
 
-/// Counts the spans of a block without a rollup: it is from an earlier release, or had too many figures.
+/// Counts the spans of a block without a rollup: it is from an earlier release, or had too many
+/// figures.
 async fn add_spans(
     context: &Context<'_>,
     sum: Rollup,

@@ -1,8 +1,8 @@
 //! Thins out the traces of a tenant while its blocks are merged.
 //!
-//! A trace goes or stays as a whole. If parts of it may be in other blocks, it stays until a merge has
-//! joined them. What stays knows how many traces it stands for, and rollups still have those that went.
-//! The merged block names those, too, so that spans that come later go after them.
+//! A trace goes or stays as a whole. If parts of it may be in other blocks, it stays until a merge
+//! has joined them. What stays knows how many traces it stands for, and rollups still have those
+//! that went. The merged block names those, too, so that spans that come later go after them.
 
 mod elsewhere;
 mod judge;
@@ -29,7 +29,8 @@ use crate::merge::Context;
 use crate::metrics::CompactorMetrics;
 use crate::pages::InputBlock;
 
-/// What metrics show in the place of a rule for spans that came after the rest of their trace had gone.
+/// What metrics show in the place of a rule for spans that came after the rest of their trace had
+/// gone.
 const LATE: &str = "late spans";
 
 /// How the traces of a tenant are thinned out in a job.

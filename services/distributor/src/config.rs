@@ -72,13 +72,14 @@ pub struct Config {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct RedactionConfig {
-    /// Rules that remove secrets and personal data from spans before they are stored, like `mask tokens` or
-    /// `drop http.request.header.* for shop`. Empty: spans are stored as they are. See security.md.
+    /// Rules that remove secrets and personal data from spans before they are stored, like `mask
+    /// tokens` or `drop http.request.header.* for shop`. Empty: spans are stored as they are. See
+    /// security.md.
     pub rules: Vec<String>,
     /// YAML file with a list of more such rules. Changes take effect within seconds.
     pub file: String,
-    /// Secret key of the hashes that rules like `hash user.email` store: a long random text, the same on every
-    /// distributor.
+    /// Secret key of the hashes that rules like `hash user.email` store: a long random text, the
+    /// same on every distributor.
     pub hash_key: Secret,
 }
 

@@ -1,5 +1,5 @@
-//! The rules that remove secrets: those in the settings, and those in a file that can change while the
-//! process runs.
+//! The rules that remove secrets: those in the settings, and those in a file that can change while
+//! the process runs.
 
 use std::sync::Arc;
 

@@ -64,7 +64,8 @@ impl Metastore {
         let now = &moment.timeline;
         self.give_up_silent_jobs(&options, now).await?;
         let dropped = self.drop_expired(&options, &moment).await?;
-        // Spans whose time is over give way to their rollups, which takes a clock as dropping them does.
+        // Spans whose time is over give way to their rollups, which takes a clock as dropping them
+        // does.
         let rollups = options.rollups.filter(|_| moment.is_sure);
         let sampling = match moment.is_sure {
             true => self.inspect(|state| state.sampling_ages(options.sampling)),

@@ -45,8 +45,8 @@ pub struct Config {
     pub view_age_max: HumanDuration,
     /// Size of the catalog cache, as a number of objects.
     pub cached_objects_max: usize,
-    /// Memory for cached parts of blocks: a quarter for spans, the rest for indexes. `auto` is an eighth
-    /// of the memory that the process may use, and at least 128MiB.
+    /// Memory for cached parts of blocks: a quarter for spans, the rest for indexes. `auto` is an
+    /// eighth of the memory that the process may use, and at least 128MiB.
     pub cache_bytes: AutoBytes,
     /// Local disk for sections of blocks.
     pub disk_cache: DiskCacheConfig,
@@ -67,10 +67,11 @@ pub struct Config {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SloConfig {
-    /// A YAML file with SLOs, or a folder with such files. Changes apply within seconds. Empty: none.
+    /// A YAML file with SLOs, or a folder with such files. Changes apply within seconds. Empty:
+    /// none.
     pub path: String,
-    /// URLs of Alertmanager, such as `http://alertmanager:9093`. List every member of a cluster. Empty: no
-    /// alerts.
+    /// URLs of Alertmanager, such as `http://alertmanager:9093`. List every member of a cluster.
+    /// Empty: no alerts.
     pub alertmanagers: Vec<String>,
     /// The URL of Clew's web UI, for links in alerts.
     pub ui_url: String,
@@ -85,8 +86,8 @@ pub struct RemoteWriteConfig {
     pub url: String,
     /// The header `Authorization` of these requests, such as `Bearer ...`.
     pub authorization: Secret,
-    /// With `multitenancy_enabled`: the tenants whose metrics are sent. The header `X-Scope-OrgID` names the
-    /// tenant.
+    /// With `multitenancy_enabled`: the tenants whose metrics are sent. The header `X-Scope-OrgID`
+    /// names the tenant.
     pub tenants: Vec<String>,
 }
 
@@ -134,7 +135,8 @@ pub struct QueryConfig {
     pub metrics_range_max: HumanDuration,
     /// Maximum number of series in a metrics query, before `topk` or `bottomk` leave some out.
     pub series_max: u32,
-    /// Maximum number of values in all series of a metrics query. Each takes up to 16 bytes of memory.
+    /// Maximum number of values in all series of a metrics query. Each takes up to 16 bytes of
+    /// memory.
     pub samples_max: usize,
     /// Attribute of spans by which senders that sample say how many spans one stands for, such as
     /// `SampleRate`. Empty: none. Thresholds in `tracestate` always count. See sampling.md.

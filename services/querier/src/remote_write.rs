@@ -213,7 +213,8 @@ impl Sender {
         let outbox = turn.outbox.insert(outbox);
         if let Some(series) = outbox.request() {
             match self.post(message::body(series)).await? {
-                // The previous querier sent some of the minute, and stopped before it reported that.
+                // The previous querier sent some of the minute, and stopped before it reported
+                // that.
                 Answer::Known if turn.next == turn.first => outbox.known(),
                 Answer::Known | Answer::Done => outbox.done(),
             }

@@ -1,5 +1,5 @@
-//! The tools of operators: what the commands of `clew` do, except for `serve`. The status pages of a
-//! server show the same reports as [`cluster`] and [`tenant`].
+//! The tools of operators: what the commands of `clew` do, except for `serve`. The status pages of
+//! a server show the same reports as [`cluster`] and [`tenant`].
 //!
 //! Errors are messages for the user.
 

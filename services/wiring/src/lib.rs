@@ -1,5 +1,5 @@
-//! Makes one process of the roles: its settings, how the roles are connected, and the order in which
-//! they start and stop. The binary and the simulation both call [`build`], each with its own
+//! Makes one process of the roles: its settings, how the roles are connected, and the order in
+//! which they start and stop. The binary and the simulation both call [`build`], each with its own
 //! [`Platform`].
 //!
 //! Log lines have targets below `clew::`, because operators filter by them.

@@ -1,8 +1,8 @@
-//! The term dictionary: a sorted string table of tantivy's from each term to the place of its posting
-//! list. The section's bytes are shared, not copied.
+//! The term dictionary: a sorted string table of tantivy's from each term to the place of its
+//! posting list. The section's bytes are shared, not copied.
 //!
-//! Values are encoded as in tantivy's own term dictionaries. Those have a second list for each term, of
-//! positions, which is always empty here.
+//! Values are encoded as in tantivy's own term dictionaries. Those have a second list for each
+//! term, of positions, which is always empty here.
 
 use std::io;
 use std::ops::{Bound, ControlFlow, Range};
@@ -18,7 +18,8 @@ use crate::error::BlockError;
 
 const SECTION: &str = "term dictionary";
 
-/// What tantivy writes behind its sorted string tables, to tell them from dictionaries of another kind.
+/// What tantivy writes behind its sorted string tables, to tell them from dictionaries of another
+/// kind.
 const KIND: [u8; 4] = 2u32.to_le_bytes();
 
 /// Where the posting list of a term is.
@@ -105,8 +106,8 @@ fn damaged(_: io::Error) -> BlockError {
     BlockError::corrupt(SECTION, "it cannot be read")
 }
 
-/// Checks the frame that the engine trusts: the table ends in the length of its index, the offset of the
-/// index, the number of terms and its version; its kind follows.
+/// Checks the frame that the engine trusts: the table ends in the length of its index, the offset
+/// of the index, the number of terms and its version; its kind follows.
 fn check_frame(section: &[u8]) -> Result<(), BlockError> {
     const FRAME_BYTES: usize = 8 + 8 + 8 + 4 + KIND.len();
     let corrupt = |reason| BlockError::corrupt(SECTION, reason);

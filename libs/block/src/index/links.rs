@@ -1,8 +1,8 @@
 //! Which traces the links of spans lead to, so that a search for one need not read every span.
 //!
-//! Stored form: number of links (varint), then, unless that is 0, two columns: the distance of each link's row
-//! from the one before, and 32 bits of the hash of the id it names. Few links share them by accident, and
-//! whoever reads the spans sees which do.
+//! Stored form: number of links (varint), then, unless that is 0, two columns: the distance of each
+//! link's row from the one before, and 32 bits of the hash of the id it names. Few links share them
+//! by accident, and whoever reads the spans sees which do.
 
 use bytes::Bytes;
 use clew_model::wire::put_varint;

@@ -12,8 +12,8 @@
 //! any: seed (8 bytes), binary logarithm of the segment length (1), number of segments less 2
 //! (varint), then the slots, each as many bits as a page number needs plus eight, lowest bit first.
 //!
-//! What stands before the slots is the *head*. A lookup needs it and three slots, which are read in pieces of
-//! 4 KiB if the block has checksums for them.
+//! What stands before the slots is the *head*. A lookup needs it and three slots, which are read in
+//! pieces of 4 KiB if the block has checksums for them.
 
 use std::ops::Range;
 
@@ -216,7 +216,8 @@ pub(crate) struct Pieces {
 }
 
 impl Pieces {
-    /// Appends the directory of a section: the length of its head (varint), then the checksums (4 bytes each).
+    /// Appends the directory of a section: the length of its head (varint), then the checksums (4
+    /// bytes each).
     pub(crate) fn put(out: &mut Vec<u8>, section: &[u8]) -> Result<(), BlockError> {
         let mut reader = ByteReader::new(SECTION, section);
         Head::read(&mut reader)?;

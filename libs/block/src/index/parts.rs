@@ -1,10 +1,11 @@
-//! An index in parts that are read by themselves, so that a query reads what its answer depends on, and not
-//! all there is.
+//! An index in parts that are read by themselves, so that a query reads what its answer depends on,
+//! and not all there is.
 //!
-//! Whoever looks something up touches parts. One that is not at hand is taken from the [`Shelf`]; if that
-//! does not have it either, it is noted as absent, and the lookup goes on as if nothing were in it. Its
-//! answer is then of no use: the absent parts are to be [supplied](Parts::supply) and the lookup made
-//! again. That way one pass finds many parts at once, and lookups know nothing of where bytes come from.
+//! Whoever looks something up touches parts. One that is not at hand is taken from the [`Shelf`];
+//! if that does not have it either, it is noted as absent, and the lookup goes on as if nothing
+//! were in it. Its answer is then of no use: the absent parts are to be [supplied](Parts::supply)
+//! and the lookup made again. That way one pass finds many parts at once, and lookups know nothing
+//! of where bytes come from.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};

@@ -26,9 +26,10 @@ use crate::traces::TraceTable;
 /// Answers conditions and tag requests on a block. Opened by
 /// [`Block::search`](crate::Block::search).
 ///
-/// One that was opened [in parts](crate::Block::search_in_parts) reads what it needs from a [`Shelf`](crate::Shelf). After
-/// each piece of work [`BlockSearch::take_absent`] says what was missing. If that is anything, what the work
-/// came to is void: the parts are to be [supplied](BlockSearch::supply), and the work done again.
+/// One that was opened [in parts](crate::Block::search_in_parts) reads what it needs from a
+/// [`Shelf`](crate::Shelf). After each piece of work [`BlockSearch::take_absent`] says what was
+/// missing. If that is anything, what the work came to is void: the parts are to be
+/// [supplied](BlockSearch::supply), and the work done again.
 #[derive(Debug, Clone)]
 pub struct BlockSearch {
     index: AttributeIndex,

@@ -95,8 +95,8 @@ fn index(value: u64) -> usize {
 }
 
 impl Carrier {
-    /// Reads a part of a page: [`Carrier::rows`] are its rows then. Returns how many bytes its spans
-    /// have. Parts come in ascending order.
+    /// Reads a part of a page: [`Carrier::rows`] are its rows then. Returns how many bytes its
+    /// spans have. Parts come in ascending order.
     pub(crate) fn read(
         &mut self,
         page: &Arc<Page>,
@@ -160,8 +160,8 @@ impl Carrier {
         plan.as_ref().ok_or_else(missing)
     }
 
-    /// Gives the shapes of the rows that were read their places in the block that is written; `None`
-    /// if that has no room for one.
+    /// Gives the shapes of the rows that were read their places in the block that is written;
+    /// `None` if that has no room for one.
     pub(crate) fn settle(
         &mut self,
         records: &BlockRecords,

@@ -200,8 +200,8 @@ impl Page {
         counts
     }
 
-    /// Brings a cursor to the row in front of which the page has `passed` others. Cheap if that lies
-    /// behind where it was.
+    /// Brings a cursor to the row in front of which the page has `passed` others. Cheap if that
+    /// lies behind where it was.
     pub(super) fn seek(&self, cursor: &mut PageCursor, passed: usize, shapes: &Shapes) {
         if cursor.page != Some(self.first_row) || cursor.passed > passed {
             cursor.page = Some(self.first_row);
@@ -240,8 +240,8 @@ impl Page {
         at(part.rows.start)..at(part.rows.end)
     }
 
-    /// The spans of the part of a trace with that number in the page, none if there is no such part.
-    /// Parts are best asked for in ascending order with the same cursor.
+    /// The spans of the part of a trace with that number in the page, none if there is no such
+    /// part. Parts are best asked for in ascending order with the same cursor.
     pub(crate) fn trace_part(
         &self,
         number: usize,

@@ -1,9 +1,9 @@
 //! Shapes: which fields a span has and in which order. Spans of one operation share a shape, so a
 //! block keeps each shape once and a page stores little more of a span than its values.
 //!
-//! Stored form (the shapes section): number of fields (varint); per field its form (1 byte), whether
-//! it stands inside an event (1 byte), its name (length and bytes); number of shapes (varint); per
-//! shape the number of its fields and their ordinals (varints).
+//! Stored form (the shapes section): number of fields (varint); per field its form (1 byte),
+//! whether it stands inside an event (1 byte), its name (length and bytes); number of shapes
+//! (varint); per shape the number of its fields and their ordinals (varints).
 
 use hashbrown::HashTable;
 

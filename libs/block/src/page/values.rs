@@ -200,8 +200,8 @@ fn put_numbers(distinct: usize, numbers: impl Iterator<Item = u32> + Clone, out:
     }
 }
 
-/// Numbers distinct values as long as there are few: a table of so few slots costs less than sorting,
-/// and no choice of values makes it cost much.
+/// Numbers distinct values as long as there are few: a table of so few slots costs less than
+/// sorting, and no choice of values makes it cost much.
 struct Few {
     /// A place in `distinct` and one more, or 0.
     slots: [u16; Few::SLOTS],

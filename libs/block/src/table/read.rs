@@ -69,8 +69,8 @@ impl SpanTable {
         ordinals
     }
 
-    /// A span's start and end, nanoseconds since the epoch; those of its trace's start if it names none.
-    /// The end is never before the start.
+    /// A span's start and end, nanoseconds since the epoch; those of its trace's start if it names
+    /// none. The end is never before the start.
     pub fn row_start_end(&self, row: u32) -> Option<(u64, u64)> {
         self.row_period(row).map(|period| (period.start, period.end))
     }
@@ -166,7 +166,8 @@ impl SpanTable {
         Some(RootRank::new(is_linked_child, facts.period, facts.span_id, facts.kind))
     }
 
-    /// Whether some link says what bridges from OpenTracing say, so that spans have to be looked at.
+    /// Whether some link says what bridges from OpenTracing say, so that spans have to be looked
+    /// at.
     fn has_links_to_parents(&self) -> bool {
         self.terms.find_key(KeyScope::Link, LINK_TYPE.as_bytes()).is_some()
     }

@@ -215,8 +215,8 @@ impl Assembler {
         });
     }
 
-    /// Appends a trace whose spans are in final order. A span without times is recorded as if it had
-    /// happened when the trace began; its bytes stay as they are.
+    /// Appends a trace whose spans are in final order. A span without times is recorded as if it
+    /// had happened when the trace began; its bytes stay as they are.
     pub(super) fn add_trace(
         &mut self,
         id: TraceId,

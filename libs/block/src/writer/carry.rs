@@ -62,8 +62,8 @@ impl BlockWriter {
         if rows.is_empty() {
             return Ok(true);
         }
-        // A trace's start is that of its first span, or columns would hold other values. Earlier writers
-        // let a span without a start begin the trace in 1970.
+        // A trace's start is that of its first span, or columns would hold other values. Earlier
+        // writers let a span without a start begin the trace in 1970.
         let (start, _) = from.carrier.place();
         let begins = start != 0 && rows.iter().any(|row| row.columns.start_in_trace == 0);
         // Which of several roots is the one is for the spans to say.

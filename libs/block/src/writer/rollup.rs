@@ -1,5 +1,5 @@
-//! The rollup of a block, worked out from its columns and from the terms of its index, so that no span is read
-//! again.
+//! The rollup of a block, worked out from its columns and from the terms of its index, so that no
+//! span is read again.
 
 use bytes::Bytes;
 use clew_model::trace::ResourceRecord;
@@ -19,8 +19,8 @@ use crate::term::{KeyScope, STRING_BYTES_MAX, code, intrinsic};
 use crate::terms::{KeyEntry, TermStore};
 use crate::traces::NewTrace;
 
-/// With more figures than this, which take as many hundred bytes of memory, a block has no rollup and is counted
-/// whenever somebody asks. That takes spans of several days.
+/// With more figures than this, which take as many hundred bytes of memory, a block has no rollup
+/// and is counted whenever somebody asks. That takes spans of several days.
 const FIGURES_MAX: usize = 1 << 20;
 
 /// The minutes that count as one: as they are, by the hour, and by the day.
@@ -29,8 +29,8 @@ pub(super) const STEPS: [u32; 3] = [1, 60, 24 * 60];
 /// The same where a rollup is all that is left.
 const STEPS_ALONE: [u32; 2] = [60, 24 * 60];
 
-/// Writes a block that has a rollup and no spans: what stays of spans between two times, in nanoseconds since the
-/// epoch, when they go.
+/// Writes a block that has a rollup and no spans: what stays of spans between two times, in
+/// nanoseconds since the epoch, when they go.
 ///
 /// # Errors
 /// [`BlockError::Engine`] when the index or the compressor fails.
@@ -161,8 +161,8 @@ impl Names {
     }
 }
 
-/// Calls `visit` with every row of the block that has a text under a key, and the `number` of the text; the least
-/// text last, if a row has several. Empty ones are left out.
+/// Calls `visit` with every row of the block that has a text under a key, and the `number` of the
+/// text; the least text last, if a row has several. Empty ones are left out.
 fn for_each_text(
     store: &StoreRows<'_>,
     key: &KeyEntry,

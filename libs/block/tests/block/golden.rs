@@ -10,8 +10,8 @@ use crate::naive::merged;
 use crate::round_trip::{OPTIONS, meta, open};
 use crate::spans::{Any, Attributes, Batch, Span, traces_data};
 
-/// As the first writer of the format left it, with the ids of absent parents, with an index directory, and with a
-/// rollup, as it is written now.
+/// As the first writer of the format left it, with the ids of absent parents, with an index
+/// directory, and with a rollup, as it is written now.
 const GOLDEN: [&[u8]; 4] = [
     include_bytes!("../golden/v2.block"),
     include_bytes!("../golden/v2-absent-parents.block"),

@@ -1,5 +1,5 @@
-//! A merge of blocks holds what the blocks hold, whatever is in which; and what it writes is, to the
-//! last byte, what the spans themselves would have given.
+//! A merge of blocks holds what the blocks hold, whatever is in which; and what it writes is, to
+//! the last byte, what the spans themselves would have given.
 
 use bytes::Bytes;
 use clew_block::{

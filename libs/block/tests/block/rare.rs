@@ -164,8 +164,8 @@ fn lookups_of_rare_values_lose_nothing_and_exact_ones_add_nothing() {
     }
 }
 
-/// The same spans with `request.id` encoded with its value before its name, which is allowed and makes
-/// pages keep it as it is.
+/// The same spans with `request.id` encoded with its value before its name, which is allowed and
+/// makes pages keep it as it is.
 fn unusual_table() -> SpanTable {
     let mut table = SpanTable::new(3);
     for n in 0..SPANS {

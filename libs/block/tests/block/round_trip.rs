@@ -98,8 +98,8 @@ fn block_of(tables: &[&SpanTable]) -> Bytes {
 /// Rows with their traces' summaries, in order.
 type Rows<'a> = Vec<(&'a SpanRecord, &'a TraceSummary)>;
 
-/// Whether this is the server's side of a call whose client span has the same ID. It is then the child
-/// of the client span.
+/// Whether this is the server's side of a call whose client span has the same ID. It is then the
+/// child of the client span.
 fn is_called(record: &SpanRecord, trace: &TraceSummary, rows: &Rows<'_>) -> bool {
     let span = SpanView::parse(&record.bytes).unwrap();
     let is_client = |(other, of): &(&SpanRecord, &TraceSummary)| {

@@ -1,6 +1,7 @@
 //! What stays of spans whose time is over: an object with their rollups takes the place of theirs.
 //!
-//! That is tried for a while. Spans go when their time is over, whether or not something is left of them.
+//! That is tried for a while. Spans go when their time is over, whether or not something is left of
+//! them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -67,8 +68,8 @@ impl State {
             && !self.has_quarantined_block(object)
     }
 
-    /// The next job that keeps rollups. What others have kept of the same stretch of time is put together with it
-    /// now and then, and when the last of the stretch comes.
+    /// The next job that keeps rollups. What others have kept of the same stretch of time is put
+    /// together with it now and then, and when the last of the stretch comes.
     pub(super) fn plan_rollups(
         &self,
         options: &CompactionOptions,

@@ -41,8 +41,8 @@ impl State {
         if !self.may_sample(options) || object.keeps_rollups() {
             return false;
         }
-        // Flushes are merged first, as long as others may come. That joins most of the traces that lie in
-        // several of them.
+        // Flushes are merged first, as long as others may come. That joins most of the traces that
+        // lie in several of them.
         if object.level == 0 && !is_closed(object, options, now) {
             return false;
         }
@@ -58,8 +58,8 @@ impl State {
         object.tenants.iter().any(|block| is_due(block) && !self.has_damage(&block.tenant))
     }
 
-    /// About how many bytes of a tenant arrive in a day: as many as in the last one, or in the time before
-    /// rules remove some.
+    /// About how many bytes of a tenant arrive in a day: as many as in the last one, or in the time
+    /// before rules remove some.
     pub(super) fn daily_bytes(
         &self,
         tenant: &TenantId,
@@ -92,10 +92,10 @@ impl State {
         ages.min().filter(|_| self.may_sample(options)).unwrap_or_default()
     }
 
-    /// The other objects that may have parts of the traces that a job judges, each with the blocks in
-    /// question; nothing if that cannot be known. Parts in other shards are marked as split. For spans that
-    /// came late also the objects from which the rest of their traces may have been removed, unless there are
-    /// too many.
+    /// The other objects that may have parts of the traces that a job judges, each with the blocks
+    /// in question; nothing if that cannot be known. Parts in other shards are marked as split. For
+    /// spans that came late also the objects from which the rest of their traces may have been
+    /// removed, unless there are too many.
     pub(super) fn around(
         &self,
         inputs: &[Arc<ObjectMeta>],

@@ -219,7 +219,7 @@ impl State {
             }
         }
         if !kept.iter().all(|key| job.inputs.contains(key)) {
-            return Err(invalid("an object is to be kept, but is not an input"));
+            return Err(invalid("an object to keep is not an input of the job"));
         }
         let spans = |keys: &mut dyn Iterator<Item = u64>| keys.fold(0, u64::saturating_add);
         let made = spans(&mut outputs.iter().map(ObjectMeta::spans));

@@ -27,7 +27,7 @@ impl State {
     pub(super) fn delete_traces(&mut self, command: DeleteTraces) -> Result<Outcome, CommandError> {
         let DeleteTraces { tenant, mut ids, query, request } = command;
         if ids.is_empty() || ids.len() > DELETION_TRACES_MAX {
-            let reason = format!("a deletion names 1 to {DELETION_TRACES_MAX} traces");
+            let reason = format!("a deletion must have 1 to {DELETION_TRACES_MAX} traces");
             return Err(CommandError::Invalid { reason });
         }
         if query.len() > DELETION_QUERY_BYTES_MAX {

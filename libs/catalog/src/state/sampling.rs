@@ -1,5 +1,5 @@
-//! Sampling rules that were set by API. The catalog keeps their texts; compactors know what they mean, and the
-//! planner when they come into play.
+//! Sampling rules that were set by API. The catalog keeps their texts; compactors know what they
+//! mean, and the planner when they come into play.
 
 use clew_model::TenantId;
 

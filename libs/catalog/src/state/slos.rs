@@ -1,4 +1,5 @@
-//! SLOs that tenants have set by API. The catalog keeps their documents; queriers know what they mean.
+//! SLOs that tenants have set by API. The catalog keeps their documents; queriers know what they
+//! mean.
 
 use clew_model::TenantId;
 
@@ -10,7 +11,8 @@ use crate::outcome::{CommandError, Outcome};
 /// The most SLOs of a tenant.
 pub const TENANT_SLOS_MAX: usize = 200;
 
-/// The most SLOs of all tenants: the catalog keeps them in memory, and queriers read them in one message.
+/// The most SLOs of all tenants: the catalog keeps them in memory, and queriers read them in one
+/// message.
 pub const SLOS_MAX: usize = 4_000;
 
 /// The longest name of an SLO, in bytes.

@@ -123,8 +123,9 @@ impl Command {
     /// The proposer's time and the command in `bytes`.
     ///
     /// # Errors
-    /// [`CommandError::Unsupported`] for a later version or an unknown command, [`CommandError::Invalid`] for
-    /// one that is too large or contains impossible values, [`CommandError::Malformed`] for other bytes.
+    /// [`CommandError::Unsupported`] for a later version or an unknown command,
+    /// [`CommandError::Invalid`] for one that is too large or contains impossible values,
+    /// [`CommandError::Malformed`] for other bytes.
     pub fn decode(bytes: &[u8]) -> std::result::Result<(UnixNanos, Command), CommandError> {
         if bytes.len() > COMMAND_BYTES_MAX {
             let reason = format!("larger than {COMMAND_BYTES_MAX} bytes: {}", bytes.len());

@@ -87,8 +87,8 @@ impl Message for ObjectKey {
     }
 }
 
-/// A shared object comes from a catalog, so it has to be valid. One in a command is checked when the
-/// command is applied.
+/// A shared object comes from a catalog, so it has to be valid. One in a command is checked when
+/// the command is applied.
 impl Message for Arc<ObjectMeta> {
     fn write(&self, out: &mut Writer) {
         ObjectMeta::write(self, out);

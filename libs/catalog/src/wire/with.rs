@@ -1,4 +1,5 @@
-//! Other ways to encode a field than that of its type, for `with` in [`messages!`](super::messages).
+//! Other ways to encode a field than that of its type, for `with` in
+//! [`messages!`](super::messages).
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,8 @@
 //! How many spans stand behind one that its sender has sampled.
 //!
-//! Senders with [consistent probability sampling](https://opentelemetry.io/docs/specs/otel/trace/tracestate-probability-sampling/)
-//! write a threshold into the trace state: `ot=th:c` says that one in four was kept.
+//! Senders with [consistent probability
+//! sampling](https://opentelemetry.io/docs/specs/otel/trace/tracestate-probability-sampling/) write
+//! a threshold into the trace state: `ot=th:c` says that one in four was kept.
 
 /// The highest weight: what a sender says must not drown everything else.
 pub const SENDER_WEIGHT_MAX: f64 = 1_000_000.0;
@@ -12,8 +13,8 @@ const DIGITS: usize = 14;
 /// As many thresholds as there are.
 const THRESHOLDS: u64 = 1 << (4 * DIGITS);
 
-/// How many spans one with this trace state stands for; nothing if it stands for itself alone, or its
-/// state does not say so.
+/// How many spans one with this trace state stands for; nothing if it stands for itself alone, or
+/// its state does not say so.
 pub fn weight_of_state(state: &str) -> Option<f64> {
     let members = state.split(',').filter_map(|member| member.trim().strip_prefix("ot="));
     let threshold = members.flat_map(|member| member.split(';')).find_map(|pair| {
@@ -32,8 +33,8 @@ pub fn sender_weight(weight: f64) -> Option<f64> {
     (weight > 1.0).then(|| weight.min(SENDER_WEIGHT_MAX))
 }
 
-/// A weight as a whole number: rounded up for some spans and down for others, so that sums are right on
-/// average. `salt` is something in which spans differ.
+/// A weight as a whole number: rounded up for some spans and down for others, so that sums are
+/// right on average. `salt` is something in which spans differ.
 pub fn whole_weight(weight: f64, salt: u64) -> u64 {
     let is_whole = (weight - weight.round()).abs() < 1e-6;
     #[allow(clippy::cast_precision_loss, reason = "a chance")]

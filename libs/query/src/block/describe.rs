@@ -147,7 +147,8 @@ fn describe(
     Ok(Described { outlines, rows, spans, unknown })
 }
 
-/// How many traces each of these stands for that were never sent; nothing if each stands for itself.
+/// How many traces each of these stands for that were never sent; nothing if each stands for
+/// itself.
 fn sender_weights(
     index: &BlockSearch,
     plan: &SearchPlan,

@@ -111,8 +111,8 @@ fn count_rows(
     Ok(Some(counting.count(&mut counts.tally)))
 }
 
-/// Chooses examples among all `rows`, and counts the `rest` of them. Columns have every value, so no
-/// trace remains undecided.
+/// Chooses examples among all `rows`, and counts the `rest` of them. Columns have every value, so
+/// no trace remains undecided.
 fn count_in_batches(
     index: &impl RowIndex,
     plan: &MetricsPlan,

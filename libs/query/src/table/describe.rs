@@ -66,7 +66,8 @@ pub(super) fn describe(
     Ok(described)
 }
 
-/// How many traces each of these stands for that were never sent; nothing if each stands for itself.
+/// How many traces each of these stands for that were never sent; nothing if each stands for
+/// itself.
 fn sender_weights(
     table: &SpanTable,
     rows_max: u32,

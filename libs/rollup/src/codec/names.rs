@@ -40,7 +40,8 @@ pub(super) fn put_names(out: &mut Vec<u8>, series: &[Series]) -> Vec<u64> {
     positions
 }
 
-/// Reads the series of [`put_names`]. Those of other families are `None`, except for overflow series.
+/// Reads the series of [`put_names`]. Those of other families are `None`, except for overflow
+/// series.
 pub(super) fn read_series(
     input: &mut Input<'_>,
     texts: &[Arc<str>],

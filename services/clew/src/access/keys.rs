@@ -1,7 +1,7 @@
 //! Where the keys of an identity provider come from: an address or a file.
 //!
-//! They are read at the start, now and then, and when a token needs one that is not known. While that
-//! fails, the last known ones still count.
+//! They are read at the start, now and then, and when a token needs one that is not known. While
+//! that fails, the last known ones still count.
 
 use std::net::IpAddr;
 use std::sync::Arc;

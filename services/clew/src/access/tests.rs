@@ -1,4 +1,5 @@
-//! Every route and call of the public ports, with no, wrong, expired, foreign and right credentials.
+//! Every route and call of the public ports, with no, wrong, expired, foreign and right
+//! credentials.
 
 mod sign_on;
 

@@ -1,5 +1,5 @@
-//! Finds the rule that applies to a trace: by the facts in the table of its block or, if these are not
-//! enough, by its spans.
+//! Finds the rule that applies to a trace: by the facts in the table of its block or, if these are
+//! not enough, by its spans.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -122,7 +122,8 @@ impl Trial {
         Trial(Judge::new(rules.clone(), age, 0, Vec::new()))
     }
 
-    /// The text of the rule that decides about a trace, if there is one, and what becomes of the trace.
+    /// The text of the rule that decides about a trace, if there is one, and what becomes of the
+    /// trace.
     pub fn judge(&self, trace: &Trace) -> (Option<String>, Fate) {
         let Verdict::Rule(rule) = self.0.decoded(trace).0 else { return (None, Fate::Stays) };
         let Some(rule) = rule.and_then(|at| self.0.rules.iter().nth(at)) else {

@@ -1,8 +1,8 @@
-//! Spans that arrive after the rest of their trace was removed go after it, whatever rules would say of them
-//! alone.
+//! Spans that arrive after the rest of their trace was removed go after it, whatever rules would
+//! say of them alone.
 //!
-//! Blocks name the traces that were removed from them. Only traces that began long before they arrived can be
-//! among these, so most jobs need not look.
+//! Blocks name the traces that were removed from them. Only traces that began long before they
+//! arrived can be among these, so most jobs need not look.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,8 +19,8 @@ use crate::pages::InputBlock;
 /// Blocks that are read at the same time.
 const READS_AT_ONCE: usize = 8;
 
-/// The most blocks in which a job looks for removed traces. Clocks that are wrong by years can make spans late
-/// for all of them.
+/// The most blocks in which a job looks for removed traces. Clocks that are wrong by years can make
+/// spans late for all of them.
 const BLOCKS_MAX: usize = 512;
 
 /// The late traces in the inputs of a job.

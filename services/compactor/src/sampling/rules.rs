@@ -1,4 +1,5 @@
-//! Which rules hold for a tenant: those that were set for it by API or, without any, those of the settings.
+//! Which rules hold for a tenant: those that were set for it by API or, without any, those of the
+//! settings.
 
 use clew_catalog::JobSpec;
 use clew_model::TenantId;
@@ -22,7 +23,8 @@ pub(crate) struct Terms {
 }
 
 impl Settings {
-    /// The rules of a tenant. Those that a later release has set and this one cannot read remove nothing.
+    /// The rules of a tenant. Those that a later release has set and this one cannot read remove
+    /// nothing.
     pub(crate) fn of(&self, spec: &JobSpec, tenant: &TenantId) -> Terms {
         let terms = spec.tenants.iter().find(|terms| terms.tenant == *tenant);
         let daily_bytes = terms.map_or(0, |terms| terms.daily_bytes);

@@ -147,7 +147,8 @@ async fn a_shard_that_hangs_is_given_up_after_the_append_timeout() {
     let answer = answering.await;
     assert_eq!(answer.status, StatusCode::SERVICE_UNAVAILABLE);
     assert_eq!(answer.header("retry-after"), Some("1"));
-    // Packing for other places may have begun when the request was given up, and ends a little later.
+    // Packing for other places may have begun when the request was given up, and ends a little
+    // later.
     let timeouts = "clew_distributor_append_failures_total{reason=\"timeout\"}";
     let state = || (cluster.metric("clew_distributor_inflight_bytes"), cluster.metric(timeouts));
     for _ in 0..10_000 {

@@ -9,8 +9,8 @@ use super::error::ApiError;
 /// Maximum size of a request. Less of it is stored, without comments and spaces.
 const BODY_BYTES_MAX: usize = 64 << 10;
 
-/// Parses the body as YAML or JSON with a single document. `what` begins the error for one that is too
-/// large, such as `the SLO is`.
+/// Parses the body as YAML or JSON with a single document. `what` begins the error for one that is
+/// too large, such as `the SLO is`.
 pub(crate) fn document_in(body: &[u8], what: &str) -> Result<Value, ApiError> {
     if body.len() > BODY_BYTES_MAX {
         let message = format!("{what} too long: at most {BODY_BYTES_MAX} bytes");

@@ -1,4 +1,5 @@
-//! `/api/sampling`: the rules by which traces of a tenant are removed with age, if they are set by API.
+//! `/api/sampling`: the rules by which traces of a tenant are removed with age, if they are set by
+//! API.
 
 use std::sync::Arc;
 

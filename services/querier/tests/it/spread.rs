@@ -1,4 +1,5 @@
-//! Blocks divided among queriers: the answers are those of a querier alone, whoever is slow or away.
+//! Blocks divided among queriers: the answers are those of a querier alone, whoever is slow or
+//! away.
 
 use std::convert::Infallible;
 use std::time::Duration;

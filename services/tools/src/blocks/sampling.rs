@@ -44,8 +44,8 @@ struct Report {
     /// For each age at which traces are removed.
     trials: Vec<(Duration, Trial, Count)>,
     all: Count,
-    /// By root service and operation and whether there are errors: all traces, and those that stay at
-    /// the highest age.
+    /// By root service and operation and whether there are errors: all traces, and those that stay
+    /// at the highest age.
     kinds: BTreeMap<(String, String, bool), (Count, Count)>,
     examples: [Vec<TraceId>; 2],
 }

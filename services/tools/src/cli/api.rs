@@ -80,8 +80,8 @@ pub(crate) struct Caller {
 /// What a server with access control wants to see.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct Login {
-    /// Token from `clew token new`, if the server has access control. Use the variable where others can
-    /// see your processes
+    /// Token from `clew token new`, if the server has access control. Use the variable where others
+    /// can see your processes
     #[arg(long, value_name = "TOKEN", env = TOKEN_VARIABLE, hide_env_values = true)]
     pub(crate) token: Option<Secret>,
     /// PEM file with a client certificate and its key, if the server requires one

@@ -141,8 +141,8 @@ impl Plan {
     }
 }
 
-/// Whether fields hold all that is indexed, apart from what raw ones say: keys are text, each stands
-/// where its kind does, and nothing is there twice of which only one counts.
+/// Whether fields hold all that is indexed, apart from what raw ones say: keys are text, each
+/// stands where its kind does, and nothing is there twice of which only one counts.
 fn is_plain(steps: &[Step], known: &Shapes) -> bool {
     let single = |step: &Step| match step.form {
         Form::Name => Some(0),
