@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use clew_block::{Parent, SpanTable, TableRows, write_block};
 use clew_model::trace::Trace;
+use clew_rollup::{Rollup, Wanted};
 use clew_traceql::plan::{Condition, Field, Intrinsic, Scope, Test};
 use clew_traceql::value::{Static, Status};
 
@@ -11,12 +12,13 @@ use crate::round_trip::{OPTIONS, meta, open};
 use crate::spans::{Any, Attributes, Batch, Span, traces_data};
 
 /// As the first writer of the format left it, with the ids of absent parents, with an index
-/// directory, and with a rollup, as it is written now.
-const GOLDEN: [&[u8]; 4] = [
+/// directory, with a rollup, and with plain sums in it, as it is written now.
+const GOLDEN: [&[u8]; 5] = [
     include_bytes!("../golden/v2.block"),
     include_bytes!("../golden/v2-absent-parents.block"),
     include_bytes!("../golden/v2-index-directory.block"),
     include_bytes!("../golden/v2-rollup.block"),
+    include_bytes!("../golden/v2-plain-sums.block"),
 ];
 
 fn text(text: &str) -> Any {
@@ -83,7 +85,7 @@ fn the_first_format_is_still_read() {
 #[test]
 fn the_ids_of_absent_parents_are_there_since_they_are_written() {
     type Known = Vec<(Option<Parent>, Option<[u8; 8]>)>;
-    let absent: [Known; 4] = GOLDEN.map(|golden| {
+    let absent: [Known; 5] = GOLDEN.map(|golden| {
         let opened = open(&Bytes::from_static(golden)).unwrap();
         let columns = opened.search.columns();
         let known = |row| (columns.parent(row), columns.absent_parent(row));
@@ -91,7 +93,20 @@ fn the_ids_of_absent_parents_are_there_since_they_are_written() {
     });
     let expected = |id: Option<[u8; 8]>| vec![(Some(Parent::Elsewhere), id)];
     let known = expected(Some([9; 8]));
-    assert_eq!(absent, [expected(None), known.clone(), known.clone(), known]);
+    assert_eq!(absent, [expected(None), known.clone(), known.clone(), known.clone(), known]);
+}
+
+#[test]
+fn both_encodings_of_sums_give_the_same_rollup() {
+    let [earlier, later] = [GOLDEN[3], GOLDEN[4]].map(|golden| {
+        let bytes = Bytes::from_static(golden);
+        let block = open(&bytes).unwrap().block;
+        let range = block.rollup_range().unwrap();
+        let [start, end] = [range.start, range.end].map(|at| usize::try_from(at).unwrap());
+        Rollup::decode(&block.rollup(&bytes.slice(start..end)).unwrap(), &Wanted::ALL).unwrap()
+    });
+    assert!(!earlier.is_empty());
+    assert_eq!(earlier, later);
 }
 
 fn is_read(golden: &'static [u8]) {

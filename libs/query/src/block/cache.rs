@@ -11,7 +11,7 @@ use clew_block::{Block, BlockSearch, IndexPart, OpenPart, Page, TraceTable};
 use futures::lock::Mutex as WaitingMutex;
 use parking_lot::{Mutex, RwLock};
 
-use self::store::Store;
+use self::store::{Store, Worth};
 use crate::QueryError;
 use crate::metrics::Told;
 
@@ -35,13 +35,15 @@ pub(super) enum Part {
 impl Part {
     /// What a byte of this part saves, compared with other parts: how much work it takes to read
     /// it again, and how many queries need it.
-    const fn worth(self) -> u64 {
-        match self {
+    const fn worth(self) -> Worth {
+        let factor = match self {
             Part::Index(IndexPart::Columns(_) | IndexPart::Numbers) => 1,
             Part::Page(_) | Part::Rollup | Part::Index(IndexPart::Postings(_)) => 8,
             Part::Search | Part::Traces | Part::Told(_) | Part::Index(_) => 64,
             Part::Block => 256,
-        }
+        };
+        // A query that decodes many pages must not evict the indexes that all searches need.
+        Worth { factor, is_expendable: matches!(self, Part::Page(_)) }
     }
 }
 

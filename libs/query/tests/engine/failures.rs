@@ -251,9 +251,9 @@ fn what_was_read_once_is_not_read_again() {
     });
 }
 
-/// Whether an index stays in a cache that is too small for the pages as well.
-async fn keeps_index_beside_pages() -> bool {
-    let cache = BlockCache::new(100 << 10);
+/// Searches, fetches all traces eight times, and searches again. Returns the number of reads of each
+/// fetch, and of the last search.
+async fn reads_of_pages_and_index(cache: &BlockCache) -> (Vec<u64>, u64) {
     let Setup { bucket, reader, engine } = setup_with(cache.clone());
     let block = put_block(&bucket, "block", &table(1..200, false)).await;
     let sources = dynamic(&[counted(reader.source(block))]);
@@ -266,15 +266,19 @@ async fn keeps_index_beside_pages() -> bool {
         let outcome = engine.fetch(&sources, &all).await.unwrap();
         reads.push(outcome.response.inspected.unwrap().reads);
     }
-    assert!(reads.iter().all(|reads| *reads > 0), "all pages fit: {reads:?}");
     let found = engine.search(&sources, &none).await.unwrap();
-    found.response.inspected.unwrap().reads == 0
+    (reads, found.response.inspected.unwrap().reads)
 }
 
 #[test]
 fn pages_do_not_drive_out_indexes() {
     run(async {
-        assert!(keeps_index_beside_pages().await);
+        let ample = BlockCache::new(1 << 30);
+        reads_of_pages_and_index(&ample).await;
+        let (pages, index) =
+            reads_of_pages_and_index(&BlockCache::new(ample.bytes() * 9 / 10)).await;
+        assert!(pages.iter().all(|reads| *reads > 0), "all pages fit: {pages:?}");
+        assert_eq!(index, 0);
     });
 }
 

@@ -20,9 +20,20 @@ const USES_MAX: u64 = 16;
 /// still there the next time. Otherwise, each entry would go just before it is needed.
 const FAVOURED: usize = 8;
 
+/// Expendable entries go first while they take more than one part in this many of the room.
+const EXPENDABLE_SHARE: u64 = 4;
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Worth {
+    /// An entry with twice the factor may be idle for twice as long. Not zero.
+    pub(super) factor: u64,
+    pub(super) is_expendable: bool,
+}
+
 pub(super) struct Store<K, V> {
     bytes_max: u64,
     bytes: u64,
+    expendable_bytes: u64,
     slots: Vec<Slot<K, V>>,
     places: HashMap<K, usize>,
     /// Time is measured in inserted bytes, so that simulations can be repeated.
@@ -35,7 +46,7 @@ struct Slot<K, V> {
     key: K,
     value: V,
     bytes: u64,
-    worth: u64,
+    worth: Worth,
     used_at: AtomicU64,
     uses: AtomicU64,
 }
@@ -43,7 +54,7 @@ struct Slot<K, V> {
 impl<K: Clone + Eq + Hash, V> Store<K, V> {
     pub(super) fn new(bytes_max: u64) -> Store<K, V> {
         let (slots, places) = (Vec::new(), HashMap::new());
-        Store { bytes_max, bytes: 0, slots, places, now: 0, sequence: 0 }
+        Store { bytes_max, bytes: 0, expendable_bytes: 0, slots, places, now: 0, sequence: 0 }
     }
 
     pub(super) const fn bytes(&self) -> u64 {
@@ -58,9 +69,9 @@ impl<K: Clone + Eq + Hash, V> Store<K, V> {
         Some(&slot.value)
     }
 
-    /// Adds an entry, unless its key is known or it would take more than half of the room. An entry
-    /// of twice the `worth` may be idle for twice as long. Returns what was evicted.
-    pub(super) fn insert(&mut self, key: K, value: V, bytes: u64, worth: u64) -> Vec<V> {
+    /// Adds an entry, unless its key is known or it would take more than half of the room.
+    /// Returns what was evicted.
+    pub(super) fn insert(&mut self, key: K, value: V, bytes: u64, worth: Worth) -> Vec<V> {
         let mut evicted = Vec::new();
         if bytes > self.bytes_max / 2 || self.places.contains_key(&key) {
             return evicted;
@@ -71,8 +82,9 @@ impl<K: Clone + Eq + Hash, V> Store<K, V> {
         let uses = if self.pick(FAVOURED) == 0 { USES_MAX } else { 1 };
         let (used_at, uses) = (AtomicU64::new(self.now), AtomicU64::new(uses));
         self.places.insert(key.clone(), self.slots.len());
-        self.slots.push(Slot { key, value, bytes, worth: worth.max(1), used_at, uses });
+        self.slots.push(Slot { key, value, bytes, worth, used_at, uses });
         self.bytes += bytes;
+        self.expendable_bytes += bytes * u64::from(worth.is_expendable);
         self.now += bytes;
         evicted
     }
@@ -80,9 +92,11 @@ impl<K: Clone + Eq + Hash, V> Store<K, V> {
     /// There must be an entry.
     fn evict(&mut self) -> V {
         let candidates = [self.slots.len(); CANDIDATES].map(|count| self.pick(count));
+        let are_too_many = self.expendable_bytes > self.bytes_max / EXPENDABLE_SHARE;
         let staleness = |at: &usize| {
             let Slot { worth, used_at, uses, .. } = &self.slots[*at];
-            (self.now - used_at.load(Relaxed)) / (worth * uses.load(Relaxed))
+            let idle = self.now - used_at.load(Relaxed);
+            (are_too_many && worth.is_expendable, idle / (worth.factor * uses.load(Relaxed)))
         };
         let at = candidates.into_iter().max_by_key(staleness).unwrap_or(0);
         let slot = self.slots.swap_remove(at);
@@ -91,6 +105,7 @@ impl<K: Clone + Eq + Hash, V> Store<K, V> {
             *moved = at;
         }
         self.bytes -= slot.bytes;
+        self.expendable_bytes -= slot.bytes * u64::from(slot.worth.is_expendable);
         slot.value
     }
 
@@ -115,10 +130,10 @@ mod tests {
     }
 
     /// Asks for each key, adds those that are missing, and returns the number of hits.
-    fn scan(store: &mut Store<u32, u32>, keys: Range<u32>, worth: u64) -> usize {
+    fn scan(store: &mut Store<u32, u32>, keys: Range<u32>, factor: u64) -> usize {
         let is_hit = |key: &u32| {
             let found = store.get(key).inspect(|value| assert_eq!(*value, key)).is_some();
-            store.insert(*key, *key, BYTES, worth);
+            store.insert(*key, *key, BYTES, Worth { factor, is_expendable: false });
             assert!(store.bytes() <= store.bytes_max);
             found
         };
@@ -152,7 +167,11 @@ mod tests {
     fn a_huge_entry_evicts_nothing() {
         let mut store = store();
         scan(&mut store, 0..1_000, 1);
-        assert!(store.insert(1_000, 0, 600 * BYTES, 64).is_empty());
+        assert!(
+            store
+                .insert(1_000, 0, 600 * BYTES, Worth { factor: 64, is_expendable: false })
+                .is_empty()
+        );
         assert_eq!(store.get(&1_000), None);
     }
 }
