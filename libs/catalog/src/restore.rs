@@ -109,7 +109,8 @@ fn begin(rebuilding: Rebuilding, listing: &Listing, at: UnixNanos) -> Result<Sta
         return Err(CommandError::Invalid { reason });
     };
     if count < seen {
-        let reason = format!("{count} shards are too few: the bucket has objects of shard {}", seen - 1);
+        let reason =
+            format!("{count} shards are too few: the bucket has objects of shard {}", seen - 1);
         return Err(CommandError::Invalid { reason });
     }
     let now = listing.found.iter().map(|found| found.object.data_at).max().unwrap_or(at);

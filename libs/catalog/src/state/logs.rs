@@ -120,7 +120,8 @@ impl State {
             return Ok(FlushOutcome::OutOfOrder { watermark });
         }
         if object.through.term < watermark.term {
-            let reason = format!("the term is lower than that of the watermark: {}", object.through);
+            let reason =
+                format!("the term is lower than that of the watermark: {}", object.through);
             return Err(CommandError::Invalid { reason });
         }
         Ok(FlushOutcome::Applied)
