@@ -153,7 +153,7 @@ impl ValueRows<'_> {
         self.for_each_batch(&mut |rows| rows.iter().copied().for_each(&mut visit));
     }
 
-    /// Calls `visit` with all of them, some at a time.
+    /// Calls `visit` with the rows, in batches.
     pub fn for_each_batch(&self, visit: &mut dyn FnMut(&[u32])) {
         match self {
             // `next_many` of roaring 0.12 overflows on a run that fills a whole container.

@@ -75,7 +75,7 @@ impl SpanTable {
         self.row_period(row).map(|period| (period.start, period.end))
     }
 
-    /// The same start alone; zero if there is no such row.
+    /// The start that [`SpanTable::row_start_end`] returns, or zero if the row does not exist.
     #[inline]
     pub(crate) fn row_start(&self, row: u32) -> u64 {
         match self.scanned.starts.get(row as usize) {

@@ -98,7 +98,7 @@ impl Told {
     }
 }
 
-/// Whether two places have the same span. Within one place, both sides of a call may have the same ID.
+/// Whether two places have the same span. Within one place, both sides of a call may share an ID.
 fn share_a_span(places: &mut [(TraceId, &[Short])], seen: &mut HashSet<u32>) -> bool {
     // The spans of the last place need not be remembered.
     places.sort_unstable_by_key(|(_, spans)| spans.len());
