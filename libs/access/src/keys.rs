@@ -24,11 +24,9 @@ struct Key {
 /// What is wrong with a set of keys.
 #[derive(Debug, thiserror::Error)]
 pub enum KeysError {
-    /// It is no JWKS.
-    #[error("no set of keys (JWKS): {0}")]
+    #[error("invalid set of keys (JWKS): {0}")]
     Json(serde_json::Error),
-    /// It has nothing of use.
-    #[error("no public key for signatures in it")]
+    #[error("it contains no public key for signatures")]
     Empty,
 }
 
