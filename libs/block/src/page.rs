@@ -98,6 +98,8 @@ fn put_directory(entries: &[PageEntry]) -> Vec<u8> {
 #[derive(Debug, Clone)]
 pub struct PageDirectory {
     entries: Vec<PageEntry>,
+    /// A copy that is quicker to search.
+    first_rows: Vec<u32>,
 }
 
 impl PageDirectory {
@@ -146,7 +148,10 @@ impl PageDirectory {
             (at, columns_at) = (end, columns_end);
         }
         reader.finish()?;
-        Ok(PageDirectory { entries })
+        Ok(PageDirectory {
+            first_rows: entries.iter().map(|entry| entry.first_row).collect(),
+            entries,
+        })
     }
 
     /// All pages in the order of their traces.
@@ -164,7 +169,7 @@ impl PageDirectory {
 
     /// The page that holds a row.
     pub fn page_of_row(&self, row: u32) -> Option<usize> {
-        self.entries.partition_point(|entry| entry.first_row <= row).checked_sub(1)
+        self.first_rows.partition_point(|first| *first <= row).checked_sub(1)
     }
 }
 

@@ -108,6 +108,14 @@ pub trait RowColumns {
     /// The names of the attributes that spans have.
     fn attribute_names(&self) -> Vec<Arc<str>>;
 
+    /// Whether any of the rows may have an attribute, as far as that is quick to tell.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`] when the index is damaged.
+    fn may_have(&self, _name: &str, _rows: &RowSet) -> Result<bool, BlockError> {
+        Ok(true)
+    }
+
     /// Visits every value that spans have under an attribute, each once; elements of an array one
     /// by one. Tells whether rows may have come with several values.
     ///
@@ -279,6 +287,11 @@ impl RowColumns for &BlockSearch {
 
     fn attribute_names(&self) -> Vec<Arc<str>> {
         names(*self)
+    }
+
+    fn may_have(&self, name: &str, rows: &RowSet) -> Result<bool, BlockError> {
+        let Some(key) = self.key(KeyScope::Span, name.as_bytes()) else { return Ok(false) };
+        Ok(self.key_rows(key.handle)?.intersection_len(rows) > 0)
     }
 
     fn each_value(&self, name: &str, visit: &mut EachValue<'_>) -> Result<bool, BlockError> {

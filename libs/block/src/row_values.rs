@@ -1,7 +1,7 @@
 //! The values that given rows have under a field, from an index: what a search shows of spans that
 //! it found without decoding them, and what metrics group and measure by.
 
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell};
 use std::ops::ControlFlow;
 
 use clew_traceql::plan::{Field, Intrinsic, Scope, Test};
@@ -162,12 +162,12 @@ fn not_a_value() -> BlockError {
     BlockError::corrupt("index", "a term is not a value")
 }
 
-/// Takes a value with all rows that have it; `None` for values that the index does not hold as a
-/// whole. Returns a number of rows: further values that have no more may come together, as `None`.
-pub type EachValue<'a> = dyn FnMut(Option<&Static>, ValueRows<'_>) -> u64 + 'a;
+/// Takes all rows that have a value. Most values are of no interest, so they are only decoded on
+/// demand. `None` stands for values that the index does not hold as a whole.
+pub type EachValue<'a> = dyn FnMut(&dyn Fn() -> Option<Static>, ValueRows<'_>) + 'a;
 
-/// Visits every value that spans have under an attribute, each element of an array by itself. Every
-/// value comes once. Whether rows may have come with several.
+/// Visits every value that spans have under an attribute once, and each element of an array on its
+/// own. Returns whether a row may have several values.
 pub(crate) fn every(
     source: &impl IndexSource,
     name: &str,
@@ -175,27 +175,19 @@ pub(crate) fn every(
 ) -> Result<bool, BlockError> {
     let Some(key) = source.key(KeyScope::Span, name.as_bytes()) else { return Ok(false) };
     let mut several = key.repeated;
-    let rare = source.rare_text_rows(key.handle)?;
-    if !rare.is_empty() {
-        visit(None, ValueRows::Set(&rare));
-    }
-    let (mut few, mut unnamed) = (0, Vec::new());
+    visit(&|| None, ValueRows::Set(&source.rare_text_rows(key.handle)?));
+    let is_damaged = Cell::new(false);
+    let whole = |code, bytes: &[u8]| match decode(code, bytes) {
+        Some(Decoded::Value(value)) => Some(value),
+        other => {
+            is_damaged.set(is_damaged.get() || other.is_none());
+            None
+        }
+    };
     source.visit_terms(key.handle, None, &mut |term| {
         several |= term.code & code::ARRAY != 0;
-        if source.count_rows(&term.place) <= few {
-            source.visit_rows(&term.place, &mut |rows| rows.for_each(|row| unnamed.push(row)))?;
-            return Ok(ControlFlow::Continue(()));
-        }
-        let value = match decode(term.code, term.value) {
-            Some(Decoded::Value(value)) => Some(value),
-            Some(Decoded::Long | Decoded::Incomparable) => None,
-            None => return Err(not_a_value()),
-        };
-        source.visit_rows(&term.place, &mut |rows| {
-            if !rows.is_empty() {
-                few = visit(value.as_ref(), rows);
-            }
-        })?;
+        source
+            .visit_rows(&term.place, &mut |rows| visit(&|| whole(term.code, term.value), rows))?;
         Ok(ControlFlow::Continue(()))
     })?;
     for type_code in [code::INT, code::FLOAT] {
@@ -207,15 +199,9 @@ pub(crate) fn every(
         let (values, rows): (Vec<u64>, Vec<u32>) = rare.into_iter().unzip();
         let mut rest = &*rows;
         for same in values.chunk_by(|a, b| a == b) {
-            let (of_value, behind) = rest.split_at(same.len());
-            rest = behind;
-            if of_value.len() as u64 <= few {
-                unnamed.extend_from_slice(of_value);
-            } else if let Some(Decoded::Value(value)) = decode(type_code, &same[0].to_be_bytes()) {
-                few = visit(Some(&value), ValueRows::List(of_value));
-            }
+            let rows = rest.split_off(..same.len()).unwrap_or_default();
+            visit(&|| whole(type_code, &same[0].to_be_bytes()), ValueRows::List(rows));
         }
     }
-    visit(None, ValueRows::List(&unnamed));
-    Ok(several)
+    if is_damaged.get() { Err(not_a_value()) } else { Ok(several) }
 }

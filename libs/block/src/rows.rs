@@ -78,6 +78,13 @@ impl RowSet {
         self.0.iter()
     }
 
+    /// The rows as an ascending list.
+    pub fn to_vec(&self) -> Vec<u32> {
+        let mut all = Vec::with_capacity(usize::try_from(self.len()).unwrap_or(0));
+        ValueRows::Set(self).for_each_batch(&mut |rows| all.extend_from_slice(rows));
+        all
+    }
+
     /// The rows within `range`, ascending.
     pub fn range(&self, range: Range<u32>) -> impl Iterator<Item = u32> + '_ {
         self.0.range(range)

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use clew_rollup::{Figures, Minute};
+use clew_rollup::Minute;
 
 use crate::failures::{self, failing};
 use crate::growth::float;
@@ -71,27 +71,27 @@ pub struct Changed {
 
 impl Changed {
     pub(crate) fn new(
+        table: &Table<'_>,
         about: About,
         quantile: f64,
         (from, to): (Minute, Minute),
         before: &Period,
         now: &Period,
     ) -> Changed {
-        let value = |figures: &Figures| match about {
-            About::Latency => {
-                figures.durations.quantile(quantile).map(|nanos| float(nanos) / NANOS_PER_MS)
+        let value = |period: &Period| match (about, period.all_requests()) {
+            (About::Latency, _) => {
+                let nanos = period.durations(&table.requests).quantile(quantile)?;
+                Some(float(nanos) / NANOS_PER_MS)
             }
-            About::Errors if figures.count == 0 => None,
-            About::Errors => Some(float(figures.errors) / float(figures.count)),
+            (About::Errors, all) => (all.count > 0).then(|| float(all.errors) / float(all.count)),
         };
-        let (before, now) = (before.all_requests(), now.all_requests());
         Changed {
             about,
             minutes: from..to,
             quantile,
-            before: value(&before),
-            now: value(&now),
-            requests: now.count,
+            before: value(before),
+            now: value(now),
+            requests: now.all_requests().count,
         }
     }
 }
@@ -162,7 +162,7 @@ pub(crate) fn failures_moved(before: &Period, now: &Period) -> f64 {
 
 /// The places where most of the new failures start, and the share of failures that they explain.
 pub(crate) fn failure_causes(
-    table: &Table,
+    table: &Table<'_>,
     before: &Period,
     now: &Period,
     needed: f64,

@@ -1,11 +1,10 @@
 //! Finds the service that got slower: first the places where requests spend more time than before,
 //! then the service with most of the evidence.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use clew_rollup::{Durations, Figures, Service};
+use clew_rollup::Service;
 
 use crate::growth::{Growth, Sample, float, growth};
+use crate::sums::Totals;
 use crate::table::{ANY, Period, Place, Table};
 use crate::votes::Subject;
 
@@ -56,88 +55,84 @@ pub(crate) struct Suspect {
     pub(crate) evidence: f64,
 }
 
-pub(crate) fn mean_ms(figures: &Figures) -> f64 {
-    float(figures.nanos) / float(figures.count.max(1)) / NANOS_PER_MS
+pub(crate) fn mean_ms(totals: &Totals) -> f64 {
+    float(totals.nanos) / float(totals.count.max(1)) / NANOS_PER_MS
 }
 
-/// Times at a place in one period.
-#[derive(Debug, Clone, Default)]
-struct Times {
-    figures: Figures,
-    /// Number of traces that they come from. A large trace can have hundreds of slow visits, which
-    /// count as one.
-    independent: u64,
+/// The times of both periods at a place.
+#[derive(Debug, Default)]
+struct Pair {
+    place: u32,
+    class: u32,
+    /// The classes that [`ANY`] stands for.
+    combined: Vec<u32>,
+    totals: [Totals; 2],
 }
 
-impl Times {
-    fn absorb(&mut self, other: &Times) {
-        self.figures.absorb(&other.figures);
-        self.independent += other.independent;
+impl Pair {
+    const fn has(&self, counts: (u64, u64)) -> bool {
+        self.totals[0].count >= counts.0 && self.totals[1].count >= counts.1
+    }
+
+    fn growth(&self, table: &Table<'_>, before: &Period, now: &Period) -> Growth {
+        let classes = self.combined.iter().chain([&self.class]);
+        let histograms = classes.flat_map(|class| table.times_of(self.place, *class));
+        let sample = |period: &Period, totals: Totals| {
+            Sample::of(&period.durations(histograms.clone()), totals.independent)
+        };
+        let samples = (sample(before, self.totals[0]), sample(now, self.totals[1]));
+        growth(&samples.0, &samples.1, !table.has_few_minutes)
     }
 }
 
-/// The times of both periods, by class and place. If a class has too few, all classes are combined:
-/// even rare requests, and operations with IDs in their names, provide evidence together.
-/// Individual durations are only known for places in question.
-fn pairs(
-    before: &Period,
-    now: &Period,
-    is_in_question: impl Fn(u32) -> bool,
-) -> BTreeMap<(u32, u32), (Times, Times)> {
-    let mut pairs = BTreeMap::new();
-    let mut rest: BTreeMap<(u32, u32), (Times, Times)> = BTreeMap::new();
-    let keys: BTreeSet<_> = before.spent.keys().chain(now.spent.keys()).copied().collect();
-    for (class, place) in keys {
-        let times = |period: &Period| {
-            let mut figures = period.spent.get(&(class, place)).cloned().unwrap_or_default();
-            if is_in_question(place) {
-                let parts: Vec<_> = period.histograms((class, place)).collect();
-                figures.durations = Durations::sum(&parts);
-            }
-            Times { independent: figures.count - figures.repeated.min(figures.count), figures }
-        };
-        let times = (times(before), times(now));
-        let counts = (times.0.figures.count, times.1.figures.count);
-        if counts.0 >= COUNT_MIN.0 && counts.1 >= COUNT_MIN.1 {
-            pairs.insert((class, place), times);
+/// The times by place and class. Classes with too few are combined: even rare requests, and
+/// operations with IDs in their names, provide evidence together.
+fn pairs(before: &Period, now: &Period) -> Vec<Pair> {
+    let (mut pairs, mut rest) = (Vec::new(), Vec::<Pair>::new());
+    for ((place, class), totals) in before.spent.beside(&now.spent) {
+        let pair = Pair { place, class, combined: Vec::new(), totals };
+        if pair.has(COUNT_MIN) {
+            pairs.push(pair);
+        } else if let Some(sum) = rest.last_mut().filter(|sum| sum.place == place) {
+            sum.combined.push(class);
+            sum.totals = [sum.totals[0].plus(totals[0]), sum.totals[1].plus(totals[1])];
         } else {
-            let sum = rest.entry((ANY, place)).or_default();
-            sum.0.absorb(&times.0);
-            sum.1.absorb(&times.1);
+            rest.push(Pair { class: ANY, combined: vec![class], ..pair });
         }
     }
-    rest.retain(|_, (before, now)| {
-        before.figures.count >= COUNT_MIN_OF_ALL.0 && now.figures.count >= COUNT_MIN_OF_ALL.1
-    });
-    pairs.extend(rest);
+    pairs.extend(rest.into_iter().filter(|sum| sum.has(COUNT_MIN_OF_ALL)));
     pairs
 }
 
 /// Compares every place that has enough data in both periods. There is no evidence at a place if
 /// the time in the service, or on the way to it, changed no more than by chance, unless
 /// `everywhere` is set.
-pub(crate) fn grown(table: &Table, before: &Period, now: &Period, everywhere: bool) -> Vec<Grown> {
+pub(crate) fn grown(
+    table: &Table<'_>,
+    before: &Period,
+    now: &Period,
+    everywhere: bool,
+) -> Vec<Grown> {
     let (all_before, all_now) = (before.all_requests(), now.all_requests());
     let requests = float(all_now.count.max(1));
     let risen = now.poll.risen_since(&before.poll);
-    let is_in_question = |place: u32| {
-        let (service, caller, _) = table.ends[place as usize];
+    let is_in_question = |&(service, caller, _): &(u32, Option<u32>, bool)| {
         everywhere
             || risen.contains(&Subject::Time(service, caller))
             || risen.contains(&Subject::Slowest(service, caller))
     };
-    let compare = |((class, place), (times_before, times_now)): ((u32, u32), (Times, Times))| {
-        let Growth { evidence, ms, deviations, weight } = if is_in_question(place) {
-            let sample = |times: &Times| Sample::of(&times.figures.durations, times.independent);
-            growth(&sample(&times_before), &sample(&times_now), !table.has_few_minutes)
-        } else {
-            Growth::default()
+    let in_question: Vec<bool> = table.ends.iter().map(is_in_question).collect();
+    let compare = |pair: Pair| {
+        let Pair { place, class, totals: [times_before, times_now], .. } = pair;
+        let Growth { evidence, ms, deviations, weight } = match in_question[place as usize] {
+            true => pair.growth(table, before, now),
+            false => Growth::default(),
         };
         let request_ms = mean_ms(before.requests.get(&class).unwrap_or(&all_before));
-        let each_request = float(times_now.figures.count) / requests;
+        let each_request = float(times_now.count) / requests;
         let matters =
             ms >= SHARE_MIN.0 * request_ms || ms * each_request >= SHARE_MIN.1 * request_ms;
-        let each = (mean_ms(&times_before.figures), mean_ms(&times_now.figures));
+        let each = (mean_ms(&times_before), mean_ms(&times_now));
         Grown {
             place,
             evidence: if matters { evidence } else { 0.0 },
@@ -146,7 +141,7 @@ pub(crate) fn grown(table: &Table, before: &Period, now: &Period, everywhere: bo
             moved: (deviations, weight),
         }
     };
-    pairs(before, now, is_in_question).into_iter().map(compare).collect()
+    pairs(before, now).into_iter().map(compare).collect()
 }
 
 /// The evidence against a service.
@@ -185,22 +180,23 @@ impl Together {
 /// ends of a slow call. The share of these places that got slower tells the two ends apart, and a
 /// service that is slow in general from one with a single slow operation.
 pub(crate) fn suspects<'a>(
-    table: &'a Table,
+    table: &'a Table<'_>,
     grown: impl IntoIterator<Item = &'a Grown>,
 ) -> Vec<Suspect> {
-    let mut cases: BTreeMap<&Service, Case> = BTreeMap::new();
+    let mut cases: Vec<(&Service, Case)> =
+        table.services.iter().map(|service| (service, Case::default())).collect();
     let mut clear = Vec::new();
     for grown in grown {
         let place = &table.places[grown.place as usize];
         if grown.is_clear() {
             clear.push((place, grown.ms_per_request));
         }
-        let Place { service, caller, .. } = place;
-        let caller = caller.as_ref().filter(|caller| *caller != service);
+        let (service, caller, _) = table.ends[grown.place as usize];
+        let caller = caller.filter(|caller| *caller != service);
         for (service, is_called) in
             std::iter::once((service, true)).chain(caller.map(|caller| (caller, false)))
         {
-            let case = cases.entry(service).or_default();
+            let (_, case) = &mut cases[service as usize];
             let side = if is_called { &mut case.called } else { &mut case.calling };
             side.add(grown.moved);
             case.squares += grown.evidence * grown.evidence;
@@ -208,6 +204,7 @@ pub(crate) fn suspects<'a>(
             case.clear += if grown.is_clear() { 1.0 } else { 0.0 };
         }
     }
+    cases.retain(|(_, case)| case.places > 0.0);
     let evidence = |case: &Case| (case.squares * case.clear / case.places).sqrt();
     // The more services there are, the more likely one of them looks slow by chance.
     let needed = (2.0
@@ -222,7 +219,8 @@ pub(crate) fn suspects<'a>(
         .map(|(service, case)| Suspect { service: (*service).clone(), evidence: evidence(case) })
         .filter(|suspect| suspect.evidence > 0.0)
         .collect();
-    suspects.sort_by(|a, b| b.evidence.total_cmp(&a.evidence));
+    suspects
+        .sort_by(|a, b| b.evidence.total_cmp(&a.evidence).then_with(|| a.service.cmp(&b.service)));
     if let Some(better) = explains_more(&clear, &suspects) {
         suspects[..=better].rotate_right(1);
         // All evidence against the other suspect also speaks against this one.

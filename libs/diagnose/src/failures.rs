@@ -1,11 +1,8 @@
 //! Finds where failures start: visits that failed although none of their calls did, and calls that
 //! failed although the called service did not.
 
-use std::collections::BTreeMap;
-
-use clew_rollup::Figures;
-
 use crate::growth::{deviations, evidence_of, float};
+use crate::sums::Totals;
 use crate::table::Period;
 use crate::votes::Subject;
 
@@ -27,8 +24,8 @@ pub(crate) struct Failing {
 }
 
 /// The evidence for a higher failure rate, and both rates.
-pub(crate) fn compare(before: &Figures, now: &Figures) -> (f64, (f64, f64)) {
-    let rate = |figures: &Figures| float(figures.errors) / float(figures.count.max(1));
+pub(crate) fn compare(before: &Totals, now: &Totals) -> (f64, (f64, f64)) {
+    let rate = |totals: &Totals| float(totals.errors) / float(totals.count.max(1));
     let rates = (rate(before), rate(now));
     if now.errors < COUNT_MIN || before.count == 0 || rates.1 - rates.0 < NOTICEABLE {
         return (0.0, rates);
@@ -41,13 +38,14 @@ pub(crate) fn compare(before: &Figures, now: &Figures) -> (f64, (f64, f64)) {
 /// Places with a higher failure rate than before, those with most failures first.
 pub(crate) fn failing(before: &Period, now: &Period) -> Vec<Failing> {
     let requests = float(now.all_requests().count.max(1));
-    let (of_before, of_now) = (by_place(before), by_place(now));
+    let (of_before, of_now) = (before.by_place(), now.by_place());
     let risen = now.poll.risen_since(&before.poll);
     let mut found: Vec<Failing> = of_now
+        .entries()
         .iter()
         .map(|(place, now)| {
             // If it was never called before, it did not fail either.
-            let never = Figures { count: now.count, ..Figures::default() };
+            let never = Totals { count: now.count, ..Totals::default() };
             let known = of_before.get(place).unwrap_or(&never);
             let (evidence, rates) = compare(known, now);
             let per_request = (rates.1 - rates.0) * float(now.count) / requests;
@@ -59,14 +57,4 @@ pub(crate) fn failing(before: &Period, now: &Period) -> Vec<Failing> {
         .collect();
     found.sort_by(|a, b| b.per_request.total_cmp(&a.per_request));
     found
-}
-
-fn by_place(period: &Period) -> BTreeMap<u32, Figures> {
-    let mut places: BTreeMap<u32, Figures> = BTreeMap::new();
-    for ((_, place), figures) in &period.spent {
-        let sum = places.entry(*place).or_default();
-        sum.count += figures.count;
-        sum.errors += figures.errors;
-    }
-    places
 }

@@ -21,12 +21,12 @@ const OWN_SHARE_MIN: f64 = 0.2;
 const TIMES_MAX: u64 = 100_000;
 
 /// The evidence that requests became slower for a reason.
-pub(crate) fn evidence(table: &Table, before: &Period, now: &Period) -> f64 {
-    if before.minutes == 0 || now.minutes == 0 {
+pub(crate) fn evidence(table: &Table<'_>, before: &Period, now: &Period) -> f64 {
+    if before.minutes.is_empty() || now.minutes.is_empty() {
         return 0.0;
     }
-    let times = now.spent.values().chain(before.spent.values()).map(|figures| figures.count);
-    let everywhere = table.has_few_minutes && times.fold(0, u64::saturating_add) <= TIMES_MAX;
+    let times = now.spent.total().plus(before.spent.total()).count;
+    let everywhere = table.has_few_minutes && times <= TIMES_MAX;
     let grown = grown(table, before, now, everywhere);
     let slow = suspects(table, &grown).first().map_or(0.0, |suspect| suspect.evidence);
     more(table, before, now).first().map_or(slow, |more| slow.max(more.evidence))
@@ -35,12 +35,12 @@ pub(crate) fn evidence(table: &Table, before: &Period, now: &Period) -> f64 {
 /// The causes with the strongest evidence, if it is strong enough, and the share of the added time
 /// that they explain.
 pub(crate) fn causes(
-    table: &Table,
+    table: &Table<'_>,
     before: &Period,
     now: &Period,
     needed: f64,
 ) -> (Vec<Cause>, f64) {
-    if before.minutes == 0 || now.minutes == 0 {
+    if before.minutes.is_empty() || now.minutes.is_empty() {
         return (Vec::new(), 0.0);
     }
     let grown = grown(table, before, now, table.has_few_minutes);
@@ -71,7 +71,7 @@ pub(crate) fn causes(
 
 /// The services to name. The other end of a slow call is not a separate cause, unless there is as
 /// much evidence against it.
-fn slow_services(table: &Table, grown: &[Grown], needed: f64) -> Vec<Suspect> {
+fn slow_services(table: &Table<'_>, grown: &[Grown], needed: f64) -> Vec<Suspect> {
     let all = suspects(table, grown);
     let Some(first) = all.first().filter(|first| first.evidence >= needed) else {
         return Vec::new();
@@ -114,7 +114,7 @@ impl<'a> Spent<'a> {
 }
 
 /// Describes how a service is slow.
-fn slow_service(table: &Table, grown: &[Grown], suspect: &Suspect) -> Cause {
+fn slow_service(table: &Table<'_>, grown: &[Grown], suspect: &Suspect) -> Cause {
     let Suspect { service, evidence } = suspect;
     let place = |grown: &Grown| &table.places[grown.place as usize];
     let own = Spent::at(grown.iter().filter(|grown| {
@@ -159,7 +159,7 @@ fn slow_service(table: &Table, grown: &[Grown], suspect: &Suspect) -> Cause {
 }
 
 /// Describes an increase in the number of calls or requests.
-fn more_to_do(table: &Table, more: &More) -> Cause {
+fn more_to_do(table: &Table<'_>, more: &More) -> Cause {
     let (kind, service, operation, caller, unit) = match more.what {
         What::Calls(place) => {
             let place = &table.places[place as usize];

@@ -18,6 +18,7 @@ mod failures;
 mod growth;
 mod latency;
 mod period;
+mod sums;
 mod table;
 mod volume;
 mod votes;
@@ -27,7 +28,7 @@ pub use self::answer::{About, Cause, Changed, Diagnosis, Found, Kind, Only, Unit
 
 use std::ops::Range;
 
-use clew_rollup::{Minute, Rollup};
+use clew_rollup::{Families, Family, Minute, Rollup, Wanted};
 
 use crate::period::{Search, Split};
 use crate::table::{Period, Table};
@@ -63,13 +64,21 @@ pub struct Question {
     pub service: Option<String>,
 }
 
+/// What a diagnosis needs of the rollups of some minutes. The durations of calls only matter if the
+/// question is about one service.
+pub fn wanted(minutes: Range<Minute>, has_service: bool) -> Wanted {
+    let families = Families::ALL.without(Family::Operations);
+    let histograms = if has_service { families } else { families.without(Family::Calls) };
+    Wanted { minutes, step: 1, families, histograms }
+}
+
 /// Diagnoses a fault from the rollup of its window and of the minutes before it.
 pub fn diagnose(rollup: &Rollup, question: &Question) -> Diagnosis {
     let mut table = Table::new(rollup, question.service.as_deref());
     let baseline = question.baseline.clone().unwrap_or(0..question.window.start);
     let has_enough = |range: &Range<Minute>, requests: u64| {
-        let classes = table.of(range).iter().flat_map(|(_, period)| period.requests.values());
-        classes.map(|figures| figures.count).sum::<u64>() >= requests
+        table.of(range).iter().map(|(_, period)| period.all_requests().count).sum::<u64>()
+            >= requests
     };
     table.has_few_minutes = table.of(&baseline).len() < MINUTES_ENOUGH
         && has_enough(&baseline, REQUESTS_MIN.0)
@@ -93,7 +102,7 @@ pub fn diagnose(rollup: &Rollup, question: &Question) -> Diagnosis {
             About::Latency => latency::causes(&table, &before, &now, needed),
             About::Errors => answer::failure_causes(&table, &before, &now, needed),
         };
-        let changed = Changed::new(about, question.quantile, range, &before, &now);
+        let changed = Changed::new(&table, about, question.quantile, range, &before, &now);
         (Diagnosis { changed, causes, explained }, evidence)
     };
     if let Some(about) = question.about {

@@ -114,7 +114,7 @@ impl<'a> Search<'a> {
         let (asked, mut found, mut before) = (best.split.evidence, 0, best.split.before.clone());
         for at in 1..self.sums.len() {
             before.absorb(&self.sums[at - 1]);
-            if self.rests[at].minutes > 1 && best.try_out(asked, &before, &self.rests[at]) {
+            if self.rests[at].minutes.len() > 1 && best.try_out(asked, &before, &self.rests[at]) {
                 found = at;
                 best.split.range.0 = self.parts[at][0].0;
             }
@@ -128,7 +128,7 @@ impl<'a> Search<'a> {
         let (asked, before) = (best.split.evidence, best.split.before.clone());
         for at in from + 1..self.parts.len() {
             now.absorb(&self.sums[at - 1]);
-            if now.minutes > 1 && best.try_out(asked, &before, &now) {
+            if now.minutes.len() > 1 && best.try_out(asked, &before, &now) {
                 found = at;
                 best.split.range.1 = self.parts[at][0].0;
             }

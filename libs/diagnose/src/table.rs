@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use clew_rollup::{Class, Durations, Figures, Minute, Rollup, Series, Service, Side, without_ids};
-use rustc_hash::FxHashMap;
+use clew_rollup::{
+    Class, Durations, Figures, Minute, Numbers, Rollup, Series, Service, Side, without_ids,
+};
 
+use crate::sums::{Sums, Totals};
 use crate::votes::{Poll, vote};
 
 /// Stands for all classes of requests.
@@ -32,53 +34,48 @@ impl Place {
     }
 }
 
-type Histograms = FxHashMap<(u32, u32), Durations>;
-
 /// The figures of some minutes.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Period {
-    /// Number of minutes with data.
-    pub(crate) minutes: u32,
+    /// The minutes with data, in ascending order.
+    pub(crate) minutes: Vec<Minute>,
     /// Requests by class. If the question is about one service, these are the calls of that
     /// service.
-    pub(crate) requests: BTreeMap<u32, Figures>,
-    /// By class and place, without histograms.
-    pub(crate) spent: BTreeMap<(u32, u32), Figures>,
-    /// Their histograms, for each minute. Only those of suspicious places are ever added up.
-    histograms: Vec<Arc<Histograms>>,
-    /// Whole calls, by client and server, without histograms.
-    pub(crate) calls: BTreeMap<(u32, u32), Figures>,
+    pub(crate) requests: Sums<u32>,
+    /// By place and class.
+    pub(crate) spent: Sums<(u32, u32)>,
+    /// Whole calls, by client and server.
+    pub(crate) calls: Sums<(u32, u32)>,
     /// Distinguishes changes from chance.
     pub(crate) poll: Poll,
 }
 
 impl Period {
     pub(crate) fn absorb(&mut self, other: &Period) {
-        self.minutes += other.minutes;
-        let add = |to: &mut Figures, from: &Figures| to.absorb(from);
-        for (class, figures) in &other.requests {
-            add(self.requests.entry(*class).or_default(), figures);
-        }
-        // Most places are known, and both maps have the same order.
-        let (mut known, mut new) = (self.spent.iter_mut().peekable(), Vec::new());
-        for (at, figures) in &other.spent {
-            while known.next_if(|(known, _)| *known < at).is_some() {}
-            match known.next_if(|(known, _)| *known == at) {
-                Some((_, sum)) => sum.absorb_totals(figures),
-                None => new.push((*at, figures.clone())),
-            }
-        }
-        self.spent.extend(new);
-        for (between, figures) in &other.calls {
-            add(self.calls.entry(*between).or_default(), figures);
-        }
-        self.histograms.extend_from_slice(&other.histograms);
+        self.minutes.extend(&other.minutes);
+        self.minutes.sort_unstable();
+        self.requests.absorb(&other.requests);
+        self.spent.absorb(&other.spent);
+        self.calls.absorb(&other.calls);
         self.poll.absorb(&other.poll);
     }
 
-    /// The histograms of a class and place, for the minutes that have one.
-    pub(crate) fn histograms(&self, at: (u32, u32)) -> impl Iterator<Item = &Durations> {
-        self.histograms.iter().filter_map(move |minute| minute.get(&at))
+    /// The sum of those histograms that belong to this period.
+    pub(crate) fn durations<'a>(
+        &self,
+        histograms: impl IntoIterator<Item = &'a Histogram<'a>>,
+    ) -> Durations {
+        let own =
+            histograms.into_iter().filter(|of| self.minutes.binary_search(&of.minute).is_ok());
+        let own: Vec<&Durations> = own.map(|of| of.durations).collect();
+        Durations::sum(own.iter().copied())
+    }
+
+    /// What was spent at each place, by all classes.
+    pub(crate) fn by_place(&self) -> Sums<u32> {
+        Sums::new(
+            self.spent.entries().iter().map(|((place, _), totals)| (*place, *totals)).collect(),
+        )
     }
 
     pub(crate) fn sum<'a>(periods: impl IntoIterator<Item = &'a Period>) -> Period {
@@ -87,11 +84,17 @@ impl Period {
         sum
     }
 
-    pub(crate) fn all_requests(&self) -> Figures {
-        let mut all = Figures::default();
-        self.requests.values().for_each(|figures| all.absorb(figures));
-        all
+    pub(crate) fn all_requests(&self) -> Totals {
+        self.requests.total()
     }
+}
+
+/// The durations of a class of requests in a minute. Few of them are ever added up.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Histogram<'a> {
+    pub(crate) class: u32,
+    pub(crate) minute: Minute,
+    pub(crate) durations: &'a Durations,
 }
 
 /// Where the figures of a series are added.
@@ -102,65 +105,86 @@ enum Slot {
     Call(u32, u32),
 }
 
-#[derive(Debug)]
-pub(crate) struct Table {
+#[derive(Debug, Default)]
+pub(crate) struct Table<'a> {
     pub(crate) classes: Vec<Class>,
     pub(crate) places: Vec<Place>,
     pub(crate) services: Vec<Service>,
     /// For each place, the numbers of the service and the caller, and whether it is a visit.
     pub(crate) ends: Vec<(u32, Option<u32>, bool)>,
     pub(crate) minutes: Vec<(Minute, Period)>,
+    /// The durations of requests.
+    pub(crate) requests: Vec<Histogram<'a>>,
+    /// For each place, the times that were spent there, ordered by class.
+    pub(crate) times: Vec<Vec<Histogram<'a>>>,
     /// Whether there are too few minutes to know [how much they usually differ](crate::votes). In
     /// that case, individual times have to distinguish a change from chance.
     pub(crate) has_few_minutes: bool,
 }
 
-impl Table {
+impl<'a> Table<'a> {
     /// The table of all requests, or only of what the calls of one service lead to.
-    pub(crate) fn new(rollup: &Rollup, service: Option<&str>) -> Table {
+    pub(crate) fn new(rollup: &'a Rollup, service: Option<&str>) -> Table<'a> {
         let all = rollup.series();
         // Numbered by name, so that results are reproducible.
         let mut sorted: Vec<usize> = (0..all.len()).collect();
         sorted.sort_unstable_by_key(|at| &all[*at]);
         let mut names = Names::default();
         let within = service.map(|service| reached_from(all, service));
-        let mut slots = vec![Vec::new(); all.len()];
+        let mut slots = vec![None; all.len()];
         for at in sorted {
-            slots[at] = names.slots(&all[at], service, within.as_ref());
-        }
-        let mut minutes = Vec::new();
-        for (minute, cells) in rollup.indexed() {
-            let mut period = Period { minutes: 1, ..Period::default() };
-            let mut histograms = Histograms::default();
-            for (at, figures) in cells {
-                for slot in &slots[at] {
-                    match *slot {
-                        Slot::Request(class) => {
-                            period.requests.entry(class).or_default().absorb(figures)
-                        }
-                        Slot::Spent(class, place) => {
-                            period.spent.entry((class, place)).or_default().absorb_totals(figures);
-                            histograms
-                                .entry((class, place))
-                                .or_default()
-                                .absorb(&figures.durations);
-                        }
-                        Slot::Call(from, to) => {
-                            period.calls.entry((from, to)).or_default().absorb_totals(figures)
-                        }
-                    }
-                }
-            }
-            period.histograms.push(Arc::new(histograms));
-            if !period.requests.is_empty() || !period.spent.is_empty() {
-                minutes.push((minute, period));
-            }
+            slots[at] = names.slot(&all[at], service, within.as_ref());
         }
         let ends = names.ends();
-        vote(&ends, &mut minutes);
-        let Names { classes, places, services } = names;
-        let (classes, places, services) = (classes.things, places.things, services.things);
-        Table { classes, places, services, ends, minutes, has_few_minutes: false }
+        let mut table = Table {
+            times: vec![Vec::new(); ends.len()],
+            ends,
+            classes: names.classes.into_all(),
+            places: names.places.into_all(),
+            services: names.services.into_all(),
+            ..Table::default()
+        };
+        for (minute, cells) in rollup.indexed() {
+            let cells = cells.filter_map(|(at, of)| slots[at].map(|slot| (slot, of)));
+            table.add_minute(minute, cells);
+        }
+        table
+            .times
+            .iter_mut()
+            .for_each(|times| times.sort_unstable_by_key(|of| (of.class, of.minute)));
+        vote(&mut table);
+        table
+    }
+
+    fn add_minute(&mut self, minute: Minute, cells: impl Iterator<Item = (Slot, &'a Figures)>) {
+        let (mut requests, mut spent, mut calls) = (Vec::new(), Vec::new(), Vec::new());
+        for (slot, figures) in cells {
+            let (totals, durations) = (Totals::of(figures), &figures.durations);
+            match slot {
+                Slot::Request(class) => {
+                    requests.push((class, totals));
+                    self.requests.push(Histogram { class, minute, durations });
+                }
+                Slot::Spent(class, place) => {
+                    spent.push(((place, class), totals));
+                    self.times[place as usize].push(Histogram { class, minute, durations });
+                }
+                Slot::Call(from, to) => calls.push(((from, to), totals)),
+            }
+        }
+        if !requests.is_empty() || !spent.is_empty() {
+            let (requests, spent, calls) =
+                (Sums::new(requests), Sums::new(spent), Sums::new(calls));
+            let (minutes, poll) = (vec![minute], Poll::default());
+            self.minutes.push((minute, Period { minutes, requests, spent, calls, poll }));
+        }
+    }
+
+    /// The histograms of one class at a place.
+    pub(crate) fn times_of(&self, place: u32, class: u32) -> &[Histogram<'a>] {
+        let all = &self.times[place as usize];
+        &all[all.partition_point(|of| of.class < class)
+            ..all.partition_point(|of| of.class <= class)]
     }
 
     /// The minutes of a range that have data.
@@ -181,29 +205,6 @@ impl Table {
     }
 }
 
-/// Numbers distinct things.
-#[derive(Debug)]
-struct Numbers<T> {
-    things: Vec<T>,
-    known: FxHashMap<T, u32>,
-}
-
-impl<T> Default for Numbers<T> {
-    fn default() -> Numbers<T> {
-        Numbers { things: Vec::new(), known: FxHashMap::default() }
-    }
-}
-
-impl<T: Clone + Eq + std::hash::Hash> Numbers<T> {
-    fn of(&mut self, thing: T) -> u32 {
-        let next = u32::try_from(self.things.len()).unwrap_or(ANY);
-        *self.known.entry(thing).or_insert_with_key(|thing| {
-            self.things.push(thing.clone());
-            next
-        })
-    }
-}
-
 #[derive(Debug, Default)]
 struct Names {
     classes: Numbers<Class>,
@@ -214,56 +215,50 @@ struct Names {
 impl Names {
     fn ends(&mut self) -> Vec<(u32, Option<u32>, bool)> {
         let services = &mut self.services;
-        let places = self.places.things.iter();
+        let places = self.places.all().iter();
         places
             .map(|Place { service, caller, is_visit, .. }| {
-                let caller = caller.as_ref().map(|caller| services.of(caller.clone()));
-                (services.of(service.clone()), caller, *is_visit)
+                let caller = caller.as_ref().map(|caller| services.number(caller.clone()));
+                (services.number(service.clone()), caller, *is_visit)
             })
             .collect()
     }
 
-    fn slots(
+    fn slot(
         &mut self,
         series: &Series,
         service: Option<&str>,
         within: Option<&BTreeSet<&Service>>,
-    ) -> Vec<Slot> {
+    ) -> Option<Slot> {
         let is_within = |of: &Service| within.is_none_or(|within| within.contains(of));
         match series {
             Series::Request(class) => match service {
-                None => vec![Slot::Request(self.class(class))],
-                Some(service) if *class.service == *service => vec![Slot::Request(ANY)],
-                Some(_) => Vec::new(),
+                None => Some(Slot::Request(self.class(class))),
+                Some(service) if *class.service == *service => Some(Slot::Request(ANY)),
+                Some(_) => None,
             },
-            Series::Call { client, server, side, .. } => {
-                let mut slots = Vec::new();
-                if *side == Side::Server && service.is_some_and(|service| *server.name == *service)
-                {
-                    slots.push(Slot::Request(ANY));
-                }
-                if *side == Side::Client && is_within(client) {
-                    let between =
-                        (self.services.of(client.clone()), self.services.of(server.clone()));
-                    slots.push(Slot::Call(between.0, between.1));
-                }
-                slots
+            Series::Call { server, side: Side::Server, .. } if service == Some(&*server.name) => {
+                Some(Slot::Request(ANY))
+            }
+            Series::Call { client, server, side: Side::Client, .. } if is_within(client) => {
+                let [from, to] = [client, server].map(|end| self.services.number(end.clone()));
+                Some(Slot::Call(from, to))
             }
             Series::Own { class, service, operation } if is_within(service) => {
-                vec![self.spent(class, service, None, operation, true)]
+                Some(self.spent(class, service, None, operation, true))
             }
             // If nothing is known about the server, only the caller can be blamed.
             Series::Gap { class, client, server, operation }
                 if server.name.is_empty() && is_within(client) =>
             {
-                vec![self.spent(class, client, None, operation, false)]
+                Some(self.spent(class, client, None, operation, false))
             }
             Series::Gap { class, client, server, operation }
                 if is_within(server) && (is_within(client) || service == Some(&*server.name)) =>
             {
-                vec![self.spent(class, server, Some(client), operation, false)]
+                Some(self.spent(class, server, Some(client), operation, false))
             }
-            _ => Vec::new(),
+            _ => None,
         }
     }
 
@@ -275,7 +270,7 @@ impl Names {
         operation: &str,
         is_visit: bool,
     ) -> Slot {
-        self.services.of(service.clone());
+        self.services.number(service.clone());
         let place = Place {
             service: service.clone(),
             caller: caller.cloned(),
@@ -283,12 +278,12 @@ impl Names {
             is_visit,
         };
         let class = self.class(class);
-        Slot::Spent(class, self.places.of(place))
+        Slot::Spent(class, self.places.number(place))
     }
 
     fn class(&mut self, class: &Class) -> u32 {
         let operation = without_ids(&class.operation).into();
-        self.classes.of(Class { service: Arc::clone(&class.service), operation })
+        self.classes.number(Class { service: Arc::clone(&class.service), operation })
     }
 }
 

@@ -1,7 +1,7 @@
 //! Finds out if requests got slower although nothing takes longer: because services are called more
 //! often, or because more of the requests are of an expensive kind.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use clew_rollup::Service;
 
@@ -40,7 +40,7 @@ pub(crate) struct More {
 }
 
 /// Whatever there is more of, with the strongest evidence first.
-pub(crate) fn more(table: &Table, before: &Period, now: &Period) -> Vec<More> {
+pub(crate) fn more(table: &Table<'_>, before: &Period, now: &Period) -> Vec<More> {
     let request_ms = mean_ms(&before.all_requests());
     let risen = now.poll.risen_since(&before.poll);
     let has_more_calls = risen.iter().any(|subject| matches!(subject, Subject::Calls(..)));
@@ -63,12 +63,12 @@ pub(crate) fn more(table: &Table, before: &Period, now: &Period) -> Vec<More> {
 }
 
 /// Number of visits by class and service.
-fn visits<'a>(table: &'a Table, period: &Period) -> BTreeMap<(u32, &'a Service), u64> {
+fn visits<'a>(table: &'a Table<'_>, period: &Period) -> BTreeMap<(u32, &'a Service), u64> {
     let mut visits = BTreeMap::new();
-    for ((class, place), figures) in &period.spent {
+    for ((place, class), totals) in period.spent.entries() {
         let place = &table.places[*place as usize];
         if place.is_visit {
-            *visits.entry((*class, &place.service)).or_default() += figures.count;
+            *visits.entry((*class, &place.service)).or_default() += totals.count;
         }
     }
     visits
@@ -87,7 +87,7 @@ struct Calls {
 
 /// Compares calls within the same class of requests, so that a change in the mix of requests does
 /// not count as more calls.
-fn more_calls(table: &Table, before: &Period, now: &Period) -> Vec<More> {
+fn more_calls(table: &Table<'_>, before: &Period, now: &Period) -> Vec<More> {
     let requests = float(now.all_requests().count.max(1));
     let visits = (visits(table, before), visits(table, now));
     let mut callers: BTreeMap<&Service, (f64, f64)> = BTreeMap::new();
@@ -98,10 +98,8 @@ fn more_calls(table: &Table, before: &Period, now: &Period) -> Vec<More> {
             sum.1 += float(visits.1.get(&(*class, *caller)).copied().unwrap_or(0));
         }
     }
-    let places: BTreeSet<&(u32, u32)> = before.spent.keys().chain(now.spent.keys()).collect();
     let mut pairs: BTreeMap<(&Service, &Service), Calls> = BTreeMap::new();
-    for at in places {
-        let (class, number) = *at;
+    for ((number, class), totals) in before.spent.beside(&now.spent) {
         let place = &table.places[number as usize];
         let Some(caller) = &place.caller else { continue };
         let visits_before = visits.0.get(&(class, caller)).copied().unwrap_or(0);
@@ -109,12 +107,12 @@ fn more_calls(table: &Table, before: &Period, now: &Period) -> Vec<More> {
         if visits_before < COUNT_MIN {
             continue;
         }
-        let count = |period: &Period| float(period.spent.get(at).map_or(0, |calls| calls.count));
-        let expected = count(before) * float(visits_now) / float(visits_before);
-        let more = count(now) - expected;
+        let [calls_before, calls_now] = totals.map(|calls| float(calls.count));
+        let expected = calls_before * float(visits_now) / float(visits_before);
+        let more = calls_now - expected;
         let calls = pairs.entry((caller, &place.service)).or_default();
-        calls.before += count(before);
-        calls.now += count(now);
+        calls.before += calls_before;
+        calls.now += calls_now;
         calls.expected += expected;
         if calls.most.is_none_or(|(_, most)| more > most) {
             calls.most = Some((number, more));
@@ -144,7 +142,7 @@ fn more_calls(table: &Table, before: &Period, now: &Period) -> Vec<More> {
 }
 
 /// Duration of a call between two services, from a period that has any.
-fn call_ms(table: &Table, before: &Period, now: &Period, between: (&Service, &Service)) -> f64 {
+fn call_ms(table: &Table<'_>, before: &Period, now: &Period, between: (&Service, &Service)) -> f64 {
     let numbers = table.number_of(between.0).zip(table.number_of(between.1));
     let find = |period: &Period| period.calls.get(&numbers?).map(mean_ms);
     find(before).or_else(|| find(now)).unwrap_or(0.0)
@@ -158,7 +156,7 @@ fn more_of_a_class(before: &Period, now: &Period) -> Vec<More> {
     let (total_before, total_now) = (float(all_before.count), float(all_now.count));
     let usual_ms = mean_ms(&all_before);
     let mut found = Vec::new();
-    for (class, of_now) in &now.requests {
+    for (class, of_now) in now.requests.entries() {
         let of_before = before.requests.get(class);
         let shares = (
             of_before.map_or(0.0, |figures| float(figures.count)) / total_before,

@@ -9,10 +9,10 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::mem::{Discriminant, discriminant};
 
-use clew_rollup::{Durations, Figures, Minute};
+use clew_rollup::{Durations, Minute};
 
 use crate::growth::float;
-use crate::table::Period;
+use crate::table::{Period, Table};
 
 /// The probability that anything of a kind stands out by chance, over all comparisons. Services are
 /// only blamed with more evidence than that.
@@ -188,8 +188,7 @@ impl Poll {
             let times = sides
                 .map_or(1.0, |(before, now)| 1.0 + before.turnout.minutes / now.turnout.minutes);
             let tries = times * tries.get(&discriminant(subject)).copied().unwrap_or(1.0);
-            // Beyond x standard deviations, the probability is less than exp(-x²/2)
-            // 2.
+            // Beyond x standard deviations, the probability is less than exp(-x²/2) / 2.
             (2.0 * (tries / (2.0 * CHANCE)).ln()).sqrt()
         };
         let subjects = self.votes.keys().copied();
@@ -257,78 +256,80 @@ fn normal(deviation: f64, freedom: f64) -> f64 {
 }
 
 /// The rank of each duration among all at a place, from 0 to 1.
-struct Ranks(Vec<(u64, f64)>);
+struct Ranks {
+    first: u16,
+    /// By bucket, from the first one on.
+    ranks: Vec<f64>,
+}
 
 impl Ranks {
     fn of(durations: &Durations) -> Ranks {
-        let (mut below, total) = (0.0, float(durations.total().max(1)));
-        let rank = |(low, _, count): (u64, u64, u64)| {
-            let count = float(count);
-            let rank = (below + count / 2.0) / total;
-            below += count;
-            (low, rank)
-        };
-        Ranks(durations.buckets().map(rank).collect())
-    }
-
-    /// The sum of the ranks of some durations, and the number of them among the slowest.
-    fn sums(&self, durations: &Durations) -> (f64, f64) {
-        let (mut sum, mut slowest) = (0.0, 0.0);
-        let mut ranks = self.0.iter();
-        for (low, _, count) in durations.buckets() {
-            let Some((_, rank)) = ranks.by_ref().find(|(known, _)| *known == low) else { break };
-            sum += rank * float(count);
-            slowest += if *rank > SLOWEST { float(count) } else { 0.0 };
+        let first = durations.numbered().first().map_or(0, |(bucket, _)| *bucket);
+        let (mut ranks, mut below, total) = (Vec::new(), 0.0, float(durations.total().max(1)));
+        for (bucket, count) in durations.numbered() {
+            ranks.resize(usize::from(bucket - first) + 1, (below + float(*count) / 2.0) / total);
+            below += float(*count);
         }
-        (sum, slowest)
+        Ranks { first, ranks }
+    }
+
+    /// Adds the ranks of some of the durations, and the number of them among the slowest.
+    fn add(&self, durations: &Durations, (sum, slowest): &mut (f64, f64)) {
+        for (bucket, count) in durations.numbered() {
+            let rank = self.ranks.get(usize::from(bucket.wrapping_sub(self.first))).unwrap_or(&0.0);
+            *sum += rank * float(*count);
+            *slowest += if *rank > SLOWEST { float(*count) } else { 0.0 };
+        }
     }
 }
 
-/// Computes the votes of every minute. `ends` has the service and the caller of each place, and
-/// whether it is a visit.
-pub(crate) fn vote(ends: &[(u32, Option<u32>, bool)], minutes: &mut [(Minute, Period)]) {
-    let mut all: BTreeMap<u32, Vec<&Durations>> = BTreeMap::new();
-    for (_, period) in minutes.iter() {
-        period
-            .spent
-            .keys()
-            .for_each(|at| all.entry(at.1).or_default().extend(period.histograms(*at)));
+/// Computes the votes of every minute.
+pub(crate) fn vote(table: &mut Table<'_>) {
+    let minutes: Vec<Minute> = table.minutes.iter().map(|(minute, _)| *minute).collect();
+    let mut ranked: Vec<Vec<(usize, (f64, f64))>> = vec![Vec::new(); minutes.len()];
+    for (place, times) in table.times.iter().enumerate() {
+        let ranks = Ranks::of(&Durations::sum(times.iter().map(|of| of.durations)));
+        for histogram in times {
+            let of_minute = &mut ranked[minutes.partition_point(|at| *at < histogram.minute)];
+            let known = of_minute.pop_if(|(last, _)| *last == place);
+            let (_, mut sums) = known.unwrap_or_default();
+            ranks.add(histogram.durations, &mut sums);
+            of_minute.push((place, sums));
+        }
     }
-    let ranks: BTreeMap<u32, Ranks> =
-        all.iter().map(|(place, parts)| (*place, Ranks::of(&Durations::sum(parts)))).collect();
-    for (_, period) in minutes {
-        period.poll = poll(ends, &ranks, period);
+    for ((_, period), ranked) in table.minutes.iter_mut().zip(ranked) {
+        period.poll = poll(&table.ends, &ranked, period);
     }
 }
 
-fn poll(ends: &[(u32, Option<u32>, bool)], ranks: &BTreeMap<u32, Ranks>, period: &Period) -> Poll {
+/// `ranked` has the [sums of ranks](Ranks::add) of each place of the minute, in ascending order.
+fn poll(
+    ends: &[(u32, Option<u32>, bool)],
+    ranked: &[(usize, (f64, f64))],
+    minute: &Period,
+) -> Poll {
     let mut counts: BTreeMap<Voters, u64> = BTreeMap::new();
     let mut subjects: BTreeMap<Subject, f64> = BTreeMap::new();
     let mut add = |subject: Subject, sum: f64| *subjects.entry(subject).or_default() += sum;
-    for (class, Figures { count, errors, .. }) in &period.requests {
-        *counts.entry(Voters::Requests).or_default() += count;
-        add(Subject::Class(*class), float(*count));
-        add(Subject::Failures, float(*errors));
+    for (class, totals) in minute.requests.entries() {
+        *counts.entry(Voters::Requests).or_default() += totals.count;
+        add(Subject::Class(*class), float(totals.count));
+        add(Subject::Failures, float(totals.errors));
     }
-    for (at @ (_, place), figures) in &period.spent {
-        let Some((service, caller, is_visit)) = ends.get(*place as usize).copied() else {
-            continue;
-        };
-        let Some(ranks) = ranks.get(place) else { continue };
-        *counts.entry(Voters::Times(service, caller)).or_default() += figures.count;
-        for (sum, slowest) in period.histograms(*at).map(|durations| ranks.sums(durations)) {
-            add(Subject::Time(service, caller), sum);
-            add(Subject::Slowest(service, caller), slowest);
-        }
-        if figures.errors > 0 {
-            add(Subject::FailuresAt(*place), float(figures.errors));
+    for ((place, totals), (_, (sum, slowest))) in minute.by_place().entries().iter().zip(ranked) {
+        let (service, caller, is_visit) = ends[*place as usize];
+        *counts.entry(Voters::Times(service, caller)).or_default() += totals.count;
+        add(Subject::Time(service, caller), *sum);
+        add(Subject::Slowest(service, caller), *slowest);
+        if totals.errors > 0 {
+            add(Subject::FailuresAt(*place), float(totals.errors));
         }
         if is_visit {
-            *counts.entry(Voters::Visits(service)).or_default() += figures.count;
-            *counts.entry(Voters::AllVisits).or_default() += figures.count;
+            *counts.entry(Voters::Visits(service)).or_default() += totals.count;
+            *counts.entry(Voters::AllVisits).or_default() += totals.count;
         }
         if let Some(caller) = caller {
-            add(Subject::Calls(caller, service), float(figures.count));
+            add(Subject::Calls(caller, service), float(totals.count));
         }
     }
     Poll::of_minute(counts, subjects)

@@ -125,7 +125,8 @@ impl Reading {
         let selectors = || self.plan.selectors();
         let is_meant = |name: &str| selectors().any(|selector| selector.names(name));
         let families = Families::from_bits(families_of(is_meant).bits() | of_watched.bits());
-        let histograms = has_buckets(is_meant) || !self.watched.is_empty();
+        let needs_histograms = has_buckets(is_meant) || !self.watched.is_empty();
+        let histograms = if needs_histograms { Families::ALL } else { Families::NONE };
         let parts = wanted::between(&edges, self.now, families).into_iter();
         parts.map(|part| Wanted { histograms, ..part }).collect()
     }

@@ -45,7 +45,9 @@ pub fn between(edges: &[i64], now: i64, families: Families) -> Vec<Wanted> {
         let starts = minutes.clone().step_by(length as usize);
         starts.map(move |start| (start..minutes.end.min(start.saturating_add(length)), step))
     });
-    in_memory.map(|(minutes, step)| Wanted { minutes, step, families, histograms: true }).collect()
+    in_memory
+        .map(|(minutes, step)| Wanted { minutes, step, families, histograms: families })
+        .collect()
 }
 
 fn minute(time: i64) -> Minute {

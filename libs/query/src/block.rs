@@ -11,6 +11,7 @@ mod pages;
 mod reads;
 mod rollup;
 mod rows;
+mod skeletons;
 mod source;
 mod told;
 mod verified;
@@ -31,14 +32,14 @@ pub use self::cache::BlockCache;
 pub use self::disk::{DiskCache, DiskCacheOptions};
 pub use self::source::{BlockReader, BlockRef, BlockSource};
 use self::verified::VerifiedIndex;
-use crate::QueryError;
 use crate::metrics::{MetricsPlan, OfSource, measure};
 use crate::plan::SearchPlan;
-use crate::rollup::{OfIndex, RollupPlan, roll_up};
+use crate::rollup::{FoundSkeletons, OfIndex, RollupPlan, roll_up};
 use crate::select::{exact_rows, select};
 use crate::selection::{Selected, Selection};
 use crate::source::{Pieces, SourceInfo, SpanSource};
 use crate::tags::{TagField, long_value};
+use crate::{QueryError, SplitSet};
 
 /// Maximum number of values of one field that are read from the pages of a block.
 const VALUES_MAX: usize = 100_000;
@@ -128,6 +129,13 @@ impl SpanSource for BlockSource {
         let counted =
             move |index: &BlockSearch| roll_up(&VerifiedIndex::new(index, &[], &deleted), &plan);
         self.look_up(&index, counted).await
+    }
+
+    async fn skeletons(&self, ids: &SplitSet) -> Result<FoundSkeletons, QueryError> {
+        let block = self.opened().await?;
+        let mut here = self.traces_among(&block, ids.ids()).await?;
+        here.retain(|trace| !self.is_deleted(&trace.id));
+        self.skeletons_of(&here).await
     }
 
     async fn fetch(&self, ordinals: &[u32]) -> Result<Vec<Trace>, QueryError> {

@@ -1,10 +1,12 @@
 //! Fetches the fragments of traces by ID, from every source that may have one.
 
 use std::collections::BTreeMap;
+use std::error::Error;
 use std::sync::Arc;
 
-use clew_model::{ModelError, Trace, TraceId};
+use clew_model::{Trace, TraceId};
 use clew_proto::query::v1::{FetchRequest, FetchResponse, Inspected, Piece, TraceWeight};
+use clew_rollup::Skeletons;
 use futures::stream::{self, StreamExt};
 
 use crate::QueryError;
@@ -22,7 +24,9 @@ pub struct Fetched {
     pub traces: Vec<Trace>,
     /// Pieces of traces, if the request asked for them.
     pub pieces: Vec<Piece>,
-    /// Traces of which a source has spans, but could not create a piece.
+    /// Skeletons, if the request asked for them.
+    pub skeletons: Vec<Arc<Skeletons>>,
+    /// Traces of which a source has spans, but could not create a piece or skeleton.
     pub unjudged: Vec<TraceId>,
     /// The number of traces that each trace stands for, if others were removed with age.
     pub weights: BTreeMap<TraceId, u64>,
@@ -37,6 +41,7 @@ impl Fetched {
             traces: traces.into(),
             inspected: Some(self.inspected),
             pieces: self.pieces,
+            skeletons: self.skeletons.iter().map(|of_source| of_source.encode().into()).collect(),
             unjudged: encode_ids(&self.unjudged).into(),
             weights: self.weights.iter().map(weight_message).collect(),
         }
@@ -48,9 +53,12 @@ impl Fetched {
     /// [`QueryError`] if the response is malformed.
     pub fn decode(response: FetchResponse) -> Result<Fetched, QueryError> {
         let unreadable =
-            |error: ModelError| QueryError::bad("the response of a leaf", error.to_string());
+            |error: &dyn Error| QueryError::bad("the response of a leaf", error.to_string());
+        let skeletons =
+            response.skeletons.iter().map(|bytes| Skeletons::decode(bytes).map(Arc::new));
         Ok(Fetched {
-            traces: Trace::decode(&response.traces).map_err(unreadable)?,
+            traces: Trace::decode(&response.traces).map_err(|error| unreadable(&error))?,
+            skeletons: skeletons.collect::<Result<_, _>>().map_err(|error| unreadable(&error))?,
             pieces: response.pieces,
             unjudged: decode_ids(&response.unjudged)?,
             weights: response.weights.iter().filter_map(weight_of).collect(),
@@ -81,7 +89,8 @@ pub fn add_weights(
 /// Approximate size in memory.
 pub fn fetched_bytes(fetched: &Fetched) -> u64 {
     let pieces = fetched.pieces.iter().map(piece_bytes).sum::<u64>();
-    traces_bytes(&fetched.traces).saturating_add(pieces)
+    let skeletons = fetched.skeletons.iter().map(|of_source| of_source.bytes() as u64).sum();
+    traces_bytes(&fetched.traces).saturating_add(pieces).saturating_add(skeletons)
 }
 
 impl Engine {
@@ -145,6 +154,7 @@ impl Engine {
         let ids = decode_ids(&request.trace_ids)?;
         let Outcome { response, failed } = match &request.judge {
             Some(search) => self.pieces(sources, &SearchPlan::from_request(search)?, &ids).await?,
+            None if request.skeletons => self.skeletons(sources, &ids).await?,
             None => self.fetch_traces(sources, &ids).await?,
         };
         let response = self.tasks.compute(move || response.encode()).await?;

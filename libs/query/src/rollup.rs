@@ -1,12 +1,13 @@
 //! Rollups: the number of spans, calls and requests in each minute, computed from indexes.
 //!
 //! As with [metrics](crate::metrics), a leaf counts the traces that are stored entirely with it,
-//! and returns the IDs of traces in F that may count. The root gathers these and
-//! [counts](Engine::rollup_of) them as a whole. Only `clew_rollup` decides how a trace counts,
-//! whether its spans come from an index or are decoded.
+//! and returns the IDs of traces in F that may count. The root counts each of these as a whole,
+//! from its [skeletons](count_skeletons) or else from its [spans](Engine::rollup_of). Only
+//! `clew_rollup` decides how a trace counts, whether its spans come from an index or are decoded.
 
 mod plan;
 mod rows;
+mod skeletons;
 mod spans;
 
 use std::collections::BTreeMap;
@@ -21,7 +22,9 @@ use futures::stream::{self, StreamExt};
 
 pub use self::plan::RollupPlan;
 pub use self::rows::OfIndex;
-pub(crate) use self::rows::{roll_up, roll_up_these};
+pub(crate) use self::rows::{is_near, roll_up};
+pub(crate) use self::skeletons::find_skeletons;
+pub use self::skeletons::{FoundSkeletons, count_skeletons};
 pub use self::spans::count_trace;
 use crate::QueryError;
 use crate::engine::{Engine, Meter, Outcome, add_inspected, failures};

@@ -13,12 +13,12 @@ use clew_proto::query::v1::{FoundTrace, Piece};
 use clew_traceql::plan::Scope;
 use clew_traceql::value::Static;
 
-use crate::QueryError;
 use crate::metrics::{MetricsPlan, OfSource};
 use crate::plan::SearchPlan;
-use crate::rollup::{OfIndex, RollupPlan};
+use crate::rollup::{FoundSkeletons, OfIndex, RollupPlan};
 use crate::selection::{Selected, Selection};
 use crate::tags::TagField;
+use crate::{QueryError, SplitSet};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SourceKind {
@@ -89,6 +89,9 @@ pub trait SpanSource: Send + Sync {
 
     /// Counts spans, calls and requests, except for traces that have to be decoded.
     async fn roll_up(&self, plan: &RollupPlan) -> Result<OfIndex, QueryError>;
+
+    /// What rollups need of the traces with these IDs.
+    async fn skeletons(&self, ids: &SplitSet) -> Result<FoundSkeletons, QueryError>;
 
     /// The traces with these ordinals in no particular order, each merged from all its spans here.
     async fn fetch(&self, ordinals: &[u32]) -> Result<Vec<Trace>, QueryError>;

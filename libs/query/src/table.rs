@@ -14,16 +14,16 @@ use clew_traceql::plan::{Condition, Scope};
 use clew_traceql::value::Static;
 use parking_lot::RwLock;
 
-use crate::QueryError;
 use crate::metrics::{MetricsPlan, OfSource, Told, measure};
 use crate::plan::SearchPlan;
-use crate::rollup::{OfIndex, RollupPlan, roll_up};
+use crate::rollup::{FoundSkeletons, OfIndex, RollupPlan, find_skeletons, roll_up};
 use crate::search::judge_all;
 use crate::select::{FilterRows, RowIndex, TraceRows, cut_pieces, exact_rows, select};
 use crate::selection::{Candidate, Selected, Selection};
 use crate::source::{Pieces, SourceInfo, SourceKind, SpanSource};
 use crate::structure::{Link, Parent, parents};
 use crate::tags::{TagField, long_value};
+use crate::{QueryError, SplitSet};
 
 /// The rows of a span table below a limit. A trace can be in several tables of a shard. Whoever
 /// fills them marks it as split in each.
@@ -318,6 +318,12 @@ impl SpanSource for TableSource {
     async fn roll_up(&self, plan: &RollupPlan) -> Result<OfIndex, QueryError> {
         let plan = plan.clone();
         self.compute(move |table, rows_max| roll_up(&Cut { table, rows_max }, &plan)).await
+    }
+
+    async fn skeletons(&self, ids: &SplitSet) -> Result<FoundSkeletons, QueryError> {
+        let ids = ids.clone();
+        self.compute(move |table, rows_max| find_skeletons(&Cut { table, rows_max }, ids.ids()))
+            .await
     }
 
     async fn find(&self, ids: &[TraceId]) -> Result<Vec<Option<u32>>, QueryError> {

@@ -33,7 +33,7 @@ const PART_CELLS: usize = 2048;
 /// A rollup that cannot be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the rollup is damaged: {0}")]
-pub struct Damaged(&'static str);
+pub struct Damaged(pub(crate) &'static str);
 
 impl Rollup {
     /// Encodes the rollup. Each of `steps` is a number of minutes that are combined into one, and 1
@@ -114,7 +114,7 @@ impl Rollup {
     /// [`Damaged`].
     pub fn overflow(bytes: &[u8]) -> Result<u64, Damaged> {
         let is_overflow = |series: &Series| matches!(series, Series::Other(_));
-        let (_, series) = Input(bytes).begin(Families::of(&[]))?;
+        let (_, series) = Input(bytes).begin(Families::NONE)?;
         if !series.iter().flatten().any(is_overflow) {
             return Ok(0);
         }
@@ -167,7 +167,7 @@ impl Rollup {
 const SHORT: Damaged = Damaged("unexpected end");
 
 /// The remaining input.
-struct Input<'a>(&'a [u8]);
+pub(crate) struct Input<'a>(pub(crate) &'a [u8]);
 
 impl<'a> Input<'a> {
     /// Reads whether IDs were replaced, and the series. Those of other families may be left out.
@@ -180,13 +180,13 @@ impl<'a> Input<'a> {
         Ok((without_ids, read_series(self, &texts, families)?))
     }
 
-    fn byte(&mut self) -> Result<u8, Damaged> {
+    pub(crate) fn byte(&mut self) -> Result<u8, Damaged> {
         let (byte, rest) = self.0.split_first().ok_or(SHORT)?;
         self.0 = rest;
         Ok(*byte)
     }
 
-    fn number(&mut self) -> Result<u64, Damaged> {
+    pub(crate) fn number(&mut self) -> Result<u64, Damaged> {
         let mut number = 0u64;
         for at in 0..10 {
             let byte = self.byte()?;
@@ -199,7 +199,7 @@ impl<'a> Input<'a> {
     }
 
     /// Reads a number of elements that take up at least one byte each.
-    fn count(&mut self) -> Result<usize, Damaged> {
+    pub(crate) fn count(&mut self) -> Result<usize, Damaged> {
         let count = usize::try_from(self.number()?).map_err(|_| SHORT)?;
         if count > self.0.len() { Err(SHORT) } else { Ok(count) }
     }
@@ -215,14 +215,14 @@ impl<'a> Input<'a> {
         Ok(column)
     }
 
-    fn take(&mut self, length: u64) -> Result<&'a [u8], Damaged> {
+    pub(crate) fn take(&mut self, length: u64) -> Result<&'a [u8], Damaged> {
         let length = usize::try_from(length).map_err(|_| SHORT)?;
         let (taken, rest) = self.0.split_at_checked(length).ok_or(SHORT)?;
         self.0 = rest;
         Ok(taken)
     }
 
-    fn text(&mut self) -> Result<Arc<str>, Damaged> {
+    pub(crate) fn text(&mut self) -> Result<Arc<str>, Damaged> {
         let length = self.number()?;
         let text = std::str::from_utf8(self.take(length)?);
         text.map(Arc::from).map_err(|_| Damaged("a string is not valid UTF-8"))

@@ -25,14 +25,18 @@ pub struct Wanted {
     /// multiples of this number.
     pub step: u32,
     pub families: Families,
-    /// Histograms are most of the work. Without them, all durations are in the lowest bucket, but
-    /// their sums are right.
-    pub histograms: bool,
+    /// The families whose histograms are needed, which are most of the work. In the others, all
+    /// durations are in the lowest bucket, but their sums are right.
+    pub histograms: Families,
 }
 
 impl Wanted {
-    pub const ALL: Wanted =
-        Wanted { minutes: 0..Minute::MAX, step: 1, families: Families::ALL, histograms: true };
+    pub const ALL: Wanted = Wanted {
+        minutes: 0..Minute::MAX,
+        step: 1,
+        families: Families::ALL,
+        histograms: Families::ALL,
+    };
 
     /// The first of the combined minutes, or `None` if the minute does not count.
     pub fn place_of(&self, minute: Minute) -> Option<Minute> {
@@ -54,11 +58,11 @@ fn beginning(text: &str) -> &str {
 
 /// The number that a [`Counter`] gives to a string.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct TextNumber(u32);
+pub struct TextNumber(pub(crate) u32);
 
 /// The number that a [`Counter`] gives to a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct ServiceNumber(u32);
+pub struct ServiceNumber(pub(crate) u32);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct ClassNumber(u32);
@@ -71,6 +75,18 @@ pub(crate) enum Numbered {
     Request(ClassNumber),
     Own { class: ClassNumber, service: ServiceNumber, operation: TextNumber },
     Gap { class: ClassNumber, client: ServiceNumber, server: ServiceNumber, operation: TextNumber },
+}
+
+impl Numbered {
+    const fn family(self) -> Family {
+        match self {
+            Numbered::Operation { .. } => Family::Operations,
+            Numbered::Call { .. } => Family::Calls,
+            Numbered::Request(_) => Family::Requests,
+            Numbered::Own { .. } => Family::OwnTimes,
+            Numbered::Gap { .. } => Family::Gaps,
+        }
+    }
 }
 
 /// Durations wait until there are this many. Then they are sorted by bucket all at once, which is
@@ -89,8 +105,8 @@ struct Cell {
 pub struct Counter {
     wanted: Wanted,
     replaces_ids: bool,
-    texts: Numbers<Arc<str>>,
-    services: Numbers<(TextNumber, TextNumber)>,
+    pub(crate) texts: Numbers<Arc<str>>,
+    pub(crate) services: Numbers<(TextNumber, TextNumber)>,
     classes: Numbers<(TextNumber, TextNumber)>,
     /// Numbers the cells.
     places: Numbers<(Minute, Numbered)>,
@@ -219,7 +235,8 @@ impl Counter {
         if matches!(series, Numbered::Own { .. } | Numbered::Gap { .. }) {
             figures.repeated += u64::from(is_repeated);
         }
-        self.waiting.push((number, if self.wanted.histograms { bucket_of(nanos) } else { 0 }));
+        let has_histogram = self.wanted.histograms.has(series.family());
+        self.waiting.push((number, if has_histogram { bucket_of(nanos) } else { 0 }));
         if self.waiting.len() >= WAITING_MAX {
             self.fill_histograms();
         }

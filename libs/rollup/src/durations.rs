@@ -107,19 +107,21 @@ impl Durations {
         self.buckets = sum;
     }
 
-    /// The sum of many histograms, added in pairs so that no bucket is copied often.
-    pub fn sum(parts: &[&Durations]) -> Durations {
-        let (first, second) = parts.split_at(parts.len().div_ceil(2));
-        let mut sum = match first {
-            [] => return Durations::default(),
-            [only] => Durations::clone(only),
-            _ => Durations::sum(first),
+    /// The sum of many histograms.
+    pub fn sum<'a>(parts: impl Iterator<Item = &'a Durations> + Clone) -> Durations {
+        let ends = parts.clone().filter_map(|part| part.buckets.first().zip(part.buckets.last()));
+        let ends = ends.map(|(first, last)| (first.0, last.0));
+        let Some((first, last)) = ends.reduce(|all, one| (all.0.min(one.0), all.1.max(one.1)))
+        else {
+            return Durations::default();
         };
-        match second {
-            [only] => sum.absorb(only),
-            _ => sum.absorb(&Durations::sum(second)),
-        }
-        sum
+        let mut buckets: Vec<(u16, u64)> = (first..last + 1).map(|bucket| (bucket, 0)).collect();
+        parts.flat_map(|part| &part.buckets).for_each(|(bucket, count)| {
+            let (_, sum) = &mut buckets[usize::from(bucket - first)];
+            *sum = sum.saturating_add(*count);
+        });
+        buckets.retain(|(_, count)| *count > 0);
+        Durations { buckets }
     }
 
     /// Subtracts another histogram that is part of this one.
@@ -133,7 +135,7 @@ impl Durations {
     }
 
     /// Numbers and counts of all buckets that are not empty, in ascending order.
-    pub(crate) fn numbered(&self) -> &[(u16, u64)] {
+    pub fn numbered(&self) -> &[(u16, u64)] {
         &self.buckets
     }
 

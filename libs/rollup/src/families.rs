@@ -53,6 +53,13 @@ pub struct Families(u32);
 impl Families {
     pub const ALL: Families = Families(0b1_1111);
 
+    pub const NONE: Families = Families(0);
+
+    #[must_use]
+    pub const fn without(self, family: Family) -> Families {
+        Families(self.0 & !(1 << family.number()))
+    }
+
     pub fn of(families: &[Family]) -> Families {
         Families(families.iter().fold(0, |bits, family| bits | (1 << family.number())))
     }

@@ -33,12 +33,7 @@ impl Figures {
     }
 
     pub fn absorb(&mut self, other: &Figures) {
-        self.absorb_totals(other);
         self.durations.absorb(&other.durations);
-    }
-
-    /// Adds everything but the histogram.
-    pub fn absorb_totals(&mut self, other: &Figures) {
         self.count = self.count.saturating_add(other.count);
         self.errors = self.errors.saturating_add(other.errors);
         self.bytes = self.bytes.saturating_add(other.bytes);

@@ -6,7 +6,7 @@
 //!   or be decoded.
 //! - [`Rollup`] has the figures. The rollup of two sets of traces is the sum of their rollups. So
 //!   places can be asked one by one. A trace with spans in several places is left out everywhere,
-//!   and counted once as a whole.
+//!   and counted once as a whole, from its [`Skeletons`].
 //! - [`Rollup::encode`] converts it for storage and messages.
 
 mod bound;
@@ -19,6 +19,7 @@ mod ids;
 mod numbers;
 mod rollup;
 mod series;
+mod skeletons;
 mod trace;
 
 pub use self::bound::SERIES_MAX;
@@ -28,8 +29,10 @@ pub use self::durations::Durations;
 pub use self::families::{Families, Family};
 pub use self::figures::Figures;
 pub use self::ids::{pattern_of, without_ids};
+pub use self::numbers::Numbers;
 pub use self::rollup::Rollup;
 pub use self::series::{Class, Connection, Series, Service, Side};
+pub use self::skeletons::{LinkedSpan, Skeletons};
 pub use self::trace::{PEER_ATTRIBUTES, Parent, Peer, Span};
 
 /// Minutes since 1970. Like the steps of TraceQL metrics, they include their end but not their

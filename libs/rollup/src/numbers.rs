@@ -7,7 +7,7 @@ use std::ops::Index;
 use hashbrown::{DefaultHashBuilder, HashTable};
 
 #[derive(Debug, Clone)]
-pub(crate) struct Numbers<T> {
+pub struct Numbers<T> {
     things: Vec<T>,
     /// Finds the first things. The others are added when somebody searches.
     index: HashTable<u32>,
@@ -49,16 +49,16 @@ impl<T: Eq + Hash> Numbers<T> {
     }
 
     #[inline]
-    pub(crate) fn number(&mut self, thing: T) -> u32 {
+    pub fn number(&mut self, thing: T) -> u32 {
         self.find(&thing).unwrap_or_else(|| self.add(thing))
     }
 
     /// All things, in the order of their numbers.
-    pub(crate) fn all(&self) -> &[T] {
+    pub fn all(&self) -> &[T] {
         &self.things
     }
 
-    pub(crate) fn into_all(self) -> Vec<T> {
+    pub fn into_all(self) -> Vec<T> {
         self.things
     }
 }

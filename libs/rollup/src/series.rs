@@ -36,6 +36,23 @@ pub enum Connection {
     Virtual,
 }
 
+impl Connection {
+    /// The number in storage and messages.
+    pub(crate) const fn number(self) -> u64 {
+        match self {
+            Connection::Direct => 0,
+            Connection::Messaging => 1,
+            Connection::Database => 2,
+            Connection::Virtual => 3,
+        }
+    }
+
+    pub(crate) fn numbered(number: u64) -> Option<Connection> {
+        use Connection::{Database, Direct, Messaging, Virtual};
+        [Direct, Messaging, Database, Virtual].into_iter().find(|kind| kind.number() == number)
+    }
+}
+
 /// Which side measured a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Side {

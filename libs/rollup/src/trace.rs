@@ -75,7 +75,7 @@ impl Span {
         self.status == ERROR
     }
 
-    const fn end(&self) -> u64 {
+    pub(crate) const fn end(&self) -> u64 {
         self.start.saturating_add(self.nanos)
     }
 

@@ -30,6 +30,7 @@ pub const PLANTED: [(&str, &str); 19] = [
     ("bug::any_bucket", "whatever is where the bucket should be is written to"),
     ("bug::no_grace", "replaced objects are deleted at once"),
     ("bug::rollup_of_deleted", "the rollup of a block counts traces that were deleted since"),
+    ("bug::skeletons_overlap", "rollups count a span in each place that has it"),
     ("bug::sample_parts", "a rule judges the parts of a trace one by one"),
     ("bug::forget_removed", "spans that come after the rest of their trace are judged alone"),
     ("bug::uploads_in_queue", "bodies on their way keep others waiting"),

@@ -186,9 +186,11 @@ fn time_series(series: Series, ask: &MetricsAsk) -> tempopb::TimeSeries {
         value: exemplar.value,
         timestamp_ms: millis(exemplar.start),
     };
+    let mut samples = Vec::with_capacity(values.iter().filter(|value| value.is_finite()).count());
+    samples.extend((0..).zip(values).filter(|(_, value)| value.is_finite()).map(sample));
     tempopb::TimeSeries {
         labels: labels_of(labels),
-        samples: (0..).zip(values).filter(|(_, value)| value.is_finite()).map(sample).collect(),
+        samples,
         exemplars: exemplars.into_iter().map(exemplar).collect(),
     }
 }

@@ -7,18 +7,23 @@ mod sample;
 
 use std::ops::Range;
 
-use clew_diagnose::{About, Diagnosis, Question, diagnose};
+use clew_diagnose::{About, Diagnosis, Question, diagnose, wanted};
 use clew_model::TenantId;
 use clew_node::reads::Hold;
-use clew_rollup::{Minute, Rollup, Series, Wanted};
+use clew_rollup::{Minute, Rollup, Series};
 
 use self::evidence::Evidence;
 use crate::http::{Api, ApiError};
 use crate::root::{Answer, Missing};
 
-/// By default, requests are compared with those of this many minutes before. The longer times are
-/// only used if there are few requests.
-const BASELINES: [u32; 3] = [60, 6 * 60, 24 * 60];
+/// By default, requests are compared with this many earlier ones.
+const BASELINE_REQUESTS: u64 = 50_000;
+
+/// The fewest and the most minutes that are read for them.
+const BASELINE_MINUTES: (u32, u32) = (20, 60);
+
+/// Minutes that are read if there are very few requests.
+const LONG_BASELINES: [u32; 2] = [6 * 60, 24 * 60];
 
 /// This many earlier requests are enough.
 const REQUESTS_WANTED: u64 = 300;
@@ -91,7 +96,7 @@ impl Reading<'_> {
             return Ok(rollup);
         }
         let (mut known, mut requests) = (window.start, 0);
-        for minutes in BASELINES {
+        for minutes in std::iter::once(baseline_minutes(&rollup)).chain(LONG_BASELINES) {
             let from = window.start.saturating_sub(minutes);
             let earlier = self.minutes(from..known, holds, missing).await?;
             requests += requests_of(&earlier);
@@ -114,12 +119,19 @@ impl Reading<'_> {
         if let Some(query) = &ask.query {
             return sample::rollup(api, tenants, query, minutes, missing).await;
         }
-        let wanted = Wanted { minutes, ..Wanted::ALL };
+        let wanted = wanted(minutes, ask.service.is_some());
         let answer = api.root.rollups(tenants, &wanted).await?;
         missing.merge(answer.missing);
         holds.push(answer.value.hold);
         Ok(answer.value.rollup)
     }
+}
+
+/// How many minutes to compare with, if they are as busy as those in the window.
+fn baseline_minutes(window: &Rollup) -> u32 {
+    let per_minute = requests_of(window) / window.minutes().count().max(1) as u64;
+    let minutes = u32::try_from(BASELINE_REQUESTS / per_minute.max(1)).unwrap_or(u32::MAX);
+    minutes.clamp(BASELINE_MINUTES.0, BASELINE_MINUTES.1)
 }
 
 fn requests_of(rollup: &Rollup) -> u64 {

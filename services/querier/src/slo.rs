@@ -170,7 +170,7 @@ impl Api {
                 minutes: part.start..part.end,
                 step: part.step,
                 families,
-                histograms: true,
+                histograms: Families::ALL,
             };
             let answer = self.root.rollups(std::slice::from_ref(tenant), &wanted).await?;
             counted.missing.merge(answer.missing);

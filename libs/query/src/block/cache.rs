@@ -8,12 +8,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clew_block::{Block, BlockSearch, IndexPart, OpenPart, Page, TraceTable};
+use clew_model::TraceId;
 use futures::lock::Mutex as WaitingMutex;
 use parking_lot::{Mutex, RwLock};
 
 use self::store::{Store, Worth};
 use crate::QueryError;
 use crate::metrics::Told;
+use crate::rollup::FoundSkeletons;
 
 /// Approximate overhead of an entry.
 const ENTRY_BYTES: usize = 256;
@@ -30,6 +32,8 @@ pub(super) enum Part {
     Rollup,
     /// The span IDs of some traces, by a hash of their IDs.
     Told(u64),
+    /// The same for their skeletons.
+    Skeletons(u64),
 }
 
 impl Part {
@@ -38,7 +42,10 @@ impl Part {
     const fn worth(self) -> Worth {
         let factor = match self {
             Part::Index(IndexPart::Columns(_) | IndexPart::Numbers) => 1,
-            Part::Page(_) | Part::Rollup | Part::Index(IndexPart::Postings(_)) => 8,
+            Part::Page(_)
+            | Part::Skeletons(_)
+            | Part::Rollup
+            | Part::Index(IndexPart::Postings(_)) => 8,
             Part::Search | Part::Traces | Part::Told(_) | Part::Index(_) => 64,
             Part::Block => 256,
         };
@@ -66,6 +73,7 @@ pub(super) enum Cached {
     /// Decompressed, but not parsed.
     Rollup(Bytes),
     Told(Told),
+    Skeletons(Arc<[TraceId]>, FoundSkeletons),
 }
 
 /// An entry with its size, which is fixed once it is created.

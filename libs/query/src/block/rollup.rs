@@ -5,16 +5,16 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clew_block::{Block, BlockSearch};
+use clew_block::Block;
 use clew_model::{TraceId, planted};
 use clew_rollup::{Rollup, Wanted};
 
 use super::cache::{Cached, Entry, Part};
 use super::reads::Via;
 use super::source::BlockSource;
-use crate::QueryError;
 use crate::metrics::{MetricsPlan, OfSource, Told, measure_rollup};
-use crate::rollup::{OfIndex, RollupPlan, count_traces, roll_up_these};
+use crate::rollup::{FoundSkeletons, OfIndex, RollupPlan, count_skeletons, count_traces, is_near};
+use crate::{Candidate, QueryError};
 
 impl BlockSource {
     /// The requested part of the block's rollup, or `None` if it has none.
@@ -111,23 +111,28 @@ impl BlockSource {
         block: &Block,
         plan: &RollupPlan,
     ) -> Result<(Rollup, Vec<TraceId>), QueryError> {
-        let all = plan.split().ids().iter().chain(self.block.deleted.iter());
-        let mut ids: Vec<TraceId> = all.filter(|id| block.filter().contains(id)).copied().collect();
-        if ids.is_empty() {
+        let ids = [plan.split().ids(), &self.block.deleted].concat();
+        let mut traces = self.traces_among(block, &ids).await?;
+        traces.retain(|trace| is_near(plan, trace));
+        if traces.is_empty() {
             return Ok((Rollup::default(), Vec::new()));
         }
-        ids.sort_unstable();
-        ids.dedup();
-        let index = self.lend_index().await?;
-        let for_index = plan.clone();
-        let count = move |index: &BlockSearch| roll_up_these(index, &for_index, &ids);
-        let OfIndex { mut rollup, undecided, mut split, .. } = self.look_up(&index, count).await?;
+        let FoundSkeletons { skeletons, undecided } = self.skeletons_of(&traces).await?;
+        let own = plan.clone();
+        // With one skeleton for each trace, nothing can be ambiguous.
+        let count = move || Ok(count_skeletons(&[skeletons], &own, |_| true).0);
+        let mut rollup = self.compute(count).await?;
+        let is_undecided = |trace: &&Candidate| undecided.binary_search(&trace.id).is_ok();
+        let undecided: Vec<u32> =
+            traces.iter().filter(is_undecided).map(|trace| trace.ordinal).collect();
         if !undecided.is_empty() {
             let (traces, plan) = (self.fetch_traces(&undecided).await?, plan.clone());
             let counted = self.compute(move || Ok(count_traces(&traces, &plan))).await?;
             rollup.absorb(counted.map_err(|_| self.corrupt("page", "a span cannot be read"))?);
         }
-        split.retain(|id| !self.is_deleted(id));
-        Ok((rollup, split))
+        Ok((
+            rollup,
+            traces.iter().map(|trace| trace.id).filter(|id| !self.is_deleted(id)).collect(),
+        ))
     }
 }

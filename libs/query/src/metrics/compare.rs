@@ -5,6 +5,7 @@
 //! Each element of an array counts separately. If an attribute has very many values, only the most
 //! frequent ones are kept, and the response says so.
 
+mod attribute;
 mod finish;
 mod rows;
 

@@ -401,7 +401,7 @@ fn rollup_part(
         minutes: minute(grid.after())..minute(grid.until()),
         step: if fits(HOUR) { HOUR } else { 1 },
         families: Families::of(&[Family::Operations]),
-        histograms: false,
+        histograms: Families::NONE,
     })
 }
 

@@ -37,7 +37,7 @@ impl RollupPlan {
             return Err(QueryError::bad("step", "must be at least one minute"));
         }
         let families = Families::from_bits(request.families);
-        let histograms = !request.without_histograms;
+        let histograms = Families::from_bits(request.histograms);
         let wanted = Wanted { minutes: from_minute..until_minute, step, families, histograms };
         let split = decode_ids(&request.split_ids)?;
         Ok(RollupPlan::new(wanted).replacing_ids(request.replace_ids).with_split(split))
@@ -57,7 +57,7 @@ impl RollupPlan {
             until_minute: minutes.end,
             step_minutes: *step,
             families: families.bits(),
-            without_histograms: !histograms,
+            histograms: histograms.bits(),
             split_ids: encode_ids(self.split.ids()).into(),
             replace_ids: self.replaces_ids,
         }

@@ -43,23 +43,9 @@ pub(crate) fn roll_up(index: &impl RowIndex, plan: &RollupPlan) -> Result<OfInde
     Ok(OfIndex { split, ..count(index, plan, &traces)? })
 }
 
-/// Counts the given traces of a source, and returns their IDs.
-pub(crate) fn roll_up_these(
-    index: &impl RowIndex,
-    plan: &RollupPlan,
-    ids: &[TraceId],
-) -> Result<OfIndex, BlockError> {
-    let found = ids.iter().filter_map(|id| index.candidate(index.find(id)?));
-    let near: Vec<Candidate> = found.filter(|candidate| is_near(plan, candidate)).collect();
-    let mut traces: Vec<u32> = near.iter().map(|candidate| candidate.ordinal).collect();
-    traces.sort_unstable();
-    let split = near.iter().map(|candidate| candidate.id).collect();
-    Ok(OfIndex { split, ..count(index, plan, &traces)? })
-}
-
 /// Whether spans of the trace can count. Each counts by its own start, so their fragment must
 /// overlap the time range.
-fn is_near(plan: &RollupPlan, candidate: &Candidate) -> bool {
+pub(crate) fn is_near(plan: &RollupPlan, candidate: &Candidate) -> bool {
     plan.range().overlaps(candidate.start, candidate.end)
 }
 
@@ -92,9 +78,11 @@ fn count(index: &impl RowIndex, plan: &RollupPlan, traces: &[u32]) -> Result<OfI
 }
 
 /// Columns for some rows. Each list has one entry per row.
-struct Known {
+pub(super) struct Known {
     /// In ascending order.
     rows: Vec<u32>,
+    /// For every row of the source, its position in `rows`, or `u32::MAX`.
+    places: Vec<u32>,
     starts: Vec<u64>,
     durations: Vec<u64>,
     sizes: Vec<u64>,
@@ -106,22 +94,25 @@ struct Known {
     /// Indexed by resource number.
     services: Vec<ServiceNumber>,
     /// Rows with a string that is too long for the index.
-    unknown: RowSet,
+    pub(super) unknown: RowSet,
 }
 
 impl Known {
-    fn of(
+    pub(super) fn of(
         index: &impl RowIndex,
         set: RowSet,
         families: Families,
         counter: &mut Counter,
     ) -> Result<Known, BlockError> {
         let columns = index.columns();
-        let rows: Vec<u32> = set.iter().collect();
+        let rows = set.to_vec();
         let services = (0..columns.resource_count())
             .map(|resource| counter.service_of_resource(columns.resource_message(resource)))
             .collect();
+        let mut places = vec![u32::MAX; rows.last().map_or(0, |last| *last as usize + 1)];
+        rows.iter().zip(0..).for_each(|(row, at)| places[*row as usize] = at);
         let mut known = Known {
+            places,
             starts: columns.starts(&rows),
             durations: columns.durations(&rows),
             sizes: columns.sizes(&rows),
@@ -148,12 +139,12 @@ impl Known {
         within: Option<&RowSet>,
         counter: &mut Counter,
     ) -> Result<(), BlockError> {
-        let (rows, names) = (&self.rows, &mut self.names);
+        let (places, names) = (&self.places, &mut self.names);
         let field = Field::Intrinsic(Intrinsic::Name);
         self.unknown = columns.values(&field, within, &mut |value, having| {
             if let Static::String(text) = value {
                 let name = counter.operation(text);
-                for_each_place(rows, having, |at| names[at] = name);
+                for_each_place(places, having, |at| names[at] = name);
             }
         })?;
         Ok(())
@@ -170,7 +161,7 @@ impl Known {
         if callers.is_empty() {
             return Ok(());
         }
-        let (rows, peers) = (&self.rows, &mut self.peers);
+        let (places, peers) = (&self.places, &mut self.peers);
         let mut unknown = RowSet::new();
         // The first attribute in the list has priority, so it is applied last.
         for (key, connection) in PEER_ATTRIBUTES.into_iter().rev() {
@@ -180,8 +171,10 @@ impl Known {
                 let Static::String(text) = value else { return };
                 if !text.is_empty() {
                     let peer = Peer { connection, name: counter.text(text) };
-                    for_each_place(rows, having, |at| peers[at] = Some(peer));
-                    having.for_each(|row| told.insert(row));
+                    for_each_place(places, having, |at| peers[at] = Some(peer));
+                    if !unknown.is_empty() {
+                        having.for_each(|row| told.insert(row));
+                    }
                 }
             })?;
             unknown.subtract(&told);
@@ -192,8 +185,8 @@ impl Known {
     }
 
     /// The span at a position in a trace.
-    fn span(&self, of_trace: &dyn TraceRows, place: u32) -> Option<Span> {
-        let at = place_of(&self.rows, of_trace.row(place))?;
+    pub(super) fn span(&self, of_trace: &dyn TraceRows, place: u32) -> Option<Span> {
+        let at = place_of(&self.places, of_trace.row(place))?;
         Some(Span {
             service: *self.services.get(*self.resources.get(at)? as usize)?,
             name: self.names[at],
@@ -208,19 +201,13 @@ impl Known {
     }
 }
 
-/// The position of a row in a sorted list, which usually has no gaps.
-fn place_of(rows: &[u32], row: u32) -> Option<usize> {
-    let first = *rows.first()?;
-    let near = row.checked_sub(first)? as usize;
-    if rows.get(near) == Some(&row) {
-        return Some(near);
-    }
-    rows.binary_search(&row).ok()
+fn place_of(places: &[u32], row: u32) -> Option<usize> {
+    places.get(row as usize).filter(|at| **at != u32::MAX).map(|at| *at as usize)
 }
 
-fn for_each_place(rows: &[u32], having: ValueRows<'_>, mut visit: impl FnMut(usize)) {
+fn for_each_place(places: &[u32], having: ValueRows<'_>, mut visit: impl FnMut(usize)) {
     having.for_each(|row| {
-        if let Some(at) = place_of(rows, row) {
+        if let Some(at) = place_of(places, row) {
             visit(at);
         }
     });

@@ -91,12 +91,12 @@ fn of_filter(index: &impl RowIndex, selection: &Selection, set: Set) -> Passing 
         Set::All => {
             let mut rows = RowSet::from_range(0..count);
             rows.subtract(&gone);
-            (rows.iter().collect(), true)
+            (rows.to_vec(), true)
         }
         Set::Some(mut rows) => {
             rows.subtract(&gone);
             let all = rows.len() * 2 > u64::from(count);
-            (rows.iter().collect(), all)
+            (rows.to_vec(), all)
         }
     };
     Passing { rows, all, undecided, split: Vec::new() }

@@ -9,9 +9,9 @@ use clew_model::{ErrorKind, TenantBlock, Trace, TraceId};
 use clew_node::Deps;
 use clew_proto::query::v1::{FetchRequest, FoundTrace, SearchRequest, TagNamesRequest};
 use clew_query::{
-    BlockCache, BlockReader, BlockRef, Engine, MetricsPlan, OfIndex, OfSource, Pieces, QueryError,
-    QueryLimits, RollupPlan, SearchPlan, Selected, Selection, SourceInfo, SpanSource, TagField,
-    decode_ids, encode_ids,
+    BlockCache, BlockReader, BlockRef, Engine, FoundSkeletons, MetricsPlan, OfIndex, OfSource,
+    Pieces, QueryError, QueryLimits, RollupPlan, SearchPlan, Selected, Selection, SourceInfo,
+    SpanSource, SplitSet, TagField, decode_ids, encode_ids,
 };
 use clew_storage::faults::{Fault, FaultPlan};
 use clew_storage::{Bucket, Operation};
@@ -64,6 +64,10 @@ impl SpanSource for Counted {
 
     async fn roll_up(&self, plan: &RollupPlan) -> Result<OfIndex, QueryError> {
         self.inner.roll_up(plan).await
+    }
+
+    async fn skeletons(&self, ids: &SplitSet) -> Result<FoundSkeletons, QueryError> {
+        self.inner.skeletons(ids).await
     }
 
     async fn fetch(&self, ordinals: &[u32]) -> Result<Vec<Trace>, QueryError> {

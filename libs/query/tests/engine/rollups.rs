@@ -263,7 +263,7 @@ proptest! {
         small_steps: bool,
     ) {
         let families = Families::from_bits(families);
-        let wanted = Wanted { minutes: from..from + minutes, step, families, histograms: true };
+        let wanted = Wanted { minutes: from..from + minutes, step, families, histograms: families };
         let limits = if small_steps { tight() } else { QueryLimits::default() };
         let found = run(async { World::build(&layout, limits).await.rollup(&wanted).await });
         prop_assert_eq!(shown(&found), shown(&expected(&layout, &wanted)));

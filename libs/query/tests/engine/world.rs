@@ -16,8 +16,8 @@ use clew_proto::query::v1::{
 };
 use clew_query::{
     BlockCache, BlockReader, BlockRef, Engine, Fetched, Measured, MetricsPlan, QueryError,
-    QueryLimits, RolledUp, RollupPlan, SearchPlan, SpanSource, TableSource, decode_ids, encode_ids,
-    judge_pieces, merge_search,
+    QueryLimits, RolledUp, RollupPlan, SearchPlan, SpanSource, TableSource, count_skeletons,
+    decode_ids, encode_ids, judge_pieces, merge_search,
 };
 use clew_rollup::{Rollup, Wanted};
 use clew_storage::Bucket;
@@ -279,8 +279,13 @@ impl World {
             assert!(outcome.failed.is_empty(), "{:?}", outcome.failed);
             sum.absorb(RolledUp::decode(&outcome.response.encode()).unwrap());
         }
-        let split: BTreeSet<TraceId> = sum.split.drain(..).collect();
-        let traces = self.gather(&encode_ids(&split)).await;
+        let trace_ids = encode_ids(&sum.split).into();
+        let request = FetchRequest { trace_ids, skeletons: true, ..FetchRequest::default() };
+        let found = self.engine.fetch(&self.all, &request).await.unwrap().response;
+        let Fetched { skeletons, unjudged, .. } = Fetched::decode(found).unwrap();
+        let (joined, unjoined) = count_skeletons(&skeletons, &plan, |id| !unjudged.contains(id));
+        sum.rollup.absorb(joined);
+        let traces = self.gather(&encode_ids(unjudged.iter().chain(&unjoined))).await;
         sum.absorb(self.engine.rollup_of(traces, &plan).await.unwrap());
         sum.rollup
     }

@@ -106,13 +106,7 @@ fn fields_of(series: &Series, texts: &HashMap<&str, u64>) -> Vec<u64> {
             fields.extend([u64::from(*kind), u64::from(*status)]);
         }
         Series::Call { connection, side, .. } => {
-            let connection = match connection {
-                Connection::Direct => 0,
-                Connection::Messaging => 1,
-                Connection::Database => 2,
-                Connection::Virtual => 3,
-            };
-            fields.extend([connection, u64::from(*side == Side::Server)]);
+            fields.extend([connection.number(), u64::from(*side == Side::Server)]);
         }
         Series::Other(family) => fields.push(u64::from(family.number())),
         Series::Request(_) | Series::Own { .. } | Series::Gap { .. } => {}
@@ -150,13 +144,8 @@ impl Fields<'_> {
             1 => Series::Call {
                 client: self.service()?,
                 server: self.service()?,
-                connection: match self.number() {
-                    0 => Connection::Direct,
-                    1 => Connection::Messaging,
-                    2 => Connection::Database,
-                    3 => Connection::Virtual,
-                    _ => return Err(Damaged("unknown kind of connection")),
-                },
+                connection: Connection::numbered(self.number())
+                    .ok_or(Damaged("unknown kind of connection"))?,
                 side: if self.number() == 0 { Side::Client } else { Side::Server },
             },
             2 => Series::Request(self.class()?),

@@ -176,7 +176,7 @@ impl<'a> Part<'a> {
         let bytes = input.column(if family == Family::Operations { total } else { 0 })?;
         let repeated = input.column(if has_repeated { total } else { 0 })?;
         let nanos = input.column(total)?;
-        let needs_histograms = wanted.histograms || !self.has_plain_sums;
+        let needs_histograms = wanted.histograms.has(family) || !self.has_plain_sums;
         let mut histograms = needs_histograms.then(|| Histograms::new(input, total)).transpose()?;
         let (mut cells, mut here) = (0..total, Figures::default());
         for (place, count) in &places[..=last] {
@@ -189,7 +189,7 @@ impl<'a> Part<'a> {
                 here.nanos = unfolded(nanos[at]).wrapping_add(estimate.unwrap_or(0));
                 let buckets = here.durations.numbered_mut();
                 buckets.clear();
-                match durations.filter(|_| wanted.histograms) {
+                match durations.filter(|_| wanted.histograms.has(family)) {
                     Some(durations) => buckets.extend_from_slice(durations.numbered()),
                     None => buckets.extend((counts[at] > 0).then_some((0, counts[at]))),
                 }

@@ -70,7 +70,9 @@ proptest! {
         let (bytes, families) = (rollup.encode(&[1, 60]), Families::from_bits(families));
         prop_assert_eq!(&Rollup::decode(&bytes, &Wanted::ALL).unwrap(), &rollup);
         let step = if hours { 60 } else { 1 };
-        let wanted = Wanted { minutes: from * 60..until * 60, step, families, histograms };
+        let minutes = from * 60..until * 60;
+        let with_histograms = if histograms { families } else { Families::NONE };
+        let wanted = Wanted { minutes, step, families, histograms: with_histograms };
         let mut expected = Rollup::default();
         for (minute, series) in rollup.minutes() {
             let Some(place) = wanted.place_of(minute) else { continue };

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use clew_diagnose::{Kind, Only};
+use clew_diagnose::{Cause, Kind, Only};
 use clew_model::{TenantId, UnixNanos};
 use clew_proto::tempopb;
-use clew_rollup::{MINUTE_NANOS, Minute, Rollup};
+use clew_rollup::{Families, MINUTE_NANOS, Minute, Rollup, Wanted};
 use clew_traceql::series::Series;
 
-use super::filters::Filters;
+use super::filters::{Filters, per_minute};
 use super::{DiagnoseAsk, Shown};
 use crate::ask::{SearchAsk, TimeRange};
 use crate::http::{Api, ApiError, from_instant};
@@ -18,7 +18,13 @@ use crate::root::{Missing, SearchProgress, SeriesProgress};
 /// Number of traces of each kind in the response.
 const TRACES: u32 = 3;
 
-/// Approximate number of spans whose attributes are compared. More would not add information.
+/// Approximate number of spans of an operation that are looked at first.
+const SPANS_FIRST: u64 = 300;
+
+/// If this many of them match a filter, their shares are precise enough.
+const SPANS_ENOUGH: f64 = 100.0;
+
+/// Otherwise, approximately this many are looked at.
 const SPANS_WANTED: u64 = 20_000;
 
 /// The same if whole traces have to be evaluated.
@@ -172,7 +178,8 @@ impl Evidence<'_> {
     ) -> Result<(), ApiError> {
         let minutes = shown.diagnosis.changed.minutes.clone();
         let Some(cause) = shown.diagnosis.causes.first_mut() else { return Ok(()) };
-        let filters = Filters::of(cause, self.rollup, minutes.start);
+        let counts = per_minute(self.rollup, cause);
+        let filters = self.filters(cause, &counts, minutes.start, missing).await?;
         let during = time_range(minutes.start, minutes.end);
         let before = self.earlier(minutes.start);
         shown.slow_traces = self.traces(&filters.with, during, TRACES, missing).await?;
@@ -186,10 +193,10 @@ impl Evidence<'_> {
             return Ok(());
         }
         let wanted = if filters.need_traces() { TRACES_WANTED } else { SPANS_WANTED };
-        let slow = shortened(during, wanted, filters.per_minute);
-        let others = shortened(before, wanted, filters.per_minute);
-        let slow = self.shares(&filters.with, slow, missing).await?;
-        let others = self.shares(&filters.without, others, missing).await?;
+        let busiest = counts.iter().map(|(_, count)| *count).max().unwrap_or(0);
+        let ends = |range| [SPANS_FIRST, wanted].map(|spans| shortened(range, spans, busiest));
+        let slow = self.shares(&filters.with, ends(during), missing).await?;
+        let others = self.shares(&filters.without, ends(before), missing).await?;
         for only in standing_out(&slow, &others).into_iter().take(CHECKS_MAX) {
             if self.has_requests(&filters.with, &only, &slow, during, missing).await? {
                 cause.found.only.push(only);
@@ -209,12 +216,41 @@ impl Evidence<'_> {
         Ok(())
     }
 
+    /// Reads how long the spans of a cause took in the last normal minutes.
+    async fn filters(
+        &self,
+        cause: &Cause,
+        counts: &[(Minute, u64)],
+        since: Minute,
+        missing: &mut Missing,
+    ) -> Result<Filters, ApiError> {
+        let normal = counts.iter().rev().filter(|(minute, _)| self.is_base(*minute, since));
+        let last = normal.clone().next().map(|(minute, _)| *minute);
+        // The rollup of a sample has all families.
+        let (Some(family), Some(last), None) = (Filters::family(cause), last, &self.ask.query)
+        else {
+            return Ok(Filters::of(cause, self.rollup, since));
+        };
+        let (mut minutes, mut spans) = (last..last + 1, 0);
+        for (minute, count) in normal {
+            (minutes.start, spans) = (*minute, spans + count);
+            if spans >= SPANS_FIRST {
+                break;
+            }
+        }
+        let wanted = Wanted { minutes, families: Families::of(&[family]), ..Wanted::ALL };
+        let answer = self.api.root.rollups(self.tenants, &wanted).await?;
+        missing.merge(answer.missing);
+        Ok(Filters::of(cause, &answer.value.rollup, last + 1))
+    }
+
+    fn is_base(&self, minute: Minute, since: Minute) -> bool {
+        self.ask.baseline.as_ref().map_or(minute < since, |baseline| baseline.contains(&minute))
+    }
+
     /// The last few minutes that have data to compare with.
     fn earlier(&self, since: Minute) -> TimeRange {
-        let is_base = |minute: &Minute| match &self.ask.baseline {
-            Some(baseline) => baseline.contains(minute),
-            None => *minute < since,
-        };
+        let is_base = |minute: &Minute| self.is_base(*minute, since);
         let minutes: Vec<Minute> =
             self.rollup.minutes().map(|(minute, _)| minute).filter(is_base).collect();
         let end = minutes.last().map_or(since, |last| last + 1);
@@ -282,14 +318,19 @@ impl Evidence<'_> {
         Ok(answer.value.series)
     }
 
+    /// The long range is only read if the short one has too few spans.
     async fn shares(
         &self,
         filter: &str,
-        range: TimeRange,
+        [short, long]: [TimeRange; 2],
         missing: &mut Missing,
     ) -> Result<Shares, ApiError> {
         let query = format!("{filter} | compare({{ }}, 20)");
-        Ok(Shares::of(&self.series(query, range, missing).await?))
+        let shares = Shares::of(&self.series(query.clone(), short, missing).await?);
+        if shares.spans >= SPANS_ENOUGH || short.start == long.start {
+            return Ok(shares);
+        }
+        Ok(Shares::of(&self.series(query, long, missing).await?))
     }
 
     /// The exception type that most of the spans recorded.

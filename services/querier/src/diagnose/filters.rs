@@ -1,9 +1,7 @@
 //! TraceQL filters for spans that show a cause, and for others to compare them with.
 
-use std::ops::Range;
-
 use clew_diagnose::{Cause, Kind};
-use clew_rollup::{Durations, Minute, Rollup, Series, Side};
+use clew_rollup::{Durations, Family, Figures, Minute, Rollup, Series, Side};
 use clew_traceql::Static;
 
 /// A span is slow if it took longer than this share of all earlier ones.
@@ -14,8 +12,6 @@ const SLOW: f64 = 0.95;
 pub(super) struct Filters {
     pub(super) with: String,
     pub(super) without: String,
-    /// Maximum number of spans of the operation per minute.
-    pub(super) per_minute: u64,
 }
 
 impl Filters {
@@ -55,16 +51,21 @@ fn escaped(text: &str) -> String {
 }
 
 impl Filters {
-    /// The filters for a cause that began in the minute `since`.
+    /// The family of series that says what is slow for a cause, if durations matter.
+    pub(super) const fn family(cause: &Cause) -> Option<Family> {
+        match cause.kind {
+            Kind::OwnTime => Some(Family::Operations),
+            Kind::Call => Some(Family::Calls),
+            _ => None,
+        }
+    }
+
+    /// `rollup` has that family, and its minutes before `since` are normal.
     pub(super) fn of(cause: &Cause, rollup: &Rollup, since: Minute) -> Filters {
         let spans = format!("{} && {}", of_service(&cause.service), named(&cause.operation));
         let caller = of_service(&cause.caller);
         let is_called = !cause.caller.is_empty();
-        let pair = |with: String, without: String| Filters {
-            with,
-            without,
-            per_minute: per_minute(rollup, cause),
-        };
+        let pair = |with: String, without: String| Filters { with, without };
         match cause.kind {
             Kind::Error if is_called => pair(
                 format!("{{ {caller} && status = error }} > {{ {spans} }}"),
@@ -75,7 +76,7 @@ impl Filters {
                 format!("{{ {spans} && status != error }}"),
             ),
             Kind::Call if is_called => {
-                let limit = limit(rollup, 0..since, &|series| is_call(series, cause));
+                let limit = limit(rollup, since, &|series| is_call(series, cause));
                 let calls = |comparison: &str| {
                     if cause.is_traced {
                         format!("{{ {caller} && duration {comparison} {limit} }} > {{ {spans} }}")
@@ -106,7 +107,7 @@ impl Filters {
             // All calls that the service makes. The operation may belong to any service that it
             // calls.
             Kind::Call => {
-                let limit = limit(rollup, 0..since, &|series| is_made_by(series, &cause.service));
+                let limit = limit(rollup, since, &|series| is_made_by(series, &cause.service));
                 let calls = |comparison: &str| {
                     let service = of_service(&cause.service);
                     format!("{{ {service} && kind = client && duration {comparison} {limit} }}")
@@ -114,7 +115,7 @@ impl Filters {
                 pair(calls(">"), calls("<="))
             }
             Kind::OwnTime => {
-                let limit = limit(rollup, 0..since, &|series| is_operation(series, cause));
+                let limit = limit(rollup, since, &|series| is_operation(series, cause));
                 pair(
                     format!("{{ {spans} && duration > {limit} }}"),
                     format!("{{ {spans} && duration <= {limit} }}"),
@@ -145,18 +146,24 @@ fn is_made_by(series: &Series, caller: &str) -> bool {
     matches!(series, Series::Call { client, side: Side::Client, .. } if *client.name == *caller)
 }
 
-fn per_minute(rollup: &Rollup, cause: &Cause) -> u64 {
-    let of_minute = rollup.minutes().map(|(_, series)| {
-        let operation = series.filter(|(series, _)| is_operation(series, cause));
-        operation.map(|(_, figures)| figures.count).sum::<u64>()
-    });
-    of_minute.max().unwrap_or(0)
+/// How often the operation of a cause ran in each minute that has data.
+pub(super) fn per_minute(rollup: &Rollup, cause: &Cause) -> Vec<(Minute, u64)> {
+    let is_meant = |series: &Series| match (series, cause.is_traced) {
+        (Series::Own { service, operation, .. }, true)
+        | (Series::Gap { server: service, operation, .. }, false) => {
+            service.name == cause.service && matches(&cause.operation, operation)
+        }
+        _ => false,
+    };
+    let meant: Vec<bool> = rollup.series().iter().map(is_meant).collect();
+    let count = |(at, figures): (usize, &Figures)| meant[at].then_some(figures.count);
+    rollup.indexed().map(|(minute, cells)| (minute, cells.filter_map(count).sum())).collect()
 }
 
 /// The duration that nearly all spans stayed below before, in TraceQL syntax.
-fn limit(rollup: &Rollup, minutes: Range<Minute>, is_meant: &dyn Fn(&Series) -> bool) -> Static {
+fn limit(rollup: &Rollup, since: Minute, is_meant: &dyn Fn(&Series) -> bool) -> Static {
     let mut durations = Durations::default();
-    for (_, series) in rollup.minutes().filter(|(minute, _)| minutes.contains(minute)) {
+    for (_, series) in rollup.minutes().filter(|(minute, _)| *minute < since) {
         let meant = series.filter(|(series, _)| is_meant(series));
         meant.for_each(|(_, figures)| durations.absorb(&figures.durations));
     }

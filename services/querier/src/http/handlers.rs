@@ -246,7 +246,9 @@ macro_rules! metrics_routes {
                 let explained = explain.then(|| explained(&query, &explanation));
                 let bytes = JSON_GROWTH * response.encoded_len() as u64;
                 let write = move || {
-                    serde_json::to_vec(&$json { response: &response, explained: explained.as_ref() })
+                    let mut out = Vec::with_capacity(usize::try_from(bytes).unwrap_or(0));
+                    let json = $json { response: &response, explained: explained.as_ref() };
+                    json.write(&mut out).map(|()| out)
                 };
                 let response = json(api.written(bytes, write).await?);
                 drop(hold);

@@ -1,6 +1,7 @@
-//! Gathers fragments of traces, or pieces from indexes, from every place that may have any.
+//! Gathers fragments of traces, or what indexes know of them, from every place that may have any.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use clew_catalog::ObjectKey;
 use clew_model::{ErrorKind, Period, Trace, TraceId, UnixNanos};
@@ -8,6 +9,7 @@ use clew_node::Problem;
 use clew_node::reads::{self, Hold};
 use clew_proto::query::v1::{Inspected, Piece};
 use clew_query::{Fetched, QueryError, add_weights, fetched_bytes};
+use clew_rollup::Skeletons;
 
 use super::Root;
 use super::blocks::problem_of;
@@ -54,7 +56,9 @@ impl Root {
             Period { start: summary.start.0, end: summary.end.0 }
         };
         let traces = fragments.traces.iter().map(of_trace);
-        let periods = traces.chain(fragments.pieces.iter().map(period_of));
+        let skeletons = fragments.skeletons.iter().filter_map(|of_place| of_place.extent());
+        let skeletons = skeletons.map(|(start, end)| Period { start, end });
+        let periods = traces.chain(fragments.pieces.iter().map(period_of)).chain(skeletons);
         periods.filter(|period| period.is_known()).fold(reach, |reach, Period { start, end }| {
             let extent = TimeRange { start: UnixNanos(start), end: UnixNanos(end) };
             let near = extent.widened(self.horizon());
@@ -120,7 +124,8 @@ pub(super) struct Fragments {
     pub(super) traces: Vec<Trace>,
     pub(super) pieces: Vec<Piece>,
     pub(super) pieces_bytes: u64,
-    /// Traces for which a place could not create a piece.
+    pub(super) skeletons: Vec<Arc<Skeletons>>,
+    /// Traces for which a place could not create a piece or skeleton.
     pub(super) unjudged: Vec<TraceId>,
     /// How many traces each of those stands for that stand for others, which were removed with age.
     pub(super) weights: BTreeMap<TraceId, u64>,
@@ -136,6 +141,7 @@ impl Fragments {
     pub(super) fn add(&mut self, other: Fragments) {
         self.traces.extend(other.traces);
         self.pieces.extend(other.pieces);
+        self.skeletons.extend(other.skeletons);
         self.pieces_bytes = self.pieces_bytes.saturating_add(other.pieces_bytes);
         self.unjudged.extend(other.unjudged);
         add_weights(&mut self.weights, other.weights);
@@ -152,6 +158,7 @@ impl Fragments {
         let bytes = fetched.pieces.iter().map(prost::Message::encoded_len).sum::<usize>() as u64;
         self.pieces_bytes = self.pieces_bytes.saturating_add(bytes);
         self.pieces.extend(fetched.pieces);
+        self.skeletons.extend(fetched.skeletons);
         self.unjudged.extend(fetched.unjudged);
         add_weights(&mut self.weights, fetched.weights);
         self.count(fetched.inspected);

@@ -46,24 +46,27 @@ pub(super) trait Question: Sync {
     }
 }
 
+#[derive(Clone, Copy)]
 pub(super) struct Search<'a> {
     pub(super) request: &'a query::SearchRequest,
     pub(super) plan: &'a SearchPlan,
 }
 
-/// Fetches fragments by ID, or pieces of the traces for a search.
+/// Fetches what a place has of some traces.
 #[derive(Clone, Copy)]
 pub(super) struct Fetch<'a> {
     pub(super) ids: &'a [TraceId],
-    /// The search, if pieces are needed.
-    pub(super) judge: Option<Judge<'a>>,
+    pub(super) detail: Detail<'a>,
 }
 
-/// The search that pieces are created for, with its plan.
+/// How much of a trace is needed.
 #[derive(Clone, Copy)]
-pub(super) struct Judge<'a> {
-    pub(super) request: &'a query::SearchRequest,
-    pub(super) plan: &'a SearchPlan,
+pub(super) enum Detail<'a> {
+    Spans,
+    /// What a search needs.
+    Pieces(Search<'a>),
+    /// What rollups need.
+    Skeletons,
 }
 
 /// Lists attribute names.
@@ -113,7 +116,11 @@ impl Question for Fetch<'_> {
         Message::Fetch(query::FetchRequest {
             tenant: String::new(),
             trace_ids: encode_ids(self.ids).into(),
-            judge: self.judge.map(|judge| judge.request.clone()),
+            judge: match self.detail {
+                Detail::Pieces(search) => Some(search.request.clone()),
+                _ => None,
+            },
+            skeletons: matches!(self.detail, Detail::Skeletons),
         })
     }
 
@@ -127,9 +134,10 @@ impl Question for Fetch<'_> {
         engine: &Engine,
         sources: &[Arc<dyn SpanSource>],
     ) -> Result<Outcome<Self::Answer>, QueryError> {
-        match self.judge {
-            Some(Judge { plan, .. }) => engine.pieces(sources, plan, self.ids).await,
-            None => engine.fetch_traces(sources, self.ids).await,
+        match self.detail {
+            Detail::Pieces(search) => engine.pieces(sources, search.plan, self.ids).await,
+            Detail::Skeletons => engine.skeletons(sources, self.ids).await,
+            Detail::Spans => engine.fetch_traces(sources, self.ids).await,
         }
     }
 

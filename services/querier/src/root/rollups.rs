@@ -2,21 +2,26 @@
 //! traces.
 
 use async_trait::async_trait;
-use clew_model::{TenantId, Trace};
+use clew_model::{TenantId, Trace, TraceId};
 use clew_node::Problem;
 use clew_node::reads::{self, Hold};
 use clew_proto::query::v1::Inspected;
-use clew_query::{RolledUp, RollupPlan};
+use clew_query::{RolledUp, RollupPlan, SplitSet, count_skeletons};
 use clew_rollup::{Rollup, Wanted};
 
+use super::gather::is_too_much;
 use super::heads::sift;
 use super::missing::Missing;
-use super::question::RollUp;
+use super::question::{Detail, Fetch, RollUp};
 use super::run::{Read, Step};
 use super::snapshot::{BlockRef, Snapshot};
 use super::whole::{ToGather, count_sound};
 use super::{Answer, Root, StepCost};
 use crate::ask::TimeRange;
+
+/// Number of traces whose skeletons are requested in one step. This is large, because each step
+/// reads the names of all spans in every place again.
+const SKELETONS_AT_ONCE: usize = 4096;
 
 /// Rollups of several tenants.
 #[derive(Debug)]
@@ -76,6 +81,7 @@ impl Read for RollingUp {
 }
 
 /// The traces in F.
+#[derive(Clone, Copy)]
 struct Gathering<'a> {
     root: &'a Root,
     snapshot: &'a Snapshot,
@@ -85,8 +91,55 @@ struct Gathering<'a> {
 }
 
 impl Gathering<'_> {
-    /// Gathers them a few at a time, and counts them.
+    /// Counts them from indexes or, if these are not sufficient, from their spans.
     async fn run(
+        self,
+        rolled_up: &mut RolledUp,
+        hold: &mut Hold,
+        missing: &mut Missing,
+    ) -> Result<Step<()>, Problem> {
+        let split: SplitSet = std::mem::take(&mut rolled_up.split).into_iter().collect();
+        for ids in split.ids().chunks(SKELETONS_AT_ONCE) {
+            let Step::Done(part) = self.by_skeletons(ids, missing).await? else {
+                return Ok(Step::Moved);
+            };
+            rolled_up.absorb(part);
+            hold.set(rolled_up.bytes()).await?;
+        }
+        self.by_spans(rolled_up, hold, missing).await
+    }
+
+    /// The result lists the traces that could not be counted.
+    async fn by_skeletons(
+        self,
+        ids: &[TraceId],
+        missing: &mut Missing,
+    ) -> Result<Step<RolledUp>, Problem> {
+        let Gathering { root, snapshot, range, last, plan } = self;
+        let (wanted, mut lacks) = (Fetch { ids, detail: Detail::Skeletons }, Missing::default());
+        let found = match root.gather_fragments(snapshot, wanted, range, last, &mut lacks).await {
+            Ok(Step::Done(found)) => found,
+            Ok(Step::Moved) => return Ok(Step::Moved),
+            Err(problem) if is_too_much(&problem) => {
+                return Ok(Step::Done(RolledUp { split: ids.to_vec(), ..RolledUp::default() }));
+            }
+            Err(problem) => return Err(problem),
+        };
+        missing.merge(lacks);
+        // Places that run an earlier release respond with spans.
+        let decoded = found.traces.iter().map(|trace| trace.id);
+        let (rest, plan) = (SplitSet::from_iter(decoded.chain(found.unjudged)), plan.clone());
+        let count = move || {
+            let is_wanted = |id: &TraceId| !rest.contains(id);
+            let (rollup, mut split) = count_skeletons(&found.skeletons, &plan, is_wanted);
+            split.extend(rest.ids());
+            RolledUp { rollup, split, inspected: found.inspected }
+        };
+        root.compute(count).await.map(Step::Done)
+    }
+
+    /// Gathers the remaining traces a few at a time, and counts them.
+    async fn by_spans(
         self,
         rolled_up: &mut RolledUp,
         hold: &mut Hold,
@@ -95,7 +148,6 @@ impl Gathering<'_> {
         let Gathering { root, snapshot, range, last, plan } = self;
         let mut ids = std::mem::take(&mut rolled_up.split);
         ids.sort_unstable();
-        ids.dedup();
         let mut cost = StepCost::new("gather split traces", ids.len());
         let mut waiting = ToGather::new(&ids);
         loop {

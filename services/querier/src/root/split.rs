@@ -14,7 +14,7 @@ use clew_query::{
 use super::blocks::problem_of;
 use super::gather::{Fragments, is_too_much};
 use super::missing::Missing;
-use super::question::{Fetch, Judge};
+use super::question::{Detail, Fetch, Search};
 use super::run::Step;
 use super::search::request_of;
 use super::snapshot::Snapshot;
@@ -57,7 +57,10 @@ impl SplitSearch<'_> {
         let mut cost = StepCost::new("judge split traces by index", ids.len());
         let mut rest = Vec::new();
         for ids in ids.chunks(PIECES_IDS) {
-            let wanted = Fetch { ids, judge: Some(Judge { request: &request, plan: self.plan }) };
+            let wanted = Fetch {
+                ids,
+                detail: Detail::Pieces(Search { request: &request, plan: self.plan }),
+            };
             let mut lacks = Missing::default();
             let told = self.root.gather_fragments(
                 self.snapshot,

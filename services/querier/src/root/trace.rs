@@ -10,7 +10,7 @@ use clew_query::{Prune, Senders};
 use super::blocks::problem_of;
 use super::gather::{Fragments, is_too_much};
 use super::missing::Missing;
-use super::question::Fetch;
+use super::question::{Detail, Fetch};
 use super::run::{Read, Step};
 use super::snapshot::Snapshot;
 use super::{Answer, Root};
@@ -56,7 +56,7 @@ impl Read for Finding {
     ) -> Result<Step<Fragments>, Problem> {
         snapshot.miss_known(self.range, missing);
         let blocks = snapshot.blocks_in(self.range, 0, false);
-        let wanted = Fetch { ids: &[self.id], judge: None };
+        let wanted = Fetch { ids: &[self.id], detail: Detail::Spans };
         let mut of_heads = Missing::default();
         let (heads, of_blocks) = futures::join!(
             root.fragments_of_heads(snapshot, wanted, last, &mut of_heads),

@@ -8,7 +8,7 @@ use super::Root;
 use super::blocks::problem_of;
 use super::gather::{Fragments, is_too_much};
 use super::missing::Missing;
-use super::question::Fetch;
+use super::question::{Detail, Fetch};
 use super::run::Step;
 use super::snapshot::Snapshot;
 use crate::ask::TimeRange;
@@ -103,7 +103,7 @@ impl Root {
     ) -> Result<Step<Option<Fragments>>, Problem> {
         while let Some(ids) = waiting.0.pop() {
             let mut lacks = Missing::default();
-            let wanted = Fetch { ids: &ids, judge: None };
+            let wanted = Fetch { ids: &ids, detail: Detail::Spans };
             match self.gather_fragments(snapshot, wanted, range, last, &mut lacks).await {
                 Ok(Step::Done(fragments)) => {
                     missing.merge(lacks);

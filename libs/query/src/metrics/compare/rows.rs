@@ -1,7 +1,6 @@
 //! Compares the rows of a source by its index: counts the rows of every value without decoding a
 //! span.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use clew_block::{BlockError, Grid, NO_STEP, ValueRows};
@@ -11,7 +10,8 @@ use clew_traceql::plan::Scope;
 use clew_traceql::series::Exact;
 use clew_traceql::value::Static;
 
-use super::{INTRINSICS, Selected, VALUES_MAX, attribute_of, group, is_said, is_told, too_many};
+use super::attribute::{Attribute, Sides, extend};
+use super::{INTRINSICS, Selected, attribute_of, is_said};
 use crate::QueryError;
 use crate::metrics::cells::extent;
 use crate::metrics::columns::Rows;
@@ -21,10 +21,6 @@ use crate::view::static_of;
 
 /// Maximum size of the table of counts by value and cell. Beyond it, cells are sorted and counted.
 const TABLE_MAX: usize = 8 << 20;
-
-/// Counts by step, first of the other spans and then of the selected ones. A step may occur
-/// repeatedly.
-type Sides = [Vec<(u32, u64)>; 2];
 
 /// Counts the attributes of a source's rows, or returns `None` if its index cannot tell which spans
 /// are selected.
@@ -38,8 +34,9 @@ pub(in crate::metrics) fn compare_rows(
     let Some(mut cells) = Cells::new(index, selected, rows, steps)? else { return Ok(None) };
     let mut attributes: Vec<(Static, Attribute)> = Vec::new();
     for name in rows.columns.attribute_names() {
-        let found = cells.of_attribute(rows, &name)?;
-        attributes.push((attribute_of(Scope::Span, &name), found));
+        if rows.within.map_or(Ok(true), |within| rows.columns.may_have(&name, within))? {
+            attributes.push((attribute_of(Scope::Span, &name), cells.of_attribute(rows, &name)?));
+        }
     }
     if index.lacks_parts() {
         return Ok(Some(Ok(())));
@@ -47,11 +44,12 @@ pub(in crate::metrics) fn compare_rows(
     attributes.extend(cells.of_resources(rows));
     for (intrinsic, name) in INTRINSICS {
         let Some(coded) = rows.coded(&FieldRef::intrinsic(intrinsic))? else { continue };
-        let mut found = Attribute::default();
+        let mut found = Attribute::new(selected.top);
         let values = coded.names.values;
         let counts = cells.by_code(&coded.codes, values.len());
         for (value, sides) in values.into_iter().zip(counts) {
             if is_said(&value.0) {
+                extend(&mut found.all, &sides);
                 found.add(&value.0, sides);
             }
         }
@@ -59,76 +57,6 @@ pub(in crate::metrics) fn compare_rows(
     }
     let put = attributes.into_iter().try_for_each(|(name, found)| found.put(&name, tally));
     Ok(Some(put))
-}
-
-/// The counts of one attribute.
-#[derive(Default)]
-struct Attribute {
-    /// Each value with its total number of spans.
-    values: Vec<(u64, Exact, Sides)>,
-    /// Counts of all spans that have the attribute.
-    all: Sides,
-    /// Values on this many spans or fewer are no longer kept.
-    least: u64,
-    left_out: bool,
-}
-
-fn total(sides: &Sides) -> u64 {
-    sides.iter().flatten().map(|(_, count)| count).sum()
-}
-
-impl Attribute {
-    fn add(&mut self, value: &Static, sides: Sides) {
-        extend(&mut self.all, &sides);
-        self.add_value(value, sides);
-    }
-
-    fn add_value(&mut self, value: &Static, sides: Sides) {
-        let spans = total(&sides);
-        if self.keeps(value, spans) {
-            self.put_value(value, spans, sides);
-        }
-    }
-
-    /// Whether a value on so many spans may be among those that are kept.
-    fn keeps(&mut self, value: &Static, spans: u64) -> bool {
-        let is_told = spans > 0 && is_told(value);
-        self.left_out |= is_told && spans <= self.least;
-        is_told && spans > self.least
-    }
-
-    fn put_value(&mut self, value: &Static, spans: u64, sides: Sides) {
-        self.values.push((spans, Exact(value.clone()), sides));
-        if self.values.len() >= VALUES_MAX * 2 {
-            self.keep_most();
-        }
-    }
-
-    fn keep_most(&mut self) {
-        if self.values.len() > VALUES_MAX {
-            self.values.select_nth_unstable_by_key(VALUES_MAX, |(spans, ..)| Reverse(*spans));
-            self.values.truncate(VALUES_MAX);
-            self.least = self.values.iter().map(|(spans, ..)| *spans).min().unwrap_or(0);
-            self.left_out = true;
-        }
-    }
-
-    fn put(mut self, name: &Static, tally: &mut Tally) -> Result<(), QueryError> {
-        self.keep_most();
-        if self.left_out {
-            tally.add_counts(&too_many(name), &[(0, 1)])?;
-        }
-        let all = (Exact(Static::Nil), self.all);
-        let values = self.values.into_iter().map(|(_, value, sides)| (value, sides));
-        for (value, sides) in values.chain([all]) {
-            for (is_selected, side) in [false, true].into_iter().zip(sides) {
-                if !side.is_empty() {
-                    tally.add_counts(&group(name, value.0.clone(), is_selected), &side)?;
-                }
-            }
-        }
-        Ok(())
-    }
 }
 
 /// Assigns each row to a cell: its step, offset by the number of steps if the span is selected.
@@ -139,9 +67,13 @@ struct Cells {
     of_row: Vec<u32>,
     first: u32,
     width: usize,
-    /// Counts of the current value, and the cells that are not zero.
-    counts: Vec<u64>,
+    /// Number of values of each attribute in the response.
+    shown: usize,
+    /// Counts of the current value.
+    counts: Vec<u32>,
+    /// The first `used` entries are the cells whose count is not zero.
     touched: Vec<u32>,
+    used: usize,
     /// Counts of all values since the last [`Cells::take_all`].
     all: Vec<u64>,
 }
@@ -184,12 +116,36 @@ impl Cells {
         }
         let width = width as usize;
         let (counts, all) = (vec![0; width * 2], vec![0; width * 2]);
-        Ok(Some(Cells { cells, of_row, first, width, counts, touched: Vec::new(), all }))
+        let (touched, shown) = (vec![0; width * 2 + 1], selected.top);
+        Ok(Some(Cells { cells, of_row, first, width, shown, counts, touched, used: 0, all }))
     }
 
-    fn count(&mut self, rows: ValueRows<'_>) {
-        let Cells { of_row, counts, touched, .. } = self;
-        rows.for_each_batch(&mut |rows| count_cells(rows, of_row, counts, touched));
+    /// Counts rows in their cells, and lists the cells that were zero.
+    fn count(&mut self, rows: &[u32]) {
+        let (counts, touched, mut used) = (&mut *self.counts, &mut *self.touched, self.used);
+        let cells = rows.iter().filter_map(|row| self.of_row.get(*row as usize));
+        // Written without branches, because they would be unpredictable.
+        if rows.len() > counts.len() {
+            for cell in cells {
+                if let Some(count) = counts.get_mut(*cell as usize) {
+                    *count = count.wrapping_add(1);
+                }
+            }
+            used = 0;
+            for (cell, count) in (0..).zip(counts) {
+                touched[used] = cell;
+                used += usize::from(*count > 0);
+            }
+        } else {
+            for cell in cells {
+                if let Some(count) = counts.get_mut(*cell as usize) {
+                    touched[used] = *cell;
+                    used += usize::from(*count == 0);
+                    *count += 1;
+                }
+            }
+        }
+        self.used = used;
     }
 
     fn place(&self, cell: usize) -> (usize, u32) {
@@ -198,25 +154,29 @@ impl Cells {
     }
 
     /// Adds what was counted since the last call to an attribute.
-    fn take(&mut self, value: &Static, found: &mut Attribute) {
-        let spans = self.touched.iter().map(|cell| self.counts[*cell as usize]).sum();
+    fn take(&mut self, value: &dyn Fn() -> Option<Static>, found: &mut Attribute) {
+        let (touched, mut spans) = (&self.touched[..self.used], [0; 2]);
+        for cell in touched.iter().map(|cell| *cell as usize) {
+            spans[usize::from(cell >= self.width)] += u64::from(self.counts[cell]);
+        }
         // If an attribute has very many values, most of them need no list.
-        let keeps = found.keeps(value, spans);
-        let mut sides = Sides::default();
-        if keeps {
-            sides[0].reserve(self.touched.len());
-        }
-        while let Some(cell) = self.touched.pop() {
-            let count = std::mem::take(&mut self.counts[cell as usize]);
-            self.all[cell as usize] += count;
-            if keeps {
-                let (side, step) = self.place(cell as usize);
-                sides[side].push((step, count));
+        let wanted = [0, 1].map(|side| found.wants(side, spans[side]));
+        if wanted.contains(&true)
+            && let Some(value) = value()
+        {
+            let mut sides = wanted.map(|is| Vec::with_capacity(usize::from(is) * touched.len()));
+            for cell in touched.iter().map(|cell| *cell as usize) {
+                let (side, step) = self.place(cell);
+                if wanted[side] {
+                    sides[side].push((step, u64::from(self.counts[cell])));
+                }
             }
+            found.add(&value, sides);
         }
-        if keeps {
-            found.put_value(value, spans, sides);
+        for cell in touched.iter().map(|cell| *cell as usize) {
+            self.all[cell] += u64::from(std::mem::take(&mut self.counts[cell]));
         }
+        self.used = 0;
     }
 
     /// The counts of all values.
@@ -234,11 +194,13 @@ impl Cells {
 
     /// Counts the values of a span attribute.
     fn of_attribute(&mut self, rows: Rows<'_>, name: &str) -> Result<Attribute, BlockError> {
-        let mut found = Attribute::default();
+        let mut found = Attribute::new(self.shown);
         let several = rows.columns.each_value(name, &mut |value, rows| {
-            self.count(rows);
-            self.take(value.unwrap_or(&Static::Nil), &mut found);
-            found.least
+            match rows {
+                ValueRows::List(rows) => self.count(rows),
+                _ => rows.for_each_batch(&mut |rows| self.count(rows)),
+            }
+            self.take(value, &mut found);
         })?;
         found.all = self.take_all();
         if several {
@@ -247,7 +209,6 @@ impl Cells {
                 rows.for_each(|row| {
                     has.get_mut(row as usize).into_iter().for_each(|has| *has = true)
                 });
-                u64::MAX
             })?;
             let having =
                 self.of_row.iter().zip(has).filter(|(cell, has)| *has && **cell != NO_STEP);
@@ -261,10 +222,10 @@ impl Cells {
     fn of_resources(&self, rows: Rows<'_>) -> Vec<(Static, Attribute)> {
         let count = rows.columns.resource_count();
         let counts = self.by_code(&rows.columns.resources(rows.rows), count as usize);
-        let mut values: BTreeMap<String, BTreeMap<Exact, Sides>> = BTreeMap::new();
-        let mut found: BTreeMap<String, Attribute> = BTreeMap::new();
+        let mut values: BTreeMap<&str, BTreeMap<Exact, Sides>> = BTreeMap::new();
+        let mut found: BTreeMap<&str, Attribute> = BTreeMap::new();
         for (ordinal, sides) in (0..count).zip(counts) {
-            if total(&sides) == 0 {
+            if sides.iter().all(Vec::is_empty) {
                 continue;
             }
             let mut seen = std::collections::BTreeSet::new();
@@ -273,7 +234,7 @@ impl Cells {
                 if !seen.insert(pair.key) {
                     continue;
                 }
-                let attribute = found.entry(pair.key.to_owned()).or_default();
+                let attribute = found.entry(pair.key).or_insert_with(|| Attribute::new(self.shown));
                 extend(&mut attribute.all, &sides);
                 let mut each = match static_of(&pair.value).ok().flatten() {
                     Some(Static::Array(elements)) => elements.into_iter().map(Exact).collect(),
@@ -282,16 +243,16 @@ impl Cells {
                 each.sort();
                 each.dedup();
                 for value in each {
-                    let known = values.entry(pair.key.to_owned()).or_default();
+                    let known = values.entry(pair.key).or_default();
                     extend(known.entry(value).or_default(), &sides);
                 }
             }
         }
         for (name, values) in values {
             let attribute = found.entry(name).or_default();
-            values.into_iter().for_each(|(value, sides)| attribute.add_value(&value.0, sides));
+            values.into_iter().for_each(|(value, sides)| attribute.add(&value.0, sides));
         }
-        let named = |(name, found): (String, _)| (attribute_of(Scope::Resource, &name), found);
+        let named = |(name, found): (&str, _)| (attribute_of(Scope::Resource, name), found);
         found.into_iter().map(named).collect()
     }
 
@@ -324,27 +285,5 @@ impl Cells {
             }
         }
         found
-    }
-}
-
-/// Counts rows in their cells, and lists the cells that were zero.
-fn count_cells(rows: &[u32], of_row: &[u32], counts: &mut [u64], touched: &mut Vec<u32>) {
-    let mut used = touched.len();
-    touched.resize(used + rows.len().min(counts.len() + 1), 0);
-    let list = touched.as_mut_slice();
-    for cell in rows.iter().filter_map(|row| of_row.get(*row as usize)) {
-        if let Some(count) = counts.get_mut(*cell as usize) {
-            // Written without a branch, because it would be unpredictable.
-            list[used] = *cell;
-            used += usize::from(*count == 0);
-            *count += 1;
-        }
-    }
-    touched.truncate(used);
-}
-
-fn extend(all: &mut Sides, more: &Sides) {
-    for (all, more) in all.iter_mut().zip(more) {
-        all.extend_from_slice(more);
     }
 }

@@ -1,0 +1,198 @@
+//! Counts traces that are stored in several places, without decoding their spans.
+//!
+//! A **skeleton** is what rollups need of the spans that one place has of a trace. It comes from
+//! the index. Parents in other places are found by their IDs.
+
+mod wire;
+
+use std::sync::Arc;
+
+use clew_model::{TraceId, planted};
+use hashbrown::HashMap;
+use hashbrown::hash_map::Entry;
+
+use crate::{Counter, Parent, Peer, ServiceNumber, Span, TextNumber};
+
+/// A span with the IDs that connect it to spans elsewhere.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LinkedSpan {
+    pub span: Span,
+    pub id: u64,
+    /// Only used if the parent is [missing](Parent::Missing).
+    pub parent_id: u64,
+}
+
+/// The skeletons of some traces in one place.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Skeletons {
+    /// What the numbers in the spans stand for.
+    texts: Vec<Arc<str>>,
+    services: Vec<(TextNumber, TextNumber)>,
+    traces: Vec<(TraceId, Vec<LinkedSpan>)>,
+}
+
+impl Skeletons {
+    /// `names` has numbered the names in the spans.
+    pub fn new(names: Counter, traces: Vec<(TraceId, Vec<LinkedSpan>)>) -> Skeletons {
+        Skeletons { texts: names.texts.into_all(), services: names.services.into_all(), traces }
+    }
+
+    fn spans(&self) -> impl Iterator<Item = &Span> {
+        self.traces.iter().flat_map(|(_, spans)| spans).map(|linked| &linked.span)
+    }
+
+    /// The earliest start and the latest end of all spans that have a time.
+    pub fn extent(&self) -> Option<(u64, u64)> {
+        let times = self.spans().filter(|span| span.start > 0).map(|span| (span.start, span.end()));
+        times.reduce(|all, one| (all.0.min(one.0), all.1.max(one.1)))
+    }
+
+    /// Approximate size in memory.
+    pub fn bytes(&self) -> usize {
+        let texts = self.texts.iter().map(|text| 2 * size_of::<Arc<str>>() + text.len());
+        let spans = self.traces.iter().map(|(_, spans)| size_of_val(&**spans));
+        size_of_val(&*self.services)
+            + size_of_val(&*self.traces)
+            + texts.chain(spans).sum::<usize>()
+    }
+}
+
+impl Counter {
+    /// Joins the skeletons of each trace that `is_wanted`, and counts it. Returns the traces whose
+    /// skeletons are not sufficient. These are not counted.
+    pub fn skeletons(
+        &mut self,
+        places: &[Arc<Skeletons>],
+        is_wanted: impl Fn(&TraceId) -> bool,
+    ) -> Vec<TraceId> {
+        let names: Vec<Names> = places.iter().map(|place| Names::of(place, self)).collect();
+        let mut all = Vec::new();
+        for (place, names) in places.iter().zip(&names) {
+            let wanted = place.traces.iter().filter(|(id, _)| is_wanted(id));
+            all.extend(wanted.map(|(id, spans)| Skeleton { id: *id, names, spans }));
+        }
+        all.sort_by_key(|skeleton| skeleton.id);
+        let (mut joined, mut unjoined) = (Joined::default(), Vec::new());
+        for of_trace in all.chunk_by(|a, b| a.id == b.id) {
+            match joined.join(of_trace) {
+                Some(spans) => self.trace(spans),
+                None => unjoined.push(of_trace[0].id),
+            }
+        }
+        unjoined
+    }
+}
+
+struct Skeleton<'a> {
+    id: TraceId,
+    names: &'a Names,
+    spans: &'a [LinkedSpan],
+}
+
+/// The numbers that a counter has for the names of one place.
+struct Names {
+    texts: Vec<TextNumber>,
+    operations: Vec<TextNumber>,
+    services: Vec<ServiceNumber>,
+}
+
+impl Names {
+    fn of(place: &Skeletons, counter: &mut Counter) -> Names {
+        let text = |number: &TextNumber| &*place.texts[number.0 as usize];
+        let services = place.services.iter();
+        Names {
+            services: services.map(|(name, of)| counter.service(text(name), text(of))).collect(),
+            texts: place.texts.iter().map(|text| counter.text(text)).collect(),
+            operations: place.texts.iter().map(|text| counter.operation(text)).collect(),
+        }
+    }
+
+    /// The span in a trace in which its skeleton begins at the position `first`.
+    fn translate(&self, span: &Span, first: u32) -> Span {
+        Span {
+            service: self.services[span.service.0 as usize],
+            name: self.operations[span.name.0 as usize],
+            peer: span.peer.map(|peer| Peer { name: self.texts[peer.name.0 as usize], ..peer }),
+            parent: match span.parent {
+                Parent::Span(at) => Parent::Span(at.saturating_add(first)),
+                other => other,
+            },
+            ..*span
+        }
+    }
+}
+
+/// Working memory for one trace.
+#[derive(Default)]
+struct Joined {
+    spans: Vec<Span>,
+    /// The position of each span ID, and whether both sides of a call share it.
+    positions: HashMap<u64, (u32, bool)>,
+}
+
+impl Joined {
+    fn join(&mut self, skeletons: &[Skeleton<'_>]) -> Option<&[Span]> {
+        self.spans.clear();
+        for Skeleton { names, spans, .. } in skeletons {
+            let first = u32::try_from(self.spans.len()).ok()?;
+            self.spans.extend(spans.iter().map(|linked| names.translate(&linked.span, first)));
+        }
+        if skeletons.len() > 1 {
+            if has_uncertain_times(skeletons) {
+                return None;
+            }
+            self.find_positions(skeletons)?;
+            self.find_parents(skeletons)?;
+        }
+        Some(&self.spans)
+    }
+
+    /// `None` if two places have the same ID: a span that was sent twice, or both sides of a call.
+    fn find_positions(&mut self, skeletons: &[Skeleton<'_>]) -> Option<()> {
+        self.positions.clear();
+        // After a huge trace, clearing would be slow for all the others.
+        self.positions.shrink_to(1024);
+        let mut next = 0..;
+        for skeleton in skeletons {
+            let first = next.start;
+            for (linked, at) in skeleton.spans.iter().zip(&mut next) {
+                match self.positions.entry(linked.id) {
+                    Entry::Vacant(place) => drop(place.insert((at, false))),
+                    Entry::Occupied(known) if known.get().0 >= first => known.into_mut().1 = true,
+                    Entry::Occupied(_) if planted("bug::skeletons_overlap") => {}
+                    Entry::Occupied(_) => return None,
+                }
+            }
+        }
+        Some(())
+    }
+
+    /// `None` if a parent has a shared ID: which side it is depends on who reported the child.
+    fn find_parents(&mut self, skeletons: &[Skeleton<'_>]) -> Option<()> {
+        let all = skeletons.iter().flat_map(|skeleton| skeleton.spans);
+        for (span, linked) in self.spans.iter_mut().zip(all) {
+            if span.parent == Parent::Missing && linked.parent_id != linked.id {
+                match self.positions.get(&linked.parent_id) {
+                    Some((_, true)) => return None,
+                    Some((at, false)) => span.parent = Parent::Span(*at),
+                    None => {}
+                }
+            }
+        }
+        Some(())
+    }
+}
+
+/// An index lets a span without timestamps start with the first span that it has of the trace. That
+/// is wrong if the trace starts elsewhere.
+fn has_uncertain_times(skeletons: &[Skeleton<'_>]) -> bool {
+    let first = |of: &Skeleton<'_>| {
+        of.spans.iter().map(|linked| (linked.span.start, linked.span.nanos)).min()
+    };
+    let firsts: Vec<(u64, u64)> = skeletons.iter().filter_map(first).collect();
+    let of_trace = firsts.iter().map(|(start, _)| *start).filter(|start| *start > 0).min();
+    firsts.iter().any(|(start, nanos)| *nanos == 0 && Some(*start) != of_trace)
+}
+
+#[cfg(test)]
+mod tests;
