@@ -133,6 +133,8 @@ impl ColumnsWriter {
 #[derive(Debug, Clone)]
 pub(crate) struct ColumnChunk {
     first_row: u32,
+    /// The stored size.
+    bytes: usize,
     ids: Bytes,
     starts: Column,
     durations: Column,
@@ -164,6 +166,7 @@ impl ColumnChunk {
         let (absent_rows, absent_ids) = parse_absent(&rest)?;
         Ok(ColumnChunk {
             first_row: entry.first_row,
+            bytes: bytes.len(),
             ids,
             starts,
             durations,
@@ -202,25 +205,11 @@ impl ColumnChunk {
 
     /// About how many bytes of memory it takes.
     pub(crate) fn memory_bytes(&self) -> usize {
-        let columns = [
-            &self.starts,
-            &self.durations,
-            &self.resources,
-            &self.kinds,
-            &self.statuses,
-            &self.parents,
-        ];
-        let packed: usize = columns.into_iter().map(Column::memory_bytes).sum();
-        size_of::<ColumnChunk>() + self.ids.len() + packed + self.absent_rows.len() * 3
+        size_of::<ColumnChunk>() + self.bytes
     }
 
     fn at(&self, row: u32) -> Option<u32> {
         row.checked_sub(self.first_row)
-    }
-
-    /// Whether the row lies before the end of the chunk.
-    fn has(&self, row: u32) -> bool {
-        (row.saturating_sub(self.first_row) as usize) < self.starts.len()
     }
 
     pub(crate) fn span_id(&self, row: u32) -> Option<[u8; 8]> {
@@ -398,15 +387,18 @@ impl<'a> Columns<'a> {
         self.chunk(row)?.absent_parent(row)
     }
 
-    /// Calls `visit` with the start within its trace of each of the rows, which ascend and lie
-    /// close together.
-    pub(crate) fn for_each_start(&self, rows: &[u32], mut visit: impl FnMut(u64)) {
-        let mut chunk = None;
-        for row in rows {
-            if chunk.is_none_or(|chunk: &ColumnChunk| !chunk.has(*row)) {
-                chunk = self.chunk(*row);
+    /// Like [`Columns::start_in_trace`], for many rows that are close to each other.
+    pub(crate) fn starts_in_traces(&self) -> impl FnMut(u32) -> u64 {
+        let (mut rows, mut chunk) = (0..0, None);
+        move |row| {
+            if !rows.contains(&row)
+                && let Some(number) = self.pages.page_of_row(row)
+            {
+                let page = &self.pages.entries()[number];
+                rows = page.first_row..page.first_row.saturating_add(page.rows);
+                chunk = self.parts.chunk(number);
             }
-            visit(chunk.and_then(|chunk| chunk.start_in_trace(*row)).unwrap_or(0));
+            chunk.and_then(|chunk| chunk.start_in_trace(row)).unwrap_or(0)
         }
     }
 

@@ -52,54 +52,54 @@ fn put_bits(out: &mut Vec<u8>, block: impl Iterator<Item = u64>, width: u32) {
     out.extend_from_slice(&pending.to_le_bytes()[..filled.div_ceil(8) as usize]);
 }
 
-/// What a block's values are made from.
+/// What the values of a block are made from.
 struct Header {
     low: u64,
     unit: u64,
     width: usize,
 }
 
+impl Header {
+    #[inline]
+    fn of(&[low @ .., coded]: &[u8; HEADER_BYTES]) -> Header {
+        Header {
+            low: u64::from_le_bytes(low),
+            unit: if coded & THOUSANDS == 0 { 1 } else { 1000 },
+            width: usize::from(coded & !THOUSANDS),
+        }
+    }
+
+    #[inline]
+    const fn value(&self, bits: u64) -> u64 {
+        self.low.wrapping_add(bits.wrapping_mul(self.unit))
+    }
+}
+
 /// A column as it is stored.
 #[derive(Debug, Clone)]
 pub(crate) struct Column {
     length: u32,
-    headers: Bytes,
-    bits: Bytes,
-    /// Where each block's bits begin.
-    starts: Vec<u32>,
+    /// The headers and the bits, and whatever follows: that saves a special case near the end.
+    bytes: Bytes,
 }
 
 impl Column {
-    /// Reads a column from the front of `bytes`; returns it with the bytes behind it.
+    /// Reads a column from the front of `bytes`, and returns it with the bytes after it.
     pub(crate) fn parse(bytes: &Bytes, length: u32) -> Result<(Column, Bytes), BlockError> {
         let mut reader = ByteReader::new(SECTION, bytes);
         let stated = reader.varint_u32()?;
         if stated != length {
             return Err(reader.corrupt("a column has a different number of values than rows"));
         }
-        let blocks = (length as usize).div_ceil(BLOCK);
-        let at = bytes.len() - reader.remaining();
-        let header_bytes = reader.take(blocks.saturating_mul(HEADER_BYTES))?;
-        let mut starts = Vec::with_capacity(blocks);
-        let mut end = 0usize;
-        for (block, header) in header_bytes.chunks_exact(HEADER_BYTES).enumerate() {
-            let width = usize::from(header[8] & !THOUSANDS);
-            if width > 64 {
+        let column = Column { length, bytes: bytes.slice(bytes.len() - reader.remaining()..) };
+        let headers = reader.take(column.len().div_ceil(BLOCK) * HEADER_BYTES)?;
+        for (block, header) in headers.as_chunks().0.iter().map(Header::of).enumerate() {
+            if header.width > 64 {
                 return Err(reader.corrupt("a column is too wide"));
             }
-            let values = BLOCK.min(length as usize - block * BLOCK);
-            starts.push(u32::try_from(end).map_err(|_| reader.corrupt("a column is too long"))?);
-            end += (values * width).div_ceil(8);
+            reader.take((BLOCK.min(column.len() - block * BLOCK) * header.width).div_ceil(8))?;
         }
-        reader.take(end)?;
-        let bits_at = at + header_bytes.len();
-        let column = Column {
-            length,
-            headers: bytes.slice(at..bits_at),
-            bits: bytes.slice(bits_at..bits_at + end),
-            starts,
-        };
-        Ok((column, bytes.slice(bits_at + end..)))
+        Ok((column, bytes.slice(bytes.len() - reader.remaining()..)))
     }
 
     /// How many values there are.
@@ -107,31 +107,30 @@ impl Column {
         self.length as usize
     }
 
-    /// The value of a row; `None` past the end.
+    /// Includes the bytes that follow the column.
+    pub(crate) const fn memory_bytes(&self) -> usize {
+        self.bytes.len()
+    }
+
+    #[inline]
+    fn headers_and_bits(&self) -> (&[[u8; HEADER_BYTES]], &[u8]) {
+        let (headers, bits) = self.bytes.split_at(self.len().div_ceil(BLOCK) * HEADER_BYTES);
+        (headers.as_chunks().0, bits)
+    }
+
+    /// The value of a row; `None` past the end. A page has only a few blocks, so adding up their
+    /// widths is quicker than a cache miss in a table of offsets.
+    #[inline]
     pub(crate) fn get(&self, row: u32) -> Option<u64> {
         if row >= self.length {
             return None;
         }
-        let (block, within) = (row as usize / BLOCK, row as usize % BLOCK);
-        let Header { low, unit, width } = self.header(block)?;
-        let bits = self.bits.get(*self.starts.get(block)? as usize..)?;
-        Some(low.wrapping_add(bits_at(bits, within * width, width).wrapping_mul(unit)))
-    }
-
-    fn header(&self, block: usize) -> Option<Header> {
-        let header = self.headers.get(block * HEADER_BYTES..(block + 1) * HEADER_BYTES)?;
-        let (low, coded) = header.split_first_chunk::<8>()?;
-        let coded = *coded.first()?;
-        Some(Header {
-            low: u64::from_le_bytes(*low),
-            unit: if coded & THOUSANDS == 0 { 1 } else { 1000 },
-            width: usize::from(coded & !THOUSANDS),
-        })
-    }
-
-    /// About how many bytes of memory it takes.
-    pub(crate) const fn memory_bytes(&self) -> usize {
-        self.headers.len() + self.bits.len() + self.starts.len() * 4
+        let (headers, bits) = self.headers_and_bits();
+        let (own, before) = headers.get(..=row as usize / BLOCK)?.split_last()?;
+        let before =
+            before.iter().map(|header| Header::of(header).width).fold(0, usize::wrapping_add);
+        let own = Header::of(own);
+        Some(own.value(bits_at(bits, before * BLOCK + row as usize % BLOCK * own.width, own.width)))
     }
 
     /// Appends all values to `out`.
@@ -154,34 +153,30 @@ impl Column {
     /// Calls `visit` with all values in order, some at a time.
     pub(crate) fn for_each_block(&self, mut visit: impl FnMut(&[u64])) {
         let mut values = [0; BLOCK];
-        for (block, start) in self.starts.iter().enumerate() {
-            let (Some(Header { low, unit, width }), Some(bits)) =
-                (self.header(block), self.bits.get(*start as usize..))
-            else {
-                return;
-            };
-            let values = &mut values[..BLOCK.min(self.len() - block * BLOCK)];
-            unpack_bits(bits, width, values, |value| low.wrapping_add(value.wrapping_mul(unit)));
-            visit(values);
+        let (headers, mut bits) = self.headers_and_bits();
+        for (block, header) in headers.iter().map(Header::of).enumerate() {
+            unpack_block(bits, &header, &mut values);
+            visit(&values[..BLOCK.min(self.len() - block * BLOCK)]);
+            bits = bits.get(BLOCK / 8 * header.width..).unwrap_or_default();
         }
     }
 }
 
 /// Numbers in memory, each with as many bits as the largest one needs.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Numbers {
+pub(crate) struct PackedList {
     width: usize,
     /// Padded, so that a whole word can be read at every number.
     bits: Vec<u8>,
 }
 
-impl Numbers {
-    pub(crate) fn new(values: impl ExactSizeIterator<Item = u64> + Clone) -> Numbers {
+impl PackedList {
+    pub(crate) fn new(values: impl ExactSizeIterator<Item = u64> + Clone) -> PackedList {
         let width = u64::BITS - values.clone().fold(0, |all, value| all | value).leading_zeros();
         let mut bits = Vec::with_capacity((values.len() * width as usize).div_ceil(8) + 8);
         put_bits(&mut bits, values, width);
         bits.extend([0; 8]);
-        Numbers { width: width as usize, bits }
+        PackedList { width: width as usize, bits }
     }
 
     /// Zero past the end.
@@ -195,32 +190,34 @@ impl Numbers {
     }
 }
 
-/// Fills `values` with numbers of `width` bits each, converted by `whole`.
-#[inline]
-fn unpack_bits(bits: &[u8], width: usize, values: &mut [u64], whole: impl Fn(u64) -> u64) {
-    /// Room for a block of the widest numbers. With a power of two, a mask replaces bounds checks.
-    const ROOM: usize = BLOCK * 8;
-    if width == 0 {
-        values.fill(whole(0));
-    } else if width <= 57 {
-        let mut padded;
-        let near = match bits.first_chunk() {
-            Some(near) => near,
-            None => {
-                padded = [0; ROOM + 8];
-                padded[..bits.len()].copy_from_slice(bits);
-                &padded
+/// Unpacks a whole block. If it is the last one, the values past its end mean nothing.
+fn unpack_block(bits: &[u8], header: &Header, values: &mut [u64; BLOCK]) {
+    macro_rules! by_width {
+        ($($width:literal)*) => {
+            match header.width {
+                0 => return values.fill(header.low),
+                // A whole word must be readable at the last value.
+                width if bits.len() < BLOCK / 8 * width + 8 => {}
+                $($width => return unpack_fixed::<$width>(bits, header, values),)*
+                _ => {}
             }
         };
-        let (mask, mut at) = ((1 << width) - 1, 0usize);
-        for value in values {
-            let word = near[at / 8 % ROOM..].first_chunk().unwrap_or(&[0; 8]);
-            *value = whole(u64::from_le_bytes(*word) >> (at % 8) & mask);
-            at = at.wrapping_add(width);
-        }
-    } else {
-        for (at, value) in values.iter_mut().enumerate() {
-            *value = whole(bits_at(bits, at * width, width));
+    }
+    by_width!(1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20 21 22 23 24 25 26 27 28 29 30 31 32
+        33 34 35 36);
+    for (at, value) in values.iter_mut().enumerate() {
+        *value = header.value(bits_at(bits, at * header.width, header.width));
+    }
+}
+
+/// Eight values take `WIDTH` bytes, so all offsets and shifts within them are constants.
+fn unpack_fixed<const WIDTH: usize>(bits: &[u8], header: &Header, values: &mut [u64; BLOCK]) {
+    for (group, eight) in values.as_chunks_mut::<8>().0.iter_mut().enumerate() {
+        let near = &bits[group * WIDTH..][..WIDTH + 8];
+        for (at, value) in eight.iter_mut().enumerate() {
+            let word = near[at * WIDTH / 8..].first_chunk().unwrap_or(&[0; 8]);
+            *value =
+                header.value(u64::from_le_bytes(*word) >> (at * WIDTH % 8) & ((1 << WIDTH) - 1));
         }
     }
 }

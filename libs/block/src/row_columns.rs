@@ -160,11 +160,16 @@ fn step_of_all(trace: TraceEntry<'_>, grid: &Grid) -> Option<u32> {
 
 /// Appends the steps of rows of one trace. These are sorted by start, so few starts have to be
 /// read.
-fn put_steps(steps: &mut Vec<u32>, mut rows: &[u32], grid: &Grid, start: impl Fn(u32) -> u64) {
+fn put_steps(
+    steps: &mut Vec<u32>,
+    mut rows: &[u32],
+    grid: &Grid,
+    mut start: impl FnMut(u32) -> u64,
+) {
     while let [first, later @ ..] = rows {
         let Found { until, at, .. } = grid.found(start(*first));
-        let is_along = |row: &u32| start(*row) <= until;
-        let along = match later.last().is_none_or(is_along) {
+        let mut is_along = |row: &u32| start(*row) <= until;
+        let along = match later.last().is_none_or(&mut is_along) {
             true => later.len(),
             false => later.partition_point(is_along),
         };
@@ -180,11 +185,11 @@ impl RowColumns for &BlockSearch {
 
     fn steps(&self, rows: &[u32], grid: &Grid) -> Vec<u32> {
         let (mut steps, columns) = (Vec::with_capacity(rows.len()), self.columns());
+        let mut offset = columns.starts_in_traces();
         BlockSearch::traces(self).for_each_run(rows, |_, trace, rows| {
             match step_of_all(trace, grid) {
                 Some(step) => steps.resize(steps.len() + rows.len(), step),
                 None => {
-                    let offset = |row| columns.start_in_trace(row).unwrap_or(0);
                     put_steps(&mut steps, rows, grid, |row| {
                         trace.start().saturating_add(offset(row))
                     });
@@ -198,8 +203,9 @@ impl RowColumns for &BlockSearch {
 
     fn starts(&self, rows: &[u32]) -> Vec<u64> {
         let (mut starts, columns) = (Vec::with_capacity(rows.len()), self.columns());
+        let mut offset = columns.starts_in_traces();
         BlockSearch::traces(self).for_each_run(rows, |_, trace, rows| {
-            columns.for_each_start(rows, |start| starts.push(trace.start().saturating_add(start)));
+            starts.extend(rows.iter().map(|row| trace.start().saturating_add(offset(*row))));
         });
         // Without its trace table at hand an index knows none of the starts.
         starts.resize(rows.len(), 0);
@@ -291,7 +297,7 @@ impl RowColumns for &BlockSearch {
 
     fn may_have(&self, name: &str, rows: &RowSet) -> Result<bool, BlockError> {
         let Some(key) = self.key(KeyScope::Span, name.as_bytes()) else { return Ok(false) };
-        Ok(self.key_rows(key.handle)?.intersection_len(rows) > 0)
+        Ok(!self.lists_key(key.handle) || self.key_rows(key.handle)?.intersection_len(rows) > 0)
     }
 
     fn each_value(&self, name: &str, visit: &mut EachValue<'_>) -> Result<bool, BlockError> {
@@ -314,6 +320,12 @@ impl TableView<'_> {
 }
 
 fn gather<T: Copy + Default>(column: &[T], rows: &[u32]) -> Vec<T> {
+    if let [first, .., last] = rows
+        && let Some(all) = column.get(*first as usize..=*last as usize)
+        && all.len() == rows.len()
+    {
+        return all.to_vec();
+    }
     rows.iter().map(|row| column.get(*row as usize).copied().unwrap_or_default()).collect()
 }
 

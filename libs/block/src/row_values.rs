@@ -146,7 +146,7 @@ impl Within<'_> {
 
     fn visit(&self, rows: ValueRows<'_>, visit: impl FnOnce(ValueRows<'_>)) {
         if let ValueRows::Set(rows) = rows {
-            return visit(ValueRows::Set(&RowSet(&rows.0 & &self.set.0)));
+            return visit(ValueRows::Set(&rows.intersection(self.set)));
         }
         let (bits, mut kept) = (self.bits.get_or_init(|| self.set.to_bits()), Vec::new());
         rows.for_each(|row| {

@@ -68,6 +68,11 @@ impl RowSet {
         self.0 -= &other.0;
     }
 
+    #[must_use]
+    pub fn intersection(&self, other: &RowSet) -> RowSet {
+        RowSet(&self.0 & &other.0)
+    }
+
     /// How many rows are in both sets.
     pub fn intersection_len(&self, other: &RowSet) -> u64 {
         self.0.intersection_len(&other.0)
@@ -109,9 +114,13 @@ impl RowSet {
 
     /// Adds rows that ascend and come in any relation to those there are.
     pub(crate) fn extend_sorted(&mut self, rows: &[u32]) {
-        if self.0.append(rows.iter().copied()).is_err() {
-            // Not all above the present maximum: append stops at the first such row.
-            self.0.extend(rows.iter().copied());
+        if self.0.append(rows.iter().copied()).is_ok() {
+            return;
+        }
+        // Inserting a row may move thousands of others. A union moves each of them once.
+        match (rows.len() > 32).then(|| RoaringBitmap::from_sorted_iter(rows.iter().copied())) {
+            Some(Ok(more)) => self.0 |= more,
+            _ => self.0.extend(rows.iter().copied()),
         }
     }
 }

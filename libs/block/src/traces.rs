@@ -18,7 +18,7 @@ use clew_model::{TraceId, UnixNanos};
 pub(crate) use self::write::{NewTrace, TracesWriter};
 use crate::codec::{ByteReader, narrow};
 use crate::error::BlockError;
-use crate::packed::Numbers;
+use crate::packed::PackedList;
 use crate::rows::count_below;
 
 const SECTION: &str = "trace table";
@@ -113,7 +113,7 @@ impl<'a> TraceEntry<'a> {
     /// Service and name of the root span, if the root is here.
     pub fn root(self) -> Option<(&'a Arc<str>, &'a Arc<str>)> {
         let TraceTable { texts, root_services, root_names, .. } = self.table;
-        let text = |column: &Numbers| texts.get(index(column.get(self.at)).checked_sub(1)?);
+        let text = |column: &PackedList| texts.get(index(column.get(self.at)).checked_sub(1)?);
         text(root_services).zip(text(root_names))
     }
 
@@ -169,19 +169,19 @@ pub struct TraceTable {
     row_ends: Vec<u32>,
     /// What starts are relative to.
     earliest: u64,
-    starts: Numbers,
-    durations: Numbers,
+    starts: PackedList,
+    durations: PackedList,
     texts: Vec<Arc<str>>,
-    root_services: Numbers,
-    root_names: Numbers,
-    errors: Numbers,
-    flags: Numbers,
+    root_services: PackedList,
+    root_names: PackedList,
+    errors: PackedList,
+    flags: PackedList,
     /// Empty if each trace stands for itself alone.
     weights: Vec<f32>,
     /// Where the entries of each trace end in `services`.
-    service_ends: Numbers,
+    service_ends: PackedList,
     /// The number of an existing text, spans and errors.
-    services: [Numbers; 3],
+    services: [PackedList; 3],
 }
 
 impl TraceTable {
@@ -210,7 +210,7 @@ impl TraceTable {
         let weights = columns.weights()?;
         let service_ends = columns.ends()?;
         let services = columns.services(service_ends.last().copied().unwrap_or(0), text_count)?;
-        let service_ends = Numbers::new(service_ends.iter().copied().map(u64::from));
+        let service_ends = PackedList::new(service_ends.iter().copied().map(u64::from));
         Ok(TraceTable {
             ids,
             row_ends,
@@ -348,7 +348,7 @@ impl TraceTable {
         let Self { starts, durations, root_services, root_names, errors, flags, .. } = self;
         let columns =
             [starts, durations, root_services, root_names, errors, flags, &self.service_ends];
-        let packed = columns.into_iter().chain(&self.services).map(Numbers::memory_bytes);
+        let packed = columns.into_iter().chain(&self.services).map(PackedList::memory_bytes);
         let texts = self.texts.iter().map(|text| 2 * size_of::<Arc<str>>() + text.len());
         size_of::<TraceTable>()
             + size_of_val(&*self.ids)
@@ -395,8 +395,8 @@ impl ColumnReader<'_> {
         Ok(&self.values)
     }
 
-    fn packed(&mut self, max: u64) -> Result<Numbers, BlockError> {
-        Ok(Numbers::new(self.read(self.traces, max)?.iter().copied()))
+    fn packed(&mut self, max: u64) -> Result<PackedList, BlockError> {
+        Ok(PackedList::new(self.read(self.traces, max)?.iter().copied()))
     }
 
     /// The running totals of a column of lengths.
@@ -415,13 +415,13 @@ impl ColumnReader<'_> {
         Ok(if weights.clone().any(|weight| weight > 1.0) { weights.collect() } else { Vec::new() })
     }
 
-    fn services(&mut self, count: u32, texts: usize) -> Result<[Numbers; 3], BlockError> {
+    fn services(&mut self, count: u32, texts: usize) -> Result<[PackedList; 3], BlockError> {
         let values = self.read((count as usize).saturating_mul(3), u32::MAX.into())?;
         let entries = values.as_chunks::<3>().0;
         if entries.iter().any(|[name, ..]| index(*name) >= texts) {
             return Err(BlockError::corrupt(SECTION, "a string is missing"));
         }
-        Ok(std::array::from_fn(|at| Numbers::new(entries.iter().map(|entry| entry[at]))))
+        Ok(std::array::from_fn(|at| PackedList::new(entries.iter().map(|entry| entry[at]))))
     }
 }
 

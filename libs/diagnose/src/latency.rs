@@ -16,18 +16,20 @@ const OTHERS: (f64, f64) = (1.0, 0.5);
 /// short of CPU is also slow to accept and to make calls.
 const OWN_SHARE_MIN: f64 = 0.2;
 
-/// With more visits and calls, even a few minutes show where something has changed. Then the search
-/// for the beginning of a fault compares only these places.
+/// With more visits and calls, even a few minutes show where something has changed. Then other
+/// places are only compared if these reveal no cause.
 const TIMES_MAX: u64 = 100_000;
+
+fn is_busy(before: &Period, now: &Period) -> bool {
+    now.spent.total().plus(before.spent.total()).count > TIMES_MAX
+}
 
 /// The evidence that requests became slower for a reason.
 pub(crate) fn evidence(table: &Table<'_>, before: &Period, now: &Period) -> f64 {
     if before.minutes.is_empty() || now.minutes.is_empty() {
         return 0.0;
     }
-    let times = now.spent.total().plus(before.spent.total()).count;
-    let everywhere = table.has_few_minutes && times <= TIMES_MAX;
-    let grown = grown(table, before, now, everywhere);
+    let grown = grown(table, before, now, table.has_few_minutes && !is_busy(before, now));
     let slow = suspects(table, &grown).first().map_or(0.0, |suspect| suspect.evidence);
     more(table, before, now).first().map_or(slow, |more| slow.max(more.evidence))
 }
@@ -43,8 +45,13 @@ pub(crate) fn causes(
     if before.minutes.is_empty() || now.minutes.is_empty() {
         return (Vec::new(), 0.0);
     }
-    let grown = grown(table, before, now, table.has_few_minutes);
-    let named = slow_services(table, &grown, needed);
+    let compare = |everywhere| {
+        let grown = grown(table, before, now, everywhere);
+        (slow_services(table, &grown, needed), grown)
+    };
+    let obvious = (table.has_few_minutes && is_busy(before, now)).then(|| compare(false));
+    let obvious = obvious.filter(|(named, _)| !named.is_empty());
+    let (named, grown) = obvious.unwrap_or_else(|| compare(table.has_few_minutes));
     let mut causes: Vec<Cause> =
         named.iter().map(|suspect| slow_service(table, &grown, suspect)).collect();
     let volume = more(table, before, now);

@@ -6,8 +6,8 @@
 //! same side differ. For durations, a vote is based on ranks, so the longest ones do not outweigh
 //! others that are also long.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::mem::{Discriminant, discriminant};
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem::discriminant;
 
 use clew_rollup::{Durations, Minute};
 
@@ -179,30 +179,34 @@ impl Poll {
 
     /// The subjects that increased since the minutes before, by more than chance.
     pub(crate) fn risen_since(&self, before: &Poll) -> BTreeSet<Subject> {
-        let mut tries: HashMap<Discriminant<Subject>, f64> = HashMap::new();
-        for subject in self.votes.keys() {
-            *tries.entry(discriminant(subject)).or_default() += 1.0;
+        let subjects: Vec<Subject> = self.votes.keys().copied().collect();
+        let mut risen = BTreeSet::new();
+        for of_a_kind in subjects.chunk_by(|a, b| discriminant(a) == discriminant(b)) {
+            risen.extend(of_a_kind.iter().copied().filter(|subject| {
+                let sides = before.side(*subject).zip(self.side(*subject));
+                sides.is_some_and(|sides| subject.stands_out(sides, of_a_kind.len()))
+            }));
         }
-        let needed = |subject: &Subject| {
-            let sides = before.side(*subject).zip(self.side(*subject));
-            let times = sides
-                .map_or(1.0, |(before, now)| 1.0 + before.turnout.minutes / now.turnout.minutes);
-            let tries = times * tries.get(&discriminant(subject)).copied().unwrap_or(1.0);
-            // Beyond x standard deviations, the probability is less than exp(-x²/2) / 2.
-            (2.0 * (tries / (2.0 * CHANCE)).ln()).sqrt()
-        };
-        let subjects = self.votes.keys().copied();
-        let stands_out = |subject: &Subject| {
-            self.deviations(before, *subject) >= needed(subject) || self.is_plain(before, *subject)
-        };
-        subjects.filter(stands_out).collect()
+        risen
+    }
+
+    fn side(&self, subject: Subject) -> Option<Side> {
+        let turnout = self.turnout.get(&subject.voters()).copied()?;
+        Some(Side { turnout, votes: self.votes.get(&subject).copied().unwrap_or_default() })
+    }
+}
+
+impl Subject {
+    /// Whether it rose by more than one of this many subjects would by chance.
+    fn stands_out(self, sides @ (before, now): (Side, Side), subjects: usize) -> bool {
+        let tries = (1.0 + before.turnout.minutes / now.turnout.minutes) * float(subjects as u64);
+        // Beyond x standard deviations, the probability is less than exp(-x²/2) / 2.
+        let needed = (2.0 * (tries / (2.0 * CHANCE)).ln()).sqrt();
+        self.deviations(sides) >= needed || self.is_plain(sides)
     }
 
     /// Whether the value in every one of several minutes is much higher than in any minute before.
-    fn is_plain(&self, before: &Poll, subject: Subject) -> bool {
-        let Some((before, now)) = before.side(subject).zip(self.side(subject)) else {
-            return false;
-        };
+    fn is_plain(self, (before, now): (Side, Side)) -> bool {
         let is_unanimous = now.votes.minutes >= now.turnout.minutes
             && now.turnout.minutes > 1.0
             && now.votes.lowest > before.votes.highest;
@@ -210,18 +214,12 @@ impl Poll {
         let mean =
             (before.votes.sum + now.votes.sum) / (before.turnout.minutes + now.turnout.minutes);
         let of_side = |Side { turnout, .. }: &Side| turnout.inverse / turnout.minutes.powi(2);
-        let error = (subject.variance(mean) * (of_side(&before) + of_side(&now))).sqrt();
+        let error = (self.variance(mean) * (of_side(&before) + of_side(&now))).sqrt();
         is_unanimous && risen >= PLAIN.max(PLAIN_DEVIATIONS * error)
     }
 
-    fn side(&self, subject: Subject) -> Option<Side> {
-        let turnout = self.turnout.get(&subject.voters()).copied()?;
-        Some(Side { turnout, votes: self.votes.get(&subject).copied().unwrap_or_default() })
-    }
-
     /// The increase in standard deviations.
-    fn deviations(&self, before: &Poll, subject: Subject) -> f64 {
-        let Some((before, now)) = before.side(subject).zip(self.side(subject)) else { return 0.0 };
+    fn deviations(self, (before, now): (Side, Side)) -> f64 {
         let counts = (before.turnout.minutes, now.turnout.minutes);
         let minutes = counts.0 + counts.1;
         let risen = now.mean() - before.mean();
@@ -233,7 +231,7 @@ impl Poll {
         }
         let mean = (before.votes.sum + now.votes.sum) / minutes;
         let by_chance =
-            subject.variance(mean) * (before.turnout.inverse + now.turnout.inverse) / minutes;
+            self.variance(mean) * (before.turnout.inverse + now.turnout.inverse) / minutes;
         let variance = |seen: f64, freedom: f64| {
             let assumed = ASSUMED.0 * ASSUMED.1 * by_chance;
             ((seen + assumed) / (freedom + ASSUMED.0)).max(by_chance)

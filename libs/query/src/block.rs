@@ -31,7 +31,7 @@ use clew_traceql::value::Static;
 pub use self::cache::BlockCache;
 pub use self::disk::{DiskCache, DiskCacheOptions};
 pub use self::source::{BlockReader, BlockRef, BlockSource};
-use self::verified::VerifiedIndex;
+use self::verified::{KnownRows, VerifiedIndex};
 use crate::metrics::{MetricsPlan, OfSource, measure};
 use crate::plan::SearchPlan;
 use crate::rollup::{FoundSkeletons, OfIndex, RollupPlan, roll_up};
@@ -113,9 +113,9 @@ impl SpanSource for BlockSource {
         let index = self.lend_index().await?;
         let verified = self.verify_texts(&index, plan.selection()).await?;
         let (plan, deleted) = (plan.clone(), Arc::clone(&self.block.deleted));
-        let tell = self.teller(&plan);
+        let told = self.told(&index, &plan).await?;
         let measured = move |index: &BlockSearch| {
-            measure(&VerifiedIndex::new(index, &verified, &deleted), &plan, tell(index))
+            measure(&VerifiedIndex::new(index, &verified, &deleted), &plan, told.clone())
         };
         self.look_up(&index, measured).await?
     }
@@ -126,8 +126,9 @@ impl SpanSource for BlockSource {
         }
         let index = self.lend_index().await?;
         let (plan, deleted) = (plan.clone(), Arc::clone(&self.block.deleted));
-        let counted =
-            move |index: &BlockSearch| roll_up(&VerifiedIndex::new(index, &[], &deleted), &plan);
+        let counted = move |index: &BlockSearch| {
+            roll_up(&VerifiedIndex::new(index, &KnownRows::default(), &deleted), &plan)
+        };
         self.look_up(&index, counted).await
     }
 

@@ -44,10 +44,15 @@ impl Default for SplitSet {
     }
 }
 
+/// The order of IDs, in a form that is quick to compare.
+const fn order(id: &TraceId) -> u128 {
+    u128::from_be_bytes(id.0)
+}
+
 impl SplitSet {
     /// Whether the trace may have spans in several places.
     pub fn contains(&self, id: &TraceId) -> bool {
-        self.0.binary_search(id).is_ok()
+        self.0.binary_search_by_key(&order(id), order).is_ok()
     }
 
     pub fn is_empty(&self) -> bool {
@@ -63,7 +68,7 @@ impl SplitSet {
 impl FromIterator<TraceId> for SplitSet {
     fn from_iter<I: IntoIterator<Item = TraceId>>(ids: I) -> SplitSet {
         let mut ids: Vec<TraceId> = ids.into_iter().collect();
-        ids.sort_unstable();
+        ids.sort_by_key(order);
         ids.dedup();
         SplitSet(ids.into())
     }

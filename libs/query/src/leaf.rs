@@ -11,7 +11,7 @@ use futures::stream::{self, StreamExt};
 
 use crate::QueryError;
 use crate::engine::{Engine, Outcome, SourceFailure};
-use crate::ids::encode_ids;
+use crate::ids::{SplitSet, encode_ids};
 use crate::metrics::MetricsPlan;
 use crate::plan::SearchPlan;
 use crate::rollup::RollupPlan;
@@ -81,8 +81,6 @@ impl Engine {
                 }
             }
         }
-        outcome.response.sort_unstable();
-        outcome.response.dedup();
-        outcome
+        outcome.map(|ids| SplitSet::from_iter(ids).ids().to_vec())
     }
 }

@@ -16,6 +16,7 @@ mod examples;
 mod finish;
 mod plan;
 mod rows;
+mod scan;
 mod services;
 mod sketch;
 mod spans;

@@ -89,7 +89,7 @@ impl Engine {
     ) -> Result<Outcome<RolledUp>, QueryError> {
         let mut meter = Meter::new(&self.limits, sources);
         let (mut rolled_up, mut failed) = (RolledUp::default(), BTreeMap::new());
-        let mut hold = reads::hold();
+        let (mut hold, mut measured, mut added) = (reads::hold(), 0, 0);
         let range = plan.range();
         let is_asked = |at: &usize| {
             let info = sources[*at].info();
@@ -103,16 +103,24 @@ impl Engine {
             let read = match answer {
                 Ok(OfIndex { rollup, undecided, split, spans }) => {
                     meter.counted(spans);
-                    let part = RolledUp { rollup, split, ..RolledUp::default() };
-                    self.count_undecided(sources[at].as_ref(), plan, &undecided, &mut meter, part)
-                        .await
+                    let part = RolledUp { split, ..RolledUp::default() };
+                    let source = sources[at].as_ref();
+                    let part =
+                        self.count_undecided(source, plan, &undecided, &mut meter, part).await;
+                    part.map(|part| (rollup, part))
                 }
                 Err(error) => Err(error),
             };
             match read {
-                Ok(part) => {
+                Ok((rollup, part)) => {
+                    added += rollup.bytes() as u64 + part.bytes();
+                    rolled_up.rollup.absorb_shared(rollup);
                     rolled_up.absorb(part);
-                    hold.set(rolled_up.bytes()).await?;
+                    // Measuring the sum after each source would take quadratic time.
+                    if added > measured {
+                        (measured, added) = (rolled_up.bytes(), 0);
+                    }
+                    hold.set(measured + added).await?;
                 }
                 Err(error) => {
                     failed.insert(at, error.of_source()?);

@@ -69,9 +69,20 @@ fn select_exactly(
             (whole, cut)
         }
     };
-    let has_match = |ordinal: &u32| index.has_row(*ordinal, &rows);
-    let split = selection.split.ids().iter().filter_map(|id| index.find(id)).filter(has_match);
-    let split = split.filter_map(|ordinal| index.candidate(ordinal)).collect();
+    let ids = &selection.split;
+    let candidate = |ordinal| index.candidate(ordinal);
+    // Look up the shorter list in the longer one.
+    let split = if rows.len() < ids.ids().len() as u64 {
+        index
+            .traces_of(&rows)
+            .iter()
+            .filter_map(candidate)
+            .filter(|trace| ids.contains(&trace.id))
+            .collect()
+    } else {
+        let here = ids.ids().iter().filter_map(|id| index.find(id));
+        here.filter(|ordinal| index.has_row(*ordinal, &rows)).filter_map(candidate).collect()
+    };
     Ok(Selected { whole, split, matches: Some(Arc::new(rows)), cut, ..Selected::default() })
 }
 

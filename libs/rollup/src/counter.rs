@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// What to count.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Wanted {
     /// Only spans that start in these minutes count.
     pub minutes: Range<Minute>,

@@ -115,6 +115,14 @@ impl Durations {
         else {
             return Durations::default();
         };
+        let entries: usize = parts.clone().map(|part| part.buckets.len()).sum();
+        if entries * 8 < usize::from(last - first) {
+            let mut sum = Durations { buckets: Vec::with_capacity(entries) };
+            parts
+                .flat_map(|part| &part.buckets)
+                .for_each(|(bucket, count)| sum.add(*bucket, *count));
+            return sum;
+        }
         let mut buckets: Vec<(u16, u64)> = (first..last + 1).map(|bucket| (bucket, 0)).collect();
         parts.flat_map(|part| &part.buckets).for_each(|(bucket, count)| {
             let (_, sum) = &mut buckets[usize::from(bucket - first)];

@@ -47,7 +47,7 @@ impl Series {
 }
 
 /// A set of families.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Families(u32);
 
 impl Families {

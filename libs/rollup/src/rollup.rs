@@ -2,6 +2,7 @@
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
@@ -24,7 +25,7 @@ pub struct Rollup {
 impl Rollup {
     /// The figures of a series in a minute, created if necessary.
     pub fn figures(&mut self, minute: Minute, series: &Series) -> &mut Figures {
-        let number = self.series.find(series).unwrap_or_else(|| self.series.add(series.clone()));
+        let number = self.number(series);
         self.minutes.entry(minute).or_default().entry(number).or_default()
     }
 
@@ -40,6 +41,25 @@ impl Rollup {
         let series = other.series.into_all().into_iter();
         let numbers: Vec<u32> = series.map(|series| self.series.number(series)).collect();
         self.add_renumbered(other.minutes, &numbers);
+    }
+
+    /// Adds a rollup that others may also use. Only what is new here is copied.
+    pub fn absorb_shared(&mut self, other: Arc<Rollup>) {
+        if Arc::strong_count(&other) == 1 || self.without_ids != other.without_ids {
+            return self.absorb(Arc::unwrap_or_clone(other));
+        }
+        let numbers: Vec<u32> = other.series().iter().map(|series| self.number(series)).collect();
+        for (minute, cells) in &other.minutes {
+            let known = self.minutes.entry(*minute).or_default();
+            known.reserve(cells.len().saturating_sub(known.len()));
+            for (number, figures) in cells {
+                known.entry(numbers[*number as usize]).or_default().absorb(figures);
+            }
+        }
+    }
+
+    fn number(&mut self, series: &Series) -> u32 {
+        self.series.find(series).unwrap_or_else(|| self.series.add(series.clone()))
     }
 
     /// Adds figures whose series have other numbers here.

@@ -1,6 +1,6 @@
 //! A bucket in a local folder that keeps its objects after a power failure.
 //!
-//! Reads, listings and deletions come from `object_store`. Writing is done here, because durability
+//! Tails, listings and deletions come from `object_store`. Writing is done here, because durability
 //! needs more than that crate does: it syncs every folder on the way, even if another writer or an
 //! earlier process created it, and it syncs a file that already exists before reporting it, because
 //! its writer may have stopped between linking and syncing. Unfinished files are in a staging
@@ -8,7 +8,8 @@
 
 use std::fmt::Display;
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io::{self, Read as _, Seek, SeekFrom, Write};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,11 +30,16 @@ const STAGING: &str = ".staging";
 /// Nobody needs staged files that are older than this: no upload may take as long.
 const STAGED_AGE_MAX: Duration = Duration::from_secs(3_600);
 
+/// Maximum number of concurrent reads.
+const READS_MAX: usize = 64;
+
 /// A local directory as a bucket.
 pub(crate) struct Disk {
     root: PathBuf,
     files: Remote,
     tasks: Tasks,
+    /// Waiting for the disk must not take the turns of queries.
+    readers: Tasks,
     rng: Rng,
 }
 
@@ -51,7 +57,13 @@ impl Disk {
         let root = fs::canonicalize(root).map_err(|error| missing(&error))?;
         let files = LocalFileSystem::new_with_prefix(&root).map_err(|error| missing(&error))?;
         let files = Remote::new(Arc::new(files));
-        Ok(Disk { root, files, tasks: deps.tasks.clone(), rng: deps.rng.clone() })
+        Ok(Disk {
+            root,
+            files,
+            tasks: deps.tasks.clone(),
+            readers: deps.tasks.limited(READS_MAX),
+            rng: deps.rng.clone(),
+        })
     }
 }
 
@@ -71,6 +83,13 @@ impl Backend for Disk {
     }
 
     async fn read(&self, key: &str, extent: Extent) -> Result<Read, Error> {
+        if let Extent::Range(range) = extent.clone() {
+            let path = self.root.join(key);
+            if let Ok(Ok(read)) = self.readers.compute(move || read_range(&path, range)).await {
+                return Ok(read);
+            }
+        }
+        // This also tells what kind of error it was.
         self.files.read(key, extent).await
     }
 
@@ -87,6 +106,20 @@ impl Backend for Disk {
     async fn delete(&self, key: &str) -> Result<(), Error> {
         self.files.delete(key).await
     }
+}
+
+/// Unlike `object_store`, this needs one switch of threads, and does not fill the buffer with zeros.
+fn read_range(path: &Path, range: Range<u64>) -> io::Result<Read> {
+    let mut file = File::open(path)?;
+    let about = file.metadata()?;
+    if !about.is_file() || range.end > about.len() {
+        return Err(io::ErrorKind::InvalidInput.into());
+    }
+    let length = range.end - range.start;
+    let mut bytes = Vec::with_capacity(usize::try_from(length).map_err(io::Error::other)?);
+    file.seek(SeekFrom::Start(range.start))?;
+    file.take(length).read_to_end(&mut bytes)?;
+    Ok(Read { bytes: bytes.into(), size: about.len() })
 }
 
 fn unusable(root: &Path, allowed: &str, error: &dyn Display) -> ConfigError {

@@ -84,9 +84,7 @@ impl Links {
 
     /// About how many bytes of memory it takes.
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.0
-            .as_ref()
-            .map_or(0, |(distances, hashes)| distances.memory_bytes() + hashes.memory_bytes())
+        self.0.as_ref().map_or(0, |(first, _)| first.memory_bytes())
     }
 }
 

@@ -185,11 +185,15 @@ impl Parts {
         part: IndexPart,
         pick: fn(Opened) -> Option<T>,
     ) -> Option<&'a T> {
+        let mut absent = self.absent.lock().unwrap_or_else(PoisonError::into_inner);
+        if absent.contains(&part) {
+            return None;
+        }
         let found = self.shelf.as_ref().and_then(|shelf| shelf.find(part));
         match found.and_then(|OpenPart(part)| pick(part)) {
             Some(opened) => Some(cell.get_or_init(|| opened)),
             None => {
-                self.absent.lock().unwrap_or_else(PoisonError::into_inner).insert(part);
+                absent.insert(part);
                 None
             }
         }

@@ -198,6 +198,11 @@ impl BlockSearch {
         Columns::new(&self.pages, &self.parts)
     }
 
+    /// Whether the rows of a key have a posting list of their own.
+    pub(crate) fn lists_key(&self, key: u32) -> bool {
+        self.index.keys().get(key).is_some_and(|key| !key.postings.is_empty())
+    }
+
     pub(crate) fn records(&self) -> &BlockRecords {
         &self.records
     }

@@ -5,6 +5,8 @@ mod store;
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use clew_block::{Block, BlockSearch, IndexPart, OpenPart, Page, TraceTable};
@@ -13,12 +15,17 @@ use futures::lock::Mutex as WaitingMutex;
 use parking_lot::{Mutex, RwLock};
 
 use self::store::{Store, Worth};
+use super::rollup::Counted;
+use super::verified::Verified;
 use crate::QueryError;
 use crate::metrics::Told;
 use crate::rollup::FoundSkeletons;
 
 /// Approximate overhead of an entry.
 const ENTRY_BYTES: usize = 256;
+
+/// One step of a query may replace one part in this many of a full cache.
+const SCAN_SHARE: u64 = 16;
 
 /// Which part of a block an entry contains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -34,6 +41,10 @@ pub(super) enum Part {
     Told(u64),
     /// The same for their skeletons.
     Skeletons(u64),
+    /// The rows of a rare text, by a hash of it and its attribute.
+    Text(u64),
+    /// The decoded rollup, by a hash of what it was decoded for.
+    Counted(u64),
 }
 
 impl Part {
@@ -44,13 +55,17 @@ impl Part {
             Part::Index(IndexPart::Columns(_) | IndexPart::Numbers) => 1,
             Part::Page(_)
             | Part::Skeletons(_)
+            | Part::Counted(_)
             | Part::Rollup
             | Part::Index(IndexPart::Postings(_)) => 8,
-            Part::Search | Part::Traces | Part::Told(_) | Part::Index(_) => 64,
+            Part::Search | Part::Traces | Part::Told(_) | Part::Text(_) | Part::Index(_) => 64,
             Part::Block => 256,
         };
         // A query that decodes many pages must not evict the indexes that all searches need.
-        Worth { factor, is_expendable: matches!(self, Part::Page(_)) }
+        Worth {
+            factor,
+            is_expendable: matches!(self, Part::Page(_) | Part::Skeletons(_) | Part::Counted(_)),
+        }
     }
 }
 
@@ -72,7 +87,9 @@ pub(super) enum Cached {
     Page(Arc<Page>),
     /// Decompressed, but not parsed.
     Rollup(Bytes),
-    Told(Told),
+    Told(Arc<[TraceId]>, Told),
+    Text(Verified),
+    Counted(Arc<Counted>),
     Skeletons(Arc<[TraceId]>, FoundSkeletons),
 }
 
@@ -129,6 +146,15 @@ impl BlockCache {
     /// Approximate size in bytes.
     pub fn bytes(&self) -> u64 {
         self.store.read().bytes()
+    }
+
+    /// Whether one more small part of `bytes` is worth caching. `added` counts those of one query. A
+    /// scan that does not fit would only replace its own parts, and pay for copying them.
+    pub(super) fn admits(&self, bytes: usize, added: &AtomicU64) -> bool {
+        let (store, bytes) = (self.store.read(), bytes.saturating_add(ENTRY_BYTES) as u64);
+        let free = store.bytes_max() - store.bytes();
+        free >= store.bytes_max() / SCAN_SHARE
+            || added.fetch_add(bytes, Relaxed) < store.bytes_max() / SCAN_SHARE
     }
 
     pub(super) fn get(&self, key: &Key) -> Option<Cached> {

@@ -16,12 +16,12 @@ use clew_proto::query::v1::FoundTrace;
 use clew_proto::query::v1::piece::Shown as ShownSpan;
 use clew_proto::tempopb::{Span, SpanSet};
 use clew_traceql::FieldRef;
-use clew_traceql::plan::{Field, Intrinsic, Scope, Test};
+use clew_traceql::plan::{Field, Intrinsic, Scope};
 use clew_traceql::value::Static;
 
 use super::pages::{Pages, groups};
 use super::source::BlockSource;
-use super::verified::VerifiedIndex;
+use super::verified::{Verified, VerifiedIndex};
 use crate::QueryError;
 use crate::found::{found_trace, message_of, multiply_weight, shown_span, shown_value};
 use crate::piece::say_summary;
@@ -29,6 +29,16 @@ use crate::plan::{SearchPlan, Shown};
 use crate::select::{CutPiece, CutPieces, cut_pieces};
 use crate::source::Pieces;
 use crate::view::{TraceView, any_value_message, kind_of, span_values, status_of};
+
+/// What the values of shown spans come from.
+#[derive(Clone, Copy)]
+struct Showing<'a> {
+    block: &'a Block,
+    index: &'a BlockSearch,
+    plan: &'a SearchPlan,
+    /// Rare texts of the query, which the index does not have.
+    texts: &'a [Verified],
+}
 
 /// A trace that matched, and which of its rows are shown.
 struct Outline {
@@ -59,11 +69,16 @@ impl BlockSource {
         ordinals: &[u32],
     ) -> Result<Vec<FoundTrace>, QueryError> {
         let (block, index) = (self.opened().await?, self.lend_index().await?);
+        let texts = self.verify_texts(&index, plan.selection()).await?.texts;
         let work = {
             let (block, plan) = (Arc::clone(&block), plan.clone());
             let (matches, ordinals) = (Arc::clone(matches), ordinals.to_vec());
             move |index: &BlockSearch| {
-                let described = describe(&block, index, &plan, &matches, ordinals.clone())?;
+                let described = describe(
+                    Showing { block: &block, index, plan: &plan, texts: &texts },
+                    &matches,
+                    ordinals.clone(),
+                )?;
                 Ok(if described.unknown.is_empty() && !index.lacks_parts() {
                     Ok(described.into_entries(index))
                 } else {
@@ -106,17 +121,15 @@ impl BlockSource {
         let verified = self.verify_texts(&index, plan.selection()).await?;
         let (deleted, plan) = (Arc::clone(&self.block.deleted), plan.clone());
         let work = move |index: &BlockSearch| {
-            let verified = VerifiedIndex::new(index, &verified, &deleted);
-            pieces(&block, index, &plan, cut_pieces(&verified, &plan, &ids)?)
+            let cut = cut_pieces(&VerifiedIndex::new(index, &verified, &deleted), &plan, &ids)?;
+            pieces(Showing { block: &block, index, plan: &plan, texts: &verified.texts }, cut)
         };
         self.look_up(&index, work).await
     }
 }
 
 fn describe(
-    block: &Block,
-    index: &BlockSearch,
-    plan: &SearchPlan,
+    showing @ Showing { index, plan, .. }: Showing<'_>,
     matches: &RowSet,
     mut ordinals: Vec<u32>,
 ) -> Result<Described, BlockError> {
@@ -143,7 +156,7 @@ fn describe(
     for (outline, weight) in outlines.iter_mut().zip(of_senders) {
         outline.weight = outline.weight.saturating_mul(weight);
     }
-    let (spans, unknown) = shown_rows(block, index, plan, &rows)?;
+    let (spans, unknown) = shown_rows(showing, &rows)?;
     Ok(Described { outlines, rows, spans, unknown })
 }
 
@@ -161,9 +174,7 @@ fn sender_weights(
 /// Builds the spans of some rows, which are in ascending order, and returns the rows that have to
 /// be read from pages.
 fn shown_rows(
-    block: &Block,
-    index: &BlockSearch,
-    plan: &SearchPlan,
+    showing @ Showing { index, plan, .. }: Showing<'_>,
     rows: &[u32],
 ) -> Result<(Vec<Option<Span>>, RowSet), BlockError> {
     index.columns().require(rows);
@@ -175,7 +186,7 @@ fn shown_rows(
     let values: Vec<Values> = plan
         .shown()
         .iter()
-        .map(|shown| Values::of(shown, block, index, plan, rows, &set, &mut unknown))
+        .map(|shown| Values::of(shown, showing, rows, &set, &mut unknown))
         .collect::<Result<_, _>>()?;
     let mut spans: Vec<Option<Span>> = Vec::with_capacity(rows.len());
     let mut values = values;
@@ -189,16 +200,14 @@ fn shown_rows(
 /// Creates pieces of split traces, with the block's summary of each trace and the spans that may be
 /// shown.
 fn pieces(
-    block: &Block,
-    index: &BlockSearch,
-    plan: &SearchPlan,
+    showing @ Showing { index, plan, .. }: Showing<'_>,
     mut cut: CutPieces,
 ) -> Result<Pieces, BlockError> {
     // Rows are in the order of their traces' ordinals.
     cut.pieces.sort_unstable_by_key(|piece| piece.ordinal);
     let rows: Vec<u32> =
         cut.pieces.iter().flat_map(|piece| piece.shown.iter().map(|(_, row)| *row)).collect();
-    let (spans, _) = shown_rows(block, index, plan, &rows)?;
+    let (spans, _) = shown_rows(showing, &rows)?;
     let mut spans = spans.into_iter();
     let of_senders = sender_weights(index, plan, cut.pieces.iter().map(|piece| piece.ordinal))?;
     let mut of_senders = of_senders.into_iter().chain(std::iter::repeat(1));
@@ -234,9 +243,7 @@ impl Values {
     /// not in the index are added to `unknown`.
     fn of(
         shown: &Shown,
-        block: &Block,
-        index: &BlockSearch,
-        plan: &SearchPlan,
+        showing @ Showing { block, index, .. }: Showing<'_>,
         rows: &[u32],
         set: &RowSet,
         unknown: &mut RowSet,
@@ -253,14 +260,13 @@ impl Values {
                 return Ok(Values::Nothing);
             }
             FieldRef::Intrinsic { intrinsic, .. } => {
-                return Values::of_intrinsic(*intrinsic, index, rows, set, unknown);
+                return Values::of_intrinsic(*intrinsic, showing, rows, set, unknown);
             }
         };
         let mut values = vec![None; rows.len()];
         if on_span {
             let field = Field::Attribute(Scope::Span, Arc::from(&**name));
-            let test = plan.test_on(&field);
-            look_up(index, &field, test, rows, set, &mut values, unknown)?;
+            look_up(showing, &field, rows, set, &mut values, unknown)?;
         }
         if on_resource {
             add_resource_values(block, index, name, rows, &mut values);
@@ -270,7 +276,7 @@ impl Values {
 
     fn of_intrinsic(
         intrinsic: Intrinsic,
-        index: &BlockSearch,
+        showing: Showing<'_>,
         rows: &[u32],
         set: &RowSet,
         unknown: &mut RowSet,
@@ -285,11 +291,11 @@ impl Values {
             Intrinsic::Name => {
                 let mut names = vec![None; rows.len()];
                 let field = Field::Intrinsic(Intrinsic::Name);
-                look_up(index, &field, None, rows, set, &mut names, unknown)?;
+                look_up(showing, &field, rows, set, &mut names, unknown)?;
                 Ok(Values::Names(names))
             }
             Intrinsic::Status | Intrinsic::Kind => {
-                let columns = index.columns();
+                let columns = showing.index.columns();
                 let word = |row: &u32| -> Option<AnyValue> {
                     Some(message_of(&match intrinsic {
                         Intrinsic::Kind => Static::Kind(kind_of(columns.kind(*row)?.into())),
@@ -308,16 +314,26 @@ impl Values {
 
 /// Fills in the values of a field.
 fn look_up(
-    index: &BlockSearch,
+    Showing { index, plan, texts, .. }: Showing<'_>,
     field: &Field,
-    test: Option<&Test>,
     rows: &[u32],
     set: &RowSet,
     values: &mut [Option<AnyValue>],
     unknown: &mut RowSet,
 ) -> Result<(), BlockError> {
-    let mut zeros = RowSet::new();
-    let others = index.row_values(field, set, test, &mut |row, value| {
+    let (mut rest, mut zeros) = (set.clone(), RowSet::new());
+    let is_of_field =
+        |known: &&Verified| matches!(field, Field::Attribute(_, name) if *name == known.name);
+    for known in texts.iter().filter(is_of_field) {
+        for at in known.rows.iter().filter_map(|row| rows.binary_search(row).ok()) {
+            values[at] = Some(message_of(&Static::String(Arc::clone(&known.text))));
+        }
+        rest.subtract(&RowSet::from_ascending(&known.rows));
+    }
+    if rest.is_empty() {
+        return Ok(());
+    }
+    let others = index.row_values(field, &rest, plan.test_on(field), &mut |row, value| {
         // The index does not distinguish between 0 and -0.
         if matches!(value, Static::Float(0.0)) {
             zeros.insert(row);

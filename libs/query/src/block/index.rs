@@ -20,7 +20,7 @@ use crate::QueryError;
 /// An index for one operation. The parts that it loaded are released with it.
 pub(super) struct LentIndex {
     pub(super) search: Arc<BlockSearch>,
-    block: Arc<Block>,
+    pub(super) block: Arc<Block>,
 }
 
 /// The cached parts of a block's index.
@@ -110,11 +110,15 @@ impl BlockSource {
         part: IndexPart,
         via: Via,
     ) -> Result<Entry, QueryError> {
-        let (_, opened) = self.open_parts(block, &[part], via).await?.remove(0);
-        let bytes = opened.memory_bytes();
-        Ok(Entry { cached: Cached::Index(opened), bytes })
+        let range = block.part_range(part).map_err(QueryError::block(&self.info.name))?;
+        let section = self.read(range, via).await?;
+        let (block, bytes) = (Arc::clone(block), section.bytes.clone());
+        let opened = self.compute(move || block.open_part(part, &bytes)).await?;
+        self.keep_on_disk([section]);
+        Ok(Entry { bytes: opened.memory_bytes(), cached: Cached::Index(opened) })
     }
 
+    /// Reads and verifies small parts, and caches as many as the query may.
     async fn read_parts(
         &self,
         block: &Arc<Block>,
@@ -124,45 +128,31 @@ impl BlockSource {
         if parts.is_empty() {
             return Ok(Vec::new());
         }
-        let opened = self.open_parts(block, parts, via).await?;
-        for (part, opened) in &opened {
-            let bytes = opened.memory_bytes();
-            self.keep(Part::Index(*part), Entry { cached: Cached::Index(opened.clone()), bytes });
-        }
-        Ok(opened)
-    }
-
-    /// Reads and verifies the requested parts.
-    async fn open_parts(
-        &self,
-        block: &Arc<Block>,
-        parts: &[IndexPart],
-        via: Via,
-    ) -> Result<Vec<(IndexPart, OpenPart)>, QueryError> {
-        let ranges = parts.iter().map(|part| block.part_range(*part));
-        let ranges = ranges.collect::<Result<Vec<_>, _>>();
-        let ranges = ranges.map_err(QueryError::block(&self.info.name))?;
-        let sections = self.read_all(&ranges, via).await?;
+        let ranges: Result<Vec<_>, _> = parts.iter().map(|part| block.part_range(*part)).collect();
+        let sections =
+            self.read_all(&ranges.map_err(QueryError::block(&self.info.name))?, via).await?;
         if sections.len() != parts.len() {
             return Err(self.confused());
         }
-        // Parts that were read together share a buffer. Without a copy, a small cached part would
-        // keep all of it in memory.
-        let own = |section: &Section| match parts.len() {
-            1 => section.bytes.clone(),
-            _ => Bytes::copy_from_slice(&section.bytes),
+        let stays = |(part, section): (&IndexPart, &Section)| {
+            let stays = matches!(part, IndexPart::Slots(_)) || self.admits(section.bytes.len());
+            (*part, section.bytes.clone(), stays)
         };
-        let bytes: Vec<(IndexPart, Bytes)> =
-            parts.iter().copied().zip(sections.iter().map(own)).collect();
-        let block = Arc::clone(block);
-        let open = move || {
-            let open =
-                |(part, bytes): (IndexPart, Bytes)| Ok((part, block.open_part(part, &bytes)?));
-            bytes.into_iter().map(open).collect()
+        let (read, block) =
+            (Vec::from_iter(parts.iter().zip(&sections).map(stays)), Arc::clone(block));
+        let open = move |(part, bytes, stays): (IndexPart, Bytes, bool)| {
+            // Parts that were read together share a buffer. Without a copy, a small cached part
+            // would keep all of it in memory.
+            let bytes = if stays { Bytes::copy_from_slice(&bytes) } else { bytes };
+            Ok((part, block.open_part(part, &bytes)?, stays))
         };
-        let opened = self.compute(open).await?;
+        let opened: Vec<_> = self.compute(move || read.into_iter().map(open).collect()).await?;
         self.keep_on_disk(sections);
-        Ok(opened)
+        for (part, opened, _) in opened.iter().filter(|(.., stays)| *stays) {
+            let bytes = opened.memory_bytes();
+            self.keep(Part::Index(*part), Entry { cached: Cached::Index(opened.clone()), bytes });
+        }
+        Ok(opened.into_iter().map(|(part, opened, _)| (part, opened)).collect())
     }
 
     async fn traces(&self, block: &Arc<Block>) -> Result<Arc<TraceTable>, QueryError> {

@@ -61,8 +61,10 @@ impl BlockSource {
         via: Via,
     ) -> Result<Vec<Section>, QueryError> {
         let on_disk = match via {
-            Via::Disk => try_join_all(ranges.iter().map(|range| self.on_disk(range))).await?,
-            Via::Bucket => vec![None; ranges.len()],
+            Via::Disk if self.reader.disk.is_some() => {
+                try_join_all(ranges.iter().map(|range| self.on_disk(range))).await?
+            }
+            _ => vec![None; ranges.len()],
         };
         let places = ranges.iter().map(|range| self.place(range));
         let places = places.collect::<Result<Vec<_>, _>>()?;

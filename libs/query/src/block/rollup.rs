@@ -2,12 +2,14 @@
 //! stored elsewhere or have been deleted since. They are counted separately from the index and
 //! subtracted.
 
+use std::hash::BuildHasher;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use clew_block::Block;
 use clew_model::{TraceId, planted};
-use clew_rollup::{Rollup, Wanted};
+use clew_rollup::{Family, Rollup, Wanted, minute_of};
+use rustc_hash::FxBuildHasher;
 
 use super::cache::{Cached, Entry, Part};
 use super::reads::Via;
@@ -16,6 +18,14 @@ use crate::metrics::{MetricsPlan, OfSource, Told, measure_rollup};
 use crate::rollup::{FoundSkeletons, OfIndex, RollupPlan, count_skeletons, count_traces, is_near};
 use crate::{Candidate, QueryError};
 
+/// A decoded rollup in the cache.
+#[derive(Debug)]
+pub(super) struct Counted {
+    /// What was wanted, whether IDs in names were replaced, and which traces were subtracted.
+    purpose: (Wanted, bool, Vec<TraceId>),
+    rollup: Arc<Rollup>,
+}
+
 impl BlockSource {
     /// The requested part of the block's rollup, or `None` if it has none.
     pub(super) async fn stored_rollup(
@@ -23,19 +33,58 @@ impl BlockSource {
         plan: &RollupPlan,
     ) -> Result<Option<OfIndex>, QueryError> {
         let block = self.opened().await?;
-        let Some(mut rollup) = self.read_stored(&block, plan.wanted()).await? else {
+        if block.rollup_range().is_none() {
             return Ok(None);
-        };
-        let alike = plan.replacing_ids(rollup.is_without_ids());
-        let (apart, split) = self.counted_apart(&block, &alike).await?;
-        if !apart.is_empty() {
-            rollup.subtract(&apart);
         }
+        let apart = self.traces_apart(&block, plan).await?;
+        let ids: Vec<TraceId> = apart.iter().map(|trace| trace.id).collect();
+        let split = ids.iter().filter(|id| !self.is_deleted(id)).copied().collect();
+        let purpose = (self.simplest(&block, plan.wanted()), plan.replaces_ids(), ids);
+        let part = Part::Counted(FxBuildHasher.hash_one(&purpose));
+        let rollup = match self.cached(part) {
+            Some(Cached::Counted(known)) if known.purpose == purpose => Arc::clone(&known.rollup),
+            _ => {
+                let rollup = Arc::new(self.rollup_without(&block, plan, &apart).await?);
+                // Only diagnoses need these series. They are by far the most, and are asked for
+                // again and again during an incident.
+                if plan.wanted().families.has(Family::OwnTimes) {
+                    let counted = Arc::new(Counted { purpose, rollup: Arc::clone(&rollup) });
+                    self.keep(
+                        part,
+                        Entry { cached: Cached::Counted(counted), bytes: rollup.bytes() },
+                    );
+                }
+                rollup
+            }
+        };
+        let spans = usize::try_from(self.block.place.spans).unwrap_or(usize::MAX);
+        Ok(Some(OfIndex { rollup, undecided: Vec::new(), split, spans }))
+    }
+
+    /// The same for all time ranges that include the same minutes of this block.
+    fn simplest(&self, block: &Block, wanted: &Wanted) -> Wanted {
+        let (place, mut minutes) = (&self.block.place, wanted.minutes.clone());
+        // Without spans, figures are stored by the hour, which may begin before the block.
+        if wanted.step == 1 && place.spans > 0 && !block.footer().heritage.thinned {
+            minutes.start = minutes.start.max(minute_of(place.min_time.0));
+            minutes.end = minutes.end.min(minute_of(place.max_time.0).saturating_add(1));
+        }
+        Wanted { minutes, ..wanted.clone() }
+    }
+
+    async fn rollup_without(
+        &self,
+        block: &Arc<Block>,
+        plan: &RollupPlan,
+        apart: &[Candidate],
+    ) -> Result<Rollup, QueryError> {
+        let stored = self.read_stored(block, plan.wanted()).await?.unwrap_or_default();
+        let alike = plan.replacing_ids(stored.is_without_ids());
+        let mut rollup = self.subtract(stored, apart, &alike).await?;
         if plan.replaces_ids() {
             rollup.replace_ids();
         }
-        let spans = usize::try_from(self.block.place.spans).unwrap_or(usize::MAX);
-        Ok(Some(OfIndex { rollup, undecided: Vec::new(), split, spans }))
+        Ok(rollup)
     }
 
     /// Answers a metrics query from the block's rollup, or returns `None` if that is not
@@ -65,12 +114,12 @@ impl BlockSource {
         if is_apart {
             let split = plan.split().ids().iter().copied();
             let apart = RollupPlan::new(wanted.clone()).with_split(split);
-            rollup.subtract(&self.counted_apart(&block, &apart).await?.0);
+            let traces = self.traces_apart(&block, &apart).await?;
+            rollup = self.subtract(rollup, &traces, &apart).await?;
         }
         let mut told = Told::default();
         if plan.told().ids().iter().any(is_here) {
-            let (index, tell) = (self.lend_index().await?, self.teller(plan));
-            told = self.look_up(&index, move |index| Ok(tell(index))).await?;
+            told = self.told(&self.lend_index().await?, plan).await?;
         }
         let plan = plan.clone();
         let measured = self.compute(move || Ok(measure_rollup(&rollup, &plan, told))).await?;
@@ -105,34 +154,41 @@ impl BlockSource {
         Ok(Entry { cached: Cached::Rollup(raw), bytes })
     }
 
-    /// Counts the traces that do not count here, and returns those in F among them.
-    async fn counted_apart(
+    /// The traces that are in the rollup, but do not count here.
+    async fn traces_apart(
         &self,
         block: &Block,
         plan: &RollupPlan,
-    ) -> Result<(Rollup, Vec<TraceId>), QueryError> {
-        let ids = [plan.split().ids(), &self.block.deleted].concat();
-        let mut traces = self.traces_among(block, &ids).await?;
+    ) -> Result<Vec<Candidate>, QueryError> {
+        let ids = plan.split().ids().iter().chain(&*self.block.deleted);
+        let mut traces = self.traces_among(block, ids).await?;
         traces.retain(|trace| is_near(plan, trace));
+        Ok(traces)
+    }
+
+    async fn subtract(
+        &self,
+        mut rollup: Rollup,
+        traces: &[Candidate],
+        plan: &RollupPlan,
+    ) -> Result<Rollup, QueryError> {
         if traces.is_empty() {
-            return Ok((Rollup::default(), Vec::new()));
+            return Ok(rollup);
         }
-        let FoundSkeletons { skeletons, undecided } = self.skeletons_of(&traces).await?;
-        let own = plan.clone();
-        // With one skeleton for each trace, nothing can be ambiguous.
-        let count = move || Ok(count_skeletons(&[skeletons], &own, |_| true).0);
-        let mut rollup = self.compute(count).await?;
+        let FoundSkeletons { skeletons, undecided } = self.skeletons_of(traces).await?;
         let is_undecided = |trace: &&Candidate| undecided.binary_search(&trace.id).is_ok();
         let undecided: Vec<u32> =
             traces.iter().filter(is_undecided).map(|trace| trace.ordinal).collect();
-        if !undecided.is_empty() {
-            let (traces, plan) = (self.fetch_traces(&undecided).await?, plan.clone());
-            let counted = self.compute(move || Ok(count_traces(&traces, &plan))).await?;
-            rollup.absorb(counted.map_err(|_| self.corrupt("page", "a span cannot be read"))?);
-        }
-        Ok((
-            rollup,
-            traces.iter().map(|trace| trace.id).filter(|id| !self.is_deleted(id)).collect(),
-        ))
+        let decoded =
+            if undecided.is_empty() { Vec::new() } else { self.fetch_traces(&undecided).await? };
+        let plan = plan.clone();
+        self.compute(move || {
+            // With one skeleton for each trace, nothing can be ambiguous.
+            let (mut apart, _) = count_skeletons(&[skeletons], &plan, |_| true);
+            apart.absorb(count_traces(&decoded, &plan)?);
+            rollup.subtract(&apart);
+            Ok(rollup)
+        })
+        .await
     }
 }

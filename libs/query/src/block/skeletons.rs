@@ -19,10 +19,10 @@ impl BlockSource {
     pub(super) async fn traces_among(
         &self,
         block: &Block,
-        ids: &[TraceId],
+        ids: impl IntoIterator<Item = &TraceId>,
     ) -> Result<Vec<Candidate>, QueryError> {
         let mut ids: Vec<TraceId> =
-            ids.iter().filter(|id| block.filter().contains(id)).copied().collect();
+            ids.into_iter().filter(|id| block.filter().contains(id)).copied().collect();
         if ids.is_empty() {
             return Ok(Vec::new());
         }

@@ -65,6 +65,15 @@ impl BlockReader {
         BlockReader { disk, ..self }
     }
 
+    /// The blocks of one step of a query, which share its part of the cache.
+    pub fn sources(
+        &self,
+        blocks: impl Iterator<Item = BlockRef>,
+    ) -> impl Iterator<Item = BlockSource> {
+        let added = Arc::default();
+        blocks.map(move |block| BlockSource { added: Arc::clone(&added), ..self.source(block) })
+    }
+
     /// The block as a source. This does not read anything yet.
     pub fn source(&self, block: BlockRef) -> BlockSource {
         let info = SourceInfo {
@@ -80,6 +89,7 @@ impl BlockReader {
             reader: self.clone(),
             info,
             block,
+            added: Arc::default(),
             reads: AtomicU64::new(0),
             read_bytes: AtomicU64::new(0),
         }
@@ -91,6 +101,8 @@ pub struct BlockSource {
     pub(super) reader: BlockReader,
     pub(super) info: SourceInfo,
     pub(super) block: BlockRef,
+    /// Bytes that the query has added to a full cache.
+    added: Arc<AtomicU64>,
     pub(super) reads: AtomicU64,
     pub(super) read_bytes: AtomicU64,
 }
@@ -110,6 +122,10 @@ impl BlockSource {
 
     pub(super) fn cached(&self, part: Part) -> Option<Cached> {
         self.reader.cache.get(&self.key(part))
+    }
+
+    pub(super) fn admits(&self, bytes: usize) -> bool {
+        self.reader.cache.admits(bytes, &self.added)
     }
 
     pub(super) fn keep(&self, part: Part, entry: Entry) {

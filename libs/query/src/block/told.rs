@@ -4,35 +4,53 @@
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
-use clew_block::BlockSearch;
+use clew_model::TraceId;
 use rustc_hash::FxBuildHasher;
 
-use super::cache::{Cached, Entry, Key, Part};
+use super::cache::{Cached, Entry, Part};
+use super::index::LentIndex;
 use super::source::BlockSource;
 use crate::metrics::{MetricsPlan, Told};
+use crate::{QueryError, SplitSet};
+
+/// This many IDs are quickly tested, without leaving the async thread.
+const FILTERED_MAX: u64 = 10_000;
 
 impl BlockSource {
-    /// A function that finds in the index what the plan asks about.
-    pub(super) fn teller(&self, plan: &MetricsPlan) -> impl Fn(&BlockSearch) -> Told + use<> {
-        let (cache, key) = (self.reader.cache.clone(), self.key(Part::Block));
-        let (asked, deleted) = (plan.told().clone(), Arc::clone(&self.block.deleted));
-        move |index| {
-            if asked.is_empty() {
-                return Told::default();
-            }
-            let mut ids = index.traces().among(asked.ids());
-            ids.retain(|id| deleted.binary_search(id).is_err());
-            let key = Key { part: Part::Told(FxBuildHasher.hash_one(&ids)), ..key.clone() };
-            if let Some(Cached::Told(told)) = cache.get(&key)
-                && told.ids().eq(&ids)
-            {
-                return told;
-            }
-            let told = Told::of(index, &ids);
-            if !index.lacks_parts() {
-                cache.keep(key, Entry { cached: Cached::Told(told.clone()), bytes: told.bytes() });
-            }
-            told
+    pub(super) async fn told(
+        &self,
+        index: &LentIndex,
+        plan: &MetricsPlan,
+    ) -> Result<Told, QueryError> {
+        let mut ids = self.may_have(index, plan.told()).await?;
+        ids.retain(|id| !self.is_deleted(id));
+        if ids.is_empty() {
+            return Ok(Told::default());
         }
+        let (part, ids) = (Part::Told(FxBuildHasher.hash_one(&ids)), Arc::<[_]>::from(ids));
+        if let Some(Cached::Told(of, told)) = self.cached(part)
+            && of == ids
+        {
+            return Ok(told);
+        }
+        let wanted = Arc::clone(&ids);
+        let told = self.look_up(index, move |index| Ok(Told::of(index, &wanted))).await?;
+        let bytes = told.bytes() + size_of_val(&*ids);
+        self.keep(part, Entry { cached: Cached::Told(ids, told.clone()), bytes });
+        Ok(told)
+    }
+
+    /// At least those of the traces that are in the block. The work depends on the shorter list.
+    async fn may_have(
+        &self,
+        index: &LentIndex,
+        ids: &SplitSet,
+    ) -> Result<Vec<TraceId>, QueryError> {
+        if ids.ids().len() as u64 <= self.info.traces.min(FILTERED_MAX) {
+            let filter = index.block.filter();
+            return Ok(ids.ids().iter().filter(|id| filter.contains(id)).copied().collect());
+        }
+        let ids = ids.clone();
+        self.look_up(index, move |index| Ok(index.traces().among(ids.ids()))).await
     }
 }

@@ -1,14 +1,20 @@
 //! Makes lookups of rare texts exact. For these, the index of a block only knows the pages that may
-//! contain them, so the pages are read.
+//! contain them, so the pages are read. The result is cached, because several steps of a search
+//! need it, and it is much smaller than the pages.
 
 use std::collections::BTreeSet;
+use std::hash::BuildHasher;
 use std::sync::Arc;
 
 use clew_block::{BlockError, BlockSearch, LookupResult, RowColumns, RowSet};
 use clew_model::TraceId;
 use clew_traceql::plan::{Condition, Field, Prefilter, Scope, Test};
+use clew_traceql::series::Exact;
 use clew_traceql::value::Static;
+use parking_lot::Mutex;
+use rustc_hash::FxBuildHasher;
 
+use super::cache::{Cached, Entry, Part};
 use super::index::LentIndex;
 use super::source::BlockSource;
 use crate::QueryError;
@@ -19,19 +25,32 @@ use crate::selection::{Candidate, Selection};
 /// one by one.
 const PAGES_MAX: usize = 32;
 
+/// Maximum number of lookups that one operation remembers.
+const VALUES_MAX: usize = 16;
+
 /// An index that finds the rows of some rare texts exactly.
 pub(super) struct VerifiedIndex<'a> {
     index: &'a BlockSearch,
-    verified: &'a [Verified],
+    known: &'a KnownRows,
     /// Deleted traces, which must stay hidden, in ascending order.
     deleted: &'a [TraceId],
 }
 
 /// The rows with a certain text.
+#[derive(Debug, Clone)]
 pub(super) struct Verified {
-    name: Arc<str>,
-    text: Arc<str>,
-    rows: Vec<u32>,
+    pub(super) name: Arc<str>,
+    pub(super) text: Arc<str>,
+    pub(super) rows: Vec<u32>,
+}
+
+/// What one operation has found out about the rows of a block.
+#[derive(Default)]
+pub(super) struct KnownRows {
+    pub(super) texts: Vec<Verified>,
+    /// Lookups of single values. Work that lacked a part of the index starts again, and need not
+    /// repeat them.
+    values: Mutex<Vec<(Field, Exact, LookupResult)>>,
 }
 
 /// Texts, each with the pages that may contain it.
@@ -43,8 +62,8 @@ impl BlockSource {
         &self,
         index: &LentIndex,
         selection: &Selection,
-    ) -> Result<Vec<Verified>, QueryError> {
-        let wanted = loop {
+    ) -> Result<KnownRows, QueryError> {
+        let mut wanted = loop {
             let wanted = wanted_texts(&index.search, selection);
             let absent = index.search.take_absent();
             if absent.is_empty() {
@@ -52,6 +71,23 @@ impl BlockSource {
             }
             self.supply(index, absent).await?;
         };
+        let mut known = KnownRows::default();
+        wanted.retain(|(text, _)| match self.cached(text.part()) {
+            Some(Cached::Text(cached)) if cached.is(&text.name, &text.text) => {
+                known.texts.push(cached);
+                false
+            }
+            _ => true,
+        });
+        for text in self.read_texts(wanted).await? {
+            let bytes = text.name.len() + text.text.len() + size_of_val(&*text.rows);
+            self.keep(text.part(), Entry { cached: Cached::Text(text.clone()), bytes });
+            known.texts.push(text);
+        }
+        Ok(known)
+    }
+
+    async fn read_texts(&self, wanted: Wanted) -> Result<Vec<Verified>, QueryError> {
         let numbers: BTreeSet<usize> =
             wanted.iter().flat_map(|(_, pages)| pages).copied().collect();
         if numbers.is_empty() || numbers.len() > PAGES_MAX {
@@ -97,14 +133,18 @@ fn wanted_texts(index: &BlockSearch, selection: &Selection) -> Wanted {
 impl<'a> VerifiedIndex<'a> {
     pub(super) const fn new(
         index: &'a BlockSearch,
-        verified: &'a [Verified],
+        known: &'a KnownRows,
         deleted: &'a [TraceId],
     ) -> VerifiedIndex<'a> {
-        VerifiedIndex { index, verified, deleted }
+        VerifiedIndex { index, known, deleted }
     }
 }
 
 impl Verified {
+    fn part(&self) -> Part {
+        Part::Text(FxBuildHasher.hash_one((&self.name, &self.text)))
+    }
+
     fn is(&self, name: &str, text: &str) -> bool {
         *self.name == *name && *self.text == *text
     }
@@ -132,12 +172,23 @@ fn visit(prefilter: &Prefilter, found: &mut dyn FnMut(&Condition)) {
 
 impl RowIndex for VerifiedIndex<'_> {
     fn lookup(&self, condition: &Condition) -> Result<LookupResult, BlockError> {
-        let verified = text_of(condition)
-            .and_then(|(name, text)| self.verified.iter().find(|known| known.is(name, text)));
-        match verified {
-            Some(verified) => self.index.lookup_verified(condition, &verified.rows),
-            None => self.index.lookup(condition),
+        let Test::Equals(value) = &condition.test else { return self.index.lookup(condition) };
+        let (field, value, mut values) =
+            (&condition.field, Exact(value.clone()), self.known.values.lock());
+        if let Some((.., found)) = values.iter().find(|known| known.0 == *field && known.1 == value)
+        {
+            return Ok(found.clone());
         }
+        let verified = text_of(condition)
+            .and_then(|(name, text)| self.known.texts.iter().find(|known| known.is(name, text)));
+        let found = match verified {
+            Some(verified) => self.index.lookup_verified(condition, &verified.rows)?,
+            None => self.index.lookup(condition)?,
+        };
+        if values.len() < VALUES_MAX && !self.index.lacks_parts() {
+            values.push((field.clone(), value, found.clone()));
+        }
+        Ok(found)
     }
 
     fn filter(&self, condition: &Condition, rows: &mut RowSet) -> Option<bool> {

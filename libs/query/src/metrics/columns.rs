@@ -109,10 +109,8 @@ impl Rows<'_> {
     ) -> Result<Option<(Vec<f64>, RowSet)>, BlockError> {
         match field {
             FieldRef::Intrinsic { intrinsic: Intrinsic::Duration, .. } => {
-                #[allow(clippy::cast_precision_loss, reason = "series are doubles")]
-                let nanos = |nanos: u64| i64::try_from(nanos).unwrap_or(i64::MAX) as f64;
                 let durations = self.columns.durations(self.rows);
-                Ok(Some((durations.into_iter().map(nanos).collect(), RowSet::new())))
+                Ok(Some((durations.into_iter().map(duration_number).collect(), RowSet::new())))
             }
             #[allow(clippy::cast_precision_loss, reason = "series are doubles")]
             FieldRef::Intrinsic { intrinsic: Intrinsic::TraceDuration, .. } => {
@@ -140,15 +138,17 @@ impl Rows<'_> {
         }
     }
 
+    pub(super) fn resource_value(&self, ordinal: u32, name: &str) -> Static {
+        let message = self.columns.resource_message(ordinal);
+        // If a key is repeated, the first value counts. A damaged record has no values: whoever
+        // reads its spans reports the damage.
+        let pair = resource_attributes(message).filter_map(Result::ok).find(|p| p.key == name);
+        let value = pair.and_then(|pair| static_of(&pair.value).ok().flatten());
+        value.filter(|value| !is_empty(value)).unwrap_or(Static::Nil)
+    }
+
     fn of_resources(&self, name: &str, names: &mut Names) -> Vec<u32> {
-        let mut of_resource = |ordinal| {
-            let message = self.columns.resource_message(ordinal);
-            // If a key is repeated, the first value counts. A damaged record has no values: whoever
-            // reads its spans reports the damage.
-            let pair = resource_attributes(message).filter_map(Result::ok).find(|p| p.key == name);
-            let value = pair.and_then(|pair| static_of(&pair.value).ok().flatten());
-            names.number(&value.filter(|value| !is_empty(value)).unwrap_or(Static::Nil))
-        };
+        let mut of_resource = |ordinal| names.number(&self.resource_value(ordinal, name));
         // A few rows have only a few of the resources.
         let mut codes = vec![None; self.columns.resource_count() as usize];
         let code = |resource: u32| match codes.get_mut(resource as usize) {
@@ -222,6 +222,12 @@ pub(super) fn number(value: &Static) -> Option<f64> {
         Static::Float(value) => value.is_finite().then_some(*value),
         _ => None,
     }
+}
+
+#[inline]
+#[allow(clippy::cast_precision_loss, reason = "series are doubles")]
+pub(super) fn duration_number(nanos: u64) -> f64 {
+    i64::try_from(nanos).unwrap_or(i64::MAX) as f64
 }
 
 /// Sets an entry of a list, which grows if necessary.

@@ -13,6 +13,7 @@ use super::compare::compare_rows;
 use super::counts::Counts;
 use super::examples::{choose, sample};
 use super::plan::MetricsPlan;
+use super::scan::Scan;
 use super::sketch::{self, Distribution};
 use super::tally::{Fold, Tally};
 use super::told::Told;
@@ -23,7 +24,7 @@ use crate::select::{Passing, RowIndex, passing};
 const BATCH_ROWS: usize = 1 << 16;
 
 /// With more cells than this per row, a table costs more than looking up the group of each row.
-const CELLS_PER_ROW: usize = 32;
+pub(super) const CELLS_PER_ROW: usize = 32;
 
 /// The partial result of one source.
 #[derive(Debug)]
@@ -89,14 +90,12 @@ fn count_rows(
     let first = rows.rows.get(..1).unwrap_or_default();
     if plan.needs_only_columns() && !plan.is_weighted(rows.columns, first) {
         let rest = plan.by_service().map(|by| by.count(plan.grid(), rows, &mut counts.tally));
-        match rest.unwrap_or(Ok(None)) {
-            Ok(Some(rest)) => return count_in_batches(index, plan, rows, &rest, counts),
-            Ok(None) if rows.rows.len() > 2 * BATCH_ROWS => {
-                return count_in_batches(index, plan, rows, rows.rows, counts);
+        return match rest.unwrap_or(Ok(None)) {
+            Ok(rest) => {
+                count_in_batches(index, plan, rows, rest.as_deref().unwrap_or(rows.rows), counts)
             }
-            Ok(None) => {}
-            Err(error) => return Ok(Some(Err(error))),
-        }
+            Err(error) => Ok(Some(Err(error))),
+        };
     }
     let Some(counting) = Counting::new(index, plan, rows)? else { return Ok(None) };
     undecided.extend_from_slice(&counting.undecided);
@@ -121,9 +120,19 @@ fn count_in_batches(
     counts: &mut Counts,
 ) -> Result<Option<Result<(), QueryError>>, BlockError> {
     let sample: Vec<u32> = sample(index, plan, rows).into_iter().map(|at| rows.rows[at]).collect();
+    index.require(&sample);
+    if plan.by_service().is_some() {
+        index.require(rest);
+    }
+    if index.lacks_parts() {
+        return Ok(Some(Ok(())));
+    }
     let sample = Rows { rows: &sample, ..rows };
     let Some(of_sample) = Counting::new(index, plan, sample)? else { return Ok(None) };
     counts.examples = choose(index, plan, sample, &of_sample.steps, |at| of_sample.describe(at));
+    if let Some(scan) = Scan::of(plan, Rows { rows: rest, ..rows }, &counts.tally) {
+        return Ok(Some(scan.count(&mut counts.tally)));
+    }
     for batch in rest.chunks(BATCH_ROWS) {
         let counting = Counting::new(index, plan, Rows { rows: batch, ..rows })?;
         match counting.map(|counting| counting.count(&mut counts.tally)) {

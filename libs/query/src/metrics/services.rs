@@ -11,7 +11,8 @@ use clew_traceql::value::{CompareOp, Static, Status};
 use clew_traceql::{FieldExpr, FieldRef};
 
 use super::columns::Rows;
-use super::tally::{Line, Tally};
+use super::rows::CELLS_PER_ROW;
+use super::tally::Tally;
 use crate::QueryError;
 
 /// Which spans of a service count.
@@ -72,9 +73,10 @@ impl ByService {
         rows: Rows<'_>,
         tally: &mut Tally,
     ) -> Result<Option<Vec<u32>>, QueryError> {
-        // Each service may need a count for every step.
-        let services_max = tally.bounds().cells / grid.count() as usize;
-        let (mut lines, mut rest) = (Lines::default(), Vec::new());
+        // Each service has a count for every step.
+        let cells_max = tally.bounds().cells.min(rows.rows.len().saturating_mul(CELLS_PER_ROW));
+        let services_max = cells_max / grid.count() as usize;
+        let (mut lines, mut rest) = (Lines { steps: grid.count(), ..Lines::default() }, Vec::new());
         let is_known =
             rows.columns.visit_services(rows.rows, grid, &mut |trace, step, rows| match step {
                 Some(NO_STEP) => {}
@@ -87,7 +89,7 @@ impl ByService {
             return Ok(None);
         }
         for (group, line) in lines.by_number.into_iter().flatten() {
-            tally.add_steps(group.as_slice(), line.first, &line.counts, &[])?;
+            tally.add_steps(group.as_slice(), 0, &line, &[])?;
         }
         Ok(Some(rest))
     }
@@ -112,32 +114,37 @@ impl ByService {
 #[derive(Default)]
 struct Lines {
     /// Each with its service, if the query groups by it.
-    by_number: Vec<Option<(Option<Exact>, Line)>>,
+    by_number: Vec<Option<(Option<Exact>, Vec<u64>)>>,
     used: usize,
+    steps: u32,
 }
 
 impl Lines {
     fn add(&mut self, by: ByService, trace: TraceEntry<'_>, step: u32) {
         if !by.apart {
-            return self.line(None).count(step, by.spans(trace) as u64);
+            self.line(None)[step as usize] += by.spans(trace) as u64;
+            return;
         }
         for service in trace.services() {
             let spans = if by.which == Which::All { service.spans() } else { service.errors() };
             if spans > 0 {
-                self.line(Some(service)).count(step, u64::from(spans));
+                self.line(Some(service))[step as usize] += u64::from(spans);
             }
         }
     }
 
     #[inline]
-    fn line(&mut self, service: Option<ServiceSpans<'_>>) -> &mut Line {
+    fn line(&mut self, service: Option<ServiceSpans<'_>>) -> &mut [u64] {
         let number = service.map_or(0, ServiceSpans::number);
         if number >= self.by_number.len() {
             self.by_number.resize(number + 1, None);
         }
         let (_, line) = self.by_number[number].get_or_insert_with(|| {
             self.used += 1;
-            (service.map(|of| Exact(Static::String(Arc::clone(of.name())))), Line::default())
+            (
+                service.map(|of| Exact(Static::String(Arc::clone(of.name())))),
+                vec![0; self.steps as usize],
+            )
         });
         line
     }

@@ -108,7 +108,7 @@ impl Distribution {
     pub(super) fn quantile(&mut self, share: f64) -> f64 {
         if self.counts.is_empty() && !self.loose.is_empty() {
             let below = usize::try_from(rank(share, self.loose.len() as u64) - 1).unwrap_or(0);
-            return value_of(*self.loose.select_nth_unstable(below).1);
+            return value_of(nth(&mut self.loose, below));
         }
         self.compact();
         let total = self.counts.iter().map(|(_, count)| *count).fold(0, u64::saturating_add);
@@ -119,6 +119,25 @@ impl Distribution {
         });
         found.map_or(f64::NAN, |(bucket, _)| value_of(*bucket))
     }
+}
+
+/// The value at a position in ascending order. For the usual high quantiles, one pass that keeps
+/// the few highest values is quicker than a selection.
+fn nth(values: &mut [Bucket], position: usize) -> Bucket {
+    let mut room = [0; 24];
+    let Some(highest) = room.get_mut(..values.len() - position) else {
+        return *values.select_nth_unstable(position).1;
+    };
+    for value in values.iter().copied() {
+        if value > highest[0] {
+            // Drops the lowest and inserts the value in order, without unpredictable branches.
+            for at in 0..highest.len() {
+                let above = highest.get(at + 1).copied().unwrap_or(Bucket::MAX);
+                highest[at] = highest[at].max(value.min(above));
+            }
+        }
+    }
+    highest[0]
 }
 
 /// The position of a quantile among sorted values, from 1.

@@ -134,7 +134,7 @@ impl Line {
 
     /// Adds spans to a line without values.
     #[inline]
-    pub(super) fn count(&mut self, step: u32, count: u64) {
+    fn count(&mut self, step: u32, count: u64) {
         match self.counts.get_mut(step.wrapping_sub(self.first) as usize) {
             Some(known) => *known = known.saturating_add(count),
             None => self.add(step, count, 0.0, Fold::Count),

@@ -46,7 +46,7 @@ impl Told {
         Told(vec![Arc::new(found)])
     }
 
-    pub(crate) fn ids(&self) -> impl Iterator<Item = &TraceId> {
+    fn ids(&self) -> impl Iterator<Item = &TraceId> {
         self.0.iter().flat_map(|fragments| &fragments.ids)
     }
 

@@ -1,5 +1,7 @@
 //! Computes rollups from the index of a source, without decoding a span.
 
+use std::sync::Arc;
+
 use clew_block::{BlockError, RowColumns, RowSet, ValueRows};
 use clew_model::TraceId;
 use clew_rollup::{
@@ -21,7 +23,7 @@ const FIGURES_MAX: usize = 200_000;
 /// The result from the index of one source.
 #[derive(Debug, Default)]
 pub struct OfIndex {
-    pub(crate) rollup: Rollup,
+    pub(crate) rollup: Arc<Rollup>,
     /// Ordinals of the traces that have to be decoded. They were not counted.
     pub(crate) undecided: Vec<u32>,
     /// Traces in F with spans that may count.
@@ -57,7 +59,7 @@ fn count(index: &impl RowIndex, plan: &RollupPlan, traces: &[u32]) -> Result<OfI
     let known = Known::of(index, rows, plan.wanted().families, &mut counter)?;
     found.spans = known.rows.len();
     let unknown = index.traces_of(&known.unknown);
-    let mut spans = Vec::new();
+    let (mut spans, mut rollup) = (Vec::new(), Rollup::default());
     for trace in traces.iter().copied() {
         let of_trace = index.trace_rows(trace).filter(|_| !unknown.contains(trace));
         let Some(of_trace) = of_trace else {
@@ -68,13 +70,13 @@ fn count(index: &impl RowIndex, plan: &RollupPlan, traces: &[u32]) -> Result<OfI
         spans.extend((0..of_trace.count()).filter_map(|at| known.span(of_trace.as_ref(), at)));
         counter.trace(&spans);
         if counter.len() > FIGURES_MAX {
-            found.rollup.absorb(counter.take());
-            found.rollup.bound(SERIES_MAX);
+            rollup.absorb(counter.take());
+            rollup.bound(SERIES_MAX);
         }
     }
-    found.rollup.absorb(counter.take());
-    found.rollup.bound(SERIES_MAX);
-    Ok(found)
+    rollup.absorb(counter.take());
+    rollup.bound(SERIES_MAX);
+    Ok(OfIndex { rollup: Arc::new(rollup), ..found })
 }
 
 /// Columns for some rows. Each list has one entry per row.

@@ -42,6 +42,14 @@ pub(crate) fn cut_pieces(
     let mut cut = CutPieces::default();
     let found: Vec<(TraceId, u32)> =
         ids.iter().filter_map(|id| Some((*id, index.find(id)?))).collect();
+    for rows in
+        found.iter().filter(|_| !index.is_scattered()).filter_map(|(_, at)| index.trace_rows(*at))
+    {
+        index.require(&[rows.row(0), rows.row(rows.count().saturating_sub(1))]);
+    }
+    if index.lacks_parts() {
+        return Ok(cut);
+    }
     let filters = if found.is_empty() { None } else { filters_of(index, plan)? };
     let Some(filters) = filters else {
         cut.unjudged.extend(found.into_iter().map(|(id, _)| id));

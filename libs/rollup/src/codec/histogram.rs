@@ -202,7 +202,7 @@ impl<'a> BitReader<'a> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn up_to(&mut self, max: u64) -> u64 {
         let Some(Code { bits, short, middle }) = Code::up_to(max) else { return 0 };
         let turned = if bits > 32 {

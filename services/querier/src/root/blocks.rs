@@ -87,9 +87,8 @@ impl Blocks {
 
     /// The blocks as sources. This does not read anything yet.
     pub(super) fn sources(&self, blocks: &[BlockRef]) -> Vec<Arc<dyn SpanSource>> {
-        let source =
-            |block: &BlockRef| Arc::new(self.reader.source(place_of(block))) as Arc<dyn SpanSource>;
-        blocks.iter().map(source).collect()
+        let sources = self.reader.sources(blocks.iter().map(place_of));
+        sources.map(|source| Arc::new(source) as Arc<dyn SpanSource>).collect()
     }
 
     /// The blocks that may contain one of the traces, as far as that is known without reading.

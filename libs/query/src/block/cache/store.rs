@@ -36,7 +36,7 @@ pub(super) struct Store<K, V> {
     expendable_bytes: u64,
     slots: Vec<Slot<K, V>>,
     places: HashMap<K, usize>,
-    /// Time is measured in inserted bytes, so that simulations can be repeated.
+    /// Time is measured in offered bytes, so that simulations can be repeated.
     now: u64,
     /// The state of a fixed sequence of scattered numbers.
     sequence: u64,
@@ -61,6 +61,10 @@ impl<K: Clone + Eq + Hash, V> Store<K, V> {
         self.bytes
     }
 
+    pub(super) const fn bytes_max(&self) -> u64 {
+        self.bytes_max
+    }
+
     pub(super) fn get(&self, key: &K) -> Option<&V> {
         let slot = &self.slots[*self.places.get(key)?];
         // If two readers race, one use is lost, which does no harm.
@@ -69,15 +73,20 @@ impl<K: Clone + Eq + Hash, V> Store<K, V> {
         Some(&slot.value)
     }
 
-    /// Adds an entry, unless its key is known or it would take more than half of the room.
-    /// Returns what was evicted.
+    /// Adds an entry, unless its key is known, it would take more than half of the room, or better
+    /// entries are in the way. Returns what was evicted.
     pub(super) fn insert(&mut self, key: K, value: V, bytes: u64, worth: Worth) -> Vec<V> {
         let mut evicted = Vec::new();
         if bytes > self.bytes_max / 2 || self.places.contains_key(&key) {
             return evicted;
         }
         while bytes > self.bytes_max - self.bytes {
-            evicted.push(self.evict());
+            let at = self.victim();
+            if self.is_protected(at, worth) {
+                self.now += bytes;
+                return evicted;
+            }
+            evicted.push(self.evict(at));
         }
         let uses = if self.pick(FAVOURED) == 0 { USES_MAX } else { 1 };
         let (used_at, uses) = (AtomicU64::new(self.now), AtomicU64::new(uses));
@@ -89,8 +98,15 @@ impl<K: Clone + Eq + Hash, V> Store<K, V> {
         evicted
     }
 
+    /// Whether an entry is worth more than a new one, and still in use.
+    fn is_protected(&self, at: usize, new: Worth) -> bool {
+        let Slot { worth, used_at, .. } = &self.slots[at];
+        let is_used = self.now - used_at.load(Relaxed) < self.bytes_max / 2;
+        is_used && !worth.is_expendable && worth.factor > new.factor
+    }
+
     /// There must be an entry.
-    fn evict(&mut self) -> V {
+    fn victim(&mut self) -> usize {
         let candidates = [self.slots.len(); CANDIDATES].map(|count| self.pick(count));
         let are_too_many = self.expendable_bytes > self.bytes_max / EXPENDABLE_SHARE;
         let staleness = |at: &usize| {
@@ -98,7 +114,10 @@ impl<K: Clone + Eq + Hash, V> Store<K, V> {
             let idle = self.now - used_at.load(Relaxed);
             (are_too_many && worth.is_expendable, idle / (worth.factor * uses.load(Relaxed)))
         };
-        let at = candidates.into_iter().max_by_key(staleness).unwrap_or(0);
+        candidates.into_iter().max_by_key(staleness).unwrap_or(0)
+    }
+
+    fn evict(&mut self, at: usize) -> V {
         let slot = self.slots.swap_remove(at);
         self.places.remove(&slot.key);
         if let Some(moved) = self.slots.get(at).and_then(|moved| self.places.get_mut(&moved.key)) {
@@ -146,6 +165,16 @@ mod tests {
         scan(&mut store, 0..100, 64);
         scan(&mut store, 1_000..6_000, 1);
         assert_eq!(scan(&mut store, 0..100, 64), 100);
+    }
+
+    #[test]
+    fn valuable_entries_that_fill_the_room_stay_while_they_are_used() {
+        let mut store = store();
+        scan(&mut store, 0..1_000, 64);
+        for round in 1..20 {
+            assert_eq!(scan(&mut store, 0..1_000, 64), 1_000);
+            scan(&mut store, round * 1_000..round * 1_000 + 100, 1);
+        }
     }
 
     #[test]

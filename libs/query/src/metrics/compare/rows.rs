@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use clew_block::{BlockError, Grid, NO_STEP, ValueRows};
+use clew_block::{BlockError, Grid, NO_STEP, RowSet, ValueRows};
 use clew_model::otlp::view::resource_attributes;
 use clew_traceql::FieldRef;
 use clew_traceql::plan::Scope;
@@ -22,6 +22,9 @@ use crate::view::static_of;
 /// Maximum size of the table of counts by value and cell. Beyond it, cells are sorted and counted.
 const TABLE_MAX: usize = 8 << 20;
 
+/// If less than one in this many rows counts, it pays to skip the others.
+const FEW: usize = 8;
+
 /// Counts the attributes of a source's rows, or returns `None` if its index cannot tell which spans
 /// are selected.
 pub(in crate::metrics) fn compare_rows(
@@ -31,6 +34,15 @@ pub(in crate::metrics) fn compare_rows(
     steps: &[u32],
     tally: &mut Tally,
 ) -> Result<Option<Result<(), QueryError>>, BlockError> {
+    // Blocks overlap in time, so a short range may leave few of the rows.
+    let inside = || rows.rows.iter().zip(steps).filter(|(_, step)| **step != NO_STEP);
+    let are_few = inside().count() < rows.columns.row_count() as usize / FEW;
+    let few =
+        are_few.then(|| RowSet::from_ascending(&Vec::from_iter(inside().map(|(row, _)| *row))));
+    if inside().next().is_none() {
+        return Ok(Some(Ok(())));
+    }
+    let rows = Rows { within: few.as_ref(), ..rows };
     let Some(mut cells) = Cells::new(index, selected, rows, steps)? else { return Ok(None) };
     let mut attributes: Vec<(Static, Attribute)> = Vec::new();
     for name in rows.columns.attribute_names() {
@@ -90,8 +102,9 @@ impl Cells {
             false => None,
         };
         let Some(passing) = passing else { return Ok(None) };
+        let passing = rows.within.map(|within| passing.intersection(within)).unwrap_or(passing);
         let mut passes = vec![false; rows.columns.row_count() as usize];
-        passing.iter().for_each(|row| passes[row as usize] = true);
+        ValueRows::Set(&passing).for_each(|row| passes[row as usize] = true);
         let window = selected.window.and_then(|(from, to)| {
             let after = from.saturating_sub(1);
             Grid::new(after, to.saturating_sub(after), 1)
@@ -195,8 +208,12 @@ impl Cells {
     /// Counts the values of a span attribute.
     fn of_attribute(&mut self, rows: Rows<'_>, name: &str) -> Result<Attribute, BlockError> {
         let mut found = Attribute::new(self.shown);
+        let within = rows.within;
         let several = rows.columns.each_value(name, &mut |value, rows| {
             match rows {
+                ValueRows::Set(rows) if let Some(within) = within => {
+                    self.count(&rows.intersection(within).to_vec())
+                }
                 ValueRows::List(rows) => self.count(rows),
                 _ => rows.for_each_batch(&mut |rows| self.count(rows)),
             }
@@ -269,14 +286,14 @@ impl Cells {
             }
         };
         if count.saturating_mul(size) <= TABLE_MAX {
-            let mut table = vec![0u64; count * size];
+            let mut table = vec![0u32; count * size];
             places.for_each(|place| {
                 if let Some(count) = table.get_mut(place) {
                     *count += 1;
                 }
             });
             let seen = table.into_iter().enumerate().filter(|(_, count)| *count > 0);
-            seen.for_each(|(place, count)| put(place, count));
+            seen.for_each(|(place, count)| put(place, count.into()));
         } else {
             let mut places: Vec<usize> = places.collect();
             places.sort_unstable();

@@ -1,0 +1,166 @@
+//! A quick way to count many rows, for the most common queries: counts, histograms and quantiles of
+//! durations, in total or by an attribute of resources.
+//!
+//! Rows are read in small batches that stay in the caches of the CPU, and go straight into one
+//! table for the whole source.
+
+use clew_block::{Grid, NO_STEP};
+use clew_traceql::FieldRef;
+use clew_traceql::plan::{Intrinsic, Scope};
+use clew_traceql::series::Exact;
+use clew_traceql::value::Static;
+
+use super::bucket::exponent_of;
+use super::columns::{Names, Rows, duration_number};
+use super::plan::MetricsPlan;
+use super::sketch::{self, Distribution};
+use super::tally::{Fold, Tally};
+use crate::QueryError;
+
+const BATCH_ROWS: usize = 8192;
+
+/// With more cells than this per row, the table would cost more than it saves.
+const CELLS_PER_ROW: usize = 4;
+
+/// The buckets of a histogram of durations: zero, and the powers of two up to 2^63.
+const POWERS: usize = 65;
+
+pub(super) struct Scan<'a> {
+    rows: Rows<'a>,
+    grid: &'a Grid,
+    groups: Vec<Vec<Exact>>,
+    /// For each resource, the first cell of its group. Empty if there is only one group.
+    of_resources: Vec<u32>,
+    has_buckets: bool,
+}
+
+impl<'a> Scan<'a> {
+    /// `None` if the query is of another kind, or there are too few rows. Each must count once.
+    pub(super) fn of(plan: &'a MetricsPlan, rows: Rows<'a>, tally: &Tally) -> Option<Scan<'a>> {
+        let is_duration = |field: &FieldRef| {
+            matches!(field, FieldRef::Intrinsic { intrinsic: Intrinsic::Duration, .. })
+        };
+        if !matches!(tally.fold(), Fold::Count | Fold::Sketch)
+            || plan.measured().is_some_and(|measured| !is_duration(&measured.field))
+            || rows.rows.len() < rows.columns.resource_count() as usize
+        {
+            return None;
+        }
+        let by: Vec<&FieldRef> = plan.by().iter().map(|by| &by.field).collect();
+        let (groups, numbers) = match &*by {
+            [] => (vec![Vec::new()], Vec::new()),
+            [FieldRef::Attribute { parent: false, scope: Some(Scope::Resource), name }] => {
+                let (mut names, all) = (Names::default(), 0..rows.columns.resource_count());
+                let numbers = all.map(|at| names.number(&rows.resource_value(at, name))).collect();
+                (names.values.into_iter().map(|value| vec![value]).collect(), numbers)
+            }
+            _ => return None,
+        };
+        let (grid, has_buckets) = (plan.grid(), plan.has_buckets());
+        let mut scan = Scan { rows, grid, groups, of_resources: numbers, has_buckets };
+        let size = scan.size().saturating_mul(if has_buckets { POWERS } else { 1 });
+        if size > (rows.rows.len() * CELLS_PER_ROW).min(tally.bounds().cells) {
+            return None;
+        }
+        scan.of_resources.iter_mut().for_each(|group| *group = group.saturating_mul(grid.count()));
+        Some(scan)
+    }
+
+    const fn steps(&self) -> usize {
+        self.grid.count() as usize
+    }
+
+    const fn size(&self) -> usize {
+        self.groups.len().saturating_mul(self.steps())
+    }
+
+    pub(super) fn count(&self, tally: &mut Tally) -> Result<(), QueryError> {
+        match tally.fold() {
+            Fold::Sketch => self.distributions(tally),
+            _ if self.has_buckets => self.histograms(tally),
+            _ => {
+                let mut counts = vec![0; self.size()];
+                self.batches().for_each(|(_, cells)| count_cells(&cells, &mut counts));
+                self.put(&counts, None, tally)
+            }
+        }
+    }
+
+    /// Rows with their cells, which are outside of the table if they do not count.
+    fn batches(&self) -> impl Iterator<Item = (&[u32], Vec<u32>)> {
+        self.rows.rows.chunks(BATCH_ROWS).map(|rows| {
+            let mut cells = self.rows.columns.steps(rows, self.grid);
+            if !self.of_resources.is_empty() {
+                for (cell, resource) in cells.iter_mut().zip(self.rows.columns.resources(rows)) {
+                    let first = self.of_resources.get(resource as usize).unwrap_or(&NO_STEP);
+                    *cell = cell.saturating_add(*first);
+                }
+            }
+            (rows, cells)
+        })
+    }
+
+    fn put(
+        &self,
+        counts: &[u64],
+        bucket: Option<f64>,
+        tally: &mut Tally,
+    ) -> Result<(), QueryError> {
+        let bucket = bucket.map(|bucket| Exact(Static::Float(bucket)));
+        self.groups.iter().zip(counts.chunks(self.steps())).try_for_each(|(group, counts)| {
+            tally.add_steps(&[group, bucket.as_slice()].concat(), 0, counts, &[])
+        })
+    }
+
+    fn histograms(&self, tally: &mut Tally) -> Result<(), QueryError> {
+        let mut table = vec![[0u32; POWERS]; self.size()];
+        for (rows, cells) in self.batches() {
+            for (cell, nanos) in cells.into_iter().zip(self.rows.columns.durations(rows)) {
+                if let Some(count) = table.get_mut(cell as usize).map(|of| &mut of[power_of(nanos)])
+                {
+                    *count = count.wrapping_add(1);
+                }
+            }
+        }
+        let bounds = std::iter::once(0.0).chain((0..).map(|power| 2f64.powi(power)));
+        (0..POWERS).zip(bounds).try_for_each(|(power, bound)| {
+            let counts: Vec<u64> = table.iter().map(|cell| cell[power].into()).collect();
+            self.put(&counts, Some(bound), tally)
+        })
+    }
+
+    fn distributions(&self, tally: &mut Tally) -> Result<(), QueryError> {
+        let (batches, mut sizes) = (Vec::from_iter(self.batches()), vec![0; self.size()]);
+        batches.iter().for_each(|(_, cells)| count_cells(cells, &mut sizes));
+        let room = |size: u64| Vec::with_capacity(usize::try_from(size).unwrap_or(0));
+        let mut table: Vec<Vec<sketch::Bucket>> = sizes.into_iter().map(room).collect();
+        for (rows, cells) in batches {
+            for (cell, nanos) in cells.into_iter().zip(self.rows.columns.durations(rows)) {
+                if let Some(cell) = table.get_mut(cell as usize) {
+                    cell.push(sketch::bucket_of(duration_number(nanos)));
+                }
+            }
+        }
+        let mut table = table.into_iter();
+        self.groups.iter().try_for_each(|group| {
+            let used = (0..self.grid.count()).zip(&mut table).filter(|(_, all)| !all.is_empty());
+            let steps = used.map(|(step, all)| (step, Distribution::new(Vec::new(), all)));
+            tally.add_distributions(group, steps)
+        })
+    }
+}
+
+fn count_cells(cells: &[u32], counts: &mut [u64]) {
+    for cell in cells {
+        if let Some(count) = counts.get_mut(*cell as usize) {
+            *count = count.wrapping_add(1);
+        }
+    }
+}
+
+/// The position of a duration's bucket among the [`POWERS`].
+#[inline]
+fn power_of(nanos: u64) -> usize {
+    let below_one = exponent_of(0.5);
+    exponent_of(duration_number(nanos)).saturating_sub(below_one) as usize
+}
