@@ -25,6 +25,8 @@ use crate::page::{BlockRecords, Page, PageDirectory, Shapes};
 use crate::postings::Postings;
 use crate::records::Describe;
 use crate::removed::RemovedTraces;
+use crate::row_resources::RowResources;
+use crate::seconds::Seconds;
 use crate::term::{KeyScope, SENDER_WEIGHT};
 use crate::traces::TraceTable;
 
@@ -300,7 +302,7 @@ impl Block {
         if self.has_links() {
             parts.supply(IndexPart::Links, self.open_part(IndexPart::Links, &sections.links)?);
         }
-        for (page, chunk) in (0..).zip(open_chunks(&sections.columns, &self.pages)?) {
+        for (page, chunk) in (0..).zip(open_chunks(&sections.columns, self.pages.entries())?) {
             let chunk = OpenPart(Opened::Columns(Arc::new(chunk)));
             parts.supply(IndexPart::Columns(page), chunk);
         }
@@ -313,20 +315,26 @@ impl Block {
         let IndexDirectory { postings, locator } = self.directory.clone()?;
         let pages = self.pages.entries().len();
         let counts = Counts { frames: postings.len(), pages, slots: locator.len() };
-        self.searched(postings, Parts::new(counts, Some(shelf))).ok()
+        let mut parts = Parts::new(counts, Some(shelf));
+        parts.has_narrow = self.footer.has(SectionKind::Seconds);
+        self.searched(postings, parts).ok()
     }
 
     fn searched(&self, postings: Postings, parts: Parts) -> Result<BlockSearch, BlockError> {
-        let rows = u32::try_from(self.footer.spans);
         Ok(BlockSearch::new(SearchParts {
             keys: Arc::clone(&self.keys),
             postings,
             parts,
             pages: Arc::clone(&self.pages),
             records: Arc::clone(&self.records),
-            rows: rows.map_err(|_| BlockError::corrupt("footer", "it states too many spans"))?,
+            rows: self.rows()?,
             has_links: self.has_links(),
         }))
+    }
+
+    fn rows(&self) -> Result<u32, BlockError> {
+        u32::try_from(self.footer.spans)
+            .map_err(|_| BlockError::corrupt("footer", "it states too many spans"))
     }
 
     fn has_links(&self) -> bool {
@@ -361,6 +369,8 @@ impl Block {
             IndexPart::Traces => self.footer.section_range(SectionKind::Traces),
             IndexPart::Dictionary => self.footer.section_range(SectionKind::Dictionary),
             IndexPart::Numbers => self.footer.section_range(SectionKind::Numbers),
+            IndexPart::Seconds => self.footer.section_range(SectionKind::Seconds),
+            IndexPart::RowResources => self.footer.section_range(SectionKind::RowResources),
             IndexPart::Links => self.footer.section_range(SectionKind::Links),
         }
     }
@@ -386,6 +396,14 @@ impl Block {
                 Opened::Slots(bytes.clone())
             }
             IndexPart::Numbers => Opened::Numbers(self.verified(SectionKind::Numbers, bytes)?),
+            IndexPart::Seconds => {
+                let section = self.verified(SectionKind::Seconds, bytes)?;
+                Opened::Seconds(Arc::new(Seconds::parse(&section, self.rows()?)?))
+            }
+            IndexPart::RowResources => {
+                let section = self.verified(SectionKind::RowResources, bytes)?;
+                Opened::RowResources(RowResources::parse(section, self.rows()?)?)
+            }
             IndexPart::Links => {
                 let section = self.verified(SectionKind::Links, bytes)?;
                 Opened::Links(Arc::new(Links::parse(&section)?))

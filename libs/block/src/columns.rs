@@ -15,10 +15,12 @@ use clew_model::wire::put_varint;
 
 use crate::codec::{ByteReader, narrow, verify};
 use crate::error::BlockError;
+use crate::grid::{Grid, NO_STEP};
 use crate::index::Parts;
 use crate::packed::{Column, put_column};
 use crate::page::{PageDirectory, PageEntry};
 use crate::rows::count_below;
+use crate::seconds::Seconds;
 
 const SECTION: &str = "columns";
 const ID_BYTES: usize = 8;
@@ -26,6 +28,9 @@ const ROW_BYTES: usize = 4;
 
 /// A column is unpacked as a whole if at least one in so many of its values is wanted.
 const UNPACKED_SHARE: usize = 4;
+
+/// All columns are about this many times as large as the narrow ones.
+const NARROWER: usize = 16;
 
 /// Where a span's parent is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -136,9 +141,9 @@ pub(crate) struct ColumnChunk {
     /// The stored size.
     bytes: usize,
     ids: Bytes,
-    starts: Column,
+    pub(crate) starts: Column,
     durations: Column,
-    resources: Column,
+    pub(crate) resources: Column,
     kinds: Column,
     statuses: Column,
     parents: Column,
@@ -311,9 +316,9 @@ pub struct Columns<'a> {
 /// Opens the chunks of all pages from the bytes of the section.
 pub(crate) fn open_chunks(
     bytes: &Bytes,
-    pages: &PageDirectory,
+    pages: &[PageEntry],
 ) -> Result<Vec<ColumnChunk>, BlockError> {
-    let start = pages.entries().first().map_or(0, |page| page.columns.start);
+    let start = pages.first().map_or(0, |page| page.columns.start);
     let chunk = |page: &PageEntry| {
         let place = |at: u64| usize::try_from(at.checked_sub(start)?).ok();
         let range = place(page.columns.start).zip(place(page.columns.end));
@@ -323,7 +328,7 @@ pub(crate) fn open_chunks(
         let (from, to) = range.ok_or_else(outside)?;
         ColumnChunk::parse(&bytes.slice(from..to), page)
     };
-    pages.entries().iter().map(chunk).collect()
+    pages.iter().map(chunk).collect()
 }
 
 impl<'a> Columns<'a> {
@@ -438,6 +443,20 @@ impl<'a> Columns<'a> {
         values
     }
 
+    /// Whether a narrow column of the whole block is less to read than the chunks of these rows.
+    fn prefers_narrow(&self, rows: &[u32]) -> bool {
+        self.parts.has_narrow && rows.len() > self.pages.entries().len() / NARROWER
+    }
+
+    /// The steps of ascending rows, unless their exact starts have to be read.
+    pub(crate) fn steps(&self, rows: &[u32], grid: &Grid) -> Option<Vec<u32>> {
+        let grid = Seconds::grid_of(grid).filter(|_| self.prefers_narrow(rows))?;
+        Some(match self.parts.seconds() {
+            Some(seconds) => seconds.steps(rows, &grid),
+            None => vec![NO_STEP; rows.len()],
+        })
+    }
+
     /// Durations in nanoseconds of rows that ascend.
     pub(crate) fn durations(&self, rows: &[u32]) -> Vec<u64> {
         self.each(rows, |chunk| &chunk.durations, |value| value)
@@ -445,6 +464,12 @@ impl<'a> Columns<'a> {
 
     /// Ordinals of the resources of rows that ascend.
     pub(crate) fn resources(&self, rows: &[u32]) -> Vec<u32> {
+        if self.prefers_narrow(rows) {
+            return self
+                .parts
+                .row_resources()
+                .map_or_else(|| vec![0; rows.len()], |all| all.of(rows));
+        }
         self.each(rows, |chunk| &chunk.resources, |value| u32::try_from(value).unwrap_or(u32::MAX))
     }
 

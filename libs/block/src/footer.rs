@@ -72,11 +72,15 @@ pub enum SectionKind {
     Rollup = 17,
     /// The traces that were removed with age. Most blocks have none.
     Removed = 18,
+    /// The second in which each span starts. Earlier writers left it out.
+    Seconds = 19,
+    /// The resource of each span. Earlier writers left it out.
+    RowResources = 20,
 }
 
 impl SectionKind {
     /// Every kind that this release knows.
-    pub const ALL: [SectionKind; 18] = [
+    pub const ALL: [SectionKind; 20] = [
         SectionKind::Pages,
         SectionKind::PageDirectory,
         SectionKind::Traces,
@@ -95,6 +99,8 @@ impl SectionKind {
         SectionKind::Links,
         SectionKind::Rollup,
         SectionKind::Removed,
+        SectionKind::Seconds,
+        SectionKind::RowResources,
     ];
 
     /// The name of the section that a footer lists as `kind`, if this release knows it.
@@ -123,6 +129,8 @@ impl SectionKind {
             SectionKind::Links => "links",
             SectionKind::Rollup => "rollup",
             SectionKind::Removed => "removed traces",
+            SectionKind::Seconds => "seconds",
+            SectionKind::RowResources => "row resources",
         }
     }
 }

@@ -130,6 +130,10 @@ impl AttributeIndex {
         count: u32,
         visit: &mut dyn FnMut(ValueRows<'_>),
     ) -> Result<(), BlockError> {
+        if self.parts.has_absent() {
+            self.postings.require(place, &self.parts);
+            return Ok(());
+        }
         match self.postings.list(place, count, self.rows, &self.parts)? {
             Some(PostingList::Dense(rows)) => visit(ValueRows::Set(&rows)),
             Some(PostingList::Sparse(rows)) => visit(ValueRows::List(&rows)),

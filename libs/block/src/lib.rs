@@ -42,8 +42,10 @@ mod probe;
 mod records;
 mod removed;
 mod row_columns;
+mod row_resources;
 mod row_values;
 mod rows;
+mod seconds;
 mod source;
 mod table;
 mod tags;
@@ -65,12 +67,12 @@ pub use merge::{InputError, Merge, MergeStep, Merged, PageWanted};
 pub use object::{pack, pack_last};
 pub use page::{BlockRecords, Page, PageDirectory, PageEntry};
 pub use removed::RemovedTraces;
-pub use row_columns::{RowColumns, ServiceVisitor, TraceVisitor};
+pub use row_columns::{ExtentVisitor, RowColumns, TraceVisitor};
 pub use row_values::{EachValue, ValueVisitor};
 pub use rows::{LookupResult, RowSet, ValueRows};
 pub use table::{NEWEST_STEP, Pushed, ROWS_MAX, RowFacts, SpanTable};
 pub use tags::{TagName, TagValue, TagValueSink, TagValuesEnd};
-pub use traces::{ServiceSpans, TraceEntry, TraceExtent, TraceTable};
+pub use traces::{TraceEntry, TraceExtent, TraceTable};
 pub use writer::{
     BlockMeta, BlockOptions, BlockWriter, TableRows, TraceMarks, write_block, write_rollup,
 };

@@ -5,7 +5,7 @@
 //! for each further row its distance from the one before. The number of rows stands beside the
 //! list, so nothing in the list says which form it has.
 //!
-//! Lists are packed in zstd frames of about 64 KiB, which takes a third off them; a list lies in
+//! Lists are packed in zstd frames of about 16 KiB, which takes a third off them; a list lies in
 //! one frame and is named by its place in the frames' content as if they were one. Stored form of
 //! the section: the frames; per frame its raw and packed length (varints); the length of those
 //! numbers (4 bytes).
@@ -30,7 +30,7 @@ use crate::rows::RowSet;
 const SECTION: &str = "postings";
 
 /// A frame ends behind the list that brings it to this size.
-const FRAME_BYTES: usize = 64 << 10;
+const FRAME_BYTES: usize = 16 << 10;
 const FRAME_LEVEL: i32 = 1;
 
 /// A list with one of so many rows is sorted by setting bits: a pass over so many rows costs about
@@ -285,6 +285,12 @@ impl Postings {
         Ok(())
     }
 
+    /// Asks for the frame of a list, without reading the list.
+    pub(crate) fn require(&self, place: &Range<usize>, parts: &Parts) {
+        parts
+            .frame(self.frames.partition_point(|frame| frame.start <= place.start).wrapping_sub(1));
+    }
+
     /// The list at `place`, which has `count` of a block's `rows`; nothing while its frame is
     /// absent from `parts`.
     pub(crate) fn list(
@@ -340,22 +346,30 @@ fn read_postings(bytes: &[u8], count: u32, rows: u32) -> Result<PostingList, Blo
         }
         return Ok(PostingList::Dense(RowSet(bitmap)));
     }
-    let mut reader = ByteReader::new(SECTION, bytes);
     if count as usize > bytes.len() {
         return Err(corrupt("a list is too short"));
     }
-    let mut list = vec![0; count as usize];
-    let (mut row, mut least) = (0u32, 0);
-    for place in &mut list {
-        let next = u64::from(row).saturating_add(reader.varint()?);
-        row = u32::try_from(next)
-            .ok()
-            .filter(|row| (least..rows).contains(row))
-            .ok_or_else(|| corrupt("a list does not ascend, or is longer than the block"))?;
-        (*place, least) = (row, row + 1);
+    let list = add_distances(bytes, count as usize).ok_or_else(|| corrupt("a list is damaged"))?;
+    let ascends = list.iter().zip(list.iter().skip(1)).fold(true, |all, (a, b)| all & (a < b));
+    if !ascends || list.last().is_some_and(|last| *last >= rows) {
+        return Err(corrupt("a list does not ascend, or is longer than the block"));
     }
-    reader.finish()?;
     Ok(PostingList::Sparse(list))
+}
+
+/// The running totals of exactly `count` varints. This goes byte by byte, so that no read has to
+/// wait for the length of the previous number, and has no unpredictable branch.
+#[allow(clippy::cast_possible_truncation, reason = "the last total shows if bits were lost")]
+fn add_distances(bytes: &[u8], count: usize) -> Option<Vec<u32>> {
+    let mut list = vec![0; count];
+    let (mut at, mut row, mut shift) = (0usize, 0u64, 0u32);
+    for byte in bytes {
+        row = row.wrapping_add(u64::from(byte & 0x7f).wrapping_shl(shift));
+        *list.get_mut(at)? = row as u32;
+        let more = i32::from(byte.cast_signed() >> 7).cast_unsigned();
+        (at, shift) = (at.wrapping_add(usize::from(!byte >> 7)), shift.wrapping_add(7) & more);
+    }
+    (at == count && row >> 32 == 0).then_some(list)
 }
 
 #[cfg(test)]

@@ -12,7 +12,8 @@ use crate::error::BlockError;
 use crate::grid::{Found, Grid, NO_STEP};
 use crate::index::BlockSearch;
 use crate::row_values::{EachValue, ValueVisitor, by_value, every, sender_weights};
-use crate::rows::RowSet;
+use crate::rows::{RowSet, without_gaps};
+use crate::seconds::Seconds;
 use crate::source::IndexSource;
 use crate::table::{SpanTable, TableView};
 use crate::term::{KeyScope, SENDER_WEIGHT};
@@ -23,7 +24,7 @@ pub type TraceVisitor<'a> = dyn FnMut(u32, u64, Option<(&str, &str)>) + 'a;
 
 /// Takes a trace, the step in which all of its spans start (`None` if there are several), and its
 /// rows.
-pub type ServiceVisitor<'a> = dyn FnMut(TraceEntry<'_>, Option<u32>, &[u32]) + 'a;
+pub type ExtentVisitor<'a> = dyn FnMut(TraceEntry<'_>, Option<u32>, &[u32]) + 'a;
 
 /// See the [module](self).
 pub trait RowColumns {
@@ -80,9 +81,9 @@ pub trait RowColumns {
     /// [`BlockError`]; none is known.
     fn visit_traces(&self, visit: &mut TraceVisitor<'_>) -> Result<(), BlockError>;
 
-    /// Visits the traces of the rows, with what is known of their services. Returns whether that is
-    /// known: only a block has a table of it.
-    fn visit_services(&self, _: &[u32], _: &Grid, _: &mut ServiceVisitor<'_>) -> bool {
+    /// Visits the traces of the rows, with their times. Returns whether these are known: only a
+    /// block has a table of them.
+    fn visit_extents(&self, _: &[u32], _: &Grid, _: &mut ExtentVisitor<'_>) -> bool {
         false
     }
 
@@ -107,6 +108,12 @@ pub trait RowColumns {
 
     /// The names of the attributes that spans have.
     fn attribute_names(&self) -> Vec<Arc<str>>;
+
+    /// Asks for the narrow columns of a block, without reading a value.
+    fn require_narrow(&self, _grid: &Grid, _with_resources: bool) {}
+
+    /// The same for all that [`RowColumns::each_value`] may need.
+    fn require_values(&self) {}
 
     /// Whether any of the rows may have an attribute, as far as that is quick to tell.
     ///
@@ -184,6 +191,9 @@ impl RowColumns for &BlockSearch {
     }
 
     fn steps(&self, rows: &[u32], grid: &Grid) -> Vec<u32> {
+        if let Some(steps) = self.columns().steps(rows, grid) {
+            return steps;
+        }
         let (mut steps, columns) = (Vec::with_capacity(rows.len()), self.columns());
         let mut offset = columns.starts_in_traces();
         BlockSearch::traces(self).for_each_run(rows, |_, trace, rows| {
@@ -267,7 +277,7 @@ impl RowColumns for &BlockSearch {
         sender_weights(*self, within, visit)
     }
 
-    fn visit_services(&self, rows: &[u32], grid: &Grid, visit: &mut ServiceVisitor<'_>) -> bool {
+    fn visit_extents(&self, rows: &[u32], grid: &Grid, visit: &mut ExtentVisitor<'_>) -> bool {
         BlockSearch::traces(self).for_each_run(rows, |_, trace, rows| {
             visit(trace, step_of_all(trace, grid), rows);
         });
@@ -295,6 +305,20 @@ impl RowColumns for &BlockSearch {
         names(*self)
     }
 
+    fn require_narrow(&self, grid: &Grid, with_resources: bool) {
+        let parts = self.parts();
+        if parts.has_narrow && Seconds::grid_of(grid).is_some() {
+            parts.seconds();
+        }
+        if parts.has_narrow && with_resources {
+            parts.row_resources();
+        }
+    }
+
+    fn require_values(&self) {
+        self.parts().require_values();
+    }
+
     fn may_have(&self, name: &str, rows: &RowSet) -> Result<bool, BlockError> {
         let Some(key) = self.key(KeyScope::Span, name.as_bytes()) else { return Ok(false) };
         Ok(!self.lists_key(key.handle) || self.key_rows(key.handle)?.intersection_len(rows) > 0)
@@ -320,11 +344,8 @@ impl TableView<'_> {
 }
 
 fn gather<T: Copy + Default>(column: &[T], rows: &[u32]) -> Vec<T> {
-    if let [first, .., last] = rows
-        && let Some(all) = column.get(*first as usize..=*last as usize)
-        && all.len() == rows.len()
-    {
-        return all.to_vec();
+    if let Some(part) = without_gaps(column, rows) {
+        return part.to_vec();
     }
     rows.iter().map(|row| column.get(*row as usize).copied().unwrap_or_default()).collect()
 }

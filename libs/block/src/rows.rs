@@ -142,6 +142,12 @@ pub(crate) fn count_below(rows: &[u32], end: u32) -> usize {
     }
 }
 
+/// The entries of a column for strictly ascending rows, if these are adjacent.
+pub(crate) fn without_gaps<'a, T>(column: &'a [T], rows: &[u32]) -> Option<&'a [T]> {
+    let part = column.get(*rows.first()? as usize..=*rows.last()? as usize)?;
+    (part.len() == rows.len()).then_some(part)
+}
+
 /// The rows that have a value.
 #[derive(Debug, Clone, Copy)]
 pub enum ValueRows<'a> {

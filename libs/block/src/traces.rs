@@ -45,36 +45,6 @@ pub struct TraceEntry<'a> {
     at: usize,
 }
 
-/// The spans that a service has in a trace.
-#[derive(Debug, Clone, Copy)]
-pub struct ServiceSpans<'a> {
-    table: &'a TraceTable,
-    at: usize,
-}
-
-impl<'a> ServiceSpans<'a> {
-    /// A small number that identifies the name within the block.
-    #[inline]
-    pub fn number(self) -> usize {
-        index(self.table.services[0].get(self.at))
-    }
-
-    #[inline]
-    pub fn name(self) -> &'a Arc<str> {
-        &self.table.texts[self.number()]
-    }
-
-    #[inline]
-    pub fn spans(self) -> u32 {
-        small(self.table.services[1].get(self.at))
-    }
-
-    #[inline]
-    pub fn errors(self) -> u32 {
-        small(self.table.services[2].get(self.at))
-    }
-}
-
 impl<'a> TraceEntry<'a> {
     #[inline]
     pub fn id(self) -> TraceId {
@@ -123,11 +93,16 @@ impl<'a> TraceEntry<'a> {
     }
 
     /// In the order of their names.
-    #[inline]
-    pub fn services(self) -> impl Iterator<Item = ServiceSpans<'a>> {
+    fn services(self) -> Vec<ServiceStats> {
         let (table, ends) = (self.table, &self.table.service_ends);
         let first = self.at.checked_sub(1).map_or(0, |before| ends.get(before));
-        (index(first)..index(ends.get(self.at))).map(|at| ServiceSpans { table, at })
+        let [names, spans, errors] = &table.services;
+        let stats = |at| ServiceStats {
+            name: Arc::clone(&table.texts[index(names.get(at))]),
+            spans: small(spans.get(at)),
+            errors: small(errors.get(at)),
+        };
+        (index(first)..index(ends.get(self.at))).map(stats).collect()
     }
 
     /// Whether spans of the trace may be stored elsewhere.
@@ -143,11 +118,6 @@ impl<'a> TraceEntry<'a> {
     /// The facts as the model states them.
     pub fn summary(self) -> TraceSummary {
         let (root_service, root_name) = self.root().unzip();
-        let stats = |of: ServiceSpans<'_>| ServiceStats {
-            name: Arc::clone(of.name()),
-            spans: of.spans(),
-            errors: of.errors(),
-        };
         TraceSummary {
             id: self.id(),
             start: UnixNanos(self.start()),
@@ -156,7 +126,7 @@ impl<'a> TraceEntry<'a> {
             root_name: root_name.cloned(),
             span_count: narrow(self.rows().len()),
             error_count: self.errors(),
-            services: self.services().map(stats).collect(),
+            services: self.services(),
         }
     }
 }

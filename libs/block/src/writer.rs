@@ -6,6 +6,7 @@
 
 mod assemble;
 mod carry;
+mod narrow;
 mod parents;
 mod rollup;
 mod tables;

@@ -17,7 +17,6 @@ mod finish;
 mod plan;
 mod rows;
 mod scan;
-mod services;
 mod sketch;
 mod spans;
 mod stored;

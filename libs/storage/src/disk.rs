@@ -8,7 +8,7 @@
 
 use std::fmt::Display;
 use std::fs::{self, File};
-use std::io::{self, Read as _, Seek, SeekFrom, Write};
+use std::io::{self, Write};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -19,6 +19,7 @@ use bytes::Bytes;
 use clew_model::UnixNanos;
 use clew_node::{Deps, Rng, Tasks};
 use object_store::local::LocalFileSystem;
+use rustix::buffer::spare_capacity;
 
 use crate::backend::{Backend, Creation, Extent, Page, Read};
 use crate::config::ConfigError;
@@ -110,15 +111,16 @@ impl Backend for Disk {
 
 /// Unlike `object_store`, this needs one switch of threads, and does not fill the buffer with zeros.
 fn read_range(path: &Path, range: Range<u64>) -> io::Result<Read> {
-    let mut file = File::open(path)?;
+    let file = File::open(path)?;
     let about = file.metadata()?;
     if !about.is_file() || range.end > about.len() {
         return Err(io::ErrorKind::InvalidInput.into());
     }
     let length = range.end - range.start;
     let mut bytes = Vec::with_capacity(usize::try_from(length).map_err(io::Error::other)?);
-    file.seek(SeekFrom::Start(range.start))?;
-    file.take(length).read_to_end(&mut bytes)?;
+    if rustix::io::pread(&file, spare_capacity(&mut bytes), range.start)? as u64 != length {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
     Ok(Read { bytes: bytes.into(), size: about.len() })
 }
 

@@ -22,6 +22,9 @@ const SECTION: &str = "term dictionary";
 /// kind.
 const KIND: [u8; 4] = 2u32.to_le_bytes();
 
+/// A lookup decodes a whole block of terms, so they are a quarter of the usual size.
+const BLOCK_BYTES: usize = 1_000;
+
 /// Where the posting list of a term is.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct TermRows {
@@ -152,7 +155,9 @@ pub(super) struct DictionaryWriter(Writer<Vec<u8>, TermRowsWriter>);
 
 impl DictionaryWriter {
     pub(super) fn new() -> DictionaryWriter {
-        DictionaryWriter(Writer::new(Vec::new()))
+        let mut writer = Writer::new(Vec::new());
+        writer.set_block_len(BLOCK_BYTES);
+        DictionaryWriter(writer)
     }
 
     pub(super) fn put(&mut self, term: &[u8], rows: &TermRows) -> Result<(), BlockError> {

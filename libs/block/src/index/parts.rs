@@ -8,6 +8,8 @@
 //! of where bytes come from.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use bytes::Bytes;
@@ -16,6 +18,8 @@ use super::Dictionary;
 use super::links::Links;
 use super::locator::Locator;
 use crate::columns::ColumnChunk;
+use crate::row_resources::RowResources;
+use crate::seconds::Seconds;
 use crate::traces::TraceTable;
 
 /// A part of a block's index that is read by itself.
@@ -33,6 +37,10 @@ pub enum IndexPart {
     Numbers,
     /// Which traces are linked to.
     Links,
+    /// The second in which each span starts.
+    Seconds,
+    /// The resource of each span.
+    RowResources,
     /// A frame of posting lists, by its number.
     Postings(u32),
     /// The columns of a page, by its number.
@@ -51,6 +59,8 @@ pub(crate) enum Opened {
     Slots(Bytes),
     Numbers(Bytes),
     Links(Arc<Links>),
+    Seconds(Arc<Seconds>),
+    RowResources(RowResources),
     Postings(Bytes),
     Columns(Arc<ColumnChunk>),
 }
@@ -63,6 +73,8 @@ impl OpenPart {
             Opened::Dictionary(dictionary) => dictionary.memory_bytes(),
             Opened::Locator(locator) => locator.memory_bytes(),
             Opened::Links(links) => links.memory_bytes(),
+            Opened::Seconds(seconds) => seconds.memory_bytes(),
+            Opened::RowResources(resources) => resources.memory_bytes(),
             Opened::Numbers(bytes) | Opened::Postings(bytes) | Opened::Slots(bytes) => bytes.len(),
             Opened::Columns(chunk) => chunk.memory_bytes(),
         }
@@ -95,10 +107,16 @@ pub(crate) struct Parts {
     locator: OnceLock<Arc<Locator>>,
     numbers: OnceLock<Bytes>,
     links: OnceLock<Arc<Links>>,
+    /// Whether the next two exist.
+    pub(crate) has_narrow: bool,
+    seconds: OnceLock<Arc<Seconds>>,
+    row_resources: OnceLock<RowResources>,
     slots: Box<[OnceLock<Bytes>]>,
     postings: Box<[OnceLock<Bytes>]>,
     columns: Box<[OnceLock<Arc<ColumnChunk>>]>,
     absent: Mutex<BTreeSet<IndexPart>>,
+    /// Whether `absent` has an entry. This is asked for every posting list.
+    has_absent: AtomicBool,
 }
 
 macro_rules! touched {
@@ -134,6 +152,20 @@ impl Parts {
         locator as Locator -> Arc<Locator>;
         numbers as Numbers -> Bytes;
         links as Links -> Arc<Links>;
+        seconds as Seconds -> Arc<Seconds>;
+        row_resources as RowResources -> RowResources;
+    }
+
+    /// Touches all parts that have values of attributes.
+    pub(crate) fn require_values(&self) {
+        // An index without a shelf has everything, and unpacks frames when they are needed.
+        if self.shelf.is_some() {
+            self.dictionary();
+            self.numbers();
+            for frame in 0..self.postings.len() {
+                self.frame(frame);
+            }
+        }
     }
 
     /// The piece of the locator with that number.
@@ -194,6 +226,7 @@ impl Parts {
             Some(opened) => Some(cell.get_or_init(|| opened)),
             None => {
                 absent.insert(part);
+                self.has_absent.store(true, Relaxed);
                 None
             }
         }
@@ -208,6 +241,8 @@ impl Parts {
             (_, Opened::Locator(locator)) => drop(self.locator.set(locator)),
             (_, Opened::Numbers(numbers)) => drop(self.numbers.set(numbers)),
             (_, Opened::Links(links)) => drop(self.links.set(links)),
+            (_, Opened::Seconds(seconds)) => drop(self.seconds.set(seconds)),
+            (_, Opened::RowResources(resources)) => drop(self.row_resources.set(resources)),
             (IndexPart::Slots(piece), Opened::Slots(slots)) => {
                 self.slots.get(piece as usize).map(|cell| cell.set(slots));
             }
@@ -222,11 +257,12 @@ impl Parts {
     }
 
     pub(crate) fn has_absent(&self) -> bool {
-        !self.absent.lock().unwrap_or_else(PoisonError::into_inner).is_empty()
+        self.has_absent.load(Relaxed)
     }
 
     /// The parts that were touched since the last call and were not there.
     pub(crate) fn take_absent(&self) -> BTreeSet<IndexPart> {
+        self.has_absent.store(false, Relaxed);
         std::mem::take(&mut self.absent.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }

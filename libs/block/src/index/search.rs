@@ -133,10 +133,14 @@ impl BlockSearch {
         }
         let (shortest, longest, exact) = duration_bounds(condition)?;
         let columns = self.columns();
-        let passes = |row: &u32| {
-            columns.duration(*row).is_some_and(|nanos| (shortest..=longest).contains(&nanos))
-        };
-        *rows = rows.iter().filter(passes).collect();
+        let mut list = rows.to_vec();
+        columns.require(&list);
+        let mut durations =
+            if self.lacks_parts() { Vec::new() } else { columns.durations(&list) }.into_iter();
+        list.retain(|_| {
+            durations.next().is_some_and(|nanos| (shortest..=longest).contains(&nanos))
+        });
+        *rows = RowSet::from_ascending(&list);
         Some(exact)
     }
 
@@ -201,6 +205,10 @@ impl BlockSearch {
     /// Whether the rows of a key have a posting list of their own.
     pub(crate) fn lists_key(&self, key: u32) -> bool {
         self.index.keys().get(key).is_some_and(|key| !key.postings.is_empty())
+    }
+
+    pub(crate) fn parts(&self) -> &Parts {
+        &self.parts
     }
 
     pub(crate) fn records(&self) -> &BlockRecords {

@@ -10,6 +10,7 @@ use clew_model::trace::{ResourceRecord, RootRank, ScopeRecord};
 use clew_model::wire::put_varint;
 use clew_model::{Period, TraceId};
 
+use super::narrow::NarrowColumns;
 use super::parents::Parents;
 use super::rollup::OfBlock;
 use super::{BlockMeta, BlockOptions, TraceMarks};
@@ -331,8 +332,11 @@ impl Assembler {
         out.put(SectionKind::Locator, Codec::Raw, &locator)?;
         out.put(SectionKind::Numbers, Codec::Raw, &numbers)?;
         out.put(SectionKind::Links, Codec::Raw, &links)?;
+        let narrow = NarrowColumns::of(&columns, &entries, traces)?;
         out.put_parts(SectionKind::Columns, columns.into());
         out.put(SectionKind::Traces, Codec::Zstd, &self.traces.finish(min_start))?;
+        out.put(SectionKind::Seconds, Codec::Raw, &narrow.seconds)?;
+        out.put(SectionKind::RowResources, Codec::Raw, &narrow.resources)?;
         if let Some(rollup) = rollup {
             out.put(SectionKind::Rollup, Codec::Zstd, &rollup)?;
         }

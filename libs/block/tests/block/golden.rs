@@ -12,13 +12,14 @@ use crate::round_trip::{OPTIONS, meta, open};
 use crate::spans::{Any, Attributes, Batch, Span, traces_data};
 
 /// As the first writer of the format left it, with the ids of absent parents, with an index
-/// directory, with a rollup, and with plain sums in it, as it is written now.
-const GOLDEN: [&[u8]; 5] = [
+/// directory, with a rollup, with plain sums in it, and with narrow columns, as it is written now.
+const GOLDEN: [&[u8]; 6] = [
     include_bytes!("../golden/v2.block"),
     include_bytes!("../golden/v2-absent-parents.block"),
     include_bytes!("../golden/v2-index-directory.block"),
     include_bytes!("../golden/v2-rollup.block"),
     include_bytes!("../golden/v2-plain-sums.block"),
+    include_bytes!("../golden/v2-narrow-columns.block"),
 ];
 
 fn text(text: &str) -> Any {
@@ -85,7 +86,7 @@ fn the_first_format_is_still_read() {
 #[test]
 fn the_ids_of_absent_parents_are_there_since_they_are_written() {
     type Known = Vec<(Option<Parent>, Option<[u8; 8]>)>;
-    let absent: [Known; 5] = GOLDEN.map(|golden| {
+    let absent: [Known; 6] = GOLDEN.map(|golden| {
         let opened = open(&Bytes::from_static(golden)).unwrap();
         let columns = opened.search.columns();
         let known = |row| (columns.parent(row), columns.absent_parent(row));
@@ -93,7 +94,8 @@ fn the_ids_of_absent_parents_are_there_since_they_are_written() {
     });
     let expected = |id: Option<[u8; 8]>| vec![(Some(Parent::Elsewhere), id)];
     let known = expected(Some([9; 8]));
-    assert_eq!(absent, [expected(None), known.clone(), known.clone(), known.clone(), known]);
+    assert_eq!(absent[0], expected(None));
+    assert!(absent[1..].iter().all(|later| *later == known), "{absent:?}");
 }
 
 #[test]

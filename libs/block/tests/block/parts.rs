@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clew_block::{
-    Block, BlockSearch, IndexPart, OpenPart, Shelf, SpanTable, TableRows, write_block,
+    Block, BlockSearch, Grid, IndexPart, OpenPart, RowColumns, Shelf, SpanTable, TableRows,
+    write_block,
 };
 use clew_model::wire::{put_bytes_field, put_fixed64_field};
 use clew_traceql::plan::{Condition, Field, Intrinsic, Scope, Test};
@@ -63,6 +64,12 @@ fn rows_of(search: &BlockSearch) -> String {
     format!("{:?}", (0..search.row_count()).map(row).collect::<Vec<_>>())
 }
 
+fn steps_and_resources(search: &BlockSearch) -> [Vec<u32>; 2] {
+    let rows = Vec::from_iter(0..search.row_count());
+    let every_second = Grid::new(0, 1_000_000_000, 4_000_000_000).unwrap();
+    [search.steps(&rows, &every_second), search.resources(&rows)]
+}
+
 proptest! {
     #[test]
     fn answers_do_not_depend_on_how_an_index_is_read(
@@ -88,6 +95,9 @@ proptest! {
         };
         prop_assert_eq!(complete(at, values).0, values(&search));
         prop_assert_eq!(complete(at, rows_of).0, rows_of(&search));
+        let (found, parts) = complete(at, steps_and_resources);
+        prop_assert_eq!(found, steps_and_resources(&search));
+        prop_assert!(!parts.iter().any(|part| matches!(part, IndexPart::Columns(_))));
     }
 }
 

@@ -178,18 +178,17 @@ fn shown_rows(
     rows: &[u32],
 ) -> Result<(Vec<Option<Span>>, RowSet), BlockError> {
     index.columns().require(rows);
-    if index.lacks_parts() {
-        return Ok((Vec::new(), RowSet::new()));
-    }
     let set = RowSet::from_ascending(rows);
     let mut unknown = RowSet::new();
-    let values: Vec<Values> = plan
+    let mut values: Vec<Values> = plan
         .shown()
         .iter()
         .map(|shown| Values::of(shown, showing, rows, &set, &mut unknown))
         .collect::<Result<_, _>>()?;
+    if index.lacks_parts() {
+        return Ok((Vec::new(), RowSet::new()));
+    }
     let mut spans: Vec<Option<Span>> = Vec::with_capacity(rows.len());
-    let mut values = values;
     for (at, row) in rows.iter().enumerate() {
         let known = unknown.is_empty() || !unknown.contains(*row);
         spans.push(known.then(|| shown_row(index, plan.shown(), &mut values, at, *row)));
@@ -268,7 +267,7 @@ impl Values {
             let field = Field::Attribute(Scope::Span, Arc::from(&**name));
             look_up(showing, &field, rows, set, &mut values, unknown)?;
         }
-        if on_resource {
+        if on_resource && !index.lacks_parts() {
             add_resource_values(block, index, name, rows, &mut values);
         }
         Ok(Values::Attributes(values))

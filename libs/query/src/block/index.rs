@@ -85,7 +85,8 @@ impl BlockSource {
     ) -> Result<(), QueryError> {
         // There are many small parts, so adjacent ones are read together.
         let is_small = |part: &IndexPart| {
-            matches!(part, IndexPart::Slots(_) | IndexPart::Postings(_) | IndexPart::Columns(_))
+            use IndexPart::{Columns, Postings, RowResources, Seconds, Slots};
+            matches!(part, Slots(_) | Postings(_) | Columns(_) | Seconds | RowResources)
         };
         let (small, large): (Vec<_>, Vec<_>) = absent.into_iter().partition(is_small);
         let block = &index.block;

@@ -13,6 +13,18 @@ pub(super) fn extent(steps: &[u32]) -> Option<Range<u32>> {
     (first < end).then_some(first..end)
 }
 
+/// Visits the numbers eight at a time. If little is done with each, that takes half the time.
+#[inline]
+pub(super) fn unrolled(numbers: &[u32], mut visit: impl FnMut(u32)) {
+    let (eights, rest) = numbers.as_chunks::<8>();
+    for eight in eights {
+        for number in *eight {
+            visit(number);
+        }
+    }
+    rest.iter().copied().for_each(visit);
+}
+
 /// Assigns rows to the cells of a table, with a line for each group and a column for each step.
 pub(super) struct Cells {
     /// Outside of the table for rows that do not count.

@@ -15,7 +15,6 @@ use clew_traceql::value::{Static, Status};
 
 use super::columns::Rows;
 use super::plan::MetricsPlan;
-use super::services::ByService;
 use super::tally::Group;
 use crate::select::RowIndex;
 use crate::view::status_of;
@@ -159,8 +158,7 @@ pub(super) fn sample(index: &impl RowIndex, plan: &MetricsPlan, rows: Rows<'_>) 
     let count = rows.rows.len();
     let wanted = looked_at(index, plan);
     let any: Vec<usize> = (0..count).step_by((count / wanted).max(1)).collect();
-    let have_all_failed = plan.by_service().is_some_and(ByService::counts_errors);
-    let failed = if have_all_failed { Vec::new() } else { failed(index, rows.rows, wanted) };
+    let failed = if plan.selects_errors() { Vec::new() } else { failed(index, rows.rows, wanted) };
     let mut samples = [any, failed];
     if !plan.reads_columns() && plan.measured().is_none() && index.row_count() > SMALL_ROWS_MAX {
         samples = samples.map(|sample| shortlist(plan, rows, sample));
@@ -191,7 +189,7 @@ fn looked_at(index: &impl RowIndex, plan: &MetricsPlan) -> usize {
 fn shortlist(plan: &MetricsPlan, rows: Rows<'_>, sample: Vec<usize>) -> Vec<usize> {
     let sampled: Vec<u32> = sample.iter().map(|at| rows.rows[*at]).collect();
     let (mut parts, mut rest) = (BTreeMap::new(), &*sample);
-    let is_known = rows.columns.visit_services(&sampled, plan.grid(), &mut |trace, step, own| {
+    let is_known = rows.columns.visit_extents(&sampled, plan.grid(), &mut |trace, step, own| {
         let places = rest.split_off(..own.len()).unwrap_or_default();
         if step != Some(NO_STEP) {
             let step = plan.grid().step_of(trace.start().max(plan.grid().after() + 1));
@@ -270,14 +268,17 @@ fn service_of(resource: &[u8]) -> Arc<str> {
     }
 }
 
-/// Indices of some failed spans among the rows.
-fn failed(index: &impl RowIndex, rows: &[u32], wanted: usize) -> Vec<usize> {
-    let condition = Condition {
+pub(super) const fn has_failed() -> Condition {
+    Condition {
         field: Field::Intrinsic(Intrinsic::Status),
         test: Test::Equals(Static::Status(Status::Error)),
-    };
+    }
+}
+
+/// Indices of some failed spans among the rows.
+fn failed(index: &impl RowIndex, rows: &[u32], wanted: usize) -> Vec<usize> {
     // A query must not fail just because there are no examples.
-    let Ok(found) = index.lookup(&condition) else { return Vec::new() };
+    let Ok(found) = index.lookup(&has_failed()) else { return Vec::new() };
     let count = usize::try_from(found.rows.len()).unwrap_or(usize::MAX);
     let some = found.rows.iter().step_by((count / wanted).max(1));
     let place = |row: u32| match rows.get(row as usize) {

@@ -13,7 +13,6 @@ use clew_traceql::plan::{Intrinsic, Scope};
 use clew_traceql::{CompareOp, FieldExpr, FieldRef, Static};
 
 use super::compare::Selected;
-use super::services::ByService;
 use super::tally::{Bounds, Fold, Tally};
 use crate::QueryError;
 use crate::ids::{SplitSet, decode_ids, encode_ids};
@@ -74,8 +73,8 @@ struct Compiled {
     selected: Option<Selected>,
     /// The part of a block's rollup that answers the query, if one does.
     of_rollups: Option<Wanted>,
-    /// How a block's trace table answers most of the query, if it can.
-    by_service: Option<ByService>,
+    /// Whether the filter is just `status = error`.
+    selects_errors: bool,
     grid: Grid,
     bounds: Bounds,
     exemplars: usize,
@@ -124,7 +123,7 @@ impl MetricsPlan {
             selected,
             of_rollups: rollup_part(alone, &query.by, &query.function, grid)
                 .filter(|_| request.exemplars == 0 && !request.as_stored),
-            by_service: ByService::of(alone, &query.by, &query.function),
+            selects_errors: alone.is_some_and(|filter| filter.to_string() == "status = error"),
             as_stored: request.as_stored,
             senders: Senders::naming(&request.weight_attribute),
             exemplars: usize::try_from(request.exemplars).unwrap_or(usize::MAX),
@@ -179,15 +178,21 @@ impl MetricsPlan {
         self.compiled.of_rollups.as_ref()
     }
 
-    /// How a block's trace table answers most of the query, if it can.
-    pub(super) fn by_service(&self) -> Option<ByService> {
-        self.compiled.by_service
+    pub(super) fn selects_errors(&self) -> bool {
+        self.compiled.selects_errors
     }
 
-    /// Whether the query reads columns of all spans that it selects.
+    /// Whether the query needs more of all selected spans than the narrow columns of a block.
     pub(super) fn reads_columns(&self) -> bool {
-        let mut fields = self.by().iter().chain(self.measured());
-        self.selected().is_some() || self.by_service().is_none() && fields.any(Measured::is_column)
+        let is_wide =
+            |of: &Measured| of.is_column() && matches!(of.field, FieldRef::Intrinsic { .. });
+        self.by().iter().chain(self.measured()).any(is_wide)
+    }
+
+    pub(super) fn reads_resources(&self) -> bool {
+        self.by().iter().chain(self.measured()).any(|of| {
+            matches!(of.field, FieldRef::Attribute { scope: None | Some(Scope::Resource), .. })
+        })
     }
 
     /// Whether columns have all values that the query groups by or measures.

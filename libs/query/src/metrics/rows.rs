@@ -2,6 +2,8 @@
 
 use clew_block::{BlockError, NO_STEP, RowSet};
 use clew_model::TraceId;
+use clew_traceql::FieldRef;
+use clew_traceql::plan::{Field, Intrinsic, Scope};
 use clew_traceql::series::Exact;
 use clew_traceql::value::Static;
 use rustc_hash::FxHashMap;
@@ -11,7 +13,7 @@ use super::cells::{Cells, extent};
 use super::columns::{Coded, Names, Rows};
 use super::compare::compare_rows;
 use super::counts::Counts;
-use super::examples::{choose, sample};
+use super::examples::{choose, has_failed, sample};
 use super::plan::MetricsPlan;
 use super::scan::Scan;
 use super::sketch::{self, Distribution};
@@ -24,7 +26,10 @@ use crate::select::{Passing, RowIndex, passing};
 const BATCH_ROWS: usize = 1 << 16;
 
 /// With more cells than this per row, a table costs more than looking up the group of each row.
-pub(super) const CELLS_PER_ROW: usize = 32;
+const CELLS_PER_ROW: usize = 32;
+
+/// If more than one in this many rows counts, the narrow columns of a block are certainly needed.
+const MANY_ROWS: usize = 4096;
 
 /// The partial result of one source.
 #[derive(Debug)]
@@ -46,7 +51,7 @@ pub(crate) fn measure(
     told: Told,
 ) -> Result<Result<OfSource, QueryError>, BlockError> {
     let found = passing(index, plan.selection(), plan.pipeline(), plan.judges_spans())?;
-    let Passing { rows, all, mut undecided, split } = found;
+    let Passing { rows, set, all, mut undecided, split } = found;
     let range = plan.selection().range;
     let inside = |split: &&crate::selection::Candidate| {
         // A trace that is judged as a whole may need spans outside of the steps.
@@ -58,9 +63,13 @@ pub(crate) fn measure(
     if plan.reads_columns() {
         index.require(&rows);
     }
+    if rows.len() * MANY_ROWS > index.row_count() as usize {
+        index.columns().require_narrow(plan.grid(), plan.reads_resources());
+    }
     if !rows.is_empty() && !index.lacks_parts() {
         let columns = index.columns();
-        let within = (!all && !plan.needs_only_columns()).then(|| RowSet::from_ascending(&rows));
+        let needs_set = !all && !plan.needs_only_columns();
+        let within = needs_set.then(|| set.unwrap_or_else(|| RowSet::from_ascending(&rows)));
         let rows = Rows { columns: columns.as_ref(), rows: &rows, within: within.as_ref() };
         match count_rows(index, plan, rows, &mut undecided, &mut counts)? {
             Some(Ok(())) => {}
@@ -72,7 +81,30 @@ pub(crate) fn measure(
             }
         }
     }
+    if index.lacks_parts() {
+        announce(index, plan)?;
+    }
     Ok(Ok(OfSource { counts, undecided, split, told, rows: count }))
+}
+
+/// Asks for the posting lists that the next pass will need, so that they are read together.
+fn announce(index: &impl RowIndex, plan: &MetricsPlan) -> Result<(), BlockError> {
+    for of in plan.by().iter().chain(plan.measured()) {
+        let field = match &of.field {
+            FieldRef::Attribute { scope: None | Some(Scope::Span), name, .. } => {
+                Field::Attribute(Scope::Span, name.clone())
+            }
+            FieldRef::Intrinsic { intrinsic: Intrinsic::Name, .. } => {
+                Field::Intrinsic(Intrinsic::Name)
+            }
+            _ => continue,
+        };
+        index.columns().values(&field, Some(&RowSet::new()), &mut |_, _| {})?;
+    }
+    if plan.exemplars() > 0 {
+        index.lookup(&has_failed())?;
+    }
+    Ok(())
 }
 
 /// Counts rows, or returns `None` if the index is not sufficient.
@@ -84,23 +116,20 @@ fn count_rows(
     counts: &mut Counts,
 ) -> Result<Option<Result<(), QueryError>>, BlockError> {
     if let Some(selected) = plan.selected() {
-        let steps = rows.columns.steps(rows.rows, plan.grid());
-        return compare_rows(index, selected, rows, &steps, &mut counts.tally);
+        return compare_rows(index, selected, rows, plan.grid(), &mut counts.tally);
     }
     let first = rows.rows.get(..1).unwrap_or_default();
     if plan.needs_only_columns() && !plan.is_weighted(rows.columns, first) {
-        let rest = plan.by_service().map(|by| by.count(plan.grid(), rows, &mut counts.tally));
-        return match rest.unwrap_or(Ok(None)) {
-            Ok(rest) => {
-                count_in_batches(index, plan, rows, rest.as_deref().unwrap_or(rows.rows), counts)
-            }
-            Err(error) => Ok(Some(Err(error))),
-        };
+        return count_in_batches(index, plan, rows, counts);
+    }
+    let places = sample(index, plan, rows);
+    index.require(&Vec::from_iter(places.iter().map(|at| rows.rows[*at])));
+    if index.lacks_parts() {
+        return Ok(Some(Ok(())));
     }
     let Some(counting) = Counting::new(index, plan, rows)? else { return Ok(None) };
     undecided.extend_from_slice(&counting.undecided);
     if plan.exemplars() > 0 {
-        let places = sample(index, plan, rows);
         let (sample, steps): (Vec<u32>, Vec<u32>) =
             places.iter().map(|at| (rows.rows[*at], counting.steps[*at])).unzip();
         let sample = Rows { rows: &sample, ..rows };
@@ -110,30 +139,25 @@ fn count_rows(
     Ok(Some(counting.count(&mut counts.tally)))
 }
 
-/// Chooses examples among all `rows`, and counts the `rest` of them. Columns have every value, so
-/// no trace remains undecided.
+/// Columns have every value here, so no trace remains undecided.
 fn count_in_batches(
     index: &impl RowIndex,
     plan: &MetricsPlan,
     rows: Rows<'_>,
-    rest: &[u32],
     counts: &mut Counts,
 ) -> Result<Option<Result<(), QueryError>>, BlockError> {
     let sample: Vec<u32> = sample(index, plan, rows).into_iter().map(|at| rows.rows[at]).collect();
     index.require(&sample);
-    if plan.by_service().is_some() {
-        index.require(rest);
-    }
     if index.lacks_parts() {
         return Ok(Some(Ok(())));
     }
     let sample = Rows { rows: &sample, ..rows };
     let Some(of_sample) = Counting::new(index, plan, sample)? else { return Ok(None) };
     counts.examples = choose(index, plan, sample, &of_sample.steps, |at| of_sample.describe(at));
-    if let Some(scan) = Scan::of(plan, Rows { rows: rest, ..rows }, &counts.tally) {
+    if let Some(scan) = Scan::of(plan, rows, &counts.tally) {
         return Ok(Some(scan.count(&mut counts.tally)));
     }
-    for batch in rest.chunks(BATCH_ROWS) {
+    for batch in rows.rows.chunks(BATCH_ROWS) {
         let counting = Counting::new(index, plan, Rows { rows: batch, ..rows })?;
         match counting.map(|counting| counting.count(&mut counts.tally)) {
             Some(Ok(())) => {}

@@ -10,7 +10,8 @@ use clew_traceql::plan::{Intrinsic, Scope};
 use clew_traceql::series::Exact;
 use clew_traceql::value::Static;
 
-use super::bucket::exponent_of;
+use super::bucket::{FRACTION_BITS, exponent_of};
+use super::cells::unrolled;
 use super::columns::{Names, Rows, duration_number};
 use super::plan::MetricsPlan;
 use super::sketch::{self, Distribution};
@@ -20,7 +21,7 @@ use crate::QueryError;
 const BATCH_ROWS: usize = 8192;
 
 /// With more cells than this per row, the table would cost more than it saves.
-const CELLS_PER_ROW: usize = 4;
+const CELLS_PER_ROW: usize = 8;
 
 /// The buckets of a histogram of durations: zero, and the powers of two up to 2^63.
 const POWERS: usize = 65;
@@ -63,6 +64,9 @@ impl<'a> Scan<'a> {
             return None;
         }
         scan.of_resources.iter_mut().for_each(|group| *group = group.saturating_mul(grid.count()));
+        if !by.is_empty() {
+            scan.of_resources.resize(scan.of_resources.len().next_power_of_two(), NO_STEP);
+        }
         Some(scan)
     }
 
@@ -91,10 +95,7 @@ impl<'a> Scan<'a> {
         self.rows.rows.chunks(BATCH_ROWS).map(|rows| {
             let mut cells = self.rows.columns.steps(rows, self.grid);
             if !self.of_resources.is_empty() {
-                for (cell, resource) in cells.iter_mut().zip(self.rows.columns.resources(rows)) {
-                    let first = self.of_resources.get(resource as usize).unwrap_or(&NO_STEP);
-                    *cell = cell.saturating_add(*first);
-                }
+                add_groups(&mut cells, &self.rows.columns.resources(rows), &self.of_resources);
             }
             (rows, cells)
         })
@@ -132,28 +133,50 @@ impl<'a> Scan<'a> {
     fn distributions(&self, tally: &mut Tally) -> Result<(), QueryError> {
         let (batches, mut sizes) = (Vec::from_iter(self.batches()), vec![0; self.size()]);
         batches.iter().for_each(|(_, cells)| count_cells(cells, &mut sizes));
-        let room = |size: u64| Vec::with_capacity(usize::try_from(size).unwrap_or(0));
-        let mut table: Vec<Vec<sketch::Bucket>> = sizes.into_iter().map(room).collect();
-        for (rows, cells) in batches {
-            for (cell, nanos) in cells.into_iter().zip(self.rows.columns.durations(rows)) {
-                if let Some(cell) = table.get_mut(cell as usize) {
-                    cell.push(sketch::bucket_of(duration_number(nanos)));
-                }
-            }
+        // A counting sort. The values of each cell end where the next ones are written.
+        let (mut ends, mut total) = (Vec::with_capacity(sizes.len()), 0);
+        for size in sizes {
+            ends.push(total);
+            total += usize::try_from(size).unwrap_or(0);
         }
-        let mut table = table.into_iter();
+        let mut sorted = vec![0; total];
+        for (rows, cells) in batches {
+            scatter(&cells, &self.rows.columns.durations(rows), &mut ends, &mut sorted);
+        }
+        let mut begin = 0;
+        let mut table =
+            ends.into_iter().map(|end| &sorted[std::mem::replace(&mut begin, end)..end]);
         self.groups.iter().try_for_each(|group| {
             let used = (0..self.grid.count()).zip(&mut table).filter(|(_, all)| !all.is_empty());
-            let steps = used.map(|(step, all)| (step, Distribution::new(Vec::new(), all)));
+            let steps = used.map(|(step, all)| (step, Distribution::new(Vec::new(), all.to_vec())));
             tally.add_distributions(group, steps)
         })
     }
 }
 
+/// `of_resources` has a power of two as its length, so that a mask replaces bounds checks.
+fn add_groups(cells: &mut [u32], resources: &[u32], of_resources: &[u32]) {
+    let Some(mask) = of_resources.len().checked_sub(1) else { return };
+    for (cell, resource) in cells.iter_mut().zip(resources) {
+        *cell = cell.saturating_add(of_resources[*resource as usize & mask]);
+    }
+}
+
 fn count_cells(cells: &[u32], counts: &mut [u64]) {
-    for cell in cells {
-        if let Some(count) = counts.get_mut(*cell as usize) {
+    unrolled(cells, |cell| {
+        if let Some(count) = counts.get_mut(cell as usize) {
             *count = count.wrapping_add(1);
+        }
+    });
+}
+
+/// Appends the bucket of each duration to the values of its cell.
+#[inline(never)]
+fn scatter(cells: &[u32], durations: &[u64], ends: &mut [usize], sorted: &mut [sketch::Bucket]) {
+    for (cell, nanos) in cells.iter().zip(durations) {
+        if let Some(end) = ends.get_mut(*cell as usize) {
+            sorted[*end] = sketch::bucket_of(duration_number(*nanos));
+            *end += 1;
         }
     }
 }
@@ -161,6 +184,7 @@ fn count_cells(cells: &[u32], counts: &mut [u64]) {
 /// The position of a duration's bucket among the [`POWERS`].
 #[inline]
 fn power_of(nanos: u64) -> usize {
-    let below_one = exponent_of(0.5);
-    exponent_of(duration_number(nanos)).saturating_sub(below_one) as usize
+    // Adding all bits of the fraction rounds up to the next power of two.
+    let bits = duration_number(nanos).to_bits().wrapping_add((1 << FRACTION_BITS) - 1);
+    ((bits >> FRACTION_BITS) as u32).saturating_sub(exponent_of(0.5)) as usize
 }

@@ -7,6 +7,8 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
+use super::cells::unrolled;
+
 /// Low bits of a double that do not affect its bucket.
 const DROPPED: u32 = 52 - 7;
 const SIGN: u64 = 1 << 63;
@@ -128,16 +130,18 @@ fn nth(values: &mut [Bucket], position: usize) -> Bucket {
     let Some(highest) = room.get_mut(..values.len() - position) else {
         return *values.select_nth_unstable(position).1;
     };
-    for value in values.iter().copied() {
-        if value > highest[0] {
+    let mut lowest = 0;
+    unrolled(values, |value| {
+        if value > lowest {
             // Drops the lowest and inserts the value in order, without unpredictable branches.
             for at in 0..highest.len() {
                 let above = highest.get(at + 1).copied().unwrap_or(Bucket::MAX);
                 highest[at] = highest[at].max(value.min(above));
             }
+            lowest = highest[0];
         }
-    }
-    highest[0]
+    });
+    lowest
 }
 
 /// The position of a quantile among sorted values, from 1.

@@ -16,6 +16,8 @@ use crate::selection::{Candidate, Selection};
 pub(crate) struct Passing {
     /// The rows of these spans, in ascending order.
     pub(crate) rows: Vec<u32>,
+    /// The same as a set, if that is at hand.
+    pub(crate) set: Option<RowSet>,
     /// Whether these are nearly all rows of the source.
     pub(crate) all: bool,
     /// Traces that have to be decoded, in ascending order. None of their rows are in `rows`.
@@ -86,18 +88,18 @@ fn of_filter(index: &impl RowIndex, selection: &Selection, set: Set) -> Passing 
         index.add_rows(*trace, &mut gone);
     }
     let count = index.row_count();
-    let (rows, all) = match set {
-        Set::All if gone.is_empty() => ((0..count).collect(), true),
+    let (rows, set, all) = match set {
+        Set::All if gone.is_empty() => ((0..count).collect(), None, true),
         Set::All => {
             let mut rows = RowSet::from_range(0..count);
             rows.subtract(&gone);
-            (rows.to_vec(), true)
+            (rows.to_vec(), Some(rows), true)
         }
         Set::Some(mut rows) => {
             rows.subtract(&gone);
             let all = rows.len() * 2 > u64::from(count);
-            (rows.to_vec(), all)
+            (rows.to_vec(), Some(rows), all)
         }
     };
-    Passing { rows, all, undecided, split: Vec::new() }
+    Passing { rows, set, all, undecided, split: Vec::new() }
 }

@@ -1,13 +1,14 @@
 //! Creates pieces of split traces: what the index of one source knows about its part of a trace.
 
-use clew_block::BlockError;
+use clew_block::{BlockError, RowSet};
 use clew_model::TraceId;
 use clew_proto::query::v1::Piece;
 use clew_proto::query::v1::piece::Passing;
+use clew_traceql::plan::Prefilter;
 
 use super::index::{FilterRows, RowIndex, TraceRows};
 use super::pipeline::exact_filters;
-use super::rows::rows_of;
+use super::rows::{Set, rows_of, rows_of_all};
 use crate::plan::{Matcher, SearchPlan};
 use crate::structure::Parent;
 
@@ -42,15 +43,14 @@ pub(crate) fn cut_pieces(
     let mut cut = CutPieces::default();
     let found: Vec<(TraceId, u32)> =
         ids.iter().filter_map(|id| Some((*id, index.find(id)?))).collect();
-    for rows in
-        found.iter().filter(|_| !index.is_scattered()).filter_map(|(_, at)| index.trace_rows(*at))
-    {
-        index.require(&[rows.row(0), rows.row(rows.count().saturating_sub(1))]);
-    }
+    let mut within = RowSet::new();
+    found.iter().for_each(|(_, ordinal)| index.add_rows(*ordinal, &mut within));
+    let rows = within.to_vec();
+    let filters = if found.is_empty() { None } else { filters_of(index, plan, within)? };
+    index.require(&rows);
     if index.lacks_parts() {
         return Ok(cut);
     }
-    let filters = if found.is_empty() { None } else { filters_of(index, plan)? };
     let Some(filters) = filters else {
         cut.unjudged.extend(found.into_iter().map(|(id, _)| id));
         return Ok(cut);
@@ -68,14 +68,18 @@ pub(crate) fn cut_pieces(
 }
 
 /// The rows that match each filter of the search (`None` for all), if the index can look up all
-/// filters exactly.
+/// filters exactly. Only the rows `within` matter.
 fn filters_of(
     index: &impl RowIndex,
     plan: &SearchPlan,
+    within: RowSet,
 ) -> Result<Option<Vec<Option<FilterRows>>>, BlockError> {
     match (plan.matcher(), plan.selection().conditions.as_slice()) {
         (Matcher::Filter(_), [condition]) => {
-            let found = rows_of(index, condition)?;
+            let found = match condition {
+                Prefilter::And(parts) => rows_of_all(index, parts, Set::Some(within))?,
+                _ => rows_of(index, condition)?,
+            };
             Ok(found.exact.then(|| vec![found.set.into_filter(index)]))
         }
         (Matcher::Pipeline(pipeline), _) => exact_filters(index, pipeline),

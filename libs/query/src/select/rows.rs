@@ -100,27 +100,7 @@ pub(super) fn rows_of(index: &impl RowIndex, prefilter: &Prefilter) -> Result<Fo
             let LookupResult { rows, exact } = index.lookup(condition)?;
             Ok(Found { set: Set::Some(rows), exact })
         }
-        Prefilter::And(parts) => {
-            let mut all = Found { set: Set::All, exact: !parts.is_empty() };
-            // Conditions that need a pass over all rows come last, when there may be few rows left.
-            let (last, first): (Vec<_>, Vec<_>) = parts.iter().partition(|part| is_scan(part));
-            for part in first.into_iter().chain(last) {
-                if let (Prefilter::Condition(condition), Set::Some(rows)) = (part, &mut all.set)
-                    && let Some(exact) = index.filter(condition, rows)
-                {
-                    all.exact &= exact;
-                    continue;
-                }
-                let found = rows_of(index, part)?;
-                all.set = all.set.intersect(found.set);
-                all.exact &= found.exact;
-                if all.set.is_empty() {
-                    all.exact = true;
-                    break;
-                }
-            }
-            Ok(all)
-        }
+        Prefilter::And(parts) => rows_of_all(index, parts, Set::All),
         Prefilter::Or(parts) => {
             let mut rows = RowSet::new();
             let mut exact = true;
@@ -143,6 +123,34 @@ pub(super) fn rows_of(index: &impl RowIndex, prefilter: &Prefilter) -> Result<Fo
             Ok(Found { set: Set::Some(rows), exact })
         }
     }
+}
+
+/// The rows among `within` that may match all conditions.
+pub(super) fn rows_of_all(
+    index: &impl RowIndex,
+    parts: &[Prefilter],
+    within: Set,
+) -> Result<Found, BlockError> {
+    let mut all = Found { set: within, exact: !parts.is_empty() };
+    // Conditions that need a pass over all rows come last, when there may be few rows left.
+    let (last, first): (Vec<_>, Vec<_>) = parts.iter().partition(|part| is_scan(part));
+    for part in first.into_iter().chain(last) {
+        if let (Prefilter::Condition(condition), Set::Some(rows)) = (part, &mut all.set)
+            && let Some(exact) = index.filter(condition, rows)
+        {
+            all.exact &= exact;
+            continue;
+        }
+        let found = rows_of(index, part)?;
+        all.set = all.set.intersect(found.set);
+        all.exact &= found.exact;
+        // While parts are missing, the other conditions have to ask for theirs.
+        if all.set.is_empty() && !index.lacks_parts() {
+            all.exact = true;
+            break;
+        }
+    }
+    Ok(all)
 }
 
 fn is_scan(part: &Prefilter) -> bool {

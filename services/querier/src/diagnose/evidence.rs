@@ -19,12 +19,12 @@ use crate::root::{Missing, SearchProgress, SeriesProgress};
 const TRACES: u32 = 3;
 
 /// Approximate number of spans of an operation that are looked at first.
-const SPANS_FIRST: u64 = 300;
+const SPANS_FIRST: u64 = 200;
 
 /// If this many of them match a filter, their shares are precise enough.
-const SPANS_ENOUGH: f64 = 100.0;
+const SPANS_ENOUGH: f64 = 60.0;
 
-/// Otherwise, approximately this many are looked at.
+/// Otherwise, up to this many are looked at.
 const SPANS_WANTED: u64 = 20_000;
 
 /// The same if whole traces have to be evaluated.
@@ -194,9 +194,8 @@ impl Evidence<'_> {
         }
         let wanted = if filters.need_traces() { TRACES_WANTED } else { SPANS_WANTED };
         let busiest = counts.iter().map(|(_, count)| *count).max().unwrap_or(0);
-        let ends = |range| [SPANS_FIRST, wanted].map(|spans| shortened(range, spans, busiest));
-        let slow = self.shares(&filters.with, ends(during), missing).await?;
-        let others = self.shares(&filters.without, ends(before), missing).await?;
+        let slow = self.shares(&filters.with, (during, busiest), wanted, missing).await?;
+        let others = self.shares(&filters.without, (before, busiest), wanted, missing).await?;
         for only in standing_out(&slow, &others).into_iter().take(CHECKS_MAX) {
             if self.has_requests(&filters.with, &only, &slow, during, missing).await? {
                 cause.found.only.push(only);
@@ -318,19 +317,23 @@ impl Evidence<'_> {
         Ok(answer.value.series)
     }
 
-    /// The long range is only read if the short one has too few spans.
+    /// Reads longer and longer parts of the range, until there are enough spans.
     async fn shares(
         &self,
         filter: &str,
-        [short, long]: [TimeRange; 2],
+        (range, per_minute): (TimeRange, u64),
+        spans_max: u64,
         missing: &mut Missing,
     ) -> Result<Shares, ApiError> {
-        let query = format!("{filter} | compare({{ }}, 20)");
-        let shares = Shares::of(&self.series(query.clone(), short, missing).await?);
-        if shares.spans >= SPANS_ENOUGH || short.start == long.start {
-            return Ok(shares);
+        let (query, mut spans) = (format!("{filter} | compare({{ }}, 20)"), SPANS_FIRST);
+        loop {
+            let part = shortened(range, spans.min(spans_max), per_minute);
+            let shares = Shares::of(&self.series(query.clone(), part, missing).await?);
+            if shares.spans >= SPANS_ENOUGH || part.start == range.start || spans >= spans_max {
+                return Ok(shares);
+            }
+            spans *= 6;
         }
-        Ok(Shares::of(&self.series(query, long, missing).await?))
     }
 
     /// The exception type that most of the spans recorded.

@@ -13,7 +13,7 @@ use clew_traceql::value::Static;
 use super::attribute::{Attribute, Sides, extend};
 use super::{INTRINSICS, Selected, attribute_of, is_said};
 use crate::QueryError;
-use crate::metrics::cells::extent;
+use crate::metrics::cells::{extent, unrolled};
 use crate::metrics::columns::Rows;
 use crate::metrics::tally::Tally;
 use crate::select::{RowIndex, rows_passing};
@@ -31,15 +31,22 @@ pub(in crate::metrics) fn compare_rows(
     index: &impl RowIndex,
     selected: &Selected,
     rows: Rows<'_>,
-    steps: &[u32],
+    grid: &Grid,
     tally: &mut Tally,
 ) -> Result<Option<Result<(), QueryError>>, BlockError> {
+    let steps = &rows.columns.steps(rows.rows, grid);
     // Blocks overlap in time, so a short range may leave few of the rows.
     let inside = || rows.rows.iter().zip(steps).filter(|(_, step)| **step != NO_STEP);
     let are_few = inside().count() < rows.columns.row_count() as usize / FEW;
     let few =
         are_few.then(|| RowSet::from_ascending(&Vec::from_iter(inside().map(|(row, _)| *row))));
     if inside().next().is_none() {
+        return Ok(Some(Ok(())));
+    }
+    index.require(rows.rows);
+    rows.columns.require_values();
+    rows.columns.require_narrow(grid, true);
+    if index.lacks_parts() {
         return Ok(Some(Ok(())));
     }
     let rows = Rows { within: few.as_ref(), ..rows };
@@ -49,9 +56,6 @@ pub(in crate::metrics) fn compare_rows(
         if rows.within.map_or(Ok(true), |within| rows.columns.may_have(&name, within))? {
             attributes.push((attribute_of(Scope::Span, &name), cells.of_attribute(rows, &name)?));
         }
-    }
-    if index.lacks_parts() {
-        return Ok(Some(Ok(())));
     }
     attributes.extend(cells.of_resources(rows));
     for (intrinsic, name) in INTRINSICS {
@@ -136,21 +140,23 @@ impl Cells {
     /// Counts rows in their cells, and lists the cells that were zero.
     fn count(&mut self, rows: &[u32]) {
         let (counts, touched, mut used) = (&mut *self.counts, &mut *self.touched, self.used);
-        let cells = rows.iter().filter_map(|row| self.of_row.get(*row as usize));
+        let of_row = &*self.of_row;
         // Written without branches, because they would be unpredictable.
         if rows.len() > counts.len() {
-            for cell in cells {
-                if let Some(count) = counts.get_mut(*cell as usize) {
+            unrolled(rows, |row| {
+                if let Some(count) =
+                    of_row.get(row as usize).and_then(|at| counts.get_mut(*at as usize))
+                {
                     *count = count.wrapping_add(1);
                 }
-            }
+            });
             used = 0;
             for (cell, count) in (0..).zip(counts) {
                 touched[used] = cell;
                 used += usize::from(*count > 0);
             }
         } else {
-            for cell in cells {
+            for cell in rows.iter().filter_map(|row| of_row.get(*row as usize)) {
                 if let Some(count) = counts.get_mut(*cell as usize) {
                     touched[used] = *cell;
                     used += usize::from(*count == 0);
@@ -287,11 +293,13 @@ impl Cells {
         };
         if count.saturating_mul(size) <= TABLE_MAX {
             let mut table = vec![0u32; count * size];
-            places.for_each(|place| {
+            // Rows that do not count end up beyond the table.
+            for (cell, code) in self.cells.iter().zip(codes) {
+                let place = (*code as usize).wrapping_mul(size).wrapping_add(*cell as usize);
                 if let Some(count) = table.get_mut(place) {
-                    *count += 1;
+                    *count = count.wrapping_add(1);
                 }
-            });
+            }
             let seen = table.into_iter().enumerate().filter(|(_, count)| *count > 0);
             seen.for_each(|(place, count)| put(place, count.into()));
         } else {

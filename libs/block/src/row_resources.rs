@@ -1,0 +1,73 @@
+//! The resource of each span, for metrics by service or by any other attribute of resources.
+//!
+//! Stored form: a number for each row, all of one, two or four bytes. Packing them into bits would
+//! save a tenth, and make a scan several times slower.
+
+use bytes::Bytes;
+
+use crate::error::BlockError;
+use crate::rows::without_gaps;
+
+#[derive(Debug, Clone)]
+pub(crate) struct RowResources {
+    bytes: Bytes,
+    width: usize,
+}
+
+impl RowResources {
+    pub(crate) fn write(resources: &[u64]) -> Vec<u8> {
+        let width = match resources.iter().max().unwrap_or(&0) {
+            ..=0xff => 1,
+            0x100..=0xffff => 2,
+            _ => 4,
+        };
+        resources.iter().flat_map(|number| number.to_le_bytes().into_iter().take(width)).collect()
+    }
+
+    pub(crate) fn parse(bytes: Bytes, rows: u32) -> Result<RowResources, BlockError> {
+        match [1, 2, 4].into_iter().find(|width| bytes.len() == width * rows as usize) {
+            Some(width) => Ok(RowResources { bytes, width }),
+            None => Err(BlockError::corrupt("row resources", "its length does not fit the rows")),
+        }
+    }
+
+    pub(crate) const fn memory_bytes(&self) -> usize {
+        self.bytes.len()
+    }
+
+    /// The resources of ascending rows.
+    pub(crate) fn of(&self, rows: &[u32]) -> Vec<u32> {
+        match self.width {
+            1 => self.read(rows, |[byte]| byte.into()),
+            2 => self.read(rows, |bytes| u16::from_le_bytes(bytes).into()),
+            _ => self.read(rows, u32::from_le_bytes),
+        }
+    }
+
+    fn read<const N: usize>(&self, rows: &[u32], number: impl Fn([u8; N]) -> u32) -> Vec<u32> {
+        let all = self.bytes.as_chunks().0;
+        match without_gaps(all, rows) {
+            Some(part) => part.iter().copied().map(number).collect(),
+            None => {
+                rows.iter().map(|row| all.get(*row as usize).map_or(0, |of| number(*of))).collect()
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_of_every_width_are_read_back() {
+        for (highest, width) in [(255u32, 1), (256, 2), (65_535, 2), (65_536, 4)] {
+            let bytes = Bytes::from(RowResources::write(&[3, highest.into(), 0, 7]));
+            assert_eq!(bytes.len(), 4 * width);
+            assert!(RowResources::parse(bytes.slice(1..), 4).is_err());
+            let read = RowResources::parse(bytes, 4).unwrap();
+            assert_eq!(read.of(&[1, 2, 3]), [highest, 0, 7]);
+            assert_eq!(read.of(&[0, 1, 3]), [3, highest, 7]);
+        }
+    }
+}
