@@ -26,6 +26,8 @@ WORKSPACE = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["packa
 VERSION: str = WORKSPACE["version"]
 HOME: str = WORKSPACE["repository"]
 ARCH = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
+# Tests pack large, unoptimised programs, and choose a quick level.
+GZIP_LEVEL = int(os.environ.get("GZIP_LEVEL", "9"))
 PROGRAMS = ("clew", "clew-loadtest")
 
 # The user of the image, as in deploy/image/rootfs.
@@ -103,7 +105,7 @@ def tarball(programs: pathlib.Path, out: pathlib.Path, work: pathlib.Path, time:
     for file in (ROOT / "LICENSE", ROOT / "packaging/clew.service", ROOT / "packaging/clew.yaml"):
         install(file, work / file.name)
     (work / "COPYRIGHT").write_text(COPYRIGHT)
-    packed = gzip.compress(tar(work, name, time, {}), mtime=time)
+    packed = gzip.compress(tar(work, name, time, {}), GZIP_LEVEL, mtime=time)
     (out / f"{name}-linux-{ARCH}.tar.gz").write_bytes(packed)
 
 
@@ -122,7 +124,7 @@ def debian(programs: pathlib.Path, out: pathlib.Path, work: pathlib.Path, time: 
     for path in (work, *work.rglob("*")):
         if path.is_dir():
             path.chmod(0o755)
-    subprocess.run(["dpkg-deb", "--root-owner-group", "-Zgzip", "--build", work,
+    subprocess.run(["dpkg-deb", "--root-owner-group", "-Zgzip", f"-z{GZIP_LEVEL}", "--build", work,
                     out / f"clew_{VERSION}_{ARCH}.deb"],
                    check=True, stdout=subprocess.DEVNULL, env={**os.environ, "SOURCE_DATE_EPOCH": str(time)})
 

@@ -21,11 +21,11 @@ use crate::index::{
     SearchParts, Shelf,
 };
 use crate::keys::{BlockKey, Keys};
+use crate::narrow::Narrow;
 use crate::page::{BlockRecords, Page, PageDirectory, Shapes};
 use crate::postings::Postings;
 use crate::records::Describe;
 use crate::removed::RemovedTraces;
-use crate::row_resources::RowResources;
 use crate::seconds::Seconds;
 use crate::term::{KeyScope, SENDER_WEIGHT};
 use crate::traces::TraceTable;
@@ -316,7 +316,7 @@ impl Block {
         let pages = self.pages.entries().len();
         let counts = Counts { frames: postings.len(), pages, slots: locator.len() };
         let mut parts = Parts::new(counts, Some(shelf));
-        parts.has_narrow = self.footer.has(SectionKind::Seconds);
+        parts.has_narrow = self.footer.has(SectionKind::RoughDurations);
         self.searched(postings, parts).ok()
     }
 
@@ -371,6 +371,7 @@ impl Block {
             IndexPart::Numbers => self.footer.section_range(SectionKind::Numbers),
             IndexPart::Seconds => self.footer.section_range(SectionKind::Seconds),
             IndexPart::RowResources => self.footer.section_range(SectionKind::RowResources),
+            IndexPart::RoughDurations => self.footer.section_range(SectionKind::RoughDurations),
             IndexPart::Links => self.footer.section_range(SectionKind::Links),
         }
     }
@@ -402,7 +403,11 @@ impl Block {
             }
             IndexPart::RowResources => {
                 let section = self.verified(SectionKind::RowResources, bytes)?;
-                Opened::RowResources(RowResources::parse(section, self.rows()?)?)
+                Opened::RowResources(Narrow::parse(section, self.rows()?)?)
+            }
+            IndexPart::RoughDurations => {
+                let section = self.verified(SectionKind::RoughDurations, bytes)?;
+                Opened::RoughDurations(Narrow::parse(section, self.rows()?)?)
             }
             IndexPart::Links => {
                 let section = self.verified(SectionKind::Links, bytes)?;

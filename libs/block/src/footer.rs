@@ -76,11 +76,13 @@ pub enum SectionKind {
     Seconds = 19,
     /// The resource of each span. Earlier writers left it out.
     RowResources = 20,
+    /// The rough duration of each span. Earlier writers left it out.
+    RoughDurations = 21,
 }
 
 impl SectionKind {
     /// Every kind that this release knows.
-    pub const ALL: [SectionKind; 20] = [
+    pub const ALL: [SectionKind; 21] = [
         SectionKind::Pages,
         SectionKind::PageDirectory,
         SectionKind::Traces,
@@ -101,6 +103,7 @@ impl SectionKind {
         SectionKind::Removed,
         SectionKind::Seconds,
         SectionKind::RowResources,
+        SectionKind::RoughDurations,
     ];
 
     /// The name of the section that a footer lists as `kind`, if this release knows it.
@@ -131,6 +134,7 @@ impl SectionKind {
             SectionKind::Removed => "removed traces",
             SectionKind::Seconds => "seconds",
             SectionKind::RowResources => "row resources",
+            SectionKind::RoughDurations => "rough durations",
         }
     }
 }

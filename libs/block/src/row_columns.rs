@@ -11,6 +11,7 @@ use clew_traceql::plan::Field;
 use crate::error::BlockError;
 use crate::grid::{Found, Grid, NO_STEP};
 use crate::index::BlockSearch;
+use crate::rough::RoughDuration;
 use crate::row_values::{EachValue, ValueVisitor, by_value, every, sender_weights};
 use crate::rows::{RowSet, without_gaps};
 use crate::seconds::Seconds;
@@ -42,6 +43,9 @@ pub trait RowColumns {
 
     /// Durations in nanoseconds.
     fn durations(&self, rows: &[u32]) -> Vec<u64>;
+
+    /// The same, roughly. A block has to read much less for these.
+    fn rough_durations(&self, rows: &[u32]) -> Vec<RoughDuration>;
 
     /// The ordinals of resources.
     fn resources(&self, rows: &[u32]) -> Vec<u32>;
@@ -110,7 +114,7 @@ pub trait RowColumns {
     fn attribute_names(&self) -> Vec<Arc<str>>;
 
     /// Asks for the narrow columns of a block, without reading a value.
-    fn require_narrow(&self, _grid: &Grid, _with_resources: bool) {}
+    fn require_narrow(&self, _grid: &Grid, _resources: bool, _durations: bool) {}
 
     /// The same for all that [`RowColumns::each_value`] may need.
     fn require_values(&self) {}
@@ -230,6 +234,10 @@ impl RowColumns for &BlockSearch {
         self.columns().durations(rows)
     }
 
+    fn rough_durations(&self, rows: &[u32]) -> Vec<RoughDuration> {
+        self.columns().rough_durations(rows)
+    }
+
     fn resources(&self, rows: &[u32]) -> Vec<u32> {
         self.columns().resources(rows)
     }
@@ -305,12 +313,15 @@ impl RowColumns for &BlockSearch {
         names(*self)
     }
 
-    fn require_narrow(&self, grid: &Grid, with_resources: bool) {
+    fn require_narrow(&self, grid: &Grid, resources: bool, durations: bool) {
         let parts = self.parts();
         if parts.has_narrow && Seconds::grid_of(grid).is_some() {
             parts.seconds();
         }
-        if parts.has_narrow && with_resources {
+        if parts.has_narrow && durations {
+            parts.rough_durations();
+        }
+        if parts.has_narrow && resources {
             parts.row_resources();
         }
     }
@@ -370,6 +381,12 @@ impl RowColumns for TableView<'_> {
 
     fn durations(&self, rows: &[u32]) -> Vec<u64> {
         gather(&self.table().scanned().durations, rows)
+    }
+
+    fn rough_durations(&self, rows: &[u32]) -> Vec<RoughDuration> {
+        let rough = |all: &[u64]| all.iter().copied().map(RoughDuration::of).collect();
+        without_gaps(&self.table().scanned().durations, rows)
+            .map_or_else(|| rough(&self.durations(rows)), rough)
     }
 
     fn resources(&self, rows: &[u32]) -> Vec<u32> {

@@ -17,6 +17,7 @@ use crate::QueryError;
 use crate::decisive::decides;
 use crate::ids::{SplitSet, decode_ids};
 use crate::pipeline::{Pipeline, of_fragment};
+use crate::select::is_unscoped;
 use crate::selection::{Selection, TimeRange};
 use crate::senders::Senders;
 
@@ -162,7 +163,7 @@ impl SearchPlan {
         &self.0.selection
     }
 
-    /// A test on the field that every matching span passes, if the filter has one.
+    /// A test on the field that every span passes which an index found to match, if there is one.
     pub(crate) fn test_on(&self, field: &Field) -> Option<&Test> {
         fn of<'a>(condition: &'a Prefilter, field: &Field) -> Option<&'a Test> {
             match condition {
@@ -170,6 +171,13 @@ impl SearchPlan {
                     Some(&condition.test)
                 }
                 Prefilter::And(parts) => parts.iter().find_map(|part| of(part, field)),
+                // An index only decides an unscoped attribute if no resource matches.
+                Prefilter::Or(parts)
+                    if let [span, resource] = &**parts
+                        && is_unscoped(span, resource) =>
+                {
+                    of(span, field)
+                }
                 _ => None,
             }
         }

@@ -17,6 +17,7 @@ use clew_traceql::Filter;
 pub(crate) use self::index::{FilterRows, RowIndex, TraceRows};
 pub(crate) use self::passing::{Passing, passing};
 pub(crate) use self::piece::{CutPiece, CutPieces, cut_pieces};
+pub(crate) use self::rows::is_unscoped;
 use self::rows::{Found, Set, rows_of, split_traces, whole_traces};
 use crate::selection::{Candidate, Selected, Selection, TimeRange};
 

@@ -13,6 +13,7 @@ use clew_node::{Rng, Stop};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
+use crate::counts::Count;
 use crate::http_client::{HttpClient, Reply, encoded};
 use crate::journal::Journal;
 use crate::ledger::{Deletion, Fate, GroupIndex, Ledger, SPANS, Trace, TraceIndex};
@@ -357,7 +358,8 @@ impl Actors {
     /// Asks about a group and checks the answer; gives whether it was complete.
     pub(crate) async fn ask_one(&self, group: GroupIndex, kind: u64, querier: &str) -> bool {
         match kind {
-            COUNT | COUNT_ALL => self.count_one(group, kind == COUNT_ALL, querier).await,
+            COUNT => self.count_one(group, Count::Group, querier).await,
+            COUNT_ALL => self.count_one(group, Count::Tenant, querier).await,
             kind => self.search_one(group, kind, querier).await,
         }
     }
@@ -417,11 +419,14 @@ impl Actors {
 impl Actors {
     /// Has the spans of a group, or all of its tenant, counted by their names, and compares the
     /// counts with the ledger; gives whether the answer was complete.
-    pub(crate) async fn count_one(&self, group: GroupIndex, all: bool, querier: &str) -> bool {
+    pub(crate) async fn count_one(&self, group: GroupIndex, how: Count, querier: &str) -> bool {
         let tenant = self.ledger.tenant_of(group);
-        let known = || if all { self.ledger.of_tenant(tenant) } else { self.ledger.group(group) };
+        let known = || match how {
+            Count::Group => self.ledger.group(group),
+            Count::Tenant | Count::Promql => self.ledger.of_tenant(tenant),
+        };
         let before = known();
-        let (query, path) = if all { count_all() } else { count_of(group) };
+        let (query, path) = how.request(group, self.client.clock.now_unix().0);
         let reply = self.client.get(querier, &path, tenant, ANSWER_MAX).await;
         let after = known();
         let Some(reply) = reply.filter(|reply| reply.status == 200) else {
@@ -429,7 +434,7 @@ impl Actors {
             return false;
         };
         let partial = reply.partial.is_some();
-        let counts = counts_of(&reply);
+        let counts = how.read(&reply.json());
         self.journal.note(format_args!("count {query} via {querier}: {counts:?}, {partial}"));
         for (at, name) in NAMES.iter().enumerate() {
             let found = counts.get(*name).copied().unwrap_or(0);
@@ -524,28 +529,6 @@ fn query(kind: u64, group: usize) -> String {
     }
 }
 
-/// The last whole minute there is, since the clocks of senders may say anything.
-const LAST_MINUTE: u32 = u32::MAX - u32::MAX % 60;
-
-/// A query that counts the spans of a group by their names, and its path. Spans answer it, since
-/// rollups know nothing of groups.
-fn count_of(group: GroupIndex) -> (String, String) {
-    let query = format!("{{ .group = \"g{group}\" }} | count_over_time() by (name)");
-    let path = format!("/api/metrics/query?start=60&end={LAST_MINUTE}&q={}", encoded(&query));
-    (query, path)
-}
-
-/// A query that counts all spans by their names, and its path. Rollups answer it, since it wants
-/// whole minutes and no examples.
-fn count_all() -> (String, String) {
-    let query = "{} | count_over_time() by (name) with (exemplars=false)".to_owned();
-    let range = format!("start=60&end={LAST_MINUTE}&step={YEAR_SECONDS}");
-    let path = format!("/api/metrics/query_range?{range}&q={}", encoded(&query));
-    (query, path)
-}
-
-const YEAR_SECONDS: u32 = 365 * 24 * 60 * 60;
-
 /// How often each span is in a trace.
 pub(crate) fn spans_of(answer: &Value) -> BTreeMap<u64, usize> {
     let mut found = BTreeMap::new();
@@ -570,24 +553,4 @@ fn traces_of(reply: &Reply) -> BTreeMap<u128, usize> {
         *found.entry(id.unwrap_or(0)).or_default() += 1;
     }
     found
-}
-
-/// The counts of a query that groups by one field, of all steps together.
-fn counts_of(reply: &Reply) -> BTreeMap<String, usize> {
-    let series = reply.json()["series"].as_array().cloned().unwrap_or_default();
-    let total = |series: &Value| match series["samples"].as_array() {
-        Some(samples) => Some(samples.iter().filter_map(|sample| sample["value"].as_f64()).sum()),
-        None => series["value"].as_f64(),
-    };
-    let count = |series: &Value| {
-        let name = series["labels"][0]["value"]["stringValue"].as_str()?.to_owned();
-        #[allow(
-            clippy::cast_possible_truncation,
-            clippy::cast_sign_loss,
-            reason = "a count, or something that is no count and differs from all"
-        )]
-        let count = total(series)? as usize;
-        Some((name, count))
-    };
-    series.iter().filter_map(count).collect()
 }

@@ -15,6 +15,7 @@ mod actors;
 mod aimed;
 mod chaos;
 mod cluster;
+mod counts;
 mod growth;
 mod http_client;
 mod invariants;

@@ -14,7 +14,7 @@ use crate::aimed::Aimed;
 pub const WITHIN: u64 = 12;
 
 /// Name and meaning of every planted defect.
-pub const PLANTED: [(&str, &str); 19] = [
+pub const PLANTED: [(&str, &str); 20] = [
     ("bug::ack_before_commit", "a batch is acknowledged before it is committed"),
     ("bug::log_not_synced", "an append to the log is not synced"),
     ("bug::vote_not_saved", "a vote is not saved"),

@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use crate::actors::{Actors, Haste, QUERIES, Tally};
 use crate::chaos::Chaos;
 use crate::cluster::Cluster;
+use crate::counts::Count;
 use crate::http_client::HttpClient;
 use crate::invariants::Rules;
 use crate::journal::{Journal, Polls};
@@ -310,7 +311,10 @@ impl Scene {
             self.actors.delete_some(tenant).await;
             let mut groups = 0..self.actors.ledger.groups();
             if let Some(group) = groups.find(|at| self.actors.ledger.tenant_of(*at) == tenant) {
-                self.actors.count_one(group, true, self.actors.pick(&self.actors.queriers)).await;
+                let querier = self.actors.pick(&self.actors.queriers);
+                for how in [Count::Tenant, Count::Promql] {
+                    self.actors.count_one(group, how, querier).await;
+                }
             }
         }
     }

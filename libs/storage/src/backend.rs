@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use clew_model::UnixNanos;
 
+use crate::disk::Disk;
 use crate::error::Error;
 
 /// An object in a listing.
@@ -61,6 +62,11 @@ pub(crate) trait Backend: Send + Sync + 'static {
 
     /// Reads part of an object; may return fewer bytes than asked for, which the caller checks.
     async fn read(&self, key: &str, extent: Extent) -> Result<Read, Error>;
+
+    /// The local folder, if this is one.
+    fn as_disk(&self) -> Option<&Disk> {
+        None
+    }
 
     /// The size of an object in bytes.
     async fn size(&self, key: &str) -> Result<u64, Error>;

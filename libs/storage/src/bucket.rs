@@ -298,10 +298,8 @@ impl Bucket {
     pub async fn get_ranges(&self, key: &str, ranges: &[Range<u64>]) -> Result<Vec<Bytes>, Error> {
         key::check(key)?;
         ranges.iter().try_for_each(check_range)?;
-        let reads = ranges::joined(ranges);
-        let fetches: Vec<_> = reads.iter().map(|read| self.get_range(key, read.clone())).collect();
-        let fetched: Vec<Bytes> =
-            stream::iter(fetches).buffered(PARALLEL_READS).try_collect().await?;
+        let reads = self.reads_for(ranges);
+        let fetched = self.get_each(key, &reads).await?;
         let slice = |range: &Range<u64>| {
             let Some(place) = ranges::holder(&reads, range) else { return Some(Bytes::new()) };
             let (read, bytes) = (reads.get(place)?, fetched.get(place)?);
@@ -312,6 +310,32 @@ impl Bucket {
         let slices: Option<Vec<Bytes>> = ranges.iter().map(slice).collect();
         slices
             .ok_or_else(|| Error::Invalid { reason: "a range does not fit into memory".to_owned() })
+    }
+
+    /// The reads that [`Bucket::get_ranges`] makes.
+    pub fn reads_for(&self, wanted: &[Range<u64>]) -> Vec<Range<u64>> {
+        let is_local = self.backend.as_disk().is_some();
+        ranges::joined(if is_local { ranges::LOCAL_GAP_MAX } else { ranges::GAP_MAX }, wanted)
+    }
+
+    async fn get_each(&self, key: &str, reads: &[Range<u64>]) -> Result<Vec<Bytes>, Error> {
+        if let Some(disk) = self.backend.as_disk().filter(|_| !reads.is_empty()) {
+            let bytes: u64 = reads.iter().map(|read| read.end - read.start).sum();
+            let attempt = || async {
+                if let Some(all) = disk.read_all(key, reads).await {
+                    return Ok(all);
+                }
+                let mut all = Vec::new();
+                for range in reads {
+                    let read = self.backend.read(key, Extent::Range(range.clone())).await;
+                    all.push(self.check_read(key, range, read).await?);
+                }
+                Ok(all)
+            };
+            return self.retrier.run(Operation::Get, key, bytes, |_| bytes, attempt).await;
+        }
+        let fetches: Vec<_> = reads.iter().map(|read| self.get_range(key, read.clone())).collect();
+        stream::iter(fetches).buffered(PARALLEL_READS).try_collect().await
     }
 
     /// The size of an object in bytes.

@@ -1,6 +1,6 @@
 //! A bucket in a local folder that keeps its objects after a power failure.
 //!
-//! Tails, listings and deletions come from `object_store`. Writing is done here, because durability
+//! Single reads, listings and deletions use `object_store`. Writing is done here, because durability
 //! needs more than that crate does: it syncs every folder on the way, even if another writer or an
 //! earlier process created it, and it syncs a file that already exists before reporting it, because
 //! its writer may have stopped between linking and syncing. Unfinished files are in a staging
@@ -66,10 +66,25 @@ impl Disk {
             rng: deps.rng.clone(),
         })
     }
+
+    /// Reads ranges of an object. Unlike `object_store`, this switches threads only once, and does
+    /// not fill buffers with zeros first. `None` after any error: single reads tell its kind.
+    pub(crate) async fn read_all(&self, key: &str, ranges: &[Range<u64>]) -> Option<Vec<Bytes>> {
+        let (path, ranges) = (self.root.join(key), ranges.to_vec());
+        let read = move || {
+            let file = File::open(path).ok()?;
+            ranges.iter().map(|range| read_range(&file, range)).collect()
+        };
+        self.readers.compute(read).await.ok()?
+    }
 }
 
 #[async_trait]
 impl Backend for Disk {
+    fn as_disk(&self) -> Option<&Disk> {
+        Some(self)
+    }
+
     async fn create(&self, key: &str, body: Bytes) -> Result<Creation, Error> {
         let staged = self.root.join(STAGING).join(format!("{:016x}", self.rng.next_u64()));
         let (root, path) = (self.root.clone(), self.root.join(key));
@@ -84,13 +99,6 @@ impl Backend for Disk {
     }
 
     async fn read(&self, key: &str, extent: Extent) -> Result<Read, Error> {
-        if let Extent::Range(range) = extent.clone() {
-            let path = self.root.join(key);
-            if let Ok(Ok(read)) = self.readers.compute(move || read_range(&path, range)).await {
-                return Ok(read);
-            }
-        }
-        // This also tells what kind of error it was.
         self.files.read(key, extent).await
     }
 
@@ -109,19 +117,11 @@ impl Backend for Disk {
     }
 }
 
-/// Unlike `object_store`, this needs one switch of threads, and does not fill the buffer with zeros.
-fn read_range(path: &Path, range: Range<u64>) -> io::Result<Read> {
-    let file = File::open(path)?;
-    let about = file.metadata()?;
-    if !about.is_file() || range.end > about.len() {
-        return Err(io::ErrorKind::InvalidInput.into());
-    }
-    let length = range.end - range.start;
-    let mut bytes = Vec::with_capacity(usize::try_from(length).map_err(io::Error::other)?);
-    if rustix::io::pread(&file, spare_capacity(&mut bytes), range.start)? as u64 != length {
-        return Err(io::ErrorKind::UnexpectedEof.into());
-    }
-    Ok(Read { bytes: bytes.into(), size: about.len() })
+fn read_range(file: &File, range: &Range<u64>) -> Option<Bytes> {
+    let length = usize::try_from(range.end - range.start).ok()?;
+    let mut bytes = Vec::with_capacity(length);
+    let read = rustix::io::pread(file, spare_capacity(&mut bytes), range.start).ok()?;
+    (read == length).then(|| bytes.into())
 }
 
 fn unusable(root: &Path, allowed: &str, error: &dyn Display) -> ConfigError {

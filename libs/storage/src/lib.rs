@@ -44,5 +44,4 @@ pub use config::{BucketConfig, ConfigError, Encryption};
 pub use error::{Error, Operation};
 pub use key::{KEY_BYTES_MAX, KeyError};
 pub use owner::Owner;
-pub use ranges::joined;
 pub use retry::RetryPolicy;

@@ -3,29 +3,33 @@
 use std::ops::Range;
 
 /// Ranges at most this far apart, in bytes, are fetched together.
-const GAP_MAX: u64 = 128 << 10;
+pub(crate) const GAP_MAX: u64 = 128 << 10;
 
-/// Ranges are not joined beyond this length, in bytes, so that long reads run side by side.
-const JOINED_MAX: u64 = 8 << 20;
+/// The same in a local folder, where a read is a single system call.
+pub(crate) const LOCAL_GAP_MAX: u64 = 8 << 10;
+
+/// Ranges are not joined beyond this length, in bytes, so that long reads run side by side. From
+/// 8 MiB on, jemalloc would also return each buffer to the system, which costs more than reading it.
+const JOINED_MAX: u64 = 4 << 20;
 
 /// The reads that [`Bucket::get_ranges`](crate::Bucket::get_ranges) makes, which together hold all
 /// `ranges`: ascending, apart from each other, and each no longer
 /// than it must be. Empty ranges need none.
-pub fn joined(ranges: &[Range<u64>]) -> Vec<Range<u64>> {
+pub(crate) fn joined(gap_max: u64, ranges: &[Range<u64>]) -> Vec<Range<u64>> {
     let mut sorted: Vec<Range<u64>> = ranges.iter().filter(|r| !r.is_empty()).cloned().collect();
     sorted.sort_by_key(|range| (range.start, range.end));
     let mut reads: Vec<Range<u64>> = Vec::with_capacity(sorted.len());
     for range in sorted {
         match reads.last_mut() {
-            Some(last) if belongs(last, &range) => last.end = last.end.max(range.end),
+            Some(last) if belongs(last, &range, gap_max) => last.end = last.end.max(range.end),
             _ => reads.push(range),
         }
     }
     reads
 }
 
-fn belongs(last: &Range<u64>, range: &Range<u64>) -> bool {
-    let near = range.start.saturating_sub(last.end) <= GAP_MAX;
+fn belongs(last: &Range<u64>, range: &Range<u64>, gap_max: u64) -> bool {
+    let near = range.start.saturating_sub(last.end) <= gap_max;
     range.start < last.end || (near && range.end - last.start <= JOINED_MAX)
 }
 
@@ -46,10 +50,10 @@ mod tests {
     fn near_ranges_are_joined_and_far_ones_are_not() {
         let far = 1_000 + GAP_MAX;
         let ranges = [10..20, 0..5, far + 1..far + 2, 900..1_000, 7..7];
-        assert_eq!(joined(&ranges), [0..1_000, far + 1..far + 2]);
+        assert_eq!(joined(GAP_MAX, &ranges), [0..1_000, far + 1..far + 2]);
         let long = [0..JOINED_MAX, JOINED_MAX..JOINED_MAX + 1, 5..JOINED_MAX + 1];
-        assert_eq!(joined(&long), vec![0..JOINED_MAX + 1; 1]);
-        assert_eq!(joined(&long[..2]).len(), 2);
+        assert_eq!(joined(GAP_MAX, &long), vec![0..JOINED_MAX + 1; 1]);
+        assert_eq!(joined(GAP_MAX, &long[..2]).len(), 2);
     }
 
     proptest! {
@@ -59,7 +63,7 @@ mod tests {
         ) {
             let ranges: Vec<Range<u64>> =
                 given.iter().map(|(start, length)| *start..start + length).collect();
-            let joined = joined(&ranges);
+            let joined = joined(GAP_MAX, &ranges);
             for pair in joined.windows(2) {
                 prop_assert!(pair[0].end <= pair[1].start);
             }

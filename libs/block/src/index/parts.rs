@@ -18,7 +18,7 @@ use super::Dictionary;
 use super::links::Links;
 use super::locator::Locator;
 use crate::columns::ColumnChunk;
-use crate::row_resources::RowResources;
+use crate::narrow::Narrow;
 use crate::seconds::Seconds;
 use crate::traces::TraceTable;
 
@@ -41,6 +41,8 @@ pub enum IndexPart {
     Seconds,
     /// The resource of each span.
     RowResources,
+    /// The rough duration of each span.
+    RoughDurations,
     /// A frame of posting lists, by its number.
     Postings(u32),
     /// The columns of a page, by its number.
@@ -60,7 +62,8 @@ pub(crate) enum Opened {
     Numbers(Bytes),
     Links(Arc<Links>),
     Seconds(Arc<Seconds>),
-    RowResources(RowResources),
+    RowResources(Narrow),
+    RoughDurations(Narrow),
     Postings(Bytes),
     Columns(Arc<ColumnChunk>),
 }
@@ -74,7 +77,7 @@ impl OpenPart {
             Opened::Locator(locator) => locator.memory_bytes(),
             Opened::Links(links) => links.memory_bytes(),
             Opened::Seconds(seconds) => seconds.memory_bytes(),
-            Opened::RowResources(resources) => resources.memory_bytes(),
+            Opened::RowResources(column) | Opened::RoughDurations(column) => column.memory_bytes(),
             Opened::Numbers(bytes) | Opened::Postings(bytes) | Opened::Slots(bytes) => bytes.len(),
             Opened::Columns(chunk) => chunk.memory_bytes(),
         }
@@ -107,10 +110,11 @@ pub(crate) struct Parts {
     locator: OnceLock<Arc<Locator>>,
     numbers: OnceLock<Bytes>,
     links: OnceLock<Arc<Links>>,
-    /// Whether the next two exist.
+    /// Whether the next three exist.
     pub(crate) has_narrow: bool,
     seconds: OnceLock<Arc<Seconds>>,
-    row_resources: OnceLock<RowResources>,
+    row_resources: OnceLock<Narrow>,
+    rough_durations: OnceLock<Narrow>,
     slots: Box<[OnceLock<Bytes>]>,
     postings: Box<[OnceLock<Bytes>]>,
     columns: Box<[OnceLock<Arc<ColumnChunk>>]>,
@@ -153,7 +157,8 @@ impl Parts {
         numbers as Numbers -> Bytes;
         links as Links -> Arc<Links>;
         seconds as Seconds -> Arc<Seconds>;
-        row_resources as RowResources -> RowResources;
+        row_resources as RowResources -> Narrow;
+        rough_durations as RoughDurations -> Narrow;
     }
 
     /// Touches all parts that have values of attributes.
@@ -243,6 +248,7 @@ impl Parts {
             (_, Opened::Links(links)) => drop(self.links.set(links)),
             (_, Opened::Seconds(seconds)) => drop(self.seconds.set(seconds)),
             (_, Opened::RowResources(resources)) => drop(self.row_resources.set(resources)),
+            (_, Opened::RoughDurations(durations)) => drop(self.rough_durations.set(durations)),
             (IndexPart::Slots(piece), Opened::Slots(slots)) => {
                 self.slots.get(piece as usize).map(|cell| cell.set(slots));
             }

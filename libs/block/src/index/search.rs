@@ -132,15 +132,9 @@ impl BlockSearch {
             return None;
         }
         let (shortest, longest, exact) = duration_bounds(condition)?;
-        let columns = self.columns();
-        let mut list = rows.to_vec();
-        columns.require(&list);
-        let mut durations =
-            if self.lacks_parts() { Vec::new() } else { columns.durations(&list) }.into_iter();
-        list.retain(|_| {
-            durations.next().is_some_and(|nanos| (shortest..=longest).contains(&nanos))
-        });
-        *rows = RowSet::from_ascending(&list);
+        *rows = RowSet::from_ascending(
+            &self.columns().with_duration(&rows.to_vec(), &(shortest..=longest)),
+        );
         Some(exact)
     }
 
@@ -344,15 +338,8 @@ impl IndexSource for BlockSearch {
     }
 
     fn rows_by_duration(&self, shortest: u64, longest: u64) -> RowSet {
-        let mut rows = Vec::new();
-        self.columns().for_each_duration(|row, duration| {
-            if (shortest..=longest).contains(&duration) {
-                rows.push(row);
-            }
-        });
-        let mut set = RowSet::new();
-        set.extend_sorted(&rows);
-        set
+        let all = Vec::from_iter(0..self.row_count());
+        RowSet::from_ascending(&self.columns().with_duration(&all, &(shortest..=longest)))
     }
 
     fn keep_roots(&self, rows: &mut RowSet) {

@@ -337,6 +337,7 @@ impl Assembler {
         out.put(SectionKind::Traces, Codec::Zstd, &self.traces.finish(min_start))?;
         out.put(SectionKind::Seconds, Codec::Raw, &narrow.seconds)?;
         out.put(SectionKind::RowResources, Codec::Raw, &narrow.resources)?;
+        out.put(SectionKind::RoughDurations, Codec::Raw, &narrow.durations)?;
         if let Some(rollup) = rollup {
             out.put(SectionKind::Rollup, Codec::Zstd, &rollup)?;
         }

@@ -57,7 +57,9 @@ impl Part {
             | Part::Skeletons(_)
             | Part::Counted(_)
             | Part::Rollup
-            | Part::Index(IndexPart::Postings(_) | IndexPart::RowResources) => 8,
+            | Part::Index(
+                IndexPart::Postings(_) | IndexPart::RowResources | IndexPart::RoughDurations,
+            ) => 8,
             Part::Search | Part::Traces | Part::Told(_) | Part::Text(_) | Part::Index(_) => 64,
             Part::Block => 256,
         };

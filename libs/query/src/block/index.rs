@@ -83,10 +83,13 @@ impl BlockSource {
         index: &LentIndex,
         absent: BTreeSet<IndexPart>,
     ) -> Result<(), QueryError> {
-        // There are many small parts, so adjacent ones are read together.
+        // These are quick to open, and adjacent ones are read together.
         let is_small = |part: &IndexPart| {
-            use IndexPart::{Columns, Postings, RowResources, Seconds, Slots};
-            matches!(part, Slots(_) | Postings(_) | Columns(_) | Seconds | RowResources)
+            use IndexPart::{Columns, Postings, RoughDurations, RowResources, Seconds, Slots};
+            matches!(
+                part,
+                Slots(_) | Postings(_) | Columns(_) | Seconds | RowResources | RoughDurations
+            )
         };
         let (small, large): (Vec<_>, Vec<_>) = absent.into_iter().partition(is_small);
         let block = &index.block;

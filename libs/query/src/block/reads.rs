@@ -92,7 +92,7 @@ impl BlockSource {
 
     /// Reads ranges of the object.
     async fn fetch_places(&self, places: &[Range<u64>]) -> Result<Vec<Bytes>, QueryError> {
-        for read in clew_storage::joined(places) {
+        for read in self.reader.bucket.reads_for(places) {
             self.reads.fetch_add(1, Ordering::Relaxed);
             self.read_bytes.fetch_add(read.end - read.start, Ordering::Relaxed);
         }

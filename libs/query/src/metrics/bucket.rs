@@ -2,7 +2,7 @@
 
 /// A double has this many exponents.
 pub(super) const EXPONENTS: usize = 1 << 11;
-pub(super) const FRACTION_BITS: u32 = 52;
+const FRACTION_BITS: u32 = 52;
 
 /// The exponent bits of a value's bucket, which identify it.
 #[inline]

@@ -224,9 +224,8 @@ pub(super) fn number(value: &Static) -> Option<f64> {
     }
 }
 
-#[inline]
 #[allow(clippy::cast_precision_loss, reason = "series are doubles")]
-pub(super) fn duration_number(nanos: u64) -> f64 {
+fn duration_number(nanos: u64) -> f64 {
     i64::try_from(nanos).unwrap_or(i64::MAX) as f64
 }
 

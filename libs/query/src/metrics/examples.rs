@@ -160,8 +160,12 @@ pub(super) fn sample(index: &impl RowIndex, plan: &MetricsPlan, rows: Rows<'_>) 
     let any: Vec<usize> = (0..count).step_by((count / wanted).max(1)).collect();
     let failed = if plan.selects_errors() { Vec::new() } else { failed(index, rows.rows, wanted) };
     let mut samples = [any, failed];
-    if !plan.reads_columns() && plan.measured().is_none() && index.row_count() > SMALL_ROWS_MAX {
-        samples = samples.map(|sample| shortlist(plan, rows, sample));
+    if !plan.reads_columns() && index.row_count() > SMALL_ROWS_MAX {
+        samples = samples.map(|sample| match plan.measured() {
+            None => shortlist(plan, rows, sample),
+            _ if plan.takes_rough_durations() => shortlist_by_spans(plan, rows, &sample),
+            _ => sample,
+        });
     }
     let mut places = samples.concat();
     places.sort_unstable();
@@ -201,6 +205,20 @@ fn shortlist(plan: &MetricsPlan, rows: Rows<'_>, sample: Vec<usize>) -> Vec<usiz
     let chosen = parts.into_values().flat_map(|(first, (_, slowest))| [first, slowest]);
     let chosen: Vec<usize> = chosen.flatten().copied().collect();
     if is_known { chosen } else { sample }
+}
+
+/// The same by the durations of spans, for queries that read them anyway.
+fn shortlist_by_spans(plan: &MetricsPlan, rows: Rows<'_>, sample: &[usize]) -> Vec<usize> {
+    let sampled: Vec<u32> = sample.iter().map(|at| rows.rows[*at]).collect();
+    let ranked = rows.columns.rough_durations(&sampled).into_iter().zip(sample.iter().copied());
+    let mut parts = BTreeMap::new();
+    for (step, ranked) in rows.columns.steps(&sampled, plan.grid()).into_iter().zip(ranked) {
+        if step != NO_STEP {
+            let (_, slowest) = parts.entry(part_of(plan, step)).or_insert((ranked.1, ranked));
+            *slowest = ranked.max(*slowest);
+        }
+    }
+    parts.into_values().flat_map(|(first, (_, slowest))| [first, slowest]).collect()
 }
 
 /// Chooses examples from a sample of the rows. `steps` has an entry for each row, [`NO_STEP`] if it

@@ -186,7 +186,20 @@ impl MetricsPlan {
     pub(super) fn reads_columns(&self) -> bool {
         let is_wide =
             |of: &Measured| of.is_column() && matches!(of.field, FieldRef::Intrinsic { .. });
-        self.by().iter().chain(self.measured()).any(is_wide)
+        !self.takes_rough_durations() && self.by().iter().chain(self.measured()).any(is_wide)
+    }
+
+    /// Whether this is a histogram or quantile of durations that a [scan](super::scan) can answer.
+    pub(super) fn takes_rough_durations(&self) -> bool {
+        use MetricsFunction::{HistogramOverTime, QuantileOverTime};
+        let (HistogramOverTime(field) | QuantileOverTime(field, _)) = &self.query().function else {
+            return false;
+        };
+        matches!(field, FieldRef::Intrinsic { intrinsic: Intrinsic::Duration, .. })
+            && matches!(
+                *self.query().by,
+                [] | [FieldRef::Attribute { scope: Some(Scope::Resource), .. }]
+            )
     }
 
     pub(super) fn reads_resources(&self) -> bool {

@@ -64,7 +64,11 @@ pub(crate) fn measure(
         index.require(&rows);
     }
     if rows.len() * MANY_ROWS > index.row_count() as usize {
-        index.columns().require_narrow(plan.grid(), plan.reads_resources());
+        index.columns().require_narrow(
+            plan.grid(),
+            plan.reads_resources(),
+            plan.takes_rough_durations(),
+        );
     }
     if !rows.is_empty() && !index.lacks_parts() {
         let columns = index.columns();

@@ -4,21 +4,23 @@
 //! Rows are read in small batches that stay in the caches of the CPU, and go straight into one
 //! table for the whole source.
 
-use clew_block::{Grid, NO_STEP};
+use clew_block::{Grid, NO_STEP, RoughDuration};
 use clew_traceql::FieldRef;
-use clew_traceql::plan::{Intrinsic, Scope};
+use clew_traceql::plan::Scope;
 use clew_traceql::series::Exact;
 use clew_traceql::value::Static;
 
-use super::bucket::{FRACTION_BITS, exponent_of};
 use super::cells::unrolled;
-use super::columns::{Names, Rows, duration_number};
+use super::columns::{Names, Rows};
 use super::plan::MetricsPlan;
 use super::sketch::{self, Distribution};
 use super::tally::{Fold, Tally};
 use crate::QueryError;
 
 const BATCH_ROWS: usize = 8192;
+
+/// Values for quantiles are sorted by cell in parts of at least this many rows.
+const SORTED_ROWS: usize = 1 << 17;
 
 /// With more cells than this per row, the table would cost more than it saves.
 const CELLS_PER_ROW: usize = 8;
@@ -38,11 +40,7 @@ pub(super) struct Scan<'a> {
 impl<'a> Scan<'a> {
     /// `None` if the query is of another kind, or there are too few rows. Each must count once.
     pub(super) fn of(plan: &'a MetricsPlan, rows: Rows<'a>, tally: &Tally) -> Option<Scan<'a>> {
-        let is_duration = |field: &FieldRef| {
-            matches!(field, FieldRef::Intrinsic { intrinsic: Intrinsic::Duration, .. })
-        };
-        if !matches!(tally.fold(), Fold::Count | Fold::Sketch)
-            || plan.measured().is_some_and(|measured| !is_duration(&measured.field))
+        if plan.measured().is_some() && !plan.takes_rough_durations()
             || rows.rows.len() < rows.columns.resource_count() as usize
         {
             return None;
@@ -80,19 +78,23 @@ impl<'a> Scan<'a> {
 
     pub(super) fn count(&self, tally: &mut Tally) -> Result<(), QueryError> {
         match tally.fold() {
-            Fold::Sketch => self.distributions(tally),
+            Fold::Sketch => {
+                let mut parts = self.rows.rows.chunks(SORTED_ROWS.max(self.size() * CELLS_PER_ROW));
+                parts.try_for_each(|rows| self.distributions(rows, tally))
+            }
             _ if self.has_buckets => self.histograms(tally),
             _ => {
                 let mut counts = vec![0; self.size()];
-                self.batches().for_each(|(_, cells)| count_cells(&cells, &mut counts));
+                self.batches(self.rows.rows)
+                    .for_each(|(_, cells)| count_cells(&cells, &mut counts));
                 self.put(&counts, None, tally)
             }
         }
     }
 
     /// Rows with their cells, which are outside of the table if they do not count.
-    fn batches(&self) -> impl Iterator<Item = (&[u32], Vec<u32>)> {
-        self.rows.rows.chunks(BATCH_ROWS).map(|rows| {
+    fn batches<'r>(&self, rows: &'r [u32]) -> impl Iterator<Item = (&'r [u32], Vec<u32>)> {
+        rows.chunks(BATCH_ROWS).map(|rows| {
             let mut cells = self.rows.columns.steps(rows, self.grid);
             if !self.of_resources.is_empty() {
                 add_groups(&mut cells, &self.rows.columns.resources(rows), &self.of_resources);
@@ -115,9 +117,10 @@ impl<'a> Scan<'a> {
 
     fn histograms(&self, tally: &mut Tally) -> Result<(), QueryError> {
         let mut table = vec![[0u32; POWERS]; self.size()];
-        for (rows, cells) in self.batches() {
-            for (cell, nanos) in cells.into_iter().zip(self.rows.columns.durations(rows)) {
-                if let Some(count) = table.get_mut(cell as usize).map(|of| &mut of[power_of(nanos)])
+        for (rows, cells) in self.batches(self.rows.rows) {
+            for (cell, duration) in cells.into_iter().zip(self.rows.columns.rough_durations(rows)) {
+                if let Some(count) =
+                    table.get_mut(cell as usize).and_then(|of| of.get_mut(duration.power()))
                 {
                     *count = count.wrapping_add(1);
                 }
@@ -130,8 +133,8 @@ impl<'a> Scan<'a> {
         })
     }
 
-    fn distributions(&self, tally: &mut Tally) -> Result<(), QueryError> {
-        let (batches, mut sizes) = (Vec::from_iter(self.batches()), vec![0; self.size()]);
+    fn distributions(&self, rows: &[u32], tally: &mut Tally) -> Result<(), QueryError> {
+        let (batches, mut sizes) = (Vec::from_iter(self.batches(rows)), vec![0; self.size()]);
         batches.iter().for_each(|(_, cells)| count_cells(cells, &mut sizes));
         // A counting sort. The values of each cell end where the next ones are written.
         let (mut ends, mut total) = (Vec::with_capacity(sizes.len()), 0);
@@ -141,7 +144,7 @@ impl<'a> Scan<'a> {
         }
         let mut sorted = vec![0; total];
         for (rows, cells) in batches {
-            scatter(&cells, &self.rows.columns.durations(rows), &mut ends, &mut sorted);
+            scatter(&cells, &self.rows.columns.rough_durations(rows), &mut ends, &mut sorted);
         }
         let mut begin = 0;
         let mut table =
@@ -172,19 +175,16 @@ fn count_cells(cells: &[u32], counts: &mut [u64]) {
 
 /// Appends the bucket of each duration to the values of its cell.
 #[inline(never)]
-fn scatter(cells: &[u32], durations: &[u64], ends: &mut [usize], sorted: &mut [sketch::Bucket]) {
-    for (cell, nanos) in cells.iter().zip(durations) {
+fn scatter(
+    cells: &[u32],
+    durations: &[RoughDuration],
+    ends: &mut [usize],
+    sorted: &mut [sketch::Bucket],
+) {
+    for (cell, duration) in cells.iter().zip(durations) {
         if let Some(end) = ends.get_mut(*cell as usize) {
-            sorted[*end] = sketch::bucket_of(duration_number(*nanos));
+            sorted[*end] = sketch::bucket_of(duration.floor());
             *end += 1;
         }
     }
-}
-
-/// The position of a duration's bucket among the [`POWERS`].
-#[inline]
-fn power_of(nanos: u64) -> usize {
-    // Adding all bits of the fraction rounds up to the next power of two.
-    let bits = duration_number(nanos).to_bits().wrapping_add((1 << FRACTION_BITS) - 1);
-    ((bits >> FRACTION_BITS) as u32).saturating_sub(exponent_of(0.5)) as usize
 }

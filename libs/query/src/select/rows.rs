@@ -162,7 +162,7 @@ fn is_scan(part: &Prefilter) -> bool {
 
 /// Whether these are the two places to look up an unscoped attribute. They are always adjacent,
 /// also within a larger list of alternatives.
-fn is_unscoped(span: &Prefilter, resource: &Prefilter) -> bool {
+pub(crate) fn is_unscoped(span: &Prefilter, resource: &Prefilter) -> bool {
     match (span, resource) {
         (Prefilter::Condition(a), Prefilter::Condition(b)) => match (&a.field, &b.field) {
             (Field::Attribute(a, name), Field::Attribute(b, other)) => {

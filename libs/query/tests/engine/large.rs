@@ -102,11 +102,12 @@ fn a_query_opens_only_the_parts_of_an_index_that_it_needs() {
         cache.bytes()
     };
     run(async {
-        let all = opened("{} | histogram_over_time(duration)").await;
+        let all = opened("{} | max_over_time(duration)").await;
         for (query, share) in [
             ("{ name = `absent` }", 15),
             ("{ name = `root` } >> { name = `call` }", 3),
             ("{} | rate()", 3),
+            ("{} | histogram_over_time(duration)", 2),
         ] {
             let bytes = opened(query).await;
             assert!(bytes * share < all, "{query}: {bytes} of {all}");

@@ -29,8 +29,9 @@ def packages(tmp_path_factory):
         return pathlib.Path(built).resolve()
     programs, out = tmp_path_factory.mktemp("programs"), tmp_path_factory.mktemp("packages")
     for name, path in (("clew", BINARY), ("clew-loadtest", LOADTEST)):
-        subprocess.run(["strip", "--strip-debug", "-o", programs / name, path], check=True)
-    subprocess.run([sys.executable, ROOT / "packaging" / "package.py", programs, out], check=True)
+        subprocess.run(["strip", "-o", programs / name, path], check=True)
+    subprocess.run([sys.executable, ROOT / "packaging" / "package.py", programs, out], check=True,
+                   env={**os.environ, "GZIP_LEVEL": "1"})
     return out
 
 

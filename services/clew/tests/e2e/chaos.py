@@ -270,7 +270,7 @@ def run_on(start, seed, minutes, network, dice, store, log, steps, checked):
                       store=s3_settings(store.port, "/chaos", host=host))
     ledger = ClusterLedger(cluster, seed=seed)
     until = time.monotonic() + 60 * minutes
-    with Load(cluster, ledger) as load:
+    with Load(cluster, ledger, steady=True) as load:
         load.let_flow(10)
         chaos = Chaos(cluster, load, dice, log, store)
         while time.monotonic() < until and steps > 0 and not load.lies:

@@ -28,7 +28,8 @@ def wait_until(check, what, timeout=PATIENCE):
                 return found
         except (OSError, AssertionError, KeyError, ValueError) as error:
             problem = error
-        time.sleep(0.1)
+        # Asking takes CPU time, so long waits ask less often.
+        time.sleep(min(0.1 + (time.monotonic() - until + timeout) / 10, 0.5))
     raise AssertionError(f"{what}: not within {timeout} s ({problem})")
 
 
@@ -132,7 +133,7 @@ class Cluster:
         """Every acknowledged span is found, once, whichever node is asked."""
         for node in self.alive():
             ledger.server = node
-            wait_until(lambda: ledger.verify(sample=sample or 50) or True, "complete answers")
+            wait_until(lambda: ledger.verify(sample=sample or 20) or True, "complete answers")
             ledger.verify_search(10)
         ledger.verify(sample=sample)
 
@@ -172,13 +173,16 @@ class ClusterLedger(Ledger):
 class Load:
     """Senders and readers in the background while something is done to the cluster."""
 
-    def __init__(self, cluster, ledger, senders=2, pause=0.05):
+    def __init__(self, cluster, ledger, senders=2, pause=0.05, steady=False):
+        """With `steady`, the load does not slow down while the test waits for something else."""
+        self.steady = steady
         self.cluster, self.ledger, self.pause = cluster, ledger, pause
         self.stopped = threading.Event()
         self.lies = []
         self.sent = 0
         self.reads = {"complete": 0, "partial": 0, "failed": 0}
         self.outage = 0.0
+        self.awaited = threading.Event()
         ledgers = [ledger] + [ClusterLedger(cluster, seed=100 + n) for n in range(1, senders)]
         for each in ledgers:
             each.acked, each.unknown, each.lock = ledger.acked, ledger.unknown, ledger.lock
@@ -196,17 +200,23 @@ class Load:
             thread.join()
         assert not self.lies, self.lies[:3]
 
+    def _rest(self, seconds):
+        """Full speed only during `let_flow`, and so right before and after each fault. Every trace
+        is read back later, so a test that has to wait long would otherwise get slower still."""
+        self.awaited.wait(0 if self.steady else 10 * seconds)
+        time.sleep(seconds)
+
     def _send(self, ledger):
         while not self.stopped.is_set():
             if ledger.send(ledger.batch(traces=3, spans=6, number=self.sent)):
                 self.sent += 1
-            time.sleep(self.pause)
+            self._rest(self.pause)
 
     def _read(self):
         dice = random.Random(5)
         good_at = time.monotonic()
         while not self.stopped.is_set():
-            time.sleep(0.05)
+            self._rest(0.05)
             with self.ledger.lock:
                 known = list(self.ledger.acked)
                 if not known:
@@ -242,5 +252,7 @@ class Load:
     def let_flow(self, batches=30):
         """Waits until this many more batches are acknowledged and some reads are complete."""
         sent, reads = self.sent, self.reads["complete"]
+        self.awaited.set()
         wait_until(lambda: self.sent >= sent + batches, "acknowledgements")
         wait_until(lambda: self.reads["complete"] >= reads + 5, "complete reads")
+        self.awaited.clear()

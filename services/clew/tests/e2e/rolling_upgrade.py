@@ -47,7 +47,7 @@ def run(start, released, current=BINARY, log=print):
 
     cluster = Cluster(start_released, nodes=4, settings=SETTINGS)
     ledger = ClusterLedger(cluster)
-    with Load(cluster, ledger) as load:
+    with Load(cluster, ledger, steady=True) as load:
         load.let_flow(50)
         upgrade = Upgrade(cluster, ledger, load, log)
         first, second, *others = cluster.nodes

@@ -86,7 +86,6 @@ def test_any_node_may_die_under_load(cluster):
             node.start(wait=False)
             node.wait_ready(120)
             cluster.wait_healthy()
-    print("reads", load.reads, "longest without a complete one", round(load.outage, 1), "s")
     cluster.verify(ledger)
     # Rollups count every span once, although some were sent again.
     doubtful = set(ledger.unknown)
@@ -111,7 +110,6 @@ def test_a_node_that_stands_still_is_passed_over_and_believes_nothing_old(cluste
             node.paused = False
             load.let_flow()
             cluster.wait_healthy()
-    print("reads", load.reads, "longest without a complete one", round(load.outage, 1), "s")
     cluster.verify(ledger)
 
 
@@ -141,7 +139,6 @@ def test_a_rolling_restart_is_not_noticed(cluster):
             node.start(wait=False)
             node.wait_ready(120)
             cluster.wait_healthy()
-    print("reads", load.reads, "longest without a complete one", round(load.outage, 1), "s")
     cluster.verify(ledger)
 
 
@@ -169,7 +166,6 @@ def test_nodes_come_and_go_under_load(cluster):
             assert node.stop(timeout=60) == 0
         cluster.wait_healthy(on=cluster.nodes[:3])
         load.let_flow()
-    print("reads", load.reads, "longest without a complete one", round(load.outage, 1), "s")
     cluster.verify(ledger)
     cluster.flush()
     cluster.verify(ledger)

@@ -45,7 +45,7 @@ pub(in crate::metrics) fn compare_rows(
     }
     index.require(rows.rows);
     rows.columns.require_values();
-    rows.columns.require_narrow(grid, true);
+    rows.columns.require_narrow(grid, true, false);
     if index.lacks_parts() {
         return Ok(Some(Ok(())));
     }

@@ -1,4 +1,4 @@
-//! The resource of each span, for metrics by service or by any other attribute of resources.
+//! A narrow column: a small number for each span of a block, such as its resource.
 //!
 //! Stored form: a number for each row, all of one, two or four bytes. Packing them into bits would
 //! save a tenth, and make a scan several times slower.
@@ -9,25 +9,25 @@ use crate::error::BlockError;
 use crate::rows::without_gaps;
 
 #[derive(Debug, Clone)]
-pub(crate) struct RowResources {
+pub(crate) struct Narrow {
     bytes: Bytes,
     width: usize,
 }
 
-impl RowResources {
-    pub(crate) fn write(resources: &[u64]) -> Vec<u8> {
-        let width = match resources.iter().max().unwrap_or(&0) {
-            ..=0xff => 1,
-            0x100..=0xffff => 2,
-            _ => 4,
-        };
-        resources.iter().flat_map(|number| number.to_le_bytes().into_iter().take(width)).collect()
+impl Narrow {
+    pub(crate) fn write(numbers: &[u32]) -> Vec<u8> {
+        let bytes = numbers.iter().map(|number| number.to_le_bytes());
+        match numbers.iter().max().unwrap_or(&0) {
+            ..=0xff => bytes.map(|[low, ..]| low).collect(),
+            0x100..=0xffff => bytes.flat_map(|[low, high, ..]| [low, high]).collect(),
+            _ => bytes.flatten().collect(),
+        }
     }
 
-    pub(crate) fn parse(bytes: Bytes, rows: u32) -> Result<RowResources, BlockError> {
+    pub(crate) fn parse(bytes: Bytes, rows: u32) -> Result<Narrow, BlockError> {
         match [1, 2, 4].into_iter().find(|width| bytes.len() == width * rows as usize) {
-            Some(width) => Ok(RowResources { bytes, width }),
-            None => Err(BlockError::corrupt("row resources", "its length does not fit the rows")),
+            Some(width) => Ok(Narrow { bytes, width }),
+            None => Err(BlockError::corrupt("narrow column", "its length does not fit the rows")),
         }
     }
 
@@ -35,7 +35,7 @@ impl RowResources {
         self.bytes.len()
     }
 
-    /// The resources of ascending rows.
+    /// The numbers of ascending rows.
     pub(crate) fn of(&self, rows: &[u32]) -> Vec<u32> {
         match self.width {
             1 => self.read(rows, |[byte]| byte.into()),
@@ -62,10 +62,10 @@ mod tests {
     #[test]
     fn numbers_of_every_width_are_read_back() {
         for (highest, width) in [(255u32, 1), (256, 2), (65_535, 2), (65_536, 4)] {
-            let bytes = Bytes::from(RowResources::write(&[3, highest.into(), 0, 7]));
+            let bytes = Bytes::from(Narrow::write(&[3, highest, 0, 7]));
             assert_eq!(bytes.len(), 4 * width);
-            assert!(RowResources::parse(bytes.slice(1..), 4).is_err());
-            let read = RowResources::parse(bytes, 4).unwrap();
+            assert!(Narrow::parse(bytes.slice(1..), 4).is_err());
+            let read = Narrow::parse(bytes, 4).unwrap();
             assert_eq!(read.of(&[1, 2, 3]), [highest, 0, 7]);
             assert_eq!(read.of(&[0, 1, 3]), [3, highest, 7]);
         }

@@ -1,0 +1,71 @@
+//! Durations in 15 bits. That is enough for quantiles and histograms, and decides nearly all
+//! comparisons.
+
+/// Low bits of a double that are dropped. Seven bits of the fraction remain.
+const DROPPED: u32 = 52 - 7;
+
+/// The remaining bits of one half, which is below all durations but zero.
+const HALF: u64 = 0.5f64.to_bits() >> DROPPED;
+
+/// The exponent and the first seven bits of the fraction of a duration as a double, and a bit that
+/// is set if it is longer than that. These are ordered like the durations.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RoughDuration(pub(crate) u32);
+
+impl RoughDuration {
+    #[inline]
+    #[allow(
+        clippy::cast_precision_loss,
+        clippy::cast_possible_truncation,
+        reason = "15 bits are left"
+    )]
+    pub fn of(nanos: u64) -> RoughDuration {
+        let bits = (i64::try_from(nanos).unwrap_or(i64::MAX) as f64).to_bits();
+        let (down, up) = (bits >> DROPPED, bits.wrapping_add((1 << DROPPED) - 1) >> DROPPED);
+        RoughDuration((down + up).saturating_sub(2 * HALF) as u32)
+    }
+
+    /// The nanoseconds, rounded down by less than 1 %.
+    #[inline]
+    pub fn floor(self) -> f64 {
+        f64::from_bits(if self.0 == 0 {
+            0
+        } else {
+            (u64::from(self.0 >> 1 & 0x3fff) + HALF) << DROPPED
+        })
+    }
+
+    /// 0 for zero, and `n` for more than 2^(n-2) and up to 2^(n-1) nanoseconds.
+    #[inline]
+    pub const fn power(self) -> usize {
+        (self.0 as usize + 255) >> 8
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn durations() -> impl Strategy<Value = u64> {
+        let near_powers = (0..52, 0u64..3).prop_map(|(power, more)| (1u64 << power) + more - 1);
+        prop_oneof![near_powers, (any::<u64>(), 11..64).prop_map(|(bits, shift)| bits >> shift)]
+    }
+
+    proptest! {
+        #[test]
+        fn order_and_buckets_are_those_of_the_duration(nanos in durations(), more in durations()) {
+            let rough = RoughDuration::of(nanos);
+            prop_assert!(rough <= RoughDuration::of(nanos + more));
+            prop_assert_eq!(rough.floor().to_bits() >> DROPPED, (nanos as f64).to_bits() >> DROPPED);
+            let power = if nanos == 0 { 0 } else { nanos.next_power_of_two().ilog2() + 1 };
+            prop_assert_eq!(rough.power(), power as usize);
+        }
+    }
+
+    #[test]
+    fn the_longest_duration_fits() {
+        assert_eq!(RoughDuration::of(u64::MAX), RoughDuration(1 << 14));
+    }
+}

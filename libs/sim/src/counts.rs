@@ -1,0 +1,72 @@
+//! The queries with which clients count spans by their names.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use crate::http_client::encoded;
+use crate::ledger::GroupIndex;
+
+/// The last whole minute there is, because the clocks of senders may say anything.
+const LAST_MINUTE: u32 = u32::MAX - u32::MAX % 60;
+
+const YEAR_SECONDS: u32 = 365 * 24 * 60 * 60;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Count {
+    /// The spans of a group. Indexes answer this, because rollups know nothing of groups.
+    Group,
+    /// All spans of its tenant, in whole minutes and without exemplars, so that blocks use rollups.
+    Tenant,
+    /// The same in the Prometheus API, which joins the skeletons of split traces.
+    Promql,
+}
+
+impl Count {
+    /// The query and the path of its request.
+    pub(crate) fn request(self, group: GroupIndex, now_nanos: u64) -> (String, String) {
+        let range = format!("start=60&end={LAST_MINUTE}");
+        let (query, path) = match self {
+            Count::Group => (
+                format!("{{ .group = \"g{group}\" }} | count_over_time() by (name)"),
+                format!("/api/metrics/query?{range}&q="),
+            ),
+            Count::Tenant => (
+                "{} | count_over_time() by (name) with (exemplars=false)".to_owned(),
+                format!("/api/metrics/query_range?{range}&step={YEAR_SECONDS}&q="),
+            ),
+            Count::Promql => (
+                "sum by (span_name) (increase(traces_spanmetrics_calls_total[1d]))".to_owned(),
+                format!("/prometheus/api/v1/query?time={}&query=", now_nanos / 1_000_000_000),
+            ),
+        };
+        let path = path + &encoded(&query);
+        (query, path)
+    }
+
+    /// The count of each name in a response, over all steps.
+    #[allow(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "a value that is not a count differs from the expected one anyway"
+    )]
+    pub(crate) fn read(self, answer: &Value) -> BTreeMap<String, usize> {
+        let is_promql = self == Count::Promql;
+        let series = if is_promql { &answer["data"]["result"] } else { &answer["series"] };
+        let series = series.as_array().into_iter().flatten();
+        let counts = series.filter_map(if is_promql { of_promql } else { of_traceql });
+        counts.map(|(name, count)| (name.to_owned(), count.round() as usize)).collect()
+    }
+}
+
+fn of_promql(series: &Value) -> Option<(&str, f64)> {
+    Some((series["metric"]["span_name"].as_str()?, series["value"][1].as_str()?.parse().ok()?))
+}
+
+fn of_traceql(series: &Value) -> Option<(&str, f64)> {
+    let total = match series["samples"].as_array() {
+        Some(samples) => samples.iter().filter_map(|sample| sample["value"].as_f64()).sum(),
+        None => series["value"].as_f64()?,
+    };
+    Some((series["labels"][0]["value"]["stringValue"].as_str()?, total))
+}
