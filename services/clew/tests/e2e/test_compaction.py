@@ -473,6 +473,22 @@ def test_fsck_of_another_bucket_or_a_hole_in_it_takes_nothing_out_of_queries(cle
     ledger.verify_search()
 
 
+def test_verify_notices_damage_in_every_section(clew):
+    server = clew(*FAST)
+    fill(Ledger(server), server, 1)
+    [block] = blocks(server)
+    where = ["--data-dir", str(server.data)]
+    sections = json.loads(command(server, "block", "show", block["object"], *where).stdout)["sections"]
+    assert {"rollup", "seconds"} <= {section["kind"] for section in sections}
+    path = server.data / "bucket" / block["object"]
+    sound, end = path.read_bytes(), 0
+    assert command(server, "block", "verify", *where).returncode == 0
+    for section in (section for section in sections if section["bytes"]):
+        end += section["bytes"]
+        path.write_bytes(sound[:end - 1] + bytes([sound[end - 1] ^ 1]) + sound[end:])
+        assert command(server, "block", "verify", *where).returncode == 1, section
+
+
 def test_blocks_can_be_looked_into(clew):
     server = clew(*FAST)
     ledger = Ledger(server)

@@ -3,11 +3,20 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use clew_block::{Block, BlockError, SearchSections};
+use clew_block::{Block, BlockError, SearchSections, SectionKind};
 use clew_catalog::{ObjectKey, TenantBlock};
 use clew_compactor::identity_of;
 use clew_model::{ErrorKind, Trace};
 use clew_storage::Bucket;
+
+/// Sections that are neither in the tail nor opened with the index.
+const OPTIONAL_SECTIONS: [SectionKind; 5] = [
+    SectionKind::Seconds,
+    SectionKind::RowResources,
+    SectionKind::RoughDurations,
+    SectionKind::Rollup,
+    SectionKind::Removed,
+];
 
 /// Why a block cannot be read or does not match the catalog.
 #[derive(Debug, thiserror::Error)]
@@ -110,6 +119,11 @@ async fn verify_once(
     let sections =
         SearchSections { traces, dictionary, postings, locator, numbers, columns, links };
     block.search(&sections)?;
+    for kind in OPTIONAL_SECTIONS {
+        if let Ok(range) = block.footer().section_range(kind) {
+            block.verified(kind, &bucket.get_range(&key.to_string(), at(place, &range)).await?)?;
+        }
+    }
     Ok(())
 }
 
