@@ -22,6 +22,9 @@ use crate::sampled::SAMPLED;
 /// How long a client waits for an answer.
 const ANSWER_MAX: Duration = Duration::from_secs(30);
 
+/// Without faults, a span is in a block after this time.
+const FLUSHED: Duration = Duration::from_secs(16);
+
 /// How often a writer sends the same bytes before it gives up.
 const ATTEMPTS: u64 = 6;
 
@@ -164,6 +167,18 @@ impl Actors {
             let now = self.client.clock.now_unix().0;
             traces.iter().for_each(|trace| self.ledger.ended(*trace, now));
         }
+    }
+
+    /// Sends a trace again after it was flushed, and counts its spans. The tenant must be new, so
+    /// that the ledger knows the exact count.
+    pub(crate) async fn count_resent(&self, tenant: usize) {
+        let trace = self.new_trace(tenant);
+        let pieces: Vec<_> = (0..SPANS).map(|span| (trace, span)).collect();
+        let batch = Batch { number: 0, tenant, body: self.encode(&pieces), pieces };
+        self.send(&batch).await;
+        self.client.clock.sleep(FLUSHED).await;
+        self.send(&batch).await;
+        self.count_one(self.ledger.group_of(trace), Count::Promql, self.pick(&self.queriers)).await;
     }
 
     fn new_trace(&self, tenant: usize) -> TraceIndex {

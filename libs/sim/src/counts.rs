@@ -37,7 +37,7 @@ impl Count {
             ),
             Count::Promql => (
                 "sum by (span_name) (increase(traces_spanmetrics_calls_total[1d]))".to_owned(),
-                format!("/prometheus/api/v1/query?time={}&query=", now_nanos / 1_000_000_000),
+                format!("/prometheus/api/v1/query?time={}&query=", now_nanos / 1_000_000_000 + 60),
             ),
         };
         let path = path + &encoded(&query);

@@ -297,6 +297,7 @@ impl Scene {
         self.check_logs();
         self.check_members();
         self.check_deletions().await;
+        self.actors.count_resent(TENANTS).await;
         // Without calls to other nodes, searches take no virtual time, so none of them waits.
         if self.cluster.nodes.len() > 1 {
             for querier in &self.actors.queriers {

@@ -9,13 +9,11 @@ use clew_sim::{PLANTED, WITHIN};
 fn shortcut(name: &str) -> &'static str {
     match name.trim_start_matches("bug::") {
         "ack_before_commit" | "any_bucket" | "forget_removed" | "purge_first" | "seal_too_far"
-        | "skeletons_overlap" | "trust_own_clock" | "unknown_is_new" | "uploads_in_queue" => {
-            "--layout single"
-        }
+        | "trust_own_clock" | "unknown_is_new" | "uploads_in_queue" => "--layout single",
         "no_compare_and_set" | "no_grace" => "--layout separate --from 2",
         "disk_keeps_id" => "--layout separate --from 3",
-        // These two need no faults, and are checked at the end.
-        "rollup_of_deleted" => "--layout single --seconds 20",
+        // These need no faults, and are checked at the end.
+        "rollup_of_deleted" | "skeletons_overlap" => "--layout single --seconds 20",
         "turns_in_order" => "--layout separate --seconds 5",
         _ => "--layout separate",
     }
