@@ -47,12 +47,14 @@ def test_what_an_agent_took_arrives_though_the_server_dies(clew, protocol, compr
     with Agent(server, protocol, compression) as agent:
         ledger = Ledger(agent)
         wait_until(lambda: ledger.send(ledger.batch()), "the agent takes spans")
+        ledger.server = server
         for number in range(BATCHES):
             if number == BATCHES // 2:
+                # Rotel drops a request whose connection is reset, so none may be on its way.
+                wait_until(lambda: ledger.verify() or True, "the first half")
                 server.kill9()
             assert ledger.send(ledger.batch(number=number))
         time.sleep(1)
         server.start()
-        ledger.server = server
         wait_until(lambda: ledger.verify() or True, "everything that was acknowledged")
     ledger.verify_search()
