@@ -49,8 +49,9 @@ mod tests {
     use super::*;
 
     fn durations() -> impl Strategy<Value = u64> {
-        let near_powers = (0..52, 0u64..3).prop_map(|(power, more)| (1u64 << power) + more - 1);
-        prop_oneof![near_powers, (any::<u64>(), 11..64).prop_map(|(bits, shift)| bits >> shift)]
+        let near_powers =
+            (0u32..52, 0u64..3).prop_map(|(power, more): (u32, u64)| (1u64 << power) + more - 1);
+        prop_oneof![near_powers, (any::<u64>(), 11u32..64).prop_map(|(bits, shift)| bits >> shift)]
     }
 
     proptest! {

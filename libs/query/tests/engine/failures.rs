@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_trait::async_trait;
-use clew_block::{RowSet, SpanTable};
+use clew_block::{Footer, RowSet, SectionKind, SpanTable};
 use clew_model::{ErrorKind, TenantBlock, Trace, TraceId};
 use clew_node::Deps;
 use clew_proto::query::v1::{FetchRequest, FoundTrace, SearchRequest, TagNamesRequest};
@@ -330,7 +330,11 @@ fn a_damaged_block_is_named_and_the_others_answer() {
         let block = put_block(&bucket, "old", &table(1..9, false)).await;
         let object =
             bucket.get_range("old", 0..block.place.offset + block.place.length).await.unwrap();
-        for at in 0..block.place.length {
+        // A search in a small block does not read the narrow columns.
+        let footer = Footer::parse(&object).unwrap();
+        let range = |kind| footer.section_range(kind).unwrap();
+        let narrow = range(SectionKind::Seconds).start..range(SectionKind::RoughDurations).end;
+        for at in (0..block.place.length).filter(|at| !narrow.contains(at)) {
             let mut damaged = object.to_vec();
             damaged[usize::try_from(block.place.offset + at).unwrap()] ^= 0x10;
             let key = format!("damaged-{at}");
