@@ -44,3 +44,17 @@ export function useLoad<T>(
   }, [key, turn]);
   return state.value;
 }
+
+/**
+ * Loads everything again at this interval, if there is one. It waits for running requests: a refresh
+ * cancels them, so a slow server would never get to answer.
+ */
+export function useRefresh(milliseconds: number | undefined) {
+  useEffect(() => {
+    if (milliseconds === undefined) return;
+    const timer = setInterval(() => {
+      if (!document.hidden && running.peek() === 0) refreshed.value++;
+    }, milliseconds);
+    return () => clearInterval(timer);
+  }, [milliseconds]);
+}

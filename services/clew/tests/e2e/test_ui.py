@@ -59,7 +59,7 @@ def shop(clew_of_module):
 
 
 def test_from_the_first_page_to_the_first_trace(server, use):
-    use("first_span", server)
+    use("first_span", server, port=server.otlp_http_port)
 
 
 @pytest.mark.parametrize("scenario", ["typo", "completion", "fold", "box"])

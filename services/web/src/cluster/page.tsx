@@ -3,8 +3,7 @@ import { useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useEffect } from 'preact/hooks';
 import { json } from '../api.ts';
-import { useLoad } from '../load.ts';
-import { refreshed } from '../route.ts';
+import { useLoad, useRefresh } from '../load.ts';
 import { Failure } from '../shell/notices.tsx';
 import { bytes, duration, percent, short } from '../time.ts';
 import { When } from '../when.tsx';
@@ -24,12 +23,7 @@ interface Status {
 export function ClusterPage() {
   const load = useLoad('cluster', abort => json<Cluster>('status/cluster', {}, { signal: abort }));
   const status = useLoad('status', abort => json<Status>('status', {}, { signal: abort }));
-  useEffect(() => {
-    const timer = setInterval(() => {
-      if (!document.hidden) refreshed.value++;
-    }, REFRESH_EVERY);
-    return () => clearInterval(timer);
-  }, []);
+  useRefresh(REFRESH_EVERY);
   if (load.error) return <Failure error={load.error} />;
   if (!load.value) return null;
   const { nodes, shards, metastore, feature_level: feature } = load.value;

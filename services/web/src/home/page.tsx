@@ -1,6 +1,6 @@
 // The first page: services with what they do, worst first.
-import { useEffect, useMemo } from 'preact/hooks';
-import { useLoad } from '../load.ts';
+import { useMemo } from 'preact/hooks';
+import { useLoad, useRefresh } from '../load.ts';
 import { href, refreshed, span, tenant, written } from '../route.ts';
 import { open } from '../search/page.tsx';
 import { Welcome } from '../search/welcome.tsx';
@@ -18,13 +18,7 @@ export function HomePage() {
   const load = useLoad(`home|${tenant.value}|${range.from}|${range.to}`, abort =>
     figures(range, undefined, abort),
   );
-  useEffect(() => {
-    if (to !== 'now') return;
-    const timer = setInterval(() => {
-      if (!document.hidden) refreshed.value++;
-    }, REFRESH_EVERY);
-    return () => clearInterval(timer);
-  }, [to]);
+  useRefresh(to === 'now' ? REFRESH_EVERY : undefined);
   if (load.error) return <Failure error={load.error} />;
   if (!load.value) return null;
   if (load.value.lines.length === 0) return <Welcome />;

@@ -1,5 +1,5 @@
 // The search: one field for everything, filters to click, durations over time, and the newest traces.
-import { useMemo } from 'preact/hooks';
+import { useMemo, useRef } from 'preact/hooks';
 import { Refusal } from '../api.ts';
 import { useLoad } from '../load.ts';
 import { change, go, href, place, refreshed, span, tenant, written } from '../route.ts';
@@ -51,7 +51,10 @@ export function SearchPage() {
   const refusal = found.error instanceof Refusal && found.error.position ? found.error : undefined;
   const traces = found.value?.traces ?? [];
   const set = (next: string) => change({ q: next, box: undefined, about: undefined });
-  if (!found.loading && !found.error && traces.length === 0 && query === '') return <Welcome />;
+  // Kept during a refresh, which would otherwise take the command away while somebody copies it.
+  const isEmpty = useRef(false);
+  if (!found.loading) isEmpty.current = !found.error && traces.length === 0;
+  if (isEmpty.current && query === '') return <Welcome />;
   return (
     <div class="search">
       <Editor value={query} error={refusal} onSubmit={open} />

@@ -1,8 +1,8 @@
 // Before the first span: how to send one. The page fills by itself when it arrives.
-import { useEffect, useMemo, useRef } from 'preact/hooks';
+import { useMemo, useRef } from 'preact/hooks';
 import { json } from '../api.ts';
-import { useLoad } from '../load.ts';
-import { change, refreshed, tenant, written } from '../route.ts';
+import { useLoad, useRefresh } from '../load.ts';
+import { change, tenant, written } from '../route.ts';
 import { Copy } from '../shell/copy.tsx';
 import { Failure } from '../shell/notices.tsx';
 
@@ -19,18 +19,16 @@ export function Welcome() {
   const any = useLoad(key, abort =>
     json<{ traces: unknown[] }>('api/search', { limit: 1 }, { signal: abort }),
   );
-  const status = useLoad('status', abort => json<Status>('status', {}, { signal: abort }));
+  // A viewer who may not read the status is shown the default port.
+  const status = useLoad('status', abort =>
+    json<Status>('status', {}, { signal: abort }).catch((): Status => ({})),
+  );
   // Once it waits for the first span, this stays until the page has something to show.
   const isWaiting = useRef(false);
   if (any.value?.traces.length === 0) isWaiting.current = true;
-  useEffect(() => {
-    const timer = setInterval(() => {
-      if (!document.hidden) refreshed.value++;
-    }, LOOK_EVERY);
-    return () => clearInterval(timer);
-  }, []);
+  useRefresh(LOOK_EVERY);
   if (any.error) return <Failure error={any.error} />;
-  if (!any.value) return null;
+  if (!any.value || !status.value) return null;
   if (!isWaiting.current) {
     return (
       <div class="empty">
@@ -42,8 +40,8 @@ export function Welcome() {
       </div>
     );
   }
-  const host = location.hostname.includes(':') ? `[${location.hostname}]` : location.hostname || 'localhost';
-  return <First endpoint={`http://${host}:${portOf(status.value?.addresses?.otlp_http)}`} />;
+  const host = location.hostname || 'localhost';
+  return <First endpoint={`http://${host}:${portOf(status.value.addresses?.otlp_http)}`} />;
 }
 
 function First({ endpoint }: { endpoint: string }) {

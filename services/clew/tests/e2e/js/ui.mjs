@@ -13,9 +13,12 @@ const waterfall = page => page.getByRole('tree', { name: 'Spans' });
 const scenarios = {
   /** What the page says to paste is pasted, and the page shows the trace by itself. */
   async first_span(page) {
+    // The status names the port. Here it takes longer than the interval between refreshes.
+    await page.route(/\/status(\?|$)/, route => setTimeout(() => route.continue().catch(() => {}), 2_500));
     await here(page, '');
     const command = await page.locator('.welcome pre').first().textContent();
     await page.getByText('Waiting for the first span').waitFor();
+    assert.ok(command.includes(`:${data.port}/`), command);
     execFileSync('bash', ['-c', command]);
     await page.getByRole('link', { name: 'checkout' }).click();
     await page.getByRole('link', { name: 'POST /cart' }).click();
