@@ -28,7 +28,7 @@ use crate::removed::RemovedTraces;
 use crate::term::{KeyScope, SENDER_WEIGHT};
 use crate::traces::TraceTable;
 
-/// The ids of traces whose other spans may lie elsewhere, ascending.
+/// The ids of traces whose other spans may be elsewhere, ascending.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SplitIds(Vec<TraceId>);
 
@@ -79,7 +79,7 @@ impl Block {
     pub fn open(tail: &Bytes) -> Result<Block, BlockError> {
         let footer = Footer::parse(tail)?;
         let length = usize::try_from(footer.block_length()).unwrap_or(usize::MAX);
-        // More than the block is no harm: what is in front of it in an object.
+        // The tail may begin with bytes of the previous block in the object.
         let tail = &tail.slice(tail.len().saturating_sub(length)..);
         if tail.len() < footer.tail_length as usize {
             return Err(BlockError::TailTooShort { needed: u64::from(footer.tail_length) });
@@ -140,12 +140,12 @@ impl Block {
         &self.filter
     }
 
-    /// The ids of traces whose other spans may lie elsewhere.
+    /// The ids of traces whose other spans may be elsewhere.
     pub fn split_ids(&self) -> &Arc<SplitIds> {
         &self.split
     }
 
-    /// Where the list of the traces is that were removed with age, if there is one.
+    /// The byte range of the list of traces that were removed with age, if there is one.
     pub fn removed_range(&self) -> Option<Range<u64>> {
         self.footer.section_range(SectionKind::Removed).ok()
     }

@@ -10,7 +10,7 @@ use crate::error::BlockError;
 /// More than this is never decompressed at once: no writer makes a larger piece.
 pub(crate) const DECOMPRESSED_BYTES_MAX: usize = 1 << 30;
 
-/// Up to this much is reserved on the word of a stored length.
+/// A stored length is trusted for allocations up to this size.
 const TRUSTED_RESERVE_BYTES: usize = 1 << 20;
 
 /// Reads a byte slice from front to back; reading past the end is [`BlockError::Corrupt`].

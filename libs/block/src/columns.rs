@@ -177,7 +177,7 @@ impl ColumnChunk {
         })
     }
 
-    /// Unpacks the chunk into `rows`, for whoever wants every row.
+    /// Unpacks the chunk into `rows`, for callers that need every row.
     pub(crate) fn unpack(&self, rows: &mut UnpackedRows) {
         rows.first_row = self.first_row;
         rows.ids.clear();
@@ -273,7 +273,7 @@ pub(crate) struct UnpackedRows {
 }
 
 impl UnpackedRows {
-    /// The values of a row, if they are such as a writer puts there.
+    /// The values of a row, if they are valid.
     #[inline]
     pub(crate) fn row(&self, row: u32) -> Option<ColumnRow> {
         let offset = row.checked_sub(self.first_row)?;

@@ -32,7 +32,7 @@ pub enum BlockError {
         /// The version found.
         version: u16,
     },
-    /// The input is no OTLP `TracesData`.
+    /// The input is not valid OTLP `TracesData`.
     #[error("the spans are not valid OTLP: {0}")]
     NotOtlp(#[from] WireError),
     /// A bound of the format or of a table was reached; nothing was changed.

@@ -22,7 +22,7 @@ const EVENT_ATTRIBUTES: u32 = 3;
 const LINK_TRACE: u32 = 1;
 const LINK_ATTRIBUTES: u32 = 4;
 
-/// One term of the span at hand.
+/// One term of the current span.
 #[derive(Debug, Clone, Copy)]
 struct Item<'a> {
     key: KeyOrdinal,
@@ -52,7 +52,7 @@ impl KeyGuess {
         let key = store.key(scope, name);
         let known = store.keys().len();
         if self.followers.len() < known {
-            // A key that is none is a guess that fails.
+            // An invalid key is just a wrong guess.
             self.followers.resize(known, KeyOrdinal::MAX);
         }
         self.followers[self.before as usize] = key;
@@ -61,7 +61,7 @@ impl KeyGuess {
     }
 }
 
-/// What is at hand while a span is read; reused for all spans of a buffer.
+/// Scratch space for reading a span; reused for all spans of a buffer.
 #[derive(Debug, Default)]
 pub(crate) struct Extracted<'a> {
     items: Vec<Item<'a>>,
@@ -126,7 +126,7 @@ pub(crate) enum LoneField<'a> {
     Nothing,
     /// It is a link.
     Link(&'a [u8]),
-    /// Only the whole span tells.
+    /// It depends on the rest of the span.
     Unclear,
 }
 
@@ -276,7 +276,7 @@ pub(crate) fn visit_texts(
                     text(&pair?);
                 }
             }
-            // Names and messages repeat; what is rare among them is a term all the same.
+            // Names and messages repeat; even the rare ones are terms.
             _ => {}
         }
     }

@@ -18,7 +18,7 @@ const VERSION: u8 = 1;
 const KIND_LIST: u8 = 0;
 const KIND_FUSE: u8 = 1;
 
-/// Up to so many ids are kept as a list.
+/// Up to this many ids are kept as a list.
 const LIST_MAX: usize = 32;
 
 /// The longest segment the construction uses.
@@ -35,7 +35,7 @@ enum Form {
 }
 
 impl TraceFilter {
-    /// The filter of a set of trace ids; repeated ids do no harm.
+    /// The filter of a set of trace ids; ids may repeat.
     pub fn build<'a>(ids: impl IntoIterator<Item = &'a TraceId>) -> TraceFilter {
         let mut hashes: Vec<u64> = ids.into_iter().map(key).collect();
         hashes.sort_unstable();
@@ -92,7 +92,7 @@ impl TraceFilter {
     /// Reads the stored form.
     ///
     /// # Errors
-    /// [`BlockError::Corrupt`] when it is none, [`BlockError::UnsupportedVersion`] when it is of
+    /// [`BlockError::Corrupt`] if it is invalid, [`BlockError::UnsupportedVersion`] when it is of
     /// a newer release.
     pub fn from_bytes(bytes: &[u8]) -> Result<TraceFilter, BlockError> {
         let mut reader = ByteReader::new("filter", bytes);

@@ -24,7 +24,7 @@ pub const FORMAT_VERSION: u16 = 2;
 /// The length of the trailer in bytes.
 pub const TRAILER_BYTES: usize = 24;
 
-/// The longest footer; a longer one is taken for damage.
+/// The longest footer; a longer one counts as damage.
 const FOOTER_BYTES_MAX: usize = 16 << 20;
 
 const SECTION: &str = "footer";
@@ -46,7 +46,7 @@ pub enum SectionKind {
     Scopes = 5,
     /// The trace-id filter.
     Filter = 6,
-    /// The ids of traces whose other spans may lie elsewhere.
+    /// The ids of traces whose other spans may be elsewhere.
     SplitIds = 7,
     /// The attribute keys.
     Keys = 8,
@@ -201,7 +201,7 @@ pub struct Footer {
     pub max_end: u64,
     /// The sections in the order of their bytes.
     pub sections: Vec<Section>,
-    /// What a catalog wants to know that has to be made anew.
+    /// What is needed to rebuild a catalog.
     pub heritage: Heritage,
     /// How many bytes at the block's end hold everything that is read when it is opened.
     pub tail_length: u32,

@@ -1,4 +1,4 @@
-//! What a block tells about where it comes from, so that a catalog can be made anew from the blocks
+//! What a block tells about where it comes from, so that a catalog can be rebuilt from the blocks
 //! alone. It stands at the end of the footer; a block without it has the default.
 //!
 //! Stored as varints: level, arrival, objects of the merge, number of covered stretches, then of
@@ -10,7 +10,7 @@ use clew_model::wire::put_varint;
 use crate::codec::ByteReader;
 use crate::error::BlockError;
 
-/// The highest level a footer may state; a higher one is taken for damage.
+/// The highest level a footer may state; a higher one counts as damage.
 const LEVEL_MAX: u64 = 64;
 
 /// The entries of one incarnation of a shard's log in (`from`, `through`].

@@ -37,7 +37,7 @@ const NUMBERS: &str = "numbers";
 /// The bytes in front of a value in a dictionary key.
 const PREFIX_BYTES: usize = 5;
 
-/// Dictionary and posting lists of a block, as far as they are at hand.
+/// Dictionary and posting lists of a block, as far as they are loaded.
 #[derive(Clone)]
 pub(crate) struct AttributeIndex {
     keys: Arc<Keys>,

@@ -23,7 +23,7 @@ use crate::term::{
     KeyScope, code, intrinsic, kind_code, status_code, text_term, value_terms, with_bytes,
 };
 
-/// Rows are looked at one by one if there are at most one in so many.
+/// Rows are looked at one by one if there are at most one in this many.
 pub(crate) const FILTERED_SHARE: u32 = 8;
 
 /// Looks a condition up.
@@ -329,7 +329,7 @@ fn number_bounds(test: &Test) -> Option<(Bound<f64>, Bound<f64>)> {
     Some((Bound::Included(one), Bound::Included(one)))
 }
 
-/// The bounds of a test on a number of nanoseconds; `Err` when the test is none.
+/// The bounds of a test on a number of nanoseconds; `Err` for any other test.
 fn nanos_bounds(test: &Test) -> Option<Option<(u64, u64, bool)>> {
     let (low, high) = number_bounds(test)?;
     let Some((low, high, exact)) = probe::int_bounds(low, high) else { return Some(None) };

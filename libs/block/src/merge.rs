@@ -1,5 +1,5 @@
 //! Merges blocks of one tenant, however large: traces come out one by one in the order of their
-//! ids, while of every block only the pages at hand are in memory. A trace of which one page of one
+//! ids, while of every block only the current pages are in memory. A trace of which one page of one
 //! block holds everything comes as a place in that page, from which
 //! [`BlockWriter::push_merged`](crate::BlockWriter::push_merged) carries its columns over; what
 //! lies in several places is put together and joined.
@@ -37,7 +37,7 @@ pub struct Merged {
     pub id: TraceId,
     /// How many spans it has, one per identity.
     pub spans: usize,
-    /// Some fragment was marked: other spans may lie elsewhere, in the merge or outside.
+    /// Some fragment was marked: other spans may be elsewhere, in the merge or outside.
     pub split: bool,
     /// How many blocks had a fragment.
     pub fragments: usize,
@@ -245,7 +245,7 @@ impl Merge {
         }
     }
 
-    /// Takes what is at hand of a trace.
+    /// Takes what is loaded of a trace.
     fn collect(&mut self, mut current: Current) -> Current {
         for (at, input) in self.inputs.iter_mut().enumerate() {
             let Some(page) = &input.page else { continue };

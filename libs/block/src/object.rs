@@ -7,7 +7,7 @@ use crate::error::BlockError;
 use crate::footer::Footer;
 
 impl Footer {
-    /// The place of the block if it ends at `end` of its object; nothing if it would begin before
+    /// The place of the block if it ends at `end` of its object; `None` if it would begin before
     /// the object does. So an object can be read from its end without a catalog: the block before
     /// ends where this one begins.
     pub fn place(&self, end: u64) -> Option<TenantBlock> {
@@ -29,7 +29,7 @@ impl Footer {
 /// Joins blocks into one object, in the order of their tenants.
 ///
 /// # Errors
-/// [`BlockError::Corrupt`] when one of them is no block of the tenant it is given for.
+/// [`BlockError::Corrupt`] when one of them is not a block of the given tenant.
 pub fn pack(
     mut blocks: Vec<(TenantId, Vec<u8>)>,
 ) -> Result<(Vec<u8>, Vec<TenantBlock>), BlockError> {

@@ -46,7 +46,7 @@ fn is_dense(count: u32, rows: u32) -> bool {
 pub(crate) struct PostingsWriter {
     rows: u32,
     bits: Vec<u64>,
-    /// The frame at hand, and where it begins in the content of all frames.
+    /// The current frame, and where it begins in the content of all frames.
     out: Vec<u8>,
     start: usize,
     frames: Frames,

@@ -59,7 +59,7 @@ pub trait RowColumns {
     /// The ordinals of traces.
     fn traces(&self, rows: &[u32]) -> Vec<u32>;
 
-    /// How many traces those of the rows stand for; nothing if each stands for itself alone.
+    /// How many traces those of the rows stand for; `None` if each stands for itself alone.
     fn weights(&self, _rows: &[u32]) -> Vec<u64> {
         Vec::new()
     }
@@ -210,7 +210,7 @@ impl RowColumns for &BlockSearch {
                 }
             }
         });
-        // Without its trace table at hand an index knows none of the starts.
+        // Without its trace table, an index knows none of the starts.
         steps.resize(rows.len(), NO_STEP);
         steps
     }
@@ -221,7 +221,7 @@ impl RowColumns for &BlockSearch {
         BlockSearch::traces(self).for_each_run(rows, |_, trace, rows| {
             starts.extend(rows.iter().map(|row| trace.start().saturating_add(offset(*row))));
         });
-        // Without its trace table at hand an index knows none of the starts.
+        // Without its trace table, an index knows none of the starts.
         starts.resize(rows.len(), 0);
         starts
     }

@@ -28,7 +28,7 @@ pub(crate) enum Place {
     Postings(Range<usize>, u32),
 }
 
-/// A term at hand during a visit.
+/// The current term of a visit.
 #[derive(Debug)]
 pub(crate) struct TermRef<'a> {
     pub(crate) code: u8,
@@ -43,7 +43,7 @@ pub(crate) struct TraceFacts<'a> {
     pub(crate) end: u64,
     /// The root's name and service, if there is a root.
     pub(crate) root: Option<(&'a str, &'a str)>,
-    /// Other spans of it may lie elsewhere and say otherwise.
+    /// Other spans of it may be elsewhere and say otherwise.
     pub(crate) uncertain: bool,
 }
 

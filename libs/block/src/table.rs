@@ -315,7 +315,7 @@ impl SpanTable {
             .copied()
     }
 
-    /// Marks a trace as one whose other spans may lie elsewhere. No effect on an unknown ordinal.
+    /// Marks a trace as one whose other spans may be elsewhere. No effect on an unknown ordinal.
     pub fn mark_split(&mut self, trace: u32) {
         if let Some(entry) = self.traces.get_mut(trace as usize)
             && !entry.split

@@ -71,7 +71,7 @@ pub(crate) fn names(
             let counts = source.count_record_rows(kind)?;
             let records = (0..source.record_count(kind)).zip(counts);
             for (ordinal, _) in records.filter(|(_, rows)| *rows > 0) {
-                // A damaged record names nothing; whoever reads its spans reports the damage.
+                // A damaged record names nothing; reading its spans reports the damage.
                 let _ =
                     record_attributes(kind, source.record_message(kind, ordinal), &mut |pair| {
                         names.push(TagName { scope: found, name: Arc::from(pair.key) });
@@ -258,7 +258,7 @@ fn record_values(
             continue;
         }
         let mut long = false;
-        // A damaged record has no values; whoever reads its spans reports the damage.
+        // A damaged record has no values; reading its spans reports the damage.
         let _ = read(source.record_message(kind, ordinal), &mut |term_code, value| {
             long |= term_code & !code::ARRAY == code::LONG_STRING;
             *found.entry((term_code, value.to_vec())).or_default() += count;

@@ -205,7 +205,7 @@ fn scalar_term<'a>(value: &AnyValueView<'a>) -> Option<(u8, TermBytes<'a>)> {
     }
 }
 
-/// A plain value as a term; `None` if its text is no text.
+/// A plain value as a term; `None` if its text is not valid UTF-8.
 #[inline]
 pub(crate) fn plain_term(value: PlainValue<'_>) -> Option<(u8, TermBytes<'_>)> {
     Some(match value {
@@ -298,7 +298,7 @@ pub(crate) enum Decoded {
     Incomparable,
 }
 
-/// The value of a term, or nothing when the bytes are none.
+/// The value of a term, or `None` if the bytes are invalid.
 pub(crate) fn decode(type_code: u8, bytes: &[u8]) -> Option<Decoded> {
     let value = match type_code & !code::ARRAY {
         code::PRESENT => return Some(Decoded::Incomparable),

@@ -30,7 +30,7 @@ pub(crate) const KEYS_MAX: u64 = 1 << 22;
 /// A key with fewer terms interns all its values.
 const RARE_TERMS_MIN: usize = 2048;
 
-/// Values are rare if a key has more than one term for so many rows.
+/// Values are rare if a key has more than one term for this many rows.
 const RARE_ROWS_PER_TERM: u64 = 3;
 
 /// The most bytes of all values or all keys of one store.

@@ -59,14 +59,14 @@ pub struct BlockMeta {
     pub origin: Origin,
     /// Keys of the objects it replaces.
     pub lineage: Vec<String>,
-    /// What else a catalog wants to know that has to be made anew.
+    /// What else is needed to rebuild a catalog.
     pub heritage: Heritage,
 }
 
 /// What is known of a trace beside its spans.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct TraceMarks {
-    /// Other spans of it may lie elsewhere.
+    /// Other spans of it may be elsewhere.
     pub split: bool,
     /// How many traces it stands for under sampling.
     pub weight: f32,

@@ -13,13 +13,13 @@ use crate::rough::RoughDuration;
 use crate::rows::count_below;
 use crate::seconds::Seconds;
 
-/// A column is unpacked as a whole if at least one in so many of its values is wanted.
+/// A column is unpacked as a whole if at least one in this many of its values is wanted.
 const UNPACKED_SHARE: usize = 4;
 
 /// All columns are about this many times as large as the narrow ones.
 const NARROWER: usize = 16;
 
-/// The columns of a block, as far as they are at hand.
+/// The columns of a block, as far as they are loaded.
 #[derive(Debug, Clone, Copy)]
 pub struct Columns<'a> {
     pages: &'a PageDirectory,

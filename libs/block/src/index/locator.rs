@@ -26,7 +26,7 @@ use crate::index::Parts;
 
 const SECTION: &str = "locator";
 
-/// The section is read in pieces of so many bytes.
+/// The section is read in pieces of this many bytes.
 const PIECE_BYTES: usize = 4 << 10;
 
 const CHECK_BITS: u32 = 8;

@@ -1,7 +1,7 @@
 //! An index in parts that are read by themselves, so that a query reads what its answer depends on,
 //! and not all there is.
 //!
-//! Whoever looks something up touches parts. One that is not at hand is taken from the [`Shelf`];
+//! Whoever looks something up touches parts. One that is not loaded is taken from the [`Shelf`];
 //! if that does not have it either, it is noted as absent, and the lookup goes on as if nothing
 //! were in it. Its answer is then of no use: the absent parts are to be [supplied](Parts::supply)
 //! and the lookup made again. That way one pass finds many parts at once, and lookups know nothing
@@ -101,7 +101,7 @@ pub(crate) struct Counts {
     pub(crate) pages: usize,
 }
 
-/// The parts of one index that are at hand.
+/// The parts of one index that are loaded.
 #[derive(Default)]
 pub(crate) struct Parts {
     shelf: Option<Arc<dyn Shelf>>,
@@ -182,7 +182,7 @@ impl Parts {
         })
     }
 
-    /// The unpacked frame of postings with that number, if it is at hand.
+    /// The unpacked frame of postings with that number, if it is loaded.
     pub(crate) fn frame_at_hand(&self, number: usize) -> Option<&Bytes> {
         self.postings.get(number)?.get()
     }

@@ -52,7 +52,7 @@ pub(crate) struct SearchParts {
     pub(crate) has_links: bool,
 }
 
-/// Stands for a trace table that is not at hand.
+/// Stands for a trace table that is not loaded.
 static NO_TRACES: LazyLock<TraceTable> = LazyLock::new(TraceTable::default);
 
 impl BlockSearch {
@@ -126,7 +126,7 @@ impl BlockSearch {
     }
 
     /// Keeps those of the rows that can pass a condition, and tells whether all of them do. `None`:
-    /// [`BlockSearch::lookup`] is no dearer.
+    /// [`BlockSearch::lookup`] costs no more.
     pub fn filter(&self, condition: &Condition, rows: &mut RowSet) -> Option<bool> {
         if rows.len() > u64::from(self.row_count() / FILTERED_SHARE) {
             return None;

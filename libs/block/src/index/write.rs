@@ -125,13 +125,13 @@ struct IndexWriter {
     /// The lists of keys, apart because the dictionary wants the terms' lists without gaps.
     key_postings: PostingsWriter,
     keys: Vec<BlockKey>,
-    /// The dictionary key at hand; its first bytes are the attribute key's ordinal.
+    /// The current dictionary key; its first bytes are the attribute key's ordinal.
     term: Vec<u8>,
-    /// The rows of the term at hand.
+    /// The rows of the current term.
     rows: Vec<u32>,
-    /// The rows of all values of the key at hand, if it gets a list of its own.
+    /// The rows of all values of the current key, if it gets a list of its own.
     key_rows: Vec<u32>,
-    /// Of the key at hand.
+    /// Of the current key.
     key_hash: u64,
     /// The page of each row.
     page_of: Vec<u32>,

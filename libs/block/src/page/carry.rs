@@ -29,7 +29,7 @@ use crate::extract::{Extracted, KeyGuess, LoneField, index_span};
 use crate::term::{TermBytes, code, intrinsic};
 use crate::terms::TermStore;
 
-/// A key or term that is none.
+/// Marks a missing key or term.
 const NONE: u32 = u32::MAX;
 
 /// Takes the traces of one block over into another; reused for all its pages.
@@ -40,9 +40,9 @@ pub(crate) struct Carrier {
     page: Option<Arc<Page>>,
     cursor: PageCursor,
     columns: UnpackedRows,
-    /// Of the page at hand, by field of the block read: what is known of numbered values.
+    /// Of the current page, by field of the block read: what is known of numbered values.
     fields: Vec<Vec<Numbered>>,
-    /// The start of the trace at hand.
+    /// The start of the current trace.
     start: u64,
     /// Its first row in the block that is read.
     first_row: u32,
@@ -312,7 +312,7 @@ impl Carrier {
         std::str::from_utf8(name).map_err(|_| WireError::NotUtf8(5).into())
     }
 
-    /// Puts the rows that were read into the page at hand and their terms into `terms`; the trace
+    /// Puts the rows that were read into the current page and their terms into `terms`; the trace
     /// begins at `first_row` of the block that is written.
     pub(crate) fn put(
         &mut self,

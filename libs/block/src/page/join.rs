@@ -20,11 +20,11 @@ pub(super) struct Joiner<'a> {
     chunk: &'a ColumnChunk,
     trace: &'a PageTraceRows,
     out: Vec<u8>,
-    /// The event at hand, whose length must be known before it is written.
+    /// The current event, whose length must be known before it is written.
     event: Vec<u8>,
 }
 
-/// The row at hand.
+/// The current row.
 #[derive(Debug, Clone, Copy)]
 struct Row {
     row: u32,

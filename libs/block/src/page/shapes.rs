@@ -279,7 +279,7 @@ impl ShapesBuilder {
         builder
     }
 
-    /// The ordinal of a field, new or known, which stands behind `before` in the span at hand;
+    /// The ordinal of a field, new or known, which stands behind `before` in the current span;
     /// `None` when there are too many.
     #[inline]
     pub(crate) fn field(

@@ -32,7 +32,7 @@ pub(crate) enum Item<'a> {
     Int(i64),
 }
 
-/// The fields of the span at hand with their values, and its shape.
+/// The fields of the current span with their values, and its shape.
 #[derive(Debug, Default)]
 pub(crate) struct Split<'a> {
     /// Field ordinals, in order.

@@ -37,7 +37,7 @@ pub(crate) struct PageTrace {
     pub(crate) first_row: u32,
 }
 
-/// The values of one field in the page at hand.
+/// The values of one field in the current page.
 #[derive(Debug)]
 enum Column {
     Nothing,
@@ -45,7 +45,7 @@ enum Column {
     Ints(Vec<i64>),
 }
 
-/// A trace of the page at hand.
+/// A trace of the current page.
 #[derive(Debug)]
 struct Part {
     id: TraceId,
@@ -53,7 +53,7 @@ struct Part {
     rows: u32,
 }
 
-/// The page at hand.
+/// The current page.
 #[derive(Debug, Default)]
 struct Open {
     /// First trace, row and trace ordinal; none while the page is empty.
@@ -110,12 +110,12 @@ impl PagesWriter {
         &mut self.shapes
     }
 
-    /// Whether a trace of so many bytes has room in one page.
+    /// Whether a trace of this many bytes has room in one page.
     pub(crate) const fn has_room_for(&self, size: usize) -> bool {
         size <= self.target
     }
 
-    /// Ends the page at hand if a trace of so many bytes has no room in it, and begins the trace;
+    /// Ends the current page if a trace of this many bytes has no room in it, and begins the trace;
     /// returns its page. The trace's rows are to be put with [`PagesWriter::open_row`].
     pub(super) fn open_trace(
         &mut self,
@@ -132,14 +132,14 @@ impl PagesWriter {
         Ok(narrow(self.entries.len()))
     }
 
-    /// Begins a row of the trace at hand; the values of the shape's fields are to be put next.
+    /// Begins a row of the current trace; the values of the shape's fields are to be put next.
     pub(super) fn open_row(&mut self, row: u32, shape: u32, scope: u32, columns: &ColumnRow) {
         self.open.shapes.push(shape);
         self.open.scopes.push(i64::from(scope));
         self.fixed.push(row, columns);
     }
 
-    /// Puts a number of the row at hand.
+    /// Puts a number of the current row.
     #[inline]
     pub(super) fn put_int(&mut self, field: u32, value: i64) {
         if let Column::Ints(column) = self.open.column(self.shapes.shapes(), field) {
@@ -147,7 +147,7 @@ impl PagesWriter {
         }
     }
 
-    /// Puts a byte string of the row at hand.
+    /// Puts a byte string of the current row.
     #[inline]
     pub(super) fn put_bytes(&mut self, field: u32, value: &[u8]) -> u32 {
         self.open.put_bytes(self.seed, self.shapes.shapes(), field, value)
@@ -203,7 +203,7 @@ impl PagesWriter {
         Ok(page)
     }
 
-    /// Adds spans of one trace, of which the first is at `first_row`, to the page at hand.
+    /// Adds spans of one trace, of which the first is at `first_row`, to the current page.
     fn put(
         &mut self,
         trace: &PageTrace,

@@ -34,7 +34,7 @@ impl SpanTable {
     }
 
     /// Keeps those of the rows that can pass a condition, and tells whether all of them do. `None`:
-    /// [`SpanTable::lookup`] is no dearer.
+    /// [`SpanTable::lookup`] costs no more.
     pub fn filter(&self, condition: &Condition, rows: &mut RowSet) -> Option<bool> {
         if rows.len() > u64::from(self.row_count() / FILTERED_SHARE) {
             return None;

@@ -66,7 +66,7 @@ pub(super) struct Assembler {
     min_start: u64,
     max_end: u64,
     parents: Parents,
-    /// Spans and errors per resource of the trace at hand.
+    /// Spans and errors per resource of the current trace.
     counts: Vec<(u32, u32, u32)>,
 }
 

@@ -7,7 +7,7 @@ use super::assemble::NewSpan;
 use crate::codec::narrow;
 use crate::columns::Parent;
 
-/// The spans of the trace at hand by id; reused for all traces.
+/// The spans of the current trace by id; reused for all traces.
 #[derive(Debug, Default)]
 pub(super) struct Parents {
     /// Span id and position, sorted.

@@ -63,7 +63,7 @@ struct Names {
 }
 
 impl OfBlock<'_> {
-    /// The content of the section; `None` if there is no span, or too much to tell.
+    /// The content of the section; `None` if there is no span, or too many figures.
     pub(super) fn rollup(&self, replaces_ids: bool) -> Result<Option<Vec<u8>>, BlockError> {
         let mut counter = Counter::new(Wanted::ALL).replacing_ids(replaces_ids);
         let names = self.names(&mut counter);
