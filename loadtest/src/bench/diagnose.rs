@@ -55,9 +55,10 @@ impl std::fmt::Display for DiagnoseReport {
         for (name, cost) in [("before a flush", &self.recent), ("in blocks", &self.flushed)] {
             let Some((first, later)) = cost.cpu_ms.split_first() else { continue };
             let mean = later.iter().sum::<f64>() / later.len().max(1) as f64;
-            let verdict = if mean <= CPU_MUST { "holds" } else { "misses" };
-            write!(f, "{name}: {first:.0} at first, then {mean:.0}, ")?;
-            writeln!(f, "required {CPU_MUST}: {verdict}; wrong responses: {}", cost.wrong)?;
+            let [cold, warm] =
+                [*first, mean].map(|ms| if ms <= CPU_MUST { "holds" } else { "misses" });
+            write!(f, "{name}: {first:.0} at first ({cold}), then {mean:.0} ({warm}); ")?;
+            writeln!(f, "required: {CPU_MUST}; wrong responses: {}", cost.wrong)?;
         }
         Ok(())
     }
