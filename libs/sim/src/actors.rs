@@ -1,6 +1,8 @@
 //! The clients of the cluster: writers that send again what was not acknowledged, readers by ID,
 //! searchers, and clients that delete traces. Each compares the responses with the ledger.
 
+mod writer;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,7 +13,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use clew_node::{Rng, Stop};
 use parking_lot::Mutex;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::counts::Count;
 use crate::http_client::{HttpClient, Reply, encoded};
@@ -20,13 +22,7 @@ use crate::ledger::{Deletion, Fate, GroupIndex, Ledger, SPANS, Trace, TraceIndex
 use crate::sampled::SAMPLED;
 
 /// How long a client waits for an answer.
-const ANSWER_MAX: Duration = Duration::from_secs(30);
-
-/// Without faults, a span is in a block after this time.
-const FLUSHED: Duration = Duration::from_secs(16);
-
-/// How often a writer sends the same bytes before it gives up.
-const ATTEMPTS: u64 = 6;
+pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(30);
 
 /// What the actors have seen, for the report.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -87,14 +83,6 @@ const SETTLED: Duration = Duration::from_secs(90);
 /// Traces that one deletion names at most.
 const DELETED_MAX: u64 = 6;
 
-/// Spans on their way in one request.
-struct Batch {
-    number: u64,
-    tenant: usize,
-    pieces: Vec<(TraceIndex, usize)>,
-    body: Bytes,
-}
-
 impl Actors {
     pub(crate) fn pick<'a>(&self, from: &'a [String]) -> &'a str {
         let at = self.rng.below(from.len() as u64);
@@ -109,167 +97,6 @@ impl Actors {
     fn pause(&self, min: u64, max: u64) -> Duration {
         let factor = self.haste.factor();
         self.millis(min / factor, max / factor)
-    }
-
-    /// Writes for a tenant until `stop`: new traces, and what is missing of earlier ones.
-    pub(crate) async fn write(self, tenant: usize, pause_max: u64, stop: Stop) {
-        let clock = self.client.clock.clone();
-        let mut number = self.rng.below(1_000) * 1_000_000;
-        let mut open: Vec<(Duration, TraceIndex)> = Vec::new();
-        while stop.or(clock.sleep(self.pause(20, pause_max))).await.is_some() {
-            number += 1;
-            let now = clock.monotonic();
-            let mut pieces = Vec::new();
-            // The second halves whose time has come, beside the first half of a new trace or two.
-            open.retain(|(at, trace)| {
-                let is_due = *at <= now;
-                if is_due {
-                    pieces.extend([(*trace, 2), (*trace, 3)]);
-                }
-                !is_due
-            });
-            for _ in 0..=self.rng.below(2) {
-                let trace = self.new_trace(tenant);
-                if self.rng.below(4) == 0 {
-                    pieces.extend((0..SPANS).map(|span| (trace, span)));
-                } else {
-                    pieces.extend([(trace, 0), (trace, 1)]);
-                    // Some second halves come very late.
-                    if tenant != SAMPLED || self.rng.below(2) == 0 {
-                        open.push((now + self.millis(500, 45_000), trace));
-                    }
-                }
-            }
-            let body = self.encode(&pieces);
-            let batch = Batch { number, tenant, pieces, body };
-            if stop.or(self.send(&batch)).await.is_none() {
-                return;
-            }
-            for (trace, span) in &batch.pieces {
-                if *span + 1 == SPANS {
-                    self.ledger.ended(*trace, clock.now_unix().0);
-                }
-            }
-        }
-    }
-
-    /// Sends the second halves that no writer has sent.
-    pub(crate) async fn send_late(&self) {
-        let is_half = |index: &TraceIndex| {
-            let Trace { tenant, fates, .. } = self.ledger.trace(*index);
-            tenant == SAMPLED && fates[1] == Fate::Acked && fates[2] == Fate::Unsent
-        };
-        let late: Vec<TraceIndex> = (0..self.ledger.len()).filter(is_half).collect();
-        for (number, traces) in (1..).zip(late.chunks(8)) {
-            let pieces: Vec<_> = traces.iter().flat_map(|at| [(*at, 2), (*at, 3)]).collect();
-            let body = self.encode(&pieces);
-            self.send(&Batch { number, tenant: SAMPLED, pieces, body }).await;
-            let now = self.client.clock.now_unix().0;
-            traces.iter().for_each(|trace| self.ledger.ended(*trace, now));
-        }
-    }
-
-    /// Sends a trace again after it was flushed, and counts its spans. The tenant must be new, so
-    /// that the ledger knows the exact count.
-    pub(crate) async fn count_resent(&self, tenant: usize) {
-        let trace = self.new_trace(tenant);
-        let pieces: Vec<_> = (0..SPANS).map(|span| (trace, span)).collect();
-        let batch = Batch { number: 0, tenant, body: self.encode(&pieces), pieces };
-        self.send(&batch).await;
-        self.client.clock.sleep(FLUSHED).await;
-        self.send(&batch).await;
-        self.count_one(self.ledger.group_of(trace), Count::Promql, self.pick(&self.queriers)).await;
-    }
-
-    fn new_trace(&self, tenant: usize) -> TraceIndex {
-        let id = u128::from(self.rng.next_u64()) << 64 | u128::from(self.rng.next_u64());
-        self.ledger.add(Trace {
-            id,
-            tenant,
-            deletion: Deletion::None,
-            ended_unix_nanos: None,
-            spans: std::array::from_fn(|_| self.rng.next_u64().max(1)),
-            fates: [Fate::Unsent; SPANS],
-            began_unix_nanos: self.client.clock.now_unix().0,
-        })
-    }
-
-    /// OTLP/JSON of the spans.
-    fn encode(&self, pieces: &[(TraceIndex, usize)]) -> Bytes {
-        let span = |(index, at): &(TraceIndex, usize)| {
-            let trace = self.ledger.trace(*index);
-            let start = trace.began_unix_nanos + 1_000_000 * *at as u64;
-            let name = NAMES[*at];
-            let mut span = json!({
-                "traceId": trace.hex(),
-                "spanId": format!("{:016x}", trace.spans[*at]),
-                "name": name,
-                "kind": 2,
-                "startTimeUnixNano": start.to_string(),
-                "endTimeUnixNano": (start + 500_000).to_string(),
-                "attributes": [
-                    {"key": "group", "value": {"stringValue": format!("g{}", self.ledger.group_of(*index))}},
-                    {"key": "at", "value": {"intValue": at.to_string()}},
-                ],
-            });
-            if *at > 0 {
-                span["parentSpanId"] = json!(format!("{:016x}", trace.spans[0]));
-            }
-            span
-        };
-        let spans: Vec<Value> = pieces.iter().map(span).collect();
-        let resource = json!({"attributes": [
-            {"key": "service.name", "value": {"stringValue": "shop"}},
-        ]});
-        let body = json!({"resourceSpans": [
-            {"resource": resource, "scopeSpans": [{"spans": spans}]},
-        ]});
-        Bytes::from(body.to_string())
-    }
-
-    /// Sends a batch until it is acknowledged, or given up.
-    async fn send(&self, batch: &Batch) {
-        self.ledger.sent(&batch.pieces);
-        let attempts = if self.rng.below(20) == 0 { 1 } else { ATTEMPTS };
-        for attempt in 1..=attempts {
-            let to = self.pick(&self.distributors);
-            let body = batch.body.clone();
-            let sent = self.client.post_json(to, "/v1/traces", batch.tenant, body, ANSWER_MAX);
-            let reply = sent.await;
-            let status = reply.as_ref().map_or(0, |reply| reply.status);
-            let number = batch.number;
-            self.journal.note(format_args!("write {number} via {to} attempt {attempt}: {status}"));
-            match reply {
-                Some(reply) if reply.status == 200 => {
-                    if reply.json()["partialSuccess"]["rejectedSpans"].is_string() {
-                        let text = reply.text();
-                        self.journal.violation("P1", format_args!("good spans refused: {text}"));
-                    }
-                    self.ledger.acked(&batch.pieces);
-                    self.tally.lock().batches_acked += 1;
-                    // A client that has not received the response sends everything again.
-                    if self.rng.below(20) == 0 {
-                        let to = self.pick(&self.distributors);
-                        let body = batch.body.clone();
-                        let tenant = batch.tenant;
-                        let sent =
-                            self.client.post_json(to, "/v1/traces", tenant, body, ANSWER_MAX);
-                        drop(sent.await);
-                    }
-                    return;
-                }
-                Some(reply) if reply.status == 400 => {
-                    let text = reply.text();
-                    self.journal.violation("P1", format_args!("a good batch is bad: {text}"));
-                    return;
-                }
-                reply => {
-                    reply.iter().for_each(|reply| self.check_refusal(reply));
-                    self.client.clock.sleep(self.pause(100, 1_500)).await;
-                }
-            }
-        }
-        self.tally.lock().batches_given_up += 1;
     }
 
     /// Reads traces by id until `stop`.
@@ -429,9 +256,7 @@ impl Actors {
         }
         true
     }
-}
 
-impl Actors {
     /// Has the spans of a group, or all of its tenant, counted by their names, and compares the
     /// counts with the ledger; gives whether the answer was complete.
     pub(crate) async fn count_one(&self, group: GroupIndex, how: Count, querier: &str) -> bool {

@@ -74,6 +74,18 @@ impl HttpClient {
         self.send(addr, request.body(body).ok()?, limit).await
     }
 
+    pub(crate) async fn put(
+        &self,
+        addr: &str,
+        path: &str,
+        tenant: usize,
+        body: Bytes,
+        limit: Duration,
+    ) -> Option<Reply> {
+        let request = http::Request::put(path).header(TENANT_HEADER, tenant_name(tenant));
+        self.send(addr, request.body(body).ok()?, limit).await
+    }
+
     /// Sends the beginning of a body as a tenant and stops; gives the status of the answer.
     pub(crate) async fn stall(
         &self,

@@ -30,6 +30,7 @@ mod raft_link;
 mod run;
 mod sampled;
 mod shrink;
+mod slo;
 mod stalled;
 mod time;
 

@@ -14,7 +14,7 @@ use crate::aimed::Aimed;
 pub const WITHIN: u64 = 12;
 
 /// Name and meaning of every planted defect.
-pub const PLANTED: [(&str, &str); 20] = [
+pub const PLANTED: [(&str, &str); 21] = [
     ("bug::ack_before_commit", "a batch is acknowledged before it is committed"),
     ("bug::log_not_synced", "an append to the log is not synced"),
     ("bug::vote_not_saved", "a vote is not saved"),
@@ -31,6 +31,7 @@ pub const PLANTED: [(&str, &str); 20] = [
     ("bug::no_grace", "replaced objects are deleted at once"),
     ("bug::rollup_of_deleted", "the rollup of a block counts traces that were deleted since"),
     ("bug::skeletons_overlap", "rollups count a span in each place that has it"),
+    ("bug::slo_forgets", "an SLO only counts the spans that are still stored"),
     ("bug::sample_parts", "a rule judges the parts of a trace one by one"),
     ("bug::forget_removed", "spans that come after the rest of their trace are judged alone"),
     ("bug::uploads_in_queue", "bodies on their way keep others waiting"),

@@ -27,6 +27,7 @@ use crate::network::{Name, Network};
 use crate::node::{Node, Outside, outside_clock};
 use crate::planted::shown_by;
 use crate::sampled::SAMPLED;
+use crate::slo::has_slo;
 
 /// Tenants that write.
 const TENANTS: usize = 2;
@@ -219,6 +220,9 @@ impl Scene {
             return 0;
         }
         self.journal.note(format_args!("the cluster has come together"));
+        if has_slo(options.seed) {
+            self.actors.set_slo().await;
+        }
         let (clients, stop) = (Process::new(fork()), Stop::new());
         let with = |rng| Actors { rng, ..self.actors.clone() };
         for tenant in 0..TENANTS {
@@ -261,7 +265,7 @@ impl Scene {
             self.journal.violation("harness", format_args!("a client panicked: {panic}"));
         }
         if self.journal.is_clean() {
-            self.check_the_end().await;
+            self.check_the_end(options).await;
         }
         faults
     }
@@ -286,7 +290,7 @@ impl Scene {
     }
 
     /// What has to be true when nothing has gone wrong for long enough.
-    async fn check_the_end(&mut self) {
+    async fn check_the_end(&mut self, options: &Options) {
         let late: Vec<&str> = self.late().iter().map(|node| &*node.name).collect();
         if !late.is_empty() {
             self.journal.violation("heal", format_args!("not well: {}", late.join(",")));
@@ -296,6 +300,9 @@ impl Scene {
         self.check_bucket();
         self.check_logs();
         self.check_members();
+        if has_slo(options.seed) {
+            self.actors.check_slo().await;
+        }
         self.check_deletions().await;
         self.actors.count_resent(TENANTS).await;
         // Without calls to other nodes, searches take no virtual time, so none of them waits.

@@ -5,6 +5,7 @@ mod codec;
 #[cfg(test)]
 mod tests;
 
+use clew_model::planted;
 use clew_rollup::Minute;
 
 use crate::history::{
@@ -125,7 +126,7 @@ impl Record {
         let steps = (part.start..part.end).step_by(part.step as usize).zip(outcomes);
         for (minute, Outcome { good, total }) in steps.filter(|(_, outcome)| outcome.total > 0) {
             let known = self.history.steps[level].entry(minute).or_default();
-            if total >= known.total {
+            if total >= known.total || planted("bug::slo_forgets") {
                 *known = Outcome { good: good.min(total), total };
             }
         }

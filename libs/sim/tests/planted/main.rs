@@ -14,6 +14,7 @@ fn shortcut(name: &str) -> &'static str {
         "disk_keeps_id" => "--layout separate --from 3",
         // These need no faults, and are checked at the end.
         "rollup_of_deleted" | "skeletons_overlap" => "--layout single --seconds 20",
+        "slo_forgets" => "--layout single --seconds 20 --from 5",
         "turns_in_order" => "--layout separate --seconds 5",
         _ => "--layout separate",
     }

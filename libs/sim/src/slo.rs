@@ -1,0 +1,63 @@
+//! O1: an SLO counts every request once, and keeps its counts when the spans are gone.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde_json::json;
+
+use crate::actors::{ANSWER_MAX, Actors};
+use crate::ledger::{Deletion, Fate, Trace};
+
+const TENANT: usize = 0;
+
+const ATTEMPTS: usize = 30;
+
+/// Recording an SLO takes more queries than all clients together, so only some runs have one.
+pub(crate) const fn has_slo(seed: u64) -> bool {
+    seed.is_multiple_of(5)
+}
+
+impl Actors {
+    /// Sets an SLO for root spans. It selects them by an attribute, so it needs a record.
+    pub(crate) async fn set_slo(&self) {
+        let slo = json!({"service": "shop", "filter": "{ span.at = 0 }", "target": 99});
+        // A new cluster first has to reach the feature level.
+        for _ in 0..ATTEMPTS {
+            let (querier, body) = (self.pick(&self.queriers), Bytes::from(slo.to_string()));
+            let reply = self.client.put(querier, "/api/slos/roots", TENANT, body, ANSWER_MAX).await;
+            if reply.is_some_and(|reply| reply.status < 300) {
+                return;
+            }
+            self.client.clock.sleep(Duration::from_secs(1)).await;
+        }
+        self.journal.violation("O1", format_args!("cannot set an SLO"));
+    }
+
+    /// Checks the SLO of a healthy cluster. Deleting traces stands in for their expiry.
+    pub(crate) async fn check_slo(&self) {
+        let traces = self.ledger.of_tenant(TENANT);
+        let is_stored =
+            |trace: &&Trace| trace.fates[0] == Fate::Acked && trace.deletion == Deletion::None;
+        let least = traces.iter().filter(is_stored).count() as u64;
+        let most = traces.iter().filter(|trace| trace.fates[0] != Fate::Unsent).count() as u64;
+        let before = self.slo_requests(self.pick(&self.queriers)).await;
+        if !before.is_some_and(|count| (least..=most).contains(&count)) {
+            let message = format_args!("the SLO has {before:?} requests, not {least} to {most}");
+            self.journal.violation("O1", message);
+        }
+        self.delete_some(TENANT).await;
+        for querier in &self.queriers {
+            let after = self.slo_requests(querier).await;
+            if after != before {
+                let message = format_args!("the SLO went from {before:?} to {after:?} requests");
+                self.journal.violation("O1", message);
+            }
+        }
+    }
+
+    /// `None` unless the response is complete.
+    async fn slo_requests(&self, querier: &str) -> Option<u64> {
+        let answer = self.client.get(querier, "/api/slos", TENANT, ANSWER_MAX).await?.json();
+        answer["slos"][0]["total"].as_u64().filter(|_| answer["status"] != "PARTIAL")
+    }
+}
