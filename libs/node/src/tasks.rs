@@ -23,12 +23,21 @@ pub enum TaskError {
 pub struct Tasks {
     tracker: TaskTracker,
     compute: Arc<Semaphore>,
+    urgent: Arc<Semaphore>,
 }
 
 impl Tasks {
     /// Runs at most `compute_max` pieces of heavy work at the same time.
     pub fn new(compute_max: usize) -> Tasks {
-        Tasks { tracker: TaskTracker::new(), compute: Arc::new(Semaphore::new(compute_max.max(1))) }
+        let turns = || Arc::new(Semaphore::new(compute_max.max(1)));
+        Tasks { tracker: TaskTracker::new(), compute: turns(), urgent: turns() }
+    }
+
+    /// The same tasks with a separate queue, for short work that others wait for with a deadline.
+    /// Behind queries and flushes, it would make a busy node look dead.
+    #[must_use]
+    pub fn urgent(&self) -> Tasks {
+        Tasks { compute: Arc::clone(&self.urgent), ..self.clone() }
     }
 
     /// The same tasks with a limit of their own for heavy work: what waits for a disk must not hold

@@ -48,6 +48,14 @@ impl Handle {
             Handle::Active(table) => read(&table.read()),
         }
     }
+
+    /// For short reads on async threads. They pass a writer that is waiting for a long query.
+    fn peek<R>(&self, read: impl FnOnce(&SpanTable) -> R) -> R {
+        match self {
+            Handle::Sealed(table) => read(table),
+            Handle::Active(table) => read(&table.read_recursive()),
+        }
+    }
 }
 
 impl TableSource {
@@ -67,7 +75,7 @@ impl TableSource {
     }
 
     fn new(name: &str, table: Handle, rows_max: u32, tasks: Tasks) -> TableSource {
-        let info = table.read(|table| {
+        let info = table.peek(|table| {
             let (min_time, max_time) = table.start_end().unwrap_or((0, u64::MAX));
             SourceInfo {
                 name: Arc::from(name),
@@ -336,18 +344,21 @@ impl SpanSource for TableSource {
     }
 
     async fn split_ids(&self) -> Result<Vec<TraceId>, QueryError> {
-        self.compute(|table, rows_max| {
-            let cut = Cut { table, rows_max };
-            let mut ids: Vec<TraceId> = table
-                .split_traces()
-                .iter()
-                .filter_map(|ordinal| cut.candidate(*ordinal))
-                .map(|candidate| candidate.id)
-                .collect();
-            ids.sort_unstable();
-            Ok(ids)
-        })
-        .await
+        // This is part of a cut, which the root only waits for briefly.
+        let urgent = TableSource { tasks: self.tasks.urgent(), ..self.clone() };
+        urgent
+            .compute(|table, rows_max| {
+                let cut = Cut { table, rows_max };
+                let mut ids: Vec<TraceId> = table
+                    .split_traces()
+                    .iter()
+                    .filter_map(|ordinal| cut.candidate(*ordinal))
+                    .map(|candidate| candidate.id)
+                    .collect();
+                ids.sort_unstable();
+                Ok(ids)
+            })
+            .await
     }
 
     async fn tag_names(&self, scope: Option<Scope>) -> Result<Vec<(Scope, Arc<str>)>, QueryError> {

@@ -398,7 +398,7 @@ impl Shard {
                 let _cpu = cpu.measure(Phase::Index);
                 head.consume(stretch, entries, &intake, is_full);
             };
-            self.deps.tasks.compute(work).await?;
+            self.deps.tasks.urgent().compute(work).await?;
             self.gauges.consumed.set(as_gauge(*self.head.consumed().borrow()));
             self.metrics.head_bytes.set(i64::try_from(self.budget.used()).unwrap_or(i64::MAX));
             self.seal_if_due();

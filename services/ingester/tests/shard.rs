@@ -279,6 +279,25 @@ async fn what_is_acknowledged_is_in_the_head_or_in_blocks_once() {
 }
 
 #[tokio::test]
+async fn a_cut_does_not_wait_for_heavy_work() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut running = start(dir.path(), new_catalog(), Config::default()).await;
+    let Deps { tasks, clock, .. } = running.deps.clone();
+    let mut busy = Vec::new();
+    for _ in 0..2 {
+        let (release, wait) = std::sync::mpsc::channel::<()>();
+        let mut work = Box::pin(tasks.compute(move || wait.recv()));
+        assert!(futures::poll!(&mut work).is_pending());
+        busy.push((release, work));
+    }
+    running.append("a", &[(1, 1)]).await;
+    let cut = clock.timeout(Duration::from_secs(120), running.cut("a", 0)).await;
+    assert!(matches!(cut, Some(cut_response::Answer::Taken(_))), "{cut:?}");
+    drop(busy);
+    running.end().await;
+}
+
+#[tokio::test]
 async fn a_replica_that_stops_by_itself_is_opened_again() {
     let dir = tempfile::tempdir().unwrap();
     let mut running = start(dir.path(), new_catalog(), Config::default()).await;

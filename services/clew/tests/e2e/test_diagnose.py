@@ -72,7 +72,8 @@ class Shop:
 
 @pytest.fixture(scope="module")
 def shop(clew_of_module):
-    return Shop(clew_of_module("multitenancy_enabled=true"))
+    # Spans are sent at full speed, so on a busy machine a query waits long for them to be indexed.
+    return Shop(clew_of_module("multitenancy_enabled=true", "querier.leader_wait=25s"))
 
 
 def test_nobody_is_accused_without_a_fault(shop):

@@ -171,6 +171,7 @@ def test_many_searches_at_once(server):
     with concurrent.futures.ThreadPoolExecutor(50) as pool:
         answers = list(pool.map(lambda _: http("GET", url, timeout=60), range(200)))
     assert {answer.status for answer in answers} <= {200, 429}
+    assert {answer.headers["X-Clew-Partial"] for answer in answers} == {None}
     counts = {len(answer.json()["traces"]) for answer in answers if answer.status == 200}
     assert len(counts) == 1
     server.assert_alive()
