@@ -43,7 +43,8 @@ def _render(values, release, namespace):
 def render(values=None, release="clew", namespace="tracing"):
     """All objects of a release."""
     text = _render(json.dumps(values or {}, sort_keys=True), release, namespace)
-    return [each for each in yaml.safe_load_all(text) if each]
+    loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+    return [each for each in yaml.load_all(text, loader) if each]
 
 
 def refusal(values):
