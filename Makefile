@@ -64,14 +64,15 @@ test: test-build python deploy-tools ## Run all tests
 # All tests share one build, whose binaries can be told to fail and whose clock can be simulated.
 TEST_BUILD := --locked --workspace --features clew/failpoints,clew-sim/simulation
 
+# Cargo cannot use the job server of `make test`, and would warn about it for every crate.
 .PHONY: unit
 unit: system ## Run the tests of the crates, including simulations of a cluster, and of the web UI
-	cargo test $(TEST_BUILD) --quiet
+	MAKEFLAGS= cargo test $(TEST_BUILD) --quiet
 	.ci/web test
 
 .PHONY: test-build
 test-build: system
-	cargo build $(TEST_BUILD) --bins --tests
+	cargo build $(TEST_BUILD) --profile test --bins --tests
 
 # Dozens of processes share the cores here, so a test that fails is run once more, and reported as RERUN.
 PYTEST := -m pytest -q -x -rsR --reruns 1
