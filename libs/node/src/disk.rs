@@ -1,5 +1,7 @@
-//! How full the disk below a folder is, read when metrics are scraped.
+//! The local disk: how full it is, and small files that survive a power cut.
 
+use std::fs::File;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use prometheus::core::{Collector, Desc};
@@ -7,6 +9,19 @@ use prometheus::proto::MetricFamily;
 use prometheus::{Gauge, Opts};
 
 use crate::Metrics;
+
+/// Writes a small file so that it is complete or unchanged after a power cut.
+///
+/// # Errors
+/// Those of the file system.
+pub fn write_synced(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
+    let new = path.with_extension("new");
+    let mut file = File::create(&new)?;
+    file.write_all(bytes)?;
+    file.sync_all()?;
+    std::fs::rename(&new, path)?;
+    path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
+}
 
 /// Registers size and free space of the file system that `folder` is on.
 pub fn register_disk_metrics(metrics: &Metrics, folder: &Path) {

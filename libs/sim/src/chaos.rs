@@ -219,7 +219,8 @@ impl Chaos {
         let at = usize::try_from(self.rng.below(nodes.len() as u64)).unwrap_or(0);
         let node = &nodes[at];
         let (store, other) = (&self.cluster.outside.store, SimulatedStore::default());
-        let is_empty = self.rng.below(2) == 0 && !self.may_adopt_a_bucket(node);
+        // A new cluster cannot know that the first bucket it sees is the wrong one.
+        let is_empty = self.rng.below(2) == 0 && store.size_of(BucketMark::KEY).is_some();
         if !is_empty {
             let mark = BucketMark { cluster: ClusterId([7; 16]) };
             other.insert(BucketMark::KEY, mark.encode().into());
@@ -241,13 +242,6 @@ impl Chaos {
         self.sleep(BETWEEN_BUCKETS).await;
         store.show_to(&node.name);
         self.journal.note(format_args!("{} has its bucket back", node.name));
-    }
-
-    /// Before the first flush, the leader of the metastore takes any empty bucket for that of a new
-    /// cluster, and an ingester in the same process writes to it.
-    fn may_adopt_a_bucket(&self, node: &Node) -> bool {
-        let has_flushed = self.cluster.newest(|state| state.objects().len() > 0);
-        node.runs(Role::Metastore) && node.runs(Role::Ingester) && has_flushed != Some(true)
     }
 
     /// A wall clock jumps: by up to two seconds, or as after a dead battery. Mostly that of a

@@ -8,6 +8,7 @@ use clew_catalog::{
 };
 use clew_metastore_client::MetastoreClient;
 use clew_model::id::{from_hex, to_hex};
+use clew_node::disk::write_synced;
 use clew_node::rpc::Channel;
 use clew_node::{Deps, Stop};
 use clew_proto::metastore::v1::ReplicaReport;
@@ -231,20 +232,6 @@ fn disk_id(deps: &Deps, data_dir: &Path) -> Result<DiskId, IngesterError> {
             Ok(DiskId(id))
         }
         Err(error) => Err(error.into()),
-    }
-}
-
-/// Writes a small file so that it is whole or absent after a power cut.
-fn write_synced(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
-    use std::io::Write;
-    let new = path.with_extension("new");
-    let mut file = std::fs::File::create(&new)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    std::fs::rename(&new, path)?;
-    match path.parent() {
-        Some(folder) => std::fs::File::open(folder)?.sync_all(),
-        None => Ok(()),
     }
 }
 

@@ -6,7 +6,6 @@
 //! disks.
 
 use std::collections::BTreeSet;
-use std::io::Write as _;
 use std::path::Path;
 
 use clew_catalog::{
@@ -14,6 +13,7 @@ use clew_catalog::{
     restore,
 };
 use clew_node::Deps;
+use clew_node::disk::write_synced;
 use clew_proto::metastore::v1::restore_request::Source;
 use clew_proto::metastore::v1::{RestoreRequest, RestoreResponse};
 use clew_raft::{GroupId, LogStore, NodeAddr, ReplicaId};
@@ -231,18 +231,6 @@ pub(crate) async fn take_up(
         "the metastore starts with the recovered catalog"
     );
     Ok(())
-}
-
-pub(crate) fn write_synced(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
-    let new = path.with_extension("new");
-    let mut file = std::fs::File::create(&new)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    std::fs::rename(&new, path)?;
-    match path.parent() {
-        Some(folder) => std::fs::File::open(folder)?.sync_all(),
-        None => Ok(()),
-    }
 }
 
 fn disk(path: &Path, source: std::io::Error) -> MetastoreError {

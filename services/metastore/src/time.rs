@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clew_catalog::{CLOCKS_APART_MAX, Timeline};
 use clew_model::UnixNanos;
+use clew_node::disk::write_synced;
 use clew_node::{Metrics, Stop};
 use clew_proto::metastore::v1::ClockStatus;
 use parking_lot::Mutex;
@@ -14,7 +15,6 @@ use prometheus::{Gauge, IntGauge};
 use crate::MetastoreError;
 use crate::beats::SILENT_MAX;
 use crate::clocks::Clocks;
-use crate::restore::write_synced;
 use crate::service::{Inner, Metastore};
 
 /// How often time is taken down.

@@ -3,14 +3,18 @@
 //!
 //! After a flush, the log drops the spans. So if the object goes to the folder below a missing
 //! mount, or to the bucket of another cluster, the spans are lost. For this reason, a bucket
-//! contains a mark with the ID of its cluster, which the leader of the metastore writes when the
-//! cluster is new. An older bucket without a mark is recognised by the objects in the catalog or by
-//! the backups of the catalog, and then gets one.
+//! contains a mark with the ID of its cluster, which the first member of the metastore writes when
+//! the cluster is new. An older bucket without a mark is recognised by the objects in the catalog
+//! or by the backups of the catalog, and then gets one.
+//!
+//! Before the first flush, the catalog does not show that the cluster already has a bucket. So
+//! nodes keep a copy of the mark in their data folder, and then refuse an empty bucket.
 //!
 //! Only a response counts. As long as the store does not respond, nothing is known and nothing is
 //! changed.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -19,19 +23,21 @@ use clew_catalog::{
     BACKUP_HEAD_BYTES, BackupKey, BackupSummary, BucketMark, ClusterId, ObjectKey, SharedTopology,
     View,
 };
+use clew_node::disk::write_synced;
 use clew_node::rpc::{Channel, MESSAGE_BYTES_MAX};
-use clew_node::{Clock, Problem, Stop};
-use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
+use clew_node::{Clock, Deps, Problem, Stop, Tasks};
+use clew_proto::metastore::v1::ViewRequest;
 use clew_proto::metastore::v1::metastore_service_client::MetastoreServiceClient;
-use clew_proto::metastore::v1::{StatusRequest, ViewRequest};
 use clew_storage::{Bucket, Error, Owner, RetryPolicy};
 use futures::TryStreamExt;
 use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tonic::{Response, Status};
 
 const LOG: &str = "clew::ownership";
+
+/// The file in the data folder with a copy of the mark.
+const COPY_FILE: &str = "bucket-owner";
 
 /// Objects of the catalog that are looked for.
 const SAMPLE: usize = 16;
@@ -52,6 +58,16 @@ const SAID_EVERY: Duration = Duration::from_secs(60);
 const ADVICE: &str = "check bucket.url, and whether the volume is mounted. To use this bucket from \
                       now on, run `clew fsck --adopt`";
 
+/// How a process uses the bucket.
+pub(crate) struct Usage {
+    pub(crate) writes: bool,
+    /// Whether this is the first member of the metastore, which chooses the bucket of a new
+    /// cluster. The leader cannot do that: the next leader may have another bucket.
+    pub(crate) chooses: bool,
+    /// `None` if the process keeps nothing on disk.
+    pub(crate) data_dir: Option<PathBuf>,
+}
+
 /// See the [module](self). Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Ownership(Arc<Inner>);
@@ -60,14 +76,12 @@ struct Inner {
     /// Asks nobody.
     bucket: Bucket,
     clock: Clock,
-    /// Where other nodes reach this process.
-    addr: String,
-    /// Whether this process writes to the bucket.
-    writes: bool,
+    tasks: Tasks,
+    usage: Usage,
     topology: watch::Receiver<SharedTopology>,
     metastore: OnceLock<Channel>,
-    /// Held by whoever looks; whether the store has been tried.
-    looking: tokio::sync::Mutex<bool>,
+    /// Held by whoever looks.
+    looking: tokio::sync::Mutex<Done>,
     known: Mutex<Known>,
 }
 
@@ -79,6 +93,13 @@ struct Known {
     refusal_said: Option<Duration>,
 }
 
+/// What is only done once, when the bucket turns out to be the right one.
+#[derive(Default)]
+struct Done {
+    has_copied_mark: bool,
+    has_tried_store: bool,
+}
+
 #[derive(Clone)]
 enum Found {
     Right,
@@ -87,21 +108,19 @@ enum Found {
 }
 
 impl Ownership {
-    /// For a process that reaches others at `addr`, and writes to the bucket or only reads it.
     pub(crate) fn new(
         bucket: &Bucket,
-        clock: Clock,
-        addr: &str,
-        writes: bool,
+        deps: &Deps,
+        usage: Usage,
         topology: watch::Receiver<SharedTopology>,
     ) -> Ownership {
         // Whoever asks tries again.
         let policy = RetryPolicy { attempts_max: 2, ..RetryPolicy::default() };
         Ownership(Arc::new(Inner {
             bucket: bucket.clone().with_retry_policy(policy),
-            clock,
-            addr: addr.to_owned(),
-            writes,
+            clock: deps.clock.clone(),
+            tasks: deps.tasks.limited(1),
+            usage,
             topology,
             metastore: OnceLock::new(),
             looking: tokio::sync::Mutex::default(),
@@ -156,17 +175,23 @@ impl Owner for Ownership {
     async fn check(&self) -> Result<(), Error> {
         let inner = &self.0;
         let asked = inner.clock.monotonic();
-        let mut is_tried = inner.looking.lock().await;
+        let mut done = inner.looking.lock().await;
         // Somebody else may have looked meanwhile.
         if let Some(found) = inner.known(asked) {
             return found;
         }
         let began = inner.clock.monotonic();
         let found = async {
-            Box::pin(inner.look()).await?;
-            if inner.writes && !*is_tried {
+            let cluster = inner.topology.borrow().cluster;
+            let cluster = cluster.ok_or_else(|| unknown("the cluster is not known yet"))?;
+            Box::pin(inner.look(cluster)).await?;
+            if !done.has_copied_mark {
+                inner.copy_mark(cluster).await;
+                done.has_copied_mark = true;
+            }
+            if inner.usage.writes && !done.has_tried_store {
                 Box::pin(inner.bucket.try_out(BucketMark::TRIALS)).await?;
-                *is_tried = true;
+                done.has_tried_store = true;
             }
             Ok(())
         };
@@ -208,9 +233,7 @@ impl Inner {
         }
     }
 
-    async fn look(&self) -> Result<(), Error> {
-        let cluster = self.topology.borrow().cluster;
-        let cluster = cluster.ok_or_else(|| unknown("the cluster is not known yet"))?;
+    async fn look(&self, cluster: ClusterId) -> Result<(), Error> {
         match self.bucket.get_range(BucketMark::KEY, 0..BucketMark::HEAD_BYTES).await {
             Ok(head) => match BucketMark::decode(&head) {
                 Some(mark) if mark.cluster == cluster => Ok(()),
@@ -243,18 +266,35 @@ impl Inner {
         if self.holds_objects().await? {
             return Err(refused("it has objects that this cluster does not know"));
         }
-        if view.shards.values().any(|shard| shard.watermark.index > 0) {
+        if view.shards.values().any(|shard| shard.watermark.index > 0) || self.has_copy(cluster) {
             return Err(refused("it is empty, but this cluster has written to its bucket before"));
         }
-        // Only one node may decide which bucket a new cluster has, because another node may have
-        // another one.
-        if self.writes && self.leads_metastore().await? {
+        if self.usage.chooses {
             return self.mark(cluster).await;
         }
         Err(unknown(
-            "the leader of the metastore has not marked the bucket yet: check that bucket.url is \
-             the same on all nodes",
+            "the first member of the metastore has not marked the bucket yet: check that it is \
+             running, and that bucket.url is the same on all nodes",
         ))
+    }
+
+    fn copy_path(&self) -> Option<PathBuf> {
+        self.usage.data_dir.as_ref().map(|folder| folder.join(COPY_FILE))
+    }
+
+    /// Whether this node has seen a bucket with the mark of the cluster.
+    fn has_copy(&self, cluster: ClusterId) -> bool {
+        let copy = self.copy_path().and_then(|path| std::fs::read(path).ok());
+        copy.and_then(|copy| BucketMark::decode(&copy)) == Some(BucketMark { cluster })
+    }
+
+    /// A failure does not stop flushes, because they are what frees a full disk.
+    async fn copy_mark(&self, cluster: ClusterId) {
+        let Some(path) = self.copy_path().filter(|_| !self.has_copy(cluster)) else { return };
+        let write = move || write_synced(&path, &BucketMark { cluster }.encode());
+        if let Ok(Err(error)) = self.tasks.compute(write).await {
+            tracing::warn!(target: LOG, %error, "cannot write {COPY_FILE} in the data folder");
+        }
     }
 
     /// How many of the catalog's objects were looked for, and how many are in the bucket.
@@ -299,7 +339,7 @@ impl Inner {
 
     /// Marks the bucket as this cluster's.
     async fn mark(&self, cluster: ClusterId) -> Result<(), Error> {
-        if !self.writes {
+        if !self.usage.writes {
             return Ok(());
         }
         let mark = Bytes::from(BucketMark { cluster }.encode());
@@ -314,32 +354,16 @@ impl Inner {
     }
 
     async fn view(&self) -> Result<View, Error> {
-        let mut client = MetastoreServiceClient::new(self.metastore()?)
-            .max_decoding_message_size(MESSAGE_BYTES_MAX);
-        let answer = self.ask(client.view(ViewRequest::default())).await?;
-        View::decode(&answer.view).map_err(|error| unknown(&format!("the metastore: {error}")))
-    }
-
-    async fn leads_metastore(&self) -> Result<bool, Error> {
-        let mut client = ClusterServiceClient::new(self.metastore()?)
-            .max_decoding_message_size(MESSAGE_BYTES_MAX);
-        Ok(self.ask(client.status(StatusRequest {})).await?.leader == self.addr)
-    }
-
-    fn metastore(&self) -> Result<Channel, Error> {
         let metastore = self.metastore.get().cloned();
-        metastore.ok_or_else(|| unknown("the metastore has not started yet"))
-    }
-
-    async fn ask<T>(
-        &self,
-        call: impl Future<Output = Result<Response<T>, Status>>,
-    ) -> Result<T, Error> {
-        match self.clock.timeout(ANSWER_MAX, call).await {
-            Some(Ok(answer)) => Ok(answer.into_inner()),
-            Some(Err(status)) => Err(unknown(&format!("the metastore: {}", Problem::from(status)))),
-            None => Err(unknown("the metastore does not answer")),
-        }
+        let metastore = metastore.ok_or_else(|| unknown("the metastore has not started yet"))?;
+        let mut client =
+            MetastoreServiceClient::new(metastore).max_decoding_message_size(MESSAGE_BYTES_MAX);
+        let answer = self.clock.timeout(ANSWER_MAX, client.view(ViewRequest::default())).await;
+        let answer = answer.ok_or_else(|| unknown("the metastore does not answer"))?;
+        let answer = answer
+            .map_err(|status| unknown(&format!("the metastore: {}", Problem::from(status))))?;
+        View::decode(&answer.into_inner().view)
+            .map_err(|error| unknown(&format!("the metastore: {error}")))
     }
 }
 
@@ -367,248 +391,4 @@ fn unreadable() -> Error {
 }
 
 #[cfg(test)]
-mod tests {
-    use clew_catalog::{
-        CommitFlush, CreateCluster, DiskId, DropBlocks, FeatureRange, Incarnation, IssueReplicaId,
-        LogPoint, MemoryCatalog, NodeId, ObjectMeta, OpenShardLog, RegisterNode, ReplicaId,
-        RequestId, Roles, ShardId, TenantBlock, Topology,
-    };
-    use clew_model::{TenantId, UnixNanos};
-    use clew_node::Deps;
-    use clew_proto::metastore::v1 as proto;
-    use proto::cluster_service_server::{ClusterService, ClusterServiceServer};
-    use proto::metastore_service_server::{MetastoreService, MetastoreServiceServer};
-    use tonic::Request;
-    use tonic::service::RoutesBuilder;
-
-    use super::*;
-
-    const OWN: ClusterId = ClusterId([1; 16]);
-
-    #[derive(Clone)]
-    struct Metastore(MemoryCatalog);
-
-    #[tonic::async_trait]
-    impl MetastoreService for Metastore {
-        async fn apply(
-            &self,
-            _: Request<proto::ApplyRequest>,
-        ) -> Result<Response<proto::ApplyResponse>, Status> {
-            Err(Status::unimplemented("apply"))
-        }
-
-        async fn view(
-            &self,
-            _: Request<ViewRequest>,
-        ) -> Result<Response<proto::ViewResponse>, Status> {
-            let view = self.0.read(|state| state.view(&[]).encode()).into();
-            Ok(Response::new(proto::ViewResponse { view, ..Default::default() }))
-        }
-    }
-
-    #[tonic::async_trait]
-    impl ClusterService for Metastore {
-        async fn trust_clock(
-            &self,
-            _: tonic::Request<clew_proto::metastore::v1::TrustClockRequest>,
-        ) -> Result<tonic::Response<clew_proto::metastore::v1::ClockStatus>, tonic::Status>
-        {
-            Err(tonic::Status::unimplemented("not asked here"))
-        }
-
-        type WatchStream = futures::stream::Empty<Result<proto::WatchResponse, Status>>;
-
-        async fn watch(
-            &self,
-            _: Request<proto::WatchRequest>,
-        ) -> Result<Response<Self::WatchStream>, Status> {
-            Err(Status::unimplemented("watch"))
-        }
-
-        async fn heartbeat(
-            &self,
-            _: Request<proto::HeartbeatRequest>,
-        ) -> Result<Response<proto::HeartbeatResponse>, Status> {
-            Err(Status::unimplemented("heartbeat"))
-        }
-
-        async fn status(
-            &self,
-            _: Request<StatusRequest>,
-        ) -> Result<Response<proto::StatusResponse>, Status> {
-            let leader = "leader:1".to_owned();
-            Ok(Response::new(proto::StatusResponse { leader, ..Default::default() }))
-        }
-    }
-
-    struct World {
-        deps: Deps,
-        catalog: MemoryCatalog,
-        bucket: Bucket,
-        flushes: u64,
-    }
-
-    impl World {
-        fn new() -> World {
-            let (deps, catalog) = (Deps::system(1), MemoryCatalog::new());
-            let at = UnixNanos(1);
-            catalog.propose(CreateCluster { cluster: OWN, shard_count: 1 }, at).unwrap();
-            let node = NodeId::parse("node-0").unwrap();
-            let register = RegisterNode {
-                node: node.clone(),
-                addr: "leader:1".to_owned(),
-                zone: String::new(),
-                capacity: 1,
-                roles: Roles::ALL,
-                features: FeatureRange::default(),
-            };
-            catalog.propose(register, at).unwrap();
-            let issue = IssueReplicaId { disk: DiskId([1; 16]), node, holds: None };
-            catalog.propose(issue, at).unwrap();
-            let open = OpenShardLog {
-                shard: ShardId(0),
-                replicas: vec![ReplicaId(1)],
-                replaces: None,
-                request: RequestId([1; 16]),
-            };
-            catalog.propose(open, at).unwrap();
-            let bucket = Bucket::memory(&deps);
-            World { deps, catalog, bucket, flushes: 0 }
-        }
-
-        /// As a release without marks does it.
-        async fn flush(&mut self) -> String {
-            self.flushes += 1;
-            let index = self.flushes;
-            let key = ObjectKey::flush(ShardId(0), Incarnation(1), index, index);
-            let block = TenantBlock {
-                tenant: TenantId::single(),
-                offset: 0,
-                length: 10,
-                tail_length: 5,
-                min_time: UnixNanos(1),
-                max_time: UnixNanos(2),
-                spans: 1,
-                traces: 1,
-                splits: 0,
-                ids: None,
-            };
-            let object = ObjectMeta {
-                key,
-                size: 10,
-                from: index - 1,
-                through: LogPoint { term: 1, leader: 1, index },
-                level: 0,
-                created_at: UnixNanos(1),
-                data_at: UnixNanos(1),
-                revision: 0,
-                tenants: vec![block],
-            };
-            self.catalog.propose(CommitFlush { object }, UnixNanos(1)).unwrap();
-            self.bucket.put_new(&key.to_string(), Bytes::from_static(b"0123456789")).await.unwrap();
-            key.to_string()
-        }
-
-        fn owner(&self, addr: &str, bucket: &Bucket) -> Ownership {
-            let topology = Topology { cluster: Some(OWN), ..Topology::default() };
-            let (_, topology) = watch::channel(Arc::new(topology));
-            let owner = Ownership::new(bucket, self.deps.clock.clone(), addr, true, topology);
-            let (mut routes, metastore) =
-                (RoutesBuilder::default(), Metastore(self.catalog.clone()));
-            routes.add_service(MetastoreServiceServer::new(metastore.clone()));
-            routes.add_service(ClusterServiceServer::new(metastore));
-            owner.set_metastore(Channel::local(routes.routes()));
-            owner
-        }
-
-        async fn check(&self, addr: &str, bucket: &Bucket) -> Result<(), Error> {
-            self.owner(addr, bucket).check().await
-        }
-    }
-
-    async fn is_marked(bucket: &Bucket) -> bool {
-        bucket.head(BucketMark::KEY).await.is_ok()
-    }
-
-    fn reason(found: Result<(), Error>) -> String {
-        match found {
-            Err(Error::Refused { reason }) => reason,
-            other => panic!("{other:?}"),
-        }
-    }
-
-    #[tokio::test]
-    async fn only_the_leader_decides_which_bucket_a_new_cluster_has() {
-        let world = World::new();
-        let found = world.check("other:1", &world.bucket).await;
-        assert!(matches!(found, Err(Error::Unchecked { .. })), "{found:?}");
-        assert!(!is_marked(&world.bucket).await);
-        world.check("leader:1", &world.bucket).await.unwrap();
-        world.check("other:1", &world.bucket).await.unwrap();
-        // A folder of its own, or one below a mount that is missing.
-        let elsewhere = Bucket::memory(&world.deps);
-        let found = world.check("other:1", &elsewhere).await;
-        assert!(matches!(found, Err(Error::Unchecked { .. })), "{found:?}");
-    }
-
-    #[tokio::test]
-    async fn a_bucket_without_a_mark_is_known_by_the_catalogs_objects() {
-        let mut world = World::new();
-        let mut keys = Vec::new();
-        for _ in 0..40 {
-            keys.push(world.flush().await);
-        }
-        world.check("other:1", &world.bucket).await.unwrap();
-        assert!(is_marked(&world.bucket).await);
-        let empty = Bucket::memory(&world.deps);
-        assert!(reason(world.check("leader:1", &empty).await).contains("it has only 0"));
-        // What was flushed while the mount was missing once before.
-        let key = keys.last().unwrap();
-        empty.put_new(key, Bytes::from_static(b"0123456789")).await.unwrap();
-        reason(world.check("leader:1", &empty).await);
-        assert!(!is_marked(&empty).await);
-    }
-
-    #[tokio::test]
-    async fn the_bucket_of_another_cluster_is_refused() {
-        let world = World::new();
-        let other = BucketMark { cluster: ClusterId([2; 16]) };
-        world.bucket.put_new(BucketMark::KEY, other.encode().into()).await.unwrap();
-        let why = reason(world.check("leader:1", &world.bucket).await);
-        assert!(why.contains("belongs to cluster 0202") && why.contains("bucket.url"), "{why}");
-        // One that has no mark yet.
-        let mut neighbour = World::new();
-        neighbour.flush().await;
-        reason(world.check("leader:1", &neighbour.bucket).await);
-    }
-
-    #[tokio::test]
-    async fn a_cluster_whose_spans_have_expired_does_not_take_an_empty_bucket() {
-        let mut world = World::new();
-        let key = ObjectKey::parse(&world.flush().await).unwrap();
-        let expired = DropBlocks { objects: vec![key], blocks: vec![] };
-        world.catalog.propose(expired, UnixNanos(2)).unwrap();
-        assert_eq!(world.catalog.read(|state| state.objects().len()), 0);
-        let empty = Bucket::memory(&world.deps);
-        assert!(reason(world.check("leader:1", &empty).await).contains("it is empty"));
-    }
-
-    #[tokio::test]
-    async fn nothing_is_changed_in_a_bucket_that_is_refused() {
-        let mut world = World::new();
-        world.flush().await;
-        let empty = Bucket::memory(&world.deps);
-        let owner = world.owner("leader:1", &empty);
-        let guarded = empty.clone().owned_by(Arc::new(owner.clone()));
-        reason(guarded.put_new("flush/1", Bytes::from_static(b"spans")).await.map(drop));
-        reason(guarded.delete("flush/1").await);
-        let listed: Vec<_> = empty.list("").try_collect().await.unwrap();
-        assert_eq!(listed, []);
-        reason(owner.begin(Duration::from_millis(300)).await);
-        // While nothing is known, a process starts and writes nothing.
-        let (_, topology) = watch::channel(SharedTopology::default());
-        let owner = Ownership::new(&empty, world.deps.clock.clone(), "leader:1", true, topology);
-        owner.begin(Duration::from_millis(300)).await.unwrap();
-        assert!(owner.check().await.is_err());
-    }
-}
+mod tests;

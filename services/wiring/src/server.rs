@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use crate::config::{Config, Role};
 use crate::error::Error;
 use crate::inside::Inside;
-use crate::ownership::Ownership;
+use crate::ownership::{Ownership, Usage};
 use crate::stage::Stages;
 use crate::topology;
 
@@ -75,14 +75,15 @@ pub struct Server {
 /// The members of the metastore cannot be resolved.
 pub async fn build(config: Config, deps: Deps, mut platform: Platform) -> Result<Server, Error> {
     let topology = watch::Sender::new(SharedTopology::default());
-    let ownership = ownership(&config, &deps, &platform.bucket, topology.subscribe());
+    let members = config.metastore_members().await?;
+    let ownership = ownership(&config, &members, &deps, &platform.bucket, topology.subscribe());
     if let Some(ownership) = &ownership {
         platform.bucket = platform.bucket.owned_by(Arc::new(ownership.clone()));
     }
     let transport = (platform.transport)(topology::addresses(topology.subscribe()));
     Ok(Server {
         host: platform.log.clone().map(|log| Host::new(log, transport, deps.clone())),
-        members: config.metastore_members().await?,
+        members,
         config,
         deps,
         platform,
@@ -99,15 +100,22 @@ pub async fn build(config: Config, deps: Deps, mut platform: Platform) -> Result
 /// The guard of the bucket, if this process uses a lasting one.
 fn ownership(
     config: &Config,
+    members: &[String],
     deps: &Deps,
     bucket: &Bucket,
     topology: watch::Receiver<SharedTopology>,
 ) -> Option<Ownership> {
     let writes = config.has_log() || config.runs(Role::Compactor);
     let is_used = writes || config.runs(Role::Querier);
+    let is_first = members.first().is_some_and(|first| first == config.advertised());
+    let usage = Usage {
+        writes,
+        chooses: config.runs(Role::Metastore) && is_first,
+        data_dir: config.has_log().then(|| config.data_dir.clone().into()),
+    };
     // One in memory is always as new as its process.
     (is_used && !config.bucket().is_in_memory())
-        .then(|| Ownership::new(bucket, deps.clock.clone(), config.advertised(), writes, topology))
+        .then(|| Ownership::new(bucket, deps, usage, topology))
 }
 
 impl Server {

@@ -25,12 +25,14 @@ def refused(server):
     return server.tail(3)
 
 
-def test_a_node_that_starts_before_its_mount_is_there(clew, tmp_path):
+@pytest.mark.parametrize("has_flushed", [True, False])
+def test_a_node_that_starts_before_its_mount_is_there(clew, tmp_path, has_flushed):
     mount = tmp_path / "mnt"
     server = clew(f"bucket.url={mount}/bucket")
     ledger = Ledger(server)
     assert ledger.send(ledger.batch())
-    server.flush()
+    if has_flushed:
+        server.flush()
     assert ledger.send(ledger.batch(number=1))
     server.kill9()
     mount.rename(tmp_path / "volume")

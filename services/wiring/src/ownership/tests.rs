@@ -1,0 +1,225 @@
+use clew_catalog::{
+    CommitFlush, CreateCluster, DiskId, DropBlocks, FeatureRange, Incarnation, IssueReplicaId,
+    LogPoint, MemoryCatalog, NodeId, ObjectMeta, OpenShardLog, RegisterNode, ReplicaId, RequestId,
+    Roles, ShardId, TenantBlock, Topology,
+};
+use clew_model::{TenantId, UnixNanos};
+use clew_node::Deps;
+use clew_proto::metastore::v1 as proto;
+use proto::metastore_service_server::{MetastoreService, MetastoreServiceServer};
+use tonic::service::Routes;
+use tonic::{Request, Response, Status};
+
+use super::*;
+
+const OWN: ClusterId = ClusterId([1; 16]);
+
+const FIRST: Usage = Usage { writes: true, chooses: true, data_dir: None };
+const OTHER: Usage = Usage { writes: true, chooses: false, data_dir: None };
+
+#[derive(Clone)]
+struct Metastore(MemoryCatalog);
+
+#[tonic::async_trait]
+impl MetastoreService for Metastore {
+    async fn apply(
+        &self,
+        _: Request<proto::ApplyRequest>,
+    ) -> Result<Response<proto::ApplyResponse>, Status> {
+        Err(Status::unimplemented("apply"))
+    }
+
+    async fn view(&self, _: Request<ViewRequest>) -> Result<Response<proto::ViewResponse>, Status> {
+        let view = self.0.read(|state| state.view(&[]).encode()).into();
+        Ok(Response::new(proto::ViewResponse { view, ..Default::default() }))
+    }
+}
+
+struct World {
+    deps: Deps,
+    catalog: MemoryCatalog,
+    bucket: Bucket,
+    flushes: u64,
+}
+
+impl World {
+    fn new() -> World {
+        let (deps, catalog) = (Deps::system(1), MemoryCatalog::new());
+        let at = UnixNanos(1);
+        catalog.propose(CreateCluster { cluster: OWN, shard_count: 1 }, at).unwrap();
+        let node = NodeId::parse("node-0").unwrap();
+        let register = RegisterNode {
+            node: node.clone(),
+            addr: "node-0:1".to_owned(),
+            zone: String::new(),
+            capacity: 1,
+            roles: Roles::ALL,
+            features: FeatureRange::default(),
+        };
+        catalog.propose(register, at).unwrap();
+        let issue = IssueReplicaId { disk: DiskId([1; 16]), node, holds: None };
+        catalog.propose(issue, at).unwrap();
+        let open = OpenShardLog {
+            shard: ShardId(0),
+            replicas: vec![ReplicaId(1)],
+            replaces: None,
+            request: RequestId([1; 16]),
+        };
+        catalog.propose(open, at).unwrap();
+        let bucket = Bucket::memory(&deps);
+        World { deps, catalog, bucket, flushes: 0 }
+    }
+
+    /// As a release without marks does it.
+    async fn flush(&mut self) -> String {
+        self.flushes += 1;
+        let index = self.flushes;
+        let key = ObjectKey::flush(ShardId(0), Incarnation(1), index, index);
+        let block = TenantBlock {
+            tenant: TenantId::single(),
+            offset: 0,
+            length: 10,
+            tail_length: 5,
+            min_time: UnixNanos(1),
+            max_time: UnixNanos(2),
+            spans: 1,
+            traces: 1,
+            splits: 0,
+            ids: None,
+        };
+        let object = ObjectMeta {
+            key,
+            size: 10,
+            from: index - 1,
+            through: LogPoint { term: 1, leader: 1, index },
+            level: 0,
+            created_at: UnixNanos(1),
+            data_at: UnixNanos(1),
+            revision: 0,
+            tenants: vec![block],
+        };
+        self.catalog.propose(CommitFlush { object }, UnixNanos(1)).unwrap();
+        self.bucket.put_new(&key.to_string(), Bytes::from_static(b"0123456789")).await.unwrap();
+        key.to_string()
+    }
+
+    fn owner(&self, usage: Usage, bucket: &Bucket) -> Ownership {
+        let topology = Topology { cluster: Some(OWN), ..Topology::default() };
+        let (_, topology) = watch::channel(Arc::new(topology));
+        let owner = Ownership::new(bucket, &self.deps, usage, topology);
+        let metastore = MetastoreServiceServer::new(Metastore(self.catalog.clone()));
+        owner.set_metastore(Channel::local(Routes::new(metastore)));
+        owner
+    }
+
+    async fn check(&self, usage: Usage, bucket: &Bucket) -> Result<(), Error> {
+        self.owner(usage, bucket).check().await
+    }
+}
+
+async fn is_marked(bucket: &Bucket) -> bool {
+    bucket.head(BucketMark::KEY).await.is_ok()
+}
+
+fn reason(found: Result<(), Error>) -> String {
+    match found {
+        Err(Error::Refused { reason }) => reason,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[tokio::test]
+async fn only_the_first_member_decides_which_bucket_a_new_cluster_has() {
+    let world = World::new();
+    let found = world.check(OTHER, &world.bucket).await;
+    assert!(matches!(found, Err(Error::Unchecked { .. })), "{found:?}");
+    assert!(!is_marked(&world.bucket).await);
+    world.check(FIRST, &world.bucket).await.unwrap();
+    world.check(OTHER, &world.bucket).await.unwrap();
+    // A folder of its own, or one below a mount that is missing.
+    let elsewhere = Bucket::memory(&world.deps);
+    let found = world.check(OTHER, &elsewhere).await;
+    assert!(matches!(found, Err(Error::Unchecked { .. })), "{found:?}");
+}
+
+#[tokio::test]
+async fn an_empty_bucket_is_refused_after_a_restart_before_the_first_flush() {
+    let (world, folder) = (World::new(), tempfile::tempdir().unwrap());
+    let first = || Usage { data_dir: Some(folder.path().into()), ..FIRST };
+    // Left by a cluster that used this folder before.
+    let earlier = BucketMark { cluster: ClusterId([2; 16]) };
+    std::fs::write(folder.path().join(COPY_FILE), earlier.encode()).unwrap();
+    world.check(first(), &world.bucket).await.unwrap();
+    let empty = Bucket::memory(&world.deps);
+    assert!(reason(world.check(first(), &empty).await).contains("it is empty"));
+    assert!(!is_marked(&empty).await);
+    world.check(first(), &world.bucket).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_copy_of_the_mark_that_cannot_be_written_does_not_stop_flushes() {
+    let (world, folder) = (World::new(), tempfile::tempdir().unwrap());
+    let usage = Usage { data_dir: Some(folder.path().join("missing")), ..FIRST };
+    world.check(usage, &world.bucket).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_bucket_without_a_mark_is_known_by_the_catalogs_objects() {
+    let mut world = World::new();
+    let mut keys = Vec::new();
+    for _ in 0..40 {
+        keys.push(world.flush().await);
+    }
+    world.check(OTHER, &world.bucket).await.unwrap();
+    assert!(is_marked(&world.bucket).await);
+    let empty = Bucket::memory(&world.deps);
+    assert!(reason(world.check(FIRST, &empty).await).contains("it has only 0"));
+    // What was flushed while the mount was missing once before.
+    let key = keys.last().unwrap();
+    empty.put_new(key, Bytes::from_static(b"0123456789")).await.unwrap();
+    reason(world.check(FIRST, &empty).await);
+    assert!(!is_marked(&empty).await);
+}
+
+#[tokio::test]
+async fn the_bucket_of_another_cluster_is_refused() {
+    let world = World::new();
+    let other = BucketMark { cluster: ClusterId([2; 16]) };
+    world.bucket.put_new(BucketMark::KEY, other.encode().into()).await.unwrap();
+    let why = reason(world.check(FIRST, &world.bucket).await);
+    assert!(why.contains("belongs to cluster 0202") && why.contains("bucket.url"), "{why}");
+    // One that has no mark yet.
+    let mut neighbour = World::new();
+    neighbour.flush().await;
+    reason(world.check(FIRST, &neighbour.bucket).await);
+}
+
+#[tokio::test]
+async fn a_cluster_whose_spans_have_expired_does_not_take_an_empty_bucket() {
+    let mut world = World::new();
+    let key = ObjectKey::parse(&world.flush().await).unwrap();
+    let expired = DropBlocks { objects: vec![key], blocks: vec![] };
+    world.catalog.propose(expired, UnixNanos(2)).unwrap();
+    assert_eq!(world.catalog.read(|state| state.objects().len()), 0);
+    let empty = Bucket::memory(&world.deps);
+    assert!(reason(world.check(FIRST, &empty).await).contains("it is empty"));
+}
+
+#[tokio::test]
+async fn nothing_is_changed_in_a_bucket_that_is_refused() {
+    let mut world = World::new();
+    world.flush().await;
+    let empty = Bucket::memory(&world.deps);
+    let owner = world.owner(FIRST, &empty);
+    let guarded = empty.clone().owned_by(Arc::new(owner.clone()));
+    reason(guarded.put_new("flush/1", Bytes::from_static(b"spans")).await.map(drop));
+    reason(guarded.delete("flush/1").await);
+    let listed: Vec<_> = empty.list("").try_collect().await.unwrap();
+    assert_eq!(listed, []);
+    reason(owner.begin(Duration::from_millis(300)).await);
+    // While nothing is known, a process starts and writes nothing.
+    let (_, topology) = watch::channel(SharedTopology::default());
+    let owner = Ownership::new(&empty, &world.deps, FIRST, topology);
+    owner.begin(Duration::from_millis(300)).await.unwrap();
+    assert!(owner.check().await.is_err());
+}
