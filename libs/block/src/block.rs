@@ -99,6 +99,9 @@ impl Block {
         } else {
             None
         };
+        let second = SectionKind::SecondFilter;
+        let second = footer.has(second).then(|| read(second)).transpose()?;
+        let filter = TraceFilter::from_bytes(&read(SectionKind::Filter)?, second.as_deref())?;
         Ok(Block {
             directory,
             pages: Arc::new(PageDirectory::parse(&page_directory, pages, columns)?),
@@ -113,7 +116,7 @@ impl Block {
                 )?,
                 shapes: Shapes::parse(&read(SectionKind::Shapes)?)?,
             }),
-            filter: Arc::new(TraceFilter::from_bytes(&read(SectionKind::Filter)?)?),
+            filter: Arc::new(filter),
             split: Arc::new(SplitIds::parse(&read(SectionKind::SplitIds)?)?),
             keys: Arc::new(Keys::parse(&read(SectionKind::Keys)?)?),
             footer: Arc::new(footer),

@@ -1,10 +1,15 @@
-//! The trace-id filter: says for certain that a trace is not there, and with one error in 256
+//! The trace ID filter: says for certain that a trace is not there, and with one error in 65,536
 //! that it is.
 //!
-//! Stored form: version 1, then a kind. Kind 0 is a sorted list of hashes, for few ids, which a
+//! It consists of two independent filters with one error in 256 each. Earlier releases only know
+//! the first. That is not enough: a new trace is tested against every flush of the last hour, and
+//! each false hit marks it as split.
+//!
+//! Stored form of each: version 1, then a kind. Kind 0 is a sorted list of hashes, for few ids, which a
 //! fuse filter does not handle well. Kind 1 is a binary fuse filter with 8-bit fingerprints:
 //! seed (8 bytes), segment length and segment count length (4 bytes each), fingerprints. Numbers
-//! are little-endian. A key is `hash64` of the id with seed zero, so ids need not be random.
+//! are little-endian. A key is `hash64` of the ID, so IDs need not be random. The seed is 0 for the
+//! first filter, and 1 for the second.
 
 use clew_model::TraceId;
 use clew_model::wire::put_varint;
@@ -26,7 +31,48 @@ const SEGMENT_LENGTH_MAX: u32 = 1 << 18;
 
 /// See the [module](self).
 #[derive(Debug, Clone)]
-pub struct TraceFilter(Form);
+pub struct TraceFilter {
+    first: Form,
+    /// Missing in blocks of earlier releases, and if the first is a list.
+    second: Option<Form>,
+}
+
+impl TraceFilter {
+    /// The filter of a set of trace ids; ids may repeat.
+    pub fn build<'a>(ids: impl IntoIterator<Item = &'a TraceId, IntoIter: Clone>) -> TraceFilter {
+        let ids = ids.into_iter();
+        let first = Form::of(ids.clone().map(first_key).collect());
+        let second =
+            matches!(first, Form::Fuse(_)).then(|| Form::of(ids.map(second_key).collect()));
+        TraceFilter { first, second }
+    }
+
+    /// Whether the set may hold the id. Never false for an id that is in it.
+    pub fn contains(&self, id: &TraceId) -> bool {
+        self.first.contains(first_key(id))
+            && self.second.as_ref().is_none_or(|second| second.contains(second_key(id)))
+    }
+
+    /// About how many bytes of memory it takes.
+    pub fn memory_bytes(&self) -> usize {
+        self.first.memory_bytes() + self.second.as_ref().map_or(0, Form::memory_bytes)
+    }
+
+    /// The stored forms of both filters.
+    pub fn to_bytes(&self) -> (Vec<u8>, Option<Vec<u8>>) {
+        (self.first.to_bytes(), self.second.as_ref().map(Form::to_bytes))
+    }
+
+    /// Reads the stored forms.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`] if one is invalid, [`BlockError::UnsupportedVersion`] when it is of
+    /// a newer release.
+    pub fn from_bytes(first: &[u8], second: Option<&[u8]>) -> Result<TraceFilter, BlockError> {
+        let second = second.map(Form::from_bytes).transpose()?;
+        Ok(TraceFilter { first: Form::from_bytes(first)?, second })
+    }
+}
 
 #[derive(Debug, Clone)]
 enum Form {
@@ -34,43 +80,37 @@ enum Form {
     Fuse(BinaryFuse8),
 }
 
-impl TraceFilter {
-    /// The filter of a set of trace ids; ids may repeat.
-    pub fn build<'a>(ids: impl IntoIterator<Item = &'a TraceId>) -> TraceFilter {
-        let mut hashes: Vec<u64> = ids.into_iter().map(key).collect();
+impl Form {
+    fn of(mut hashes: Vec<u64>) -> Form {
         hashes.sort_unstable();
         hashes.dedup();
         if hashes.len() <= LIST_MAX {
-            return TraceFilter(Form::List(hashes));
+            return Form::List(hashes);
         }
         match BinaryFuse8::try_from(&hashes) {
-            Ok(fuse) => TraceFilter(Form::Fuse(fuse)),
+            Ok(fuse) => Form::Fuse(fuse),
             // Construction is retried a thousand times inside; a list is larger but always works.
-            Err(_) => TraceFilter(Form::List(hashes)),
+            Err(_) => Form::List(hashes),
         }
     }
 
-    /// Whether the set may hold the id. Never false for an id that is in it.
-    pub fn contains(&self, id: &TraceId) -> bool {
-        let key = key(id);
-        match &self.0 {
+    fn contains(&self, key: u64) -> bool {
+        match self {
             Form::List(hashes) => hashes.binary_search(&key).is_ok(),
             Form::Fuse(fuse) => fuse.contains(&key),
         }
     }
 
-    /// About how many bytes of memory it takes.
-    pub fn memory_bytes(&self) -> usize {
-        match &self.0 {
+    fn memory_bytes(&self) -> usize {
+        match self {
             Form::List(hashes) => hashes.len() * 8,
             Form::Fuse(fuse) => fuse.fingerprints.len(),
         }
     }
 
-    /// The stored form.
-    pub fn to_bytes(&self) -> Vec<u8> {
+    fn to_bytes(&self) -> Vec<u8> {
         let mut out = vec![VERSION];
-        match &self.0 {
+        match self {
             Form::List(hashes) => {
                 out.push(KIND_LIST);
                 put_varint(&mut out, hashes.len() as u64);
@@ -89,12 +129,7 @@ impl TraceFilter {
         out
     }
 
-    /// Reads the stored form.
-    ///
-    /// # Errors
-    /// [`BlockError::Corrupt`] if it is invalid, [`BlockError::UnsupportedVersion`] when it is of
-    /// a newer release.
-    pub fn from_bytes(bytes: &[u8]) -> Result<TraceFilter, BlockError> {
+    fn from_bytes(bytes: &[u8]) -> Result<Form, BlockError> {
         let mut reader = ByteReader::new("filter", bytes);
         let version = reader.u8()?;
         if version != VERSION {
@@ -108,7 +143,7 @@ impl TraceFilter {
                 if !hashes.is_sorted_by(|a, b| a < b) {
                     return Err(reader.corrupt("its keys are not sorted"));
                 }
-                Ok(TraceFilter(Form::List(hashes)))
+                Ok(Form::List(hashes))
             }
             KIND_FUSE => {
                 let seed = reader.u64()?;
@@ -131,18 +166,19 @@ impl TraceFilter {
                     segment_length_mask: segment_length - 1,
                     segment_count_length,
                 };
-                Ok(TraceFilter(Form::Fuse(BinaryFuse8 {
-                    descriptor,
-                    fingerprints: fingerprints.into(),
-                })))
+                Ok(Form::Fuse(BinaryFuse8 { descriptor, fingerprints: fingerprints.into() }))
             }
             _ => Err(reader.corrupt("its kind is unknown")),
         }
     }
 }
 
-fn key(id: &TraceId) -> u64 {
+fn first_key(id: &TraceId) -> u64 {
     hash64(0, &id.0)
+}
+
+fn second_key(id: &TraceId) -> u64 {
+    hash64(1, &id.0)
 }
 
 #[cfg(test)]
@@ -162,11 +198,16 @@ mod tests {
         TraceFilter::build(&ids)
     }
 
+    fn stored(filter: &TraceFilter) -> TraceFilter {
+        let (first, second) = filter.to_bytes();
+        TraceFilter::from_bytes(&first, second.as_deref()).unwrap()
+    }
+
     proptest! {
         #[test]
         fn nothing_is_ever_denied_that_is_there(count in 0u64..3_000, step in 1u64..1_000_000) {
             let filter = of((0..count).map(|n| n * step));
-            let stored = TraceFilter::from_bytes(&filter.to_bytes()).unwrap();
+            let stored = stored(&filter);
             for n in 0..count {
                 prop_assert!(filter.contains(&id(n * step)));
                 prop_assert!(stored.contains(&id(n * step)));
@@ -179,7 +220,7 @@ mod tests {
                 *version = VERSION;
                 *kind %= 2;
             }
-            if let Ok(filter) = TraceFilter::from_bytes(&bytes) {
+            if let Ok(filter) = TraceFilter::from_bytes(&bytes, None) {
                 let _ = filter.contains(&id(probe));
             }
         }
@@ -188,10 +229,10 @@ mod tests {
         fn a_damaged_shape_never_reads_outside(
             at in 10usize..18, value: u8, cut in 0usize..4, probe: u64,
         ) {
-            let mut bytes = of(0..200).to_bytes();
+            let mut bytes = of(0..200).to_bytes().0;
             bytes[at] = value;
             bytes.truncate(bytes.len() - cut);
-            if let Ok(filter) = TraceFilter::from_bytes(&bytes) {
+            if let Ok(filter) = TraceFilter::from_bytes(&bytes, None) {
                 let _ = filter.contains(&id(probe));
             }
         }
@@ -199,16 +240,19 @@ mod tests {
 
     #[test]
     fn few_strangers_pass() {
-        let filter = of(0..10_000);
-        let passed = (10_000..110_000).filter(|n| filter.contains(&id(*n))).count();
-        assert!(passed < 600, "{passed} of 100,000");
-        assert!(filter.memory_bytes() < 13_000);
+        let passing = |of: &TraceFilter| (10_000..110_000).filter(|n| of.contains(&id(*n))).count();
+        let filter = stored(&of(0..10_000));
+        assert!(passing(&filter) < 10, "{} of 100,000", passing(&filter));
+        assert!(filter.memory_bytes() < 26_000);
+        let of_earlier_release = TraceFilter::from_bytes(&filter.to_bytes().0, None).unwrap();
+        assert!((0..10_000).all(|n| of_earlier_release.contains(&id(n))));
+        assert!(passing(&of_earlier_release) < 600);
     }
 
     #[test]
     fn an_empty_filter_holds_nothing() {
         let filter = of(0..0);
         assert!((0..100).all(|n| !filter.contains(&id(n))));
-        assert!(TraceFilter::from_bytes(&filter.to_bytes()).is_ok());
+        assert!(!stored(&filter).contains(&id(0)));
     }
 }

@@ -78,11 +78,13 @@ pub enum SectionKind {
     RowResources = 20,
     /// The rough duration of each span. Earlier writers left it out.
     RoughDurations = 21,
+    /// Makes the trace ID filter more precise. Earlier writers left it out.
+    SecondFilter = 22,
 }
 
 impl SectionKind {
     /// Every kind that this release knows.
-    pub const ALL: [SectionKind; 21] = [
+    pub const ALL: [SectionKind; 22] = [
         SectionKind::Pages,
         SectionKind::PageDirectory,
         SectionKind::Traces,
@@ -104,6 +106,7 @@ impl SectionKind {
         SectionKind::Seconds,
         SectionKind::RowResources,
         SectionKind::RoughDurations,
+        SectionKind::SecondFilter,
     ];
 
     /// The name of the section that a footer lists as `kind`, if this release knows it.
@@ -135,6 +138,7 @@ impl SectionKind {
             SectionKind::Seconds => "seconds",
             SectionKind::RowResources => "row resources",
             SectionKind::RoughDurations => "rough durations",
+            SectionKind::SecondFilter => "second filter",
         }
     }
 }
@@ -381,12 +385,13 @@ impl Footer {
 }
 
 /// The sections read when a block is opened.
-const TAIL_SECTIONS: [SectionKind; 7] = [
+const TAIL_SECTIONS: [SectionKind; 8] = [
     SectionKind::PageDirectory,
     SectionKind::Resources,
     SectionKind::Scopes,
     SectionKind::Keys,
     SectionKind::Filter,
+    SectionKind::SecondFilter,
     SectionKind::SplitIds,
     SectionKind::IndexDirectory,
 ];

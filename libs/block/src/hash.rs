@@ -1,8 +1,8 @@
-//! The one hash function of this crate: seeded for tables in memory, with seed zero for bytes
-//! that are stored.
+//! The one hash function of this crate: with any seed for tables in memory, and with a fixed one
+//! for bytes that are stored.
 //!
-//! With seed zero it is part of the block format (trace-id filter, long values) and must never
-//! change. `fold(a, b)` is the exclusive or of the high and the low half of the 128-bit product.
+//! With the seeds 0 and 1, it is part of the block format (trace ID filters, long values) and must
+//! never change. `fold(a, b)` is the exclusive or of the two halves of the 128-bit product.
 //!
 //! ```text
 //! state = seed ^ fold(length ^ A, B)
@@ -47,6 +47,7 @@ mod tests {
         assert_eq!(hash64(0, b""), 0x6ad7_6fae_d696_1fb9);
         assert_eq!(hash64(0, b"clew"), 0xcf3f_6364_ef97_b1b8);
         assert_eq!(hash64(0, &[0xff; 16]), 0xfffb_0666_4a1d_edf4);
+        assert_eq!(hash64(1, &[0xff; 16]), 0xb65b_10da_ed67_3dbc);
     }
 
     #[test]

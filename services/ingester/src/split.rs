@@ -149,6 +149,21 @@ mod tests {
     }
 
     #[test]
+    fn an_hour_of_flushes_marks_few_new_traces() {
+        let ids = |numbers: std::ops::Range<u64>| -> Vec<TraceId> {
+            numbers.map(|number| TraceId(u128::from(number).to_be_bytes())).collect()
+        };
+        let recent = RecentFlushes::new(Duration::from_secs(3600));
+        recent.load(Vec::new());
+        for at in 0..360 {
+            recent.push(flush(at, at + 1, at * 10, &ids(at * 100..(at + 1) * 100)));
+        }
+        let is_marked = |id: &TraceId| recent.may_hold(&TenantId::single(), id);
+        let marked = ids(100_000..101_000).into_iter().filter(is_marked).count();
+        assert!(marked < 20, "{marked} of 1,000");
+    }
+
+    #[test]
     fn flushes_leave_with_the_horizon() {
         let recent = RecentFlushes::new(Duration::from_secs(60));
         recent.load(Vec::new());

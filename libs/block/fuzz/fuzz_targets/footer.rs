@@ -7,7 +7,7 @@ use clew_block::{Block, Footer, TraceFilter};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|data: &[u8]| {
-    let _ = TraceFilter::from_bytes(data);
+    let _ = TraceFilter::from_bytes(data, Some(data));
     let _ = Footer::parse(data);
     let mut tail = data.to_vec();
     tail.extend_from_slice(b"ClewBlk1");

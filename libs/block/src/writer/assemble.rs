@@ -350,7 +350,11 @@ impl Assembler {
         out.put(SectionKind::Shapes, Codec::Zstd, &shapes)?;
         out.put(SectionKind::Keys, Codec::Zstd, &put_keys(&index.keys))?;
         out.put(SectionKind::IndexDirectory, Codec::Raw, &index.directory)?;
-        out.put(SectionKind::Filter, Codec::Raw, &filter.to_bytes())?;
+        let (first, second) = filter.to_bytes();
+        out.put(SectionKind::Filter, Codec::Raw, &first)?;
+        if let Some(second) = second {
+            out.put(SectionKind::SecondFilter, Codec::Raw, &second)?;
+        }
         out.put(SectionKind::SplitIds, Codec::Raw, &split_ids)?;
         let footer = Footer {
             version: FORMAT_VERSION,

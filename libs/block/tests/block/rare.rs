@@ -252,3 +252,15 @@ fn rare_numbers_are_values_and_rare_texts_are_named_by_their_rows() {
     let expected = (0..SPANS).map(|n| Static::String(text_of(n).into()).to_string()).collect();
     assert_eq!(ids, expected);
 }
+
+#[test]
+fn a_block_denies_nearly_all_traces_that_it_does_not_have() {
+    let table = table();
+    let rows = [TableRows { table: &table, rows_max: u32::MAX }];
+    let opened = open(&write_block(&rows, &OPTIONS, meta()).unwrap().into()).unwrap();
+    let filter = opened.block.filter();
+    assert!((0..200).all(|n| filter.contains(&clew_model::TraceId(span(n).trace_id()))));
+    let absent = (1..=100_000u128).map(|n| clew_model::TraceId((n << 40).to_be_bytes()));
+    let passed = absent.filter(|id| filter.contains(id)).count();
+    assert!(passed < 10, "{passed} of 100,000");
+}
