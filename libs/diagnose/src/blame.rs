@@ -4,7 +4,7 @@
 use clew_rollup::Service;
 
 use crate::growth::{Growth, Sample, float, growth};
-use crate::sums::Totals;
+use crate::sums::{Summand, Totals};
 use crate::table::{ANY, Period, Place, Table};
 use crate::votes::Subject;
 

@@ -2,6 +2,7 @@
 
 use crate::answer::{Cause, Found, Kind, Unit};
 use crate::blame::{Grown, Suspect, grown, mean_ms, suspects};
+use crate::sums::Summand;
 use crate::table::{Period, Place, Table};
 use crate::volume::{More, What, more};
 

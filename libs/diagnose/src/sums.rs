@@ -1,7 +1,24 @@
-//! Totals by key, in sorted lists. The search for the beginning of a fault copies and adds them
+//! Sums by key, in sorted lists. The search for the beginning of a fault copies and adds them
 //! dozens of times.
 
 use clew_rollup::Figures;
+
+/// A value that can be added to others. The default is zero.
+pub(crate) trait Summand: Copy + Default {
+    fn plus(self, other: Self) -> Self;
+}
+
+impl Summand for u64 {
+    fn plus(self, other: u64) -> u64 {
+        self.saturating_add(other)
+    }
+}
+
+impl Summand for f64 {
+    fn plus(self, other: f64) -> f64 {
+        self + other
+    }
+}
 
 /// Figures without a histogram.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -19,9 +36,11 @@ impl Totals {
         let Figures { count, errors, repeated, nanos, .. } = *figures;
         Totals { count, errors, independent: count.saturating_sub(repeated), nanos }
     }
+}
 
+impl Summand for Totals {
     #[inline]
-    pub(crate) const fn plus(self, other: Totals) -> Totals {
+    fn plus(self, other: Totals) -> Totals {
         Totals {
             count: self.count.saturating_add(other.count),
             errors: self.errors.saturating_add(other.errors),
@@ -31,12 +50,18 @@ impl Totals {
     }
 }
 
-#[derive(Debug, Clone, Default)]
-pub(crate) struct Sums<K>(Vec<(K, Totals)>);
+#[derive(Debug, Clone)]
+pub(crate) struct Sums<K, V = Totals>(Vec<(K, V)>);
 
-impl<K: Copy + Ord> Sums<K> {
+impl<K, V> Default for Sums<K, V> {
+    fn default() -> Self {
+        Sums(Vec::new())
+    }
+}
+
+impl<K: Copy + Ord, V: Summand> Sums<K, V> {
     /// Adds up the entries with the same key.
-    pub(crate) fn new(mut entries: Vec<(K, Totals)>) -> Sums<K> {
+    pub(crate) fn new(mut entries: Vec<(K, V)>) -> Self {
         entries.sort_unstable_by_key(|(key, _)| *key);
         entries.dedup_by(|next, kept| {
             if next.0 == kept.0 {
@@ -47,35 +72,33 @@ impl<K: Copy + Ord> Sums<K> {
         Sums(entries)
     }
 
-    pub(crate) fn entries(&self) -> &[(K, Totals)] {
+    pub(crate) fn entries(&self) -> &[(K, V)] {
         &self.0
     }
 
-    pub(crate) fn get(&self, key: &K) -> Option<&Totals> {
+    pub(crate) fn get(&self, key: &K) -> Option<&V> {
         self.0.binary_search_by_key(key, |(key, _)| *key).ok().map(|at| &self.0[at].1)
     }
 
-    pub(crate) fn total(&self) -> Totals {
-        self.0.iter().fold(Totals::default(), |sum, (_, totals)| sum.plus(*totals))
+    pub(crate) fn total(&self) -> V {
+        self.0.iter().fold(V::default(), |sum, (_, value)| sum.plus(*value))
     }
 
-    /// The keys of both in ascending order, each with its totals here and in `other`.
-    pub(crate) fn beside(&self, other: &Sums<K>) -> impl Iterator<Item = (K, [Totals; 2])> {
+    /// The keys of both in ascending order, each with its values here and in `other`.
+    pub(crate) fn beside(&self, other: &Self) -> impl Iterator<Item = (K, [V; 2])> {
         let (mut left, mut right) = (&*self.0, &*other.0);
         std::iter::from_fn(move || {
-            let key = left.first().into_iter().chain(right.first()).map(|(key, _)| *key).min()?;
-            let take = |side: &mut &[(K, Totals)]| match *side {
-                [(first, totals), rest @ ..] if *first == key => {
-                    *side = rest;
-                    *totals
-                }
-                _ => Totals::default(),
+            let order = match (left.first(), right.first()) {
+                (Some(own), Some(more)) => own.0.cmp(&more.0),
+                (own, more) => more.is_some().cmp(&own.is_some()),
             };
-            Some((key, [take(&mut left), take(&mut right)]))
+            let own = order.is_le().then(|| left.split_off_first()).flatten();
+            let more = order.is_ge().then(|| right.split_off_first()).flatten();
+            Some((own.or(more)?.0, [own, more].map(|side| side.map_or_else(V::default, |of| of.1))))
         })
     }
 
-    pub(crate) fn absorb(&mut self, other: &Sums<K>) {
+    pub(crate) fn absorb(&mut self, other: &Self) {
         let mut sum = Vec::with_capacity(self.0.len().max(other.0.len()));
         sum.extend(self.beside(other).map(|(key, [own, more])| (key, own.plus(more))));
         self.0 = sum;

@@ -6,12 +6,13 @@
 //! same side differ. For durations, a vote is based on ranks, so the longest ones do not outweigh
 //! others that are also long.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::mem::discriminant;
 
 use clew_rollup::{Durations, Minute};
 
 use crate::growth::float;
+use crate::sums::{Summand, Sums};
 use crate::table::{Period, Table};
 
 /// The probability that anything of a kind stands out by chance, over all comparisons. Services are
@@ -102,6 +103,12 @@ pub(crate) struct Turnout {
     inverse: f64,
 }
 
+impl Summand for Turnout {
+    fn plus(self, other: Turnout) -> Turnout {
+        Turnout { minutes: self.minutes + other.minutes, inverse: self.inverse + other.inverse }
+    }
+}
+
 /// The votes of some minutes. Minutes without a value vote 0.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Votes {
@@ -110,6 +117,22 @@ pub(crate) struct Votes {
     highest: f64,
     lowest: f64,
     minutes: f64,
+}
+
+impl Summand for Votes {
+    #[inline]
+    fn plus(self, other: Votes) -> Votes {
+        if self.minutes == 0.0 || other.minutes == 0.0 {
+            return if self.minutes == 0.0 { other } else { self };
+        }
+        Votes {
+            sum: self.sum + other.sum,
+            squares: self.squares + other.squares,
+            highest: self.highest.max(other.highest),
+            lowest: self.lowest.min(other.lowest),
+            minutes: self.minutes + other.minutes,
+        }
+    }
 }
 
 /// The votes on one side of a comparison.
@@ -133,66 +156,48 @@ impl Side {
 /// The votes and the number of voters in some minutes.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Poll {
-    turnout: BTreeMap<Voters, Turnout>,
-    votes: BTreeMap<Subject, Votes>,
+    turnout: Sums<Voters, Turnout>,
+    votes: Sums<Subject, Votes>,
 }
 
 impl Poll {
     pub(crate) fn absorb(&mut self, other: &Poll) {
-        for (voters, turnout) in &other.turnout {
-            let sum = self.turnout.entry(*voters).or_default();
-            sum.minutes += turnout.minutes;
-            sum.inverse += turnout.inverse;
-        }
-        for (subject, votes) in &other.votes {
-            let sum = self.votes.entry(*subject).or_default();
-            sum.sum += votes.sum;
-            sum.squares += votes.squares;
-            sum.highest = sum.highest.max(votes.highest);
-            sum.lowest =
-                if sum.minutes > 0.0 { sum.lowest.min(votes.lowest) } else { votes.lowest };
-            sum.minutes += votes.minutes;
-        }
+        self.turnout.absorb(&other.turnout);
+        self.votes.absorb(&other.votes);
     }
 
-    /// Adds the vote of a minute, given the total for each subject and the number of values behind
-    /// it.
-    fn of_minute(
-        counts: BTreeMap<Voters, u64>,
-        subjects: impl IntoIterator<Item = (Subject, f64)>,
-    ) -> Poll {
-        let counts: BTreeMap<Voters, f64> = counts
-            .into_iter()
-            .filter(|(_, count)| *count > 0)
-            .map(|(voters, count)| (voters, float(count)))
-            .collect();
-        let vote = |(subject, sum): (Subject, f64)| {
-            let vote = subject.vote(sum / counts.get(&subject.voters())?);
+    /// The vote of a minute, given the number of values and their total for each subject.
+    fn of_minute(counts: &Sums<Voters, u64>, subjects: &Sums<Subject, f64>) -> Poll {
+        let vote = |(subject, sum): &(Subject, f64)| {
+            let count = counts.get(&subject.voters()).filter(|count| **count > 0)?;
+            let vote = subject.vote(sum / float(*count));
             let (squares, highest, lowest) = (vote * vote, vote, vote);
-            Some((subject, Votes { sum: vote, squares, highest, lowest, minutes: 1.0 }))
+            Some((*subject, Votes { sum: vote, squares, highest, lowest, minutes: 1.0 }))
         };
-        let votes = subjects.into_iter().filter_map(vote).collect();
-        let turnout = |count: f64| Turnout { minutes: 1.0, inverse: 1.0 / count };
-        let turnout = counts.iter().map(|(voters, count)| (*voters, turnout(*count))).collect();
-        Poll { turnout, votes }
+        let turnout = |(voters, count): &(Voters, u64)| {
+            (*count > 0).then(|| (*voters, Turnout { minutes: 1.0, inverse: 1.0 / float(*count) }))
+        };
+        Poll {
+            turnout: Sums::new(counts.entries().iter().filter_map(turnout).collect()),
+            votes: Sums::new(subjects.entries().iter().filter_map(vote).collect()),
+        }
     }
 
     /// The subjects that increased since the minutes before, by more than chance.
     pub(crate) fn risen_since(&self, before: &Poll) -> BTreeSet<Subject> {
-        let subjects: Vec<Subject> = self.votes.keys().copied().collect();
-        let mut risen = BTreeSet::new();
-        for of_a_kind in subjects.chunk_by(|a, b| discriminant(a) == discriminant(b)) {
-            risen.extend(of_a_kind.iter().copied().filter(|subject| {
-                let sides = before.side(*subject).zip(self.side(*subject));
-                sides.is_some_and(|sides| subject.stands_out(sides, of_a_kind.len()))
+        let voted = before.votes.beside(&self.votes).filter(|(_, [_, now])| now.minutes > 0.0);
+        let (voted, mut risen) = (Vec::from_iter(voted), BTreeSet::new());
+        for of_a_kind in voted.chunk_by(|a, b| discriminant(&a.0) == discriminant(&b.0)) {
+            risen.extend(of_a_kind.iter().filter_map(|(subject, [earlier, now])| {
+                let sides = (before.side(*subject, *earlier)?, self.side(*subject, *now)?);
+                subject.stands_out(sides, of_a_kind.len()).then_some(*subject)
             }));
         }
         risen
     }
 
-    fn side(&self, subject: Subject) -> Option<Side> {
-        let turnout = self.turnout.get(&subject.voters()).copied()?;
-        Some(Side { turnout, votes: self.votes.get(&subject).copied().unwrap_or_default() })
+    fn side(&self, subject: Subject, votes: Votes) -> Option<Side> {
+        Some(Side { turnout: *self.turnout.get(&subject.voters())?, votes })
     }
 }
 
@@ -262,11 +267,11 @@ struct Ranks {
 
 impl Ranks {
     fn of(durations: &Durations) -> Ranks {
-        let first = durations.numbered().first().map_or(0, |(bucket, _)| *bucket);
+        let first = durations.numbered().next().map_or(0, |(bucket, _)| bucket);
         let (mut ranks, mut below, total) = (Vec::new(), 0.0, float(durations.total().max(1)));
         for (bucket, count) in durations.numbered() {
-            ranks.resize(usize::from(bucket - first) + 1, (below + float(*count) / 2.0) / total);
-            below += float(*count);
+            ranks.resize(usize::from(bucket - first) + 1, (below + float(count) / 2.0) / total);
+            below += float(count);
         }
         Ranks { first, ranks }
     }
@@ -275,8 +280,8 @@ impl Ranks {
     fn add(&self, durations: &Durations, (sum, slowest): &mut (f64, f64)) {
         for (bucket, count) in durations.numbered() {
             let rank = self.ranks.get(usize::from(bucket.wrapping_sub(self.first))).unwrap_or(&0.0);
-            *sum += rank * float(*count);
-            *slowest += if *rank > SLOWEST { float(*count) } else { 0.0 };
+            *sum += rank * float(count);
+            *slowest += if *rank > SLOWEST { float(count) } else { 0.0 };
         }
     }
 }
@@ -306,31 +311,30 @@ fn poll(
     ranked: &[(usize, (f64, f64))],
     minute: &Period,
 ) -> Poll {
-    let mut counts: BTreeMap<Voters, u64> = BTreeMap::new();
-    let mut subjects: BTreeMap<Subject, f64> = BTreeMap::new();
-    let mut add = |subject: Subject, sum: f64| *subjects.entry(subject).or_default() += sum;
+    let (mut counts, mut subjects) = (Vec::new(), Vec::new());
+    let mut add = |subject: Subject, sum: f64| subjects.push((subject, sum));
     for (class, totals) in minute.requests.entries() {
-        *counts.entry(Voters::Requests).or_default() += totals.count;
+        counts.push((Voters::Requests, totals.count));
         add(Subject::Class(*class), float(totals.count));
         add(Subject::Failures, float(totals.errors));
     }
     for ((place, totals), (_, (sum, slowest))) in minute.by_place().entries().iter().zip(ranked) {
         let (service, caller, is_visit) = ends[*place as usize];
-        *counts.entry(Voters::Times(service, caller)).or_default() += totals.count;
+        counts.push((Voters::Times(service, caller), totals.count));
         add(Subject::Time(service, caller), *sum);
         add(Subject::Slowest(service, caller), *slowest);
         if totals.errors > 0 {
             add(Subject::FailuresAt(*place), float(totals.errors));
         }
         if is_visit {
-            *counts.entry(Voters::Visits(service)).or_default() += totals.count;
-            *counts.entry(Voters::AllVisits).or_default() += totals.count;
+            counts.push((Voters::Visits(service), totals.count));
+            counts.push((Voters::AllVisits, totals.count));
         }
         if let Some(caller) = caller {
             add(Subject::Calls(caller, service), float(totals.count));
         }
     }
-    Poll::of_minute(counts, subjects)
+    Poll::of_minute(&Sums::new(counts), &Sums::new(subjects))
 }
 
 #[cfg(test)]
@@ -340,8 +344,9 @@ mod tests {
     fn minutes(shares: &[f64]) -> Poll {
         let mut sum = Poll::default();
         for share in shares {
-            let counts = BTreeMap::from([(Voters::Requests, 100)]);
-            sum.absorb(&Poll::of_minute(counts, [(Subject::Failures, share * 100.0)]));
+            let counts = Sums::new(vec![(Voters::Requests, 100)]);
+            let failures = Sums::new(vec![(Subject::Failures, share * 100.0)]);
+            sum.absorb(&Poll::of_minute(&counts, &failures));
         }
         sum
     }

@@ -8,8 +8,32 @@ const FRACTION_BITS: u32 = 6;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Durations {
-    /// Buckets that are not empty in ascending order, with their counts.
-    buckets: Vec<(u16, u64)>,
+    /// Buckets that are not empty, in ascending order.
+    buckets: Vec<Bin>,
+}
+
+/// A bucket and its count in one word. Histograms are most of the memory of a rollup.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Bin(u64);
+
+impl Bin {
+    const COUNT_BITS: u32 = 48;
+    const COUNT_MAX: u64 = (1 << Bin::COUNT_BITS) - 1;
+
+    #[inline]
+    pub(crate) fn new(bucket: u16, count: u64) -> Bin {
+        Bin(u64::from(bucket) << Bin::COUNT_BITS | count.min(Bin::COUNT_MAX))
+    }
+
+    #[inline]
+    pub(crate) const fn bucket(self) -> u16 {
+        (self.0 >> Bin::COUNT_BITS) as u16
+    }
+
+    #[inline]
+    pub(crate) const fn count(self) -> u64 {
+        self.0 & Bin::COUNT_MAX
+    }
 }
 
 /// The bucket of a duration: its exponent, followed by the leading bits of the fraction.
@@ -57,14 +81,14 @@ impl Durations {
         let by_number = sorted(&by_bucket, |(number, _)| *number as usize);
         let (mut all, mut runs) = (vec![Durations::default(); count], Vec::new());
         for of_one in by_number.chunk_by(|a, b| a.0 == b.0) {
-            runs.resize(runs.len().max(of_one.len()), (0, 0));
+            runs.resize(runs.len().max(of_one.len()), Bin::default());
             // Written without a branch, because it would be unpredictable.
             let (mut at, mut before, mut run) = (0, of_one[0].1, 0);
             for (_, bucket) in of_one {
                 let is_same = std::mem::replace(&mut before, *bucket) == *bucket;
                 at += usize::from(!is_same);
                 run = select_unpredictable(is_same, run, 0) + 1;
-                runs[at] = (*bucket, run);
+                runs[at] = Bin::new(*bucket, run);
             }
             all[of_one[0].0 as usize].buckets = runs[..=at].to_vec();
         }
@@ -73,13 +97,15 @@ impl Durations {
 
     /// Adds a duration.
     pub fn count(&mut self, nanos: u64) {
-        self.add(bucket_of(nanos), 1);
+        self.add(Bin::new(bucket_of(nanos), 1));
     }
 
-    fn add(&mut self, bucket: u16, count: u64) {
-        match self.buckets.binary_search_by_key(&bucket, |(bucket, _)| *bucket) {
-            Ok(at) => self.buckets[at].1 = self.buckets[at].1.saturating_add(count),
-            Err(at) => self.buckets.insert(at, (bucket, count)),
+    fn add(&mut self, bin: Bin) {
+        match self.buckets.binary_search_by_key(&bin.bucket(), |known| known.bucket()) {
+            Ok(at) => {
+                self.buckets[at] = Bin::new(bin.bucket(), self.buckets[at].count() + bin.count());
+            }
+            Err(at) => self.buckets.insert(at, bin),
         }
     }
 
@@ -89,17 +115,18 @@ impl Durations {
             return;
         }
         if other.buckets.len() <= 1 + self.buckets.len() / 8 {
-            other.buckets.iter().for_each(|(bucket, count)| self.add(*bucket, *count));
+            other.buckets.iter().for_each(|bin| self.add(*bin));
             return;
         }
         let mut sum = Vec::with_capacity(self.buckets.len() + other.buckets.len());
         let (mut own, mut others) = (&*self.buckets, &*other.buckets);
         // Written without a branch, because it would be unpredictable.
         while let (Some(left), Some(right)) = (own.first(), others.first()) {
-            let (has_left, has_right) = (left.0 <= right.0, right.0 <= left.0);
-            let count = select_unpredictable(has_left, left.1, 0)
-                .saturating_add(select_unpredictable(has_right, right.1, 0));
-            sum.push((left.0.min(right.0), count));
+            let bucket = left.bucket().min(right.bucket());
+            let (has_left, has_right) = (left.bucket() == bucket, right.bucket() == bucket);
+            let count = select_unpredictable(has_left, left.count(), 0)
+                + select_unpredictable(has_right, right.count(), 0);
+            sum.push(Bin::new(bucket, count));
             (own, others) = (&own[usize::from(has_left)..], &others[usize::from(has_right)..]);
         }
         sum.extend_from_slice(own);
@@ -110,7 +137,7 @@ impl Durations {
     /// The sum of many histograms.
     pub fn sum<'a>(parts: impl Iterator<Item = &'a Durations> + Clone) -> Durations {
         let ends = parts.clone().filter_map(|part| part.buckets.first().zip(part.buckets.last()));
-        let ends = ends.map(|(first, last)| (first.0, last.0));
+        let ends = ends.map(|(first, last)| (first.bucket(), last.bucket()));
         let Some((first, last)) = ends.reduce(|all, one| (all.0.min(one.0), all.1.max(one.1)))
         else {
             return Durations::default();
@@ -118,38 +145,47 @@ impl Durations {
         let entries: usize = parts.clone().map(|part| part.buckets.len()).sum();
         if entries * 8 < usize::from(last - first) {
             let mut sum = Durations { buckets: Vec::with_capacity(entries) };
-            parts
-                .flat_map(|part| &part.buckets)
-                .for_each(|(bucket, count)| sum.add(*bucket, *count));
+            parts.flat_map(|part| &part.buckets).for_each(|bin| sum.add(*bin));
             return sum;
         }
-        let mut buckets: Vec<(u16, u64)> = (first..last + 1).map(|bucket| (bucket, 0)).collect();
-        parts.flat_map(|part| &part.buckets).for_each(|(bucket, count)| {
-            let (_, sum) = &mut buckets[usize::from(bucket - first)];
-            *sum = sum.saturating_add(*count);
+        let mut counts = vec![0u64; usize::from(last - first) + 1];
+        parts.flat_map(|part| &part.buckets).for_each(|bin| {
+            let sum = &mut counts[usize::from(bin.bucket() - first)];
+            *sum = sum.saturating_add(bin.count());
         });
-        buckets.retain(|(_, count)| *count > 0);
+        let (mut buckets, mut used) = (vec![Bin::default(); counts.len().min(entries)], 0);
+        // The last count is not zero, so there is always room.
+        for (bucket, count) in (first..).zip(counts) {
+            buckets[used] = Bin::new(bucket, count);
+            used += usize::from(count > 0);
+        }
+        buckets.truncate(used);
         Durations { buckets }
     }
 
     /// Subtracts another histogram that is part of this one.
     pub(crate) fn subtract(&mut self, other: &Durations) {
-        for (bucket, count) in &other.buckets {
-            if let Ok(at) = self.buckets.binary_search_by_key(bucket, |(bucket, _)| *bucket) {
-                self.buckets[at].1 = self.buckets[at].1.saturating_sub(*count);
+        for (bucket, count) in other.numbered() {
+            if let Ok(at) = self.buckets.binary_search_by_key(&bucket, |bin| bin.bucket()) {
+                self.buckets[at] = Bin::new(bucket, self.buckets[at].count().saturating_sub(count));
             }
         }
-        self.buckets.retain(|(_, count)| *count > 0);
+        self.buckets.retain(|bin| bin.count() > 0);
     }
 
     /// Numbers and counts of all buckets that are not empty, in ascending order.
-    pub fn numbered(&self) -> &[(u16, u64)] {
+    #[inline]
+    pub fn numbered(&self) -> impl Iterator<Item = (u16, u64)> {
+        self.buckets.iter().map(|bin| (bin.bucket(), bin.count()))
+    }
+
+    pub(crate) fn bins(&self) -> &[Bin] {
         &self.buckets
     }
 
-    /// The same, to be replaced. The numbers must be in ascending order and
-    /// [valid](bucket_numbered).
-    pub(crate) const fn numbered_mut(&mut self) -> &mut Vec<(u16, u64)> {
+    /// For replacing them. Their buckets must be in ascending order and [valid](bucket_numbered),
+    /// and none may be empty.
+    pub(crate) const fn bins_mut(&mut self) -> &mut Vec<Bin> {
         &mut self.buckets
     }
 
@@ -162,21 +198,21 @@ impl Durations {
 
     /// Size in memory, without the struct itself.
     pub(crate) fn bytes(&self) -> usize {
-        self.buckets.capacity() * size_of::<(u16, u64)>()
+        self.buckets.capacity() * size_of::<Bin>()
     }
 
     /// The lowest and highest duration and the count of each bucket that is not empty, in ascending
     /// order.
     pub fn buckets(&self) -> impl Iterator<Item = (u64, u64, u64)> {
-        self.buckets.iter().map(|(bucket, count)| {
-            let (low, high) = bounds(*bucket);
-            (low, high, *count)
+        self.numbered().map(|(bucket, count)| {
+            let (low, high) = bounds(bucket);
+            (low, high, count)
         })
     }
 
     /// Total number of durations.
     pub fn total(&self) -> u64 {
-        self.buckets.iter().fold(0, |sum, (_, count)| sum.saturating_add(*count))
+        self.buckets.iter().fold(0, |sum, bin| sum.saturating_add(bin.count()))
     }
 
     /// The quantile in nanoseconds, or `None` if there are no durations.

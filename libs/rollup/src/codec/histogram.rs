@@ -6,9 +6,10 @@
 //! likely, so they have shorter codes.
 
 use super::{Damaged, SHORT};
+use crate::durations::Bin;
 
-/// Buckets that are not empty in ascending order, with their counts.
-type Buckets = [(u16, u64)];
+/// Buckets that are not empty, in ascending order.
+type Buckets = [Bin];
 
 /// Consecutive buckets, and what the reader knows about them so far.
 #[derive(Clone, Copy)]
@@ -73,8 +74,8 @@ pub(super) struct BitWriter {
 impl BitWriter {
     /// Adds a histogram. The reader has to know its first and last bucket and its total.
     pub(super) fn put_histogram(&mut self, buckets: &Buckets, total: u64) {
-        if let [(first, _), .., (last, _)] = buckets {
-            self.put_range(buckets, Range::new((*first, *last), total));
+        if let [first, .., last] = buckets {
+            self.put_range(buckets, Range::new((first.bucket(), last.bucket()), total));
         }
     }
 
@@ -83,14 +84,14 @@ impl BitWriter {
             return;
         }
         if range.is_one() {
-            let at = buckets.first().map_or(range.first, |(at, _)| *at);
+            let at = buckets.first().map_or(range.first, |bin| bin.bucket());
             return self
                 .put_up_to(u64::from(at - range.first), u64::from(range.last - range.first));
         }
         let middle = range.middle();
         let (mut below, mut lower) = (0, 0u64);
-        for (_, count) in buckets.iter().take_while(|(at, _)| *at <= middle) {
-            (below, lower) = (below + 1, lower.saturating_add(*count));
+        for bin in buckets.iter().take_while(|bin| bin.bucket() <= middle) {
+            (below, lower) = (below + 1, lower.saturating_add(bin.count()));
         }
         let (least, more_max) = range.bounds();
         // This is only out of range if the total exceeds 64 bits.
@@ -174,7 +175,7 @@ impl<'a> BitReader<'a> {
         &mut self,
         ends: (u16, u16),
         total: u64,
-        found: &mut Vec<(u16, u64)>,
+        found: &mut Vec<Bin>,
     ) -> Result<(), Damaged> {
         found.clear();
         if ends.0 < ends.1 && total < 2 {
@@ -184,7 +185,7 @@ impl<'a> BitReader<'a> {
         if self.waiting < self.added { Err(SHORT) } else { Ok(()) }
     }
 
-    fn range(&mut self, mut range: Range, found: &mut Vec<(u16, u64)>) {
+    fn range(&mut self, mut range: Range, found: &mut Vec<Bin>) {
         while !range.is_plain() {
             if range.is_one() {
                 let at = self.up_to(u64::from(range.last - range.first));
@@ -198,7 +199,7 @@ impl<'a> BitReader<'a> {
             range = high;
         }
         if range.total > 0 {
-            found.push((range.first, range.total));
+            found.push(Bin::new(range.first, range.total));
         }
     }
 
@@ -274,8 +275,10 @@ mod tests {
         let even: Vec<(u16, u64)> = (0..128).map(|at| (100 + at * 2, 1)).collect();
         let histograms =
             [even, vec![(7, 1)], vec![(0, u64::MAX / 2), (3775, 5)], vec![(5, 9), (6, 1), (90, 3)]];
-        let total = |buckets: &Buckets| buckets.iter().map(|(_, count)| count).sum::<u64>();
-        let written = |histograms: &[Vec<(u16, u64)>]| {
+        let bins = |one: Vec<_>| one.into_iter().map(|(at, count)| Bin::new(at, count)).collect();
+        let histograms: [Vec<Bin>; 4] = histograms.map(bins);
+        let total = |buckets: &Buckets| buckets.iter().map(|bin| bin.count()).sum::<u64>();
+        let written = |histograms: &[Vec<Bin>]| {
             let mut writer = BitWriter::default();
             histograms.iter().for_each(|one| writer.put_histogram(one, total(one)));
             writer.finish()
@@ -285,7 +288,7 @@ mod tests {
         let bytes = written(&histograms);
         let (mut reader, mut found) = (BitReader::new(&bytes), Vec::new());
         for one in &histograms {
-            let ends = (one[0].0, one[one.len() - 1].0);
+            let ends = (one[0].bucket(), one[one.len() - 1].bucket());
             reader.histogram(ends, total(one), &mut found).unwrap();
             assert_eq!(&found, one);
         }

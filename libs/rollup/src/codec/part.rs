@@ -6,7 +6,7 @@ use clew_model::wire::put_varint;
 
 use super::histogram::{BitReader, BitWriter};
 use super::{Damaged, Input, SHORT};
-use crate::durations::{Durations, bucket_numbered};
+use crate::durations::{Bin, Durations, bucket_numbered};
 use crate::{Family, Figures, Minute, Wanted};
 
 /// Added to the number of the family.
@@ -36,7 +36,7 @@ pub(super) struct Columns<'a> {
     widths: Vec<u8>,
     histograms: BitWriter,
     /// The histogram that may be repeated.
-    before: Option<&'a [(u16, u64)]>,
+    before: Option<&'a [Bin]>,
 }
 
 impl<'a> Columns<'a> {
@@ -78,7 +78,7 @@ impl<'a> Columns<'a> {
 
     fn put(&mut self, figures: &'a Figures, family: Family) {
         let durations = &figures.durations;
-        let (buckets, total) = (durations.numbered(), durations.total());
+        let (buckets, total) = (durations.bins(), durations.total());
         put_varint(&mut self.counts, total);
         put_varint(&mut self.errors, figures.errors);
         match family {
@@ -91,7 +91,7 @@ impl<'a> Columns<'a> {
         let is_known = self.before.take() == Some(buckets);
         let (lowest, width) = match (buckets.first(), buckets.last()) {
             _ if is_known => (0, 0),
-            (Some((first, _)), Some((last, _))) => (first + 1, last - first),
+            (Some(first), Some(last)) => (first.bucket() + 1, last.bucket() - first.bucket()),
             _ => (1, 0),
         };
         put_varint(&mut self.lowest, u64::from(lowest));
@@ -187,11 +187,11 @@ impl<'a> Part<'a> {
                 let (durations, Some(place)) = (durations.transpose()?, place) else { continue };
                 let estimate = durations.filter(|_| !self.has_plain_sums).map(Durations::nanos);
                 here.nanos = unfolded(nanos[at]).wrapping_add(estimate.unwrap_or(0));
-                let buckets = here.durations.numbered_mut();
+                let buckets = here.durations.bins_mut();
                 buckets.clear();
                 match durations.filter(|_| wanted.histograms.has(family)) {
-                    Some(durations) => buckets.extend_from_slice(durations.numbered()),
-                    None => buckets.extend((counts[at] > 0).then_some((0, counts[at]))),
+                    Some(durations) => buckets.extend_from_slice(durations.bins()),
+                    None => buckets.extend((counts[at] > 0).then_some(Bin::new(0, counts[at]))),
                 }
                 (here.count, here.errors) = (here.durations.total(), errors[at]);
                 here.bytes = bytes.get(at).copied().unwrap_or(0);
@@ -225,7 +225,7 @@ impl<'a> Histograms<'a> {
             let last = first.saturating_add(self.widths[at]);
             let ends = bucket_numbered(first).zip(bucket_numbered(last));
             let ends = ends.ok_or(Damaged("a duration is out of range"))?;
-            self.bits.histogram(ends, total, self.last.numbered_mut())?;
+            self.bits.histogram(ends, total, self.last.bins_mut())?;
         } else if !std::mem::take(&mut self.can_repeat) {
             return Err(Damaged("a histogram is repeated too often"));
         }
