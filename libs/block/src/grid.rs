@@ -1,5 +1,7 @@
 //! Steps of time: where a span counts in a time series.
 
+use std::hint::select_unpredictable;
+
 /// A row of steps of equal length. Each is open at its beginning and closed at its end, by which it
 /// is called.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -7,18 +9,13 @@ pub struct Grid {
     after: u64,
     step: u64,
     count: u32,
+    /// 2^64 divided by the step. On many processors, a division takes ten times as long as a
+    /// multiplication.
+    inverse: u64,
 }
 
 /// Outside of the grid.
 pub const NO_STEP: u32 = u32::MAX;
-
-/// The step that was found last: neighbours are often in the same one.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Found {
-    after: u64,
-    pub(crate) until: u64,
-    pub(crate) at: u32,
-}
 
 impl Grid {
     /// `count` steps of `step` nanoseconds, the first of which begins behind `after`; `None` if
@@ -26,7 +23,8 @@ impl Grid {
     pub fn new(after: u64, step: u64, count: u32) -> Option<Grid> {
         let length = step.checked_mul(u64::from(count))?;
         after.checked_add(length)?;
-        (length > 0 && count < NO_STEP).then_some(Grid { after, step, count })
+        let inverse = u64::MAX.checked_div(step)?;
+        (1..NO_STEP).contains(&count).then_some(Grid { after, step, count, inverse })
     }
 
     /// How many steps there are.
@@ -58,35 +56,23 @@ impl Grid {
 
     /// The step that a time lies in, or [`NO_STEP`].
     #[inline]
+    #[allow(clippy::cast_possible_truncation, reason = "only used if it is less than the count")]
     pub fn step_of(&self, time: u64) -> u32 {
-        if time <= self.after || time > self.until() {
-            return NO_STEP;
-        }
-        u32::try_from((time - self.after - 1) / self.step).unwrap_or(NO_STEP)
+        // Earlier times wrap around, to beyond the last step.
+        let since = time.wrapping_sub(self.after + 1);
+        let at_least = ((u128::from(since) * u128::from(self.inverse)) >> 64) as u64;
+        let rest = since.wrapping_sub(at_least.wrapping_mul(self.step));
+        let step = at_least.wrapping_add(u64::from(rest >= self.step));
+        select_unpredictable(step < u64::from(self.count), step as u32, NO_STEP)
     }
 
-    /// The same, quick if it is the step of the last call.
-    #[inline]
-    pub(crate) fn step_near(&self, time: u64, last: &mut Found) -> u32 {
-        if time <= last.after || time > last.until {
-            *last = self.found(time);
-        }
-        last.at
-    }
-
-    #[cold]
-    pub(crate) fn found(&self, time: u64) -> Found {
+    /// The step of a time, and the latest time with the same result.
+    pub(crate) fn step_until(&self, time: u64) -> (u32, u64) {
         match self.step_of(time) {
-            NO_STEP if time <= self.after => Found { after: 0, until: self.after, at: NO_STEP },
-            NO_STEP => Found { after: self.until(), until: u64::MAX, at: NO_STEP },
-            at => Found { after: self.end_of(at) - self.step, until: self.end_of(at), at },
+            NO_STEP if time <= self.after => (NO_STEP, self.after),
+            NO_STEP => (NO_STEP, u64::MAX),
+            at => (at, self.end_of(at)),
         }
-    }
-}
-
-impl Default for Found {
-    fn default() -> Found {
-        Found { after: u64::MAX, until: 0, at: NO_STEP }
     }
 }
 
@@ -107,16 +93,23 @@ mod tests {
         }
     }
 
+    fn of_any_size() -> impl Strategy<Value = u64> {
+        (any::<u64>(), 0u32..64).prop_map(|(bits, shift)| bits >> shift)
+    }
+
     proptest! {
         #[test]
-        fn a_remembered_step_is_the_right_one(
-            after in 0u64..50, step in 1u64..20, count in 1u32..9, times: Vec<u8>,
+        fn the_step_is_that_of_a_division(
+            after in of_any_size(), step in of_any_size(), count in 1u32..9, time in of_any_size(),
         ) {
-            let grid = Grid::new(after, step, count).unwrap();
-            let mut last = Found::default();
-            for time in times {
-                let time = u64::from(time);
-                prop_assert_eq!(grid.step_near(time, &mut last), grid.step_of(time));
+            let Some(grid) = Grid::new(after, step, count) else { return Ok(()) };
+            let ends = (0..count).map(|step| grid.end_of(step)).chain([after, time, u64::MAX]);
+            for time in ends.flat_map(|end| [end.wrapping_sub(1), end, end.wrapping_add(1)]) {
+                let is_inside = after < time && time <= grid.until();
+                let divided = is_inside.then(|| u32::try_from((time - after - 1) / step).unwrap());
+                prop_assert_eq!(grid.step_of(time), divided.unwrap_or(NO_STEP));
+                let (at, until) = grid.step_until(time);
+                prop_assert!(time <= until && grid.step_of(until) == at);
             }
         }
     }

@@ -35,21 +35,21 @@ impl Narrow {
         self.bytes.len()
     }
 
-    /// The numbers of ascending rows.
-    pub(crate) fn of(&self, rows: &[u32]) -> Vec<u32> {
+    /// The numbers of ascending rows, each converted to a value.
+    pub(crate) fn of<T>(&self, rows: &[u32], value: impl Fn(u32) -> T) -> Vec<T> {
         match self.width {
-            1 => self.read(rows, |[byte]| byte.into()),
-            2 => self.read(rows, |bytes| u16::from_le_bytes(bytes).into()),
-            _ => self.read(rows, u32::from_le_bytes),
+            1 => self.read(rows, |[byte]| value(byte.into())),
+            2 => self.read(rows, |bytes| value(u16::from_le_bytes(bytes).into())),
+            _ => self.read(rows, |bytes| value(u32::from_le_bytes(bytes))),
         }
     }
 
-    fn read<const N: usize>(&self, rows: &[u32], number: impl Fn([u8; N]) -> u32) -> Vec<u32> {
+    fn read<const N: usize, T>(&self, rows: &[u32], number: impl Fn([u8; N]) -> T) -> Vec<T> {
         let all = self.bytes.as_chunks().0;
         match without_gaps(all, rows) {
             Some(part) => part.iter().copied().map(number).collect(),
             None => {
-                rows.iter().map(|row| all.get(*row as usize).map_or(0, |of| number(*of))).collect()
+                rows.iter().map(|row| number(*all.get(*row as usize).unwrap_or(&[0; N]))).collect()
             }
         }
     }
@@ -66,8 +66,8 @@ mod tests {
             assert_eq!(bytes.len(), 4 * width);
             assert!(Narrow::parse(bytes.slice(1..), 4).is_err());
             let read = Narrow::parse(bytes, 4).unwrap();
-            assert_eq!(read.of(&[1, 2, 3]), [highest, 0, 7]);
-            assert_eq!(read.of(&[0, 1, 3]), [3, highest, 7]);
+            assert_eq!(read.of(&[1, 2, 3], u32::from), [highest, 0, 7]);
+            assert_eq!(read.of(&[0, 1, 3], u32::from), [3, highest, 7]);
         }
     }
 }

@@ -10,7 +10,7 @@ const HALF: u64 = 0.5f64.to_bits() >> DROPPED;
 /// The exponent and the first seven bits of the fraction of a duration as a double, and a bit that
 /// is set if it is longer than that. These are ordered like the durations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct RoughDuration(pub(crate) u32);
+pub struct RoughDuration(pub(crate) u16);
 
 impl RoughDuration {
     #[inline]
@@ -22,17 +22,14 @@ impl RoughDuration {
     pub fn of(nanos: u64) -> RoughDuration {
         let bits = (i64::try_from(nanos).unwrap_or(i64::MAX) as f64).to_bits();
         let (down, up) = (bits >> DROPPED, bits.wrapping_add((1 << DROPPED) - 1) >> DROPPED);
-        RoughDuration((down + up).saturating_sub(2 * HALF) as u32)
+        RoughDuration((down + up).saturating_sub(2 * HALF) as u16)
     }
 
-    /// The nanoseconds, rounded down by less than 1 %.
+    /// 128 times the exponent of the nanoseconds as a double, plus the first seven bits of the
+    /// fraction. `None` for zero.
     #[inline]
-    pub fn floor(self) -> f64 {
-        f64::from_bits(if self.0 == 0 {
-            0
-        } else {
-            (u64::from(self.0 >> 1 & 0x3fff) + HALF) << DROPPED
-        })
+    pub const fn logarithm(self) -> Option<i16> {
+        if self.0 == 0 { None } else { Some((self.0 >> 1).cast_signed() - 128) }
     }
 
     /// 0 for zero, and `n` for more than 2^(n-2) and up to 2^(n-1) nanoseconds.
@@ -59,7 +56,9 @@ mod tests {
         fn order_and_buckets_are_those_of_the_duration(nanos in durations(), more in durations()) {
             let rough = RoughDuration::of(nanos);
             prop_assert!(rough <= RoughDuration::of(nanos + more));
-            prop_assert_eq!(rough.floor().to_bits() >> DROPPED, (nanos as f64).to_bits() >> DROPPED);
+            let above_one = || ((nanos as f64).to_bits() - 1f64.to_bits()) >> DROPPED;
+            let logarithm = (nanos > 0).then(|| i16::try_from(above_one()).unwrap());
+            prop_assert_eq!(rough.logarithm(), logarithm);
             let power = if nanos == 0 { 0 } else { nanos.next_power_of_two().ilog2() + 1 };
             prop_assert_eq!(rough.power(), power as usize);
         }

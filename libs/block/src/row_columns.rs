@@ -9,7 +9,7 @@ use std::sync::Arc;
 use clew_traceql::plan::Field;
 
 use crate::error::BlockError;
-use crate::grid::{Found, Grid, NO_STEP};
+use crate::grid::{Grid, NO_STEP};
 use crate::index::BlockSearch;
 use crate::rough::RoughDuration;
 use crate::row_values::{EachValue, ValueVisitor, by_value, every, sender_weights};
@@ -178,7 +178,7 @@ fn put_steps(
     mut start: impl FnMut(u32) -> u64,
 ) {
     while let [first, later @ ..] = rows {
-        let Found { until, at, .. } = grid.found(start(*first));
+        let (at, until) = grid.step_until(start(*first));
         let mut is_along = |row: &u32| start(*row) <= until;
         let along = match later.last().is_none_or(&mut is_along) {
             true => later.len(),
@@ -347,18 +347,11 @@ impl SpanTable {
     }
 }
 
-impl TableView<'_> {
-    fn each<T: Default>(&self, rows: &[u32], value: impl Fn(&crate::table::Row) -> T) -> Vec<T> {
-        let table = self.table().rows();
-        rows.iter().map(|row| table.get(*row as usize).map_or(T::default(), &value)).collect()
-    }
-}
-
-fn gather<T: Copy + Default>(column: &[T], rows: &[u32]) -> Vec<T> {
+fn gather<T: Copy + Default, U>(column: &[T], rows: &[u32], widen: impl Fn(T) -> U) -> Vec<U> {
     if let Some(part) = without_gaps(column, rows) {
-        return part.to_vec();
+        return part.iter().copied().map(widen).collect();
     }
-    rows.iter().map(|row| column.get(*row as usize).copied().unwrap_or_default()).collect()
+    rows.iter().map(|row| widen(column.get(*row as usize).copied().unwrap_or_default())).collect()
 }
 
 impl RowColumns for TableView<'_> {
@@ -367,8 +360,15 @@ impl RowColumns for TableView<'_> {
     }
 
     fn steps(&self, rows: &[u32], grid: &Grid) -> Vec<u32> {
-        let mut last = Found::default();
-        rows.iter().map(|row| grid.step_near(self.table().row_start(*row), &mut last)).collect()
+        let exactly = |row: &u32| grid.step_of(self.table().row_start(*row));
+        let Some(of_seconds) = Seconds::grid_of(grid) else {
+            return rows.iter().map(exactly).collect();
+        };
+        let mut steps = gather(&self.table().scanned().seconds, rows, u32::from);
+        for (step, row) in steps.iter_mut().zip(rows) {
+            *step = if *step == 0 { exactly(row) } else { of_seconds.step_of((*step).into()) };
+        }
+        steps
     }
 
     fn starts(&self, rows: &[u32]) -> Vec<u64> {
@@ -376,29 +376,28 @@ impl RowColumns for TableView<'_> {
     }
 
     fn sizes(&self, rows: &[u32]) -> Vec<u64> {
-        self.each(rows, |row| u64::from(row.length))
+        let all = self.table().rows();
+        rows.iter().map(|row| all.get(*row as usize).map_or(0, |row| row.length.into())).collect()
     }
 
     fn durations(&self, rows: &[u32]) -> Vec<u64> {
-        gather(&self.table().scanned().durations, rows)
+        gather(&self.table().scanned().durations, rows, u64::from)
     }
 
     fn rough_durations(&self, rows: &[u32]) -> Vec<RoughDuration> {
-        let rough = |all: &[u64]| all.iter().copied().map(RoughDuration::of).collect();
-        without_gaps(&self.table().scanned().durations, rows)
-            .map_or_else(|| rough(&self.durations(rows)), rough)
+        gather(&self.table().scanned().rough_durations, rows, RoughDuration)
     }
 
     fn resources(&self, rows: &[u32]) -> Vec<u32> {
-        gather(&self.table().scanned().resources, rows)
+        gather(&self.table().scanned().resources, rows, u32::from)
     }
 
     fn kinds(&self, rows: &[u32]) -> Vec<u32> {
-        self.each(rows, |row| u32::from(crate::term::kind_byte(row.kind)))
+        gather(&self.table().scanned().kinds, rows, u32::from)
     }
 
     fn statuses(&self, rows: &[u32]) -> Vec<u32> {
-        self.each(rows, |row| u32::from(crate::term::status_byte(row.status)))
+        gather(&self.table().scanned().statuses, rows, u32::from)
     }
 
     fn traces(&self, rows: &[u32]) -> Vec<u32> {

@@ -4,6 +4,9 @@ use std::ops::Range;
 
 use roaring::RoaringBitmap;
 
+/// A list with one in this many rows of its range becomes a set more quickly by way of plain bits.
+const BY_BITS: usize = 128;
+
 /// A set of rows of one span table or of one block.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct RowSet(pub(crate) RoaringBitmap);
@@ -98,7 +101,7 @@ impl RowSet {
     /// A bit for each row up to the last one, lowest first.
     pub fn to_bits(&self) -> Vec<u64> {
         let mut bits = vec![0; self.0.max().map_or(0, |last| last as usize / 64 + 1)];
-        self.iter().for_each(|row| bits[row as usize / 64] |= 1 << (row % 64));
+        ValueRows::Set(self).for_each(|row| bits[row as usize / 64] |= 1 << (row % 64));
         bits
     }
 
@@ -114,8 +117,11 @@ impl RowSet {
 
     /// Adds rows that ascend and come in any relation to those there are.
     pub(crate) fn extend_sorted(&mut self, rows: &[u32]) {
-        if self.0.append(rows.iter().copied()).is_ok() {
-            return;
+        match by_bits(rows) {
+            Some(more) if self.is_empty() => return self.0 = more,
+            Some(more) => return self.0 |= more,
+            None if self.0.append(rows.iter().copied()).is_ok() => return,
+            None => {}
         }
         // Inserting a row may move thousands of others. A union moves each of them once.
         match (rows.len() > 32).then(|| RoaringBitmap::from_sorted_iter(rows.iter().copied())) {
@@ -123,6 +129,24 @@ impl RowSet {
             _ => self.0.extend(rows.iter().copied()),
         }
     }
+}
+
+/// The set of many rows that are close to each other. Appending them takes several times as long.
+fn by_bits(rows: &[u32]) -> Option<RoaringBitmap> {
+    if rows.len() < BY_BITS {
+        return None;
+    }
+    let extend = |(first, last): (u32, u32), row: &u32| (first.min(*row), last.max(*row));
+    let (first, last) = rows.iter().fold((u32::MAX, 0), extend);
+    // Where the container of the first row begins.
+    let first = first & !0xffff;
+    let length = (last - first) as usize + 1;
+    if length > rows.len() * BY_BITS || length > i32::MAX as usize {
+        return None;
+    }
+    let mut bits = vec![0u8; length.div_ceil(8)];
+    rows.iter().for_each(|row| bits[(row - first) as usize / 8] |= 1 << (row % 8));
+    Some(RoaringBitmap::from_lsb0_bytes(first, &bits))
 }
 
 impl FromIterator<u32> for RowSet {
@@ -230,6 +254,19 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn close_rows_equal_inserted_ones(
+            first in prop::sample::select(vec![0, 65_000, 3 << 16, u32::MAX - 9_000]),
+            count in prop::sample::select(vec![128usize, 4_095, 4_096, 4_097, 9_001]),
+            stride in 1usize..20,
+            before: Option<u32>,
+        ) {
+            let rows: Vec<u32> = (first..=u32::MAX).step_by(stride).take(count).collect();
+            let mut extended = RowSet::from_iter(before);
+            extended.extend_sorted(&rows);
+            prop_assert_eq!(extended, rows.into_iter().chain(before).collect::<RowSet>());
+        }
+
         #[test]
         fn extending_equals_inserting(parts: Vec<BTreeSet<u32>>) {
             let mut extended = RowSet::new();

@@ -15,6 +15,10 @@ use crate::packed::{Column, PackedList, put_column};
 const SECTION: &str = "seconds";
 const NANOS: u64 = 1_000_000_000;
 
+pub(crate) const fn second_of(nanos: u64) -> u64 {
+    nanos.div_ceil(NANOS)
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct SecondsWriter {
     rows: usize,
@@ -28,8 +32,8 @@ impl SecondsWriter {
         if self.rows.is_multiple_of(64) {
             self.firsts.push(0);
         }
-        if self.seconds.last() != Some(&start.div_ceil(NANOS)) {
-            self.seconds.push(start.div_ceil(NANOS));
+        if self.seconds.last() != Some(&second_of(start)) {
+            self.seconds.push(second_of(start));
             self.firsts[self.rows / 64] |= 1 << (self.rows % 64);
         }
         self.rows += 1;

@@ -28,6 +28,9 @@ use crate::error::BlockError;
 use crate::extract::{Extracted, KeyGuess, index_span};
 use crate::hash::hash64;
 use crate::records::Records;
+use crate::rough::RoughDuration;
+use crate::seconds::second_of;
+use crate::term::{kind_byte, status_byte};
 use crate::terms::{TermStore, shorten, spread};
 
 /// Marks the end of a trace's chain of rows.
@@ -74,17 +77,26 @@ pub(crate) struct Row {
 pub(crate) struct Scanned {
     /// Zero if the span has no times.
     starts: Vec<u64>,
+    /// The starts, rounded up. Zero if the span has no times, or starts after the year 2105.
+    pub(crate) seconds: Vec<u32>,
     pub(crate) durations: Vec<u64>,
+    pub(crate) rough_durations: Vec<u16>,
     pub(crate) resources: Vec<u32>,
+    pub(crate) kinds: Vec<u8>,
+    pub(crate) statuses: Vec<u8>,
 }
 
 impl Scanned {
-    const ROW_BYTES: usize = 8 + 8 + 4;
+    const ROW_BYTES: usize = 8 + 4 + 8 + 2 + 4 + 1 + 1;
 
-    fn push(&mut self, period: Period, resource: u32) {
+    fn push(&mut self, period: Period, resource: u32, kind: i32, status: i32) {
         self.starts.push(period.start);
+        self.seconds.push(u32::try_from(second_of(period.start)).unwrap_or(0));
         self.durations.push(period.nanos());
+        self.rough_durations.push(RoughDuration::of(period.nanos()).0);
         self.resources.push(resource);
+        self.kinds.push(kind_byte(kind));
+        self.statuses.push(status_byte(status));
     }
 }
 
@@ -197,7 +209,7 @@ impl SpanTable {
             self.bounds = Some((first.min(start), last.max(end)));
             self.note_identity(trace, row, id.0, view.kind);
             self.trace_of.push(trace);
-            self.scanned.push(period, resource);
+            self.scanned.push(period, resource, view.kind, view.status_code);
             self.rows.push(Row {
                 period,
                 span_id: id.0,

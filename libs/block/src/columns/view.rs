@@ -162,7 +162,8 @@ impl<'a> Columns<'a> {
         if !self.prefers_narrow(rows) {
             return self.each(rows, |chunk| &chunk.durations, RoughDuration::of);
         }
-        narrow_values(self.parts.rough_durations(), rows).into_iter().map(RoughDuration).collect()
+        #[allow(clippy::cast_possible_truncation, reason = "15 bits were stored")]
+        narrow_values(self.parts.rough_durations(), rows, |number| RoughDuration(number as u16))
     }
 
     /// Those of the ascending rows whose duration is in a range. Exact durations are only read if
@@ -183,7 +184,7 @@ impl<'a> Columns<'a> {
     /// Ordinals of the resources of rows that ascend.
     pub(crate) fn resources(&self, rows: &[u32]) -> Vec<u32> {
         if self.prefers_narrow(rows) {
-            return narrow_values(self.parts.row_resources(), rows);
+            return narrow_values(self.parts.row_resources(), rows, u32::from);
         }
         self.each(rows, |chunk| &chunk.resources, |value| u32::try_from(value).unwrap_or(u32::MAX))
     }
@@ -214,6 +215,10 @@ impl<'a> Columns<'a> {
 }
 
 /// Zeros while the column is absent.
-fn narrow_values(column: Option<&Narrow>, rows: &[u32]) -> Vec<u32> {
-    column.map_or_else(|| vec![0; rows.len()], |column| column.of(rows))
+fn narrow_values<T: Clone>(
+    column: Option<&Narrow>,
+    rows: &[u32],
+    value: impl Fn(u32) -> T,
+) -> Vec<T> {
+    column.map_or_else(|| vec![value(0); rows.len()], |column| column.of(rows, &value))
 }

@@ -34,7 +34,7 @@ impl NarrowColumns {
             chunk
                 .resources
                 .for_each(|_, number| resources.push(u32::try_from(number).unwrap_or(0)));
-            chunk.durations.for_each(|_, nanos| durations.push(RoughDuration::of(nanos).0));
+            chunk.durations.for_each(|_, nanos| durations.push(RoughDuration::of(nanos).0.into()));
         }
         let (resources, durations) = (Narrow::write(&resources), Narrow::write(&durations));
         Ok(NarrowColumns { seconds: seconds.finish(), resources, durations })

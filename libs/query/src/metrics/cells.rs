@@ -13,18 +13,6 @@ pub(super) fn extent(steps: &[u32]) -> Option<Range<u32>> {
     (first < end).then_some(first..end)
 }
 
-/// Visits the numbers eight at a time. If little is done with each, that takes half the time.
-#[inline]
-pub(super) fn unrolled(numbers: &[u32], mut visit: impl FnMut(u32)) {
-    let (eights, rest) = numbers.as_chunks::<8>();
-    for eight in eights {
-        for number in *eight {
-            visit(number);
-        }
-    }
-    rest.iter().copied().for_each(visit);
-}
-
 /// Assigns rows to the cells of a table, with a line for each group and a column for each step.
 pub(super) struct Cells {
     /// Outside of the table for rows that do not count.
@@ -54,26 +42,14 @@ impl Cells {
 
     /// Calls `visit` with the cell and the index of each row that counts, and returns the table.
     pub(super) fn fold<T: Clone>(&self, empty: T, visit: impl Fn(&mut T, usize)) -> Vec<T> {
-        let mut table = vec![empty; self.size];
+        self.fold_into(vec![empty; self.size], visit)
+    }
+
+    /// The same with a table that is already there.
+    pub(super) fn fold_into<T>(&self, mut table: Vec<T>, visit: impl Fn(&mut T, usize)) -> Vec<T> {
         for (at, cell) in self.of_rows.iter().enumerate() {
             if let Some(cell) = table.get_mut(*cell as usize) {
                 visit(cell, at);
-            }
-        }
-        table
-    }
-
-    /// Puts a value of each row into its cell. `sizes` has the number of rows of each cell.
-    pub(super) fn gather(
-        &self,
-        sizes: &[usize],
-        values: impl Iterator<Item = u32>,
-    ) -> Vec<Vec<u32>> {
-        let mut table: Vec<Vec<u32>> = sizes.iter().map(|size| vec![0; *size]).collect();
-        let mut free: Vec<_> = table.iter_mut().map(|cell| cell.iter_mut()).collect();
-        for (cell, value) in self.of_rows.iter().zip(values) {
-            if let Some(place) = free.get_mut(*cell as usize).and_then(Iterator::next) {
-                *place = value;
             }
         }
         table

@@ -6,6 +6,7 @@
 //! frequent ones are kept, and the response says so.
 
 mod attribute;
+mod counter;
 mod finish;
 mod rows;
 

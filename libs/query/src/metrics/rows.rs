@@ -16,7 +16,7 @@ use super::counts::Counts;
 use super::examples::{choose, has_failed, sample};
 use super::plan::MetricsPlan;
 use super::scan::Scan;
-use super::sketch::{self, Distribution};
+use super::sketch::Distribution;
 use super::tally::{Fold, Tally};
 use super::told::Told;
 use crate::QueryError;
@@ -254,14 +254,10 @@ impl Counting {
 
     fn distribute(&self, cells: &Cells, tally: &mut Tally) -> Result<(), QueryError> {
         let sizes = cells.fold(0usize, |size, _| *size += 1);
-        let table = if self.weights.is_empty() {
-            let buckets = cells.gather(&sizes, self.values.iter().copied().map(sketch::bucket_of));
-            buckets.into_iter().map(|loose| Distribution::new(Vec::new(), loose)).collect()
-        } else {
-            cells.fold(Distribution::default(), |cell, at| {
-                cell.add(self.values[at], self.weight(at))
-            })
-        };
+        let empty = |size: &usize| Distribution::new(Vec::new(), Vec::with_capacity(*size));
+        let table = cells.fold_into(sizes.iter().map(empty).collect(), |cell, at| {
+            cell.add(self.values[at], self.weight(at));
+        });
         let mut table = table.into_iter().zip(sizes);
         for group in 0..self.groups.len() {
             let steps = cells.steps.clone().zip(&mut table);

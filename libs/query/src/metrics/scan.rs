@@ -10,10 +10,9 @@ use clew_traceql::plan::Scope;
 use clew_traceql::series::Exact;
 use clew_traceql::value::Static;
 
-use super::cells::unrolled;
 use super::columns::{Names, Rows};
 use super::plan::MetricsPlan;
-use super::sketch::{self, Distribution};
+use super::sketch::{Distribution, Short, short_of_duration};
 use super::tally::{Fold, Tally};
 use crate::QueryError;
 
@@ -85,21 +84,43 @@ impl<'a> Scan<'a> {
             _ if self.has_buckets => self.histograms(tally),
             _ => {
                 let mut counts = vec![0; self.size()];
-                self.batches(self.rows.rows)
-                    .for_each(|(_, cells)| count_cells(&cells, &mut counts));
+                for rows in self.rows.rows.chunks(BATCH_ROWS) {
+                    self.count_cells(rows, &mut counts);
+                }
                 self.put(&counts, None, tally)
             }
         }
     }
 
-    /// Rows with their cells, which are outside of the table if they do not count.
-    fn batches<'r>(&self, rows: &'r [u32]) -> impl Iterator<Item = (&'r [u32], Vec<u32>)> {
-        rows.chunks(BATCH_ROWS).map(|rows| {
-            let mut cells = self.rows.columns.steps(rows, self.grid);
-            if !self.of_resources.is_empty() {
-                add_groups(&mut cells, &self.rows.columns.resources(rows), &self.of_resources);
+    /// Visits the cell of each row along with its entry in `with`, and returns the cells. They are
+    /// outside of the table for rows that do not count.
+    #[inline]
+    fn cells<T>(
+        &self,
+        rows: &[u32],
+        with: impl Iterator<Item = T>,
+        mut visit: impl FnMut(usize, T),
+    ) -> Vec<u32> {
+        let mut cells = self.rows.columns.steps(rows, self.grid);
+        let of_resources = &*self.of_resources;
+        // The length is a power of two, so a mask replaces bounds checks.
+        let Some(mask) = of_resources.len().checked_sub(1) else {
+            cells.iter().zip(with).for_each(|(cell, with)| visit(*cell as usize, with));
+            return cells;
+        };
+        let resources = self.rows.columns.resources(rows);
+        for ((cell, resource), with) in cells.iter_mut().zip(&resources).zip(with) {
+            *cell = cell.saturating_add(of_resources[*resource as usize & mask]);
+            visit(*cell as usize, with);
+        }
+        cells
+    }
+
+    fn count_cells(&self, rows: &[u32], counts: &mut [u64]) -> Vec<u32> {
+        self.cells(rows, rows.iter(), |cell, _| {
+            if let Some(count) = counts.get_mut(cell) {
+                *count = count.wrapping_add(1);
             }
-            (rows, cells)
         })
     }
 
@@ -117,14 +138,14 @@ impl<'a> Scan<'a> {
 
     fn histograms(&self, tally: &mut Tally) -> Result<(), QueryError> {
         let mut table = vec![[0u32; POWERS]; self.size()];
-        for (rows, cells) in self.batches(self.rows.rows) {
-            for (cell, duration) in cells.into_iter().zip(self.rows.columns.rough_durations(rows)) {
-                if let Some(count) =
-                    table.get_mut(cell as usize).and_then(|of| of.get_mut(duration.power()))
+        for rows in self.rows.rows.chunks(BATCH_ROWS) {
+            let (durations, table) = (self.rows.columns.rough_durations(rows), &mut *table);
+            self.cells(rows, durations.iter(), |cell, duration| {
+                if let Some(count) = table.get_mut(cell).and_then(|of| of.get_mut(duration.power()))
                 {
                     *count = count.wrapping_add(1);
                 }
-            }
+            });
         }
         let bounds = std::iter::once(0.0).chain((0..).map(|power| 2f64.powi(power)));
         (0..POWERS).zip(bounds).try_for_each(|(power, bound)| {
@@ -134,8 +155,10 @@ impl<'a> Scan<'a> {
     }
 
     fn distributions(&self, rows: &[u32], tally: &mut Tally) -> Result<(), QueryError> {
-        let (batches, mut sizes) = (Vec::from_iter(self.batches(rows)), vec![0; self.size()]);
-        batches.iter().for_each(|(_, cells)| count_cells(cells, &mut sizes));
+        let mut sizes = vec![0; self.size()];
+        let batches = rows.chunks(BATCH_ROWS);
+        let batches =
+            Vec::from_iter(batches.map(|rows| (rows, self.count_cells(rows, &mut sizes))));
         // A counting sort. The values of each cell end where the next ones are written.
         let (mut ends, mut total) = (Vec::with_capacity(sizes.len()), 0);
         for size in sizes {
@@ -157,34 +180,13 @@ impl<'a> Scan<'a> {
     }
 }
 
-/// `of_resources` has a power of two as its length, so that a mask replaces bounds checks.
-fn add_groups(cells: &mut [u32], resources: &[u32], of_resources: &[u32]) {
-    let Some(mask) = of_resources.len().checked_sub(1) else { return };
-    for (cell, resource) in cells.iter_mut().zip(resources) {
-        *cell = cell.saturating_add(of_resources[*resource as usize & mask]);
-    }
-}
-
-fn count_cells(cells: &[u32], counts: &mut [u64]) {
-    unrolled(cells, |cell| {
-        if let Some(count) = counts.get_mut(cell as usize) {
-            *count = count.wrapping_add(1);
-        }
-    });
-}
-
 /// Appends the bucket of each duration to the values of its cell.
 #[inline(never)]
-fn scatter(
-    cells: &[u32],
-    durations: &[RoughDuration],
-    ends: &mut [usize],
-    sorted: &mut [sketch::Bucket],
-) {
+fn scatter(cells: &[u32], durations: &[RoughDuration], ends: &mut [usize], sorted: &mut [Short]) {
     for (cell, duration) in cells.iter().zip(durations) {
         if let Some(end) = ends.get_mut(*cell as usize) {
-            sorted[*end] = sketch::bucket_of(duration.floor());
-            *end += 1;
+            sorted[*end] = short_of_duration(*duration);
+            *end = end.wrapping_add(1);
         }
     }
 }

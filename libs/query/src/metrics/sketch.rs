@@ -6,8 +6,9 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::hint::select_unpredictable;
 
-use super::cells::unrolled;
+use clew_block::RoughDuration;
 
 /// Low bits of a double that do not affect its bucket.
 const DROPPED: u32 = 52 - 7;
@@ -22,8 +23,33 @@ pub(super) type Bucket = u32;
 
 pub(super) const BUCKET_MAX: Bucket = (1 << (64 - DROPPED)) - 1;
 
+/// A bucket in half the space, as its distance from that of 1. This covers zero, and positive
+/// values between 2^-256 and 2^256.
+pub(super) type Short = i16;
+
+const SHORT_ZERO: Short = Short::MIN;
+
 #[inline]
-pub(super) fn bucket_of(value: f64) -> Bucket {
+fn short_of(bucket: Bucket) -> Option<Short> {
+    let distance = Short::try_from(bucket.wrapping_sub(bucket_of(1.0)).cast_signed()).ok();
+    let is_zero = bucket == bucket_of(0.0);
+    if is_zero { Some(SHORT_ZERO) } else { distance.filter(|short| *short != SHORT_ZERO) }
+}
+
+#[inline]
+pub(super) fn short_of_duration(duration: RoughDuration) -> Short {
+    duration.logarithm().unwrap_or(SHORT_ZERO)
+}
+
+const fn bucket_of_short(short: Short) -> Bucket {
+    match short {
+        SHORT_ZERO => bucket_of(0.0),
+        _ => bucket_of(1.0).wrapping_add_signed(short as i32),
+    }
+}
+
+#[inline]
+const fn bucket_of(value: f64) -> Bucket {
     let bits = (value + 0.0).to_bits();
     // Negative values have all bits flipped, others only the sign.
     let ordered = bits ^ ((bits.cast_signed() >> 63).cast_unsigned() | SIGN);
@@ -62,28 +88,29 @@ pub(super) struct Distribution {
     /// In any order. A bucket may occur repeatedly.
     pub(super) counts: Vec<(Bucket, u64)>,
     /// Values that count once.
-    pub(super) loose: Vec<Bucket>,
+    pub(super) loose: Vec<Short>,
     /// Number of counts when they were last compacted.
     compacted: usize,
 }
 
 impl Distribution {
-    pub(super) const fn new(counts: Vec<(Bucket, u64)>, loose: Vec<Bucket>) -> Distribution {
+    pub(super) const fn new(counts: Vec<(Bucket, u64)>, loose: Vec<Short>) -> Distribution {
         Distribution { counts, loose, compacted: 0 }
     }
 
     /// Adds a value that stands for `weight` values.
     #[inline]
     pub(super) fn add(&mut self, value: f64, weight: u64) {
-        match weight {
-            1 => self.loose.push(bucket_of(value)),
-            _ => self.counts.push((bucket_of(value), weight)),
+        let bucket = bucket_of(value);
+        match (weight, short_of(bucket)) {
+            (1, Some(short)) => self.loose.push(short),
+            _ => self.counts.push((bucket, weight)),
         }
     }
 
     /// Size in memory, in counts.
     const fn cells(&self) -> usize {
-        self.counts.len() + self.loose.len().div_ceil(4)
+        self.counts.len() + self.loose.len().div_ceil(8)
     }
 
     const fn is_crowded(&self) -> bool {
@@ -110,7 +137,7 @@ impl Distribution {
     pub(super) fn quantile(&mut self, share: f64) -> f64 {
         if self.counts.is_empty() && !self.loose.is_empty() {
             let below = usize::try_from(rank(share, self.loose.len() as u64) - 1).unwrap_or(0);
-            return value_of(nth(&mut self.loose, below));
+            return value_of(bucket_of_short(nth(&self.loose, below)));
         }
         self.compact();
         let total = self.counts.iter().map(|(_, count)| *count).fold(0, u64::saturating_add);
@@ -123,25 +150,23 @@ impl Distribution {
     }
 }
 
-/// The value at a position in ascending order. For the usual high quantiles, one pass that keeps
-/// the few highest values is quicker than a selection.
-fn nth(values: &mut [Bucket], position: usize) -> Bucket {
-    let mut room = [0; 24];
-    let Some(highest) = room.get_mut(..values.len() - position) else {
-        return *values.select_nth_unstable(position).1;
-    };
-    let mut lowest = 0;
-    unrolled(values, |value| {
-        if value > lowest {
-            // Drops the lowest and inserts the value in order, without unpredictable branches.
-            for at in 0..highest.len() {
-                let above = highest.get(at + 1).copied().unwrap_or(Bucket::MAX);
-                highest[at] = highest[at].max(value.min(above));
-            }
-            lowest = highest[0];
-        }
-    });
-    lowest
+/// The value at a position in ascending order. Bisection needs about ten passes over the values,
+/// but these are vectorised and have no branches, so it is quicker than a selection.
+fn nth(values: &[Short], position: usize) -> Short {
+    let extend = |(low, high): (Short, Short), value: &Short| (low.min(*value), high.max(*value));
+    let (mut low, mut high) = values.iter().fold((Short::MAX, Short::MIN), extend);
+    while low < high {
+        // The mean, rounded down.
+        let middle = (low & high) + ((low ^ high) >> 1);
+        let is_above = values.len() - count_above(values, middle) <= position;
+        (low, high) = select_unpredictable(is_above, (middle + 1, high), (low, middle));
+    }
+    low
+}
+
+fn count_above(values: &[Short], limit: Short) -> usize {
+    let count = |sum: u16, value: &Short| sum.wrapping_add(u16::from(*value > limit));
+    values.chunks(u16::MAX.into()).map(|part| usize::from(part.iter().fold(0, count))).sum()
 }
 
 /// The position of a quantile among sorted values, from 1.
@@ -156,12 +181,12 @@ fn rank(share: f64, total: u64) -> u64 {
 }
 
 /// Appends the counts of values. A table counts those near the highest one, which are nearly all.
-fn count_into(values: Vec<Bucket>, counts: &mut Vec<(Bucket, u64)>) {
-    let Some(highest) = values.iter().copied().max() else { return };
+fn count_into(values: Vec<Short>, counts: &mut Vec<(Bucket, u64)>) {
+    let Some(highest) = values.iter().copied().max().map(bucket_of_short) else { return };
     let width = Bucket::try_from(values.len().min(LOOSE_MAX)).unwrap_or(0);
     let lowest = highest.saturating_sub(width);
     let mut table = vec![0u64; width as usize + 1];
-    for bucket in values {
+    for bucket in values.into_iter().map(bucket_of_short) {
         match table.get_mut(bucket.wrapping_sub(lowest) as usize) {
             Some(count) => *count += 1,
             None => counts.push((bucket, 1)),
@@ -229,6 +254,7 @@ mod tests {
             (0i32..2_000_000_000).prop_map(f64::from),
             (-1e-5f64..1e5),
             Just(0.0),
+            (-258i32..258).prop_map(|exponent| 2f64.powi(exponent)),
             any::<i64>().prop_map(|value| value as f64),
         ]
     }
@@ -240,6 +266,15 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn bisection_finds_the_same_value_as_sorting(
+            mut values in proptest::collection::vec(any::<Short>(), 1..70), at: prop::sample::Index,
+        ) {
+            let found = nth(&values, at.index(values.len()));
+            values.sort_unstable();
+            prop_assert_eq!(found, *at.get(&values));
+        }
+
         #[test]
         fn quantiles_are_less_than_a_hundredth_off_however_parts_were_merged(
             parts in (2u64..4).prop_flat_map(|weights| {

@@ -14,7 +14,7 @@ use super::Measured;
 use super::counts::Counts;
 use super::examples::Example;
 use super::plan::MetricsPlan;
-use super::sketch::{BUCKET_MAX, Bucket, Distribution};
+use super::sketch::{BUCKET_MAX, Distribution, Short};
 use super::tally::{Fold, Line};
 use super::told::Told;
 use crate::QueryError;
@@ -115,7 +115,7 @@ fn unreadable() -> QueryError {
 
 fn message_of_distribution((step, distribution): (u32, Distribution)) -> MetricsDistribution {
     let (buckets, counts) = distribution.counts.into_iter().unzip();
-    let loose: Vec<_> = distribution.loose.into_iter().map(Bucket::to_le_bytes).collect();
+    let loose: Vec<_> = distribution.loose.into_iter().map(Short::to_le_bytes).collect();
     MetricsDistribution { step, buckets, counts, loose: loose.into_flattened().into() }
 }
 
@@ -123,9 +123,8 @@ fn message_of_distribution((step, distribution): (u32, Distribution)) -> Metrics
 fn distribution_of(message: MetricsDistribution) -> Option<(u32, Distribution)> {
     let MetricsDistribution { step, buckets, counts, loose } = message;
     let (loose, []) = loose.as_chunks() else { return None };
-    let loose: Vec<Bucket> = loose.iter().copied().map(Bucket::from_le_bytes).collect();
-    let bits = loose.iter().chain(&buckets).fold(0, |all, bucket| all | bucket);
-    let fits = buckets.len() == counts.len() && bits <= BUCKET_MAX;
+    let loose: Vec<Short> = loose.iter().copied().map(Short::from_le_bytes).collect();
+    let fits = buckets.len() == counts.len() && buckets.iter().all(|bucket| *bucket <= BUCKET_MAX);
     fits.then(|| (step, Distribution::new(buckets.into_iter().zip(counts).collect(), loose)))
 }
 

@@ -2,7 +2,7 @@
 //! are. A serializer would check each of them for characters to escape.
 
 use clew_proto::tempopb::{
-    Exemplar, InstantSeries, PartialStatus, QueryInstantResponse, QueryRangeResponse, Sample,
+    Exemplar, InstantSeries, PartialStatus, QueryInstantResponse, QueryRangeResponse,
     SearchMetrics, TimeSeries,
 };
 use serde::ser::{Serialize, SerializeMap, Serializer};
@@ -10,6 +10,9 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 use super::PARTIAL;
 use super::search::MetricsJson;
 use super::value::{Attributes, Double, Text};
+
+/// The usual length of a sample in JSON.
+const SAMPLE_BYTES: usize = 48;
 
 /// Series over time.
 pub(crate) struct RangeJson<'a> {
@@ -21,7 +24,9 @@ pub(crate) struct RangeJson<'a> {
 impl RangeJson<'_> {
     pub(crate) fn write(&self, out: &mut Vec<u8>) -> serde_json::Result<()> {
         let QueryRangeResponse { series, metrics, status, message } = self.response;
-        put_list(out, r#"{"series":"#, series, put_series)?;
+        out.reserve(series.iter().map(|one| one.samples.len() * SAMPLE_BYTES).sum());
+        let mut times = Times::default();
+        put_list(out, r#"{"series":"#, series, |out, one| put_series(out, one, &mut times))?;
         put_end(out, (metrics.as_ref(), *status, message), self.explained)
     }
 }
@@ -59,10 +64,14 @@ fn put_end(
     Ok(())
 }
 
-fn put_series(out: &mut Vec<u8>, series: &TimeSeries) -> serde_json::Result<()> {
+fn put_series(out: &mut Vec<u8>, series: &TimeSeries, times: &mut Times) -> serde_json::Result<()> {
     let TimeSeries { labels, samples, exemplars } = series;
     put(out, r#"{"labels":"#, &Attributes(labels))?;
-    put_list(out, r#","samples":"#, samples, put_sample)?;
+    let mut places = 0..;
+    put_list(out, r#","samples":"#, samples, |out, sample| {
+        times.put(out, places.next().unwrap_or(0), sample.timestamp_ms)?;
+        put_value(out, sample.value)
+    })?;
     if !exemplars.is_empty() {
         put_list(out, r#","exemplars":"#, exemplars, |out, one| put(out, "", &ExemplarJson(one)))?;
     }
@@ -70,18 +79,44 @@ fn put_series(out: &mut Vec<u8>, series: &TimeSeries) -> serde_json::Result<()> 
     Ok(())
 }
 
-fn put_sample(out: &mut Vec<u8>, sample: &Sample) -> serde_json::Result<()> {
-    put(out, r#"{"timestampMs":""#, &sample.timestamp_ms)?;
-    #[allow(clippy::cast_possible_truncation, reason = "only used if nothing was lost")]
-    let count = sample.value as u32;
-    // Most values are counts, and integers are quicker to print.
-    if f64::from(count) == sample.value {
-        put(out, r#"","value":"#, &count)?;
-        out.extend_from_slice(b".0}");
-    } else {
-        put(out, r#"","value":"#, &Double(sample.value))?;
-        out.push(b'}');
+/// The beginnings of samples that were written before, with their times. Most series have the same
+/// times.
+#[derive(Default)]
+struct Times(Vec<(i64, Vec<u8>)>);
+
+impl Times {
+    /// Writes a sample up to its value. `place` is its position in the series.
+    #[inline]
+    fn put(&mut self, out: &mut Vec<u8>, place: usize, millis: i64) -> serde_json::Result<()> {
+        if let Some((_, text)) = self.0.get(place).filter(|(known, _)| *known == millis) {
+            out.extend_from_slice(text);
+            return Ok(());
+        }
+        let begin = out.len();
+        put(out, r#"{"timestampMs":""#, &millis)?;
+        out.extend_from_slice(br#"","value":"#);
+        if place == self.0.len() {
+            self.0.push((millis, out[begin..].to_vec()));
+        }
+        Ok(())
     }
+}
+
+/// Writes the rest of a sample.
+#[inline]
+fn put_value(out: &mut Vec<u8>, value: f64) -> serde_json::Result<()> {
+    #[allow(clippy::cast_possible_truncation, reason = "only used if nothing was lost")]
+    let count = value as u32;
+    // Most values are small counts, and integers are quicker to print.
+    match count {
+        _ if f64::from(count) != value => put(out, "", &Double(value))?,
+        ..10 => out.extend_from_slice(&[b'0' + count.to_le_bytes()[0], b'.', b'0']),
+        _ => {
+            put(out, "", &count)?;
+            out.extend_from_slice(b".0");
+        }
+    }
+    out.push(b'}');
     Ok(())
 }
 
@@ -96,7 +131,7 @@ fn put_list<T>(
     out: &mut Vec<u8>,
     before: &'static str,
     items: &[T],
-    put_item: impl Fn(&mut Vec<u8>, &T) -> serde_json::Result<()>,
+    mut put_item: impl FnMut(&mut Vec<u8>, &T) -> serde_json::Result<()>,
 ) -> serde_json::Result<()> {
     out.extend_from_slice(before.as_bytes());
     out.push(b'[');

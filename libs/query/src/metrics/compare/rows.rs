@@ -11,9 +11,10 @@ use clew_traceql::series::Exact;
 use clew_traceql::value::Static;
 
 use super::attribute::{Attribute, Sides, extend};
+use super::counter::CellCounter;
 use super::{INTRINSICS, Selected, attribute_of, is_said};
 use crate::QueryError;
-use crate::metrics::cells::{extent, unrolled};
+use crate::metrics::cells::extent;
 use crate::metrics::columns::Rows;
 use crate::metrics::tally::Tally;
 use crate::select::{RowIndex, rows_passing};
@@ -79,17 +80,12 @@ pub(in crate::metrics) fn compare_rows(
 struct Cells {
     /// The cell of each selected row, or [`NO_STEP`] if it does not count.
     cells: Vec<u32>,
-    /// The same for every row of the source.
-    of_row: Vec<u32>,
     first: u32,
     width: usize,
     /// Number of values of each attribute in the response.
     shown: usize,
-    /// Counts of the current value.
-    counts: Vec<u32>,
-    /// The first `used` entries are the cells whose count is not zero.
-    touched: Vec<u32>,
-    used: usize,
+    /// Counts the current value.
+    counter: CellCounter,
     /// Counts of all values since the last [`Cells::take_all`].
     all: Vec<u64>,
 }
@@ -132,39 +128,8 @@ impl Cells {
             of_row[*row as usize] = cells[at];
         }
         let width = width as usize;
-        let (counts, all) = (vec![0; width * 2], vec![0; width * 2]);
-        let (touched, shown) = (vec![0; width * 2 + 1], selected.top);
-        Ok(Some(Cells { cells, of_row, first, width, shown, counts, touched, used: 0, all }))
-    }
-
-    /// Counts rows in their cells, and lists the cells that were zero.
-    fn count(&mut self, rows: &[u32]) {
-        let (counts, touched, mut used) = (&mut *self.counts, &mut *self.touched, self.used);
-        let of_row = &*self.of_row;
-        // Written without branches, because they would be unpredictable.
-        if rows.len() > counts.len() {
-            unrolled(rows, |row| {
-                if let Some(count) =
-                    of_row.get(row as usize).and_then(|at| counts.get_mut(*at as usize))
-                {
-                    *count = count.wrapping_add(1);
-                }
-            });
-            used = 0;
-            for (cell, count) in (0..).zip(counts) {
-                touched[used] = cell;
-                used += usize::from(*count > 0);
-            }
-        } else {
-            for cell in rows.iter().filter_map(|row| of_row.get(*row as usize)) {
-                if let Some(count) = counts.get_mut(*cell as usize) {
-                    touched[used] = *cell;
-                    used += usize::from(*count == 0);
-                    *count += 1;
-                }
-            }
-        }
-        self.used = used;
+        let (counter, all) = (CellCounter::new(of_row, width * 2), vec![0; width * 2]);
+        Ok(Some(Cells { cells, first, width, shown: selected.top, counter, all }))
     }
 
     fn place(&self, cell: usize) -> (usize, u32) {
@@ -172,30 +137,34 @@ impl Cells {
         (side, self.first + u32::try_from(cell - side * self.width).unwrap_or(0))
     }
 
-    /// Adds what was counted since the last call to an attribute.
-    fn take(&mut self, value: &dyn Fn() -> Option<Static>, found: &mut Attribute) {
-        let (touched, mut spans) = (&self.touched[..self.used], [0; 2]);
-        for cell in touched.iter().map(|cell| *cell as usize) {
-            spans[usize::from(cell >= self.width)] += u64::from(self.counts[cell]);
+    /// Counts the rows of a value, and adds them to its attribute.
+    fn add(
+        &mut self,
+        value: &dyn Fn() -> Option<Static>,
+        rows: ValueRows<'_>,
+        found: &mut Attribute,
+    ) {
+        self.counter.count(rows);
+        let mut spans = [0u64; 2];
+        for (cell, count) in self.counter.counts() {
+            spans[usize::from(cell >= self.width)] += count;
+            self.all[cell] += count;
         }
         // If an attribute has very many values, most of them need no list.
         let wanted = [0, 1].map(|side| found.wants(side, spans[side]));
         if wanted.contains(&true)
             && let Some(value) = value()
         {
-            let mut sides = wanted.map(|is| Vec::with_capacity(usize::from(is) * touched.len()));
-            for cell in touched.iter().map(|cell| *cell as usize) {
+            let cells = self.counter.counts().len();
+            let mut sides = wanted.map(|is| Vec::with_capacity(usize::from(is) * cells));
+            for (cell, count) in self.counter.counts() {
                 let (side, step) = self.place(cell);
                 if wanted[side] {
-                    sides[side].push((step, u64::from(self.counts[cell])));
+                    sides[side].push((step, count));
                 }
             }
             found.add(&value, sides);
         }
-        for cell in touched.iter().map(|cell| *cell as usize) {
-            self.all[cell] += u64::from(std::mem::take(&mut self.counts[cell]));
-        }
-        self.used = 0;
     }
 
     /// The counts of all values.
@@ -215,27 +184,23 @@ impl Cells {
     fn of_attribute(&mut self, rows: Rows<'_>, name: &str) -> Result<Attribute, BlockError> {
         let mut found = Attribute::new(self.shown);
         let within = rows.within;
-        let several = rows.columns.each_value(name, &mut |value, rows| {
-            match rows {
-                ValueRows::Set(rows) if let Some(within) = within => {
-                    self.count(&rows.intersection(within).to_vec())
-                }
-                ValueRows::List(rows) => self.count(rows),
-                _ => rows.for_each_batch(&mut |rows| self.count(rows)),
+        let several = rows.columns.each_value(name, &mut |value, rows| match (rows, within) {
+            (ValueRows::Set(rows), Some(within)) => {
+                self.add(value, ValueRows::Set(&rows.intersection(within)), &mut found);
             }
-            self.take(value, &mut found);
+            _ => self.add(value, rows, &mut found),
         })?;
         found.all = self.take_all();
         if several {
-            let mut has = vec![false; self.of_row.len()];
+            let mut has = vec![false; rows.columns.row_count() as usize];
             rows.columns.each_value(name, &mut |_, rows| {
                 rows.for_each(|row| {
                     has.get_mut(row as usize).into_iter().for_each(|has| *has = true)
                 });
             })?;
-            let having =
-                self.of_row.iter().zip(has).filter(|(cell, has)| *has && **cell != NO_STEP);
-            having.for_each(|(cell, _)| self.all[*cell as usize] += 1);
+            let having: Vec<u32> =
+                (0..).zip(has).filter_map(|(row, has)| has.then_some(row)).collect();
+            self.add(&|| None, ValueRows::List(&having), &mut found);
             found.all = self.take_all();
         }
         Ok(found)
