@@ -1,3 +1,5 @@
+//! Tests of which buckets a process accepts.
+
 use clew_catalog::{
     CommitFlush, CreateCluster, DiskId, DropBlocks, FeatureRange, Incarnation, IssueReplicaId,
     LogPoint, MemoryCatalog, NodeId, ObjectMeta, OpenShardLog, RegisterNode, ReplicaId, RequestId,
