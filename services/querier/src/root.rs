@@ -20,6 +20,7 @@ mod homes;
 mod leaf;
 mod metrics;
 mod missing;
+mod patience;
 mod progress;
 mod quarantine;
 mod question;

@@ -14,6 +14,7 @@ use clew_proto::shard::v1::{self as shard};
 use futures::future::{BoxFuture, Either, select};
 use tonic::{Request, Response, Status};
 
+use super::patience::patiently;
 use super::spread::Peer;
 
 /// Delay between two attempts to reach a shard's leader.
@@ -143,7 +144,7 @@ impl Shards {
                     // A leader that was cut off or stopped never responds, but its successor will.
                     let first = select(Box::pin(call(client)), moved);
                     let answer = match attempt_max {
-                        Some(limit) => self.clock.timeout(limit, first).await,
+                        Some(limit) => patiently(&self.clock, limit, first).await,
                         None => Some(first.await),
                     };
                     match answer {
@@ -177,7 +178,7 @@ impl Shards {
         // timeout.
         let wait = self.wait.saturating_add(ANSWER_MARGIN);
         let answer = self.attempt(shard, Some(ATTEMPT_MAX), call);
-        self.clock.timeout(wait, answer).await.unwrap_or_else(|| Err(silent()))
+        patiently(&self.clock, wait, answer).await.unwrap_or_else(|| Err(silent()))
     }
 }
 

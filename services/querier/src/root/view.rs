@@ -13,6 +13,7 @@ use clew_proto::metastore::v1::{ViewRequest, ViewResponse};
 use parking_lot::Mutex;
 
 use super::missing::Missing;
+use super::patience::patiently;
 use crate::Config;
 
 /// Delay between two attempts to reach the metastore.
@@ -151,7 +152,7 @@ impl Views {
                 ..ViewRequest::default()
             };
             let answer = self.client.read(request);
-            let problem = match self.clock.timeout(self.wait.max(ATTEMPT_MIN), answer).await {
+            let problem = match patiently(&self.clock, self.wait.max(ATTEMPT_MIN), answer).await {
                 Some(Ok(answer)) => return Ok(answer),
                 Some(Err(problem)) => problem,
                 None => away("the metastore does not respond"),
