@@ -5,11 +5,11 @@
 //! the first. That is not enough: a new trace is tested against every flush of the last hour, and
 //! each false hit marks it as split.
 //!
-//! Stored form of each: version 1, then a kind. Kind 0 is a sorted list of hashes, for few ids, which a
-//! fuse filter does not handle well. Kind 1 is a binary fuse filter with 8-bit fingerprints:
-//! seed (8 bytes), segment length and segment count length (4 bytes each), fingerprints. Numbers
-//! are little-endian. A key is `hash64` of the ID, so IDs need not be random. The seed is 0 for the
-//! first filter, and 1 for the second.
+//! Stored form of each: version 1, then a kind. Kind 0 is a sorted list of hashes, for few IDs,
+//! which a fuse filter does not handle well. Kind 1 is a binary fuse filter with 8-bit
+//! fingerprints: seed (8 bytes), segment length and segment count length (4 bytes each),
+//! fingerprints. Numbers are little-endian. A key is `hash64` of the ID, so IDs need not be random.
+//! It has the seed 0 for the first filter, and 1 for the second.
 
 use clew_model::TraceId;
 use clew_model::wire::put_varint;
