@@ -77,7 +77,7 @@ pub(crate) struct Row {
 pub(crate) struct Scanned {
     /// Zero if the span has no times.
     starts: Vec<u64>,
-    /// The starts, rounded up. Zero if the span has no times, or starts after the year 2105.
+    /// The starts in seconds, rounded up. Zero if the span has no times, or this overflows.
     pub(crate) seconds: Vec<u32>,
     pub(crate) durations: Vec<u64>,
     pub(crate) rough_durations: Vec<u16>,

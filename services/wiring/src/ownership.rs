@@ -93,7 +93,7 @@ struct Known {
     refusal_said: Option<Duration>,
 }
 
-/// What is only done once, when the bucket turns out to be the right one.
+/// Steps that run only once, after the bucket has passed its first check.
 #[derive(Default)]
 struct Done {
     has_copied_mark: bool,

@@ -23,7 +23,7 @@ pub(super) type Bucket = u32;
 
 pub(super) const BUCKET_MAX: Bucket = (1 << (64 - DROPPED)) - 1;
 
-/// A bucket in half the space, as its distance from that of 1. This covers zero, and positive
+/// A bucket number in 16 bits, relative to the bucket of 1.0. This covers zero, and positive
 /// values between 2^-256 and 2^256.
 pub(super) type Short = i16;
 

@@ -31,7 +31,7 @@ impl CellCounter {
         CellCounter { of_rows, totals, lanes, counts, used: 0 }
     }
 
-    /// The cells that have any of the rows that were counted last, each with their number.
+    /// The result of the last count: each cell that is not empty, with its number of rows.
     pub(super) fn counts(&self) -> impl ExactSizeIterator<Item = (usize, u64)> {
         self.counts[..self.used].iter().map(|(cell, count)| (*cell as usize, u64::from(*count)))
     }
@@ -70,7 +70,7 @@ impl CellCounter {
         self.used = used;
     }
 
-    /// `result` gets the total of a cell, and the number of `rows` in it.
+    /// `result` computes the count of a cell from its total and from how many of `rows` it has.
     fn count_many(&mut self, rows: ValueRows<'_>, result: impl Fn(u32, u32) -> u32) {
         rows.for_each_batch(&mut |rows| add_rows(rows, &self.of_rows, &mut self.lanes));
         self.used = 0;
