@@ -14,6 +14,7 @@
 //! read when a block is opened: with it frames are read one by one. Its form: per frame raw and
 //! packed length (varints) and the checksum (4 bytes).
 
+use std::hint::select_unpredictable;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -25,7 +26,7 @@ use clew_model::wire::put_varint;
 use crate::codec::{ByteReader, Compressor, Decompressor, verify};
 use crate::error::BlockError;
 use crate::index::{IndexPart, OpenPart, Opened, Parts};
-use crate::rows::RowSet;
+use crate::rows::{RowSet, ascends};
 
 const SECTION: &str = "postings";
 
@@ -350,26 +351,38 @@ fn read_postings(bytes: &[u8], count: u32, rows: u32) -> Result<PostingList, Blo
         return Err(corrupt("a list is too short"));
     }
     let list = add_distances(bytes, count as usize).ok_or_else(|| corrupt("a list is damaged"))?;
-    let ascends = list.iter().zip(list.iter().skip(1)).fold(true, |all, (a, b)| all & (a < b));
-    if !ascends || list.last().is_some_and(|last| *last >= rows) {
+    if !ascends(&list) || list.last().is_some_and(|last| *last >= rows) {
         return Err(corrupt("a list does not ascend, or is longer than the block"));
     }
     Ok(PostingList::Sparse(list))
 }
 
-/// The running totals of exactly `count` varints. This goes byte by byte, so that no read has to
-/// wait for the length of the previous number, and has no unpredictable branch.
+/// The running totals of exactly `count` varints. Nearly all have one or two bytes, in no
+/// predictable order, so there is no branch between these.
 #[allow(clippy::cast_possible_truncation, reason = "the last total shows if bits were lost")]
 fn add_distances(bytes: &[u8], count: usize) -> Option<Vec<u32>> {
     let mut list = vec![0; count];
-    let (mut at, mut row, mut shift) = (0usize, 0u64, 0u32);
-    for byte in bytes {
-        row = row.wrapping_add(u64::from(byte & 0x7f).wrapping_shl(shift));
-        *list.get_mut(at)? = row as u32;
-        let more = i32::from(byte.cast_signed() >> 7).cast_unsigned();
-        (at, shift) = (at.wrapping_add(usize::from(!byte >> 7)), shift.wrapping_add(7) & more);
+    let (mut at, mut row) = (0usize, 0u64);
+    for place in &mut list {
+        let (distance, length) = match bytes.get(at..at.wrapping_add(2)) {
+            Some(&[low, high]) if low & high < 0x80 => {
+                let long = u32::from(low & 0x7f) | u32::from(high) << 7;
+                let distance = select_unpredictable(low < 0x80, low.into(), long);
+                (distance, usize::from(low >> 7) + 1)
+            }
+            _ => first_varint(bytes.get(at..)?)?,
+        };
+        (at, row) = (at.wrapping_add(length), row.wrapping_add(distance.into()));
+        *place = row as u32;
     }
-    (at == count && row >> 32 == 0).then_some(list)
+    (at == bytes.len() && row >> 32 == 0).then_some(list)
+}
+
+/// The first number, and its length in bytes.
+fn first_varint(bytes: &[u8]) -> Option<(u32, usize)> {
+    let length = bytes.iter().take(5).position(|byte| *byte < 0x80)? + 1;
+    let number = bytes[..length].iter().rfold(0, |high, byte| high << 7 | u64::from(byte & 0x7f));
+    Some((u32::try_from(number).ok()?, length))
 }
 
 #[cfg(test)]
@@ -386,6 +399,21 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn distances_of_every_length_are_read(
+            distances in proptest::collection::vec((0u32..1 << 29, 0u32..29), 0..8),
+        ) {
+            let (mut bytes, mut rows, mut row) = (Vec::new(), Vec::new(), 0);
+            for (bits, shift) in distances {
+                put_varint(&mut bytes, (bits >> shift).into());
+                row += bits >> shift;
+                rows.push(row);
+            }
+            prop_assert_eq!(add_distances(&bytes, rows.len() + 1), None);
+            prop_assert_eq!(add_distances(&[&*bytes, &[1]].concat(), rows.len()), None);
+            prop_assert_eq!(add_distances(&bytes, rows.len()), Some(rows));
+        }
+
         #[test]
         fn lists_round_trip_in_any_order(
             rows in 1u32..3_000, list in proptest::collection::vec(any::<u32>(), 0..2_000),

@@ -4,8 +4,12 @@ use std::ops::Range;
 
 use roaring::RoaringBitmap;
 
-/// A list with one in this many rows of its range becomes a set more quickly by way of plain bits.
-const BY_BITS: usize = 128;
+/// A list of this many rows becomes a set more quickly by way of roaring's portable format.
+const LONG_LIST: usize = 64;
+
+/// In that format: the first word, and the most rows that a container stores as an array.
+const COOKIE: u32 = 12_346;
+const ARRAY_MAX: usize = 4096;
 
 /// A set of rows of one span table or of one block.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -117,7 +121,7 @@ impl RowSet {
 
     /// Adds rows that ascend and come in any relation to those there are.
     pub(crate) fn extend_sorted(&mut self, rows: &[u32]) {
-        match by_bits(rows) {
+        match of_long_list(rows) {
             Some(more) if self.is_empty() => return self.0 = more,
             Some(more) => return self.0 |= more,
             None if self.0.append(rows.iter().copied()).is_ok() => return,
@@ -131,22 +135,40 @@ impl RowSet {
     }
 }
 
-/// The set of many rows that are close to each other. Appending them takes several times as long.
-fn by_bits(rows: &[u32]) -> Option<RoaringBitmap> {
-    if rows.len() < BY_BITS {
+/// The set of many rows, if they ascend strictly. Appending them takes several times as long.
+#[allow(clippy::cast_possible_truncation, reason = "the format stores halves of rows")]
+fn of_long_list(rows: &[u32]) -> Option<RoaringBitmap> {
+    if rows.len() < LONG_LIST || !ascends(rows) {
         return None;
     }
-    let extend = |(first, last): (u32, u32), row: &u32| (first.min(*row), last.max(*row));
-    let (first, last) = rows.iter().fold((u32::MAX, 0), extend);
-    // Where the container of the first row begins.
-    let first = first & !0xffff;
-    let length = (last - first) as usize + 1;
-    if length > rows.len() * BY_BITS || length > i32::MAX as usize {
-        return None;
+    let (mut containers, mut rest) = (Vec::new(), rows);
+    while let Some(first) = rest.first() {
+        containers.push(rest.split_off(..rest.partition_point(|row| row >> 16 == first >> 16))?);
     }
-    let mut bits = vec![0u8; length.div_ceil(8)];
-    rows.iter().for_each(|row| bits[(row - first) as usize / 8] |= 1 << (row % 8));
-    Some(RoaringBitmap::from_lsb0_bytes(first, &bits))
+    let mut bytes = [COOKIE, containers.len() as u32].map(u32::to_le_bytes).concat();
+    for rows in &containers {
+        bytes.extend((rows[0] >> 16 | (rows.len() as u32 - 1) << 16).to_le_bytes());
+    }
+    // The offsets of the containers, which the reader skips.
+    bytes.resize(bytes.len() + 4 * containers.len(), 0);
+    for rows in containers {
+        let begin = bytes.len();
+        bytes.resize(begin + 2 * rows.len().min(ARRAY_MAX), 0);
+        let (container, lows) = (&mut bytes[begin..], rows.iter().map(|row| *row as u16));
+        if rows.len() <= ARRAY_MAX {
+            let array = container.as_chunks_mut().0.iter_mut();
+            array.zip(lows).for_each(|(place, low)| *place = low.to_le_bytes());
+        } else {
+            lows.for_each(|low| container[usize::from(low / 8)] |= 1 << (low % 8));
+        }
+    }
+    RoaringBitmap::deserialize_unchecked_from(&*bytes).ok()
+}
+
+/// Whether rows ascend strictly. Without an early exit, this is vectorised.
+pub(crate) fn ascends(rows: &[u32]) -> bool {
+    let later = rows.get(1..).unwrap_or_default();
+    rows.iter().zip(later).fold(true, |all, (row, next)| all & (row < next))
 }
 
 impl FromIterator<u32> for RowSet {
@@ -255,10 +277,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn close_rows_equal_inserted_ones(
+        fn long_lists_equal_inserted_rows(
             first in prop::sample::select(vec![0, 65_000, 3 << 16, u32::MAX - 9_000]),
-            count in prop::sample::select(vec![128usize, 4_095, 4_096, 4_097, 9_001]),
-            stride in 1usize..20,
+            count in prop::sample::select(vec![64usize, 4_095, 4_096, 4_097, 9_001]),
+            stride in prop_oneof![1usize..20, Just(70_000)],
             before: Option<u32>,
         ) {
             let rows: Vec<u32> = (first..=u32::MAX).step_by(stride).take(count).collect();

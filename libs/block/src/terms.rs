@@ -132,6 +132,9 @@ impl TermEntry {
     /// The term's rows below `rows_max`, ascending.
     pub(crate) fn rows(&self, rows_max: u32) -> &[u32] {
         let rows = if self.list.is_empty() { std::slice::from_ref(&self.last) } else { &self.list };
+        if self.last < rows_max {
+            return rows;
+        }
         &rows[..rows.partition_point(|row| *row < rows_max)]
     }
 
