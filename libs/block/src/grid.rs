@@ -1,6 +1,7 @@
 //! Steps of time: where a span counts in a time series.
 
 use std::hint::select_unpredictable;
+use std::ops::Range;
 
 /// A row of steps of equal length. Each is open at its beginning and closed at its end, by which it
 /// is called.
@@ -66,6 +67,37 @@ impl Grid {
         select_unpredictable(step < u64::from(self.count), step as u32, NO_STEP)
     }
 
+    /// The steps of many small times, such as seconds.
+    #[allow(clippy::cast_possible_truncation, reason = "all are less than the end of the grid")]
+    pub(crate) fn steps_of(&self, times: &[u32]) -> Vec<u32> {
+        const BITS: u32 = 31;
+        let length = self.until() - self.after;
+        // Within these limits, one multiplication of 32 bits divides exactly, and is vectorised.
+        if self.until() > u32::MAX.into() || length.saturating_mul(self.step) > 1 << BITS {
+            return times.iter().map(|time| self.step_of((*time).into())).collect();
+        }
+        let (first, length) = (self.after as u32 + 1, length as u32);
+        let inverse = (1 << BITS) / self.step as u32 + 1;
+        let step_of = |time: &u32| {
+            let since = time.wrapping_sub(first);
+            let step = ((u64::from(since) * u64::from(inverse)) >> BITS) as u32;
+            if since < length { step } else { NO_STEP }
+        };
+        times.iter().map(step_of).collect()
+    }
+
+    /// The steps of all times from `first` to `last`.
+    pub(crate) fn steps_between(&self, first: u64, last: u64) -> Range<u32> {
+        let (first, last) = (first.max(self.after + 1), last.min(self.until()));
+        if first > last { 0..0 } else { self.step_of(first)..self.step_of(last) + 1 }
+    }
+
+    /// Some of the steps as a grid of their own, or `None` if there are none.
+    pub fn part(&self, steps: Range<u32>) -> Option<Grid> {
+        let count = steps.end.min(self.count).checked_sub(steps.start)?;
+        Grid::new(self.after + self.step * u64::from(steps.start), self.step, count)
+    }
+
     /// The step of a time, and the latest time with the same result.
     pub(crate) fn step_until(&self, time: u64) -> (u32, u64) {
         match self.step_of(time) {
@@ -98,6 +130,31 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn small_times_have_the_same_steps(
+            after in prop_oneof![0u32..3, any::<u32>(), u32::MAX - 50..],
+            (step, count) in prop_oneof![(1u64..50_000, 1u32..4), (1u64..500, 1u32..12_000)],
+        ) {
+            let grid = Grid::new(after.into(), step, count).unwrap();
+            let ends = [0, count / 2, count - 1].map(|step| grid.end_of(step));
+            let ends = ends.into_iter().filter_map(|end| u32::try_from(end).ok()).chain([0, after]);
+            let around = |end: u32| [end.wrapping_sub(1), end, end.wrapping_add(1)];
+            let times = Vec::from_iter(ends.flat_map(around));
+            let each = times.iter().map(|time| grid.step_of((*time).into()));
+            prop_assert_eq!(grid.steps_of(&times), Vec::from_iter(each));
+        }
+
+        #[test]
+        fn a_part_has_the_steps_of_its_times(first in 0u64..50, last in 0u64..50) {
+            let grid = Grid::new(10, 7, 4).unwrap();
+            let steps = grid.steps_between(first, last);
+            let part = grid.part(steps.clone());
+            let inside = (first..=last).map(|time| grid.step_of(time)).filter(|at| *at != NO_STEP);
+            let in_part = (first..=last).filter_map(|time| Some(part?.step_of(time)));
+            let in_part = in_part.filter(|at| *at != NO_STEP).map(|at| steps.start + at);
+            prop_assert_eq!(Vec::from_iter(in_part), Vec::from_iter(inside));
+        }
+
         #[test]
         fn the_step_is_that_of_a_division(
             after in of_any_size(), step in of_any_size(), count in 1u32..9, time in of_any_size(),

@@ -3,7 +3,7 @@
 //!
 //! Rows are given ascending, and every list that comes back has one entry for each.
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
 use clew_traceql::plan::Field;
@@ -34,6 +34,9 @@ pub trait RowColumns {
 
     /// The steps in which spans start.
     fn steps(&self, rows: &[u32], grid: &Grid) -> Vec<u32>;
+
+    /// A range that includes these steps, as narrow as is quick to tell.
+    fn step_range(&self, rows: &[u32], grid: &Grid) -> Range<u32>;
 
     /// When spans start, in nanoseconds since the epoch.
     fn starts(&self, rows: &[u32]) -> Vec<u64>;
@@ -127,12 +130,12 @@ pub trait RowColumns {
         Ok(true)
     }
 
-    /// Visits every value that spans have under an attribute, each once; elements of an array one
-    /// by one. Tells whether rows may have come with several values.
+    /// Visits every value of a span attribute, or of the name, status, status message or kind, each
+    /// once; elements of an array one by one. Returns whether a row may have several values.
     ///
     /// # Errors
     /// [`BlockError::Corrupt`] when the index is damaged.
-    fn each_value(&self, name: &str, visit: &mut EachValue<'_>) -> Result<bool, BlockError>;
+    fn each_value(&self, field: &Field, visit: &mut EachValue<'_>) -> Result<bool, BlockError>;
 }
 
 fn names(source: &impl IndexSource) -> Vec<Arc<str>> {
@@ -213,6 +216,10 @@ impl RowColumns for &BlockSearch {
         // Without its trace table, an index knows none of the starts.
         steps.resize(rows.len(), NO_STEP);
         steps
+    }
+
+    fn step_range(&self, rows: &[u32], grid: &Grid) -> Range<u32> {
+        self.columns().step_range(rows, grid).unwrap_or(0..grid.count())
     }
 
     fn starts(&self, rows: &[u32]) -> Vec<u64> {
@@ -335,8 +342,8 @@ impl RowColumns for &BlockSearch {
         Ok(!self.lists_key(key.handle) || self.key_rows(key.handle)?.intersection_len(rows) > 0)
     }
 
-    fn each_value(&self, name: &str, visit: &mut EachValue<'_>) -> Result<bool, BlockError> {
-        every(*self, name, visit)
+    fn each_value(&self, field: &Field, visit: &mut EachValue<'_>) -> Result<bool, BlockError> {
+        every(*self, field, visit)
     }
 }
 
@@ -360,15 +367,25 @@ impl RowColumns for TableView<'_> {
     }
 
     fn steps(&self, rows: &[u32], grid: &Grid) -> Vec<u32> {
+        let scanned = self.table().scanned();
         let exactly = |row: &u32| grid.step_of(self.table().row_start(*row));
         let Some(of_seconds) = Seconds::grid_of(grid) else {
             return rows.iter().map(exactly).collect();
         };
-        let mut steps = gather(&self.table().scanned().seconds, rows, u32::from);
-        for (step, row) in steps.iter_mut().zip(rows) {
-            *step = if *step == 0 { exactly(row) } else { of_seconds.step_of((*step).into()) };
+        let mut steps = match without_gaps(&scanned.seconds, rows) {
+            Some(seconds) => of_seconds.steps_of(seconds),
+            None => of_seconds.steps_of(&gather(&scanned.seconds, rows, u32::from)),
+        };
+        if scanned.lacks_seconds {
+            let is_unknown = |row: &u32| scanned.seconds.get(*row as usize) == Some(&0);
+            let unknown = steps.iter_mut().zip(rows).filter(|(_, row)| is_unknown(row));
+            unknown.for_each(|(step, row)| *step = exactly(row));
         }
         steps
+    }
+
+    fn step_range(&self, _: &[u32], grid: &Grid) -> Range<u32> {
+        self.table().start_end().map_or(0..0, |(start, end)| grid.steps_between(start, end))
     }
 
     fn starts(&self, rows: &[u32]) -> Vec<u64> {
@@ -442,7 +459,7 @@ impl RowColumns for TableView<'_> {
         names(self)
     }
 
-    fn each_value(&self, name: &str, visit: &mut EachValue<'_>) -> Result<bool, BlockError> {
-        every(self, name, visit)
+    fn each_value(&self, field: &Field, visit: &mut EachValue<'_>) -> Result<bool, BlockError> {
+        every(self, field, visit)
     }
 }

@@ -39,23 +39,26 @@ pub(crate) fn by_value(
     test: Option<&Test>,
     visit: &mut ValueVisitor<'_>,
 ) -> Result<RowSet, BlockError> {
-    let everything = || within.cloned().unwrap_or(RowSet::from_range(0..source.row_limit()));
-    let key = match field {
-        Field::Attribute(scope, name) => match (scope, KeyScope::of(*scope)) {
-            (Scope::Span, Some(scope)) => source.key(scope, name.as_bytes()),
-            _ => return Ok(everything()),
-        },
-        Field::Intrinsic(Intrinsic::Name) => source.key(KeyScope::Intrinsic, b"name"),
-        Field::Intrinsic(Intrinsic::StatusMessage) => {
-            debug_assert_eq!(intrinsic::NAMES[intrinsic::STATUS_MESSAGE as usize], "statusMessage");
-            source.key(KeyScope::Intrinsic, b"statusMessage")
-        }
-        Field::Intrinsic(_) => return Ok(everything()),
+    let Some((scope, name)) = key_of(field) else {
+        return Ok(within.cloned().unwrap_or(RowSet::from_range(0..source.row_limit())));
     };
-    match key {
+    match source.key(scope, name.as_bytes()) {
         Some(key) => of_key(source, key, within, test, visit),
         None => Ok(RowSet::new()),
     }
+}
+
+/// The key whose terms are the values of a field, if there is one.
+fn key_of(field: &Field) -> Option<(KeyScope, &str)> {
+    let ordinal = match field {
+        Field::Attribute(Scope::Span, name) => return Some((KeyScope::Span, name)),
+        Field::Intrinsic(Intrinsic::Name) => intrinsic::NAME,
+        Field::Intrinsic(Intrinsic::Status) => intrinsic::STATUS,
+        Field::Intrinsic(Intrinsic::StatusMessage) => intrinsic::STATUS_MESSAGE,
+        Field::Intrinsic(Intrinsic::Kind) => intrinsic::KIND,
+        _ => return None,
+    };
+    Some((KeyScope::Intrinsic, intrinsic::NAMES[ordinal as usize]))
 }
 
 /// Visits the weights that senders gave to spans, value by value; rows that are not visited have
@@ -166,14 +169,15 @@ fn not_a_value() -> BlockError {
 /// demand. `None` stands for values that the index does not hold as a whole.
 pub type EachValue<'a> = dyn FnMut(&dyn Fn() -> Option<Static>, ValueRows<'_>) + 'a;
 
-/// Visits every value that spans have under an attribute once, and each element of an array on its
+/// Visits every value that spans have under a field once, and each element of an array on its
 /// own. Returns whether a row may have several values.
 pub(crate) fn every(
     source: &impl IndexSource,
-    name: &str,
+    field: &Field,
     visit: &mut EachValue<'_>,
 ) -> Result<bool, BlockError> {
-    let Some(key) = source.key(KeyScope::Span, name.as_bytes()) else { return Ok(false) };
+    let key = key_of(field).and_then(|(scope, name)| source.key(scope, name.as_bytes()));
+    let Some(key) = key else { return Ok(false) };
     let mut several = key.repeated;
     visit(&|| None, ValueRows::Set(&source.rare_text_rows(key.handle)?));
     let is_damaged = Cell::new(false);

@@ -5,6 +5,8 @@
 //! the row begins a run, in words of 8 bytes; then a [column](crate::packed) with the second of
 //! each run. Like steps, seconds include their end and are named after it.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 
 use crate::codec::ByteReader;
@@ -53,6 +55,7 @@ pub(crate) struct Seconds {
     /// Number of bits that are set before each word.
     before: Vec<u32>,
     earliest: u64,
+    latest: u64,
     /// For each run, the seconds since the earliest.
     later: PackedList,
 }
@@ -74,8 +77,9 @@ impl Seconds {
         let mut seconds = Vec::new();
         Column::parse(&section.slice(words.len()..), runs)?.0.unpack(&mut seconds);
         let earliest = seconds.iter().copied().min().unwrap_or(0);
+        let latest = seconds.iter().copied().max().unwrap_or(0);
         let later = PackedList::new(seconds.iter().map(|second| second - earliest));
-        Ok(Seconds { firsts, before, earliest, later })
+        Ok(Seconds { firsts, before, earliest, latest, later })
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
@@ -88,19 +92,33 @@ impl Seconds {
         Grid::new(grid.after() / NANOS, grid.step() / NANOS, grid.count()).filter(|_| is_whole)
     }
 
+    /// The steps in which spans of the block start, in a [grid of seconds](Seconds::grid_of).
+    pub(crate) fn step_range(&self, grid: &Grid) -> Range<u32> {
+        grid.steps_between(self.earliest, self.latest)
+    }
+
     /// The steps of ascending rows of the block, in a [grid of seconds](Seconds::grid_of).
     pub(crate) fn steps(&self, rows: &[u32], grid: &Grid) -> Vec<u32> {
-        let step = |run| grid.step_of(self.earliest.wrapping_add(self.later.get(run)));
         let (Some(first), Some(last)) = (rows.first(), rows.last()) else { return Vec::new() };
         let runs = self.run_of(*first)..self.run_of(*last) + 1;
         if runs.len() > rows.len() {
-            return rows.iter().map(|row| step(self.run_of(*row))).collect();
+            return self.steps_of_runs(rows.iter().map(|row| self.run_of(*row)), grid);
         }
-        let of_runs: Vec<u32> = runs.clone().map(step).collect();
+        let of_runs = self.steps_of_runs(runs.clone(), grid);
         if ((last - first) as usize) >= rows.len() {
             return rows.iter().map(|row| of_runs[self.run_of(*row) - runs.start]).collect();
         }
         self.repeat(&of_runs, *first as usize, rows.len())
+    }
+
+    #[inline]
+    #[allow(clippy::cast_possible_truncation, reason = "only if the latest second fits")]
+    fn steps_of_runs(&self, runs: impl Iterator<Item = usize>, grid: &Grid) -> Vec<u32> {
+        let seconds = runs.map(|run| self.earliest.wrapping_add(self.later.get(run)));
+        match u32::try_from(self.latest) {
+            Ok(_) => grid.steps_of(&Vec::from_iter(seconds.map(|second| second as u32))),
+            Err(_) => seconds.map(|second| grid.step_of(second)).collect(),
+        }
     }
 
     /// Repeats the value of each run for its rows, for `count` rows from `first` on.
@@ -149,10 +167,15 @@ mod tests {
 
     use super::*;
 
+    /// A few need more than 32 bits.
+    fn seconds() -> impl Strategy<Value = u64> {
+        prop_oneof![50 => 0u64..20, 1 => Just((1 << 32) + 5)]
+    }
+
     proptest! {
         #[test]
         fn steps_are_those_of_the_exact_starts(
-            runs in vec((0u64..20, 0u64..3, 1usize..40), 1..20),
+            runs in vec((seconds(), 0u64..3, 1usize..40), 1..20),
             (after, step, count) in (0u64..10, 1u64..4, 1u32..6),
             skipped in 0usize..70,
             stride in prop::sample::select(vec![1, 2, 50]),

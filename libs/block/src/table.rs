@@ -79,6 +79,8 @@ pub(crate) struct Scanned {
     starts: Vec<u64>,
     /// The starts in seconds, rounded up. Zero if the span has no times, or this overflows.
     pub(crate) seconds: Vec<u32>,
+    /// Whether any of them is zero.
+    pub(crate) lacks_seconds: bool,
     pub(crate) durations: Vec<u64>,
     pub(crate) rough_durations: Vec<u16>,
     pub(crate) resources: Vec<u32>,
@@ -91,7 +93,9 @@ impl Scanned {
 
     fn push(&mut self, period: Period, resource: u32, kind: i32, status: i32) {
         self.starts.push(period.start);
-        self.seconds.push(u32::try_from(second_of(period.start)).unwrap_or(0));
+        let second = u32::try_from(second_of(period.start)).unwrap_or(0);
+        self.seconds.push(second);
+        self.lacks_seconds |= second == 0;
         self.durations.push(period.nanos());
         self.rough_durations.push(RoughDuration::of(period.nanos()).0);
         self.resources.push(resource);

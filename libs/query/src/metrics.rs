@@ -14,6 +14,7 @@ mod counts;
 mod error;
 mod examples;
 mod finish;
+mod lanes;
 mod plan;
 mod rows;
 mod scan;

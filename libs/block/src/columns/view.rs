@@ -1,7 +1,7 @@
 //! Reads the values of rows anywhere in a block, from the chunks of their pages or from narrow
 //! columns.
 
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 
 use super::{ColumnChunk, Parent};
 use crate::grid::{Grid, NO_STEP};
@@ -150,6 +150,12 @@ impl<'a> Columns<'a> {
             Some(seconds) => seconds.steps(rows, &grid),
             None => vec![NO_STEP; rows.len()],
         })
+    }
+
+    /// A range with the steps of the rows, unless their exact starts have to be read.
+    pub(crate) fn step_range(&self, rows: &[u32], grid: &Grid) -> Option<Range<u32>> {
+        let grid = Seconds::grid_of(grid).filter(|_| self.prefers_narrow(rows))?;
+        Some(self.parts.seconds()?.step_range(&grid))
     }
 
     /// Durations in nanoseconds of rows that ascend.

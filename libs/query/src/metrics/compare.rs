@@ -6,8 +6,10 @@
 //! frequent ones are kept, and the response says so.
 
 mod attribute;
+mod cells;
 mod counter;
 mod finish;
+mod resources;
 mod rows;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -19,7 +19,7 @@ impl Counts {
     }
 
     pub(super) fn absorb(&mut self, plan: &MetricsPlan, other: Counts) -> Result<(), QueryError> {
-        self.examples.absorb(plan, other.examples);
+        self.examples.absorb(other.examples);
         self.tally.absorb(other.tally)?;
         if plan.selected().is_some() {
             let tally = std::mem::replace(&mut self.tally, plan.tally());

@@ -121,8 +121,12 @@ impl Examples {
         }
     }
 
-    pub(super) fn absorb(&mut self, plan: &MetricsPlan, other: Examples) {
-        other.into_each().for_each(|example| self.offer(plan, &example));
+    pub(super) fn absorb(&mut self, other: Examples) {
+        for (place, (rank, example)) in other.0.0 {
+            if self.0.0.get(&place).is_none_or(|(known, _)| rank > *known) {
+                self.0.0.insert(place, (rank, example));
+            }
+        }
     }
 
     /// Returns each span once, even if it was chosen for several sorts.

@@ -11,6 +11,7 @@ use clew_traceql::series::Exact;
 use clew_traceql::value::Static;
 
 use super::columns::{Names, Rows};
+use super::lanes::{LANES, Lanes, add_turn, turns};
 use super::plan::MetricsPlan;
 use super::sketch::{Distribution, Short, short_of_duration};
 use super::tally::{Fold, Tally};
@@ -22,14 +23,16 @@ const BATCH_ROWS: usize = 8192;
 const SORTED_ROWS: usize = 1 << 17;
 
 /// With more cells than this per row, the table would cost more than it saves.
-const CELLS_PER_ROW: usize = 8;
+const CELLS_PER_ROW: usize = 4;
 
 /// The buckets of a histogram of durations: zero, and the powers of two up to 2^63.
 const POWERS: usize = 65;
 
 pub(super) struct Scan<'a> {
     rows: Rows<'a>,
-    grid: &'a Grid,
+    /// The steps in which the source has spans, and the number of the first in the query.
+    grid: Grid,
+    first: u32,
     groups: Vec<Vec<Exact>>,
     /// For each resource, the first cell of its group. Empty if there is only one group.
     of_resources: Vec<u32>,
@@ -38,7 +41,7 @@ pub(super) struct Scan<'a> {
 
 impl<'a> Scan<'a> {
     /// `None` if the query is of another kind, or there are too few rows. Each must count once.
-    pub(super) fn of(plan: &'a MetricsPlan, rows: Rows<'a>, tally: &Tally) -> Option<Scan<'a>> {
+    pub(super) fn of(plan: &MetricsPlan, rows: Rows<'a>, tally: &Tally) -> Option<Scan<'a>> {
         if plan.measured().is_some() && !plan.takes_rough_durations()
             || rows.rows.len() < rows.columns.resource_count() as usize
         {
@@ -54,8 +57,11 @@ impl<'a> Scan<'a> {
             }
             _ => return None,
         };
-        let (grid, has_buckets) = (plan.grid(), plan.has_buckets());
-        let mut scan = Scan { rows, grid, groups, of_resources: numbers, has_buckets };
+        let steps = rows.columns.step_range(rows.rows, plan.grid());
+        // If no span is in the time range, any step will do.
+        let (first, end) = (steps.start, steps.end.max(steps.start + 1));
+        let (grid, has_buckets) = (plan.grid().part(first..end)?, plan.has_buckets());
+        let mut scan = Scan { rows, grid, first, groups, of_resources: numbers, has_buckets };
         let size = scan.size().saturating_mul(if has_buckets { POWERS } else { 1 });
         if size > (rows.rows.len() * CELLS_PER_ROW).min(tally.bounds().cells) {
             return None;
@@ -83,110 +89,123 @@ impl<'a> Scan<'a> {
             }
             _ if self.has_buckets => self.histograms(tally),
             _ => {
-                let mut counts = vec![0; self.size()];
+                let mut table = vec![Lanes::default(); self.size()];
                 for rows in self.rows.rows.chunks(BATCH_ROWS) {
-                    self.count_cells(rows, &mut counts);
+                    let table = &mut *table;
+                    self.visit_cells(rows, std::iter::repeat(()), |cells, ()| {
+                        add_turn(table, cells.map(|cell| cell as usize));
+                    });
                 }
-                self.put(&counts, None, tally)
+                self.put(&table, None, tally)
             }
         }
     }
 
-    /// Visits the cell of each row along with its entry in `with`, and returns the cells. They are
-    /// outside of the table for rows that do not count.
+    /// Visits the cells of the rows in turns, each with the next item of `with`. Cells are outside
+    /// of the table for rows that do not count.
     #[inline]
-    fn cells<T>(
+    fn visit_cells<T>(
         &self,
         rows: &[u32],
         with: impl Iterator<Item = T>,
-        mut visit: impl FnMut(usize, T),
-    ) -> Vec<u32> {
-        let mut cells = self.rows.columns.steps(rows, self.grid);
-        let of_resources = &*self.of_resources;
+        mut visit: impl FnMut([u32; LANES], T),
+    ) {
+        let steps = turns(self.rows.columns.steps(rows, &self.grid), NO_STEP);
+        let (steps, of_resources) = (steps.as_chunks::<LANES>().0.iter(), &*self.of_resources);
         // The length is a power of two, so a mask replaces bounds checks.
         let Some(mask) = of_resources.len().checked_sub(1) else {
-            cells.iter().zip(with).for_each(|(cell, with)| visit(*cell as usize, with));
-            return cells;
+            return steps.zip(with).for_each(|(steps, with)| visit(*steps, with));
         };
-        let resources = self.rows.columns.resources(rows);
-        for ((cell, resource), with) in cells.iter_mut().zip(&resources).zip(with) {
-            *cell = cell.saturating_add(of_resources[*resource as usize & mask]);
-            visit(*cell as usize, with);
+        let resources = turns(self.rows.columns.resources(rows), 0);
+        for ((steps, resources), with) in steps.zip(resources.as_chunks::<LANES>().0).zip(with) {
+            let first = |lane: usize| of_resources[resources[lane] as usize & mask];
+            visit(std::array::from_fn(|lane| steps[lane].saturating_add(first(lane))), with);
         }
-        cells
     }
 
-    fn count_cells(&self, rows: &[u32], counts: &mut [u64]) -> Vec<u32> {
-        self.cells(rows, rows.iter(), |cell, _| {
-            if let Some(count) = counts.get_mut(cell) {
-                *count = count.wrapping_add(1);
-            }
-        })
+    fn durations(&self, rows: &[u32]) -> Vec<RoughDuration> {
+        turns(self.rows.columns.rough_durations(rows), RoughDuration::of(0))
     }
 
     fn put(
         &self,
-        counts: &[u64],
+        table: &[Lanes],
         bucket: Option<f64>,
         tally: &mut Tally,
     ) -> Result<(), QueryError> {
         let bucket = bucket.map(|bucket| Exact(Static::Float(bucket)));
-        self.groups.iter().zip(counts.chunks(self.steps())).try_for_each(|(group, counts)| {
-            tally.add_steps(&[group, bucket.as_slice()].concat(), 0, counts, &[])
-        })
+        let total = |lanes: &Lanes| u64::from(lanes.iter().sum::<u32>());
+        let counts: Vec<u64> = table.iter().map(total).collect();
+        let lines = self.groups.iter().zip(counts.chunks(self.steps()));
+        lines.filter(|(_, counts)| counts.iter().any(|count| *count > 0)).try_for_each(
+            |(group, counts)| {
+                tally.add_steps(&[group, bucket.as_slice()].concat(), self.first, counts, &[])
+            },
+        )
     }
 
     fn histograms(&self, tally: &mut Tally) -> Result<(), QueryError> {
-        let mut table = vec![[0u32; POWERS]; self.size()];
+        let size = self.size();
+        let mut table = vec![Lanes::default(); size * POWERS];
         for rows in self.rows.rows.chunks(BATCH_ROWS) {
-            let (durations, table) = (self.rows.columns.rough_durations(rows), &mut *table);
-            self.cells(rows, durations.iter(), |cell, duration| {
-                if let Some(count) = table.get_mut(cell).and_then(|of| of.get_mut(duration.power()))
-                {
-                    *count = count.wrapping_add(1);
-                }
+            let (durations, table) = (self.durations(rows), &mut *table);
+            self.visit_cells(rows, durations.as_chunks::<LANES>().0.iter(), |cells, durations| {
+                let first = |lane: usize| durations[lane].power().wrapping_mul(size);
+                let place = |lane: usize| first(lane).wrapping_add(cells[lane] as usize);
+                add_turn(table, std::array::from_fn(place));
             });
         }
         let bounds = std::iter::once(0.0).chain((0..).map(|power| 2f64.powi(power)));
-        (0..POWERS).zip(bounds).try_for_each(|(power, bound)| {
-            let counts: Vec<u64> = table.iter().map(|cell| cell[power].into()).collect();
-            self.put(&counts, Some(bound), tally)
-        })
+        table.chunks(size).zip(bounds).try_for_each(|(of, bound)| self.put(of, Some(bound), tally))
     }
 
+    /// Sorts the durations by cell, with a counting sort.
     fn distributions(&self, rows: &[u32], tally: &mut Tally) -> Result<(), QueryError> {
-        let mut sizes = vec![0; self.size()];
-        let batches = rows.chunks(BATCH_ROWS);
-        let batches =
-            Vec::from_iter(batches.map(|rows| (rows, self.count_cells(rows, &mut sizes))));
-        // A counting sort. The values of each cell end where the next ones are written.
-        let (mut ends, mut total) = (Vec::with_capacity(sizes.len()), 0);
-        for size in sizes {
-            ends.push(total);
-            total += usize::try_from(size).unwrap_or(0);
+        let mut table = vec![Lanes::default(); self.size()];
+        let mut cells = vec![[NO_STEP; LANES]; rows.len().div_ceil(LANES)];
+        for (rows, cells) in rows.chunks(BATCH_ROWS).zip(cells.chunks_mut(BATCH_ROWS / LANES)) {
+            let table = &mut *table;
+            self.visit_cells(rows, cells.iter_mut(), |cells, kept| {
+                *kept = cells;
+                add_turn(table, cells.map(|cell| cell as usize));
+            });
         }
-        let mut sorted = vec![0; total];
-        for (rows, cells) in batches {
-            scatter(&cells, &self.rows.columns.rough_durations(rows), &mut ends, &mut sorted);
+        // From here on, the table says where the next value is written.
+        let mut total = 0;
+        table.as_flattened_mut().iter_mut().for_each(|at| total += std::mem::replace(at, total));
+        let mut sorted = vec![0; total as usize];
+        for (rows, cells) in rows.chunks(BATCH_ROWS).zip(cells.chunks(BATCH_ROWS / LANES)) {
+            let values =
+                Vec::from_iter(self.durations(rows).iter().copied().map(short_of_duration));
+            scatter(cells, values.as_chunks().0, &mut table, &mut sorted);
         }
         let mut begin = 0;
-        let mut table =
-            ends.into_iter().map(|end| &sorted[std::mem::replace(&mut begin, end)..end]);
+        let ends = table.into_iter().map(|[.., end]| end as usize);
+        let mut values = ends.map(|end| &sorted[std::mem::replace(&mut begin, end)..end]);
         self.groups.iter().try_for_each(|group| {
-            let used = (0..self.grid.count()).zip(&mut table).filter(|(_, all)| !all.is_empty());
-            let steps = used.map(|(step, all)| (step, Distribution::new(Vec::new(), all.to_vec())));
-            tally.add_distributions(group, steps)
+            let steps = (self.first..self.first + self.grid.count()).zip(&mut values);
+            let used = steps.filter(|(_, all)| !all.is_empty());
+            let used = used.map(|(step, all)| (step, Distribution::new(Vec::new(), all.to_vec())));
+            tally.add_distributions(group, used)
         })
     }
 }
 
-/// Appends the bucket of each duration to the values of its cell.
+/// Appends each value to those of its cell and lane.
 #[inline(never)]
-fn scatter(cells: &[u32], durations: &[RoughDuration], ends: &mut [usize], sorted: &mut [Short]) {
-    for (cell, duration) in cells.iter().zip(durations) {
-        if let Some(end) = ends.get_mut(*cell as usize) {
-            sorted[*end] = short_of_duration(*duration);
-            *end = end.wrapping_add(1);
+fn scatter(
+    cells: &[[u32; LANES]],
+    values: &[[Short; LANES]],
+    ends: &mut [Lanes],
+    sorted: &mut [Short],
+) {
+    for (cells, values) in cells.iter().copied().zip(values.iter().copied()) {
+        for lane in 0..LANES {
+            if let Some(ends) = ends.get_mut(cells[lane] as usize) {
+                let place = ends[lane];
+                ends[lane] = place.wrapping_add(1);
+                sorted[place as usize] = values[lane];
+            }
         }
     }
 }

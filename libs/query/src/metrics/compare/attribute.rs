@@ -14,17 +14,11 @@ use crate::metrics::tally::Tally;
 /// If there are too many values to keep all, this many are kept for each one that is shown.
 const KEPT_PER_SHOWN: usize = 10;
 
-/// Counts by step. A step may occur repeatedly.
+/// Counts by step.
 pub(super) type Steps = Vec<(u32, u64)>;
 
 /// First for the other spans, and then for the selected ones.
 pub(super) type Sides = [Steps; 2];
-
-pub(super) fn extend(all: &mut Sides, more: &Sides) {
-    for (all, more) in all.iter_mut().zip(more) {
-        all.extend_from_slice(more);
-    }
-}
 
 #[derive(Default)]
 pub(super) struct Attribute {

@@ -3,37 +3,45 @@
 
 use clew_block::{RowSet, ValueRows};
 
-/// Adjacent rows are mostly in the same cell. If they take turns among this many counts, an
-/// increment does not have to wait for the previous one.
-const LANES: usize = 4;
+use crate::metrics::lanes::{LANES, Lanes, add_turn};
+
+/// Short, so that the cells of all rows stay in the caches of the CPU.
+pub(super) type Cell = u16;
+
+/// For rows that do not count.
+pub(super) const NO_CELL: Cell = Cell::MAX;
+
+/// Cells that are not empty, each with its number of rows.
+pub(super) type CellCounts = [(Cell, u32)];
 
 pub(super) struct CellCounter {
-    /// The cell of every row of the source. It is out of range if the row does not count.
-    of_rows: Vec<u32>,
+    /// The cell of every row of the source.
+    of_rows: Vec<Cell>,
     /// The number of rows in each cell.
     totals: Vec<u32>,
     /// Only used during a count. Otherwise, all are zero.
-    lanes: Vec<[u32; LANES]>,
+    lanes: Vec<Lanes>,
     /// The first `used` entries are the result: cells, and their counts.
-    counts: Vec<(u32, u32)>,
+    counts: Vec<(Cell, u32)>,
     used: usize,
 }
 
 impl CellCounter {
-    pub(super) fn new(of_rows: Vec<u32>, cells: usize) -> CellCounter {
-        let mut totals = vec![0; cells];
-        for same in of_rows.chunk_by(|a, b| a == b) {
-            if let Some(total) = totals.get_mut(same[0] as usize) {
-                *total += u32::try_from(same.len()).unwrap_or(0);
-            }
-        }
-        let (lanes, counts) = (vec![[0; LANES]; cells], vec![(0, 0); cells + 1]);
-        CellCounter { of_rows, totals, lanes, counts, used: 0 }
+    pub(super) fn new(of_rows: Vec<Cell>, cells: usize) -> CellCounter {
+        let mut lanes = vec![Lanes::default(); cells];
+        add_each(&of_rows, usize::from, &mut lanes);
+        let totals = lanes.iter_mut().map(|of| std::mem::take(of).into_iter().sum()).collect();
+        CellCounter { of_rows, totals, lanes, counts: vec![(0, 0); cells + 1], used: 0 }
     }
 
-    /// The result of the last count: each cell that is not empty, with its number of rows.
-    pub(super) fn counts(&self) -> impl ExactSizeIterator<Item = (usize, u64)> {
-        self.counts[..self.used].iter().map(|(cell, count)| (*cell as usize, u64::from(*count)))
+    #[inline]
+    pub(super) fn cell(&self, row: u32) -> Cell {
+        self.of_rows.get(row as usize).copied().unwrap_or(NO_CELL)
+    }
+
+    /// The result of the last count.
+    pub(super) fn counts(&self) -> &CellCounts {
+        &self.counts[..self.used]
     }
 
     pub(super) fn count(&mut self, rows: ValueRows<'_>) {
@@ -53,17 +61,23 @@ impl CellCounter {
         }
     }
 
-    /// The work does not depend on the number of cells.
     fn count_few(&mut self, rows: &[u32]) {
+        let of_rows = std::mem::take(&mut self.of_rows);
+        self.sum(rows.iter().filter_map(|row| Some((*of_rows.get(*row as usize)?, 1))));
+        self.of_rows = of_rows;
+    }
+
+    /// Adds up counts by cell. The work does not depend on the number of cells.
+    pub(super) fn sum(&mut self, parts: impl Iterator<Item = (Cell, u32)>) {
         let (lanes, counts, mut used) = (&mut *self.lanes, &mut *self.counts, 0);
-        for cell in rows.iter().filter_map(|row| self.of_rows.get(*row as usize)) {
+        parts.for_each(|(cell, more)| {
             // Written without a branch on the count, because it would be unpredictable.
-            if let Some([count, ..]) = lanes.get_mut(*cell as usize) {
-                counts[used].0 = *cell;
+            if let Some([count, ..]) = lanes.get_mut(usize::from(cell)) {
+                counts[used].0 = cell;
                 used = used.wrapping_add(usize::from(*count == 0));
-                *count = count.wrapping_add(1);
+                *count = count.wrapping_add(more);
             }
-        }
+        });
         for (cell, count) in &mut counts[..used] {
             *count = std::mem::take(&mut lanes[*cell as usize][0]);
         }
@@ -74,7 +88,7 @@ impl CellCounter {
     fn count_many(&mut self, rows: ValueRows<'_>, result: impl Fn(u32, u32) -> u32) {
         rows.for_each_batch(&mut |rows| add_rows(rows, &self.of_rows, &mut self.lanes));
         self.used = 0;
-        for ((cell, lanes), total) in (0..).zip(&mut self.lanes).zip(&self.totals) {
+        for ((cell, lanes), total) in (0..NO_CELL).zip(&mut self.lanes).zip(&self.totals) {
             let count = result(*total, std::mem::take(lanes).into_iter().sum());
             self.counts[self.used] = (cell, count);
             self.used += usize::from(count > 0);
@@ -83,18 +97,24 @@ impl CellCounter {
 }
 
 #[inline(never)]
-fn add_rows(rows: &[u32], of_rows: &[u32], lanes: &mut [[u32; LANES]]) {
-    let mut add = |lane: usize, row: u32| {
-        let cell = of_rows.get(row as usize);
-        if let Some(counts) = cell.and_then(|cell| lanes.get_mut(*cell as usize)) {
-            counts[lane] = counts[lane].wrapping_add(1);
-        }
-    };
-    let (turns, rest) = rows.as_chunks::<LANES>();
-    for turn in turns {
-        (0..LANES).for_each(|lane| add(lane, turn[lane]));
+fn add_rows(rows: &[u32], of_rows: &[Cell], lanes: &mut [Lanes]) {
+    #[cold]
+    const fn beyond() -> usize {
+        usize::MAX
     }
-    rest.iter().for_each(|row| add(0, *row));
+    add_each(
+        rows,
+        |row| of_rows.get(row as usize).map_or_else(beyond, |cell| (*cell).into()),
+        lanes,
+    );
+}
+
+#[inline(always)]
+fn add_each<T: Copy>(items: &[T], cell: impl Fn(T) -> usize, lanes: &mut [Lanes]) {
+    let (turns, rest) = items.as_chunks::<LANES>();
+    turns.iter().for_each(|turn| add_turn(lanes, turn.map(&cell)));
+    let last = |lane: usize| rest.get(lane).map_or(usize::MAX, |item| cell(*item));
+    add_turn(lanes, std::array::from_fn(last));
 }
 
 #[cfg(test)]
@@ -109,7 +129,7 @@ mod tests {
     proptest! {
         #[test]
         fn few_many_and_most_rows_are_counted_alike(
-            of_rows in vec(0u32..8, 30..40),
+            of_rows in vec(0u16..8, 30..40),
             values in vec(btree_set(0u32..45, 0..35), 1..5),
         ) {
             let mut counter = CellCounter::new(of_rows.clone(), 6);
@@ -117,12 +137,12 @@ mod tests {
                 let (rows, mut right) = (Vec::from_iter(rows), BTreeMap::new());
                 let cells = rows.iter().filter_map(|row| of_rows.get(*row as usize));
                 for cell in cells.filter(|cell| **cell < 6) {
-                    *right.entry(*cell as usize).or_default() += 1;
+                    *right.entry(*cell).or_default() += 1;
                 }
                 for rows in [ValueRows::List(&rows), ValueRows::Set(&RowSet::from_ascending(&rows))] {
                     counter.count(rows);
                     prop_assert_eq!(counter.counts().len(), right.len());
-                    prop_assert_eq!(&counter.counts().collect::<BTreeMap<_, _>>(), &right);
+                    prop_assert_eq!(&BTreeMap::from_iter(counter.counts().to_vec()), &right);
                 }
             }
         }

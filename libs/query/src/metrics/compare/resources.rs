@@ -1,0 +1,95 @@
+//! Compares the attributes of resources. Rows are counted once, by resource. The count of a value
+//! is the sum of the resources that have it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clew_model::otlp::view::resource_attributes;
+use clew_traceql::plan::Scope;
+use clew_traceql::series::Exact;
+use clew_traceql::value::Static;
+
+use super::attribute::Attribute;
+use super::attribute_of;
+use super::cells::Cells;
+use super::counter::{Cell, CellCounts};
+use crate::metrics::columns::Rows;
+use crate::view::static_of;
+
+/// Maximum size of the table of counts by resource and cell. Beyond it, rows are sorted instead.
+const TABLE_MAX: usize = 8 << 20;
+
+/// The counts of the resources that have an attribute.
+#[derive(Default)]
+struct Having<'a> {
+    any_value: Vec<&'a CellCounts>,
+    by_value: BTreeMap<Exact, Vec<&'a CellCounts>>,
+}
+
+/// Counts the values of all resource attributes. `shown` is the number of values in the response.
+pub(super) fn of_resources(
+    cells: &mut Cells,
+    rows: Rows<'_>,
+    shown: usize,
+) -> Vec<(Static, Attribute)> {
+    let counts = by_resource(cells, rows);
+    let mut attributes: BTreeMap<&str, Having<'_>> = BTreeMap::new();
+    for (ordinal, counts) in (0..).zip(&counts).filter(|(_, counts)| !counts.is_empty()) {
+        let mut seen = BTreeSet::new();
+        let pairs = resource_attributes(rows.columns.resource_message(ordinal));
+        for pair in pairs.filter_map(Result::ok).filter(|pair| seen.insert(pair.key)) {
+            let having = attributes.entry(pair.key).or_default();
+            having.any_value.push(counts);
+            for value in distinct(static_of(&pair.value).ok().flatten()) {
+                having.by_value.entry(value).or_default().push(counts);
+            }
+        }
+    }
+    let count = |(name, having)| (attribute_of(Scope::Resource, name), count(cells, having, shown));
+    attributes.into_iter().map(count).collect()
+}
+
+/// A value, or the distinct elements of an array.
+fn distinct(value: Option<Static>) -> Vec<Exact> {
+    let mut each: Vec<Exact> = match value {
+        Some(Static::Array(elements)) => elements.into_iter().map(Exact).collect(),
+        scalar => scalar.map(Exact).into_iter().collect(),
+    };
+    each.sort();
+    each.dedup();
+    each
+}
+
+fn count(cells: &mut Cells, having: Having<'_>, shown: usize) -> Attribute {
+    let mut found = Attribute::new(shown);
+    for (value, counts) in having.by_value {
+        cells.counter.sum(counts.into_iter().flatten().copied());
+        cells.add_counted(&|| Some(value.0.clone()), &mut found);
+    }
+    // A resource may have several values or none, so their sum is not the total.
+    cells.take_all();
+    cells.counter.sum(having.any_value.into_iter().flatten().copied());
+    cells.add_counted(&|| None, &mut found);
+    found.all = cells.take_all();
+    found
+}
+
+fn by_resource(cells: &Cells, rows: Rows<'_>) -> Vec<Vec<(Cell, u32)>> {
+    let (count, size) = (rows.columns.resource_count() as usize, cells.size());
+    let of_rows = rows.columns.resources(rows.rows).into_iter().zip(rows.rows);
+    let of_rows = of_rows.map(|(resource, row)| (resource as usize, cells.counter.cell(*row)));
+    let counted = of_rows.filter(|(resource, cell)| *resource < count && usize::from(*cell) < size);
+    if count.saturating_mul(size) <= TABLE_MAX {
+        let mut table = vec![0u32; count * size];
+        counted.for_each(|(resource, cell)| table[resource * size + usize::from(cell)] += 1);
+        let used = |line: &[u32]| {
+            (0..Cell::MAX).zip(line.iter().copied()).filter(|(_, count)| *count > 0).collect()
+        };
+        return table.chunks(size).map(used).collect();
+    }
+    let (mut counted, mut found) = (Vec::from_iter(counted), vec![Vec::new(); count]);
+    counted.sort_unstable();
+    for same in counted.chunk_by(|a, b| a == b) {
+        found[same[0].0].push((same[0].1, u32::try_from(same.len()).unwrap_or(u32::MAX)));
+    }
+    found
+}

@@ -1,0 +1,24 @@
+//! Counters for many rows. Adjacent rows are mostly in the same cell of a table. If they take turns
+//! among several counts, an increment does not have to wait for the previous one.
+
+/// Number of rows in a turn.
+pub(super) const LANES: usize = 4;
+
+/// The counts of a cell, which have to be added up.
+pub(super) type Lanes = [u32; LANES];
+
+/// Pads a list to whole turns.
+pub(super) fn turns<T: Clone>(mut list: Vec<T>, padding: T) -> Vec<T> {
+    list.resize(list.len().next_multiple_of(LANES), padding);
+    list
+}
+
+/// Counts the rows of a turn. Cells outside of the table are ignored.
+#[inline(always)]
+pub(super) fn add_turn(table: &mut [Lanes], cells: [usize; LANES]) {
+    for lane in 0..LANES {
+        if let Some(counts) = table.get_mut(cells[lane]) {
+            counts[lane] = counts[lane].wrapping_add(1);
+        }
+    }
+}
