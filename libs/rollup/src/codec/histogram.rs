@@ -32,6 +32,11 @@ impl Range {
         self.total == 0 || self.first == self.last
     }
 
+    /// Whether it has nothing but a value in each end that is known not to be empty.
+    fn has_only_ends(&self) -> bool {
+        self.total == u64::from(self.has_ends.0) + u64::from(self.has_ends.1)
+    }
+
     /// Whether there is only one value. Then its bucket is all that is missing.
     const fn is_one(&self) -> bool {
         self.total == 1 && !self.has_ends.0 && !self.has_ends.1
@@ -80,7 +85,7 @@ impl BitWriter {
     }
 
     fn put_range(&mut self, buckets: &Buckets, range: Range) {
-        if range.is_plain() {
+        if range.is_plain() || range.has_only_ends() {
             return;
         }
         if range.is_one() {
@@ -187,6 +192,10 @@ impl<'a> BitReader<'a> {
 
     fn range(&mut self, mut range: Range, found: &mut Vec<Bin>) {
         while !range.is_plain() {
+            if range.has_only_ends() {
+                found.extend(range.has_ends.0.then_some(Bin::new(range.first, 1)));
+                return found.extend(range.has_ends.1.then_some(Bin::new(range.last, 1)));
+            }
             if range.is_one() {
                 let at = self.up_to(u64::from(range.last - range.first));
                 let [low, high, ..] = at.to_le_bytes();
