@@ -1,7 +1,7 @@
 # Clew. `make` alone lists the targets.
 #
 # Build results go to one folder outside the checkout, so that a fresh clone builds only what
-# changed. Set CARGO_TARGET_DIR to use another.
+# changed (see .ci/cargo). Set CARGO_TARGET_DIR to use another.
 
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
@@ -35,11 +35,11 @@ demo: python ## Send realistic traces of several services for a minute
 
 .PHONY: build
 build: system ## Build the binary
-	cargo build --locked -p clew --bin clew
+	.ci/cargo build --locked -p clew --bin clew
 
 .PHONY: release
 release: system ## Build the optimised binary (slower build, faster program)
-	cargo build --locked --release -p clew --bin clew
+	.ci/cargo build --locked --release -p clew --bin clew
 
 PREFIX ?= $(HOME)/.local
 
@@ -61,18 +61,22 @@ test: test-build python deploy-tools ## Run all tests
 	@echo "Each suite prints its results when it ends."
 	$(MAKE) --no-print-directory --jobs=3 --output-sync=target unit e2e deploy-test
 
+.PHONY: test-long
+test-long: ## The same with more load and every combination, and 50 simulated seeds
+	THOROUGH=1 $(MAKE) --no-print-directory test sim
+
 # All tests share one build, whose binaries can be told to fail and whose clock can be simulated.
 TEST_BUILD := --locked --workspace --features clew/failpoints,clew-sim/simulation
 
 # Cargo cannot use the job server of `make test`, and would warn about it for every crate.
 .PHONY: unit
 unit: system ## Run the tests of the crates, including simulations of a cluster, and of the web UI
-	MAKEFLAGS= cargo test $(TEST_BUILD) --quiet
+	MAKEFLAGS= .ci/cargo test $(TEST_BUILD) --quiet
 	.ci/web test
 
 .PHONY: test-build
 test-build: system
-	cargo build $(TEST_BUILD) --profile test --bins --tests
+	.ci/cargo build $(TEST_BUILD) --profile test --bins --tests
 
 # Dozens of processes share the cores here, so a test that fails is run once more, and reported as RERUN.
 PYTEST := -m pytest -q -x -rsR --reruns 1
@@ -115,7 +119,7 @@ generate: build ## Write the generated files: schema and README of the chart, al
 
 .PHONY: loadtest
 loadtest: build ## Load a new local server and check every response (ARGS="--traces 50000")
-	cargo build --locked -p clew-loadtest
+	.ci/cargo build --locked -p clew-loadtest
 	loadtest/local $(CARGO_TARGET_DIR)/debug $(ARGS)
 
 # The optimised build takes long the first time; BENCH_PROFILE=dev is for a look at ratios.
@@ -124,7 +128,7 @@ BENCH_PROGRAMS = $(CARGO_TARGET_DIR)/$(if $(filter dev,$(BENCH_PROFILE)),debug,$
 
 .PHONY: bench-build
 bench-build: system
-	cargo build --locked --profile $(BENCH_PROFILE) --workspace --bins
+	.ci/cargo build --locked --profile $(BENCH_PROFILE) --workspace --bins
 
 .PHONY: bench
 bench: bench-build ## Measure the cost of ingest, storage and queries (ARGS="--json FILE --traces 5000")
@@ -146,7 +150,7 @@ bench-compare: bench-build ## Compare the cost of two commits (A=main B=HEAD)
 
 .PHONY: bench-pieces
 bench-pieces: system ## Measure parts of ingest and search (ARGS="block" for some)
-	cargo bench --locked --workspace --profile $(BENCH_PROFILE) --bench pieces -- $(ARGS)
+	.ci/cargo bench --locked --workspace --profile $(BENCH_PROFILE) --bench pieces -- $(ARGS)
 
 SEED ?= $(shell date +%s)
 
@@ -162,7 +166,7 @@ SEEDS ?= 50
 JOBS ?= $(shell nproc)
 # Optimised, in a folder of its own, since a seed costs nothing but processor time.
 SIM = CARGO_TARGET_DIR=$(CACHE)/target-sim \
-  cargo run --locked --quiet --profile sim -p clew-sim --features simulation --
+  .ci/cargo run --locked --quiet --profile sim -p clew-sim --features simulation --
 
 .PHONY: sim
 sim: system ## Simulate a cluster with many seeds (SEEDS=50), or show one run (SEED=7)
@@ -171,13 +175,13 @@ sim: system ## Simulate a cluster with many seeds (SEEDS=50), or show one run (S
 .PHONY: verify
 verify: system ## Check format, lints, layering and licences, without changing anything
 	cargo fmt --all --check
-	cargo clippy $(TEST_BUILD) --all-targets --quiet -- -D warnings
+	.ci/cargo clippy $(TEST_BUILD) --all-targets --quiet -- -D warnings
 	.ci/deny
 	.ci/web check
 
 .PHONY: fix
 fix: system ## Format the code, and apply automatic fixes
-	cargo clippy --workspace --all-targets --fix --allow-dirty --allow-staged --quiet
+	.ci/cargo clippy --workspace --all-targets --fix --allow-dirty --allow-staged --quiet
 	cargo fmt --all
 
 .PHONY: system

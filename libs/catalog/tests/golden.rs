@@ -288,7 +288,7 @@ fn state_after(history: &[(UnixNanos, Command)]) -> State {
 }
 
 fn golden(name: &str, written: &[u8]) -> Vec<u8> {
-    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(name);
+    let path = PathBuf::from("tests/golden").join(name);
     let hex = |bytes: &[u8]| {
         let lines = bytes.chunks(32).map(clew_model::id::to_hex).collect::<Vec<_>>();
         lines.join("\n") + "\n"

@@ -79,7 +79,7 @@ const OWNERS: [(&str, &str); 8] = [
 ];
 
 fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+    Path::new("../..").to_owned()
 }
 
 /// Every crate of the workspace with its direct dependencies, those for tests left out.
