@@ -5,21 +5,31 @@ use std::time::Duration;
 
 use clew_sim::{Layout, Options, run};
 
-/// Every promise holds under a few seeds, with all layouts; `make sim` runs as many as you like.
+// As in production; a sixth of the time is spent on memory.
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
+/// One seed for each layout; `make sim` runs as many as you like. Most kinds of trouble need no
+/// more than four shards.
+fn promises_hold(seed: u64, layout: Layout) {
+    let report = run(&Options { shards: 4, layout, ..Options::of(seed) });
+    assert!(report.as_ref().is_ok_and(|report| report.violations.is_empty()), "{report:#?}");
+}
+
 #[test]
-fn promises_hold() {
-    // Two at a time: a run has one thread. Most shapes of trouble need no more than four shards.
-    std::thread::scope(|threads| {
-        for half in [101..=103, 104..=106] {
-            threads.spawn(move || {
-                for seed in half {
-                    let shards = if seed % 4 == 0 { 16 } else { 4 };
-                    let report = run(&Options { shards, ..Options::of(seed) }).unwrap();
-                    assert!(report.violations.is_empty(), "{report:#?}");
-                }
-            });
-        }
-    });
+fn promises_hold_on_a_single_node() {
+    promises_hold(101, Layout::Single);
+}
+
+#[test]
+fn promises_hold_with_combined_roles() {
+    promises_hold(103, Layout::Combined);
+}
+
+/// This seed has an SLO, too.
+#[test]
+fn promises_hold_with_separate_roles() {
+    promises_hold(105, Layout::Separate);
 }
 
 /// With these seeds, a new node finds another bucket, or crashes after its clock has jumped.
@@ -36,11 +46,8 @@ fn a_single_node_survives_early_faults() {
 #[cfg_attr(not(tokio_unstable), ignore = "tokio's dice are seeded with --cfg tokio_unstable only")]
 #[test]
 fn a_seed_gives_one_course() {
-    for seed in 2..=3 {
-        let chaos = Duration::from_secs(60);
-        let options = Options { chaos, shards: 4, ..Options::of(seed) };
-        let first = run(&options).unwrap();
-        assert!(first.events > 1_000, "{first:?}");
-        assert_eq!(first, run(&options).unwrap());
-    }
+    let options = Options { chaos: Duration::from_secs(60), shards: 4, ..Options::of(3) };
+    let first = run(&options).unwrap();
+    assert!(first.events > 1_000, "{first:?}");
+    assert_eq!(first, run(&options).unwrap());
 }

@@ -28,28 +28,33 @@ def spans_of(trace):
                 yield resource + scope + json.dumps(span, sort_keys=True)
 
 
-def answers(url, tenant, start, end):
-    """Of every trace: how many spans, their hash, how long, the root's service; and names of tags."""
+def digest_of(trace):
+    spans = sorted(spans_of(trace))
+    return [len(spans), hashlib.sha256("\n".join(spans).encode()).hexdigest()[:16]]
+
+
+def answers(url, tenant, start, end, part=slice(None)):
+    """Of every trace: how many spans, their hash, how long, the root's service; and names of tags. The first two
+    only for this part of the traces, which are fetched by ID."""
     query = urllib.parse.urlencode({"q": "{}", "limit": 100_000, "spss": 1, "start": start, "end": end})
-    traces = {}
-    for found in get(f"{url}/api/search?{query}", tenant)["traces"]:
-        trace_id = found["traceID"].zfill(32)
-        spans = sorted(spans_of(get(f"{url}/api/v2/traces/{trace_id}", tenant)["trace"]))
-        digest = hashlib.sha256("\n".join(spans).encode()).hexdigest()[:16]
-        traces[trace_id] = [len(spans), digest, found.get("durationMs", 0), found["rootServiceName"]]
+    traces = {found["traceID"].zfill(32): [found.get("durationMs", 0), found["rootServiceName"]]
+              for found in get(f"{url}/api/search?{query}", tenant)["traces"]}
+    for trace_id in sorted(traces)[part]:
+        traces[trace_id][:0] = digest_of(get(f"{url}/api/v2/traces/{trace_id}", tenant)["trace"])
     scopes = get(f"{url}/api/v2/search/tags?start={start}&end={end}", tenant)["scopes"]
     tags = {scope["name"]: sorted(scope["tags"]) for scope in scopes if scope["name"] != "intrinsic"}
     return {"traces": traces, "tags": tags}
 
 
-def differences(want, url):
+def differences(want, url, part=slice(None)):
     """What the server at `url` answers otherwise, a line each."""
     found = []
     for tenant, wanted in want["tenants"].items():
-        got = answers(url, tenant, want["start"], want["end"])
+        got = answers(url, tenant, want["start"], want["end"], part)
         for trace_id, answer in wanted["traces"].items():
-            if got["traces"].get(trace_id) != answer:
-                found.append(f"{tenant} {trace_id}: {got['traces'].get(trace_id)} instead of {answer}")
+            now = got["traces"].get(trace_id)
+            if not now or now != answer[-len(now):]:
+                found.append(f"{tenant} {trace_id}: {now} instead of {answer}")
         found += [f"{tenant} {trace_id}: was not there" for trace_id in got["traces"]
                   if trace_id not in wanted["traces"]]
         for scope, tags in wanted["tags"].items():

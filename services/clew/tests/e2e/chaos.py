@@ -253,7 +253,7 @@ class Chaos:
 
 def run(start, seed, minutes, network, log=print, steps=math.inf, checked=CHECKED_MAX):
     """A run of so many minutes, or steps; raises at the first thing that is wrong. In the end, so many traces are
-    looked at."""
+    looked at, or all if that is None."""
     dice = random.Random(seed)
     real = moto()
     store = FaultyStore(real.port, seed)
@@ -280,7 +280,7 @@ def run_on(start, seed, minutes, network, dice, store, log, steps, checked):
             wait_until(lambda: ledger.verify(sample=20) or True, "complete answers")
     log(f"reads {load.reads}, {load.sent} batches, longest without a complete read "
         f"{load.outage:.1f} s")
-    cluster.verify(ledger, sample=min(checked, 500))
+    cluster.verify(ledger, sample=checked and min(checked, 500))
     cluster.flush()
     cluster.verify(ledger, sample=checked)
     cluster.wait_clean()

@@ -7,7 +7,7 @@ import time
 
 import grpc
 
-from harness import run_clew
+from harness import THOROUGH, run_clew
 from ledger import Ledger
 
 # Waits end at once when what is waited for is there; this is only where hope ends.
@@ -131,10 +131,18 @@ class Cluster:
 
     def verify(self, ledger, sample=None):
         """Every acknowledged span is found, once, whichever node is asked."""
-        for node in self.alive():
-            ledger.server = node
-            wait_until(lambda: ledger.verify(sample=sample or 20) or True, "complete answers")
-            ledger.verify_search(10)
+        verify_on(self.alive(), ledger, sample)
+
+
+def verify_on(nodes, ledger, sample=None):
+    """Asks each node for some traces, and the last one for all, or for a sample of this size."""
+    for node in nodes:
+        ledger.server = node
+        wait_until(lambda: ledger.verify(sample=20 if THOROUGH else 8) or True, "complete answers")
+        ledger.verify_search(10 if THOROUGH else 3)
+    if sample is None:
+        ledger.verify_many()
+    else:
         ledger.verify(sample=sample)
 
 
@@ -249,7 +257,7 @@ class Load:
             self.outage = max(self.outage, time.monotonic() - good_at)
             good_at = time.monotonic()
 
-    def let_flow(self, batches=30):
+    def let_flow(self, batches=30 if THOROUGH else 10):
         """Waits until this many more batches are acknowledged and some reads are complete."""
         sent, reads = self.sent, self.reads["complete"]
         self.awaited.set()

@@ -5,8 +5,9 @@ import pytest
 from harness import Clew
 
 
+@pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items):
-    """Tests that share a server run in one process, where there are several of them."""
+    """Tests that share a server run in one process. This has to happen before xdist reads the marks."""
     for item in items:
         if "clew_of_module" in item.fixturenames:
             item.add_marker(pytest.mark.xdist_group(item.path.stem))

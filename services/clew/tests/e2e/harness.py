@@ -23,6 +23,9 @@ import wire
 
 BINARY = os.environ.get("CLEW_BINARY", "")
 
+# Set by `make test-long`: more load, and every combination instead of a fixed selection.
+THOROUGH = bool(os.environ.get("THOROUGH"))
+
 # Below the range from which the kernel picks the ports of outgoing connections.
 PORTS = range(12_000, 30_000)
 SHARES = 40

@@ -13,6 +13,8 @@ from opentelemetry.proto.common.v1 import common_pb2
 from opentelemetry.proto.resource.v1 import resource_pb2
 from opentelemetry.proto.trace.v1 import trace_pb2
 
+from harness import THOROUGH
+
 
 def attribute(key, value):
     kinds = {str: "string_value", bool: "bool_value", int: "int_value", float: "double_value"}
@@ -99,12 +101,28 @@ class Ledger:
         if sample is not None:
             traces = self.random.sample(traces, min(sample, len(traces)))
         for trace_id, spans in traces:
-            found = self.server.trace_spans(trace_id)
-            assert len(found) == len(set(found)), f"trace {trace_id} shows a span twice"
-            missing = spans - set(found)
-            assert not missing, f"trace {trace_id} lost {len(missing)} of {len(spans)} spans"
-            foreign = set(found) - spans - self.unknown.get(trace_id, set())
-            assert not foreign, f"trace {trace_id} has spans nobody sent: {foreign}"
+            self.check(trace_id, spans, self.server.trace_spans(trace_id))
+
+    def verify_many(self):
+        """The same with one search for all traces, and only some by ID. For up to 100 spans per trace."""
+        acked = {trace_id: set(spans) for trace_id, spans in self.acked.items()}
+        answer = self.server.search("{}", limit=200_000, spss=100, timeout=120)
+        assert answer.get("status") != "PARTIAL", answer["message"]
+        found = {}
+        for trace in answer["traces"]:
+            spans = [each["spanID"] for each in trace["spanSet"]["spans"]]
+            assert len(spans) == trace["spanSet"]["matched"], trace
+            found.setdefault(trace["traceID"].zfill(32), []).extend(spans)
+        for trace_id, spans in acked.items():
+            self.check(trace_id, spans, found.get(trace_id, []))
+        self.verify(sample=None if THOROUGH else 15)
+
+    def check(self, trace_id, spans, found):
+        assert len(found) == len(set(found)), f"trace {trace_id} shows a span twice"
+        missing = spans - set(found)
+        assert not missing, f"trace {trace_id} lost {len(missing)} of {len(spans)} spans"
+        foreign = set(found) - spans - self.unknown.get(trace_id, set())
+        assert not foreign, f"trace {trace_id} has spans nobody sent: {foreign}"
 
     def verify_search(self, sample=50):
         """A sample of acknowledged spans is found by a unique attribute, each in one trace."""

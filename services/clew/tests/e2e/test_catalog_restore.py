@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from cluster import ClusterLedger, wait_until
+from cluster import ClusterLedger, verify_on, wait_until
 from harness import run_clew
 from ledger import Ledger
 
@@ -105,11 +105,7 @@ class Apart:
         self.wait_led()
 
     def verify(self, ledger):
-        for node in self.nodes:
-            ledger.server = node
-            wait_until(lambda: ledger.verify(sample=20) or True, "complete answers")
-            ledger.verify_search(10)
-        ledger.verify()
+        verify_on(self.nodes, ledger)
 
     def verify_once(self, ledger):
         """Everything is flushed, and the blocks that queries read hold every span once."""

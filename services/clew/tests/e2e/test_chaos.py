@@ -6,6 +6,6 @@ import chaos
 
 def test_two_steps_of_chaos(clew):
     lines = []
-    chaos.run(clew, seed=4, minutes=5, network=None, log=lines.append, steps=2, checked=100)
+    chaos.run(clew, seed=4, minutes=5, network=None, log=lines.append, steps=2, checked=None)
     done = [line for line in lines if not line.startswith(" ")]
     assert len(done) == 3, lines

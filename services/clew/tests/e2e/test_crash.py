@@ -47,13 +47,13 @@ def test_kill_9_in_the_middle_of_ingest(clew):
         sender.join()
         server.start()
         ledger.connect()
-        ledger.verify(sample=500)
+        ledger.verify(sample=20)
     assert ledger.acked, "nothing was acknowledged"
-    ledger.verify()
-    ledger.verify_search()
+    ledger.verify_many()
+    ledger.verify_search(10)
     server.flush()
-    ledger.verify(sample=1_000)
-    ledger.verify_search()
+    ledger.verify_many()
+    ledger.verify_search(10)
 
 
 @pytest.mark.parametrize("step", FLUSH_STEPS)

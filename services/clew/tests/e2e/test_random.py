@@ -12,6 +12,7 @@ import time
 import pytest
 
 from dataset import BASE, MISSING_ROOT, MS, SECOND, Span, Trace, requests
+from harness import THOROUGH
 from ledger import Ledger
 
 SERVICES = ["shop", "pay", "mail"]
@@ -231,7 +232,7 @@ def check_summary(found, trace, where):
 def test_any_order_of_things_gives_the_answers_of_the_model(clew, seed, settings):
     dice = random.Random(seed)
     world = World(clew(*settings), dice)
-    traces = random_traces(dice, 60)
+    traces = random_traces(dice, 60 if THOROUGH else 30)
     unsent = [span for trace in traces for span in trace.spans]
     dice.shuffle(unsent)
     while unsent:

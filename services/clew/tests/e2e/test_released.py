@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from answers import differences
-from harness import run_clew
+from harness import THOROUGH, run_clew
 from ledger import Ledger
 
 RELEASES = pathlib.Path(__file__).resolve().parents[1] / "releases"
@@ -25,10 +25,12 @@ def unpack(release, folder, place):
         archive.extractall(place, filter="data")
 
 
-def check(release, folder, server):
-    """Compares with what the release answered, apart from what is corrected."""
+def check(release, folder, server, first=0, every=1):
+    """Compares with what the release answered, apart from what is corrected. All traces are searched for, and every
+    so many are compared span by span."""
+    part = slice(None) if THOROUGH else slice(first, None, every)
     want = json.loads((RELEASES / release / folder / "answers.json").read_text())
-    found = [each for each in differences(want, server.url)
+    found = [each for each in differences(want, server.url, part)
              if not any(re.search(pattern, each) for pattern in CORRECTED[release])]
     assert not found, "\n".join([*found[:20], f"{len(found)} differences"])
 
@@ -44,10 +46,10 @@ def test_the_data_of_a_process_opens_whole(clew, release, folder):
     ledger = Ledger(server, metadata=(("x-scope-orgid", "newcomer"),))
     assert ledger.send(ledger.batch())
     server.flush()
-    check(release, folder, server)
+    check(release, folder, server, every=5)
     assert server.stop() == 0
     server.start()
-    check(release, folder, server)
+    check(release, folder, server, first=1, every=10)
 
 
 @pytest.mark.parametrize("release", NAMES)
@@ -66,10 +68,10 @@ def test_the_data_of_a_cluster_opens_whole(clew, release, tmp_path):
         nodes.append(node.start(wait=False))
     for node in nodes:
         node.wait_ready(120)
-    for node in nodes:
-        check(release, "cluster", node)
+    for number, node in enumerate(nodes):
+        check(release, "cluster", node, first=number, every=len(nodes))
     nodes[0].flush()
-    check(release, "cluster", nodes[-1])
+    check(release, "cluster", nodes[-1], every=10)
 
 
 @pytest.mark.parametrize("release", NAMES)

@@ -5,6 +5,7 @@ import itertools
 import pytest
 
 from dataset import CLIENT, ERROR, MS, SECOND, SERVER, SPANS, TRACES, requests
+from harness import THOROUGH
 from ledger import Ledger
 from test_compaction import FAST, blocks, settle
 from test_traceql import FILLS, NAMES_BY_ID
@@ -94,6 +95,7 @@ PIPELINES = [
 def filled(request, clew_of_module):
     server = clew_of_module()
     FILLS[request.param](Ledger(server))
+    server.layout = list(FILLS).index(request.param)
     yield server
     server.stop()
 
@@ -158,7 +160,11 @@ def check_all(server, queries):
 
 @pytest.mark.parametrize("operator", OPERATORS)
 def test_operators_between_spansets(filled, operator):
-    check_all(filled, [(query, query.text) for query in PAIRS if query.operator == operator])
+    """The layouts share the pairs of filters, differently for each operator."""
+    queries = [query for query in PAIRS if query.operator == operator]
+    if not THOROUGH:
+        queries = queries[(filled.layout + OPERATORS.index(operator)) % len(FILLS)::len(FILLS)]
+    check_all(filled, [(query, query.text) for query in queries])
 
 
 def test_pipelines(filled):

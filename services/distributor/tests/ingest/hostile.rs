@@ -22,9 +22,9 @@ use crate::otlp::{
 const PROTOBUF: (&str, &str) = ("content-type", "application/x-protobuf");
 const JSON: (&str, &str) = ("content-type", "application/json");
 
-/// A gibibyte of zeros, compressed without holding it.
+/// 64 MiB of zeros, which is far beyond all limits of the test.
 fn bomb(coding: &str) -> Vec<u8> {
-    let mut zeros = std::io::Read::take(std::io::repeat(0), 1 << 30);
+    let mut zeros = std::io::Read::take(std::io::repeat(0), 64 << 20);
     let mut out = Vec::new();
     if coding == "gzip" {
         let mut writer = flate2::write::GzEncoder::new(&mut out, flate2::Compression::fast());
