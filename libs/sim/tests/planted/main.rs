@@ -9,11 +9,12 @@ use clew_sim::{PLANTED, WITHIN};
 fn shortcut(name: &str) -> &'static str {
     match name.trim_start_matches("bug::") {
         "ack_before_commit" | "any_bucket" | "forget_removed" | "purge_first" | "seal_too_far"
-        | "trust_own_clock" | "unknown_is_new" | "uploads_in_queue" => "--layout single",
-        "no_compare_and_set" | "no_grace" => "--layout separate --from 2",
-        "disk_keeps_id" => "--layout separate --from 3",
+        | "trust_own_clock" | "uploads_in_queue" => "--layout single",
+        "unknown_is_new" => "--layout single --from 2",
+        "members_of_now" | "no_compare_and_set" => "--layout separate --from 2",
         // These need no faults, and are checked at the end.
-        "rollup_of_deleted" | "skeletons_overlap" => "--layout single --seconds 20",
+        "rollup_of_deleted" => "--layout single --seconds 20",
+        "skeletons_overlap" => "--layout single --seconds 20 --from 2",
         "slo_forgets" => "--layout single --seconds 20 --from 5",
         "turns_in_order" => "--layout separate --seconds 5",
         _ => "--layout separate",

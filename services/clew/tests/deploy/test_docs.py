@@ -256,5 +256,8 @@ def test_what_is_no_configuration_of_tempo_is_refused(tmp_path):
 def test_scripts_of_the_repository_can_be_run():
     for path in [*(ROOT / ".ci").iterdir(), ROOT / "deploy" / "image" / "rootfs", ROOT / "packaging" / "build"]:
         assert os.access(path, os.X_OK), path
-        done = subprocess.run(["bash", "-n", path], capture_output=True, text=True, check=False)
-        assert done.returncode == 0, done.stderr
+        if path.read_text().startswith("#!/usr/bin/env python3"):
+            compile(path.read_text(), path, "exec")
+        else:
+            done = subprocess.run(["bash", "-n", path], capture_output=True, text=True, check=False)
+            assert done.returncode == 0, done.stderr

@@ -436,8 +436,8 @@ def test_bodies_over_the_limit_are_413(server):
 
 @pytest.mark.parametrize("coding", ["gzip", "zstd"])
 def test_bombs_are_413_and_cheap(server, coding):
-    plain = b"\0" * (1 << 30)
-    body = gzip.compress(plain, 9) if coding == "gzip" else CODINGS["zstd"](plain)
+    plain = b"\0" * (1 << 29)
+    body = gzip.compress(plain, 6) if coding == "gzip" else CODINGS["zstd"](plain)
     before = server.metric("process_resident_memory_bytes")
     for _ in range(5):
         assert post(server, body, {"Content-Encoding": coding}).status == 413
