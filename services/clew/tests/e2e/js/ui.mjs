@@ -36,7 +36,7 @@ const scenarios = {
     await field.fill('{ resource.service.name = "shop" && name = "GET /slow" }');
     await field.press('Enter');
     await page.locator('.results').getByText('GET /slow').first().waitFor();
-    assert.equal(await page.getByRole('alert').count(), 0);
+    await page.getByRole('alert').waitFor({ state: 'detached' });
   },
 
   /** Names and values are offered from what was sent. */
@@ -83,8 +83,8 @@ const scenarios = {
     assert.match(await found.getAttribute('title'), /100% here, 0%/);
     await found.click();
     await page.waitForURL(/cart-7/);
-    await page.locator('.results').getByText('GET /slow').first().waitFor();
-    assert.equal(await page.locator('.results').getByText('GET /quick').count(), 0);
+    // The page shows the old results until it has the new ones.
+    await page.locator('.results', { hasText: 'GET /slow', hasNotText: 'GET /quick' }).waitFor();
   },
 
   /** From a slow service to the one that is to blame, and to a trace that shows it. */
