@@ -62,7 +62,7 @@ const scenarios = {
     await chosen(page).filter({ hasText: 'db, SELECT' }).waitFor();
     await page.keyboard.press('Home');
     await page.keyboard.press('ArrowLeft');
-    assert.equal(await chosen(page).getAttribute('aria-expanded'), 'false');
+    await chosen(page).and(page.locator('[aria-expanded=false]')).waitFor();
     await page.keyboard.press('ArrowDown');
     assert.match(await chosen(page).textContent(), /GET \/slow/);
     const details = page.getByLabel('Span', { exact: true });
