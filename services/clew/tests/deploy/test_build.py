@@ -3,9 +3,13 @@
 import os
 import shutil
 import subprocess
+import sys
+
+import pytest
 
 from chart import ROOT
 
+SCRIPT = ROOT / ".ci" / "cargo"
 MANIFEST = '[package]\nname = "say"\nversion = "0.1.0"\nedition = "2021"\n[workspace]\n'
 
 
@@ -17,7 +21,7 @@ def checkout(folder, word):
     return folder
 
 
-def run(folder, cargo=ROOT / ".ci" / "cargo"):
+def run(folder, cargo=SCRIPT):
     """What the program says, and whether it was compiled."""
     env = {**os.environ, "CARGO_TARGET_DIR": str(folder.parent / "target"), "MAKEFLAGS": ""}
     done = subprocess.run([cargo, "run", "--offline"], cwd=folder, env=env, capture_output=True,
@@ -42,3 +46,23 @@ def test_a_build_without_the_script_is_not_mistaken_for_the_recorded_one(tmp_pat
     (first / "src" / "main.rs").write_text('fn main() { print!("two"); }')
     assert run(first, cargo="cargo") == ("two", True)
     assert run(clone) == ("one", True)
+
+
+def test_an_interrupted_build_is_not_mistaken_for_the_recorded_one(tmp_path):
+    first, other = checkout(tmp_path / "first", "one"), checkout(tmp_path / "other", "two")
+    # Cargo becomes this program, so its parent is the script.
+    (other / "src" / "main.rs").write_text("""fn main() {
+        let script = std::os::unix::process::parent_id().to_string();
+        std::process::Command::new("sh").args(["-c", "kill -9 $0", &script]).status().unwrap();
+    }""")
+    assert run(first) == ("one", True)
+    with pytest.raises(subprocess.CalledProcessError, match="SIGKILL"):
+        run(other)
+    assert run(first) == ("one", True)
+
+
+def test_git_is_not_needed(tmp_path):
+    (tmp_path / "cargo").symlink_to(shutil.which("echo"))
+    done = subprocess.run([sys.executable, SCRIPT, "build"], cwd=tmp_path, capture_output=True, text=True,
+                          env={"PATH": str(tmp_path), "CARGO_TARGET_DIR": str(tmp_path)}, check=True)
+    assert done.stdout == "build\n"
