@@ -135,11 +135,12 @@ class Cluster:
 
 
 def verify_on(nodes, ledger, sample=None):
-    """Asks each node for some traces, and the last one for all, or for a sample of this size."""
+    """Asks each node for a sample of this size. Without one, each for a few traces, and the last one for all."""
+    by_id, by_search = (sample or 20, 10) if sample or THOROUGH else (8, 3)
     for node in nodes:
         ledger.server = node
-        wait_until(lambda: ledger.verify(sample=20 if THOROUGH else 8) or True, "complete answers")
-        ledger.verify_search(10 if THOROUGH else 3)
+        wait_until(lambda: ledger.verify(sample=by_id) or True, "complete answers")
+        ledger.verify_search(by_search)
     if sample is None:
         ledger.verify_many()
     else:

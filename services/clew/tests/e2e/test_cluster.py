@@ -116,7 +116,7 @@ def test_a_node_that_stands_still_is_passed_over_and_believes_nothing_old(cluste
 def test_all_nodes_may_die_at_once(cluster):
     ledger = ClusterLedger(cluster)
     with Load(cluster, ledger) as load:
-        load.let_flow(30)
+        load.let_flow(60)
     for node in cluster.nodes:
         node.kill9()
     for node in cluster.nodes:

@@ -7,7 +7,7 @@ import pytest
 
 from dataset import BASE, ERROR, SECOND, SPANS, requests
 from harness import run_clew
-from ledger import Ledger
+from ledger import Ledger, request, span
 from streaming import Client
 
 START, END = BASE // SECOND - 3600, BASE // SECOND + 36_000
@@ -147,3 +147,18 @@ def test_clew_explain_shows_what_a_query_read(filled):
     assert int(rows["count in blocks"][0]) > 0
     assert "count in heads" in rows
     assert f"{len({span.service for span in SPANS if span.status == ERROR})} series" in steps
+
+
+def test_a_comparison_counts_names_that_are_too_long_to_show(server):
+    ledger = Ledger(server)
+    spans = [span(ledger.random.randbytes(16), ledger.random.randbytes(8), name=name, start=time.time_ns() - 10**10)
+             for name in ("short", "n" * 300)]
+    assert ledger.send(request(spans))
+    for flushed in (False, True):
+        if flushed:
+            server.flush()
+        answer = server.get("/api/metrics/query", q="{} | compare({ status = error })", since="1h")
+        counts = {tuple(label["value"].get("stringValue") for label in series["labels"]): series["value"]
+                  for series in answer.json()["series"] if series["labels"][-1]["key"] == "name"}
+        assert counts.pop(("baseline", "short")) == 1
+        assert [count for (kind, _), count in counts.items() if kind == "baseline_total"] == [2], counts
