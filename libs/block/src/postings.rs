@@ -357,8 +357,8 @@ fn read_postings(bytes: &[u8], count: u32, rows: u32) -> Result<PostingList, Blo
     Ok(PostingList::Sparse(list))
 }
 
-/// The running totals of exactly `count` varints. Nearly all have one or two bytes, in no
-/// predictable order, so there is no branch between these.
+/// The running totals of exactly `count` varints. Nearly all have one or two bytes. A branch on
+/// that length would be unpredictable, so there is none.
 #[allow(clippy::cast_possible_truncation, reason = "the last total shows if bits were lost")]
 fn add_distances(bytes: &[u8], count: usize) -> Option<Vec<u32>> {
     let mut list = vec![0; count];
@@ -370,19 +370,15 @@ fn add_distances(bytes: &[u8], count: usize) -> Option<Vec<u32>> {
                 let distance = select_unpredictable(low < 0x80, low.into(), long);
                 (distance, usize::from(low >> 7) + 1)
             }
-            _ => first_varint(bytes.get(at..)?)?,
+            _ => {
+                let mut reader = ByteReader::new(SECTION, bytes.get(at..)?);
+                (reader.varint_u32().ok()?, bytes.len() - at - reader.remaining())
+            }
         };
         (at, row) = (at.wrapping_add(length), row.wrapping_add(distance.into()));
         *place = row as u32;
     }
     (at == bytes.len() && row >> 32 == 0).then_some(list)
-}
-
-/// The first number, and its length in bytes.
-fn first_varint(bytes: &[u8]) -> Option<(u32, usize)> {
-    let length = bytes.iter().take(5).position(|byte| *byte < 0x80)? + 1;
-    let number = bytes[..length].iter().rfold(0, |high, byte| high << 7 | u64::from(byte & 0x7f));
-    Some((u32::try_from(number).ok()?, length))
 }
 
 #[cfg(test)]

@@ -35,7 +35,7 @@ pub trait RowColumns {
     /// The steps in which spans start.
     fn steps(&self, rows: &[u32], grid: &Grid) -> Vec<u32>;
 
-    /// A range that includes these steps, as narrow as is quick to tell.
+    /// A range that includes the steps of all these rows. It may be wider than necessary.
     fn step_range(&self, rows: &[u32], grid: &Grid) -> Range<u32>;
 
     /// When spans start, in nanoseconds since the epoch.

@@ -16,9 +16,9 @@ use crate::term::{Decoded, KeyScope, SENDER_WEIGHT, code, decode, intrinsic};
 /// Takes a value with rows that have it. A value may come several times.
 pub type ValueVisitor<'a> = dyn FnMut(&Static, ValueRows<'_>) + 'a;
 
-/// Visits the value that each row in `within` has under an attribute of spans, a name or a status
-/// message; returns the rows whose value the index does not hold as a whole. Rows that are neither
-/// visited nor returned have none. With a `test` that all rows pass only its terms are looked at.
+/// Visits the value that each row in `within` has under a field that [has a key](key_of); returns
+/// the rows whose value the index does not hold as a whole. Rows that are neither visited nor
+/// returned have none. With a `test` that all rows pass only its terms are looked at.
 pub(crate) fn visit(
     source: &impl IndexSource,
     field: &Field,

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use roaring::RoaringBitmap;
 
-/// A list of this many rows becomes a set more quickly by way of roaring's portable format.
+/// From this length on, it is faster to write a list in roaring's portable format and load that.
 const LONG_LIST: usize = 64;
 
 /// In that format: the first word, and the most rows that a container stores as an array.
@@ -165,7 +165,7 @@ fn of_long_list(rows: &[u32]) -> Option<RoaringBitmap> {
     RoaringBitmap::deserialize_unchecked_from(&*bytes).ok()
 }
 
-/// Whether rows ascend strictly. Without an early exit, this is vectorised.
+/// Whether the rows are strictly ascending. There is no early exit, so the loop is vectorised.
 pub(crate) fn ascends(rows: &[u32]) -> bool {
     let later = rows.get(1..).unwrap_or_default();
     rows.iter().zip(later).fold(true, |all, (row, next)| all & (row < next))

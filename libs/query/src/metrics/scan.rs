@@ -101,8 +101,8 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Visits the cells of the rows in turns, each with the next item of `with`. Cells are outside
-    /// of the table for rows that do not count.
+    /// Calls `visit` with the cells of [`LANES`] rows at a time, and the next item of `with`. Rows
+    /// that do not count get a cell outside of the table.
     #[inline]
     fn visit_cells<T>(
         &self,
@@ -191,7 +191,7 @@ impl<'a> Scan<'a> {
     }
 }
 
-/// Appends each value to those of its cell and lane.
+/// Writes each value to the next free position of its cell and lane.
 #[inline(never)]
 fn scatter(
     cells: &[[u32; LANES]],

@@ -150,37 +150,9 @@ impl Distribution {
     }
 }
 
-/// The value at a position in ascending order.
+/// The value at a position in ascending order. Bisection needs about ten passes over the values,
+/// but these are vectorised and have no branches, so it is quicker than a selection.
 fn nth(values: &[Short], position: usize) -> Short {
-    let above = values.len() - 1 - position;
-    match highest(values, above + 1) {
-        Some(highest) => bisect(&highest, highest.len() - 1 - above),
-        None => bisect(values, position),
-    }
-}
-
-/// A few of the values, including the `count` highest. `None` if that would save little.
-///
-/// The values are dealt into columns. If `count` columns reach a limit, so do the highest values,
-/// and only these columns have to be read again.
-fn highest(values: &[Short], count: usize) -> Option<Vec<Short>> {
-    let columns = (8 * count).next_multiple_of(16);
-    let (first, rest) =
-        values.split_at_checked(columns).filter(|(_, rest)| rest.len() > columns)?;
-    let mut peaks = first.to_vec();
-    for line in rest.chunks(columns) {
-        peaks.iter_mut().zip(line).for_each(|(peak, value)| *peak = (*peak).max(*value));
-    }
-    let (limit, mut highest) = (bisect(&peaks, columns - count), Vec::with_capacity(columns));
-    for (column, _) in peaks.iter().enumerate().filter(|(_, peak)| **peak >= limit) {
-        highest.extend(values[column..].iter().step_by(columns).filter(|value| **value >= limit));
-    }
-    Some(highest)
-}
-
-/// Like [`nth`]. Bisection needs about ten passes over the values, but these are vectorised and
-/// have no branches, so it is quicker than a selection.
-fn bisect(values: &[Short], position: usize) -> Short {
     let extend = |(low, high): (Short, Short), value: &Short| (low.min(*value), high.max(*value));
     let (mut low, mut high) = values.iter().fold((Short::MAX, Short::MIN), extend);
     while low < high {

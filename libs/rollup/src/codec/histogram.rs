@@ -32,7 +32,7 @@ impl Range {
         self.total == 0 || self.first == self.last
     }
 
-    /// Whether it has nothing but a value in each end that is known not to be empty.
+    /// Whether the ends that are known not to be empty account for all values, with one each.
     fn has_only_ends(&self) -> bool {
         self.total == u64::from(self.has_ends.0) + u64::from(self.has_ends.1)
     }

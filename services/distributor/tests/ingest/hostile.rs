@@ -22,7 +22,7 @@ use crate::otlp::{
 const PROTOBUF: (&str, &str) = ("content-type", "application/x-protobuf");
 const JSON: (&str, &str) = ("content-type", "application/json");
 
-/// 64 MiB of zeros, which is far beyond all limits of the test.
+/// 64 MiB of zeros, compressed. That is far more than any limit in the test.
 fn bomb(coding: &str) -> Vec<u8> {
     let mut zeros = std::io::Read::take(std::io::repeat(0), 64 << 20);
     let mut out = Vec::new();

@@ -71,8 +71,8 @@ impl Cells {
         }
     }
 
-    /// If an attribute has very many values, most of them only matter for its total. Returns how
-    /// many of the rows are selected.
+    /// Adds the rows of a rare value to the attribute's total only. Returns how many of them are
+    /// selected.
     fn add_to_all(&mut self, rows: &[u32]) -> u64 {
         let mut selected = 0u64;
         for cell in rows.iter().map(|row| self.counter.cell(*row)) {
