@@ -11,7 +11,7 @@
 //! | 1 | what there was before there were levels |
 //! | 2 | nodes that do not support the cluster's level are refused; [`crate::ForgetNode`], [`crate::Unpark`] |
 //! | 3 | [`crate::LiftQuarantine`], and damaged blocks in objects that compactions write anew |
-//! | 4 | one request for everything that a query asks of heads and blocks; objects that keep rollups alone; [`crate::HoldDuty`]; traces that are thinned out with age; [`crate::LimitTenant`]; [`crate::SetSlo`]; [`crate::RecordSlo`]; [`crate::SetSampling`] |
+//! | 4 | one request for everything that a query asks of heads and blocks; objects that keep rollups alone; [`crate::HoldDuty`]; traces that are thinned out with age; [`crate::LimitTenant`]; [`crate::SetSlo`]; [`crate::RecordSlo`]; [`crate::SetSampling`]; flushes fill gaps |
 
 /// A feature level; they are counted from 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -40,6 +40,8 @@ impl FeatureLevel {
     pub const SLOS_ARE_RECORDED: FeatureLevel = FeatureLevel(4);
     /// Sampling rules can be set by API.
     pub const SAMPLING_IS_SET: FeatureLevel = FeatureLevel(4);
+    /// A log is no longer ahead of the catalog once its missing entries are flushed again.
+    pub const FLUSHES_FILL_GAPS: FeatureLevel = FeatureLevel(4);
 }
 
 impl Default for FeatureLevel {

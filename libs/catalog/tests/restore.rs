@@ -688,6 +688,29 @@ fn a_log_that_was_purged_beyond_the_backup_is_noticed_and_goes_on_when_told_to()
 }
 
 #[test]
+fn entries_that_are_flushed_again_are_not_lost() {
+    let (shard, incarnation) = (ShardId(0), Incarnation(1));
+    let to = FeatureLevel::FLUSHES_FILL_GAPS;
+    for is_raised_before in [true, false] {
+        let mut world = World::new();
+        if is_raised_before {
+            world.apply(Command::RaiseFeatureLevel(RaiseFeatureLevel { to }));
+        }
+        note_lead(&mut world.state, shard, LogPoint { term: 1, leader: 1, index: 4 });
+        world.flush(shard, 3, 0);
+        assert!(world.state.unsettled().is_some(), "the last entry is still missing");
+        world.flush(shard, 2, 0);
+        // Below the level, the catalog must stay the same as that of the earlier release.
+        assert_eq!(world.state.unsettled().is_none(), is_raised_before);
+        world.apply(Command::RaiseFeatureLevel(RaiseFeatureLevel { to }));
+        let outcome = world.apply(Command::AcceptGap(AcceptGap { shard, incarnation }));
+        assert_eq!(outcome, Outcome::Gap(GapOutcome::None));
+        assert_eq!(world.state.shard_log(shard).unwrap().watermark.index, 5);
+        assert_eq!((world.state.gaps(), world.state.unsettled()), (&[][..], None));
+    }
+}
+
+#[test]
 fn logs_disks_and_shards_that_the_backup_does_not_know_are_taken_up() {
     let mut world = World::new();
     world.backup = Some(world.state.clone());

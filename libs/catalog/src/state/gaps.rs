@@ -1,8 +1,11 @@
 //! Commands about logs that a restored catalog does not know, and about what is gone.
 
+use clew_ring::ShardId;
+
 use super::State;
 use crate::changes::ChangeKind;
 use crate::command::{AcceptGap, ClaimLog, ForgetGaps};
+use crate::feature::FeatureLevel;
 use crate::gap::{GAPS_MAX, Gap};
 use crate::ident::LogPoint;
 use crate::outcome::{ClaimOutcome, CommandError, GapOutcome, Outcome};
@@ -35,6 +38,8 @@ impl State {
 
     pub(super) fn accept_gap(&mut self, command: AcceptGap) -> Outcome {
         let AcceptGap { shard, incarnation } = command;
+        // It may have been filled below the feature level.
+        self.forget_filled_gap(shard);
         let log = self.shards.get_mut(&shard).filter(|log| log.incarnation == incarnation);
         let Some(log) = log else { return Outcome::Gap(GapOutcome::None) };
         let Some(ahead) = log.ahead.take() else { return Outcome::Gap(GapOutcome::None) };
@@ -46,6 +51,16 @@ impl State {
         self.add_gaps([gap]);
         self.note(ChangeKind::GapsChanged(self.gaps.clone()));
         Outcome::Gap(GapOutcome::Done)
+    }
+
+    /// A replica that still had the purged entries may have flushed them again. Then nothing is
+    /// lost, and accepting the gap would move the watermark back.
+    pub(super) fn forget_filled_gap(&mut self, shard: ShardId) {
+        if self.feature_level >= FeatureLevel::FLUSHES_FILL_GAPS
+            && let Some(log) = self.shards.get_mut(&shard)
+        {
+            log.ahead = log.ahead.filter(|ahead| ahead.index > log.watermark.index);
+        }
     }
 
     pub(super) fn forget_gaps(&mut self, command: ForgetGaps) -> Outcome {

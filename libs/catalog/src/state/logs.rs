@@ -78,6 +78,7 @@ impl State {
             if let Some(log) = self.shards.get_mut(&object.shard()) {
                 log.watermark = object.through;
             }
+            self.forget_filled_gap(object.shard());
             object.created_at = self.now;
             object.data_at = self.now;
             object.revision = self.revision;
