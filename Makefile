@@ -62,8 +62,8 @@ test: test-build python deploy-tools ## Run all tests
 	$(MAKE) --no-print-directory --jobs=3 --output-sync=target unit e2e deploy-test
 
 .PHONY: test-long
-test-long: ## The same with more load and every combination, and 50 simulated seeds
-	THOROUGH=1 $(MAKE) --no-print-directory test sim
+test-long: ## The same with more load, every combination, new random cases, and 50 simulated seeds
+	THOROUGH=1 PROPTEST_RNG_SEED=$(SEED) $(MAKE) --no-print-directory test sim
 
 # All tests share one build, whose binaries can be told to fail and whose clock can be simulated.
 TEST_BUILD := --locked --workspace --features clew/failpoints,clew-sim/simulation
