@@ -26,7 +26,7 @@ use crate::error::BlockError;
 use crate::hash::hash64;
 use crate::keys::{BlockKey, Keys};
 use crate::packed::Column;
-use crate::postings::{PostingList, Postings};
+use crate::postings::Postings;
 use crate::probe::{Probe, Values};
 use crate::rows::{RowSet, ValueRows};
 use crate::source::{Place, TermRef, TermVisitor};
@@ -134,12 +134,8 @@ impl AttributeIndex {
             self.postings.require(place, &self.parts);
             return Ok(());
         }
-        match self.postings.list(place, count, self.rows, &self.parts)? {
-            Some(PostingList::Dense(rows)) => visit(ValueRows::Set(&rows)),
-            Some(PostingList::Sparse(rows)) => visit(ValueRows::List(&rows)),
-            None => {}
-        }
-        Ok(())
+        let list = self.postings.list(place, count, self.rows, &self.parts)?;
+        list.map_or(Ok(()), |list| list.visit(visit))
     }
 
     /// The pages that may have a rare text under a key.
@@ -161,6 +157,16 @@ impl AttributeIndex {
             self.add_postings(&rare.place, rare.count, &mut rows)?;
         }
         Ok(rows)
+    }
+
+    /// The same without building a set.
+    pub(crate) fn visit_rare_text_rows(
+        &self,
+        key: u32,
+        visit: &mut dyn FnMut(ValueRows<'_>),
+    ) -> Result<(), BlockError> {
+        let rare = self.keys.get(key).and_then(|key| key.rare_texts.as_ref());
+        rare.map_or(Ok(()), |rare| self.visit_postings(&rare.place, rare.count, visit))
     }
 
     /// Visits the rare numbers of a type with their rows, which ascend.

@@ -19,6 +19,7 @@
 //!   other. Tables and blocks give the same answers for the same spans.
 //! - The same spans in the same order give the same block bytes.
 
+mod bits;
 mod block;
 mod codec;
 mod columns;
@@ -55,6 +56,7 @@ mod terms;
 mod traces;
 mod writer;
 
+pub use bits::RowBits;
 pub use block::{Block, KeyCost, SearchSections, SplitIds};
 pub use columns::{Columns, Parent};
 pub use error::BlockError;

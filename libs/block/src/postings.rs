@@ -14,7 +14,8 @@
 //! read when a block is opened: with it frames are read one by one. Its form: per frame raw and
 //! packed length (varints) and the checksum (4 bytes).
 
-use std::hint::select_unpredictable;
+mod read;
+
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -23,10 +24,11 @@ use roaring::RoaringBitmap;
 
 use clew_model::wire::put_varint;
 
+use self::read::StoredList;
 use crate::codec::{ByteReader, Compressor, Decompressor, verify};
 use crate::error::BlockError;
 use crate::index::{IndexPart, OpenPart, Opened, Parts};
-use crate::rows::{RowSet, ascends};
+use crate::rows::RowSet;
 
 const SECTION: &str = "postings";
 
@@ -277,13 +279,7 @@ impl Postings {
         into: &mut RowSet,
         parts: &Parts,
     ) -> Result<(), BlockError> {
-        match self.list(place, count, rows, parts)? {
-            Some(PostingList::Dense(list)) if into.is_empty() => *into = list,
-            Some(PostingList::Dense(list)) => into.unite(&list),
-            Some(PostingList::Sparse(list)) => into.extend_sorted(&list),
-            None => {}
-        }
-        Ok(())
+        self.list(place, count, rows, parts)?.map_or(Ok(()), |list| list.add_to(into))
     }
 
     /// Asks for the frame of a list, without reading the list.
@@ -294,91 +290,27 @@ impl Postings {
 
     /// The list at `place`, which has `count` of a block's `rows`; nothing while its frame is
     /// absent from `parts`.
-    pub(crate) fn list(
+    pub(crate) fn list<'a>(
         &self,
         place: &Range<usize>,
         count: u32,
         rows: u32,
-        parts: &Parts,
-    ) -> Result<Option<PostingList>, BlockError> {
+        parts: &'a Parts,
+    ) -> Result<Option<StoredList<'a>>, BlockError> {
         let outside = || BlockError::corrupt(SECTION, "a list is outside the section");
         let at = self.frames.partition_point(|frame| frame.start <= place.start);
         let at = at.checked_sub(1).ok_or_else(outside)?;
         let frame = self.frames.get(at).ok_or_else(outside)?;
-        let unpacked;
-        let raw = match (parts.frame_at_hand(at), &frame.source) {
-            (Some(raw), _) => raw,
-            (None, Source::Here(packed)) => {
-                let number = crate::codec::narrow(at);
-                unpacked = self.open_frame(number, packed)?;
-                let part = OpenPart(Opened::Postings(unpacked.clone()));
-                parts.supply(IndexPart::Postings(number), part);
-                &unpacked
-            }
-            (None, Source::Part(_)) => match parts.frame(at) {
-                Some(raw) => raw,
-                None => return Ok(None),
-            },
-        };
-        let end = place.end.checked_sub(frame.start).ok_or_else(outside)?;
-        let list = raw.get(place.start - frame.start..end).ok_or_else(outside)?;
-        read_postings(list, count, rows).map(Some)
-    }
-}
-
-/// The rows of a term, in the form in which they are stored.
-#[derive(Debug)]
-pub(crate) enum PostingList {
-    Dense(RowSet),
-    /// Ascending.
-    Sparse(Vec<u32>),
-}
-
-/// Reads a stored list of `count` rows.
-fn read_postings(bytes: &[u8], count: u32, rows: u32) -> Result<PostingList, BlockError> {
-    let corrupt = |reason| BlockError::corrupt(SECTION, reason);
-    if is_dense(count, rows) {
-        let bitmap =
-            RoaringBitmap::deserialize_from(bytes).map_err(|_| corrupt("a bitmap is damaged"))?;
-        // Reading does not check everything that set operations rely on.
-        bitmap.internal_validate().map_err(|_| corrupt("a bitmap is damaged"))?;
-        if bitmap.len() != u64::from(count) || bitmap.max().is_some_and(|row| row >= rows) {
-            return Err(corrupt("a bitmap has a different number of rows than stated"));
+        if let (None, Source::Here(packed)) = (parts.frame_at_hand(at), &frame.source) {
+            let number = crate::codec::narrow(at);
+            let part = OpenPart(Opened::Postings(self.open_frame(number, packed)?));
+            parts.supply(IndexPart::Postings(number), part);
         }
-        return Ok(PostingList::Dense(RowSet(bitmap)));
+        let Some(raw) = parts.frame(at) else { return Ok(None) };
+        let end = place.end.checked_sub(frame.start).ok_or_else(outside)?;
+        let bytes = raw.get(place.start - frame.start..end).ok_or_else(outside)?;
+        Ok(Some(StoredList { bytes, count, rows }))
     }
-    if count as usize > bytes.len() {
-        return Err(corrupt("a list is too short"));
-    }
-    let list = add_distances(bytes, count as usize).ok_or_else(|| corrupt("a list is damaged"))?;
-    if !ascends(&list) || list.last().is_some_and(|last| *last >= rows) {
-        return Err(corrupt("a list does not ascend, or is longer than the block"));
-    }
-    Ok(PostingList::Sparse(list))
-}
-
-/// The running totals of exactly `count` varints. Nearly all have one or two bytes. A branch on
-/// that length would be unpredictable, so there is none.
-#[allow(clippy::cast_possible_truncation, reason = "the last total shows if bits were lost")]
-fn add_distances(bytes: &[u8], count: usize) -> Option<Vec<u32>> {
-    let mut list = vec![0; count];
-    let (mut at, mut row) = (0usize, 0u64);
-    for place in &mut list {
-        let (distance, length) = match bytes.get(at..at.wrapping_add(2)) {
-            Some(&[low, high]) if low & high < 0x80 => {
-                let long = u32::from(low & 0x7f) | u32::from(high) << 7;
-                let distance = select_unpredictable(low < 0x80, low.into(), long);
-                (distance, usize::from(low >> 7) + 1)
-            }
-            _ => {
-                let mut reader = ByteReader::new(SECTION, bytes.get(at..)?);
-                (reader.varint_u32().ok()?, bytes.len() - at - reader.remaining())
-            }
-        };
-        (at, row) = (at.wrapping_add(length), row.wrapping_add(distance.into()));
-        *place = row as u32;
-    }
-    (at == bytes.len() && row >> 32 == 0).then_some(list)
 }
 
 #[cfg(test)]
@@ -395,21 +327,6 @@ mod tests {
     }
 
     proptest! {
-        #[test]
-        fn distances_of_every_length_are_read(
-            distances in proptest::collection::vec((0u32..1 << 29, 0u32..29), 0..8),
-        ) {
-            let (mut bytes, mut rows, mut row) = (Vec::new(), Vec::new(), 0);
-            for (bits, shift) in distances {
-                put_varint(&mut bytes, (bits >> shift).into());
-                row += bits >> shift;
-                rows.push(row);
-            }
-            prop_assert_eq!(add_distances(&bytes, rows.len() + 1), None);
-            prop_assert_eq!(add_distances(&[&*bytes, &[1]].concat(), rows.len()), None);
-            prop_assert_eq!(add_distances(&bytes, rows.len()), Some(rows));
-        }
-
         #[test]
         fn lists_round_trip_in_any_order(
             rows in 1u32..3_000, list in proptest::collection::vec(any::<u32>(), 0..2_000),
@@ -464,20 +381,6 @@ mod tests {
                 let parts = Parts::new(counts(&postings), None);
                 let _ = postings.add(&(place..place + 2), 1, 10, &mut RowSet::new(), &parts);
             }
-        }
-
-        #[test]
-        fn any_bytes_are_rows_of_the_block_or_an_error(
-            bytes: Vec<u8>, count in 0u32..200, rows in 0u32..200,
-        ) {
-            let list: Vec<u32> = match read_postings(&bytes, count, rows) {
-                Ok(PostingList::Dense(set)) => set.iter().collect(),
-                Ok(PostingList::Sparse(list)) => list,
-                Err(_) => return Ok(()),
-            };
-            prop_assert_eq!(list.len(), count as usize);
-            prop_assert!(list.is_sorted_by(|a, b| a < b));
-            prop_assert!(list.iter().all(|row| *row < rows));
         }
     }
 }

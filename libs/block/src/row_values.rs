@@ -6,7 +6,9 @@ use std::ops::ControlFlow;
 
 use clew_traceql::plan::{Field, Intrinsic, Scope, Test};
 use clew_traceql::value::Static;
+use hashbrown::HashMap;
 
+use crate::bits::RowBits;
 use crate::error::BlockError;
 use crate::probe::{self, Plan};
 use crate::rows::{RowSet, ValueRows};
@@ -139,7 +141,7 @@ fn of_key(
 struct Within<'a> {
     set: &'a RowSet,
     /// The same as plain bits, which are quicker to test.
-    bits: OnceCell<Vec<u64>>,
+    bits: OnceCell<RowBits>,
 }
 
 impl Within<'_> {
@@ -148,15 +150,12 @@ impl Within<'_> {
     }
 
     fn visit(&self, rows: ValueRows<'_>, visit: impl FnOnce(ValueRows<'_>)) {
-        if let ValueRows::Set(rows) = rows {
-            return visit(ValueRows::Set(&rows.intersection(self.set)));
+        let bits = self.bits.get_or_init(|| RowBits::from(self.set));
+        if let ValueRows::Bits(rows) = rows {
+            return visit(ValueRows::Bits(&rows.intersection(bits)));
         }
-        let (bits, mut kept) = (self.bits.get_or_init(|| self.set.to_bits()), Vec::new());
-        rows.for_each(|row| {
-            if bits.get(row as usize / 64).is_some_and(|word| word >> (row % 64) & 1 == 1) {
-                kept.push(row);
-            }
-        });
+        let mut kept = Vec::new();
+        rows.for_each(|row| kept.extend(bits.contains(row).then_some(row)));
         visit(ValueRows::List(&kept));
     }
 }
@@ -179,7 +178,7 @@ pub(crate) fn every(
     let key = key_of(field).and_then(|(scope, name)| source.key(scope, name.as_bytes()));
     let Some(key) = key else { return Ok(false) };
     let mut several = key.repeated;
-    visit(&|| None, ValueRows::Set(&source.rare_text_rows(key.handle)?));
+    source.visit_rare_text_rows(key.handle, &mut |rows| visit(&|| None, rows))?;
     let is_damaged = Cell::new(false);
     let whole = |code, bytes: &[u8]| match decode(code, bytes) {
         Some(Decoded::Value(value)) => Some(value),
@@ -195,17 +194,42 @@ pub(crate) fn every(
         Ok(ControlFlow::Continue(()))
     })?;
     for type_code in [code::INT, code::FLOAT] {
-        let mut rare: Vec<(u64, u32)> = Vec::new();
-        source.visit_rare_numbers(key.handle, type_code, &mut |row, value| {
-            rare.push((value, row));
+        each_rare_number(source, key.handle, type_code, |value, rows| {
+            visit(&|| whole(type_code, &value.to_be_bytes()), ValueRows::List(rows));
         })?;
-        rare.sort_unstable_by_key(|(value, _)| *value);
-        let (values, rows): (Vec<u64>, Vec<u32>) = rare.into_iter().unzip();
-        let mut rest = &*rows;
-        for same in values.chunk_by(|a, b| a == b) {
-            let rows = rest.split_off(..same.len()).unwrap_or_default();
-            visit(&|| whole(type_code, &same[0].to_be_bytes()), ValueRows::List(rows));
-        }
     }
     if is_damaged.get() { Err(not_a_value()) } else { Ok(several) }
+}
+
+/// Visits the rare numbers of a type in ascending order, each with all its rows. Grouping the rows
+/// by a hash table is quicker than sorting them by value.
+fn each_rare_number(
+    source: &impl IndexSource,
+    key: u32,
+    type_code: u8,
+    mut visit: impl FnMut(u64, &[u32]),
+) -> Result<(), BlockError> {
+    let (mut places, mut values, mut rows) = (HashMap::new(), Vec::new(), Vec::new());
+    source.visit_rare_numbers(key, type_code, &mut |row, value| {
+        let place = *places.entry(value).or_insert_with(|| {
+            values.push((value, 0usize));
+            values.len() - 1
+        });
+        values[place].1 += 1;
+        rows.push((place, row));
+    })?;
+    // From here on, each value has the position for its next row.
+    let mut total = 0;
+    values.iter_mut().for_each(|(_, count)| total += std::mem::replace(count, total));
+    let mut sorted = vec![0; total];
+    for (place, row) in rows {
+        sorted[values[place].1] = row;
+        values[place].1 += 1;
+    }
+    let mut begin = 0;
+    let range = |(value, end)| (value, std::mem::replace(&mut begin, end)..end);
+    let mut values: Vec<_> = values.into_iter().map(range).collect();
+    values.sort_unstable_by_key(|(value, _)| *value);
+    values.into_iter().for_each(|(value, range)| visit(value, &sorted[range]));
+    Ok(())
 }

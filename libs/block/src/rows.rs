@@ -4,12 +4,14 @@ use std::ops::Range;
 
 use roaring::RoaringBitmap;
 
+use crate::bits::RowBits;
+
 /// From this length on, it is faster to write a list in roaring's portable format and load that.
 const LONG_LIST: usize = 64;
 
 /// In that format: the first word, and the most rows that a container stores as an array.
-const COOKIE: u32 = 12_346;
-const ARRAY_MAX: usize = 4096;
+pub(crate) const COOKIE: u32 = 12_346;
+pub(crate) const ARRAY_MAX: usize = 4096;
 
 /// A set of rows of one span table or of one block.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -102,13 +104,6 @@ impl RowSet {
         self.0.range(range)
     }
 
-    /// A bit for each row up to the last one, lowest first.
-    pub fn to_bits(&self) -> Vec<u64> {
-        let mut bits = vec![0; self.0.max().map_or(0, |last| last as usize / 64 + 1)];
-        ValueRows::Set(self).for_each(|row| bits[row as usize / 64] |= 1 << (row % 64));
-        bits
-    }
-
     /// The smallest row at or after `row`.
     pub fn first_at_or_after(&self, row: u32) -> Option<u32> {
         self.0.range(row..).next()
@@ -199,6 +194,8 @@ pub(crate) fn without_gaps<'a, T>(column: &'a [T], rows: &[u32]) -> Option<&'a [
 pub enum ValueRows<'a> {
     /// Several.
     Set(&'a RowSet),
+    /// Many.
+    Bits(&'a RowBits),
     /// Some, in any order.
     List(&'a [u32]),
     /// One.
@@ -210,6 +207,7 @@ impl ValueRows<'_> {
     pub fn is_empty(&self) -> bool {
         match self {
             ValueRows::Set(rows) => rows.is_empty(),
+            ValueRows::Bits(rows) => rows.is_empty(),
             ValueRows::List(rows) => rows.is_empty(),
             ValueRows::One(_) => false,
         }
@@ -232,6 +230,7 @@ impl ValueRows<'_> {
                     visit(some);
                 }
             }
+            ValueRows::Bits(rows) => rows.for_each_batch(visit),
             ValueRows::List(rows) => visit(rows),
             ValueRows::One(row) => visit(&[*row]),
         }

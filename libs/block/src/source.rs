@@ -96,6 +96,13 @@ pub(crate) trait IndexSource {
     /// The rows that have rare texts.
     fn rare_text_rows(&self, key: u32) -> Result<RowSet, BlockError>;
 
+    /// The same without building a set.
+    fn visit_rare_text_rows(
+        &self,
+        key: u32,
+        visit: &mut dyn FnMut(ValueRows<'_>),
+    ) -> Result<(), BlockError>;
+
     /// Visits the rows of the rare numbers of a type, with the numbers as terms order them.
     fn visit_rare_numbers(
         &self,

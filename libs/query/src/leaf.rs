@@ -54,7 +54,7 @@ impl Engine {
             Question::Metrics(request) => {
                 let plan = MetricsPlan::from_request(&request, self.limits.samples_max)?;
                 let Outcome { response, failed } = self.metrics(sources, &plan).await?;
-                let response = self.tasks.compute(move || response.encode()).await?;
+                let response = self.tasks.compute(move || response.encode()).await??;
                 Outcome { response: Answer::Metrics(response), failed }
             }
             Question::Rollup(request) => {

@@ -80,7 +80,7 @@ impl Measured {
     /// Approximate size in memory.
     pub fn bytes(&self) -> u64 {
         let split = size_of_val::<[TraceId]>(&self.split);
-        (self.counts.tally.bytes() + self.told.bytes() + split) as u64
+        (self.counts.bytes() + self.told.bytes() + split) as u64
     }
 
     /// Merges another partial result into this one.

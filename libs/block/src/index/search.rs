@@ -280,6 +280,14 @@ impl IndexSource for BlockSearch {
         self.index.rare_text_rows(key)
     }
 
+    fn visit_rare_text_rows(
+        &self,
+        key: u32,
+        visit: &mut dyn FnMut(ValueRows<'_>),
+    ) -> Result<(), BlockError> {
+        self.index.visit_rare_text_rows(key, visit)
+    }
+
     fn visit_rare_numbers(
         &self,
         key: u32,

@@ -240,6 +240,14 @@ impl TableView<'_> {
         rows.extend_sorted(term.rows(self.rows_max));
     }
 
+    /// In ascending order.
+    fn rows_of_rare_texts(&self, key: u32) -> Vec<u32> {
+        let Some(key) = self.table.terms.keys().get(key as usize) else { return Vec::new() };
+        let mut rows: Vec<u32> = key.rare_texts.below(self.rows_max).map(|(row, _)| row).collect();
+        rows.dedup();
+        rows
+    }
+
     /// Whether a span really has a text under a key, of which only the hash is known.
     fn has_text(&self, key: &KeyEntry, row: u32, text: &[u8]) -> Option<bool> {
         let span = self.table.span_bytes(self.table.rows.get(row as usize)?);
@@ -382,12 +390,16 @@ impl IndexSource for TableView<'_> {
     }
 
     fn rare_text_rows(&self, key: u32) -> Result<RowSet, BlockError> {
-        let Some(key) = self.table.terms.keys().get(key as usize) else { return Ok(RowSet::new()) };
-        let mut rows: Vec<u32> = key.rare_texts.below(self.rows_max).map(|(row, _)| row).collect();
-        rows.dedup();
-        let mut set = RowSet::new();
-        set.extend_sorted(&rows);
-        Ok(set)
+        Ok(RowSet::from_ascending(&self.rows_of_rare_texts(key)))
+    }
+
+    fn visit_rare_text_rows(
+        &self,
+        key: u32,
+        visit: &mut dyn FnMut(ValueRows<'_>),
+    ) -> Result<(), BlockError> {
+        visit(ValueRows::List(&self.rows_of_rare_texts(key)));
+        Ok(())
     }
 
     fn visit_rare_numbers(

@@ -12,6 +12,10 @@ use hashbrown::HashMap;
 
 use crate::view::{kind_of, static_of, status_of};
 
+/// If less than one in this many rows is selected, searching for them is quicker than a list with
+/// an entry for every row of the source.
+const SEARCHED_SHARE: usize = 64;
+
 /// The selected rows, in ascending order.
 #[derive(Clone, Copy)]
 pub(super) struct Rows<'a> {
@@ -124,10 +128,8 @@ impl Rows<'_> {
             }
             FieldRef::Attribute { parent: false, scope: Some(Scope::Span), name } => {
                 let field = Field::Attribute(Scope::Span, name.clone());
-                let mut numbers = vec![f64::NAN; self.columns.row_count() as usize];
-                let unknown = self
-                    .each_value(&field, &mut numbers, |value| number(value).unwrap_or(f64::NAN))?;
-                Ok(Some((self.of_all(numbers), unknown)))
+                let number = |value: &Static| number(value).unwrap_or(f64::NAN);
+                self.each_value(&field, f64::NAN, number).map(Some)
             }
             _ => Ok(self.coded(field)?.map(|Coded { codes, names, unknown }| {
                 let number = |value: &Exact| number(&value.0).unwrap_or(f64::NAN);
@@ -182,27 +184,40 @@ impl Rows<'_> {
         none: u32,
         names: &mut Names,
     ) -> Result<(Vec<u32>, RowSet), BlockError> {
-        let mut codes = vec![none; self.columns.row_count() as usize];
-        let unknown = self.each_value(field, &mut codes, |value| names.number(value))?;
-        Ok((self.of_all(codes), unknown))
+        self.each_value(field, none, |value| names.number(value))
     }
 
-    /// Converts each value with `take`, and stores the result in `all` for every row that has the
-    /// value.
+    /// The value of each row, converted by `take`, and the rows whose value is known only from
+    /// their decoded spans.
     fn each_value<T: Copy>(
         &self,
         field: &Field,
-        all: &mut [T],
+        none: T,
         mut take: impl FnMut(&Static) -> T,
-    ) -> Result<RowSet, BlockError> {
-        self.columns.values(field, self.within, &mut |value, rows| {
+    ) -> Result<(Vec<T>, RowSet), BlockError> {
+        let count = self.columns.row_count() as usize;
+        let are_few = self.within.is_some() && self.rows.len() < count / SEARCHED_SHARE;
+        let mut values = vec![none; if are_few { self.rows.len() } else { count }];
+        let unknown = self.columns.values(field, self.within, &mut |value, rows| {
             let taken = take(value);
-            rows.for_each(|row| {
-                if let Some(place) = all.get_mut(row as usize) {
-                    *place = taken;
-                }
-            });
-        })
+            let mut put = |at: usize| values.get_mut(at).into_iter().for_each(|of| *of = taken);
+            match are_few {
+                true => rows.for_each(|row| put(self.rows.binary_search(&row).unwrap_or(count))),
+                false => rows.for_each(|row| put(row as usize)),
+            }
+        })?;
+        Ok((self.of_all(values), unknown))
+    }
+
+    /// Spreads a list with an entry for each selected row over all rows of the source.
+    pub(super) fn by_row<T: Copy>(&self, selected: Vec<T>, none: T) -> Vec<T> {
+        let count = self.columns.row_count() as usize;
+        if selected.len() == count {
+            return selected;
+        }
+        let mut all = vec![none; count];
+        self.rows.iter().zip(selected).for_each(|(row, value)| all[*row as usize] = value);
+        all
     }
 
     /// Reduces a list with an entry for every row of the source to the selected rows.

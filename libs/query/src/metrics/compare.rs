@@ -9,6 +9,7 @@ mod attribute;
 mod cells;
 mod counter;
 mod finish;
+mod pending;
 mod resources;
 mod rows;
 
@@ -23,6 +24,7 @@ use clew_traceql::series::Exact;
 use clew_traceql::value::Static;
 
 pub(super) use self::finish::{finish, prune};
+pub(super) use self::pending::Pending;
 pub(super) use self::rows::compare_rows;
 use super::error::MeasureError;
 use super::tally::Tally;
@@ -75,6 +77,9 @@ impl Selected {
         })
     }
 }
+
+/// Number of sides: the other spans come first, and then the selected ones.
+const SIDES: usize = 2;
 
 /// The group of a value. Nil stands for all spans that have the attribute.
 fn group(attribute: &Static, value: Static, selected: bool) -> [Exact; 3] {

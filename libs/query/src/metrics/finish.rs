@@ -30,7 +30,7 @@ impl Measured {
         let tally = &self.counts.tally;
         if self.plan.selected().is_some() {
             // A comparison shows only a few of its groups.
-            return Ok(tally.len() as u64);
+            return Ok((tally.len() + self.counts.pending.values()) as u64);
         }
         let for_each = match &self.plan.query().function {
             MetricsFunction::QuantileOverTime(_, shares) => shares.len(),
@@ -47,11 +47,15 @@ impl Measured {
     }
 
     /// The finished series. Rates are per second, for steps of `window` nanoseconds.
-    pub fn finish(self, window: u64) -> Vec<Series> {
-        let Measured { plan, counts: Counts { tally, examples: chosen }, .. } = self;
+    ///
+    /// # Errors
+    /// [`QueryError`] if there are too many values.
+    pub fn finish(self, window: u64) -> Result<Vec<Series>, QueryError> {
+        let Measured { plan, counts: Counts { mut tally, pending, examples: chosen }, .. } = self;
         let plan = &plan;
         if let Some(selected) = plan.selected() {
-            return compare::finish(tally, selected, plan.grid().count());
+            pending.put_shown(selected, &mut tally)?;
+            return Ok(compare::finish(tally, selected, plan.grid().count()));
         }
         let mut examples: BTreeMap<Group, Vec<Example>> = BTreeMap::new();
         for example in chosen.into_each().take(plan.exemplars()) {
@@ -76,7 +80,7 @@ impl Measured {
             }
             series
         };
-        lines.into_iter().flat_map(series).collect()
+        Ok(lines.into_iter().flat_map(series).collect())
     }
 }
 

@@ -120,7 +120,8 @@ fn count_rows(
     counts: &mut Counts,
 ) -> Result<Option<Result<(), QueryError>>, BlockError> {
     if let Some(selected) = plan.selected() {
-        return compare_rows(index, selected, rows, plan.grid(), &mut counts.tally);
+        let pending = compare_rows(index, selected, rows, plan.grid())?;
+        return Ok(pending.map(|pending| counts.pending.absorb(pending)).map(Ok));
     }
     let first = rows.rows.get(..1).unwrap_or_default();
     if plan.needs_only_columns() && !plan.is_weighted(rows.columns, first) {

@@ -351,6 +351,10 @@ impl Tally {
         self.lines.len() - 1
     }
 
+    pub(super) fn lines(&self) -> impl Iterator<Item = (&Group, &Line)> {
+        self.lines.iter().map(|(_, group, line)| (group, line))
+    }
+
     pub(super) fn into_lines(self) -> impl Iterator<Item = (Group, Line)> {
         self.lines.into_iter().map(|(_, group, line)| (group, line))
     }

@@ -22,8 +22,13 @@ use crate::ids::{decode_ids, encode_ids};
 use crate::view::{kind_of, status_of};
 
 impl Measured {
-    pub fn encode(self) -> MetricsResponse {
-        let Measured { counts: Counts { tally, examples }, split, told, inspected, .. } = self;
+    /// The response of a leaf.
+    ///
+    /// # Errors
+    /// [`QueryError`] if there are too many values.
+    pub fn encode(mut self) -> Result<MetricsResponse, QueryError> {
+        self.counts.add_pending(&self.plan)?;
+        let Measured { counts: Counts { tally, examples, .. }, split, told, inspected, .. } = self;
         let series = tally.into_lines().map(|(group, line)| {
             let Line { first, counts, values, sketch } = line;
             MetricsSeries {
@@ -34,13 +39,13 @@ impl Measured {
                 distributions: sketch.into_steps().map(message_of_distribution).collect(),
             }
         });
-        MetricsResponse {
+        Ok(MetricsResponse {
             series: series.collect(),
             split_candidates: encode_ids(&split).into(),
             split_spans: told.encode(),
             inspected: Some(inspected),
             exemplars: examples.into_each().map(message_of_example).collect(),
-        }
+        })
     }
 
     /// Decodes the response of a leaf to the request of `plan`.

@@ -1,6 +1,6 @@
 //! What a search needs from the index of a source.
 
-use clew_block::{BlockError, LookupResult, RowColumns, RowSet};
+use clew_block::{BlockError, LookupResult, RowBits, RowColumns, RowSet};
 use clew_traceql::plan::Condition;
 
 use crate::selection::Candidate;
@@ -105,20 +105,17 @@ pub(crate) trait TraceRows {
 /// there is also a bitmap, because a lookup in a sparse set is a search.
 pub(crate) struct FilterRows {
     rows: RowSet,
-    bits: Vec<u64>,
+    bits: Option<RowBits>,
 }
 
 impl FilterRows {
     pub(super) fn new(rows: RowSet, index: &impl RowIndex) -> FilterRows {
-        let bits = if index.is_scattered() { rows.to_bits() } else { Vec::new() };
+        let bits = index.is_scattered().then(|| RowBits::from(&rows));
         FilterRows { rows, bits }
     }
 
     pub(crate) fn contains(&self, row: u32) -> bool {
-        if self.bits.is_empty() {
-            return self.rows.contains(row);
-        }
-        self.bits.get(row as usize / 64).is_some_and(|word| word & (1u64 << (row % 64)) != 0)
+        self.bits.as_ref().map_or_else(|| self.rows.contains(row), |bits| bits.contains(row))
     }
 
     /// The matching rows in a range, in ascending order.

@@ -66,7 +66,7 @@ async fn series(engine: &Engine, source: &Arc<dyn SpanSource>, query: &str) -> V
     let request =
         MetricsRequest { query, step_nanos, steps, series_max, exemplars, ..Default::default() };
     let plan = MetricsPlan::from_request(&request, 100_000).unwrap();
-    engine.metrics(&[Arc::clone(source)], &plan).await.unwrap().response.finish(STEP)
+    engine.metrics(&[Arc::clone(source)], &plan).await.unwrap().response.finish(STEP).unwrap()
 }
 
 #[test]

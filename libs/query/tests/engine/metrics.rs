@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use clew_proto::query::v1::MetricsRequest;
 use clew_query::QueryLimits;
-use clew_traceql::series::{Labels, Series};
+use clew_traceql::series::{Exact, Labels, Series};
 use clew_traceql::value::{Kind, Static, Status};
 use proptest::prelude::*;
 
@@ -358,6 +358,7 @@ proptest! {
         layout in layouts(),
         (selecting, selects) in prop::sample::select(SELECTING.to_vec()),
         window in prop::option::of((1u64..50, 50u64..120)),
+        top in 1usize..4,
         (after, step) in (0u64..60, 1u64..50),
     ) {
         let bounds = window.map_or(String::new(), |(from, to)| format!(", {from}, {to}"));
@@ -385,10 +386,30 @@ proptest! {
                 }
             }
         }
-        let series = run(async {
+        let query = request.query.replace(", 1000", &format!(", {top}"));
+        let (series, few) = run(async {
             let world = World::build(&layout, QueryLimits::default()).await;
-            world.metrics(&request).await.unwrap()
+            let few = world.metrics(&MetricsRequest { query, ..request.clone() }).await.unwrap();
+            (world.metrics(&request).await.unwrap(), few)
         });
+        prop_assert_eq!(found(few), found(most_frequent(&series, top)), "{}", request.query);
         prop_assert_eq!(found(series), expected, "{}", request.query);
     }
+}
+
+/// Shortens a complete comparison, whose values are ranked, to `top` values per attribute and side.
+fn most_frequent(all: &[Series], top: usize) -> Vec<Series> {
+    let is_same =
+        |a: &Series, b: &Series| a.labels[0] == b.labels[0] && a.labels[1].0 == b.labels[1].0;
+    let (mut shown, mut marked) = (Vec::new(), std::collections::BTreeSet::new());
+    for values in all.chunk_by(is_same) {
+        shown.extend(values.iter().take(top).cloned());
+        let name = &values[0].labels[1].0;
+        if values.len() > top && marked.insert(name) {
+            let error = ("__meta_error".into(), Exact(Static::string("__too_many_values__")));
+            let labels = vec![error, (name.clone(), Exact(Static::Nil))];
+            shown.push(Series { labels, values: vec![0.0; 3], exemplars: Vec::new() });
+        }
+    }
+    shown
 }

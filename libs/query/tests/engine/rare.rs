@@ -56,7 +56,7 @@ async fn series(source: Arc<dyn SpanSource>, engine: &Engine, query: &str) -> Ve
     assert!(outcome.failed.is_empty(), "{:?}", outcome.failed);
     let mut sum = Measured::none(&plan);
     sum.absorb(outcome.response).unwrap();
-    sum.finish(100)
+    sum.finish(100).unwrap()
 }
 
 #[test]

@@ -255,16 +255,19 @@ impl World {
         let split: BTreeSet<TraceId> = std::mem::take(&mut measured.split).into_iter().collect();
         let traces = self.gather(&encode_ids(&split)).await;
         measured.absorb(self.engine.metrics_of(traces, &BTreeMap::new(), &plan).await?)?;
-        Ok(measured.finish(request.step_nanos))
+        measured.finish(request.step_nanos)
     }
 
     async fn measured(&self, plan: &MetricsPlan) -> Result<Measured, QueryError> {
         let mut measured = Measured::none(plan);
-        for sources in &self.leaves {
+        for (at, sources) in self.leaves.iter().enumerate() {
             let outcome = self.engine.metrics(sources, plan).await?;
             assert!(outcome.failed.is_empty(), "{:?}", outcome.failed);
             // Some leaves are on other nodes.
-            measured.absorb(Measured::decode(plan, outcome.response.encode())?)?;
+            measured.absorb(match at % 2 {
+                0 => Measured::decode(plan, outcome.response.encode()?)?,
+                _ => outcome.response,
+            })?;
         }
         Ok(measured)
     }

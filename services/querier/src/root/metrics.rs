@@ -225,8 +225,8 @@ impl Counting<'_> {
         let Some(ask) = self.shown.filter(|_| self.progress.is_awaited()) else { return Ok(()) };
         if measured.values().is_ok_and(|values| values <= SHOWN_VALUES_MAX) {
             let (measured, expr, window) = (measured.clone(), ask.expr.clone(), ask.window);
-            let finish = move || expr.combine(vec![measured.finish(window)]);
-            let mut series = self.root.compute(finish).await?;
+            let finish = move || measured.finish(window).map(|own| expr.combine(vec![own]));
+            let mut series = self.root.compute(finish).await?.map_err(problem_of)?;
             // Clients keep every exemplar that they receive, but better ones may still be found.
             series.iter_mut().for_each(|series| series.exemplars.clear());
             self.progress.tell(series);
@@ -342,8 +342,11 @@ impl Root {
         let mut hold = reads::hold();
         hold.grow(values.map_err(problem_of)?.saturating_mul(size_of::<f64>() as u64)).await?;
         let (expr, window) = (ask.expr.clone(), ask.window);
-        let finish = move || expr.combine(sums.into_iter().map(|sum| sum.finish(window)).collect());
-        let series: Vec<Series> = self.compute(finish).await?;
+        let finish = move || {
+            let each: Result<_, _> = sums.into_iter().map(|sum| sum.finish(window)).collect();
+            each.map(|each| expr.combine(each))
+        };
+        let series: Vec<Series> = self.compute(finish).await?.map_err(problem_of)?;
         drop(holds);
         let inspected = inspected.inspected;
         let value = Counted { series, inspected, reach, explanation, hold };
@@ -370,8 +373,10 @@ impl Root {
         let (range, progress) = (TimeRange::of(grid), &SeriesProgress::default());
         let measuring = Measuring { parts: &parts, range, progress, shown: None };
         let (of_tenants, missing) = self.run(std::slice::from_ref(tenant), &measuring).await?;
-        let mut measured = of_tenants.into_iter().flat_map(|of_tenant| of_tenant.measured);
-        let mut next = || Some(measured.next()?.finish(grid.step()).pop()?.values);
+        let measured = of_tenants.into_iter().flat_map(|of_tenant| of_tenant.measured);
+        let series: Result<Vec<_>, _> = measured.map(|one| one.finish(grid.step())).collect();
+        let mut series = series.map_err(problem_of)?.into_iter();
+        let mut next = || Some(series.next()?.pop()?.values);
         Ok(Answer { value: std::array::from_fn(|_| next().unwrap_or_default()), missing })
     }
 

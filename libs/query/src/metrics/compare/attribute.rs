@@ -4,36 +4,33 @@
 //! the selected spans.
 
 use std::cmp::Reverse;
+use std::ops::Range;
 
+use clew_traceql::series::Exact;
 use clew_traceql::value::Static;
 
-use super::{VALUES_MAX, group, is_told, too_many};
-use crate::QueryError;
-use crate::metrics::tally::Tally;
+use super::counter::{Cell, CellCounts};
+use super::{SIDES, VALUES_MAX, is_told};
 
 /// If there are too many values to keep all, this many are kept for each one that is shown.
 const KEPT_PER_SHOWN: usize = 10;
 
-/// Counts by step.
-pub(super) type Steps = Vec<(u32, u64)>;
-
-/// First for the other spans, and then for the selected ones.
-pub(super) type Sides = [Steps; 2];
-
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Attribute {
     /// Counts of all spans that have the attribute.
-    pub(super) all: Sides,
-    rankings: [Ranking; 2],
+    pub(super) all: Vec<(Cell, u32)>,
+    rankings: [Ranking; SIDES],
+    /// The counts of one value after the other.
+    counts: Vec<(Cell, u32)>,
     /// Number of values per side that are kept once there are too many.
     kept: usize,
-    has_too_many: bool,
+    pub(super) has_too_many: bool,
 }
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Ranking {
-    /// Each with its total number of spans.
-    values: Vec<(u64, Static, Steps)>,
+    /// Each with its number of spans on this side, and the place of its counts.
+    values: Vec<(u64, Exact, Range<usize>)>,
     /// Values on this many spans or fewer are no longer kept.
     least: u64,
 }
@@ -61,12 +58,20 @@ impl Attribute {
         spans > self.rankings[side].least
     }
 
-    pub(super) fn add(&mut self, value: &Static, sides: Sides) {
-        for (side, steps) in sides.into_iter().enumerate() {
-            let spans = steps.iter().map(|(_, count)| count).sum();
-            if self.wants(side, spans) && is_told(value) {
-                let ranking = &mut self.rankings[side];
-                ranking.values.push((spans, value.clone(), steps));
+    /// Offers a value with its number of spans on each side. It is only decoded if it is wanted.
+    pub(super) fn add(
+        &mut self,
+        value: &dyn Fn() -> Option<Static>,
+        spans: [u64; SIDES],
+        counts: &CellCounts,
+    ) {
+        let is_wanted = (0..SIDES).any(|side| self.wants(side, spans[side]));
+        let Some(value) = is_wanted.then(value).flatten().filter(is_told) else { return };
+        let place = self.counts.len()..self.counts.len() + counts.len();
+        self.counts.extend_from_slice(counts);
+        for (ranking, spans) in self.rankings.iter_mut().zip(spans) {
+            if spans > ranking.least {
+                ranking.values.push((spans, Exact(value.clone()), place.clone()));
                 self.has_too_many |= ranking.values.len() > VALUES_MAX;
                 if self.has_too_many && ranking.values.len() >= 2 * self.kept {
                     ranking.keep(self.kept);
@@ -75,42 +80,66 @@ impl Attribute {
         }
     }
 
-    pub(super) fn put(mut self, name: &Static, tally: &mut Tally) -> Result<(), QueryError> {
+    /// Drops the values that are not kept, and their counts.
+    pub(super) fn finish(&mut self) {
         if self.has_too_many {
-            self.rankings.iter_mut().for_each(|ranking| ranking.keep(self.kept));
-            tally.add_counts(&too_many(name), &[(0, 1)])?;
-        }
-        for (side, (ranking, all)) in self.rankings.into_iter().zip(self.all).enumerate() {
-            let values = ranking.values.into_iter().map(|(_, value, steps)| (value, steps));
-            for (value, steps) in values.chain((!all.is_empty()).then_some((Static::Nil, all))) {
-                tally.add_counts(&group(name, value, side == 1), &steps)?;
+            let all = std::mem::take(&mut self.counts);
+            for ranking in &mut self.rankings {
+                ranking.keep(self.kept);
+                for (.., place) in &mut ranking.values {
+                    let begin = self.counts.len();
+                    self.counts.extend_from_slice(&all[place.clone()]);
+                    *place = begin..self.counts.len();
+                }
             }
         }
-        Ok(())
+        self.counts.shrink_to_fit();
+    }
+
+    /// The values of a side, each with its number of spans there and the counts of both sides.
+    pub(super) fn values(&self, side: usize) -> impl Iterator<Item = (&Exact, u64, &CellCounts)> {
+        let values = self.rankings[side].values.iter();
+        values.map(|(spans, value, place)| (value, *spans, &self.counts[place.clone()]))
+    }
+
+    /// Number of values on both sides together.
+    pub(super) fn len(&self) -> usize {
+        self.rankings.iter().map(|ranking| ranking.values.len()).sum()
+    }
+
+    /// Approximate size in memory.
+    pub(super) fn bytes(&self) -> usize {
+        let values = self.rankings.iter().flat_map(|ranking| &ranking.values);
+        let size = |entry @ (_, value, _): &(u64, Exact, _)| match &value.0 {
+            Static::String(text) => size_of_val(entry) + text.len(),
+            _ => size_of_val(entry),
+        };
+        let counts = size_of_val(&*self.all) + size_of_val(&*self.counts);
+        size_of::<Attribute>() + counts + values.map(size).sum::<usize>()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metrics::tally::{Bounds, Fold};
 
     #[test]
     fn a_value_of_few_selected_spans_is_kept_among_many_frequent_ones() {
-        let (name, mut attribute) = (Static::string("span.user"), Attribute::new(10));
+        let mut attribute = Attribute::new(10);
         for user in 0..5_000 {
-            let selected = if user == 7 { vec![(0, 3)] } else { Vec::new() };
-            attribute.add(&Static::Int(user), [vec![(0, 10 + user.cast_unsigned())], selected]);
+            let counts = [(0, 10 + user), (1, if user == 7 { 3 } else { 0 })];
+            let spans = counts.map(|(_, count)| u64::from(count));
+            attribute.add(&|| Some(Static::Int(user.into())), spans, &counts);
         }
-        let mut tally = Tally::new(Fold::Count, Bounds { series: 1_000, cells: 1_000 });
-        attribute.put(&name, &mut tally).unwrap();
-        let lines: Vec<_> = tally.into_lines().collect();
-        let count = |wanted: [_; 3]| {
-            lines.iter().find(|(group, _)| **group == wanted).map(|(_, line)| line.counts[0])
+        attribute.finish();
+        let counts = |side, user| {
+            let found = attribute.values(side).find(|(value, ..)| value.0 == Static::Int(user));
+            found.map(|(_, spans, counts)| (spans, counts.to_vec()))
         };
-        assert_eq!(count(group(&name, Static::Int(7), true)), Some(3));
-        assert_eq!(count(group(&name, Static::Int(7), false)), None);
-        assert_eq!(count(group(&name, Static::Int(4_999), false)), Some(5_009));
-        assert_eq!(count(too_many(&name)), Some(1));
+        assert_eq!(counts(1, 7), Some((3, vec![(0, 17), (1, 3)])));
+        assert_eq!(counts(0, 7), None);
+        assert_eq!(counts(0, 4_999), Some((5_009, vec![(0, 5_009), (1, 0)])));
+        assert!(attribute.has_too_many);
+        assert_eq!(attribute.len(), 101);
     }
 }

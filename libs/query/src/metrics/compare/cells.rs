@@ -4,19 +4,36 @@
 use clew_block::{NO_STEP, ValueRows};
 use clew_traceql::value::Static;
 
-use super::attribute::{Attribute, Sides};
-use super::counter::{Cell, CellCounter, NO_CELL};
+use super::attribute::Attribute;
+use super::counter::{Cell, CellCounter, CellCounts, NO_CELL};
 use crate::metrics::cells::extent;
 use crate::metrics::columns::Rows;
 
-pub(super) struct Cells {
-    first: u32,
+/// The steps that the cells of a source stand for.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Layout {
+    pub(super) first: u32,
     /// Number of steps.
-    width: Cell,
+    pub(super) width: Cell,
+}
+
+impl Layout {
+    /// The counts of one side, by step.
+    pub(super) fn steps(self, counts: &CellCounts, side: usize) -> Vec<(u32, u64)> {
+        let of_side = |(cell, count): &(Cell, u32)| {
+            let step = if side == 0 { *cell } else { cell.wrapping_sub(self.width) };
+            (step < self.width).then(|| (self.first + u32::from(step), u64::from(*count)))
+        };
+        counts.iter().filter_map(of_side).collect()
+    }
+}
+
+pub(super) struct Cells {
+    pub(super) layout: Layout,
     /// Counts the current value.
     pub(super) counter: CellCounter,
     /// Counts of all values since the last [`Cells::take_all`].
-    all: Vec<u64>,
+    all: Vec<u32>,
 }
 
 impl Cells {
@@ -24,29 +41,22 @@ impl Cells {
     pub(super) fn new(rows: Rows<'_>, steps: &[u32], selected: &[u32]) -> Option<Cells> {
         let extent = extent(steps)?;
         let width = Cell::try_from(extent.len()).ok().filter(|width| *width < NO_CELL / 2)?;
-        let mut of_rows = vec![NO_CELL; rows.columns.row_count() as usize];
-        for (row, step) in rows.rows.iter().zip(steps) {
+        let cell = |step: &u32| {
             let cell = if *step == NO_STEP { NO_STEP } else { step.wrapping_sub(extent.start) };
-            of_rows[*row as usize] = Cell::try_from(cell).unwrap_or(NO_CELL);
-        }
+            Cell::try_from(cell).unwrap_or(NO_CELL)
+        };
+        let mut of_rows = rows.by_row(steps.iter().map(cell).collect(), NO_CELL);
         for row in selected {
             of_rows[*row as usize] = of_rows[*row as usize].saturating_add(width);
         }
         let size = 2 * usize::from(width);
         let (counter, all) = (CellCounter::new(of_rows, size), vec![0; size]);
-        Some(Cells { first: extent.start, width, counter, all })
+        Some(Cells { layout: Layout { first: extent.start, width }, counter, all })
     }
 
     /// Number of cells.
     pub(super) const fn size(&self) -> usize {
         self.all.len()
-    }
-
-    /// The side and the step of a cell.
-    fn place(&self, cell: Cell) -> (usize, u32) {
-        let is_selected = cell >= self.width;
-        let step = if is_selected { cell - self.width } else { cell };
-        (usize::from(is_selected), self.first + u32::from(step))
     }
 
     /// Counts the rows of a value, and adds them to its attribute.
@@ -61,7 +71,7 @@ impl Cells {
                 let selected = self.add_to_all(list);
                 if found.wants(1, selected) {
                     self.counter.count(rows);
-                    self.offer(value, [false, true], found);
+                    found.add(value, [0, selected], self.counter.counts());
                 }
             }
             _ => {
@@ -78,7 +88,7 @@ impl Cells {
         for cell in rows.iter().map(|row| self.counter.cell(*row)) {
             if let Some(count) = self.all.get_mut(usize::from(cell)) {
                 *count = count.wrapping_add(1);
-                selected = selected.wrapping_add((cell >= self.width).into());
+                selected = selected.wrapping_add((cell >= self.layout.width).into());
             }
         }
         selected
@@ -90,41 +100,20 @@ impl Cells {
         value: &dyn Fn() -> Option<Static>,
         found: &mut Attribute,
     ) {
-        let mut spans = [0u64; 2];
+        let (mut all, mut selected) = (0u64, 0u64);
         for (cell, count) in self.counter.counts() {
-            spans[usize::from(*cell >= self.width)] += u64::from(*count);
-            self.all[usize::from(*cell)] += u64::from(*count);
+            let (total, more) = (&mut self.all[usize::from(*cell)], u64::from(*count));
+            // With several values per row, this may wrap around. Then it is not used.
+            *total = total.wrapping_add(*count);
+            all = all.wrapping_add(more);
+            selected = selected.wrapping_add(if *cell < self.layout.width { 0 } else { more });
         }
-        let wanted = [0, 1].map(|side| found.wants(side, spans[side]));
-        if wanted.contains(&true) {
-            self.offer(value, wanted, found);
-        }
-    }
-
-    /// Hands the result of the counter to the rankings of the sides that are wanted.
-    fn offer(&self, value: &dyn Fn() -> Option<Static>, wanted: [bool; 2], found: &mut Attribute) {
-        let Some(value) = value() else { return };
-        let counts = self.counter.counts();
-        let mut sides = wanted.map(|is| Vec::with_capacity(usize::from(is) * counts.len()));
-        for (cell, count) in counts {
-            let (side, step) = self.place(*cell);
-            if wanted[side] {
-                sides[side].push((step, u64::from(*count)));
-            }
-        }
-        found.add(&value, sides);
+        found.add(value, [all - selected, selected], self.counter.counts());
     }
 
     /// Returns and resets the counts of all values.
-    pub(super) fn take_all(&mut self) -> Sides {
-        let mut sides = Sides::default();
-        for cell in 0..2 * self.width {
-            let count = std::mem::take(&mut self.all[usize::from(cell)]);
-            if count > 0 {
-                let (side, step) = self.place(cell);
-                sides[side].push((step, count));
-            }
-        }
-        sides
+    pub(super) fn take_all(&mut self) -> Vec<(Cell, u32)> {
+        let counts = (0..NO_CELL).zip(self.all.iter_mut().map(std::mem::take));
+        counts.filter(|(_, count)| *count > 0).collect()
     }
 }

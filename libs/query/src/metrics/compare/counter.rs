@@ -1,7 +1,7 @@
 //! Counts the rows of one value by cell. A comparison does this for every value of every attribute,
 //! so most of its time is spent here.
 
-use clew_block::{RowSet, ValueRows};
+use clew_block::{RowBits, ValueRows};
 
 use crate::metrics::lanes::{LANES, Lanes, add_turn};
 
@@ -15,7 +15,7 @@ pub(super) const NO_CELL: Cell = Cell::MAX;
 pub(super) type CellCounts = [(Cell, u32)];
 
 pub(super) struct CellCounter {
-    /// The cell of every row of the source.
+    /// The cell of every row of the source, padded to whole words of [`RowBits`].
     of_rows: Vec<Cell>,
     /// The number of rows in each cell.
     totals: Vec<u32>,
@@ -27,7 +27,8 @@ pub(super) struct CellCounter {
 }
 
 impl CellCounter {
-    pub(super) fn new(of_rows: Vec<Cell>, cells: usize) -> CellCounter {
+    pub(super) fn new(mut of_rows: Vec<Cell>, cells: usize) -> CellCounter {
+        of_rows.resize(of_rows.len().next_multiple_of(64), NO_CELL);
         let mut lanes = vec![Lanes::default(); cells];
         add_each(&of_rows, usize::from, &mut lanes);
         let totals = lanes.iter_mut().map(|of| std::mem::take(of).into_iter().sum()).collect();
@@ -39,25 +40,32 @@ impl CellCounter {
         self.of_rows.get(row as usize).copied().unwrap_or(NO_CELL)
     }
 
+    /// The cell of every row.
+    pub(super) fn cells(&self) -> &[Cell] {
+        &self.of_rows
+    }
+
     /// The result of the last count.
     pub(super) fn counts(&self) -> &CellCounts {
         &self.counts[..self.used]
     }
 
     pub(super) fn count(&mut self, rows: ValueRows<'_>) {
-        let all = u32::try_from(self.of_rows.len()).unwrap_or(u32::MAX);
         match rows {
             ValueRows::One(row) => self.count_few(&[row]),
             ValueRows::List(rows) if rows.len() <= self.lanes.len() => self.count_few(rows),
-            ValueRows::Set(rows) if rows.len() <= self.lanes.len() as u64 => {
-                self.count_few(&rows.to_vec());
+            ValueRows::Bits(rows) if rows.len() > self.of_rows.len() / 2 => {
+                add_bits(&rows.complement(self.of_rows.len()), &self.of_rows, &mut self.lanes);
+                self.take_lanes(|total, others| total - others);
             }
-            ValueRows::Set(rows) if rows.len() > u64::from(all / 2) => {
-                let mut others = RowSet::from_range(0..all);
-                others.subtract(rows);
-                self.count_many(ValueRows::Set(&others), |total, others| total - others);
+            ValueRows::Bits(rows) => {
+                add_bits(rows, &self.of_rows, &mut self.lanes);
+                self.take_lanes(|_, count| count);
             }
-            _ => self.count_many(rows, |_, count| count),
+            _ => {
+                rows.for_each_batch(&mut |rows| add_rows(rows, &self.of_rows, &mut self.lanes));
+                self.take_lanes(|_, count| count);
+            }
         }
     }
 
@@ -84,9 +92,8 @@ impl CellCounter {
         self.used = used;
     }
 
-    /// `result` computes the count of a cell from its total and from how many of `rows` it has.
-    fn count_many(&mut self, rows: ValueRows<'_>, result: impl Fn(u32, u32) -> u32) {
-        rows.for_each_batch(&mut |rows| add_rows(rows, &self.of_rows, &mut self.lanes));
+    /// `result` computes the count of a cell from its total and from the sum of its lanes.
+    fn take_lanes(&mut self, result: impl Fn(u32, u32) -> u32) {
         self.used = 0;
         for ((cell, lanes), total) in (0..NO_CELL).zip(&mut self.lanes).zip(&self.totals) {
             let count = result(*total, std::mem::take(lanes).into_iter().sum());
@@ -109,6 +116,19 @@ fn add_rows(rows: &[u32], of_rows: &[Cell], lanes: &mut [Lanes]) {
     );
 }
 
+#[inline(never)]
+fn add_bits(rows: &RowBits, of_rows: &[Cell], lanes: &mut [Lanes]) {
+    for (mut word, cells) in rows.words().iter().copied().zip(of_rows.as_chunks::<64>().0) {
+        while word != 0 {
+            let at = word.trailing_zeros() as usize;
+            if let Some(lanes) = lanes.get_mut(usize::from(cells[at])) {
+                lanes[at % LANES] = lanes[at % LANES].wrapping_add(1);
+            }
+            word &= word - 1;
+        }
+    }
+}
+
 #[inline(always)]
 fn add_each<T: Copy>(items: &[T], cell: impl Fn(T) -> usize, lanes: &mut [Lanes]) {
     let (turns, rest) = items.as_chunks::<LANES>();
@@ -121,6 +141,7 @@ fn add_each<T: Copy>(items: &[T], cell: impl Fn(T) -> usize, lanes: &mut [Lanes]
 mod tests {
     use std::collections::BTreeMap;
 
+    use clew_block::RowSet;
     use proptest::collection::{btree_set, vec};
     use proptest::prelude::*;
 
@@ -129,8 +150,8 @@ mod tests {
     proptest! {
         #[test]
         fn few_many_and_most_rows_are_counted_alike(
-            of_rows in vec(0u16..8, 30..40),
-            values in vec(btree_set(0u32..45, 0..35), 1..5),
+            of_rows in vec(0u16..8, 50..80),
+            values in vec(btree_set(0u32..100, 0..90), 1..5),
         ) {
             let mut counter = CellCounter::new(of_rows.clone(), 6);
             for rows in values {
@@ -139,7 +160,8 @@ mod tests {
                 for cell in cells.filter(|cell| **cell < 6) {
                     *right.entry(*cell).or_default() += 1;
                 }
-                for rows in [ValueRows::List(&rows), ValueRows::Set(&RowSet::from_ascending(&rows))] {
+                let bits = RowBits::from(&RowSet::from_ascending(&rows));
+                for rows in [ValueRows::List(&rows), ValueRows::Bits(&bits)] {
                     counter.count(rows);
                     prop_assert_eq!(counter.counts().len(), right.len());
                     prop_assert_eq!(&BTreeMap::from_iter(counter.counts().to_vec()), &right);

@@ -21,7 +21,7 @@ const GROUPS_MAX: usize = 100_000;
 /// Lines by attribute and side (selected or not).
 type Values = BTreeMap<(Exact, Exact), Vec<(Group, Line)>>;
 
-fn spans(line: &Line) -> u64 {
+pub(super) fn spans(line: &Line) -> u64 {
     line.counts.iter().sum()
 }
 

@@ -75,12 +75,16 @@ fn count(cells: &mut Cells, having: Having<'_>, shown: usize) -> Attribute {
 
 fn by_resource(cells: &Cells, rows: Rows<'_>) -> Vec<Vec<(Cell, u32)>> {
     let (count, size) = (rows.columns.resource_count() as usize, cells.size());
-    let of_rows = rows.columns.resources(rows.rows).into_iter().zip(rows.rows);
-    let of_rows = of_rows.map(|(resource, row)| (resource as usize, cells.counter.cell(*row)));
-    let counted = of_rows.filter(|(resource, cell)| *resource < count && usize::from(*cell) < size);
+    let (resources, of_rows) = (rows.columns.resources(rows.rows), cells.counter.cells());
+    let place = |(resource, row): (&u32, &u32)| (*resource as usize, of_rows[*row as usize]);
+    let placed = resources.iter().zip(rows.rows).map(place);
+    let counted = placed.filter(|(resource, cell)| *resource < count && usize::from(*cell) < size);
     if count.saturating_mul(size) <= TABLE_MAX {
         let mut table = vec![0u32; count * size];
-        counted.for_each(|(resource, cell)| table[resource * size + usize::from(cell)] += 1);
+        for (resource, cell) in counted {
+            let known = &mut table[resource.wrapping_mul(size).wrapping_add(cell.into())];
+            *known = known.wrapping_add(1);
+        }
         let used = |line: &[u32]| {
             (0..Cell::MAX).zip(line.iter().copied()).filter(|(_, count)| *count > 0).collect()
         };

@@ -1,17 +1,16 @@
 //! Compares the rows of a source by its index: counts the rows of every value without decoding a
 //! span.
 
-use clew_block::{BlockError, Grid, NO_STEP, RowSet, ValueRows};
+use clew_block::{BlockError, Grid, NO_STEP, RowBits, RowSet, ValueRows};
 use clew_traceql::plan::{Field, Scope};
 use clew_traceql::value::Static;
 
 use super::attribute::Attribute;
 use super::cells::Cells;
+use super::pending::Pending;
 use super::resources::of_resources;
 use super::{INTRINSICS, Selected, attribute_of, is_said};
-use crate::QueryError;
 use crate::metrics::columns::Rows;
-use crate::metrics::tally::Tally;
 use crate::select::{RowIndex, rows_passing};
 
 /// If less than one in this many rows counts, it pays to skip the others.
@@ -23,13 +22,12 @@ pub(in crate::metrics) fn compare_rows(
     selected: &Selected,
     rows: Rows<'_>,
     grid: &Grid,
-    tally: &mut Tally,
-) -> Result<Option<Result<(), QueryError>>, BlockError> {
+) -> Result<Option<Pending>, BlockError> {
     let steps = &rows.columns.steps(rows.rows, grid);
     // Blocks overlap in time, so a short range may leave few of the rows.
     let count = steps.iter().filter(|step| **step != NO_STEP).count();
     if count == 0 {
-        return Ok(Some(Ok(())));
+        return Ok(Some(Pending::default()));
     }
     let few = (count < rows.columns.row_count() as usize / FEW).then(|| inside(rows.rows, steps));
     let few = few.as_deref().map(RowSet::from_ascending);
@@ -38,11 +36,12 @@ pub(in crate::metrics) fn compare_rows(
     rows.columns.require_values();
     rows.columns.require_narrow(grid, true, false);
     if index.lacks_parts() {
-        return Ok(Some(Ok(())));
+        return Ok(Some(Pending::default()));
     }
     let Some(mut cells) = Cells::new(rows, steps, &chosen) else { return Ok(None) };
     let mut attributes = of_resources(&mut cells, rows, selected.top);
-    let mut count = |field: Field| of_field(&mut cells, rows, &field, selected.top);
+    let within = rows.within.map(RowBits::from);
+    let mut count = |field| of_field(&mut cells, rows, within.as_ref(), &field, selected.top);
     for name in rows.columns.attribute_names() {
         if rows.within.map_or(Ok(true), |within| rows.columns.may_have(&name, within))? {
             let label = attribute_of(Scope::Span, &name);
@@ -52,7 +51,7 @@ pub(in crate::metrics) fn compare_rows(
     for (intrinsic, name) in INTRINSICS {
         attributes.push((Static::string(name), count(Field::Intrinsic(intrinsic))?));
     }
-    Ok(Some(attributes.into_iter().try_for_each(|(name, found)| found.put(&name, tally))))
+    Ok(Some(Pending::of_source(cells.layout, attributes)))
 }
 
 /// The rows that have a step.
@@ -82,15 +81,16 @@ fn selected_rows(
 fn of_field(
     cells: &mut Cells,
     rows: Rows<'_>,
+    within: Option<&RowBits>,
     field: &Field,
     shown: usize,
 ) -> Result<Attribute, BlockError> {
-    let (mut found, within) = (Attribute::new(shown), rows.within);
+    let mut found = Attribute::new(shown);
     let is_intrinsic = matches!(field, Field::Intrinsic(_));
     let several = rows.columns.each_value(field, &mut |value, rows| match (rows, within) {
         _ if is_intrinsic && value().is_some_and(|value| !is_said(&value)) => {}
-        (ValueRows::Set(rows), Some(within)) => {
-            cells.add(value, ValueRows::Set(&rows.intersection(within)), &mut found);
+        (ValueRows::Bits(rows), Some(within)) => {
+            cells.add(value, ValueRows::Bits(&rows.intersection(within)), &mut found);
         }
         _ => cells.add(value, rows, &mut found),
     })?;

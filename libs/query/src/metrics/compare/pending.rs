@@ -1,0 +1,163 @@
+//! The counts of sources that have not been added up yet. A response shows only a few values of
+//! each attribute. Their totals tell which ones, so the steps of all others are never added.
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+
+use clew_traceql::series::Exact;
+use clew_traceql::value::Static;
+use hashbrown::HashMap;
+
+use super::attribute::Attribute;
+use super::cells::Layout;
+use super::counter::CellCounts;
+use super::finish::spans;
+use super::{SIDES, Selected, group, too_many};
+use crate::QueryError;
+use crate::metrics::tally::Tally;
+
+/// Cheap to clone.
+#[derive(Debug, Clone, Default)]
+pub(in crate::metrics) struct Pending {
+    sources: Vec<Arc<Compared>>,
+    bytes: usize,
+}
+
+/// The attributes of one source, by name.
+#[derive(Debug)]
+pub(in crate::metrics) struct Compared {
+    layout: Layout,
+    attributes: Vec<(Exact, Attribute)>,
+}
+
+/// The values of an attribute on one side.
+type Candidates<'a> = HashMap<&'a Exact, Candidate<'a>>;
+
+#[derive(Default)]
+struct Candidate<'a> {
+    /// Includes those that are in the tally already.
+    spans: u64,
+    counts: Vec<(Layout, &'a CellCounts)>,
+}
+
+impl Pending {
+    pub(super) fn of_source(layout: Layout, attributes: Vec<(Static, Attribute)>) -> Pending {
+        let finish = |(name, mut attribute): (Static, Attribute)| {
+            attribute.finish();
+            (Exact(name), attribute)
+        };
+        let attributes: Vec<_> = attributes.into_iter().map(finish).collect();
+        let bytes = attributes.iter().map(|(_, attribute)| attribute.bytes()).sum();
+        Pending { sources: vec![Arc::new(Compared { layout, attributes })], bytes }
+    }
+
+    pub(in crate::metrics) fn absorb(&mut self, other: Pending) {
+        self.sources.extend(other.sources);
+        self.bytes += other.bytes;
+    }
+
+    /// Approximate size in memory.
+    pub(in crate::metrics) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Number of values. Those in several sources count for each.
+    pub(in crate::metrics) fn values(&self) -> usize {
+        let attributes = self.sources.iter().flat_map(|source| &source.attributes);
+        attributes.map(|(_, attribute)| attribute.len()).sum()
+    }
+
+    pub(in crate::metrics) fn into_sources(self) -> Vec<Arc<Compared>> {
+        self.sources
+    }
+
+    /// Adds the totals to the tally, and the values that a response shows. Other values that the
+    /// tally has stay incomplete, so they still rank below these.
+    pub(in crate::metrics) fn put_shown(
+        &self,
+        selected: &Selected,
+        tally: &mut Tally,
+    ) -> Result<(), QueryError> {
+        if self.sources.is_empty() {
+            return Ok(());
+        }
+        let known = Vec::from_iter(tally.lines().map(|(of, line)| (Arc::clone(of), spans(line))));
+        for ((name, side), candidates) in self.candidates(&known) {
+            let mut ranked = Vec::from_iter(candidates);
+            if ranked.len() > selected.top {
+                ranked.select_nth_unstable_by_key(selected.top, |(value, candidate)| {
+                    (Reverse(candidate.spans), *value)
+                });
+                ranked.truncate(selected.top);
+                tally.add_counts(&too_many(&name.0), &[(0, 1)])?;
+            }
+            for (value, Candidate { counts, .. }) in ranked {
+                let group = group(&name.0, value.0.clone(), side == 1);
+                for (layout, counts) in counts {
+                    tally.add_counts(&group, &layout.steps(counts, side))?;
+                }
+            }
+        }
+        self.sources.iter().try_for_each(|source| source.put_totals(tally))
+    }
+
+    /// All values by attribute and side. `known` has the groups of the tally, with their spans.
+    fn candidates<'a>(
+        &'a self,
+        known: &'a [(Arc<[Exact]>, u64)],
+    ) -> HashMap<(&'a Exact, usize), Candidates<'a>> {
+        let mut all: HashMap<_, Candidates<'_>> = HashMap::new();
+        for (group, spans) in known {
+            if let [name, value, Exact(Static::Bool(is_selected))] = &**group
+                && !value.0.is_nil()
+            {
+                let candidates = all.entry((name, usize::from(*is_selected))).or_default();
+                candidates.entry(value).or_default().spans = *spans;
+            }
+        }
+        for Compared { layout, attributes } in self.sources.iter().map(Arc::as_ref) {
+            for (name, attribute) in attributes {
+                for side in 0..SIDES {
+                    let candidates = all.entry((name, side)).or_default();
+                    for (value, spans, counts) in attribute.values(side) {
+                        let candidate = candidates.entry(value).or_default();
+                        candidate.spans = candidate.spans.saturating_add(spans);
+                        candidate.counts.push((*layout, counts));
+                    }
+                }
+            }
+        }
+        all
+    }
+}
+
+impl Compared {
+    /// Adds everything to the tally.
+    pub(in crate::metrics) fn put(&self, tally: &mut Tally) -> Result<(), QueryError> {
+        for (name, attribute) in &self.attributes {
+            for side in 0..SIDES {
+                for (value, _, counts) in attribute.values(side) {
+                    let group = group(&name.0, value.0.clone(), side == 1);
+                    tally.add_counts(&group, &self.layout.steps(counts, side))?;
+                }
+            }
+        }
+        self.put_totals(tally)
+    }
+
+    /// Adds the number of spans with each attribute, and marks those with too many values.
+    fn put_totals(&self, tally: &mut Tally) -> Result<(), QueryError> {
+        for (Exact(name), attribute) in &self.attributes {
+            if attribute.has_too_many {
+                tally.add_counts(&too_many(name), &[(0, 1)])?;
+            }
+            for side in 0..SIDES {
+                let steps = self.layout.steps(&attribute.all, side);
+                if !steps.is_empty() {
+                    tally.add_counts(&group(name, Static::Nil, side == 1), &steps)?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
