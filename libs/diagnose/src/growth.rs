@@ -21,6 +21,7 @@ const CUT: f64 = 0.05;
 /// as many now.
 const TAIL_COUNT_MIN: f64 = 100.0;
 
+#[inline]
 #[allow(clippy::cast_precision_loss, reason = "a statistic of billions may be one off")]
 pub(crate) fn float(count: u64) -> f64 {
     count as f64

@@ -80,6 +80,17 @@ impl<K: Copy + Ord, V: Summand> Sums<K, V> {
         self.0.binary_search_by_key(key, |(key, _)| *key).ok().map(|at| &self.0[at].1)
     }
 
+    /// Like [`Sums::get`], but quicker if each key is the same as the one before, or the next one.
+    pub(crate) fn cursor(&self) -> impl FnMut(K) -> Option<V> {
+        let mut last = 0;
+        move |key| {
+            let is_it = |at: &usize| self.0.get(*at).is_some_and(|(known, _)| *known == key);
+            let search = || self.0.binary_search_by_key(&key, |(key, _)| *key).ok();
+            last = (last..last + 2).find(is_it).or_else(search)?;
+            Some(self.0[last].1)
+        }
+    }
+
     pub(crate) fn total(&self) -> V {
         self.0.iter().fold(V::default(), |sum, (_, value)| sum.plus(*value))
     }

@@ -210,6 +210,8 @@ struct Names {
     classes: Numbers<Class>,
     places: Numbers<Place>,
     services: Numbers<Service>,
+    /// The names of operations, and the same without IDs.
+    operations: (Numbers<Arc<str>>, Vec<Arc<str>>),
 }
 
 impl Names {
@@ -267,22 +269,31 @@ impl Names {
         class: &Class,
         service: &Service,
         caller: Option<&Service>,
-        operation: &str,
+        operation: &Arc<str>,
         is_visit: bool,
     ) -> Slot {
         self.services.number(service.clone());
         let place = Place {
             service: service.clone(),
             caller: caller.cloned(),
-            operation: without_ids(operation).into(),
+            operation: self.without_ids(operation),
             is_visit,
         };
         let class = self.class(class);
         Slot::Spent(class, self.places.number(place))
     }
 
+    fn without_ids(&mut self, operation: &Arc<str>) -> Arc<str> {
+        let (known, plain) = &mut self.operations;
+        let at = known.number(Arc::clone(operation)) as usize;
+        if at == plain.len() {
+            plain.push(without_ids(operation).into());
+        }
+        Arc::clone(&plain[at])
+    }
+
     fn class(&mut self, class: &Class) -> u32 {
-        let operation = without_ids(&class.operation).into();
+        let operation = self.without_ids(&class.operation);
         self.classes.number(Class { service: Arc::clone(&class.service), operation })
     }
 }

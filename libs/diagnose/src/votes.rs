@@ -13,7 +13,7 @@ use clew_rollup::{Durations, Minute};
 
 use crate::growth::float;
 use crate::sums::{Summand, Sums};
-use crate::table::{Period, Table};
+use crate::table::{Histogram, Period, Table};
 
 /// The probability that anything of a kind stands out by chance, over all comparisons. Services are
 /// only blamed with more evidence than that.
@@ -168,9 +168,10 @@ impl Poll {
 
     /// The vote of a minute, given the number of values and their total for each subject.
     fn of_minute(counts: &Sums<Voters, u64>, subjects: &Sums<Subject, f64>) -> Poll {
+        let mut count_of = counts.cursor();
         let vote = |(subject, sum): &(Subject, f64)| {
-            let count = counts.get(&subject.voters()).filter(|count| **count > 0)?;
-            let vote = subject.vote(sum / float(*count));
+            let count = count_of(subject.voters()).filter(|count| *count > 0)?;
+            let vote = subject.vote(sum / float(count));
             let (squares, highest, lowest) = (vote * vote, vote, vote);
             Some((*subject, Votes { sum: vote, squares, highest, lowest, minutes: 1.0 }))
         };
@@ -188,22 +189,23 @@ impl Poll {
         let voted = before.votes.beside(&self.votes).filter(|(_, [_, now])| now.minutes > 0.0);
         let (voted, mut risen) = (Vec::from_iter(voted), BTreeSet::new());
         for of_a_kind in voted.chunk_by(|a, b| discriminant(&a.0) == discriminant(&b.0)) {
+            let (mut of_before, mut of_now) = (before.turnout.cursor(), self.turnout.cursor());
             risen.extend(of_a_kind.iter().filter_map(|(subject, [earlier, now])| {
-                let sides = (before.side(*subject, *earlier)?, self.side(*subject, *now)?);
-                subject.stands_out(sides, of_a_kind.len()).then_some(*subject)
+                let earlier = Side { turnout: of_before(subject.voters())?, votes: *earlier };
+                let now = Side { turnout: of_now(subject.voters())?, votes: *now };
+                subject.stands_out((earlier, now), of_a_kind.len()).then_some(*subject)
             }));
         }
         risen
-    }
-
-    fn side(&self, subject: Subject, votes: Votes) -> Option<Side> {
-        Some(Side { turnout: *self.turnout.get(&subject.voters())?, votes })
     }
 }
 
 impl Subject {
     /// Whether it rose by more than one of this many subjects would by chance.
     fn stands_out(self, sides @ (before, now): (Side, Side), subjects: usize) -> bool {
+        if now.mean() <= before.mean() {
+            return false;
+        }
         let tries = (1.0 + before.turnout.minutes / now.turnout.minutes) * float(subjects as u64);
         // Beyond x standard deviations, the probability is less than exp(-x²/2) / 2.
         let needed = (2.0 * (tries / (2.0 * CHANCE)).ln()).sqrt();
@@ -259,45 +261,58 @@ fn normal(deviation: f64, freedom: f64) -> f64 {
 }
 
 /// The rank of each duration among all at a place, from 0 to 1.
+#[derive(Default)]
 struct Ranks {
     first: u16,
-    /// By bucket, from the first one on.
-    ranks: Vec<f64>,
+    /// By bucket, from the first one on: the rank, and 1 if it is among the slowest.
+    ranks: Vec<[f64; 2]>,
 }
 
 impl Ranks {
-    fn of(durations: &Durations) -> Ranks {
-        let first = durations.numbered().next().map_or(0, |(bucket, _)| bucket);
-        let (mut ranks, mut below, total) = (Vec::new(), 0.0, float(durations.total().max(1)));
-        for (bucket, count) in durations.numbered() {
-            ranks.resize(usize::from(bucket - first) + 1, (below + float(count) / 2.0) / total);
-            below += float(count);
+    /// Forgets the place before, but reuses its memory.
+    fn begin(&mut self, times: &[Histogram<'_>]) {
+        let ends = times.iter().filter_map(|of| of.durations.ends());
+        let (first, last) =
+            ends.reduce(|all, one| (all.0.min(one.0), all.1.max(one.1))).unwrap_or_default();
+        self.first = first;
+        self.ranks.clear();
+        self.ranks.resize(usize::from(last - first) + 1, [0.0; 2]);
+        for histogram in times {
+            for (bucket, count) in histogram.durations.numbered() {
+                self.ranks[usize::from(bucket.wrapping_sub(first))][0] += float(count);
+            }
         }
-        Ranks { first, ranks }
+        let total = self.ranks.iter().map(|[count, _]| count).sum::<f64>().max(1.0);
+        let mut below = 0.0;
+        for entry in self.ranks.iter_mut().filter(|[count, _]| *count > 0.0) {
+            let rank = (below + entry[0] / 2.0) / total;
+            below += entry[0];
+            *entry = [rank, f64::from(rank > SLOWEST)];
+        }
     }
 
     /// Adds the ranks of some of the durations, and the number of them among the slowest.
-    fn add(&self, durations: &Durations, (sum, slowest): &mut (f64, f64)) {
-        for (bucket, count) in durations.numbered() {
-            let rank = self.ranks.get(usize::from(bucket.wrapping_sub(self.first))).unwrap_or(&0.0);
-            *sum += rank * float(count);
-            *slowest += if *rank > SLOWEST { float(count) } else { 0.0 };
-        }
+    fn add(&self, durations: &Durations, sums: [f64; 2]) -> [f64; 2] {
+        durations.numbered().fold(sums, |[sum, slowest], (bucket, count)| {
+            let [rank, is_slowest] = self.ranks[usize::from(bucket.wrapping_sub(self.first))];
+            [sum + rank * float(count), slowest + is_slowest * float(count)]
+        })
     }
 }
 
 /// Computes the votes of every minute.
 pub(crate) fn vote(table: &mut Table<'_>) {
     let minutes: Vec<Minute> = table.minutes.iter().map(|(minute, _)| *minute).collect();
-    let mut ranked: Vec<Vec<(usize, (f64, f64))>> = vec![Vec::new(); minutes.len()];
+    let mut ranked: Vec<Vec<(usize, [f64; 2])>> = vec![Vec::new(); minutes.len()];
+    let mut ranks = Ranks::default();
     for (place, times) in table.times.iter().enumerate() {
-        let ranks = Ranks::of(&Durations::sum(times.iter().map(|of| of.durations)));
+        ranks.begin(times);
         for histogram in times {
             let of_minute = &mut ranked[minutes.partition_point(|at| *at < histogram.minute)];
-            let known = of_minute.pop_if(|(last, _)| *last == place);
-            let (_, mut sums) = known.unwrap_or_default();
-            ranks.add(histogram.durations, &mut sums);
-            of_minute.push((place, sums));
+            match of_minute.last_mut().filter(|(last, _)| *last == place) {
+                Some((_, sums)) => *sums = ranks.add(histogram.durations, *sums),
+                None => of_minute.push((place, ranks.add(histogram.durations, [0.0; 2]))),
+            }
         }
     }
     for ((_, period), ranked) in table.minutes.iter_mut().zip(ranked) {
@@ -306,11 +321,7 @@ pub(crate) fn vote(table: &mut Table<'_>) {
 }
 
 /// `ranked` has the [sums of ranks](Ranks::add) of each place of the minute, in ascending order.
-fn poll(
-    ends: &[(u32, Option<u32>, bool)],
-    ranked: &[(usize, (f64, f64))],
-    minute: &Period,
-) -> Poll {
+fn poll(ends: &[(u32, Option<u32>, bool)], ranked: &[(usize, [f64; 2])], minute: &Period) -> Poll {
     let (mut counts, mut subjects) = (Vec::new(), Vec::new());
     let mut add = |subject: Subject, sum: f64| subjects.push((subject, sum));
     for (class, totals) in minute.requests.entries() {
@@ -318,7 +329,7 @@ fn poll(
         add(Subject::Class(*class), float(totals.count));
         add(Subject::Failures, float(totals.errors));
     }
-    for ((place, totals), (_, (sum, slowest))) in minute.by_place().entries().iter().zip(ranked) {
+    for ((place, totals), (_, [sum, slowest])) in minute.by_place().entries().iter().zip(ranked) {
         let (service, caller, is_visit) = ends[*place as usize];
         counts.push((Voters::Times(service, caller), totals.count));
         add(Subject::Time(service, caller), *sum);

@@ -6,16 +6,18 @@
 //! family and length of step. Each part is preceded by its length. So to read the calls of a week,
 //! neither operations nor single minutes have to be read.
 
+mod bits;
 mod histogram;
 mod names;
 mod part;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::vec::Drain;
 
 use self::names::{put_names, read_series};
 use self::part::{Columns, Part};
-use crate::rollup::Cells;
+use crate::rollup::{Cells, add_cell};
 use crate::{Families, Family, Figures, Minute, Rollup, Series, Wanted};
 
 /// Versions 1 and 2 were never released.
@@ -138,14 +140,20 @@ impl Rollup {
         }
         let mut rollup = Rollup { without_ids, ..Rollup::default() };
         let mut numbers = vec![None; series.len()];
-        let mut add = |minute: Minute, encoded: u64, figures: &Figures| {
-            let at = usize::try_from(encoded).unwrap_or(usize::MAX);
-            if let Some(None) = numbers.get(at) {
-                numbers[at] = series[at].take().map(|series| rollup.series.add(series));
+        let mut add = |minute: Minute, cells: Drain<'_, (u64, Figures)>| {
+            if cells.len() == 0 {
+                return Ok(());
             }
-            let number = numbers.get(at).copied().flatten();
-            let number = number.ok_or(Damaged("it refers to a missing series"))?;
-            rollup.minutes.entry(minute).or_default().entry(number).or_default().absorb(figures);
+            let known = rollup.minutes.entry(minute).or_default();
+            known.reserve(cells.len());
+            for (encoded, figures) in cells {
+                let at = usize::try_from(encoded).unwrap_or(usize::MAX);
+                if let Some(None) = numbers.get(at) {
+                    numbers[at] = series[at].take().map(|series| rollup.series.add(series));
+                }
+                let number = numbers.get(at).copied().flatten();
+                add_cell(known, number.ok_or(Damaged("it refers to a missing series"))?, figures);
+            }
             Ok(())
         };
         for family in Family::ALL.into_iter().filter(|family| wanted.families.has(*family)) {
@@ -165,6 +173,7 @@ impl Rollup {
 }
 
 const SHORT: Damaged = Damaged("unexpected end");
+const OUT_OF_RANGE: Damaged = Damaged("a duration is out of range");
 
 /// The remaining input.
 pub(crate) struct Input<'a>(pub(crate) &'a [u8]);
@@ -186,7 +195,16 @@ impl<'a> Input<'a> {
         Ok(*byte)
     }
 
+    #[inline]
     pub(crate) fn number(&mut self) -> Result<u64, Damaged> {
+        if let [byte @ ..0x80, rest @ ..] = self.0 {
+            self.0 = rest;
+            return Ok((*byte).into());
+        }
+        self.long_number()
+    }
+
+    fn long_number(&mut self) -> Result<u64, Damaged> {
         let mut number = 0u64;
         for at in 0..10 {
             let byte = self.byte()?;

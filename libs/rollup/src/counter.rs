@@ -2,6 +2,7 @@
 //!
 //! Names are numbers here, so the name of a service with a million spans is hashed only once.
 
+use std::hash::{Hash, Hasher};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -68,13 +69,36 @@ pub struct ServiceNumber(pub(crate) u32);
 pub(crate) struct ClassNumber(u32);
 
 /// A series with numbers instead of names.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Numbered {
     Operation { service: ServiceNumber, name: TextNumber, kind: u8, status: u8 },
     Call { client: ServiceNumber, server: ServiceNumber, connection: Connection, side: Side },
     Request(ClassNumber),
     Own { class: ClassNumber, service: ServiceNumber, operation: TextNumber },
     Gap { class: ClassNumber, client: ServiceNumber, server: ServiceNumber, operation: TextNumber },
+}
+
+/// This runs several times for every span, and one write is quicker than one for each field.
+impl Hash for Numbered {
+    #[inline]
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let fields = match *self {
+            Numbered::Operation { service, name, kind, status } => {
+                [service.0, name.0, u32::from_le_bytes([kind, status, 0, 0]), u32::MAX]
+            }
+            Numbered::Call { client, server, connection, side } => {
+                [client.0, server.0, (connection as u32) << 1 | side as u32, u32::MAX - 1]
+            }
+            Numbered::Request(class) => [class.0, 0, 0, u32::MAX - 2],
+            Numbered::Own { class, service, operation } => {
+                [class.0, service.0, operation.0, u32::MAX - 3]
+            }
+            Numbered::Gap { class, client, server, operation } => {
+                [class.0, client.0, server.0, operation.0]
+            }
+        };
+        state.write_u128(fields.into_iter().fold(0, |all, field| all << 32 | u128::from(field)));
+    }
 }
 
 impl Numbered {

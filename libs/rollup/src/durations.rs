@@ -95,6 +95,11 @@ impl Durations {
         all
     }
 
+    /// This many durations in the lowest bucket, for a histogram that is not wanted.
+    pub(crate) fn unknown(count: u64) -> Durations {
+        Durations { buckets: Vec::from_iter((count > 0).then_some(Bin::new(0, count))) }
+    }
+
     /// Adds a duration.
     pub fn count(&mut self, nanos: u64) {
         self.add(Bin::new(bucket_of(nanos), 1));
@@ -118,26 +123,25 @@ impl Durations {
             other.buckets.iter().for_each(|bin| self.add(*bin));
             return;
         }
-        let mut sum = Vec::with_capacity(self.buckets.len() + other.buckets.len());
-        let (mut own, mut others) = (&*self.buckets, &*other.buckets);
+        let (own, others) = (&*self.buckets, &*other.buckets);
+        let mut sum = Vec::with_capacity(own.len() + others.len());
+        let (mut own_at, mut other_at) = (0, 0);
         // Written without a branch, because it would be unpredictable.
-        while let (Some(left), Some(right)) = (own.first(), others.first()) {
-            let bucket = left.bucket().min(right.bucket());
-            let (has_left, has_right) = (left.bucket() == bucket, right.bucket() == bucket);
-            let count = select_unpredictable(has_left, left.count(), 0)
-                + select_unpredictable(has_right, right.count(), 0);
-            sum.push(Bin::new(bucket, count));
-            (own, others) = (&own[usize::from(has_left)..], &others[usize::from(has_right)..]);
+        while let (Some(left), Some(right)) = (own.get(own_at), others.get(other_at)) {
+            let lower = Bin(left.0.min(right.0));
+            let both = Bin::new(left.bucket(), left.count() + right.count());
+            sum.push(select_unpredictable(left.bucket() == right.bucket(), both, lower));
+            own_at += usize::from(left.bucket() <= right.bucket());
+            other_at += usize::from(right.bucket() <= left.bucket());
         }
-        sum.extend_from_slice(own);
-        sum.extend_from_slice(others);
+        sum.extend_from_slice(&own[own_at..]);
+        sum.extend_from_slice(&others[other_at..]);
         self.buckets = sum;
     }
 
     /// The sum of many histograms.
     pub fn sum<'a>(parts: impl Iterator<Item = &'a Durations> + Clone) -> Durations {
-        let ends = parts.clone().filter_map(|part| part.buckets.first().zip(part.buckets.last()));
-        let ends = ends.map(|(first, last)| (first.bucket(), last.bucket()));
+        let ends = parts.clone().filter_map(Durations::ends);
         let Some((first, last)) = ends.reduce(|all, one| (all.0.min(one.0), all.1.max(one.1)))
         else {
             return Durations::default();
@@ -177,6 +181,11 @@ impl Durations {
     #[inline]
     pub fn numbered(&self) -> impl Iterator<Item = (u16, u64)> {
         self.buckets.iter().map(|bin| (bin.bucket(), bin.count()))
+    }
+
+    /// The numbers of the first and the last bucket that are not empty.
+    pub fn ends(&self) -> Option<(u16, u16)> {
+        Some((self.buckets.first()?.bucket(), self.buckets.last()?.bucket()))
     }
 
     pub(crate) fn bins(&self) -> &[Bin] {

@@ -21,6 +21,10 @@ impl<T> Default for Numbers<T> {
 }
 
 impl<T: Eq + Hash> Numbers<T> {
+    pub(crate) fn of_distinct(things: Vec<T>) -> Numbers<T> {
+        Numbers { things, ..Numbers::default() }
+    }
+
     /// Adds a thing that is known to be new.
     pub(crate) fn add(&mut self, thing: T) -> u32 {
         self.things.push(thing);

@@ -12,6 +12,14 @@ use crate::{Figures, Minute, Series};
 /// The figures of one minute, by the numbers of their series.
 pub(crate) type Cells = FxHashMap<u32, Figures>;
 
+#[inline]
+pub(crate) fn add_cell(cells: &mut Cells, number: u32, figures: Figures) {
+    match cells.entry(number) {
+        Entry::Occupied(known) => known.into_mut().absorb(&figures),
+        Entry::Vacant(place) => drop(place.insert(figures)),
+    }
+}
+
 /// Most series occur in many minutes, so their names are stored once.
 #[derive(Debug, Clone, Default)]
 pub struct Rollup {
@@ -53,7 +61,8 @@ impl Rollup {
             let known = self.minutes.entry(*minute).or_default();
             known.reserve(cells.len().saturating_sub(known.len()));
             for (number, figures) in cells {
-                known.entry(numbers[*number as usize]).or_default().absorb(figures);
+                let cell = known.entry(numbers[*number as usize]);
+                cell.and_modify(|known| known.absorb(figures)).or_insert_with(|| figures.clone());
             }
         }
     }
@@ -68,10 +77,7 @@ impl Rollup {
             let known = self.minutes.entry(minute).or_default();
             known.reserve(cells.len().saturating_sub(known.len()));
             for (number, figures) in cells {
-                match known.entry(numbers[number as usize]) {
-                    Entry::Occupied(known) => known.into_mut().absorb(&figures),
-                    Entry::Vacant(place) => drop(place.insert(figures)),
-                }
+                add_cell(known, numbers[number as usize], figures);
             }
         }
     }
@@ -110,12 +116,24 @@ impl Rollup {
         let mut is_used = vec![false; self.series().len()];
         let numbers = self.minutes.values().flat_map(Cells::keys);
         numbers.for_each(|number| is_used[*number as usize] = true);
-        if is_used.contains(&false) {
-            let all = std::mem::take(&mut self.series).into_all().into_iter().zip(is_used);
-            let keep = |(series, is_used)| if is_used { self.series.add(series) } else { u32::MAX };
-            let numbers: Vec<u32> = all.map(keep).collect();
-            let minutes = std::mem::take(&mut self.minutes);
-            self.add_renumbered(minutes, &numbers);
+        let used = is_used.iter().filter(|is_used| **is_used).count();
+        if used == is_used.len() {
+            return;
+        }
+        // The last series take the numbers of unused ones. All others keep theirs.
+        let mut moved = FxHashMap::default();
+        let mut all = std::mem::take(&mut self.series).into_all();
+        let (unused, last) = (0..used, used..all.len());
+        let unused = (0u32..).zip(unused).filter(|(_, at)| !is_used[*at]);
+        for ((number, to), from) in unused.zip(last.filter(|at| is_used[*at])) {
+            all.swap(to, from);
+            moved.insert(from, number);
+        }
+        all.truncate(used);
+        self.series = Numbers::of_distinct(all);
+        for cells in self.minutes.values_mut() {
+            let last = Vec::from_iter(cells.extract_if(|number, _| *number as usize >= used));
+            cells.extend(last.into_iter().map(|(old, of)| (moved[&(old as usize)], of)));
         }
     }
 

@@ -12,14 +12,16 @@ use crate::round_trip::{OPTIONS, meta, open};
 use crate::spans::{Any, Attributes, Batch, Span, traces_data};
 
 /// As the first writer of the format left it, with the ids of absent parents, with an index
-/// directory, with a rollup, with plain sums in it, and with narrow columns, as it is written now.
-const GOLDEN: [&[u8]; 6] = [
+/// directory, with a rollup, with plain sums in it, with narrow columns, and with distances in
+/// histograms, as it is written now.
+const GOLDEN: [&[u8]; 7] = [
     include_bytes!("../golden/v2.block"),
     include_bytes!("../golden/v2-absent-parents.block"),
     include_bytes!("../golden/v2-index-directory.block"),
     include_bytes!("../golden/v2-rollup.block"),
     include_bytes!("../golden/v2-plain-sums.block"),
     include_bytes!("../golden/v2-narrow-columns.block"),
+    include_bytes!("../golden/v2-distances.block"),
 ];
 
 fn text(text: &str) -> Any {
@@ -86,7 +88,7 @@ fn the_first_format_is_still_read() {
 #[test]
 fn the_ids_of_absent_parents_are_there_since_they_are_written() {
     type Known = Vec<(Option<Parent>, Option<[u8; 8]>)>;
-    let absent: [Known; 6] = GOLDEN.map(|golden| {
+    let absent: [Known; 7] = GOLDEN.map(|golden| {
         let opened = open(&Bytes::from_static(golden)).unwrap();
         let columns = opened.search.columns();
         let known = |row| (columns.parent(row), columns.absent_parent(row));
@@ -99,16 +101,16 @@ fn the_ids_of_absent_parents_are_there_since_they_are_written() {
 }
 
 #[test]
-fn both_encodings_of_sums_give_the_same_rollup() {
-    let [earlier, later] = [GOLDEN[3], GOLDEN[4]].map(|golden| {
+fn all_encodings_give_the_same_rollup() {
+    let [first, later @ ..] = [GOLDEN[3], GOLDEN[4], GOLDEN[6]].map(|golden| {
         let bytes = Bytes::from_static(golden);
         let block = open(&bytes).unwrap().block;
         let range = block.rollup_range().unwrap();
         let [start, end] = [range.start, range.end].map(|at| usize::try_from(at).unwrap());
         Rollup::decode(&block.rollup(&bytes.slice(start..end)).unwrap(), &Wanted::ALL).unwrap()
     });
-    assert!(!earlier.is_empty());
-    assert_eq!(earlier, later);
+    assert!(!first.is_empty());
+    later.iter().for_each(|later| assert_eq!(*later, first));
 }
 
 fn is_read(golden: &'static [u8]) {

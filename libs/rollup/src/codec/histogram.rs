@@ -1,11 +1,17 @@
 //! Writes histograms as bits. This takes up about half as much space as listing the buckets.
 //!
-//! The reader knows the first and the last bucket, and the total count. The first number written is
-//! the count of the lower half of the buckets. This is repeated for each half, down to single
-//! buckets. Empty halves need no bits. Counts near the middle of the possible range are the most
-//! likely, so they have shorter codes.
+//! The reader knows the first and the last bucket, and the total count. There are two codes:
+//!
+//! - **Distances**, if there are fewer values than buckets. For each value but the first and the
+//!   last, this is the number of buckets since the value before. It is much quicker to read.
+//! - **Halves**. The first number is the count of the lower half of the buckets. This is repeated
+//!   for each half, down to single buckets. Empty halves need no bits. Counts near the middle of
+//!   the possible range are the most likely, so they have shorter codes.
 
-use super::{Damaged, SHORT};
+use std::hint::select_unpredictable;
+
+use super::bits::{BitReader, BitWriter};
+use super::{Damaged, OUT_OF_RANGE, SHORT};
 use crate::durations::Bin;
 
 /// Buckets that are not empty, in ascending order.
@@ -25,6 +31,12 @@ struct Range {
 impl Range {
     fn new((first, last): (u16, u16), total: u64) -> Range {
         Range { first, last, total, has_ends: (true, true) }
+    }
+
+    /// The number of low bits of each distance, or `None` if there are too many values for that.
+    fn distance_bits(&self) -> Option<u32> {
+        let values = u16::try_from(self.total).ok()?;
+        (self.last - self.first).checked_div(values)?.checked_ilog2()
     }
 
     /// Whether the reader knows everything.
@@ -67,20 +79,25 @@ impl Range {
     }
 }
 
-/// Writes bits, starting with the highest of each byte.
-#[derive(Default)]
-pub(super) struct BitWriter {
-    bytes: Vec<u8>,
-    /// The last `waiting` bits of this, less than 32, are not in `bytes` yet.
-    pending: u64,
-    waiting: u32,
-}
-
 impl BitWriter {
     /// Adds a histogram. The reader has to know its first and last bucket and its total.
     pub(super) fn put_histogram(&mut self, buckets: &Buckets, total: u64) {
         if let [first, .., last] = buckets {
-            self.put_range(buckets, Range::new((first.bucket(), last.bucket()), total));
+            let range = Range::new((first.bucket(), last.bucket()), total);
+            match range.distance_bits() {
+                Some(bits) => self.put_distances(buckets, bits),
+                None => self.put_range(buckets, range),
+            }
+        }
+    }
+
+    fn put_distances(&mut self, buckets: &Buckets, bits: u32) {
+        let mut before = buckets[0].bucket();
+        for (at, bin) in buckets.iter().enumerate() {
+            let is_end = at == 0 || at + 1 == buckets.len();
+            for _ in u64::from(is_end)..bin.count() {
+                self.put_rice(bin.bucket() - std::mem::replace(&mut before, bin.bucket()), bits);
+            }
         }
     }
 
@@ -106,88 +123,49 @@ impl BitWriter {
         self.put_range(below, low);
         self.put_range(above, high);
     }
-
-    /// Adds a number that is at most `max`.
-    fn put_up_to(&mut self, number: u64, max: u64) {
-        let Some(Code { bits, short, middle }) = Code::up_to(max) else { return };
-        let turned = if number >= middle { number - middle } else { number + (max - middle) + 1 };
-        if turned < short {
-            self.put(turned, bits - 1);
-        } else {
-            self.put(turned + short, bits);
-        }
-    }
-
-    fn put(&mut self, number: u64, bits: u32) {
-        if bits > 32 {
-            self.put(number >> 32, bits - 32);
-            return self.put(number & u64::from(u32::MAX), 32);
-        }
-        self.pending = (self.pending << bits) | number;
-        self.waiting += bits;
-        if self.waiting >= 32 {
-            self.waiting -= 32;
-            let [.., a, b, c, d] = (self.pending >> self.waiting).to_be_bytes();
-            self.bytes.extend([a, b, c, d]);
-        }
-    }
-
-    /// Returns the bytes, with the last one padded.
-    pub(super) fn finish(mut self) -> Vec<u8> {
-        let bytes = (self.pending << (u64::BITS - 1 - self.waiting) << 1).to_be_bytes();
-        self.bytes.extend(bytes.iter().take(self.waiting.div_ceil(8) as usize));
-        self.bytes
-    }
 }
 
-/// The encoding of numbers up to a maximum. As many as possible in the middle of the range take one
-/// bit less.
-struct Code {
-    bits: u32,
-    /// How many numbers have the shorter code.
-    short: u64,
-    /// The first number with the shorter code.
-    middle: u64,
-}
-
-impl Code {
-    /// `None` if 0 is the only possible number, which takes no bits.
-    fn up_to(max: u64) -> Option<Code> {
-        let bits = u64::BITS - max.leading_zeros();
-        let short = u64::MAX.checked_shr(u64::BITS - bits)? - max;
-        Some(Code { bits, short, middle: (max - short).div_ceil(2) })
-    }
-}
-
-/// Reads the output of a [`BitWriter`].
-pub(super) struct BitReader<'a> {
-    bytes: &'a [u8],
-    /// The last `waiting` bits of this have not been read.
-    pending: u64,
-    waiting: u32,
-    /// Number of bits that were added after the last byte. That way, a missing end is detected only
-    /// once, after reading.
-    added: u32,
-}
-
-impl<'a> BitReader<'a> {
-    pub(super) const fn new(bytes: &'a [u8]) -> BitReader<'a> {
-        BitReader { bytes, pending: 0, waiting: 0, added: 0 }
-    }
-
-    /// Reads a histogram between two buckets into `found`.
+impl BitReader<'_> {
+    /// Reads a histogram between two buckets into `found`. Some parts have only halves.
     pub(super) fn histogram(
         &mut self,
         ends: (u16, u16),
         total: u64,
+        has_distances: bool,
         found: &mut Vec<Bin>,
     ) -> Result<(), Damaged> {
         found.clear();
         if ends.0 < ends.1 && total < 2 {
             return Err(Damaged("a histogram has a wrong total"));
         }
-        self.range(Range::new(ends, total), found);
-        if self.waiting < self.added { Err(SHORT) } else { Ok(()) }
+        let range = Range::new(ends, total);
+        match range.distance_bits().filter(|_| has_distances) {
+            Some(bits) => self.distances(range, bits, found)?,
+            None => self.range(range, found),
+        }
+        if self.is_beyond_end() { Err(SHORT) } else { Ok(()) }
+    }
+
+    #[allow(clippy::cast_possible_truncation, reason = "buckets and values are few, or damaged")]
+    fn distances(&mut self, range: Range, bits: u32, found: &mut Vec<Bin>) -> Result<(), Damaged> {
+        found.resize(range.total as usize, Bin::new(range.first, 1));
+        let (mut at, mut bucket, mut count) = (0usize, u32::from(range.first), 1u64);
+        // A copy stays in registers.
+        let mut reader = *self;
+        for left in (1..range.total).rev() {
+            let distance = match left {
+                1 => u32::from(range.last).checked_sub(bucket).ok_or(OUT_OF_RANGE)?,
+                _ => reader.rice(bits),
+            };
+            // Written without a branch, because it would be unpredictable.
+            at = at.wrapping_add((distance > 0).into());
+            count = select_unpredictable(distance > 0, 1, count.wrapping_add(1));
+            bucket = bucket.saturating_add(distance);
+            found[at] = Bin::new(bucket as u16, count);
+        }
+        *self = reader;
+        found.truncate(at + 1);
+        Ok(())
     }
 
     fn range(&mut self, mut range: Range, found: &mut Vec<Bin>) {
@@ -211,72 +189,43 @@ impl<'a> BitReader<'a> {
             found.push(Bin::new(range.first, range.total));
         }
     }
-
-    #[inline(always)]
-    fn up_to(&mut self, max: u64) -> u64 {
-        let Some(Code { bits, short, middle }) = Code::up_to(max) else { return 0 };
-        let turned = if bits > 32 {
-            let begin = self.take(bits - 1);
-            if begin < short { begin } else { ((begin << 1) | self.take(1)) - short }
-        } else {
-            // Written without a branch, because it would be unpredictable.
-            if self.waiting < bits {
-                self.fill();
-            }
-            let all = (self.pending >> (self.waiting - bits)) & ((1 << bits) - 1);
-            let is_short = all >> 1 < short;
-            self.waiting -= bits - u32::from(is_short);
-            if is_short { all >> 1 } else { all - short }
-        };
-        let above = max - middle;
-        if turned <= above { turned + middle } else { turned - above - 1 }
-    }
-
-    fn take(&mut self, bits: u32) -> u64 {
-        if bits > 32 {
-            return (self.take(bits - 32) << 32) | self.take(32);
-        }
-        if self.waiting < bits {
-            self.fill();
-        }
-        self.waiting -= bits;
-        (self.pending >> self.waiting) & ((1 << bits) - 1)
-    }
-
-    fn fill(&mut self) {
-        let four = if let Some((four, rest)) = self.bytes.split_first_chunk() {
-            self.bytes = rest;
-            *four
-        } else {
-            let mut four = [0; 4];
-            four.iter_mut().zip(self.bytes).for_each(|(to, byte)| *to = *byte);
-            let missing = four.iter().skip(self.bytes.len()).map(|_| 8).sum();
-            self.added = self.added.saturating_add(missing);
-            self.bytes = &[];
-            four
-        };
-        self.pending = (self.pending << 32) | u64::from(u32::from_be_bytes(four));
-        self.waiting += 32;
-    }
 }
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
 
-    #[test]
-    fn numbers_up_to_a_limit_come_back() {
-        let limits = [0, 1, 2, 3, 4, 6, 100, u64::from(u32::MAX), 1 << 40, u64::MAX - 1, u64::MAX];
-        let numbers =
-            |max: u64| (0..10u64).flat_map(move |at| [at, max / 2 + at, max - at.min(max)]);
-        let all = || limits.into_iter().flat_map(move |max| numbers(max).map(move |at| (at, max)));
-        let mut writer = BitWriter::default();
-        all().filter(|(at, max)| at <= max).for_each(|(at, max)| writer.put_up_to(at, max));
-        let bytes = writer.finish();
-        let mut reader = BitReader::new(&bytes);
-        for (at, max) in all().filter(|(at, max)| at <= max) {
-            assert_eq!(reader.up_to(max), at, "up to {max}");
+    proptest! {
+        #[test]
+        fn sparse_and_dense_histograms_come_back(
+            counts in prop::collection::btree_map(0u16..100, 1u64..5, 1..60),
+            outlier in prop::option::of(100u16..3775),
+        ) {
+            let all = counts.into_iter().chain(outlier.map(|bucket| (bucket, 2)));
+            let bins: Vec<Bin> = all.map(|(bucket, count)| Bin::new(bucket, count)).collect();
+            let total = bins.iter().map(|bin| bin.count()).sum();
+            let (mut writer, mut found) = (BitWriter::default(), Vec::new());
+            writer.put_histogram(&bins, total);
+            let ends = (bins[0].bucket(), bins[bins.len() - 1].bucket());
+            BitReader::new(&writer.finish()).histogram(ends, total, true, &mut found).unwrap();
+            prop_assert_eq!(&found, &bins);
+
+            let mut writer = BitWriter::default();
+            writer.put_range(&bins, Range::new(ends, total));
+            BitReader::new(&writer.finish()).histogram(ends, total, false, &mut found).unwrap();
+            prop_assert_eq!(found, bins);
         }
+    }
+
+    #[test]
+    fn distances_keep_their_format() {
+        let bins = [(10, 2), (13, 1), (22, 1), (30, 1)].map(|(at, count)| Bin::new(at, count));
+        let mut writer = BitWriter::default();
+        writer.put_histogram(&bins, 5);
+        // The distances 0, 3 and 9, each with two low bits: 100, 111 and 00101.
+        assert_eq!(writer.finish(), [0b1001_1100, 0b1010_0000]);
     }
 
     #[test]
@@ -298,10 +247,11 @@ mod tests {
         let (mut reader, mut found) = (BitReader::new(&bytes), Vec::new());
         for one in &histograms {
             let ends = (one[0].bucket(), one[one.len() - 1].bucket());
-            reader.histogram(ends, total(one), &mut found).unwrap();
+            reader.histogram(ends, total(one), true, &mut found).unwrap();
             assert_eq!(&found, one);
         }
-        assert!(reader.histogram((0, 3775), 1, &mut found).is_err());
-        assert_eq!(reader.histogram((0, 3775), 1000, &mut found), Err(SHORT));
+        assert!(reader.histogram((0, 3775), 1, true, &mut found).is_err());
+        assert_eq!(reader.histogram((0, 3775), 1000, false, &mut found), Err(SHORT));
+        assert!(reader.histogram((0, 3775), 1000, true, &mut found).is_err());
     }
 }

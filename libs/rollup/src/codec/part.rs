@@ -2,15 +2,18 @@
 //! kind are adjacent, which compresses well. The [histograms](super::histogram) come last, because
 //! they do not compress any further.
 
+use std::vec::Drain;
+
 use clew_model::wire::put_varint;
 
-use super::histogram::{BitReader, BitWriter};
-use super::{Damaged, Input, SHORT};
+use super::bits::{BitReader, BitWriter};
+use super::{Damaged, Input, OUT_OF_RANGE, SHORT};
 use crate::durations::{Bin, Durations, bucket_numbered};
 use crate::{Family, Figures, Minute, Wanted};
 
-/// Added to the number of the family.
+/// Flags that are added to the number of the family.
 const PLAIN_SUMS: u8 = 0x80;
+const DISTANCES: u8 = 0x40;
 
 /// The figures of one family and length of step, by column.
 #[derive(Default)]
@@ -68,7 +71,7 @@ impl<'a> Columns<'a> {
             return;
         }
         let columns = std::mem::replace(self, Columns::new(self.has_plain_sums)).in_order();
-        out.push(family.number() | if self.has_plain_sums { PLAIN_SUMS } else { 0 });
+        out.push(family.number() | DISTANCES | if self.has_plain_sums { PLAIN_SUMS } else { 0 });
         put_varint(out, u64::from(step));
         put_varint(out, columns.iter().map(|column| column.len() as u64).sum());
         // The first column says how many values the others have.
@@ -122,7 +125,8 @@ const fn unfolded(number: u64) -> u64 {
 pub(super) struct Part<'a> {
     pub(super) family: u8,
     pub(super) step: u64,
-    has_plain_sums: bool,
+    /// Flags for how the figures are written.
+    kind: u8,
     /// The first column, and the others.
     minutes: &'a [u8],
     figures: &'a [u8],
@@ -133,8 +137,8 @@ impl<'a> Part<'a> {
         let (kind, step) = (input.byte()?, input.number()?);
         let (length, first) = (input.number()?, input.number()?);
         let mut body = Input(input.take(length)?);
-        let (family, has_plain_sums) = (kind & !PLAIN_SUMS, kind & PLAIN_SUMS != 0);
-        Ok(Part { family, step, has_plain_sums, minutes: body.take(first)?, figures: body.0 })
+        let family = kind & !(PLAIN_SUMS | DISTANCES);
+        Ok(Part { family, step, kind, minutes: body.take(first)?, figures: body.0 })
     }
 
     /// Whether steps of this length are precise enough for the request.
@@ -157,12 +161,12 @@ impl<'a> Part<'a> {
         Ok(places)
     }
 
-    /// Calls `take` with the minute, the number of the series and the figures that are wanted.
+    /// Calls `take` with each minute that is wanted, and the numbers and figures of its series.
     pub(super) fn read(
         &self,
         family: Family,
         wanted: &Wanted,
-        mut take: impl FnMut(Minute, u64, &Figures) -> Result<(), Damaged>,
+        mut take: impl FnMut(Minute, Drain<'_, (u64, Figures)>) -> Result<(), Damaged>,
     ) -> Result<(), Damaged> {
         let places = self.places(wanted)?;
         let Some(last) = places.iter().rposition(|(place, _)| place.is_some()) else {
@@ -176,28 +180,32 @@ impl<'a> Part<'a> {
         let bytes = input.column(if family == Family::Operations { total } else { 0 })?;
         let repeated = input.column(if has_repeated { total } else { 0 })?;
         let nanos = input.column(total)?;
-        let needs_histograms = wanted.histograms.has(family) || !self.has_plain_sums;
-        let mut histograms = needs_histograms.then(|| Histograms::new(input, total)).transpose()?;
-        let (mut cells, mut here) = (0..total, Figures::default());
+        let has_plain_sums = self.kind & PLAIN_SUMS != 0;
+        let histograms = (wanted.histograms.has(family) || !has_plain_sums)
+            .then(|| Histograms::new(input, total, self.kind & DISTANCES != 0));
+        let (mut histograms, mut cells, mut found) = (histograms.transpose()?, 0..total, vec![]);
         for (place, count) in &places[..=last] {
             let mut number = 0u64;
             for at in cells.by_ref().take(*count) {
                 number = number.saturating_add(numbers[at]);
-                let durations = histograms.as_mut().map(|all| all.next(at, counts[at]));
-                let (durations, Some(place)) = (durations.transpose()?, place) else { continue };
-                let estimate = durations.filter(|_| !self.has_plain_sums).map(Durations::nanos);
-                here.nanos = unfolded(nanos[at]).wrapping_add(estimate.unwrap_or(0));
-                let buckets = here.durations.bins_mut();
-                buckets.clear();
-                match durations.filter(|_| wanted.histograms.has(family)) {
-                    Some(durations) => buckets.extend_from_slice(durations.bins()),
-                    None => buckets.extend((counts[at] > 0).then_some(Bin::new(0, counts[at]))),
+                let stored = histograms.as_mut().map(|all| all.next(at, counts[at])).transpose()?;
+                if place.is_none() {
+                    continue;
                 }
-                (here.count, here.errors) = (here.durations.total(), errors[at]);
-                here.bytes = bytes.get(at).copied().unwrap_or(0);
-                here.repeated = repeated.get(at).copied().unwrap_or(0);
-                take(*place, number, &here)?;
+                let estimate = stored.filter(|_| !has_plain_sums).map_or(0, Durations::nanos);
+                let durations = stored.filter(|_| wanted.histograms.has(family)).cloned();
+                let durations = durations.unwrap_or_else(|| Durations::unknown(counts[at]));
+                let figures = Figures {
+                    count: durations.total(),
+                    errors: errors[at],
+                    bytes: bytes.get(at).copied().unwrap_or(0),
+                    repeated: repeated.get(at).copied().unwrap_or(0),
+                    nanos: unfolded(nanos[at]).wrapping_add(estimate),
+                    durations,
+                };
+                found.push((number, figures));
             }
+            place.map_or(Ok(()), |place| take(place, found.drain(..)))?;
         }
         Ok(())
     }
@@ -210,13 +218,18 @@ struct Histograms<'a> {
     bits: BitReader<'a>,
     last: Durations,
     can_repeat: bool,
+    has_distances: bool,
 }
 
 impl<'a> Histograms<'a> {
-    fn new(mut input: Input<'a>, count: usize) -> Result<Histograms<'a>, Damaged> {
+    fn new(
+        mut input: Input<'a>,
+        count: usize,
+        has_distances: bool,
+    ) -> Result<Histograms<'a>, Damaged> {
         let (lowest, widths) = (input.column(count)?, input.column(count)?);
         let (bits, last) = (BitReader::new(input.0), Durations::default());
-        Ok(Histograms { lowest, widths, bits, last, can_repeat: false })
+        Ok(Histograms { lowest, widths, bits, last, can_repeat: false, has_distances })
     }
 
     fn next(&mut self, at: usize, total: u64) -> Result<&Durations, Damaged> {
@@ -224,8 +237,12 @@ impl<'a> Histograms<'a> {
             self.can_repeat = true;
             let last = first.saturating_add(self.widths[at]);
             let ends = bucket_numbered(first).zip(bucket_numbered(last));
-            let ends = ends.ok_or(Damaged("a duration is out of range"))?;
-            self.bits.histogram(ends, total, self.last.bins_mut())?;
+            self.bits.histogram(
+                ends.ok_or(OUT_OF_RANGE)?,
+                total,
+                self.has_distances,
+                self.last.bins_mut(),
+            )?;
         } else if !std::mem::take(&mut self.can_repeat) {
             return Err(Damaged("a histogram is repeated too often"));
         }
