@@ -18,6 +18,9 @@ use crate::select::RowIndex;
 /// The last bytes of a span ID. Within a trace, they are nearly always unique.
 type Short = [u8; 4];
 
+/// Comparing this many spans with all others is quicker than hashing them.
+const COMPARED_MAX: usize = 32;
+
 /// The spans that each place has of some traces. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Told(Vec<Arc<Fragments>>);
@@ -100,6 +103,13 @@ impl Told {
 
 /// Whether two places have the same span. Within one place, both sides of a call may share an ID.
 fn share_a_span(places: &mut [(TraceId, &[Short])], seen: &mut HashSet<u32>) -> bool {
+    if let [(_, one), (_, other)] = places
+        && one.len().min(other.len()) <= COMPARED_MAX
+    {
+        let (few, many) = if one.len() < other.len() { (one, other) } else { (other, one) };
+        // There is no early exit, so the loop is vectorised.
+        return few.iter().any(|span| many.iter().fold(false, |is, other| is | (span == other)));
+    }
     // The spans of the last place need not be remembered.
     places.sort_unstable_by_key(|(_, spans)| spans.len());
     seen.clear();

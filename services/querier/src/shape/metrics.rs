@@ -11,8 +11,9 @@ use super::PARTIAL;
 use super::search::MetricsJson;
 use super::value::{Attributes, Double, Text};
 
-/// The usual length of a sample in JSON.
+/// The usual length of a sample in JSON, and of labels or an exemplar.
 const SAMPLE_BYTES: usize = 48;
+const LABELS_BYTES: usize = 400;
 
 /// Series over time.
 pub(crate) struct RangeJson<'a> {
@@ -24,7 +25,10 @@ pub(crate) struct RangeJson<'a> {
 impl RangeJson<'_> {
     pub(crate) fn write(&self, out: &mut Vec<u8>) -> serde_json::Result<()> {
         let QueryRangeResponse { series, metrics, status, message } = self.response;
-        out.reserve(series.iter().map(|one| one.samples.len() * SAMPLE_BYTES).sum());
+        let bytes = |one: &TimeSeries| {
+            one.samples.len() * SAMPLE_BYTES + (1 + one.exemplars.len()) * LABELS_BYTES
+        };
+        out.reserve(series.iter().map(bytes).sum());
         let mut times = Times::default();
         put_list(out, r#"{"series":"#, series, |out, one| put_series(out, one, &mut times))?;
         put_end(out, (metrics.as_ref(), *status, message), self.explained)
