@@ -7,7 +7,7 @@ use super::tally::Tally;
 use crate::QueryError;
 
 /// Beyond this size, the pending counts of a comparison are added up.
-const PENDING_BYTES_MAX: usize = 32 << 20;
+const PENDING_BYTES_MAX: usize = 16 << 20;
 
 /// Aggregated spans, with some of them as examples.
 #[derive(Debug, Clone)]

@@ -30,7 +30,7 @@ impl Measured {
         let tally = &self.counts.tally;
         if self.plan.selected().is_some() {
             // A comparison shows only a few of its groups.
-            return Ok((tally.len() + self.counts.pending.values()) as u64);
+            return Ok(tally.len() as u64);
         }
         let for_each = match &self.plan.query().function {
             MetricsFunction::QuantileOverTime(_, shares) => shares.len(),

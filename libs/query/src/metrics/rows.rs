@@ -120,8 +120,11 @@ fn count_rows(
     counts: &mut Counts,
 ) -> Result<Option<Result<(), QueryError>>, BlockError> {
     if let Some(selected) = plan.selected() {
-        let pending = compare_rows(index, selected, rows, plan.grid())?;
-        return Ok(pending.map(|pending| counts.pending.absorb(pending)).map(Ok));
+        let Some(found) = compare_rows(index, selected, rows, plan.grid())? else {
+            return Ok(None);
+        };
+        counts.pending.absorb(found);
+        return Ok(Some(Ok(())));
     }
     let first = rows.rows.get(..1).unwrap_or_default();
     if plan.needs_only_columns() && !plan.is_weighted(rows.columns, first) {

@@ -20,8 +20,8 @@ const TRACES: u8 = 40;
 const SPANS: u8 = 200;
 const ALL: usize = TRACES as usize * SPANS as usize;
 
-/// Each span has a string and a number of its own, and every 40th string is long.
-fn table() -> SpanTable {
+/// Each span has a string of its own, and every 40th is long. `b` maps a unique number to its other value.
+fn table(b: fn(i64) -> i64) -> SpanTable {
     let mut table = SpanTable::new(3);
     for trace in 1..=TRACES {
         for id in 1..=SPANS {
@@ -33,7 +33,7 @@ fn table() -> SpanTable {
                 kind: 2 + id % 2,
                 start: 10,
                 a: Some(Val::Text(format!("{long}{number}"))),
-                b: Some(Val::Int(number)),
+                b: Some(Val::Int(b(number))),
                 ..later_span()
             };
             let trace = TraceModel { id: trace, spans: vec![span] };
@@ -59,20 +59,36 @@ async fn series(source: Arc<dyn SpanSource>, engine: &Engine, query: &str) -> Ve
     sum.finish(100).unwrap()
 }
 
-#[test]
-fn values_that_an_index_does_not_hold_are_counted_all_the_same() {
-    let (deps, table) = (Deps::system(2), Arc::new(table()));
+/// The table as a head, as a block, and as a block that is read in parts.
+async fn sources(table: SpanTable) -> (Engine, [Arc<dyn SpanSource>; 3]) {
+    let (deps, table) = (Deps::system(2), Arc::new(table));
     let bucket = Bucket::memory(&deps);
     let engine = Engine::new(deps.tasks.clone(), QueryLimits::default());
+    let block = put_block(&bucket, "block", &table).await;
+    let reader = BlockReader::new(bucket, BlockCache::new(64 << 20), deps.tasks.clone());
+    let in_parts = reader.clone().with_parts_above(0);
+    let head = Arc::new(TableSource::sealed("head", table, u32::MAX, deps.tasks));
+    (engine, [head, Arc::new(reader.source(block.clone())), Arc::new(in_parts.source(block))])
+}
+
+#[test]
+fn numbers_that_repeat_among_many_others_rank_first() {
+    let b = |number| if number > 8_000 && number % 4 > 0 { -(number % 2) } else { number };
     run(async {
-        let block = put_block(&bucket, "block", &table).await;
-        let reader = BlockReader::new(bucket, BlockCache::new(64 << 20), deps.tasks.clone());
-        let in_parts = reader.clone().with_parts_above(0);
-        let sources: [Arc<dyn SpanSource>; 3] = [
-            Arc::new(TableSource::sealed("head", Arc::clone(&table), u32::MAX, deps.tasks)),
-            Arc::new(reader.source(block.clone())),
-            Arc::new(in_parts.source(block)),
-        ];
+        let (engine, sources) = sources(table(b)).await;
+        for source in sources {
+            let compared = series(source, &engine, "{ } | compare({ false }, 2)").await;
+            let of_b = compared.iter().filter(|series| *series.labels[1].0 == *"span.b");
+            let first = of_b.take(2).map(|of| (of.labels[1].1.text(), of.values[0]));
+            assert_eq!(Vec::from_iter(first), [("-1".into(), 100.0), ("0".into(), 50.0)]);
+        }
+    });
+}
+
+#[test]
+fn values_that_an_index_does_not_hold_are_counted_all_the_same() {
+    run(async {
+        let (engine, sources) = sources(table(|number| number)).await;
         let first = f64::from(SPANS) + 1.0;
         let last = f64::from(SPANS) * (f64::from(TRACES) + 1.0);
         for source in sources {

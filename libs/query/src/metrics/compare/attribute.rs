@@ -102,11 +102,6 @@ impl Attribute {
         values.map(|(spans, value, place)| (value, *spans, &self.counts[place.clone()]))
     }
 
-    /// Number of values on both sides together.
-    pub(super) fn len(&self) -> usize {
-        self.rankings.iter().map(|ranking| ranking.values.len()).sum()
-    }
-
     /// Approximate size in memory.
     pub(super) fn bytes(&self) -> usize {
         let values = self.rankings.iter().flat_map(|ranking| &ranking.values);
@@ -140,6 +135,6 @@ mod tests {
         assert_eq!(counts(0, 7), None);
         assert_eq!(counts(0, 4_999), Some((5_009, vec![(0, 5_009), (1, 0)])));
         assert!(attribute.has_too_many);
-        assert_eq!(attribute.len(), 101);
+        assert_eq!([0, 1].map(|side| attribute.values(side).count()), [100, 1]);
     }
 }

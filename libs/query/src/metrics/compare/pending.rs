@@ -61,12 +61,6 @@ impl Pending {
         self.bytes
     }
 
-    /// Number of values. Those in several sources count for each.
-    pub(in crate::metrics) fn values(&self) -> usize {
-        let attributes = self.sources.iter().flat_map(|source| &source.attributes);
-        attributes.map(|(_, attribute)| attribute.len()).sum()
-    }
-
     pub(in crate::metrics) fn into_sources(self) -> Vec<Arc<Compared>> {
         self.sources
     }
