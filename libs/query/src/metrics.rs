@@ -15,6 +15,7 @@ mod error;
 mod examples;
 mod finish;
 mod lanes;
+mod loose;
 mod plan;
 mod rows;
 mod scan;

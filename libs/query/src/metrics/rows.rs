@@ -14,6 +14,7 @@ use super::columns::{Coded, Names, Rows};
 use super::compare::compare_rows;
 use super::counts::Counts;
 use super::examples::{choose, has_failed, sample};
+use super::loose::Loose;
 use super::plan::MetricsPlan;
 use super::scan::Scan;
 use super::sketch::Distribution;
@@ -258,7 +259,7 @@ impl Counting {
 
     fn distribute(&self, cells: &Cells, tally: &mut Tally) -> Result<(), QueryError> {
         let sizes = cells.fold(0usize, |size, _| *size += 1);
-        let empty = |size: &usize| Distribution::new(Vec::new(), Vec::with_capacity(*size));
+        let empty = |size: &usize| Distribution::new(Vec::new(), Loose::with_capacity(*size));
         let table = cells.fold_into(sizes.iter().map(empty).collect(), |cell, at| {
             cell.add(self.values[at], self.weight(at));
         });

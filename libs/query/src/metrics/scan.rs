@@ -12,6 +12,7 @@ use clew_traceql::value::Static;
 
 use super::columns::{Names, Rows};
 use super::lanes::{LANES, Lanes, add_turn, turns};
+use super::loose::{Loose, Stored};
 use super::plan::MetricsPlan;
 use super::sketch::{Distribution, Short, short_of_duration};
 use super::tally::{Fold, Tally};
@@ -173,7 +174,7 @@ impl<'a> Scan<'a> {
         // From here on, the table says where the next value is written.
         let mut total = 0;
         table.as_flattened_mut().iter_mut().for_each(|at| total += std::mem::replace(at, total));
-        let mut sorted = vec![0; total as usize];
+        let mut sorted = vec![Stored::default(); total as usize];
         for (rows, cells) in rows.chunks(BATCH_ROWS).zip(cells.chunks(BATCH_ROWS / LANES)) {
             let values =
                 Vec::from_iter(self.durations(rows).iter().copied().map(short_of_duration));
@@ -185,7 +186,8 @@ impl<'a> Scan<'a> {
         self.groups.iter().try_for_each(|group| {
             let steps = (self.first..self.first + self.grid.count()).zip(&mut values);
             let used = steps.filter(|(_, all)| !all.is_empty());
-            let used = used.map(|(step, all)| (step, Distribution::new(Vec::new(), all.to_vec())));
+            let used =
+                used.map(|(step, all)| (step, Distribution::new(Vec::new(), Loose::of(all))));
             tally.add_distributions(group, used)
         })
     }
@@ -197,14 +199,14 @@ fn scatter(
     cells: &[[u32; LANES]],
     values: &[[Short; LANES]],
     ends: &mut [Lanes],
-    sorted: &mut [Short],
+    sorted: &mut [Stored],
 ) {
     for (cells, values) in cells.iter().copied().zip(values.iter().copied()) {
         for lane in 0..LANES {
             if let Some(ends) = ends.get_mut(cells[lane] as usize) {
                 let place = ends[lane];
                 ends[lane] = place.wrapping_add(1);
-                sorted[place as usize] = values[lane];
+                sorted[place as usize] = values[lane].to_le_bytes();
             }
         }
     }

@@ -6,9 +6,10 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::hint::select_unpredictable;
 
 use clew_block::RoughDuration;
+
+use super::loose::Loose;
 
 /// Low bits of a double that do not affect its bucket.
 const DROPPED: u32 = 52 - 7;
@@ -88,13 +89,13 @@ pub(super) struct Distribution {
     /// In any order. A bucket may occur repeatedly.
     pub(super) counts: Vec<(Bucket, u64)>,
     /// Values that count once.
-    pub(super) loose: Vec<Short>,
+    pub(super) loose: Loose,
     /// Number of counts when they were last compacted.
     compacted: usize,
 }
 
 impl Distribution {
-    pub(super) const fn new(counts: Vec<(Bucket, u64)>, loose: Vec<Short>) -> Distribution {
+    pub(super) const fn new(counts: Vec<(Bucket, u64)>, loose: Loose) -> Distribution {
         Distribution { counts, loose, compacted: 0 }
     }
 
@@ -119,7 +120,7 @@ impl Distribution {
 
     /// Leaves one count per bucket, in ascending order.
     fn compact(&mut self) {
-        count_into(std::mem::take(&mut self.loose), &mut self.counts);
+        count_into(&std::mem::take(&mut self.loose), &mut self.counts);
         // A stable sort merges runs that are already sorted.
         self.counts.sort_by_key(|(bucket, _)| *bucket);
         self.counts.dedup_by(|next, kept| {
@@ -135,9 +136,9 @@ impl Distribution {
 
     /// The quantile by the nearest-rank method.
     pub(super) fn quantile(&mut self, share: f64) -> f64 {
-        if self.counts.is_empty() && !self.loose.is_empty() {
+        if self.counts.is_empty() && self.loose.len() > 0 {
             let below = usize::try_from(rank(share, self.loose.len() as u64) - 1).unwrap_or(0);
-            return value_of(bucket_of_short(nth(&self.loose, below)));
+            return value_of(bucket_of_short(self.loose.nth(below)));
         }
         self.compact();
         let total = self.counts.iter().map(|(_, count)| *count).fold(0, u64::saturating_add);
@@ -148,25 +149,6 @@ impl Distribution {
         });
         found.map_or(f64::NAN, |(bucket, _)| value_of(*bucket))
     }
-}
-
-/// The value at a position in ascending order. Bisection needs about ten passes over the values,
-/// but these are vectorised and have no branches, so it is quicker than a selection.
-fn nth(values: &[Short], position: usize) -> Short {
-    let extend = |(low, high): (Short, Short), value: &Short| (low.min(*value), high.max(*value));
-    let (mut low, mut high) = values.iter().fold((Short::MAX, Short::MIN), extend);
-    while low < high {
-        // The mean, rounded down.
-        let middle = (low & high) + ((low ^ high) >> 1);
-        let is_above = values.len() - count_above(values, middle) <= position;
-        (low, high) = select_unpredictable(is_above, (middle + 1, high), (low, middle));
-    }
-    low
-}
-
-fn count_above(values: &[Short], limit: Short) -> usize {
-    let count = |sum: u16, value: &Short| sum.wrapping_add(u16::from(*value > limit));
-    values.chunks(u16::MAX.into()).map(|part| usize::from(part.iter().fold(0, count))).sum()
 }
 
 /// The position of a quantile among sorted values, from 1.
@@ -181,12 +163,12 @@ fn rank(share: f64, total: u64) -> u64 {
 }
 
 /// Appends the counts of values. A table counts those near the highest one, which are nearly all.
-fn count_into(values: Vec<Short>, counts: &mut Vec<(Bucket, u64)>) {
-    let Some(highest) = values.iter().copied().max().map(bucket_of_short) else { return };
-    let width = Bucket::try_from(values.len().min(LOOSE_MAX)).unwrap_or(0);
+fn count_into(loose: &Loose, counts: &mut Vec<(Bucket, u64)>) {
+    let Some(highest) = loose.values().max().map(bucket_of_short) else { return };
+    let width = Bucket::try_from(loose.len().min(LOOSE_MAX)).unwrap_or(0);
     let lowest = highest.saturating_sub(width);
     let mut table = vec![0u64; width as usize + 1];
-    for bucket in values.into_iter().map(bucket_of_short) {
+    for bucket in loose.values().map(bucket_of_short) {
         match table.get_mut(bucket.wrapping_sub(lowest) as usize) {
             Some(count) => *count += 1,
             None => counts.push((bucket, 1)),
@@ -211,7 +193,7 @@ impl Sketch {
                 let known = known.into_mut();
                 self.cells -= known.cells();
                 known.counts.extend(more.counts);
-                known.loose.extend(more.loose);
+                known.loose.extend(&more.loose);
                 known
             }
         };
@@ -266,18 +248,6 @@ mod tests {
     }
 
     proptest! {
-        #[test]
-        fn the_nth_value_is_the_same_as_after_sorting(
-            values in prop::collection::vec(prop_oneof![any::<Short>(), 32_700i16..], 1..150),
-            at: prop::sample::Index,
-        ) {
-            let mut sorted = values.clone();
-            sorted.sort_unstable();
-            for at in (0..values.len()).rev().take(8).chain([at.index(values.len())]) {
-                prop_assert_eq!(nth(&values, at), sorted[at]);
-            }
-        }
-
         #[test]
         fn quantiles_are_less_than_a_hundredth_off_however_parts_were_merged(
             parts in (2u64..4).prop_flat_map(|weights| {

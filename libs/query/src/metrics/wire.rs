@@ -13,8 +13,9 @@ use clew_traceql::value::Static;
 use super::Measured;
 use super::counts::Counts;
 use super::examples::Example;
+use super::loose::Loose;
 use super::plan::MetricsPlan;
-use super::sketch::{BUCKET_MAX, Distribution, Short};
+use super::sketch::{BUCKET_MAX, Distribution};
 use super::tally::{Fold, Line};
 use super::told::Told;
 use crate::QueryError;
@@ -120,15 +121,13 @@ fn unreadable() -> QueryError {
 
 fn message_of_distribution((step, distribution): (u32, Distribution)) -> MetricsDistribution {
     let (buckets, counts) = distribution.counts.into_iter().unzip();
-    let loose: Vec<_> = distribution.loose.into_iter().map(Short::to_le_bytes).collect();
-    MetricsDistribution { step, buckets, counts, loose: loose.into_flattened().into() }
+    MetricsDistribution { step, buckets, counts, loose: distribution.loose.into_bytes().into() }
 }
 
 /// `None` if the message is malformed.
 fn distribution_of(message: MetricsDistribution) -> Option<(u32, Distribution)> {
     let MetricsDistribution { step, buckets, counts, loose } = message;
-    let (loose, []) = loose.as_chunks() else { return None };
-    let loose: Vec<Short> = loose.iter().copied().map(Short::from_le_bytes).collect();
+    let loose = Loose::from_bytes(loose.into())?;
     let fits = buckets.len() == counts.len() && buckets.iter().all(|bucket| *bucket <= BUCKET_MAX);
     fits.then(|| (step, Distribution::new(buckets.into_iter().zip(counts).collect(), loose)))
 }
