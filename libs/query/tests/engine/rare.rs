@@ -67,13 +67,14 @@ async fn sources(table: SpanTable) -> (Engine, [Arc<dyn SpanSource>; 3]) {
     let block = put_block(&bucket, "block", &table).await;
     let reader = BlockReader::new(bucket, BlockCache::new(64 << 20), deps.tasks.clone());
     let in_parts = reader.clone().with_parts_above(0);
-    let head = Arc::new(TableSource::sealed("head", table, u32::MAX, deps.tasks));
+    let head: Arc<dyn SpanSource> =
+        Arc::new(TableSource::sealed("head", table, u32::MAX, deps.tasks));
     (engine, [head, Arc::new(reader.source(block.clone())), Arc::new(in_parts.source(block))])
 }
 
 #[test]
 fn numbers_that_repeat_among_many_others_rank_first() {
-    let b = |number| if number > 8_000 && number % 4 > 0 { -(number % 2) } else { number };
+    let b = |number: i64| if number > 8_000 && number % 4 > 0 { -(number % 2) } else { number };
     run(async {
         let (engine, sources) = sources(table(b)).await;
         for source in sources {
