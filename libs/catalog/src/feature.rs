@@ -40,7 +40,7 @@ impl FeatureLevel {
     pub const SLOS_ARE_RECORDED: FeatureLevel = FeatureLevel(4);
     /// Sampling rules can be set by API.
     pub const SAMPLING_IS_SET: FeatureLevel = FeatureLevel(4);
-    /// A log is no longer ahead of the catalog once its missing entries are flushed again.
+    /// A gap is cleared when its missing entries are flushed again.
     pub const FLUSHES_FILL_GAPS: FeatureLevel = FeatureLevel(4);
 }
 

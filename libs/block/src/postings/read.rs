@@ -75,7 +75,7 @@ impl StoredList<'_> {
     }
 }
 
-/// The running totals of exactly `count` varints.
+/// Decodes exactly `count` varint deltas into rows.
 fn add_distances(bytes: &[u8], count: usize) -> Option<Vec<u32>> {
     let (mut list, mut reader) = (Vec::with_capacity(count), ByteReader::new(SECTION, bytes));
     let mut row = 0u32;
@@ -96,7 +96,7 @@ fn add_distances(bytes: &[u8], count: usize) -> Option<Vec<u32>> {
     (list.len() == count).then_some(list)
 }
 
-/// Adds the totals of the next varints, unless one of them has more than two bytes. They begin at
+/// Decodes the next chunk of deltas, unless one of them has more than two bytes. They begin at
 /// `bytes[1]`. Returns the number of bytes that were read.
 ///
 /// A branch on the length of a varint would be unpredictable, so every byte is treated alike: it

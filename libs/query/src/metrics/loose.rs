@@ -10,12 +10,11 @@ const PADDED: usize = 32;
 /// A value is first searched near the maximum if at most one in this many is higher.
 const TAIL_SHARE: usize = 32;
 
-/// They are kept in the form in which leaves send them, so that a million of them are not copied on
-/// the way.
+/// The values in wire format, so that leaves can send them without a copy.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(super) struct Loose(Vec<u8>);
 
-/// A value in that form.
+/// A value in wire format.
 pub(super) type Stored = [u8; 2];
 
 impl Loose {

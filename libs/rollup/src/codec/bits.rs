@@ -21,7 +21,7 @@ impl BitWriter {
         }
     }
 
-    /// Adds a number in Rice's code: as many zeros as its high bits say, a one, and the low `bits`.
+    /// Writes a Rice code: the high bits in unary (zeros, then a one), and then the low `bits`.
     pub(super) fn put_rice(&mut self, number: u16, bits: u32) {
         let zeros = u32::from(number >> bits);
         (0..zeros / 32).for_each(|_| self.put(0, 32));

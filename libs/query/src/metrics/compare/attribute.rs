@@ -20,7 +20,7 @@ pub(super) struct Attribute {
     /// Counts of all spans that have the attribute.
     pub(super) all: Vec<(Cell, u32)>,
     rankings: [Ranking; SIDES],
-    /// The counts of one value after the other.
+    /// The counts of all values, concatenated.
     counts: Vec<(Cell, u32)>,
     /// Number of values per side that are kept once there are too many.
     kept: usize,
@@ -58,7 +58,7 @@ impl Attribute {
         spans > self.rankings[side].least
     }
 
-    /// Offers a value with its number of spans on each side. It is only decoded if it is wanted.
+    /// Adds a value if it has enough spans on either side. Other values are not decoded.
     pub(super) fn add(
         &mut self,
         value: &dyn Fn() -> Option<Static>,
@@ -96,7 +96,7 @@ impl Attribute {
         self.counts.shrink_to_fit();
     }
 
-    /// The values of a side, each with its number of spans there and the counts of both sides.
+    /// The values of a side. Each has its total on that side, and its cell counts for both sides.
     pub(super) fn values(&self, side: usize) -> impl Iterator<Item = (&Exact, u64, &CellCounts)> {
         let values = self.rankings[side].values.iter();
         values.map(|(spans, value, place)| (value, *spans, &self.counts[place.clone()]))
