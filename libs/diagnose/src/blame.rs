@@ -1,6 +1,8 @@
 //! Finds the service that got slower: first the places where requests spend more time than before,
 //! then the service with most of the evidence.
 
+use std::collections::BTreeSet;
+
 use clew_rollup::Service;
 
 use crate::growth::{Growth, Sample, float, growth};
@@ -64,7 +66,7 @@ pub(crate) fn mean_ms(totals: &Totals) -> f64 {
 struct Pair {
     place: u32,
     class: u32,
-    /// The classes that [`ANY`] stands for.
+    /// The classes that [`ANY`] stands for, if the place is in question.
     combined: Vec<u32>,
     totals: [Totals; 2],
 }
@@ -85,23 +87,23 @@ impl Pair {
     }
 }
 
-/// The times by place and class. Classes with too few are combined: even rare requests, and
+/// Visits the times by place and class. Classes with too few are combined: even rare requests, and
 /// operations with IDs in their names, provide evidence together.
-fn pairs(before: &Period, now: &Period) -> Vec<Pair> {
-    let (mut pairs, mut rest) = (Vec::new(), Vec::<Pair>::new());
+fn pairs(before: &Period, now: &Period, in_question: &[bool], mut visit: impl FnMut(&Pair)) {
+    let mut rest = Vec::<Pair>::new();
     for ((place, class), totals) in before.spent.beside(&now.spent) {
         let pair = Pair { place, class, combined: Vec::new(), totals };
+        let listed = in_question[place as usize].then_some(class);
         if pair.has(COUNT_MIN) {
-            pairs.push(pair);
+            visit(&pair);
         } else if let Some(sum) = rest.last_mut().filter(|sum| sum.place == place) {
-            sum.combined.push(class);
+            sum.combined.extend(listed);
             sum.totals = [sum.totals[0].plus(totals[0]), sum.totals[1].plus(totals[1])];
         } else {
-            rest.push(Pair { class: ANY, combined: vec![class], ..pair });
+            rest.push(Pair { class: ANY, combined: Vec::from_iter(listed), ..pair });
         }
     }
-    pairs.extend(rest.into_iter().filter(|sum| sum.has(COUNT_MIN_OF_ALL)));
-    pairs
+    rest.iter().filter(|sum| sum.has(COUNT_MIN_OF_ALL)).for_each(visit);
 }
 
 /// Compares every place that has enough data in both periods. There is no evidence at a place if
@@ -111,37 +113,40 @@ pub(crate) fn grown(
     table: &Table<'_>,
     before: &Period,
     now: &Period,
+    risen: &BTreeSet<Subject>,
     everywhere: bool,
 ) -> Vec<Grown> {
     let (all_before, all_now) = (before.all_requests(), now.all_requests());
     let requests = float(all_now.count.max(1));
-    let risen = now.poll.risen_since(&before.poll);
     let is_in_question = |&(service, caller, _): &(u32, Option<u32>, bool)| {
         everywhere
             || risen.contains(&Subject::Time(service, caller))
             || risen.contains(&Subject::Slowest(service, caller))
     };
     let in_question: Vec<bool> = table.ends.iter().map(is_in_question).collect();
-    let compare = |pair: Pair| {
-        let Pair { place, class, totals: [times_before, times_now], .. } = pair;
+    let compare = |pair: &Pair| {
+        let Pair { place, class, totals: [times_before, times_now], .. } = *pair;
         let Growth { evidence, ms, deviations, weight } = match in_question[place as usize] {
             true => pair.growth(table, before, now),
             false => Growth::default(),
         };
-        let request_ms = mean_ms(before.requests.get(&class).unwrap_or(&all_before));
         let each_request = float(times_now.count) / requests;
-        let matters =
-            ms >= SHARE_MIN.0 * request_ms || ms * each_request >= SHARE_MIN.1 * request_ms;
+        let matters = || {
+            let request_ms = mean_ms(before.requests.get(&class).unwrap_or(&all_before));
+            ms >= SHARE_MIN.0 * request_ms || ms * each_request >= SHARE_MIN.1 * request_ms
+        };
         let each = (mean_ms(&times_before), mean_ms(&times_now));
         Grown {
             place,
-            evidence: if matters { evidence } else { 0.0 },
+            evidence: if evidence > 0.0 && matters() { evidence } else { 0.0 },
             ms_per_request: (each.1 - each.0).max(0.0) * each_request,
             each,
             moved: (deviations, weight),
         }
     };
-    pairs(before, now).into_iter().map(compare).collect()
+    let mut grown = Vec::with_capacity(now.spent.entries().len());
+    pairs(before, now, &in_question, |pair| grown.push(compare(pair)));
+    grown
 }
 
 /// The evidence against a service.

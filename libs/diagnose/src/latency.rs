@@ -30,9 +30,10 @@ pub(crate) fn evidence(table: &Table<'_>, before: &Period, now: &Period) -> f64 
     if before.minutes.is_empty() || now.minutes.is_empty() {
         return 0.0;
     }
-    let grown = grown(table, before, now, table.has_few_minutes && !is_busy(before, now));
+    let risen = now.poll.risen_since(&before.poll);
+    let grown = grown(table, before, now, &risen, table.has_few_minutes && !is_busy(before, now));
     let slow = suspects(table, &grown).first().map_or(0.0, |suspect| suspect.evidence);
-    more(table, before, now).first().map_or(slow, |more| slow.max(more.evidence))
+    more(table, before, now, &risen).first().map_or(slow, |more| slow.max(more.evidence))
 }
 
 /// The causes with the strongest evidence, if it is strong enough, and the share of the added time
@@ -46,8 +47,9 @@ pub(crate) fn causes(
     if before.minutes.is_empty() || now.minutes.is_empty() {
         return (Vec::new(), 0.0);
     }
+    let risen = now.poll.risen_since(&before.poll);
     let compare = |everywhere| {
-        let grown = grown(table, before, now, everywhere);
+        let grown = grown(table, before, now, &risen, everywhere);
         (slow_services(table, &grown, needed), grown)
     };
     let obvious = (table.has_few_minutes && is_busy(before, now)).then(|| compare(false));
@@ -55,7 +57,7 @@ pub(crate) fn causes(
     let (named, grown) = obvious.unwrap_or_else(|| compare(table.has_few_minutes));
     let mut causes: Vec<Cause> =
         named.iter().map(|suspect| slow_service(table, &grown, suspect)).collect();
-    let volume = more(table, before, now);
+    let volume = more(table, before, now, &risen);
     causes.extend(volume.iter().map(|more| more_to_do(table, more)));
     causes.sort_by(|a, b| b.evidence.total_cmp(&a.evidence));
     causes.truncate(CAUSES_MAX);

@@ -84,7 +84,8 @@ pub fn diagnose(rollup: &Rollup, question: &Question) -> Diagnosis {
         && has_enough(&baseline, REQUESTS_MIN.0)
         && has_enough(&question.window, REQUESTS_MIN.1);
     let (base, window) = (table.of(&baseline), table.of(&question.window));
-    let search = Search::new(base, window, question.window.start, question.baseline.is_some());
+    let (start, is_base_fixed) = (question.window.start, question.baseline.is_some());
+    let search = Search::new(base, window, start, is_base_fixed);
     let is_short = question.window.len() <= EVIDENCE_MIN_OF_SHORT.0;
     let needed = match table.has_few_minutes {
         _ if is_short => EVIDENCE_MIN_OF_SHORT.1,
@@ -97,25 +98,30 @@ pub fn diagnose(rollup: &Rollup, question: &Question) -> Diagnosis {
             About::Errors => answer::failures_moved(before, now),
         };
         let split = search.as_ref().and_then(|search| search.run(&judge));
-        let Split { before, now, range, evidence } = split.unwrap_or_default();
+        let Split { before, now, range, .. } = split.unwrap_or_default();
         let (causes, explained) = match about {
             About::Latency => latency::causes(&table, &before, &now, needed),
             About::Errors => answer::failure_causes(&table, &before, &now, needed),
         };
         let changed = Changed::new(&table, about, question.quantile, range, &before, &now);
-        (Diagnosis { changed, causes, explained }, evidence)
+        Diagnosis { changed, causes, explained }
     };
     if let Some(about) = question.about {
-        return answer(about).0;
+        return answer(about);
+    }
+    // Usually failures have not risen, and that is quick to see without the other figures.
+    let [base, window] = [base, window].map(|minutes| {
+        Vec::from_iter(minutes.iter().map(|(minute, period)| (*minute, period.only_requests())))
+    });
+    let split = Search::new(&base, &window, start, is_base_fixed)
+        .and_then(|search| search.run(&answer::failures_moved));
+    if split.is_none_or(|split| split.evidence < needed) {
+        return answer(About::Latency);
     }
     // Whoever waits for a failing service is also slow, so failures are the better lead.
-    let (failures, evidence) = answer(About::Errors);
-    let have_failures_risen = evidence >= needed;
-    if have_failures_risen && !failures.causes.is_empty() {
-        return failures;
-    }
-    let (latency, _) = answer(About::Latency);
-    if have_failures_risen && latency.causes.is_empty() { failures } else { latency }
+    let failures = answer(About::Errors);
+    let latency = failures.causes.is_empty().then(|| answer(About::Latency));
+    latency.filter(|latency| !latency.causes.is_empty()).unwrap_or(failures)
 }
 
 #[cfg(test)]

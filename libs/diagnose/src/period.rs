@@ -1,6 +1,8 @@
 //! Finds out when a fault began and ended. The caller only knows this roughly, and if minutes of
 //! the fault are among those to compare with, they hide it.
 
+use std::borrow::Cow;
+
 use clew_rollup::Minute;
 
 use crate::table::Period;
@@ -33,6 +35,18 @@ fn sum(minutes: Minutes<'_>) -> Period {
     Period::sum(minutes.iter().map(|(_, period)| period))
 }
 
+/// The sum of `first` and all the others, followed by sums with fewer and fewer of them.
+fn running_sums<'a>(first: Period, others: impl Iterator<Item = &'a Period>) -> Vec<Period> {
+    let mut sums = vec![first];
+    for other in others {
+        let mut more = sums.last().cloned().unwrap_or_default();
+        more.absorb(other);
+        sums.push(more);
+    }
+    sums.reverse();
+    sums
+}
+
 /// The minutes to search for a fault, with all the sums that the search needs. These are computed
 /// once, for all questions.
 pub(crate) struct Search<'a> {
@@ -46,8 +60,8 @@ pub(crate) struct Search<'a> {
     /// Number of minutes in a part.
     size: usize,
     parts: Vec<Minutes<'a>>,
-    sums: Vec<Period>,
-    /// For each part, the sum of it and all later ones.
+    sums: Vec<Cow<'a, Period>>,
+    /// For each part, the sum of it and all later ones. Then follows an empty one.
     rests: Vec<Period>,
 }
 
@@ -63,21 +77,15 @@ impl<'a> Search<'a> {
         window.first()?;
         let size = window.len().div_ceil(PARTS_MAX);
         let parts: Vec<Minutes<'_>> = window.chunks(size).collect();
-        let sums: Vec<Period> = parts.iter().map(|part| sum(part)).collect();
-        let mut rests = vec![Period::default(); sums.len()];
-        let mut rest = Period::default();
-        for (at, part) in sums.iter().enumerate().rev() {
-            rest.absorb(part);
-            rests[at] = rest.clone();
-        }
+        let of_part = |part: &Minutes<'a>| match part {
+            [(_, only)] => Cow::Borrowed(only),
+            _ => Cow::Owned(sum(part)),
+        };
+        let sums: Vec<_> = parts.iter().map(of_part).collect();
+        let rests = running_sums(Period::default(), sums.iter().rev().map(|part| &**part));
         let fewest = if is_base_fixed { base.len() } else { without_early_minutes(base, start) };
-        let mut befores = vec![sum(&base[..fewest])];
-        for (_, minute) in &base[fewest..] {
-            let mut more = befores.last().cloned().unwrap_or_default();
-            more.absorb(minute);
-            befores.push(more);
-        }
-        befores.reverse();
+        let latest = base[fewest..].iter().map(|(_, minute)| minute);
+        let befores = running_sums(sum(&base[..fewest]), latest);
         Some(Search { base, window, befores, size, parts, sums, rests })
     }
 

@@ -72,6 +72,23 @@ impl<K: Copy + Ord, V: Summand> Sums<K, V> {
         Sums(entries)
     }
 
+    /// The same for entries that are sorted by key.
+    pub(crate) fn of_sorted(entries: impl Iterator<Item = (K, V)>) -> Self {
+        let mut sums: Vec<(K, V)> = Vec::with_capacity(entries.size_hint().0);
+        for (key, value) in entries {
+            match sums.last_mut() {
+                Some((last, sum)) if *last == key => *sum = sum.plus(value),
+                _ => sums.push((key, value)),
+            }
+        }
+        Sums(sums)
+    }
+
+    /// Only the entry of one key.
+    pub(crate) fn only(&self, key: K) -> Self {
+        Sums(Vec::from_iter(self.get(&key).map(|value| (key, *value))))
+    }
+
     pub(crate) fn entries(&self) -> &[(K, V)] {
         &self.0
     }
@@ -110,8 +127,38 @@ impl<K: Copy + Ord, V: Summand> Sums<K, V> {
     }
 
     pub(crate) fn absorb(&mut self, other: &Self) {
-        let mut sum = Vec::with_capacity(self.0.len().max(other.0.len()));
-        sum.extend(self.beside(other).map(|(key, [own, more])| (key, own.plus(more))));
-        self.0 = sum;
+        // Most keys are known already, and are added in place.
+        let (mut at, mut new) = (0, Vec::new());
+        for (key, more) in &other.0 {
+            while self.0.get(at).is_some_and(|(known, _)| known < key) {
+                at += 1;
+            }
+            match self.0.get_mut(at).filter(|(known, _)| known == key) {
+                Some((_, sum)) => *sum = sum.plus(*more),
+                None => new.push((at, (*key, *more))),
+            }
+        }
+        let mut end = self.0.len();
+        self.0.extend(new.iter().map(|(_, entry)| *entry));
+        for (before, (at, entry)) in new.into_iter().enumerate().rev() {
+            self.0.copy_within(at..end, at + before + 1);
+            (self.0[at + before], end) = (entry, at);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn known_and_new_keys_are_added() {
+        let sums = |keys: &[u8]| Sums::new(keys.iter().map(|key| (*key, 1u64)).collect());
+        let lists: [&[u8]; 5] = [&[], &[3], &[1, 3, 5], &[0, 2, 3, 4, 8, 9], &[5, 6, 7]];
+        for (one, other) in lists.into_iter().flat_map(|one| lists.map(|other| (one, other))) {
+            let mut sum = sums(one);
+            sum.absorb(&sums(other));
+            assert_eq!(sum.entries(), sums(&[one, other].concat()).entries());
+        }
     }
 }

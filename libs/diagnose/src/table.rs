@@ -60,6 +60,12 @@ impl Period {
         self.poll.absorb(&other.poll);
     }
 
+    /// Only the requests, and the votes on their failures.
+    pub(crate) fn only_requests(&self) -> Period {
+        let (minutes, requests) = (self.minutes.clone(), self.requests.clone());
+        Period { minutes, requests, poll: self.poll.only_failures(), ..Period::default() }
+    }
+
     /// The sum of those histograms that belong to this period.
     pub(crate) fn durations<'a>(
         &self,
@@ -73,9 +79,7 @@ impl Period {
 
     /// What was spent at each place, by all classes.
     pub(crate) fn by_place(&self) -> Sums<u32> {
-        Sums::new(
-            self.spent.entries().iter().map(|((place, _), totals)| (*place, *totals)).collect(),
-        )
+        Sums::of_sorted(self.spent.entries().iter().map(|((place, _), totals)| (*place, *totals)))
     }
 
     pub(crate) fn sum<'a>(periods: impl IntoIterator<Item = &'a Period>) -> Period {
@@ -148,10 +152,7 @@ impl<'a> Table<'a> {
             let cells = cells.filter_map(|(at, of)| slots[at].map(|slot| (slot, of)));
             table.add_minute(minute, cells);
         }
-        table
-            .times
-            .iter_mut()
-            .for_each(|times| times.sort_unstable_by_key(|of| (of.class, of.minute)));
+        table.times.iter_mut().for_each(|times| times.sort_by_key(|of| of.class));
         vote(&mut table);
         table
     }
@@ -159,22 +160,25 @@ impl<'a> Table<'a> {
     fn add_minute(&mut self, minute: Minute, cells: impl Iterator<Item = (Slot, &'a Figures)>) {
         let (mut requests, mut spent, mut calls) = (Vec::new(), Vec::new(), Vec::new());
         for (slot, figures) in cells {
-            let (totals, durations) = (Totals::of(figures), &figures.durations);
+            let durations = &figures.durations;
             match slot {
                 Slot::Request(class) => {
-                    requests.push((class, totals));
+                    requests.push((class, Totals::of(figures)));
                     self.requests.push(Histogram { class, minute, durations });
                 }
                 Slot::Spent(class, place) => {
-                    spent.push(((place, class), totals));
+                    spent.push((place, class, figures));
                     self.times[place as usize].push(Histogram { class, minute, durations });
                 }
-                Slot::Call(from, to) => calls.push(((from, to), totals)),
+                Slot::Call(from, to) => calls.push(((from, to), Totals::of(figures))),
             }
         }
+        // These are by far the most, so they are sorted while they are small.
+        spent.sort_unstable_by_key(|(place, class, _)| u64::from(*place) << 32 | u64::from(*class));
         if !requests.is_empty() || !spent.is_empty() {
+            let spent = spent.iter().map(|(place, class, of)| ((*place, *class), Totals::of(of)));
             let (requests, spent, calls) =
-                (Sums::new(requests), Sums::new(spent), Sums::new(calls));
+                (Sums::new(requests), Sums::of_sorted(spent), Sums::new(calls));
             let (minutes, poll) = (vec![minute], Poll::default());
             self.minutes.push((minute, Period { minutes, requests, spent, calls, poll }));
         }

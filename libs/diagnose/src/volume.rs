@@ -1,7 +1,7 @@
 //! Finds out if requests got slower although nothing takes longer: because services are called more
 //! often, or because more of the requests are of an expensive kind.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clew_rollup::Service;
 
@@ -40,9 +40,13 @@ pub(crate) struct More {
 }
 
 /// Whatever there is more of, with the strongest evidence first.
-pub(crate) fn more(table: &Table<'_>, before: &Period, now: &Period) -> Vec<More> {
+pub(crate) fn more(
+    table: &Table<'_>,
+    before: &Period,
+    now: &Period,
+    risen: &BTreeSet<Subject>,
+) -> Vec<More> {
     let request_ms = mean_ms(&before.all_requests());
-    let risen = now.poll.risen_since(&before.poll);
     let has_more_calls = risen.iter().any(|subject| matches!(subject, Subject::Calls(..)));
     let mut found = if has_more_calls { more_calls(table, before, now) } else { Vec::new() };
     found.extend(more_of_a_class(before, now));

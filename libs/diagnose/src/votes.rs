@@ -7,6 +7,7 @@
 //! others that are also long.
 
 use std::collections::BTreeSet;
+use std::hint::select_unpredictable;
 use std::mem::discriminant;
 
 use clew_rollup::{Durations, Minute};
@@ -166,6 +167,12 @@ impl Poll {
         self.votes.absorb(&other.votes);
     }
 
+    /// Only the votes on the share of requests that fail.
+    pub(crate) fn only_failures(&self) -> Poll {
+        let subject = Subject::Failures;
+        Poll { turnout: self.turnout.only(subject.voters()), votes: self.votes.only(subject) }
+    }
+
     /// The vote of a minute, given the number of values and their total for each subject.
     fn of_minute(counts: &Sums<Voters, u64>, subjects: &Sums<Subject, f64>) -> Poll {
         let mut count_of = counts.cursor();
@@ -264,39 +271,52 @@ fn normal(deviation: f64, freedom: f64) -> f64 {
 #[derive(Default)]
 struct Ranks {
     first: u16,
-    /// By bucket, from the first one on: the rank, and 1 if it is among the slowest.
-    ranks: Vec<[f64; 2]>,
+    /// By bucket, from the first one on: the number of shorter durations twice, plus the number of
+    /// those in the bucket. Divided by `highest`, that is the rank.
+    doubled: Vec<u64>,
+    highest: f64,
+    /// Above this, durations are among the slowest.
+    slowest: u64,
 }
 
 impl Ranks {
     /// Forgets the place before, but reuses its memory.
+    #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a part of a count")]
     fn begin(&mut self, times: &[Histogram<'_>]) {
         let ends = times.iter().filter_map(|of| of.durations.ends());
         let (first, last) =
             ends.reduce(|all, one| (all.0.min(one.0), all.1.max(one.1))).unwrap_or_default();
         self.first = first;
-        self.ranks.clear();
-        self.ranks.resize(usize::from(last - first) + 1, [0.0; 2]);
+        self.doubled.clear();
+        self.doubled.resize(usize::from(last - first) + 1, 0);
+        let counts = &mut *self.doubled;
         for histogram in times {
-            for (bucket, count) in histogram.durations.numbered() {
-                self.ranks[usize::from(bucket.wrapping_sub(first))][0] += float(count);
+            for (bucket, more) in histogram.durations.numbered() {
+                let count = &mut counts[usize::from(bucket.wrapping_sub(first))];
+                *count = count.wrapping_add(more);
             }
         }
-        let total = self.ranks.iter().map(|[count, _]| count).sum::<f64>().max(1.0);
-        let mut below = 0.0;
-        for entry in self.ranks.iter_mut().filter(|[count, _]| *count > 0.0) {
-            let rank = (below + entry[0] / 2.0) / total;
-            below += entry[0];
-            *entry = [rank, f64::from(rank > SLOWEST)];
+        let mut below = 0u64;
+        for entry in counts {
+            let count = *entry;
+            *entry = below.wrapping_add(count);
+            below = entry.wrapping_add(count);
         }
+        self.highest = float(below).max(1.0);
+        self.slowest = (self.highest * SLOWEST) as u64;
     }
 
     /// Adds the ranks of some of the durations, and the number of them among the slowest.
-    fn add(&self, durations: &Durations, sums: [f64; 2]) -> [f64; 2] {
-        durations.numbered().fold(sums, |[sum, slowest], (bucket, count)| {
-            let [rank, is_slowest] = self.ranks[usize::from(bucket.wrapping_sub(self.first))];
-            [sum + rank * float(count), slowest + is_slowest * float(count)]
-        })
+    fn add(&self, durations: &Durations, [sum, slowest]: [f64; 2]) -> [f64; 2] {
+        let (mut ranks, mut slow) = (0u128, 0u64);
+        for (bucket, count) in durations.numbered() {
+            let rank = self.doubled[usize::from(bucket.wrapping_sub(self.first))];
+            ranks = ranks.wrapping_add(u128::from(rank) * u128::from(count));
+            slow = slow.wrapping_add(select_unpredictable(rank > self.slowest, count, 0));
+        }
+        #[allow(clippy::cast_precision_loss, reason = "a statistic of billions may be one off")]
+        let ranks = u64::try_from(ranks).map_or_else(|_| ranks as f64, float);
+        [sum + ranks / self.highest, slowest + float(slow)]
     }
 }
 
