@@ -47,6 +47,9 @@ pub(crate) struct SearchAsk {
     pub(crate) range: Option<TimeRange>,
     pub(crate) limit: u32,
     pub(crate) spans_per_spanset: u32,
+    /// Whether split traces may be left out if they only match in blocks outside of the range. Then
+    /// these blocks need not be searched.
+    pub(crate) examples_only: bool,
 }
 
 #[derive(Debug, Clone, PartialEq)]

@@ -269,6 +269,7 @@ impl Evidence<'_> {
             range: Some(range),
             limit,
             spans_per_spanset: 1,
+            examples_only: true,
             ..SearchAsk::default()
         };
         let answer = self.api.root.search(self.tenants, &ask, &SearchProgress::default()).await?;

@@ -139,6 +139,7 @@ pub(crate) fn search(
             Some(spss) => u32::try_from(spss)
                 .map_err(|_| ApiError::bad("invalid spss: must be a non-negative number"))?,
         },
+        examples_only: false,
     };
     check_search(&ask, limits)?;
     Ok(ask)
@@ -221,6 +222,7 @@ pub(crate) fn from_search(
             request.spans_per_span_set,
             limits.default_spans_per_spanset,
         ),
+        examples_only: false,
     };
     check_search(&ask, limits)?;
     Ok(ask)

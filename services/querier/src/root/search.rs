@@ -55,7 +55,8 @@ impl Read for Searching<'_> {
         let named = split.ids().len() as u64;
         costs.push(StepCost { kept: named, nanos, ..StepCost::new("list split traces", 0) });
         let plan = plan.with_split(split.ids().iter().copied());
-        let blocks = snapshot.blocks_left(range, root.horizon(), !split.is_empty(), missing);
+        let wide = !split.is_empty() && !ask.examples_only;
+        let blocks = snapshot.blocks_left(range, root.horizon(), wide, missing);
         let request = SearchRequest {
             tenant: snapshot.tenant.to_string(),
             split_ids: encode_ids(split.ids()).into(),
