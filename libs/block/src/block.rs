@@ -6,7 +6,7 @@
 mod parts;
 
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use clew_model::TraceId;
@@ -115,6 +115,7 @@ impl Block {
                     &read(SectionKind::Scopes)?,
                 )?,
                 shapes: Shapes::parse(&read(SectionKind::Shapes)?)?,
+                services: OnceLock::new(),
             }),
             filter: Arc::new(filter),
             split: Arc::new(SplitIds::parse(&read(SectionKind::SplitIds)?)?),

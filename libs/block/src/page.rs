@@ -24,7 +24,7 @@ mod values;
 mod write;
 
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use clew_model::TraceId;
 use clew_model::trace::{ResourceRecord, ScopeRecord};
@@ -37,6 +37,7 @@ pub(crate) use self::shapes::Shapes;
 pub(crate) use self::write::{PageSpan, PageTrace, PagesWriter};
 use crate::codec::ByteReader;
 use crate::error::BlockError;
+use crate::services::Services;
 
 const PAGE: &str = "page";
 const DIRECTORY: &str = "page directory";
@@ -181,4 +182,5 @@ pub struct BlockRecords {
     /// The instrumentation scopes.
     pub scopes: Vec<Arc<ScopeRecord>>,
     pub(crate) shapes: Shapes,
+    pub(crate) services: OnceLock<Option<Services>>,
 }

@@ -15,6 +15,7 @@ use crate::rough::RoughDuration;
 use crate::row_values::{EachValue, ValueVisitor, by_value, every, sender_weights};
 use crate::rows::{RowSet, without_gaps};
 use crate::seconds::Seconds;
+use crate::services::Services;
 use crate::source::IndexSource;
 use crate::table::{SpanTable, TableView};
 use crate::term::{KeyScope, SENDER_WEIGHT};
@@ -22,10 +23,6 @@ use crate::traces::TraceEntry;
 
 /// Takes what is known of a trace.
 pub type TraceVisitor<'a> = dyn FnMut(u32, u64, Option<(&str, &str)>) + 'a;
-
-/// Takes a trace, the step in which all of its spans start (`None` if there are several), and its
-/// rows.
-pub type ExtentVisitor<'a> = dyn FnMut(TraceEntry<'_>, Option<u32>, &[u32]) + 'a;
 
 /// See the [module](self).
 pub trait RowColumns {
@@ -88,10 +85,14 @@ pub trait RowColumns {
     /// [`BlockError`]; none is known.
     fn visit_traces(&self, visit: &mut TraceVisitor<'_>) -> Result<(), BlockError>;
 
-    /// Visits the traces of the rows, with their times. Returns whether these are known: only a
-    /// block has a table of them.
-    fn visit_extents(&self, _: &[u32], _: &Grid, _: &mut ExtentVisitor<'_>) -> bool {
-        false
+    /// The start and the end of each row's trace. Only a block has a table of them.
+    fn trace_periods(&self, _rows: &[u32]) -> Option<Vec<(u64, u64)>> {
+        None
+    }
+
+    /// The services of all resources, if they are quick to look up.
+    fn services(&self) -> Option<&Services> {
+        None
     }
 
     /// How many resources there are.
@@ -292,11 +293,22 @@ impl RowColumns for &BlockSearch {
         sender_weights(*self, within, visit)
     }
 
-    fn visit_extents(&self, rows: &[u32], grid: &Grid, visit: &mut ExtentVisitor<'_>) -> bool {
-        BlockSearch::traces(self).for_each_run(rows, |_, trace, rows| {
-            visit(trace, step_of_all(trace, grid), rows);
-        });
-        true
+    fn trace_periods(&self, rows: &[u32]) -> Option<Vec<(u64, u64)>> {
+        // Two loops without dependencies between rows, so that their cache misses overlap.
+        let table = BlockSearch::traces(self);
+        let traces: Vec<_> = rows.iter().map(|row| table.trace_of_row(*row)).collect();
+        let period = |trace: TraceEntry<'_>| (trace.start(), trace.end());
+        Some(
+            traces
+                .into_iter()
+                .map(|at| at.and_then(|at| table.get(at)).map_or((0, 0), period))
+                .collect(),
+        )
+    }
+
+    fn services(&self) -> Option<&Services> {
+        let records = self.records();
+        records.services.get_or_init(|| Services::of(&records.resources)).as_ref()
     }
 
     fn resource_count(&self) -> u32 {

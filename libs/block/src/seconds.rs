@@ -12,10 +12,21 @@ use bytes::Bytes;
 use crate::codec::ByteReader;
 use crate::error::BlockError;
 use crate::grid::Grid;
-use crate::packed::{Column, PackedList, put_column};
+use crate::packed::{Column, put_column};
 
 const SECTION: &str = "seconds";
 const NANOS: u64 = 1_000_000_000;
+
+/// For each byte and each of its bits: how many are set up to that one.
+static RUNS_UP_TO: [[u8; 8]; 256] = {
+    let (mut table, mut at) = ([[0; 8]; 256], 0);
+    while at < 256 * 8 {
+        let (byte, bit) = (at / 8, at % 8);
+        table[byte][bit] = (byte & ((2 << bit) - 1usize)).count_ones().to_le_bytes()[0];
+        at += 1;
+    }
+    table
+};
 
 pub(crate) const fn second_of(nanos: u64) -> u64 {
     nanos.div_ceil(NANOS)
@@ -54,10 +65,10 @@ pub(crate) struct Seconds {
     firsts: Vec<u64>,
     /// Number of bits that are set before each word.
     before: Vec<u32>,
-    earliest: u64,
-    latest: u64,
-    /// For each run, the seconds since the earliest.
-    later: PackedList,
+    earliest: u32,
+    latest: u32,
+    /// The second of each run, up to the highest number, which no [grid](Seconds::grid_of) has.
+    of_runs: Vec<u32>,
 }
 
 impl Seconds {
@@ -74,89 +85,68 @@ impl Seconds {
             before.push(runs);
             runs = runs.saturating_add(word.count_ones());
         }
-        let mut seconds = Vec::new();
-        Column::parse(&section.slice(words.len()..), runs)?.0.unpack(&mut seconds);
-        let earliest = seconds.iter().copied().min().unwrap_or(0);
-        let latest = seconds.iter().copied().max().unwrap_or(0);
-        let later = PackedList::new(seconds.iter().map(|second| second - earliest));
-        Ok(Seconds { firsts, before, earliest, latest, later })
+        let (column, _) = Column::parse(&section.slice(words.len()..), runs)?;
+        let mut of_runs = Vec::with_capacity(column.len());
+        column.for_each(|_, second| of_runs.push(u32::try_from(second).unwrap_or(u32::MAX)));
+        let earliest = of_runs.iter().copied().min().unwrap_or(0);
+        let latest = of_runs.iter().copied().max().unwrap_or(0);
+        Ok(Seconds { firsts, before, earliest, latest, of_runs })
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
-        size_of_val(&*self.firsts) + size_of_val(&*self.before) + self.later.memory_bytes()
+        size_of_val(&*self.firsts) + size_of_val(&*self.before) + size_of_val(&*self.of_runs)
     }
 
-    /// The same steps, counted in seconds. `None` if they divide seconds.
+    /// The same steps, counted in seconds. `None` if they divide seconds, or end after the year
+    /// 2105.
     pub(crate) fn grid_of(grid: &Grid) -> Option<Grid> {
         let is_whole = grid.after().is_multiple_of(NANOS) && grid.step().is_multiple_of(NANOS);
-        Grid::new(grid.after() / NANOS, grid.step() / NANOS, grid.count()).filter(|_| is_whole)
+        let seconds = Grid::new(grid.after() / NANOS, grid.step() / NANOS, grid.count());
+        seconds.filter(|seconds| is_whole && seconds.until() < u32::MAX.into())
     }
 
     /// The steps in which spans of the block start, in a [grid of seconds](Seconds::grid_of).
     pub(crate) fn step_range(&self, grid: &Grid) -> Range<u32> {
-        grid.steps_between(self.earliest, self.latest)
+        grid.steps_between(self.earliest.into(), self.latest.into())
     }
 
     /// The steps of ascending rows of the block, in a [grid of seconds](Seconds::grid_of).
     pub(crate) fn steps(&self, rows: &[u32], grid: &Grid) -> Vec<u32> {
         let (Some(first), Some(last)) = (rows.first(), rows.last()) else { return Vec::new() };
-        let runs = self.run_of(*first)..self.run_of(*last) + 1;
-        if runs.len() > rows.len() {
-            return self.steps_of_runs(rows.iter().map(|row| self.run_of(*row)), grid);
-        }
-        let of_runs = self.steps_of_runs(runs.clone(), grid);
         if ((last - first) as usize) >= rows.len() {
-            return rows.iter().map(|row| of_runs[self.run_of(*row) - runs.start]).collect();
+            let seconds = rows.iter().map(|row| self.of_runs[self.run_of(*row)]);
+            return grid.steps_of(&Vec::from_iter(seconds));
         }
+        let of_runs = grid.steps_of(&self.of_runs[self.run_of(*first)..=self.run_of(*last)]);
         self.repeat(&of_runs, *first as usize, rows.len())
     }
 
-    #[inline]
-    #[allow(clippy::cast_possible_truncation, reason = "only if the latest second fits")]
-    fn steps_of_runs(&self, runs: impl Iterator<Item = usize>, grid: &Grid) -> Vec<u32> {
-        let seconds = runs.map(|run| self.earliest.wrapping_add(self.later.get(run)));
-        match u32::try_from(self.latest) {
-            Ok(_) => grid.steps_of(&Vec::from_iter(seconds.map(|second| second as u32))),
-            Err(_) => seconds.map(|second| grid.step_of(second)).collect(),
-        }
-    }
-
-    /// Repeats the value of each run for its rows, for `count` rows from `first` on.
+    /// Repeats the value of each run for its rows, for `count` rows from `first` on. A loop over
+    /// the rows of a run would be unpredictable, so this takes eight rows at a time.
     fn repeat(&self, of_runs: &[u32], first: usize, count: usize) -> Vec<u32> {
-        /// Runs are written in steps of this length, and the next one overwrites the excess. That
-        /// is quicker than loops whose length cannot be predicted.
-        const STRIDE: usize = 32;
-        let (mut values, mut row, end) = (vec![0; count + STRIDE], first, first + count);
-        for value in of_runs {
-            let next = self.next_first(row, end);
-            while row < next {
-                values[row - first..][..STRIDE].fill(*value);
-                row += STRIDE;
-            }
-            row = next;
+        let skipped = first % 8;
+        let byte_at = |at: usize| self.firsts[at / 8].to_le_bytes()[at % 8];
+        // The rows of the first byte that precede `first` may belong to earlier runs.
+        let earlier = usize::from(RUNS_UP_TO[usize::from(byte_at(first / 8))][skipped]);
+        let padded = [&[0; 8][..earlier], of_runs, &[0; 256]].concat();
+        let (mut values, mut rest) = (vec![[0; 8]; (skipped + count).div_ceil(8)], &*padded);
+        for (eight, at) in values.iter_mut().zip(first / 8..) {
+            let Some(near) = rest.first_chunk::<256>() else { break };
+            let runs = &RUNS_UP_TO[usize::from(byte_at(at))];
+            *eight = runs.map(|run| near[usize::from(run)]);
+            rest = &rest[usize::from(runs[7])..];
         }
-        values.truncate(count);
+        let mut values = values.into_flattened();
+        values.truncate(skipped + count);
+        values.drain(..skipped);
         values
-    }
-
-    /// The first row after `row` that begins a run, or at most `end`.
-    #[inline]
-    fn next_first(&self, row: usize, end: usize) -> usize {
-        let mut at = row + 1;
-        while at < end {
-            match self.firsts[at / 64] >> (at % 64) {
-                0 => at += 64 - at % 64,
-                bits => return end.min(at + bits.trailing_zeros() as usize),
-            }
-        }
-        end
     }
 
     #[inline]
     fn run_of(&self, row: u32) -> usize {
         let word = row as usize / 64;
-        self.before[word] as usize + (self.firsts[word] << (63 - row % 64)).count_ones() as usize
-            - 1
+        let begun = (self.firsts[word] << (!row % 64)).count_ones();
+        self.before[word].wrapping_add(begun).wrapping_sub(1) as usize
     }
 }
 
@@ -207,8 +197,10 @@ mod tests {
     }
 
     #[test]
-    fn steps_that_divide_seconds_need_the_exact_starts() {
-        for (after, step) in [(1, NANOS), (NANOS, NANOS / 2), (0, 3 * NANOS / 2)] {
+    fn steps_that_divide_seconds_or_are_far_away_need_the_exact_starts() {
+        for (after, step) in
+            [(1, NANOS), (NANOS, NANOS / 2), (0, 3 * NANOS / 2), (NANOS << 32, NANOS)]
+        {
             assert_eq!(Seconds::grid_of(&Grid::new(after, step, 2).unwrap()), None);
         }
     }

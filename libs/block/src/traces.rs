@@ -253,6 +253,7 @@ impl TraceTable {
     }
 
     /// The ordinal of the trace that a row belongs to.
+    #[inline]
     pub fn trace_of_row(&self, row: u32) -> Option<u32> {
         let at = self.row_ends.partition_point(|end| *end <= row);
         (at < self.row_ends.len()).then(|| narrow(at))

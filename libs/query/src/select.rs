@@ -5,6 +5,7 @@ mod newest;
 mod passing;
 mod piece;
 mod pipeline;
+mod row_list;
 mod rows;
 
 use std::cmp::Reverse;

@@ -2,7 +2,9 @@
 //!
 //! Every list has one entry for each selected row.
 
-use clew_block::{BlockError, RowColumns, RowSet};
+use std::sync::Arc;
+
+use clew_block::{BlockError, RowColumns, RowSet, SERVICE_NAME, Services};
 use clew_model::otlp::view::resource_attributes;
 use clew_traceql::FieldRef;
 use clew_traceql::plan::{Field, Intrinsic, Scope};
@@ -140,7 +142,25 @@ impl Rows<'_> {
         }
     }
 
+    /// The distinct values of a resource attribute, and the position of each resource's value.
+    pub(super) fn resource_values(&self, name: &str) -> (Vec<Exact>, Vec<u32>) {
+        if let Some(Services { names, of_resources }) = self.services(name) {
+            let values = names.iter().map(|name| Exact(Static::String(Arc::clone(name))));
+            return (values.collect(), of_resources.clone());
+        }
+        let (mut names, all) = (Names::default(), 0..self.columns.resource_count());
+        let numbers = all.map(|at| names.number(&self.resource_value(at, name))).collect();
+        (names.values, numbers)
+    }
+
+    fn services(&self, attribute: &str) -> Option<&Services> {
+        (attribute == SERVICE_NAME).then(|| self.columns.services()).flatten()
+    }
+
     pub(super) fn resource_value(&self, ordinal: u32, name: &str) -> Static {
+        if let Some(service) = self.services(name).and_then(|all| all.name_of(ordinal)) {
+            return Static::String(Arc::clone(service));
+        }
         let message = self.columns.resource_message(ordinal);
         // If a key is repeated, the first value counts. A damaged record has no values: whoever
         // reads its spans reports the damage.

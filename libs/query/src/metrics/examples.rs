@@ -5,9 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use clew_block::NO_STEP;
-use clew_model::otlp::AnyValueView;
-use clew_model::otlp::view::{resource_attributes, status};
+use clew_block::{NO_STEP, SERVICE_NAME};
+use clew_model::otlp::view::status;
 use clew_model::{TraceId, id};
 use clew_traceql::plan::{Condition, Field, Intrinsic, Test};
 use clew_traceql::series::{Exact, Exemplar};
@@ -196,33 +195,36 @@ fn looked_at(index: &impl RowIndex, plan: &MetricsPlan) -> usize {
 /// sample would need all columns of a block, which the count itself does not.
 fn shortlist(plan: &MetricsPlan, rows: Rows<'_>, sample: Vec<usize>) -> Vec<usize> {
     let sampled: Vec<u32> = sample.iter().map(|at| rows.rows[*at]).collect();
-    let (mut parts, mut rest) = (BTreeMap::new(), &*sample);
-    let is_known = rows.columns.visit_extents(&sampled, plan.grid(), &mut |trace, step, own| {
-        let places = rest.split_off(..own.len()).unwrap_or_default();
-        if step != Some(NO_STEP) {
-            let step = plan.grid().step_of(trace.start().max(plan.grid().after() + 1));
-            let ranked = (trace.duration(), places);
-            let (_, slowest) = parts.entry(part_of(plan, step)).or_insert((places, ranked));
-            *slowest = ranked.max(*slowest);
-        }
+    let Some(periods) = rows.columns.trace_periods(&sampled) else { return sample };
+    let grid = plan.grid();
+    let ranked = periods.into_iter().zip(sample).map(|((start, end), at)| {
+        let step =
+            if end > grid.after() { grid.step_of(start.max(grid.after() + 1)) } else { NO_STEP };
+        (step, end - start, at)
     });
-    let chosen = parts.into_values().flat_map(|(first, (_, slowest))| [first, slowest]);
-    let chosen: Vec<usize> = chosen.flatten().copied().collect();
-    if is_known { chosen } else { sample }
+    first_and_slowest(plan, ranked)
 }
 
 /// The same by the durations of spans, for queries that read them anyway.
 fn shortlist_by_spans(plan: &MetricsPlan, rows: Rows<'_>, sample: &[usize]) -> Vec<usize> {
     let sampled: Vec<u32> = sample.iter().map(|at| rows.rows[*at]).collect();
-    let ranked = rows.columns.rough_durations(&sampled).into_iter().zip(sample.iter().copied());
-    let mut parts = BTreeMap::new();
-    for (step, ranked) in rows.columns.steps(&sampled, plan.grid()).into_iter().zip(ranked) {
-        if step != NO_STEP {
-            let (_, slowest) = parts.entry(part_of(plan, step)).or_insert((ranked.1, ranked));
-            *slowest = ranked.max(*slowest);
-        }
+    let steps = rows.columns.steps(&sampled, plan.grid()).into_iter();
+    let ranked = steps.zip(rows.columns.rough_durations(&sampled)).zip(sample);
+    first_and_slowest(plan, ranked.map(|((step, duration), at)| (step, duration, *at)))
+}
+
+/// Takes the step, the duration and the index of some rows, and returns two indices for each part
+/// of the time range.
+fn first_and_slowest<D: Ord + Copy>(
+    plan: &MetricsPlan,
+    rows: impl Iterator<Item = (u32, D, usize)>,
+) -> Vec<usize> {
+    let mut parts = vec![None; part_of(plan, plan.grid().count() - 1) + 1];
+    for (step, duration, at) in rows.filter(|(step, ..)| *step != NO_STEP) {
+        let (_, slowest) = parts[part_of(plan, step)].get_or_insert((at, (duration, at)));
+        *slowest = (duration, at).max(*slowest);
     }
-    parts.into_values().flat_map(|(first, (_, slowest))| [first, slowest]).collect()
+    parts.into_iter().flatten().flat_map(|(first, (_, slowest))| [first, slowest]).collect()
 }
 
 /// Chooses examples from a sample of the rows. `steps` has an entry for each row, [`NO_STEP`] if it
@@ -274,20 +276,14 @@ pub(super) fn choose(
             status: statuses[at].cast_signed(),
             value,
             group: Arc::from(group),
-            service: service_of(columns.resource_message(resource)),
+            service: match sample.resource_value(resource, SERVICE_NAME) {
+                Static::String(name) => name,
+                _ => Arc::default(),
+            },
         };
         examples.offer(plan, &example);
     }
     examples
-}
-
-fn service_of(resource: &[u8]) -> Arc<str> {
-    let mut attributes = resource_attributes(resource).filter_map(Result::ok);
-    let service = attributes.find(|pair| pair.key == "service.name");
-    match service.map(|pair| pair.value) {
-        Some(AnyValueView::String(text)) => Arc::from(text),
-        _ => Arc::default(),
-    }
 }
 
 pub(super) const fn has_failed() -> Condition {

@@ -10,7 +10,7 @@ use clew_traceql::plan::Scope;
 use clew_traceql::series::Exact;
 use clew_traceql::value::Static;
 
-use super::columns::{Names, Rows};
+use super::columns::Rows;
 use super::lanes::{LANES, Lanes, add_turn, turns};
 use super::loose::{Loose, Stored};
 use super::plan::MetricsPlan;
@@ -52,9 +52,8 @@ impl<'a> Scan<'a> {
         let (groups, numbers) = match &*by {
             [] => (vec![Vec::new()], Vec::new()),
             [FieldRef::Attribute { parent: false, scope: Some(Scope::Resource), name }] => {
-                let (mut names, all) = (Names::default(), 0..rows.columns.resource_count());
-                let numbers = all.map(|at| names.number(&rows.resource_value(at, name))).collect();
-                (names.values.into_iter().map(|value| vec![value]).collect(), numbers)
+                let (values, numbers) = rows.resource_values(name);
+                (values.into_iter().map(|value| vec![value]).collect(), numbers)
             }
             _ => return None,
         };
@@ -94,7 +93,7 @@ impl<'a> Scan<'a> {
                 for rows in self.rows.rows.chunks(BATCH_ROWS) {
                     let table = &mut *table;
                     self.visit_cells(rows, std::iter::repeat(()), |cells, ()| {
-                        add_turn(table, cells.map(|cell| cell as usize));
+                        add_turn(table, cells);
                     });
                 }
                 self.put(&table, None, tally)
@@ -109,18 +108,23 @@ impl<'a> Scan<'a> {
         &self,
         rows: &[u32],
         with: impl Iterator<Item = T>,
-        mut visit: impl FnMut([u32; LANES], T),
+        mut visit: impl FnMut([usize; LANES], T),
     ) {
         let steps = turns(self.rows.columns.steps(rows, &self.grid), NO_STEP);
         let (steps, of_resources) = (steps.as_chunks::<LANES>().0.iter(), &*self.of_resources);
         // The length is a power of two, so a mask replaces bounds checks.
         let Some(mask) = of_resources.len().checked_sub(1) else {
-            return steps.zip(with).for_each(|(steps, with)| visit(*steps, with));
+            return steps
+                .zip(with)
+                .for_each(|(steps, with)| visit(steps.map(|step| step as usize), with));
         };
         let resources = turns(self.rows.columns.resources(rows), 0);
         for ((steps, resources), with) in steps.zip(resources.as_chunks::<LANES>().0).zip(with) {
-            let first = |lane: usize| of_resources[resources[lane] as usize & mask];
-            visit(std::array::from_fn(|lane| steps[lane].saturating_add(first(lane))), with);
+            let first = |lane: usize| of_resources[resources[lane] as usize & mask] as usize;
+            visit(
+                std::array::from_fn(|lane| first(lane).saturating_add(steps[lane] as usize)),
+                with,
+            );
         }
     }
 
@@ -152,7 +156,7 @@ impl<'a> Scan<'a> {
             let (durations, table) = (self.durations(rows), &mut *table);
             self.visit_cells(rows, durations.as_chunks::<LANES>().0.iter(), |cells, durations| {
                 let first = |lane: usize| durations[lane].power().wrapping_mul(size);
-                let place = |lane: usize| first(lane).wrapping_add(cells[lane] as usize);
+                let place = |lane: usize| first(lane).wrapping_add(cells[lane]);
                 add_turn(table, std::array::from_fn(place));
             });
         }
@@ -167,8 +171,8 @@ impl<'a> Scan<'a> {
         for (rows, cells) in rows.chunks(BATCH_ROWS).zip(cells.chunks_mut(BATCH_ROWS / LANES)) {
             let table = &mut *table;
             self.visit_cells(rows, cells.iter_mut(), |cells, kept| {
-                *kept = cells;
-                add_turn(table, cells.map(|cell| cell as usize));
+                *kept = cells.map(|cell| u32::try_from(cell).unwrap_or(NO_STEP));
+                add_turn(table, cells);
             });
         }
         // From here on, the table says where the next value is written.

@@ -6,6 +6,7 @@ use clew_traceql::EvalError;
 
 use super::index::RowIndex;
 use super::pipeline::{Lookups, spans_left};
+use super::row_list::RowList;
 use super::rows::{Set, split_traces};
 use crate::pipeline::Pipeline;
 use crate::selection::{Candidate, Selection};
@@ -15,7 +16,7 @@ use crate::selection::{Candidate, Selection};
 #[derive(Debug, Default)]
 pub(crate) struct Passing {
     /// The rows of these spans, in ascending order.
-    pub(crate) rows: Vec<u32>,
+    pub(crate) rows: RowList,
     /// The same as a set, if that is at hand.
     pub(crate) set: Option<RowSet>,
     /// Whether these are nearly all rows of the source.
@@ -41,7 +42,7 @@ pub(crate) fn passing(
         return Ok(Passing { split, ..of_filter(index, selection, set) });
     }
     let traces = lookups.traces(pipeline.condition())?;
-    let mut passing = Passing { split, ..Passing::default() };
+    let (mut rows, mut undecided) = (Vec::new(), Vec::new());
     let filters = if pipeline.is_indexed() { lookups.all()? } else { None };
     let ordinals: Box<dyn Iterator<Item = u32>> = match &traces {
         Set::All => Box::new(0..index.trace_count()),
@@ -58,13 +59,13 @@ pub(crate) fn passing(
             None => Ok(None),
         };
         match left {
-            Ok(Some(mut rows)) => passing.rows.append(&mut rows),
+            Ok(Some(mut left)) => rows.append(&mut left),
             // An error occurs again when the trace is decoded, and is reported then.
-            Ok(None) | Err(_) => passing.undecided.push(candidate.ordinal),
+            Ok(None) | Err(_) => undecided.push(candidate.ordinal),
         }
     }
-    passing.rows.sort_unstable();
-    Ok(passing)
+    rows.sort_unstable();
+    Ok(Passing { rows: RowList::Own(rows), undecided, split, ..Passing::default() })
 }
 
 /// The rows that match a single filter, except those of traces that have to be evaluated elsewhere.
@@ -89,16 +90,16 @@ fn of_filter(index: &impl RowIndex, selection: &Selection, set: Set) -> Passing 
     }
     let count = index.row_count();
     let (rows, set, all) = match set {
-        Set::All if gone.is_empty() => ((0..count).collect(), None, true),
+        Set::All if gone.is_empty() => (RowList::all(count), None, true),
         Set::All => {
             let mut rows = RowSet::from_range(0..count);
             rows.subtract(&gone);
-            (rows.to_vec(), Some(rows), true)
+            (RowList::Own(rows.to_vec()), Some(rows), true)
         }
         Set::Some(mut rows) => {
             rows.subtract(&gone);
             let all = rows.len() * 2 > u64::from(count);
-            (rows.to_vec(), Some(rows), all)
+            (RowList::Own(rows.to_vec()), Some(rows), all)
         }
     };
     Passing { rows, set, all, undecided, split: Vec::new() }

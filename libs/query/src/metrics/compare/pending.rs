@@ -31,13 +31,19 @@ pub(in crate::metrics) struct Compared {
 }
 
 /// The values of an attribute on one side.
-type Candidates<'a> = HashMap<&'a Exact, Candidate<'a>>;
+#[derive(Default)]
+struct Candidates<'a> {
+    by_value: HashMap<&'a Exact, Candidate>,
+    /// The counts of all values. Each has the position of the previous one of the same value.
+    counts: Vec<(Layout, &'a CellCounts, Option<usize>)>,
+}
 
 #[derive(Default)]
-struct Candidate<'a> {
+struct Candidate {
     /// Includes those that are in the tally already.
     spans: u64,
-    counts: Vec<(Layout, &'a CellCounts)>,
+    /// The position of its last counts.
+    last: Option<usize>,
 }
 
 impl Pending {
@@ -76,8 +82,8 @@ impl Pending {
             return Ok(());
         }
         let known = Vec::from_iter(tally.lines().map(|(of, line)| (Arc::clone(of), spans(line))));
-        for ((name, side), candidates) in self.candidates(&known) {
-            let mut ranked = Vec::from_iter(candidates);
+        for ((name, side), Candidates { by_value, counts }) in self.candidates(&known) {
+            let mut ranked = Vec::from_iter(by_value);
             if ranked.len() > selected.top {
                 ranked.select_nth_unstable_by_key(selected.top, |(value, candidate)| {
                     (Reverse(candidate.spans), *value)
@@ -85,9 +91,10 @@ impl Pending {
                 ranked.truncate(selected.top);
                 tally.add_counts(&too_many(&name.0), &[(0, 1)])?;
             }
-            for (value, Candidate { counts, .. }) in ranked {
+            for (value, Candidate { last, .. }) in ranked {
                 let group = group(&name.0, value.0.clone(), side == 1);
-                for (layout, counts) in counts {
+                for at in std::iter::successors(last, |at| counts[*at].2) {
+                    let (layout, counts, _) = counts[at];
                     tally.add_counts(&group, &layout.steps(counts, side))?;
                 }
             }
@@ -106,7 +113,7 @@ impl Pending {
                 && !value.0.is_nil()
             {
                 let candidates = all.entry((name, usize::from(*is_selected))).or_default();
-                candidates.entry(value).or_default().spans = *spans;
+                candidates.by_value.entry(value).or_default().spans = *spans;
             }
         }
         for Compared { layout, attributes } in self.sources.iter().map(Arc::as_ref) {
@@ -114,9 +121,10 @@ impl Pending {
                 for side in 0..SIDES {
                     let candidates = all.entry((name, side)).or_default();
                     for (value, spans, counts) in attribute.values(side) {
-                        let candidate = candidates.entry(value).or_default();
+                        let candidate = candidates.by_value.entry(value).or_default();
                         candidate.spans = candidate.spans.saturating_add(spans);
-                        candidate.counts.push((*layout, counts));
+                        let before = candidate.last.replace(candidates.counts.len());
+                        candidates.counts.push((*layout, counts, before));
                     }
                 }
             }

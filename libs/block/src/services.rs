@@ -1,0 +1,41 @@
+//! The services of the resources of a block. Most metrics queries group by them, and parsing every
+//! resource again would take longer than counting a few thousand spans.
+
+use std::sync::Arc;
+
+use clew_model::otlp::AnyValueView;
+use clew_model::otlp::view::resource_attributes;
+use clew_model::trace::ResourceRecord;
+use clew_rollup::Numbers;
+
+/// The attribute of resources that names their service.
+pub const SERVICE_NAME: &str = "service.name";
+
+#[derive(Debug, Clone)]
+pub struct Services {
+    /// Without duplicates.
+    pub names: Vec<Arc<str>>,
+    /// For each resource, the position of its name.
+    pub of_resources: Vec<u32>,
+}
+
+impl Services {
+    /// `None` unless every resource has a string as its name. If a key is repeated, the first value
+    /// counts.
+    pub(crate) fn of(resources: &[Arc<ResourceRecord>]) -> Option<Services> {
+        let mut names = Numbers::default();
+        let number = |resource: &Arc<ResourceRecord>| {
+            let mut pairs = resource_attributes(&resource.bytes).filter_map(Result::ok);
+            match pairs.find(|pair| pair.key == SERVICE_NAME)?.value {
+                AnyValueView::String(name) => Some(names.number(Arc::from(name))),
+                _ => None,
+            }
+        };
+        let of_resources = resources.iter().map(number).collect::<Option<_>>()?;
+        Some(Services { names: names.into_all(), of_resources })
+    }
+
+    pub fn name_of(&self, resource: u32) -> Option<&Arc<str>> {
+        self.names.get(*self.of_resources.get(resource as usize)? as usize)
+    }
+}
