@@ -222,6 +222,20 @@ impl Block {
         Rollup::overflow(&rollup).map_err(|_| BlockError::corrupt("rollup", "it cannot be read"))
     }
 
+    /// The byte range of the block that [`Block::skeletons`] takes, or `None` if it has none.
+    pub fn skeletons_range(&self) -> Option<Range<u64>> {
+        self.footer.section_range(SectionKind::Skeletons).ok()
+    }
+
+    /// The skeletons of the traces that were probably split when the block was flushed, from the
+    /// bytes of their section, as `clew_rollup` reads them.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`].
+    pub fn skeletons(&self, section: &Bytes) -> Result<Bytes, BlockError> {
+        self.verified(SectionKind::Skeletons, section)
+    }
+
     /// Reads the trace table from the bytes of its section.
     ///
     /// # Errors

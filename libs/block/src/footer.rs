@@ -80,11 +80,13 @@ pub enum SectionKind {
     RoughDurations = 21,
     /// Makes the trace ID filter more precise. Earlier writers left it out.
     SecondFilter = 22,
+    /// What rollups need of the traces that are probably split. Only flushes have it.
+    Skeletons = 23,
 }
 
 impl SectionKind {
     /// Every kind that this release knows.
-    pub const ALL: [SectionKind; 22] = [
+    pub const ALL: [SectionKind; 23] = [
         SectionKind::Pages,
         SectionKind::PageDirectory,
         SectionKind::Traces,
@@ -107,6 +109,7 @@ impl SectionKind {
         SectionKind::RowResources,
         SectionKind::RoughDurations,
         SectionKind::SecondFilter,
+        SectionKind::Skeletons,
     ];
 
     /// The name of the section that a footer lists as `kind`, if this release knows it.
@@ -139,6 +142,7 @@ impl SectionKind {
             SectionKind::RowResources => "row resources",
             SectionKind::RoughDurations => "rough durations",
             SectionKind::SecondFilter => "second filter",
+            SectionKind::Skeletons => "skeletons",
         }
     }
 }

@@ -7,6 +7,7 @@
 mod assemble;
 mod carry;
 mod narrow;
+mod open;
 mod parents;
 mod rollup;
 mod tables;
@@ -42,11 +43,20 @@ pub struct BlockOptions {
     pub rollup: bool,
     /// Whether the rollup has `*` in the place of ids in names.
     pub replace_ids: bool,
+    /// A flush stores the skeletons of its open traces if they have at most this percentage of its
+    /// spans. They take about 25 bytes per span.
+    pub open_percent_max: u8,
 }
 
 impl Default for BlockOptions {
     fn default() -> BlockOptions {
-        BlockOptions { page_level: 1, page_bytes: 512 << 10, rollup: true, replace_ids: false }
+        BlockOptions {
+            page_level: 1,
+            page_bytes: 512 << 10,
+            rollup: true,
+            replace_ids: false,
+            open_percent_max: 25,
+        }
     }
 }
 

@@ -134,9 +134,8 @@ impl SpanSource for BlockSource {
 
     async fn skeletons(&self, ids: &SplitSet) -> Result<FoundSkeletons, QueryError> {
         let block = self.opened().await?;
-        let mut here = self.traces_among(&block, ids.ids()).await?;
-        here.retain(|trace| !self.is_deleted(&trace.id));
-        self.skeletons_of(&here).await
+        let ids = Vec::from_iter(ids.ids().iter().filter(|id| !self.is_deleted(id)));
+        self.skeletons_of(&self.fragments_of(&block, ids, None).await?).await
     }
 
     async fn fetch(&self, ordinals: &[u32]) -> Result<Vec<Trace>, QueryError> {

@@ -22,7 +22,7 @@ use futures::stream::{self, StreamExt};
 
 pub use self::plan::RollupPlan;
 pub use self::rows::OfIndex;
-pub(crate) use self::rows::{is_near, roll_up};
+pub(crate) use self::rows::roll_up;
 pub(crate) use self::skeletons::find_skeletons;
 pub use self::skeletons::{FoundSkeletons, count_skeletons};
 pub use self::spans::count_trace;
@@ -103,18 +103,15 @@ impl Engine {
             let read = match answer {
                 Ok(OfIndex { rollup, undecided, split, spans }) => {
                     meter.counted(spans);
-                    let part = RolledUp { split, ..RolledUp::default() };
-                    let source = sources[at].as_ref();
-                    let part =
-                        self.count_undecided(source, plan, &undecided, &mut meter, part).await;
-                    part.map(|part| (rollup, part))
+                    let part = RolledUp { rollup, split, ..RolledUp::default() };
+                    self.count_undecided(sources[at].as_ref(), plan, &undecided, &mut meter, part)
+                        .await
                 }
                 Err(error) => Err(error),
             };
             match read {
-                Ok((rollup, part)) => {
-                    added += rollup.bytes() as u64 + part.bytes();
-                    rolled_up.rollup.absorb_shared(rollup);
+                Ok(part) => {
+                    added += part.bytes();
                     rolled_up.absorb(part);
                     // Measuring the sum after each source would take quadratic time.
                     if added > measured {

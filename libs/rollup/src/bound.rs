@@ -5,7 +5,7 @@
 //! first. The order in which parts are added does not matter either: a series that is kept in the
 //! sum is kept in every part of it, so none of its figures are lost earlier.
 
-use crate::rollup::Cells;
+use crate::cells::Cells;
 use crate::series::{Class, Series, Service};
 use crate::{Family, Rollup};
 
@@ -16,17 +16,21 @@ impl Rollup {
     /// Keeps up to `series_max` series per minute, plus one per family for the others. Returns the
     /// number of figures that were added to the latter.
     pub fn bound(&mut self, series_max: usize) -> usize {
+        let crowded = self.minutes.values_mut().filter(|cells| cells.len() > series_max);
+        let excess = crowded.map(|cells| (beyond(self.keys.series(), cells, series_max), cells));
         let mut moved = 0;
-        for cells in self.minutes.values_mut().filter(|cells| cells.len() > series_max) {
-            for excess in beyond(self.series.all(), cells, series_max) {
-                let Some(figures) = cells.remove(&excess) else { continue };
-                let other = self.series.number(Series::Other(self.series[excess].family()));
-                cells.entry(other).or_default().absorb(&figures);
-                moved += 1;
+        for (excess, cells) in Vec::from_iter(excess) {
+            moved += excess.len();
+            for series in excess {
+                let figures = std::mem::take(cells.figures(series));
+                let family = self.keys.all()[series as usize].shape.family();
+                cells.add(self.keys.number(&Series::Other(family)), figures);
             }
+            cells.remove_empty();
         }
         if moved > 0 {
             self.forget_unused();
+            self.keys.shrink();
         }
         moved
     }
@@ -34,7 +38,7 @@ impl Rollup {
 
 /// The numbers of the series that exceed the limit.
 fn beyond(series: &[Series], cells: &Cells, series_max: usize) -> Vec<u32> {
-    let all = cells.keys().map(|number| (&series[*number as usize], *number));
+    let all = cells.series().iter().map(|number| (&series[*number as usize], *number));
     let mut all: Vec<_> = all.filter(|(series, _)| !matches!(series, Series::Other(_))).collect();
     if all.len() <= series_max {
         return Vec::new();

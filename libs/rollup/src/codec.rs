@@ -8,16 +8,18 @@
 
 mod bits;
 mod histogram;
+mod input;
 mod names;
 mod part;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::vec::Drain;
 
+pub(crate) use self::input::{Input, folded, unfolded};
 use self::names::{put_names, read_series};
-use self::part::{Columns, Part};
-use crate::rollup::{Cells, add_cell};
+use self::part::{Columns, Part, room_for};
+use crate::cells::Cells;
+use crate::keys::{Key, Keys, Shape};
 use crate::{Families, Family, Figures, Minute, Rollup, Series, Wanted};
 
 /// Versions 1 and 2 were never released.
@@ -43,7 +45,7 @@ impl Rollup {
     /// if they make it much quicker to read long ranges.
     pub fn encode(&self, steps: &[u32]) -> Vec<u8> {
         let mut out = vec![VERSION, u8::from(self.without_ids)];
-        let numbers = put_names(&mut out, self.series());
+        let numbers = put_names(&mut out, &self.keys);
         let Some((first, longer)) = steps.split_first() else { return out };
         for family in Family::ALL {
             let is_calls = family == Family::Calls;
@@ -74,8 +76,9 @@ impl Rollup {
         &self,
         cells: &'a Cells,
         family: Family,
-    ) -> impl Iterator<Item = (&'a u32, &'a Figures)> {
-        cells.iter().filter(move |(number, _)| self.series[**number].family() == family)
+    ) -> impl Iterator<Item = (u32, &'a Figures)> {
+        let keys = self.keys.all();
+        cells.iter().filter(move |(number, _)| keys[*number as usize].shape.family() == family)
     }
 
     /// The figures of a family, with this many minutes combined into one.
@@ -84,7 +87,7 @@ impl Rollup {
         for (minute, cells) in &self.minutes {
             let known = coarser.entry(minute - minute % step).or_default();
             for (number, figures) in self.of_family(cells, family) {
-                known.entry(*number).or_default().absorb(figures);
+                known.figures(number).absorb(figures);
             }
         }
         coarser
@@ -97,7 +100,7 @@ impl Rollup {
         for (minute, cells) in coarser.as_ref().unwrap_or(&self.minutes) {
             let here = self.of_family(cells, family);
             let mut here: Vec<_> =
-                here.map(|(number, figures)| (numbers[*number as usize], figures)).collect();
+                here.map(|(number, figures)| (numbers[number as usize], figures)).collect();
             here.sort_unstable_by_key(|(number, _)| *number);
             if !here.is_empty() {
                 columns.put_minute(*minute, &here, family);
@@ -115,11 +118,11 @@ impl Rollup {
     /// # Errors
     /// [`Damaged`].
     pub fn overflow(bytes: &[u8]) -> Result<u64, Damaged> {
-        let is_overflow = |series: &Series| matches!(series, Series::Other(_));
-        let (_, series) = Input(bytes).begin(Families::NONE)?;
-        if !series.iter().flatten().any(is_overflow) {
+        let Header { keys, .. } = Header::read(&mut Input(bytes), Families::NONE)?;
+        if !keys.iter().flatten().any(|key| matches!(key.shape, Shape::Other(_))) {
             return Ok(0);
         }
+        let is_overflow = |series: &Series| matches!(series, Series::Other(_));
         let rollup = Rollup::decode(bytes, &Wanted::ALL)?;
         let all = rollup.minutes().flat_map(|(_, cells)| cells);
         let counts =
@@ -133,29 +136,12 @@ impl Rollup {
     /// [`Damaged`].
     pub fn decode(bytes: &[u8], wanted: &Wanted) -> Result<Rollup, Damaged> {
         let mut input = Input(bytes);
-        let (without_ids, mut series) = input.begin(wanted.families)?;
+        let Header { without_ids, names, keys } = Header::read(&mut input, wanted.families)?;
         let mut parts = Vec::new();
         while !input.0.is_empty() {
             parts.push(Part::take(&mut input)?);
         }
-        let mut rollup = Rollup { without_ids, ..Rollup::default() };
-        let mut numbers = vec![None; series.len()];
-        let mut add = |minute: Minute, cells: Drain<'_, (u64, Figures)>| {
-            if cells.len() == 0 {
-                return Ok(());
-            }
-            let known = rollup.minutes.entry(minute).or_default();
-            known.reserve(cells.len());
-            for (encoded, figures) in cells {
-                let at = usize::try_from(encoded).unwrap_or(usize::MAX);
-                if let Some(None) = numbers.get(at) {
-                    numbers[at] = series[at].take().map(|series| rollup.series.add(series));
-                }
-                let number = numbers.get(at).copied().flatten();
-                add_cell(known, number.ok_or(Damaged("it refers to a missing series"))?, figures);
-            }
-            Ok(())
-        };
+        let mut chosen = Vec::new();
         for family in Family::ALL.into_iter().filter(|family| wanted.families.has(*family)) {
             let of_family = parts.iter().filter(|part| part.family == family.number());
             // The longest steps that fit or, if minutes were dropped, the shortest that are left.
@@ -164,88 +150,65 @@ impl Rollup {
                 false => (0, u64::MAX - part.step),
             };
             let best = of_family.clone().map(rank).max();
-            for part in of_family.filter(|part| Some(rank(part)) == best) {
-                part.read(family, wanted, &mut add)?;
-            }
+            let best = of_family.filter(|part| Some(rank(part)) == best);
+            chosen.extend(best.map(|part| (family, part)));
         }
-        Ok(rollup)
+        let mut minutes = room_for(chosen.iter().map(|(_, part)| *part), wanted)?;
+        let mut found = Found::among(keys);
+        for (family, part) in chosen {
+            part.read(family, wanted, &mut found, &mut minutes)?;
+        }
+        Ok(Rollup { keys: Keys::of_distinct(names, found.keys), minutes, without_ids })
+    }
+}
+
+/// What precedes the parts.
+struct Header {
+    without_ids: bool,
+    names: Vec<Arc<str>>,
+    /// Those of families that are not wanted may be left out.
+    keys: Vec<Option<Key>>,
+}
+
+impl Header {
+    fn read(input: &mut Input<'_>, families: Families) -> Result<Header, Damaged> {
+        if input.byte()? != VERSION {
+            return Err(Damaged("unknown version"));
+        }
+        let without_ids = input.byte()? != 0;
+        let names = (0..input.count()?).map(|_| input.text()).collect::<Result<Vec<_>, _>>()?;
+        Ok(Header { without_ids, keys: read_series(input, names.len(), families)?, names })
+    }
+}
+
+/// Numbers the series that have figures in the minutes that are read.
+struct Found {
+    encoded: Vec<Option<Key>>,
+    numbers: Vec<Option<u32>>,
+    keys: Vec<Key>,
+}
+
+impl Found {
+    fn among(encoded: Vec<Option<Key>>) -> Found {
+        let (numbers, keys) = (vec![None; encoded.len()], Vec::with_capacity(encoded.len()));
+        Found { encoded, numbers, keys }
+    }
+
+    /// `None` if there is no series at this position.
+    #[inline]
+    fn number(&mut self, position: u64) -> Option<u32> {
+        let at = usize::try_from(position).ok()?;
+        let number = self.numbers.get_mut(at)?;
+        if number.is_none() {
+            self.keys.push(self.encoded[at]?);
+            *number = u32::try_from(self.keys.len() - 1).ok();
+        }
+        *number
     }
 }
 
 const SHORT: Damaged = Damaged("unexpected end");
 const OUT_OF_RANGE: Damaged = Damaged("a duration is out of range");
-
-/// The remaining input.
-pub(crate) struct Input<'a>(pub(crate) &'a [u8]);
-
-impl<'a> Input<'a> {
-    /// Reads whether IDs were replaced, and the series. Those of other families may be left out.
-    fn begin(&mut self, families: Families) -> Result<(bool, Vec<Option<Series>>), Damaged> {
-        if self.byte()? != VERSION {
-            return Err(Damaged("unknown version"));
-        }
-        let without_ids = self.byte()? != 0;
-        let texts = (0..self.count()?).map(|_| self.text()).collect::<Result<Vec<_>, _>>()?;
-        Ok((without_ids, read_series(self, &texts, families)?))
-    }
-
-    pub(crate) fn byte(&mut self) -> Result<u8, Damaged> {
-        let (byte, rest) = self.0.split_first().ok_or(SHORT)?;
-        self.0 = rest;
-        Ok(*byte)
-    }
-
-    #[inline]
-    pub(crate) fn number(&mut self) -> Result<u64, Damaged> {
-        if let [byte @ ..0x80, rest @ ..] = self.0 {
-            self.0 = rest;
-            return Ok((*byte).into());
-        }
-        self.long_number()
-    }
-
-    fn long_number(&mut self) -> Result<u64, Damaged> {
-        let mut number = 0u64;
-        for at in 0..10 {
-            let byte = self.byte()?;
-            number |= u64::from(byte & 0x7f) << (7 * at);
-            if byte & 0x80 == 0 {
-                return Ok(number);
-            }
-        }
-        Err(Damaged("a number is too long"))
-    }
-
-    /// Reads a number of elements that take up at least one byte each.
-    pub(crate) fn count(&mut self) -> Result<usize, Damaged> {
-        let count = usize::try_from(self.number()?).map_err(|_| SHORT)?;
-        if count > self.0.len() { Err(SHORT) } else { Ok(count) }
-    }
-
-    fn column(&mut self, count: usize) -> Result<Vec<u64>, Damaged> {
-        if count > self.0.len() {
-            return Err(SHORT);
-        }
-        let mut column = vec![0; count];
-        for value in &mut column {
-            *value = self.number()?;
-        }
-        Ok(column)
-    }
-
-    pub(crate) fn take(&mut self, length: u64) -> Result<&'a [u8], Damaged> {
-        let length = usize::try_from(length).map_err(|_| SHORT)?;
-        let (taken, rest) = self.0.split_at_checked(length).ok_or(SHORT)?;
-        self.0 = rest;
-        Ok(taken)
-    }
-
-    pub(crate) fn text(&mut self) -> Result<Arc<str>, Damaged> {
-        let length = self.number()?;
-        let text = std::str::from_utf8(self.take(length)?);
-        text.map(Arc::from).map_err(|_| Damaged("a string is not valid UTF-8"))
-    }
-}
 
 #[cfg(test)]
 mod tests;

@@ -10,12 +10,10 @@ use clew_model::otlp::AnyValueView;
 use clew_model::otlp::view::resource_attributes;
 
 use crate::durations::{Durations, bucket_of};
+use crate::keys::{Key, Shape};
 use crate::numbers::Numbers;
 use crate::trace::Walk;
-use crate::{
-    Class, Connection, Families, Family, Figures, Minute, Rollup, Series, Service, Side, minute_of,
-    without_ids,
-};
+use crate::{Connection, Families, Family, Figures, Minute, Rollup, Side, minute_of, without_ids};
 
 /// What to count.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -40,8 +38,11 @@ impl Wanted {
     };
 
     /// The first of the combined minutes, or `None` if the minute does not count.
+    #[inline]
     pub fn place_of(&self, minute: Minute) -> Option<Minute> {
-        self.minutes.contains(&minute).then(|| minute - minute % self.step.max(1))
+        // A division is slow, and this runs several times for every span.
+        let first = || if self.step <= 1 { minute } else { minute - minute % self.step };
+        self.minutes.contains(&minute).then(first)
     }
 }
 
@@ -128,9 +129,11 @@ struct Cell {
 #[derive(Debug)]
 pub struct Counter {
     wanted: Wanted,
-    replaces_ids: bool,
+    pub(crate) replaces_ids: bool,
     pub(crate) texts: Numbers<Arc<str>>,
     pub(crate) services: Numbers<(TextNumber, TextNumber)>,
+    /// Services without a namespace, by their name.
+    plain_services: Vec<Option<ServiceNumber>>,
     classes: Numbers<(TextNumber, TextNumber)>,
     /// Numbers the cells.
     places: Numbers<(Minute, Numbered)>,
@@ -149,6 +152,7 @@ impl Counter {
             replaces_ids: false,
             texts: Numbers::default(),
             services: Numbers::default(),
+            plain_services: Vec::new(),
             classes: Numbers::default(),
             places: Numbers::default(),
             cells: Vec::new(),
@@ -198,8 +202,13 @@ impl Counter {
 
     /// The number for a service without a namespace.
     pub(crate) fn service_named(&mut self, name: TextNumber) -> ServiceNumber {
+        let at = name.0 as usize;
+        if let Some(Some(known)) = self.plain_services.get(at) {
+            return *known;
+        }
         let names = (name, self.text(""));
-        ServiceNumber(self.services.number(names))
+        self.plain_services.resize(self.plain_services.len().max(at + 1), None);
+        *self.plain_services[at].insert(ServiceNumber(self.services.number(names)))
     }
 
     pub fn len(&self) -> usize {
@@ -215,12 +224,15 @@ impl Counter {
         self.fill_histograms();
         let places = std::mem::take(&mut self.places).into_all();
         let mut rollup = Rollup { without_ids: self.replaces_ids, ..Rollup::default() };
-        let mut distinct = Numbers::default();
-        for ((minute, series), cell) in places.into_iter().zip(std::mem::take(&mut self.cells)) {
-            rollup.minutes.entry(minute).or_default().insert(distinct.number(series), cell.figures);
-        }
-        for series in distinct.into_all() {
-            rollup.series.add(self.series(series));
+        let keys = places.iter().map(|(_, series)| self.key(*series));
+        let numbers = rollup.keys.import(self.texts.all(), keys);
+        for (((minute, series), number), Cell { mut figures, .. }) in
+            places.into_iter().zip(numbers).zip(std::mem::take(&mut self.cells))
+        {
+            if !self.wanted.histograms.has(series.family()) {
+                figures.durations = Durations::unknown(figures.count);
+            }
+            rollup.minutes.entry(minute).or_default().push(number, figures);
         }
         rollup
     }
@@ -229,7 +241,9 @@ impl Counter {
         let histograms = Durations::of_each(self.cells.len(), &self.waiting);
         for (cell, more) in self.cells.iter_mut().zip(histograms) {
             let earlier = std::mem::replace(&mut cell.figures.durations, more);
-            cell.figures.durations.absorb(&earlier);
+            if earlier.ends().is_some() {
+                cell.figures.durations.absorb(&earlier);
+            }
         }
         self.waiting.clear();
     }
@@ -239,7 +253,7 @@ impl Counter {
     }
 
     /// Counts one event of a series. `start` is in nanoseconds since 1970.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn count(
         &mut self,
         start: u64,
@@ -248,21 +262,49 @@ impl Counter {
         failed: bool,
         bytes: u64,
     ) {
-        let Some(minute) = self.wanted.place_of(minute_of(start)) else { return };
-        let number = self.places.number((minute, series));
+        if let Some(minute) = self.wanted.place_of(minute_of(start)) {
+            let number = self.places.number((minute, series));
+            self.count_in(number, series.family(), nanos, failed, bytes);
+        }
+    }
+
+    /// Counts both sides of a call, each with its own duration.
+    pub(crate) fn count_call(
+        &mut self,
+        start: u64,
+        (client, server): (ServiceNumber, ServiceNumber),
+        connection: Connection,
+        (of_client, of_server): (u64, u64),
+        failed: bool,
+    ) {
+        let minute = self.wanted.place_of(minute_of(start));
+        let Some(minute) = minute.filter(|_| self.is_wanted(Family::Calls)) else { return };
+        let place = |side| (minute, Numbered::Call { client, server, connection, side });
+        // The cell of the server's side is always the next one, which saves a search.
+        let number = self.places.number(place(Side::Client));
+        if number as usize == self.cells.len() {
+            self.places.add(place(Side::Server));
+        }
+        self.count_in(number, Family::Calls, of_client, failed, 0);
+        self.count_in(number + 1, Family::Calls, of_server, failed, 0);
+    }
+
+    /// Counts an event in a cell, which may be the next new one.
+    #[inline(always)]
+    fn count_in(&mut self, number: u32, family: Family, nanos: u64, failed: bool, bytes: u64) {
         if number as usize == self.cells.len() {
             self.cells.push(Cell::default());
         }
         let Cell { figures, trace } = &mut self.cells[number as usize];
         figures.add_to_totals(nanos, failed, bytes);
-        let is_repeated = std::mem::replace(trace, self.trace) == self.trace;
-        if matches!(series, Numbered::Own { .. } | Numbered::Gap { .. }) {
-            figures.repeated += u64::from(is_repeated);
+        if matches!(family, Family::OwnTimes | Family::Gaps) {
+            figures.repeated += u64::from(std::mem::replace(trace, self.trace) == self.trace);
         }
-        let has_histogram = self.wanted.histograms.has(series.family());
-        self.waiting.push((number, if has_histogram { bucket_of(nanos) } else { 0 }));
-        if self.waiting.len() >= WAITING_MAX {
-            self.fill_histograms();
+        if self.wanted.histograms.has(family) {
+            self.waiting.push((number, bucket_of(nanos)));
+            if self.waiting.len() >= WAITING_MAX {
+                self.fill_histograms();
+            }
         }
     }
 
@@ -286,48 +328,26 @@ impl Counter {
         self.services[service.0]
     }
 
-    fn service_of(&self, service: ServiceNumber) -> Service {
-        let (name, namespace) = self.names_of(service);
-        Service {
-            name: Arc::clone(self.text_of(name)),
-            namespace: Arc::clone(self.text_of(namespace)),
-        }
-    }
-
-    fn class_of(&self, class: ClassNumber) -> Class {
-        let (service, operation) = self.classes[class.0];
-        Class {
-            service: Arc::clone(self.text_of(service)),
-            operation: Arc::clone(self.text_of(operation)),
-        }
-    }
-
-    fn series(&self, series: Numbered) -> Series {
+    fn key(&self, series: Numbered) -> Key {
+        let key = |shape, pairs: &[(TextNumber, TextNumber)], last: Option<TextNumber>| {
+            let pairs = pairs.iter().flat_map(|(first, second)| [*first, *second]);
+            Key::new(shape, pairs.chain(last).map(|name| name.0))
+        };
+        let (of, class) = (|service| self.names_of(service), |of: ClassNumber| self.classes[of.0]);
         match series {
-            Numbered::Operation { service, name, kind, status } => Series::Operation {
-                service: self.service_of(service),
-                name: Arc::clone(self.text_of(name)),
-                kind,
-                status,
-            },
-            Numbered::Call { client, server, connection, side } => Series::Call {
-                client: self.service_of(client),
-                server: self.service_of(server),
-                connection,
-                side,
-            },
-            Numbered::Request(class) => Series::Request(self.class_of(class)),
-            Numbered::Own { class, service, operation } => Series::Own {
-                class: self.class_of(class),
-                service: self.service_of(service),
-                operation: Arc::clone(self.text_of(operation)),
-            },
-            Numbered::Gap { class, client, server, operation } => Series::Gap {
-                class: self.class_of(class),
-                client: self.service_of(client),
-                server: self.service_of(server),
-                operation: Arc::clone(self.text_of(operation)),
-            },
+            Numbered::Operation { service, name, kind, status } => {
+                key(Shape::Operation { kind, status }, &[of(service)], Some(name))
+            }
+            Numbered::Call { client, server, connection, side } => {
+                key(Shape::Call { connection, side }, &[of(client), of(server)], None)
+            }
+            Numbered::Request(request) => key(Shape::Request, &[class(request)], None),
+            Numbered::Own { class: request, service, operation } => {
+                key(Shape::Own, &[class(request), of(service)], Some(operation))
+            }
+            Numbered::Gap { class: request, client, server, operation } => {
+                key(Shape::Gap, &[class(request), of(client), of(server)], Some(operation))
+            }
         }
     }
 }

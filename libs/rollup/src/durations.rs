@@ -25,6 +25,12 @@ impl Bin {
         Bin(u64::from(bucket) << Bin::COUNT_BITS | count.min(Bin::COUNT_MAX))
     }
 
+    /// The count must not be at its limit.
+    #[inline]
+    pub(crate) const fn and_one_more(self) -> Bin {
+        Bin(self.0.wrapping_add(1))
+    }
+
     #[inline]
     pub(crate) const fn bucket(self) -> u16 {
         (self.0 >> Bin::COUNT_BITS) as u16
@@ -38,23 +44,46 @@ impl Bin {
 
 /// The bucket of a duration: its exponent, followed by the leading bits of the fraction.
 #[inline]
-pub(crate) fn bucket_of(nanos: u64) -> u16 {
+#[allow(clippy::cast_possible_truncation, reason = "there are fewer than 4,096 buckets")]
+pub(crate) const fn bucket_of(nanos: u64) -> u16 {
     let bits = u64::BITS - nanos.leading_zeros();
     let shift = bits.saturating_sub(FRACTION_BITS + 1);
-    let number = (u64::from(shift) << FRACTION_BITS) + (nanos >> shift);
-    u16::try_from(number).unwrap_or(u16::MAX)
+    (((shift as u64) << FRACTION_BITS) + (nanos >> shift)) as u16
 }
 
 /// The lowest and the highest duration in a bucket.
-fn bounds(bucket: u16) -> (u64, u64) {
-    let number = u64::from(bucket);
+#[inline]
+const fn bounds(bucket: u16) -> (u64, u64) {
+    let number = bucket as u64;
     // The shortest durations have a bucket each.
     let shift = (number >> FRACTION_BITS).saturating_sub(1);
     let low = (number - (shift << FRACTION_BITS)) << shift;
     (low, low + ((1 << shift) - 1))
 }
 
+/// The duration in the middle of a bucket. Decoding a rollup needs this for every value.
+#[inline]
+pub(crate) fn middle_of(bucket: u16) -> u64 {
+    static MIDDLES: [u64; 4096] = {
+        let (mut middles, mut bucket) = ([0; 4096], 0);
+        while bucket <= bucket_of(u64::MAX) {
+            let (low, high) = bounds(bucket);
+            middles[bucket as usize] = low + (high - low) / 2;
+            bucket += 1;
+        }
+        middles
+    };
+    MIDDLES[usize::from(bucket) % MIDDLES.len()]
+}
+
+/// Approximate sum of all durations in some buckets. It wraps around after 64 bits.
+pub(crate) fn nanos_of(bins: &[Bin]) -> u64 {
+    let nanos = bins.iter().map(|bin| middle_of(bin.bucket()).wrapping_mul(bin.count()));
+    nanos.fold(0, u64::wrapping_add)
+}
+
 /// The bucket with this number, if it exists.
+#[inline]
 pub(crate) fn bucket_numbered(number: u64) -> Option<u16> {
     u16::try_from(number).ok().filter(|bucket| *bucket <= bucket_of(u64::MAX))
 }
@@ -119,7 +148,9 @@ impl Durations {
             self.buckets.clone_from(&other.buckets);
             return;
         }
-        if other.buckets.len() <= 1 + self.buckets.len() / 8 {
+        let is_few = other.buckets.len() <= 1 + self.buckets.len() / 8;
+        // Growing would double the memory, and most histograms are only added to once or twice.
+        if is_few && other.buckets.len() <= self.buckets.capacity() - self.buckets.len() {
             other.buckets.iter().for_each(|bin| self.add(*bin));
             return;
         }
@@ -169,12 +200,23 @@ impl Durations {
 
     /// Subtracts another histogram that is part of this one.
     pub(crate) fn subtract(&mut self, other: &Durations) {
+        let mut has_empty = false;
         for (bucket, count) in other.numbered() {
             if let Ok(at) = self.buckets.binary_search_by_key(&bucket, |bin| bin.bucket()) {
-                self.buckets[at] = Bin::new(bucket, self.buckets[at].count().saturating_sub(count));
+                let left = self.buckets[at].count().saturating_sub(count);
+                self.buckets[at] = Bin::new(bucket, left);
+                has_empty |= left == 0;
             }
         }
-        self.buckets.retain(|bin| bin.count() > 0);
+        if has_empty {
+            // Written without a branch, because it would be unpredictable.
+            let mut kept = 0;
+            for at in 0..self.buckets.len() {
+                self.buckets[kept] = self.buckets[at];
+                kept += usize::from(self.buckets[at].count() > 0);
+            }
+            self.buckets.truncate(kept);
+        }
     }
 
     /// Numbers and counts of all buckets that are not empty, in ascending order.
@@ -184,6 +226,7 @@ impl Durations {
     }
 
     /// The numbers of the first and the last bucket that are not empty.
+    #[inline]
     pub fn ends(&self) -> Option<(u16, u16)> {
         Some((self.buckets.first()?.bucket(), self.buckets.last()?.bucket()))
     }
@@ -192,20 +235,14 @@ impl Durations {
         &self.buckets
     }
 
-    /// For replacing them. Their buckets must be in ascending order and [valid](bucket_numbered),
-    /// and none may be empty.
-    pub(crate) const fn bins_mut(&mut self) -> &mut Vec<Bin> {
-        &mut self.buckets
-    }
-
-    /// Approximate sum of all durations, according to the buckets. It wraps around after 64 bits.
-    pub(crate) fn nanos(&self) -> u64 {
-        self.buckets().fold(0, |sum: u64, (low, high, count)| {
-            sum.wrapping_add((low + (high - low) / 2).wrapping_mul(count))
-        })
+    /// The buckets must be in ascending order and [valid](bucket_numbered), and none may be empty.
+    #[inline]
+    pub(crate) fn of_bins(bins: &[Bin]) -> Durations {
+        Durations { buckets: bins.to_vec() }
     }
 
     /// Size in memory, without the struct itself.
+    #[inline]
     pub(crate) fn bytes(&self) -> usize {
         self.buckets.capacity() * size_of::<Bin>()
     }
@@ -229,10 +266,10 @@ impl Durations {
         #[allow(clippy::cast_precision_loss, reason = "a rank among billions may be one off")]
         let rank = quantile.clamp(0.0, 1.0) * self.total() as f64;
         let (mut seen, mut found) = (0.0, None);
-        for (low, high, count) in self.buckets() {
+        for (bucket, count) in self.numbered() {
             #[allow(clippy::cast_precision_loss, reason = "see above")]
             let here = count as f64;
-            found = Some(low + (high - low) / 2);
+            found = Some(middle_of(bucket));
             seen += here;
             if seen >= rank {
                 break;

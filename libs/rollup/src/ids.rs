@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use crate::{Class, Rollup, Series};
+use crate::Rollup;
 
 /// Replaces each part of an operation's name that looks like an ID with `*`: `GET /user/8123`
 /// becomes `GET /user/*`.
@@ -48,28 +48,6 @@ fn is_id(word: &str) -> bool {
     digits > 0 && (digits == word.len() || digits >= 4 || (is_hex && word.len() >= 8))
 }
 
-impl Series {
-    /// The series that this one is added to when IDs are replaced, or `None` if it does not change.
-    fn without_ids(&self) -> Option<Series> {
-        let mut plain = self.clone();
-        let names = match &mut plain {
-            Series::Operation { name, .. } => [Some(name), None],
-            Series::Request(Class { operation, .. }) => [Some(operation), None],
-            Series::Own { class, operation, .. } | Series::Gap { class, operation, .. } => {
-                [Some(&mut class.operation), Some(operation)]
-            }
-            Series::Call { .. } | Series::Other(_) => return None,
-        };
-        let mut is_other = false;
-        for name in names.into_iter().flatten() {
-            if let Cow::Owned(without) = without_ids(name) {
-                (*name, is_other) = (Arc::from(without), true);
-            }
-        }
-        is_other.then_some(plain)
-    }
-}
-
 impl Rollup {
     /// Replaces IDs in the names of operations with `*`, and adds up series that become equal. The
     /// same happens to everything that is added later.
@@ -77,11 +55,15 @@ impl Rollup {
         if std::mem::replace(&mut self.without_ids, true) {
             return;
         }
-        let all = std::mem::take(&mut self.series).into_all().into_iter();
-        let plain = all.map(|series| self.series.number(series.without_ids().unwrap_or(series)));
-        let numbers: Vec<u32> = plain.collect();
-        let minutes = std::mem::take(&mut self.minutes);
-        self.add_renumbered(minutes, &numbers);
+        let numbers = self.keys.rename_operations(|name| match without_ids(name) {
+            Cow::Borrowed(_) => Arc::clone(name),
+            Cow::Owned(plain) => Arc::from(plain),
+        });
+        for cells in self.minutes.values_mut() {
+            for (series, figures) in std::mem::take(cells).into_each() {
+                cells.add(numbers[series as usize], figures);
+            }
+        }
     }
 
     /// Whether IDs were [replaced](Rollup::replace_ids), so that names differ from those of spans.

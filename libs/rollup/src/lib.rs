@@ -10,12 +10,14 @@
 //! - [`Rollup::encode`] converts it for storage and messages.
 
 mod bound;
+mod cells;
 mod codec;
 mod counter;
 mod durations;
 mod families;
 mod figures;
 mod ids;
+mod keys;
 mod numbers;
 mod rollup;
 mod series;
@@ -40,6 +42,7 @@ pub use self::trace::{PEER_ATTRIBUTES, Parent, Peer, Span};
 pub type Minute = u32;
 
 /// The minute of a time in nanoseconds since 1970.
+#[inline]
 pub fn minute_of(nanos: u64) -> Minute {
     Minute::try_from(nanos.saturating_sub(1) / MINUTE_NANOS).unwrap_or(Minute::MAX)
 }

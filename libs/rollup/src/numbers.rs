@@ -26,6 +26,7 @@ impl<T: Eq + Hash> Numbers<T> {
     }
 
     /// Adds a thing that is known to be new.
+    #[inline]
     pub(crate) fn add(&mut self, thing: T) -> u32 {
         self.things.push(thing);
         u32::try_from(self.things.len() - 1).unwrap_or(u32::MAX)
@@ -54,7 +55,22 @@ impl<T: Eq + Hash> Numbers<T> {
 
     #[inline]
     pub fn number(&mut self, thing: T) -> u32 {
-        self.find(&thing).unwrap_or_else(|| self.add(thing))
+        if self.index.len() < self.things.len() {
+            self.index_the_rest();
+        }
+        let hash = self.hasher.hash_one(&thing);
+        match self.index.find(hash, |number| self[*number] == thing) {
+            Some(number) => *number,
+            None => self.insert(hash, thing),
+        }
+    }
+
+    #[inline(never)]
+    fn insert(&mut self, hash: u64, thing: T) -> u32 {
+        let number = self.add(thing);
+        let Numbers { things, index, hasher } = self;
+        index.insert_unique(hash, number, |number| hasher.hash_one(&things[*number as usize]));
+        number
     }
 
     /// All things, in the order of their numbers.

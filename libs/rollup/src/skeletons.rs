@@ -1,7 +1,7 @@
 //! Counts traces that are stored in several places, without decoding their spans.
 //!
 //! A **skeleton** is what rollups need of the spans that one place has of a trace. It comes from
-//! the index. Parents in other places are found by their IDs.
+//! the index, or is stored with the block. Parents in other places are found by their IDs.
 
 mod wire;
 
@@ -28,29 +28,62 @@ pub struct Skeletons {
     /// What the numbers in the spans stand for.
     texts: Vec<Arc<str>>,
     services: Vec<(TextNumber, TextNumber)>,
-    traces: Vec<(TraceId, Vec<LinkedSpan>)>,
+    traces: Vec<Fragment>,
+}
+
+/// The skeleton of one trace. Cheap to clone.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Fragment {
+    id: TraceId,
+    /// The earliest start and the latest end of the spans.
+    period: (u64, u64),
+    spans: Arc<[LinkedSpan]>,
+}
+
+impl Fragment {
+    fn new(id: TraceId, spans: &[LinkedSpan]) -> Fragment {
+        let periods = spans.iter().map(|linked| (linked.span.start, linked.span.end()));
+        Fragment { id, period: periods.reduce(covering).unwrap_or_default(), spans: spans.into() }
+    }
+}
+
+fn covering(one: (u64, u64), other: (u64, u64)) -> (u64, u64) {
+    (one.0.min(other.0), one.1.max(other.1))
 }
 
 impl Skeletons {
     /// `names` has numbered the names in the spans.
     pub fn new(names: Counter, traces: Vec<(TraceId, Vec<LinkedSpan>)>) -> Skeletons {
+        let traces = traces.into_iter().map(|(id, spans)| Fragment::new(id, &spans)).collect();
         Skeletons { texts: names.texts.into_all(), services: names.services.into_all(), traces }
     }
 
-    fn spans(&self) -> impl Iterator<Item = &Span> {
-        self.traces.iter().flat_map(|(_, spans)| spans).map(|linked| &linked.span)
+    /// The IDs of the traces, in the order in which they were given.
+    pub fn ids(&self) -> impl Iterator<Item = &TraceId> {
+        self.traces.iter().map(|trace| &trace.id)
     }
 
-    /// The earliest start and the latest end of all spans that have a time.
+    /// The traces that `is_wanted`, given their starts and ends. `None` if there are none.
+    pub fn only(&self, is_wanted: impl Fn((u64, u64)) -> bool) -> Option<Skeletons> {
+        let wanted = self.traces.iter().filter(|trace| is_wanted(trace.period));
+        let traces: Vec<Fragment> = wanted.cloned().collect();
+        let Skeletons { texts, services, .. } = (!traces.is_empty()).then_some(self)?;
+        Some(Skeletons { texts: texts.clone(), services: services.clone(), traces })
+    }
+
+    /// The earliest start and the latest end of all traces that have a time.
     pub fn extent(&self) -> Option<(u64, u64)> {
-        let times = self.spans().filter(|span| span.start > 0).map(|span| (span.start, span.end()));
-        times.reduce(|all, one| (all.0.min(one.0), all.1.max(one.1)))
+        self.traces
+            .iter()
+            .map(|trace| trace.period)
+            .filter(|(start, _)| *start > 0)
+            .reduce(covering)
     }
 
     /// Approximate size in memory.
     pub fn bytes(&self) -> usize {
         let texts = self.texts.iter().map(|text| 2 * size_of::<Arc<str>>() + text.len());
-        let spans = self.traces.iter().map(|(_, spans)| size_of_val(&**spans));
+        let spans = self.traces.iter().map(|trace| size_of_val(&*trace.spans));
         size_of_val(&*self.services)
             + size_of_val(&*self.traces)
             + texts.chain(spans).sum::<usize>()
@@ -68,8 +101,8 @@ impl Counter {
         let names: Vec<Names> = places.iter().map(|place| Names::of(place, self)).collect();
         let mut all = Vec::new();
         for (place, names) in places.iter().zip(&names) {
-            let wanted = place.traces.iter().filter(|(id, _)| is_wanted(id));
-            all.extend(wanted.map(|(id, spans)| Skeleton { id: *id, names, spans }));
+            let wanted = place.traces.iter().filter(|trace| is_wanted(&trace.id));
+            all.extend(wanted.map(|Fragment { id, spans, .. }| Skeleton { id: *id, names, spans }));
         }
         all.sort_by_key(|skeleton| skeleton.id);
         let (mut joined, mut unjoined) = (Joined::default(), Vec::new());
@@ -99,12 +132,14 @@ struct Names {
 impl Names {
     fn of(place: &Skeletons, counter: &mut Counter) -> Names {
         let text = |number: &TextNumber| &*place.texts[number.0 as usize];
+        let texts: Vec<_> = place.texts.iter().map(|text| counter.text(text)).collect();
+        let operations = match counter.replaces_ids {
+            true => place.texts.iter().map(|text| counter.operation(text)).collect(),
+            false => texts.clone(),
+        };
         let services = place.services.iter();
-        Names {
-            services: services.map(|(name, of)| counter.service(text(name), text(of))).collect(),
-            texts: place.texts.iter().map(|text| counter.text(text)).collect(),
-            operations: place.texts.iter().map(|text| counter.operation(text)).collect(),
-        }
+        let services = services.map(|(name, of)| counter.service(text(name), text(of))).collect();
+        Names { texts, operations, services }
     }
 
     /// The span in a trace in which its skeleton begins at the position `first`.

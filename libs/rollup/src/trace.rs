@@ -7,7 +7,7 @@
 use clew_model::otlp::view::{kind, status};
 
 use crate::counter::{ClassNumber, Numbered};
-use crate::{Connection, Counter, Family, ServiceNumber, Side, TextNumber};
+use crate::{Connection, Counter, Family, ServiceNumber, TextNumber};
 
 /// Attributes of a client's span that may name a server which is not instrumented. The first one
 /// with a string that is not empty counts. If a span has the same attribute several times, the
@@ -296,23 +296,6 @@ impl Counter {
         let failed = call.failed() || served.failed();
         let between = (client.service, served.service);
         self.count_call(call.start, between, connection, (call.nanos, served.nanos), failed);
-    }
-
-    /// Counts both sides of a call, each with its own duration.
-    fn count_call(
-        &mut self,
-        start: u64,
-        (client, server): (ServiceNumber, ServiceNumber),
-        connection: Connection,
-        (of_client, of_server): (u64, u64),
-        failed: bool,
-    ) {
-        if self.is_wanted(Family::Calls) {
-            for (side, nanos) in [(Side::Client, of_client), (Side::Server, of_server)] {
-                let series = Numbered::Call { client, server, connection, side };
-                self.count(start, series, nanos, failed, 0);
-            }
-        }
     }
 
     /// Counts the part of calls that is not spent in the servers, and calls to servers that are not

@@ -10,7 +10,7 @@ use std::ops::Range;
 use clew_diagnose::{About, Diagnosis, Question, diagnose, wanted};
 use clew_model::TenantId;
 use clew_node::reads::Hold;
-use clew_rollup::{Minute, Rollup, Series};
+use clew_rollup::{Family, Minute, Rollup};
 
 use self::evidence::Evidence;
 use crate::http::{Api, ApiError};
@@ -99,7 +99,7 @@ impl Reading<'_> {
         for minutes in std::iter::once(baseline_minutes(&rollup)).chain(LONG_BASELINES) {
             let from = window.start.saturating_sub(minutes);
             let earlier = self.minutes(from..known, holds, missing).await?;
-            requests += requests_of(&earlier);
+            requests += earlier.count(Family::Requests);
             rollup.absorb(earlier);
             known = from;
             if requests >= REQUESTS_WANTED {
@@ -129,13 +129,7 @@ impl Reading<'_> {
 
 /// How many minutes to compare with, if they are as busy as those in the window.
 fn baseline_minutes(window: &Rollup) -> u32 {
-    let per_minute = requests_of(window) / window.minutes().count().max(1) as u64;
+    let per_minute = window.count(Family::Requests) / window.indexed().count().max(1) as u64;
     let minutes = u32::try_from(BASELINE_REQUESTS / per_minute.max(1)).unwrap_or(u32::MAX);
     minutes.clamp(BASELINE_MINUTES.0, BASELINE_MINUTES.1)
-}
-
-fn requests_of(rollup: &Rollup) -> u64 {
-    let series = rollup.minutes().flat_map(|(_, series)| series);
-    let requests = series.filter(|(series, _)| matches!(series, Series::Request(_)));
-    requests.map(|(_, figures)| figures.count).sum()
 }

@@ -56,6 +56,8 @@ pub(super) struct Assembler {
     /// A rollup that also has spans that are not in the block.
     kept_rollup: Option<Vec<u8>>,
     removed: RemovedTraces,
+    /// The ordinals of the traces whose skeletons are stored.
+    open: Vec<usize>,
     pages: PagesWriter,
     traces: TracesWriter,
     resources: Records<ResourceRecord>,
@@ -84,6 +86,7 @@ impl Assembler {
             replaces_ids: options.replace_ids,
             kept_rollup: None,
             removed: RemovedTraces::default(),
+            open: Vec::new(),
             pages: PagesWriter::new(options.page_level, options.page_bytes, seed)?,
             traces: TracesWriter::default(),
             resources: Records::new(seed),
@@ -106,6 +109,11 @@ impl Assembler {
     /// Names the traces that were removed from what the block replaces.
     pub(super) fn keep_removed(&mut self, removed: RemovedTraces) {
         self.removed = removed;
+    }
+
+    /// Stores the skeletons of the traces with these ordinals, which ascend.
+    pub(super) fn keep_skeletons(&mut self, open: Vec<usize>) {
+        self.open = open;
     }
 
     /// How many rows there are.
@@ -312,15 +320,15 @@ impl Assembler {
         }
         let PagesParts { pages, columns, directory, shapes, entries } = self.pages.finish()?;
         let columns = Bytes::from(columns);
+        let of_block = OfBlock { stores, resources, traces, pages: &entries, columns: &columns };
         let rollup = if self.kept_rollup.is_some() {
             self.kept_rollup
         } else if self.has_rollup {
-            let of_block =
-                OfBlock { stores, resources, traces, pages: &entries, columns: &columns };
             of_block.rollup(self.replaces_ids)?
         } else {
             None
         };
+        let skeletons = of_block.skeletons(if rollup.is_some() { &self.open } else { &[] })?;
         let index = write_index(stores, resources, scopes, &entries)?;
         let IndexParts { dictionary, postings, locator, numbers, links, .. } = index;
         let mut out = Sections::default();
@@ -340,6 +348,9 @@ impl Assembler {
         out.put(SectionKind::RoughDurations, Codec::Raw, &narrow.durations)?;
         if let Some(rollup) = rollup {
             out.put(SectionKind::Rollup, Codec::Zstd, &rollup)?;
+        }
+        if let Some(skeletons) = skeletons {
+            out.put(SectionKind::Skeletons, Codec::Raw, &skeletons)?;
         }
         if !self.removed.is_empty() {
             out.put(SectionKind::Removed, Codec::Raw, &self.removed.into_bytes())?;

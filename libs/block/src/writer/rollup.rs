@@ -1,11 +1,11 @@
-//! The rollup of a block, worked out from its columns and from the terms of its index, so that no
-//! span is read again.
+//! Computes the rollup and the skeletons of a block from its columns and from the terms of its
+//! index, so that no span is read again.
 
 use bytes::Bytes;
 use clew_model::trace::ResourceRecord;
 use clew_rollup::{
-    Counter, PEER_ATTRIBUTES, Parent, Peer, Rollup, SERIES_MAX, ServiceNumber, Span, TextNumber,
-    Wanted,
+    Counter, LinkedSpan, PEER_ATTRIBUTES, Parent, Peer, Rollup, SERIES_MAX, ServiceNumber,
+    Skeletons, Span, TextNumber, Wanted,
 };
 
 use super::assemble::Assembler;
@@ -62,41 +62,98 @@ struct Names {
     peers: Vec<Option<Peer>>,
 }
 
+/// The ID of a span, and that of its parent if that is elsewhere.
+type Link = (u64, u64);
+
+#[derive(Default)]
+struct UnpackedPage {
+    rows: UnpackedRows,
+    /// The row after its last.
+    end: u32,
+    /// The mean size of its spans.
+    span_bytes: u64,
+}
+
 impl OfBlock<'_> {
     /// The content of the section; `None` if there is no span, or too many figures.
     pub(super) fn rollup(&self, replaces_ids: bool) -> Result<Option<Vec<u8>>, BlockError> {
         let mut counter = Counter::new(Wanted::ALL).replacing_ids(replaces_ids);
         let names = self.names(&mut counter);
-        let mut traces = self.traces.iter();
-        let (mut spans, mut unpacked) = (Vec::new(), UnpackedRows::default());
-        let (mut start, mut first_row, mut left) = (0, 0, 0);
-        let begin = self.pages.first().map_or(0, |page| page.columns.start);
-        for page in self.pages {
-            let range = page.columns.start - begin..page.columns.end - begin;
-            let place = |at: u64| usize::try_from(at).unwrap_or(usize::MAX);
-            let chunk = self.columns.slice(place(range.start)..place(range.end));
-            ColumnChunk::parse(&chunk, page)?.unpack(&mut unpacked);
-            let bytes = u64::from(page.raw_length / page.rows.max(1));
-            for row in page.first_row..page.first_row.saturating_add(page.rows) {
-                if left == 0 {
-                    let Some(trace) = traces.next() else { break };
-                    (start, first_row, left) = (trace.start, row, trace.spans);
-                }
-                let Some(columns) = unpacked.row(row) else { break };
-                spans.push(names.span(row, &columns, start, first_row, bytes));
-                left -= 1;
-                if left == 0 {
-                    counter.trace(&spans);
-                    spans.clear();
-                }
-            }
-            if counter.len() > FIGURES_MAX {
-                return Ok(None);
-            }
+        self.visit_traces(&names, 0..self.traces.len(), |_, spans, _| {
+            counter.trace(spans);
+            counter.len() <= FIGURES_MAX
+        })?;
+        if counter.len() > FIGURES_MAX {
+            return Ok(None);
         }
         let mut rollup = counter.take();
         rollup.bound(SERIES_MAX);
         Ok((!rollup.is_empty()).then(|| rollup.encode(&STEPS)))
+    }
+
+    /// The section with the skeletons of some traces, or `None` if there are none. Unlike the
+    /// rollup, they always keep the IDs in names.
+    pub(super) fn skeletons(&self, ordinals: &[usize]) -> Result<Option<Vec<u8>>, BlockError> {
+        if ordinals.is_empty() {
+            return Ok(None);
+        }
+        let (mut counter, mut traces) = (Counter::new(Wanted::ALL), Vec::new());
+        let names = self.names(&mut counter);
+        self.visit_traces(&names, ordinals.iter().copied(), |trace, spans, links| {
+            let linked = |(span, (id, parent_id)): (&Span, &Link)| LinkedSpan {
+                span: Span { peer: span.peer.filter(|_| span.calls()), ..*span },
+                id: *id,
+                parent_id: *parent_id,
+            };
+            traces.push((trace.id, spans.iter().zip(links).map(linked).collect()));
+            true
+        })?;
+        Ok(Some(Skeletons::new(counter, traces).encode()))
+    }
+
+    /// Visits the spans of traces, given by ascending ordinals, as long as `visit` returns true.
+    fn visit_traces(
+        &self,
+        names: &Names,
+        ordinals: impl Iterator<Item = usize>,
+        mut visit: impl FnMut(&NewTrace, &[Span], &[Link]) -> bool,
+    ) -> Result<(), BlockError> {
+        let (mut spans, mut links, mut page) = (Vec::new(), Vec::new(), UnpackedPage::default());
+        let (mut next, mut first_row) = (0, 0);
+        for ordinal in ordinals {
+            first_row += self.traces[next..ordinal].iter().map(|trace| trace.spans).sum::<u32>();
+            let trace = &self.traces[ordinal];
+            next = ordinal;
+            spans.clear();
+            links.clear();
+            for row in first_row..first_row + trace.spans {
+                if row >= page.end {
+                    self.unpack(row, &mut page)?;
+                }
+                let Some(columns) = page.rows.row(row) else { break };
+                spans.push(names.span(row, &columns, trace.start, first_row, page.span_bytes));
+                let parent_id = columns.absent_parent.map_or(0, u64::from_be_bytes);
+                links.push((u64::from_be_bytes(columns.span_id), parent_id));
+            }
+            if !visit(trace, &spans, &links) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Unpacks the columns of the page that has a row.
+    fn unpack(&self, row: u32, into: &mut UnpackedPage) -> Result<(), BlockError> {
+        let end = |page: &PageEntry| page.first_row.saturating_add(page.rows);
+        let Some(page) = self.pages.get(self.pages.partition_point(|page| end(page) <= row)) else {
+            return Ok(());
+        };
+        let begin = self.pages[0].columns.start;
+        let place = |at: u64| usize::try_from(at - begin).unwrap_or(usize::MAX);
+        let chunk = self.columns.slice(place(page.columns.start)..place(page.columns.end));
+        ColumnChunk::parse(&chunk, page)?.unpack(&mut into.rows);
+        (into.end, into.span_bytes) = (end(page), u64::from(page.raw_length / page.rows.max(1)));
+        Ok(())
     }
 
     fn names(&self, counter: &mut Counter) -> Names {

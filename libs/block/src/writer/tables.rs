@@ -5,6 +5,7 @@ use clew_model::trace::{self, Version};
 use clew_model::{Period, TraceId};
 
 use super::assemble::{Assembler, NewSpan};
+use super::open::Arrivals;
 use super::{BlockMeta, BlockOptions, TraceMarks};
 use crate::error::BlockError;
 use crate::index::{DROPPED, StoreRows};
@@ -30,6 +31,7 @@ struct Source<'a> {
 /// Writes the spans of the tables as one block. A span that is there in several versions is
 /// written once, by the model's law. The same spans give the same bytes, however they are spread
 /// over tables and whatever order they arrived in, as far as resources appear in the same order.
+/// Only the choice of [open traces](BlockOptions::open_percent_max) depends on that order.
 ///
 /// # Errors
 /// [`BlockError::Limit`] when there are too many rows, [`BlockError::Engine`] when the index or
@@ -48,7 +50,7 @@ pub fn write_block(
     }
     fragments.sort_unstable();
     let mut order = Order::new(tables);
-    let mut sources = Vec::new();
+    let (mut sources, mut arrivals) = (Vec::new(), Arrivals::default());
     let mut spans = Vec::new();
     for same in fragments.chunk_by(|a, b| a.0 == b.0) {
         sources.clear();
@@ -61,6 +63,8 @@ pub fn write_block(
             }));
         }
         let Some((id, ..)) = same.first() else { continue };
+        let split = same.iter().any(|fragment| fragment.3);
+        arrivals.add(sources.iter().map(|source| order.arrival(source)), split);
         drop_duplicates(tables, &mut sources);
         let periods = sources.iter().map(|source| source.row.period);
         let whole = periods.fold(Period::default(), Period::covering);
@@ -73,10 +77,9 @@ pub fn write_block(
         for (row, source) in (first_row..).zip(&sources) {
             spans.push(order.place(&mut assembler, source, row));
         }
-        let marks =
-            TraceMarks { split: same.iter().any(|fragment| fragment.3), ..TraceMarks::default() };
-        assembler.add_trace(*id, marks, &spans)?;
+        assembler.add_trace(*id, TraceMarks { split, ..TraceMarks::default() }, &spans)?;
     }
+    assembler.keep_skeletons(arrivals.open(options.open_percent_max));
     let stores: Vec<StoreRows<'_>> = tables
         .iter()
         .zip(&order.renumbered)
@@ -108,6 +111,12 @@ impl<'a> Order<'a> {
             resources: blank(&|table| table.resources().entries().len()),
             scopes: blank(&|table| table.scopes().entries().len()),
         }
+    }
+
+    /// How many rows arrived before one.
+    fn arrival(&self, source: &Source<'_>) -> u64 {
+        let earlier = self.renumbered[..source.table].iter().map(|rows| rows.len() as u64);
+        earlier.sum::<u64>() + u64::from(source.at)
     }
 
     /// Gives a row its place in the block.

@@ -1,9 +1,13 @@
 //! A block written by the first release, which every later one must open.
 
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::sync::Arc;
+
 use bytes::Bytes;
-use clew_block::{Parent, SpanTable, TableRows, write_block};
+use clew_block::{BlockOptions, Parent, SpanTable, TableRows, write_block};
 use clew_model::trace::Trace;
-use clew_rollup::{Rollup, Wanted};
+use clew_rollup::{Counter, Rollup, Series, Skeletons, Wanted};
 use clew_traceql::plan::{Condition, Field, Intrinsic, Scope, Test};
 use clew_traceql::value::{Static, Status};
 
@@ -12,9 +16,9 @@ use crate::round_trip::{OPTIONS, meta, open};
 use crate::spans::{Any, Attributes, Batch, Span, traces_data};
 
 /// As the first writer of the format left it, with the ids of absent parents, with an index
-/// directory, with a rollup, with plain sums in it, with narrow columns, and with distances in
-/// histograms, as it is written now.
-const GOLDEN: [&[u8]; 7] = [
+/// directory, with a rollup, with plain sums in it, with narrow columns, with distances in
+/// histograms, and with skeletons, as it is written now.
+const GOLDEN: [&[u8]; 8] = [
     include_bytes!("../golden/v2.block"),
     include_bytes!("../golden/v2-absent-parents.block"),
     include_bytes!("../golden/v2-index-directory.block"),
@@ -22,6 +26,7 @@ const GOLDEN: [&[u8]; 7] = [
     include_bytes!("../golden/v2-plain-sums.block"),
     include_bytes!("../golden/v2-narrow-columns.block"),
     include_bytes!("../golden/v2-distances.block"),
+    include_bytes!("../golden/v2-skeletons.block"),
 ];
 
 fn text(text: &str) -> Any {
@@ -77,7 +82,7 @@ fn written() -> Vec<u8> {
     table.push(&traces_data(&small_batches())).unwrap();
     table.mark_split(1);
     let rows = [TableRows { table: &table, rows_max: u32::MAX }];
-    write_block(&rows, &OPTIONS, meta()).unwrap()
+    write_block(&rows, &BlockOptions { open_percent_max: 100, ..OPTIONS }, meta()).unwrap()
 }
 
 #[test]
@@ -88,7 +93,7 @@ fn the_first_format_is_still_read() {
 #[test]
 fn the_ids_of_absent_parents_are_there_since_they_are_written() {
     type Known = Vec<(Option<Parent>, Option<[u8; 8]>)>;
-    let absent: [Known; 7] = GOLDEN.map(|golden| {
+    let absent: [Known; 8] = GOLDEN.map(|golden| {
         let opened = open(&Bytes::from_static(golden)).unwrap();
         let columns = opened.search.columns();
         let known = |row| (columns.parent(row), columns.absent_parent(row));
@@ -100,17 +105,41 @@ fn the_ids_of_absent_parents_are_there_since_they_are_written() {
     assert!(absent[1..].iter().all(|later| *later == known), "{absent:?}");
 }
 
+fn section(golden: &'static [u8], range: Option<Range<u64>>) -> Bytes {
+    let range = range.unwrap();
+    let [start, end] = [range.start, range.end].map(|at| usize::try_from(at).unwrap());
+    Bytes::from_static(&golden[start..end])
+}
+
+fn rollup_of(golden: &'static [u8]) -> Rollup {
+    let block = open(&Bytes::from_static(golden)).unwrap().block;
+    let stored = block.rollup(&section(golden, block.rollup_range())).unwrap();
+    Rollup::decode(&stored, &Wanted::ALL).unwrap()
+}
+
 #[test]
 fn all_encodings_give_the_same_rollup() {
-    let [first, later @ ..] = [GOLDEN[3], GOLDEN[4], GOLDEN[6]].map(|golden| {
-        let bytes = Bytes::from_static(golden);
-        let block = open(&bytes).unwrap().block;
-        let range = block.rollup_range().unwrap();
-        let [start, end] = [range.start, range.end].map(|at| usize::try_from(at).unwrap());
-        Rollup::decode(&block.rollup(&bytes.slice(start..end)).unwrap(), &Wanted::ALL).unwrap()
-    });
+    let [first, later @ ..] = [GOLDEN[3], GOLDEN[4], GOLDEN[6], GOLDEN[7]].map(rollup_of);
     assert!(!first.is_empty());
     later.iter().for_each(|later| assert_eq!(*later, first));
+}
+
+/// The second trace is marked as split, and its last span arrived last. The first has finished.
+#[test]
+fn stored_skeletons_count_like_the_spans() {
+    let block = open(&Bytes::from_static(GOLDEN[7])).unwrap().block;
+    let stored = block.skeletons(&section(GOLDEN[7], block.skeletons_range())).unwrap();
+    let skeletons = Arc::new(Skeletons::decode(&stored).unwrap());
+    assert!(skeletons.ids().eq(block.split_ids().ids()));
+    let mut counter = Counter::new(Wanted::ALL);
+    assert_eq!(counter.skeletons(&[skeletons], |_| true), []);
+    let mut rest = rollup_of(GOLDEN[7]);
+    rest.subtract(&counter.take());
+    let spans = rest.minutes().flat_map(|(_, series)| series).filter_map(|(series, figures)| {
+        let Series::Operation { name, .. } = series else { return None };
+        Some((&**name, figures.count))
+    });
+    assert_eq!(BTreeSet::from_iter(spans), [("GET /", 1), ("SELECT", 1), ("render", 1)].into());
 }
 
 fn is_read(golden: &'static [u8]) {

@@ -15,8 +15,13 @@ use crate::round_trip::{OPTIONS, meta, open, slice};
 use crate::spans::{Batch, batches, traces_data};
 
 /// Pages that hold several traces.
-const WIDE: BlockOptions =
-    BlockOptions { page_level: 1, page_bytes: 6_000, rollup: true, replace_ids: false };
+const WIDE: BlockOptions = BlockOptions {
+    page_level: 1,
+    page_bytes: 6_000,
+    rollup: true,
+    replace_ids: false,
+    open_percent_max: 0,
+};
 
 fn block_with(buffer: &Bytes, split: bool, options: &BlockOptions) -> Bytes {
     let mut table = SpanTable::new(1);

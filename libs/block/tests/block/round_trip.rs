@@ -21,8 +21,13 @@ use crate::naive::{Value, evaluate, merged, values};
 use crate::spans::{Batch, batches, traces_data};
 
 /// Small pages, so that traces spread over several.
-pub(crate) const OPTIONS: BlockOptions =
-    BlockOptions { page_level: 1, page_bytes: 700, rollup: true, replace_ids: false };
+pub(crate) const OPTIONS: BlockOptions = BlockOptions {
+    page_level: 1,
+    page_bytes: 700,
+    rollup: true,
+    replace_ids: false,
+    open_percent_max: 0,
+};
 
 pub(crate) fn meta() -> BlockMeta {
     BlockMeta {

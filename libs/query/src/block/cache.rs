@@ -11,11 +11,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use bytes::Bytes;
 use clew_block::{Block, BlockSearch, IndexPart, OpenPart, Page, TraceTable};
 use clew_model::TraceId;
+use clew_rollup::Skeletons;
 use futures::lock::Mutex as WaitingMutex;
 use parking_lot::{Mutex, RwLock};
 
 use self::store::{Store, Worth};
-use super::rollup::Counted;
 use super::verified::Verified;
 use crate::QueryError;
 use crate::metrics::Told;
@@ -41,10 +41,12 @@ pub(super) enum Part {
     Told(u64),
     /// The same for their skeletons.
     Skeletons(u64),
+    /// The same if they are stored with the block.
+    OpenSkeletons(u64),
+    /// The section that they are stored in.
+    SkeletonSection,
     /// The rows of a rare text, by a hash of it and its attribute.
     Text(u64),
-    /// The decoded rollup, by a hash of what it was decoded for.
-    Counted(u64),
 }
 
 impl Part {
@@ -55,7 +57,8 @@ impl Part {
             Part::Index(IndexPart::Columns(_) | IndexPart::Numbers) => 1,
             Part::Page(_)
             | Part::Skeletons(_)
-            | Part::Counted(_)
+            | Part::OpenSkeletons(_)
+            | Part::SkeletonSection
             | Part::Rollup
             | Part::Index(
                 IndexPart::Postings(_) | IndexPart::RowResources | IndexPart::RoughDurations,
@@ -66,7 +69,10 @@ impl Part {
         // A query that decodes many pages must not evict the indexes that all searches need.
         Worth {
             factor,
-            is_expendable: matches!(self, Part::Page(_) | Part::Skeletons(_) | Part::Counted(_)),
+            is_expendable: matches!(
+                self,
+                Part::Page(_) | Part::Skeletons(_) | Part::OpenSkeletons(_)
+            ),
         }
     }
 }
@@ -88,10 +94,10 @@ pub(super) enum Cached {
     Index(OpenPart),
     Page(Arc<Page>),
     /// Decompressed, but not parsed.
-    Rollup(Bytes),
+    Section(Bytes),
     Told(Arc<[TraceId]>, Told),
     Text(Verified),
-    Counted(Arc<Counted>),
+    OpenSkeletons(Arc<[TraceId]>, Arc<Skeletons>),
     Skeletons(Arc<[TraceId]>, FoundSkeletons),
 }
 

@@ -1,43 +1,114 @@
-//! The skeletons that a block has of split traces. A query needs them twice: to subtract them from
-//! the block's rollup, and to count the whole traces. So they are cached.
+//! The skeletons that a block has of split traces. A flush stores those of its open traces, and all
+//! others are read from the index. A query needs them twice: to subtract them from the block's
+//! rollup, and to count the whole traces. So they are cached.
 
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
 use clew_block::{Block, BlockSearch};
-use clew_model::TraceId;
+use clew_model::{TraceId, UnixNanos};
+use clew_rollup::Skeletons;
 use rustc_hash::FxBuildHasher;
 
 use super::cache::{Cached, Entry, Part};
+use super::reads::Via;
 use super::source::BlockSource;
 use crate::rollup::{FoundSkeletons, find_skeletons};
 use crate::select::RowIndex;
-use crate::{Candidate, QueryError};
+use crate::{Candidate, QueryError, SplitSet, TimeRange};
+
+/// Some traces of a block.
+#[derive(Default)]
+pub(super) struct Fragments {
+    /// Those whose skeletons are stored.
+    stored: Option<Arc<Skeletons>>,
+    /// The others, ordered by ID.
+    pub(super) indexed: Vec<Candidate>,
+}
+
+impl Fragments {
+    pub(super) fn ids(&self) -> impl Iterator<Item = &TraceId> {
+        let stored = self.stored.iter().flat_map(|stored| stored.ids());
+        stored.chain(self.indexed.iter().map(|trace| &trace.id))
+    }
+}
 
 impl BlockSource {
-    /// Those of the traces that are in the block, even if they were deleted, ordered by ID.
-    pub(super) async fn traces_among(
+    /// Those of the traces that are in the block, even if they were deleted. With a `range`, only
+    /// those with spans that may start in it.
+    pub(super) async fn fragments_of(
         &self,
-        block: &Block,
+        block: &Arc<Block>,
         ids: impl IntoIterator<Item = &TraceId>,
-    ) -> Result<Vec<Candidate>, QueryError> {
+        range: Option<TimeRange>,
+    ) -> Result<Fragments, QueryError> {
         let mut ids: Vec<TraceId> =
             ids.into_iter().filter(|id| block.filter().contains(id)).copied().collect();
-        if ids.is_empty() {
-            return Ok(Vec::new());
-        }
         ids.sort_unstable();
         ids.dedup();
-        let find = move |index: &BlockSearch| {
-            Ok(ids.iter().filter_map(|id| index.candidate(index.find(id)?)).collect())
-        };
-        self.look_up(&self.lend_index().await?, find).await
+        let is_near = move |start, end| range.is_none_or(|range| range.overlaps(start, end));
+        let mut found = Fragments::default();
+        if !ids.is_empty() && block.skeletons_range().is_some() {
+            let open = self.open_skeletons(block, &ids).await?;
+            let is_near = |(start, end)| is_near(UnixNanos(start), UnixNanos(end));
+            found.stored = open.only(is_near).map(Arc::new);
+            let open: SplitSet = open.ids().copied().collect();
+            ids.retain(|id| !open.contains(id));
+        }
+        if !ids.is_empty() {
+            let find = move |index: &BlockSearch| {
+                let here = ids.iter().filter_map(|id| index.candidate(index.find(id)?));
+                Ok(here.filter(|trace| is_near(trace.start, trace.end)).collect())
+            };
+            found.indexed = self.look_up(&self.lend_index().await?, find).await?;
+        }
+        Ok(found)
     }
 
     pub(super) async fn skeletons_of(
         &self,
-        traces: &[Candidate],
+        fragments: &Fragments,
     ) -> Result<FoundSkeletons, QueryError> {
+        let mut found = self.indexed_skeletons(&fragments.indexed).await?;
+        found.skeletons.extend(fragments.stored.clone());
+        Ok(found)
+    }
+
+    /// The skeletons of those of the traces that are open. The IDs must ascend.
+    async fn open_skeletons(
+        &self,
+        block: &Arc<Block>,
+        ids: &[TraceId],
+    ) -> Result<Arc<Skeletons>, QueryError> {
+        let part = Part::OpenSkeletons(FxBuildHasher.hash_one(ids));
+        if let Some(Cached::OpenSkeletons(of, skeletons)) = self.cached(part)
+            && *of == *ids
+        {
+            return Ok(skeletons);
+        }
+        let make = self.twice(|via| self.read_skeletons(block, via));
+        let Cached::Section(section) = Box::pin(self.part(Part::SkeletonSection, make)).await?
+        else {
+            return Err(self.confused());
+        };
+        let wanted: SplitSet = ids.iter().copied().collect();
+        let decode = move || Ok(Skeletons::decode_only(&section, |id| wanted.contains(id)));
+        let decoded = self.compute(decode).await?.map(Arc::new);
+        let skeletons = decoded.map_err(|_| self.corrupt("skeletons", "they cannot be read"))?;
+        let cached = Cached::OpenSkeletons(ids.into(), Arc::clone(&skeletons));
+        self.keep(part, Entry { cached, bytes: skeletons.bytes() + size_of_val(ids) });
+        Ok(skeletons)
+    }
+
+    async fn read_skeletons(&self, block: &Arc<Block>, via: Via) -> Result<Entry, QueryError> {
+        let section = self.read(block.skeletons_range().unwrap_or_default(), via).await?;
+        let (block, bytes) = (Arc::clone(block), section.bytes.clone());
+        let verified = self.compute(move || block.skeletons(&bytes)).await?;
+        self.keep_on_disk([section]);
+        Ok(Entry { bytes: verified.len(), cached: Cached::Section(verified) })
+    }
+
+    async fn indexed_skeletons(&self, traces: &[Candidate]) -> Result<FoundSkeletons, QueryError> {
         if traces.is_empty() {
             return Ok(FoundSkeletons::default());
         }
@@ -51,7 +122,7 @@ impl BlockSource {
         let wanted = Arc::clone(&ids);
         let find = move |index: &BlockSearch| find_skeletons(index, &wanted);
         let found = self.look_up(&self.lend_index().await?, find).await?;
-        let bytes = found.skeletons.bytes() + size_of_val(&*ids);
+        let bytes = found.bytes() + size_of_val(&*ids);
         self.keep(part, Entry { cached: Cached::Skeletons(ids, found.clone()), bytes });
         Ok(found)
     }

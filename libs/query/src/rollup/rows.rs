@@ -1,7 +1,5 @@
 //! Computes rollups from the index of a source, without decoding a span.
 
-use std::sync::Arc;
-
 use clew_block::{BlockError, RowColumns, RowSet, ValueRows};
 use clew_model::TraceId;
 use clew_rollup::{
@@ -23,7 +21,7 @@ const FIGURES_MAX: usize = 200_000;
 /// The result from the index of one source.
 #[derive(Debug, Default)]
 pub struct OfIndex {
-    pub(crate) rollup: Arc<Rollup>,
+    pub(crate) rollup: Rollup,
     /// Ordinals of the traces that have to be decoded. They were not counted.
     pub(crate) undecided: Vec<u32>,
     /// Traces in F with spans that may count.
@@ -47,17 +45,21 @@ pub(crate) fn roll_up(index: &impl RowIndex, plan: &RollupPlan) -> Result<OfInde
 
 /// Whether spans of the trace can count. Each counts by its own start, so their fragment must
 /// overlap the time range.
-pub(crate) fn is_near(plan: &RollupPlan, candidate: &Candidate) -> bool {
+fn is_near(plan: &RollupPlan, candidate: &Candidate) -> bool {
     plan.range().overlaps(candidate.start, candidate.end)
 }
 
 /// Counts traces by their ordinals, which are in ascending order.
 fn count(index: &impl RowIndex, plan: &RollupPlan, traces: &[u32]) -> Result<OfIndex, BlockError> {
     let (mut rows, mut found) = (RowSet::new(), OfIndex::default());
-    traces.iter().for_each(|trace| index.add_rows(*trace, &mut rows));
+    // Reading a few rows too many is cheaper than listing the right ones.
+    if traces.len() > index.trace_count() as usize / 2 {
+        rows.insert_range(0..index.row_count());
+    } else {
+        traces.iter().for_each(|trace| index.add_rows(*trace, &mut rows));
+    }
     let mut counter = plan.counter();
     let known = Known::of(index, rows, plan.wanted().families, &mut counter)?;
-    found.spans = known.rows.len();
     let unknown = index.traces_of(&known.unknown);
     let (mut spans, mut rollup) = (Vec::new(), Rollup::default());
     for trace in traces.iter().copied() {
@@ -68,6 +70,7 @@ fn count(index: &impl RowIndex, plan: &RollupPlan, traces: &[u32]) -> Result<OfI
         };
         spans.clear();
         spans.extend((0..of_trace.count()).filter_map(|at| known.span(of_trace.as_ref(), at)));
+        found.spans += spans.len();
         counter.trace(&spans);
         if counter.len() > FIGURES_MAX {
             rollup.absorb(counter.take());
@@ -76,7 +79,7 @@ fn count(index: &impl RowIndex, plan: &RollupPlan, traces: &[u32]) -> Result<OfI
     }
     rollup.absorb(counter.take());
     rollup.bound(SERIES_MAX);
-    Ok(OfIndex { rollup: Arc::new(rollup), ..found })
+    Ok(OfIndex { rollup, ..found })
 }
 
 /// Columns for some rows. Each list has one entry per row.
@@ -159,7 +162,8 @@ impl Known {
         counter: &mut Counter,
     ) -> Result<(), BlockError> {
         let calls = |(row, kind): (&u32, &u32)| Span::is_call(*kind).then_some(*row);
-        let callers: RowSet = self.rows.iter().zip(&self.kinds).filter_map(calls).collect();
+        let callers = Vec::from_iter(self.rows.iter().zip(&self.kinds).filter_map(calls));
+        let callers = RowSet::from_ascending(&callers);
         if callers.is_empty() {
             return Ok(());
         }
@@ -187,6 +191,7 @@ impl Known {
     }
 
     /// The span at a position in a trace.
+    #[inline]
     pub(super) fn span(&self, of_trace: &dyn TraceRows, place: u32) -> Option<Span> {
         let at = place_of(&self.places, of_trace.row(place))?;
         Some(Span {

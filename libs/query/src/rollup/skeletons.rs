@@ -15,12 +15,20 @@ use crate::select::{RowIndex, TraceRows};
 use crate::source::SpanSource;
 use crate::{Fetched, QueryError, SplitSet};
 
-/// What the index of one source has of some traces.
+/// What one source has of some traces.
 #[derive(Debug, Clone, Default)]
 pub struct FoundSkeletons {
-    pub(crate) skeletons: Arc<Skeletons>,
+    /// Each trace is in only one of them.
+    pub(crate) skeletons: Vec<Arc<Skeletons>>,
     /// Traces that are there, but have to be decoded.
     pub(crate) undecided: Vec<TraceId>,
+}
+
+impl FoundSkeletons {
+    /// Approximate size in memory.
+    pub(crate) fn bytes(&self) -> usize {
+        self.skeletons.iter().map(|skeletons| skeletons.bytes()).sum()
+    }
 }
 
 pub(crate) fn find_skeletons(
@@ -45,7 +53,7 @@ pub(crate) fn find_skeletons(
             None => undecided.push(id),
         }
     }
-    Ok(FoundSkeletons { skeletons: Arc::new(Skeletons::new(names, traces)), undecided })
+    Ok(FoundSkeletons { skeletons: vec![Arc::new(Skeletons::new(names, traces))], undecided })
 }
 
 /// `None` if the block is from a release that did not store the IDs of missing parents.
@@ -96,10 +104,10 @@ impl Engine {
             .buffer_unordered(self.limits.sources_at_once.max(1));
         while let Some((at, answer)) = answers.next().await {
             match answer {
-                Ok(FoundSkeletons { skeletons, undecided }) => {
-                    bytes += skeletons.bytes() as u64;
-                    fetched.skeletons.push(skeletons);
-                    fetched.unjudged.extend(undecided);
+                Ok(found) => {
+                    bytes += found.bytes() as u64;
+                    fetched.skeletons.extend(found.skeletons);
+                    fetched.unjudged.extend(found.undecided);
                 }
                 Err(error) => drop(failed.insert(at, error.of_source()?)),
             }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clew_block::SpanTable;
+use clew_block::{BlockOptions, Footer, SectionKind, SpanTable, TableRows, write_block};
 use clew_model::TraceId;
 use clew_model::wire::{put_bytes_field, put_fixed64_field, put_varint_field};
 use clew_node::Deps;
@@ -23,7 +23,7 @@ use proptest::prelude::*;
 use super::run;
 use super::search::tight;
 use super::spans::{Resource, SpanModel, TraceModel, encode};
-use super::world::{Layout, World, layouts, put_block};
+use super::world::{Layout, World, layouts, meta, put_block, put_bytes};
 
 const SECOND: u64 = 1_000_000_000;
 
@@ -365,6 +365,37 @@ fn deleted_traces_do_not_count() {
                 assert_eq!(shown(&found.response.rollup), shown(expected), "{key} {replaces_ids}");
             }
         }
+    });
+}
+
+#[test]
+fn open_traces_are_counted_without_the_index() {
+    let mut table = SpanTable::new(7);
+    for id in 1..=20 {
+        table.push(&client(id, &[("peer.service", "mail")])).unwrap();
+    }
+    let rows = [TableRows { table: &table, rows_max: u32::MAX }];
+    let mut block = write_block(&rows, &BlockOptions::default(), meta()).unwrap();
+    let traces = Footer::parse(&block).unwrap().section_range(SectionKind::Traces).unwrap();
+    block[usize::try_from(traces.start).unwrap()] ^= 1;
+    run(async {
+        let deps = Deps::system(1);
+        let bucket = Bucket::memory(&deps);
+        let reader = BlockReader::new(bucket.clone(), BlockCache::new(1 << 20), deps.tasks.clone());
+        let source = reader.source(put_bytes(&bucket, "damaged", &block).await);
+        let sources: [Arc<dyn SpanSource>; 1] = [Arc::new(source)];
+        let engine = Engine::new(deps.tasks, QueryLimits::default());
+        let [finished, open] = [1, 20].map(|id| TraceId([id; 16]));
+        let without = |id| RollupPlan::new(Wanted::ALL).with_split([id]);
+
+        let found = engine.roll_up(&sources, &without(open)).await.unwrap();
+        assert!(found.failed.is_empty());
+        assert_eq!(found.response.rollup.count(Family::Operations), 19);
+        assert_eq!(found.response.split, [open]);
+        let found = engine.skeletons(&sources, &[open]).await.unwrap().response.skeletons;
+        assert!(found.iter().flat_map(|skeletons| skeletons.ids()).eq([&open]));
+
+        assert_eq!(engine.roll_up(&sources, &without(finished)).await.unwrap().failed.len(), 1);
     });
 }
 

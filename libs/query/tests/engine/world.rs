@@ -331,9 +331,9 @@ fn later_spans(table: &mut SpanTable) {
     }
 }
 
-/// Small pages, so that there are several.
+/// Small pages, so that there are several. Some skeletons are stored, and some are not.
 fn options(rollup: bool) -> BlockOptions {
-    BlockOptions { page_bytes: 150, rollup, ..BlockOptions::default() }
+    BlockOptions { page_bytes: 150, rollup, open_percent_max: 100, ..BlockOptions::default() }
 }
 
 pub fn meta() -> BlockMeta {

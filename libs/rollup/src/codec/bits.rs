@@ -1,5 +1,7 @@
 //! Writes and reads numbers that take only a few bits.
 
+use std::hint::select_unpredictable;
+
 /// Writes bits, starting with the highest of each byte.
 #[derive(Default)]
 pub(super) struct BitWriter {
@@ -62,6 +64,7 @@ struct Code {
 
 impl Code {
     /// `None` if 0 is the only possible number, which takes no bits.
+    #[inline]
     fn up_to(max: u64) -> Option<Code> {
         let bits = u64::BITS - max.leading_zeros();
         let short = u64::MAX.checked_shr(u64::BITS - bits)? - max;
@@ -69,21 +72,18 @@ impl Code {
     }
 }
 
-/// Reads the output of a [`BitWriter`].
+/// Reads the output of a [`BitWriter`]. Bits after the end are zero, so that a missing end is
+/// detected only once, after reading.
 #[derive(Clone, Copy)]
 pub(super) struct BitReader<'a> {
     bytes: &'a [u8],
-    /// The last `waiting` bits of this have not been read.
-    pending: u64,
-    waiting: u32,
-    /// Number of bits that were added after the last byte. That way, a missing end is detected only
-    /// once, after reading.
-    added: u32,
+    /// Number of bits that have been read.
+    read: usize,
 }
 
 impl<'a> BitReader<'a> {
     pub(super) const fn new(bytes: &'a [u8]) -> BitReader<'a> {
-        BitReader { bytes, pending: 0, waiting: 0, added: 0 }
+        BitReader { bytes, read: 0 }
     }
 
     #[inline(always)]
@@ -94,68 +94,69 @@ impl<'a> BitReader<'a> {
             if begin < short { begin } else { ((begin << 1) | self.take(1)) - short }
         } else {
             // Written without a branch, because it would be unpredictable.
-            if self.waiting < bits {
-                self.fill();
-            }
-            let all = (self.pending >> (self.waiting - bits)) & ((1 << bits) - 1);
+            let all = self.peek() >> (u64::BITS - bits);
             let is_short = all >> 1 < short;
-            self.waiting -= bits - u32::from(is_short);
-            if is_short { all >> 1 } else { all - short }
+            self.skip(bits - u32::from(is_short));
+            select_unpredictable(is_short, all >> 1, all.wrapping_sub(short))
         };
         let above = max - middle;
-        if turned <= above { turned + middle } else { turned - above - 1 }
+        let wrapped = turned.wrapping_sub(above).wrapping_sub(1);
+        select_unpredictable(turned <= above, turned.wrapping_add(middle), wrapped)
     }
 
     /// Reads a number of [`BitWriter::put_rice`], with fewer than 16 low bits.
     #[inline(always)]
     pub(super) fn rice(&mut self, bits: u32) -> u32 {
-        let mut zeros = 0u32;
-        loop {
-            if self.waiting < 32 {
-                self.fill();
+        let (mut next, mut skipped) = (self.peek(), 0u32);
+        while next >> 32 == 0 {
+            if self.is_beyond_end() || skipped > u16::MAX.into() {
+                return u32::MAX;
             }
-            let next = self.pending << (u64::BITS - self.waiting);
-            if next >> 48 != 0 || self.is_beyond_end() {
-                let more = (next | 1 << 48).leading_zeros();
-                self.waiting = self.waiting.wrapping_sub(more + 1).wrapping_sub(bits);
-                let low = (self.pending >> self.waiting) & ((1 << bits) - 1);
-                return zeros.saturating_add(more).min(u16::MAX.into()) << bits | low_half(low);
-            }
-            (zeros, self.waiting) = (zeros.saturating_add(16), self.waiting - 16);
+            self.skip(32);
+            (next, skipped) = (self.peek(), skipped + 32);
         }
+        let zeros = next.leading_zeros();
+        let length = zeros.wrapping_add(bits).wrapping_add(1);
+        self.skip(length);
+        // The low bits are preceded by the one that ends the zeros.
+        let low = low_half(next.wrapping_shr(length.wrapping_neg()));
+        skipped.wrapping_add(zeros).wrapping_sub(1).wrapping_shl(bits).wrapping_add(low)
     }
 
     /// Whether more bits were read than there are.
+    #[inline]
     pub(super) const fn is_beyond_end(&self) -> bool {
-        self.waiting < self.added
+        self.read.div_ceil(8) > self.bytes.len()
     }
 
+    /// Reads at least one bit.
     fn take(&mut self, bits: u32) -> u64 {
         if bits > 32 {
             return (self.take(bits - 32) << 32) | self.take(32);
         }
-        if self.waiting < bits {
-            self.fill();
-        }
-        self.waiting -= bits;
-        (self.pending >> self.waiting) & ((1 << bits) - 1)
+        let number = self.peek() >> (u64::BITS - bits);
+        self.skip(bits);
+        number
     }
 
     #[inline(always)]
-    fn fill(&mut self) {
-        let four = if let Some((four, rest)) = self.bytes.split_first_chunk() {
-            self.bytes = rest;
-            *four
-        } else {
-            let four = std::array::from_fn(|at| self.bytes.get(at).copied().unwrap_or(0));
-            let missing = 32 - 8 * low_half(self.bytes.len() as u64);
-            self.added = self.added.saturating_add(missing);
-            self.bytes = &[];
-            four
-        };
-        self.pending = (self.pending << 32) | u64::from(u32::from_be_bytes(four));
-        self.waiting += 32;
+    const fn skip(&mut self, bits: u32) {
+        self.read = self.read.wrapping_add(bits as usize);
     }
+
+    /// At least the next 57 bits, from the highest on.
+    #[inline(always)]
+    fn peek(&self) -> u64 {
+        let at = self.read / 8;
+        let eight = self.bytes.get(at..at + 8).and_then(|eight| eight.try_into().ok());
+        u64::from_be_bytes(eight.unwrap_or_else(|| padded(self.bytes, at))) << (self.read % 8)
+    }
+}
+
+/// Eight bytes near the end.
+#[cold]
+fn padded(bytes: &[u8], from: usize) -> [u8; 8] {
+    std::array::from_fn(|at| bytes.get(from + at).copied().unwrap_or(0))
 }
 
 #[allow(clippy::cast_possible_truncation, reason = "that is its purpose")]

@@ -12,7 +12,7 @@ use std::hint::select_unpredictable;
 
 use super::bits::{BitReader, BitWriter};
 use super::{Damaged, OUT_OF_RANGE, SHORT};
-use crate::durations::Bin;
+use crate::durations::{Bin, middle_of, nanos_of};
 
 /// Buckets that are not empty, in ascending order.
 type Buckets = [Bin];
@@ -34,6 +34,7 @@ impl Range {
     }
 
     /// The number of low bits of each distance, or `None` if there are too many values for that.
+    #[inline]
     fn distance_bits(&self) -> Option<u32> {
         let values = u16::try_from(self.total).ok()?;
         (self.last - self.first).checked_div(values)?.checked_ilog2()
@@ -126,46 +127,55 @@ impl BitWriter {
 }
 
 impl BitReader<'_> {
-    /// Reads a histogram between two buckets into `found`. Some parts have only halves.
+    /// Reads a histogram between two buckets into `found`, and returns its [estimate](nanos_of) of
+    /// the sum. Some parts have only halves.
+    #[inline]
     pub(super) fn histogram(
         &mut self,
         ends: (u16, u16),
         total: u64,
         has_distances: bool,
         found: &mut Vec<Bin>,
-    ) -> Result<(), Damaged> {
-        found.clear();
+    ) -> Result<u64, Damaged> {
         if ends.0 < ends.1 && total < 2 {
             return Err(Damaged("a histogram has a wrong total"));
         }
         let range = Range::new(ends, total);
-        match range.distance_bits().filter(|_| has_distances) {
+        let nanos = match range.distance_bits().filter(|_| has_distances) {
             Some(bits) => self.distances(range, bits, found)?,
-            None => self.range(range, found),
-        }
-        if self.is_beyond_end() { Err(SHORT) } else { Ok(()) }
+            None => {
+                found.clear();
+                self.range(range, found);
+                nanos_of(found)
+            }
+        };
+        if self.is_beyond_end() { Err(SHORT) } else { Ok(nanos) }
     }
 
+    #[inline]
     #[allow(clippy::cast_possible_truncation, reason = "buckets and values are few, or damaged")]
-    fn distances(&mut self, range: Range, bits: u32, found: &mut Vec<Bin>) -> Result<(), Damaged> {
-        found.resize(range.total as usize, Bin::new(range.first, 1));
-        let (mut at, mut bucket, mut count) = (0usize, u32::from(range.first), 1u64);
-        // A copy stays in registers.
-        let mut reader = *self;
-        for left in (1..range.total).rev() {
-            let distance = match left {
-                1 => u32::from(range.last).checked_sub(bucket).ok_or(OUT_OF_RANGE)?,
-                _ => reader.rice(bits),
-            };
+    fn distances(&mut self, range: Range, bits: u32, found: &mut Vec<Bin>) -> Result<u64, Damaged> {
+        found.resize(range.total as usize, Bin::default());
+        found[0] = Bin::new(range.first, 1);
+        let (mut at, mut bin, mut nanos) = (0usize, found[0], middle_of(range.first));
+        let mut put = |bucket: u16| {
             // Written without a branch, because it would be unpredictable.
-            at = at.wrapping_add((distance > 0).into());
-            count = select_unpredictable(distance > 0, 1, count.wrapping_add(1));
-            bucket = bucket.saturating_add(distance);
-            found[at] = Bin::new(bucket as u16, count);
+            let is_new = bucket != bin.bucket();
+            bin = select_unpredictable(is_new, Bin::new(bucket, 1), bin.and_one_more());
+            at = at.wrapping_add(is_new.into());
+            found[at] = bin;
+            nanos = nanos.wrapping_add(middle_of(bucket));
+        };
+        // A copy stays in registers.
+        let (mut reader, mut bucket) = (*self, u64::from(range.first));
+        for _ in 2..range.total {
+            bucket = bucket.wrapping_add(reader.rice(bits).into());
+            put(bucket as u16);
         }
+        put(range.last);
         *self = reader;
         found.truncate(at + 1);
-        Ok(())
+        if bucket > range.last.into() { Err(OUT_OF_RANGE) } else { Ok(nanos) }
     }
 
     fn range(&mut self, mut range: Range, found: &mut Vec<Bin>) {
@@ -209,7 +219,8 @@ mod tests {
             let (mut writer, mut found) = (BitWriter::default(), Vec::new());
             writer.put_histogram(&bins, total);
             let ends = (bins[0].bucket(), bins[bins.len() - 1].bucket());
-            BitReader::new(&writer.finish()).histogram(ends, total, true, &mut found).unwrap();
+            let nanos = BitReader::new(&writer.finish()).histogram(ends, total, true, &mut found);
+            prop_assert_eq!(nanos, Ok(nanos_of(&bins)));
             prop_assert_eq!(&found, &bins);
 
             let mut writer = BitWriter::default();

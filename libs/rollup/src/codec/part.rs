@@ -2,13 +2,14 @@
 //! kind are adjacent, which compresses well. The [histograms](super::histogram) come last, because
 //! they do not compress any further.
 
-use std::vec::Drain;
+use std::collections::BTreeMap;
 
 use clew_model::wire::put_varint;
 
 use super::bits::{BitReader, BitWriter};
-use super::{Damaged, Input, OUT_OF_RANGE, SHORT};
-use crate::durations::{Bin, Durations, bucket_numbered};
+use super::{Damaged, Found, Input, OUT_OF_RANGE, SHORT, folded, unfolded};
+use crate::cells::Cells;
+use crate::durations::{Bin, Durations, bucket_numbered, nanos_of};
 use crate::{Family, Figures, Minute, Wanted};
 
 /// Flags that are added to the number of the family.
@@ -89,7 +90,7 @@ impl<'a> Columns<'a> {
             Family::OwnTimes | Family::Gaps => put_varint(&mut self.more, figures.repeated),
             _ => {}
         }
-        let estimate = if self.has_plain_sums { 0 } else { durations.nanos() };
+        let estimate = if self.has_plain_sums { 0 } else { nanos_of(buckets) };
         put_varint(&mut self.nanos, folded(figures.nanos.wrapping_sub(estimate)));
         let is_known = self.before.take() == Some(buckets);
         let (lowest, width) = match (buckets.first(), buckets.last()) {
@@ -110,16 +111,6 @@ impl<'a> Columns<'a> {
         let histograms = self.histograms.finish();
         [minutes, series, counts, errors, more, nanos, lowest, widths, histograms]
     }
-}
-
-/// Maps small positive and negative differences to small numbers (zigzag encoding).
-const fn folded(difference: u64) -> u64 {
-    let difference = difference.cast_signed();
-    ((difference << 1) ^ (difference >> 63)).cast_unsigned()
-}
-
-const fn unfolded(number: u64) -> u64 {
-    (number >> 1) ^ (number & 1).wrapping_neg()
 }
 
 pub(super) struct Part<'a> {
@@ -161,53 +152,118 @@ impl<'a> Part<'a> {
         Ok(places)
     }
 
-    /// Calls `take` with each minute that is wanted, and the numbers and figures of its series.
+    /// Adds the figures of the minutes that are wanted.
     pub(super) fn read(
         &self,
         family: Family,
         wanted: &Wanted,
-        mut take: impl FnMut(Minute, Drain<'_, (u64, Figures)>) -> Result<(), Damaged>,
+        found: &mut Found,
+        minutes: &mut BTreeMap<Minute, Cells>,
     ) -> Result<(), Damaged> {
         let places = self.places(wanted)?;
         let Some(last) = places.iter().rposition(|(place, _)| place.is_some()) else {
             return Ok(());
         };
         let total = places.iter().map(|(_, count)| *count).fold(0, usize::saturating_add);
-        let mut input = Input(self.figures);
-        let (numbers, counts) = (input.column(total)?, input.column(total)?);
-        let errors = input.column(total)?;
-        let has_repeated = matches!(family, Family::OwnTimes | Family::Gaps);
-        let bytes = input.column(if family == Family::Operations { total } else { 0 })?;
-        let repeated = input.column(if has_repeated { total } else { 0 })?;
-        let nanos = input.column(total)?;
-        let has_plain_sums = self.kind & PLAIN_SUMS != 0;
-        let histograms = (wanted.histograms.has(family) || !has_plain_sums)
-            .then(|| Histograms::new(input, total, self.kind & DISTANCES != 0));
-        let (mut histograms, mut cells, mut found) = (histograms.transpose()?, 0..total, vec![]);
+        let (mut columns, mut rest) = (Unpacked::new(self, family, wanted, total)?, 0..total);
         for (place, count) in &places[..=last] {
-            let mut number = 0u64;
-            for at in cells.by_ref().take(*count) {
-                number = number.saturating_add(numbers[at]);
-                let stored = histograms.as_mut().map(|all| all.next(at, counts[at])).transpose()?;
-                if place.is_none() {
-                    continue;
+            let mut of_minute = rest.by_ref().take(*count);
+            let Some(place) = place.filter(|_| *count > 0) else {
+                of_minute.try_for_each(|at| columns.skip(at))?;
+                continue;
+            };
+            let (cells, mut position) = (minutes.entry(place).or_default(), 0u64);
+            for at in of_minute {
+                position = position.saturating_add(columns.series[at]);
+                let series = found.number(position).ok_or(Damaged("a series is missing"))?;
+                match wanted.step {
+                    ..=1 => cells.push(series, columns.figures(at)?),
+                    _ => cells.add(series, columns.figures(at)?),
                 }
-                let estimate = stored.filter(|_| !has_plain_sums).map_or(0, Durations::nanos);
-                let durations = stored.filter(|_| wanted.histograms.has(family)).cloned();
-                let durations = durations.unwrap_or_else(|| Durations::unknown(counts[at]));
-                let figures = Figures {
-                    count: durations.total(),
-                    errors: errors[at],
-                    bytes: bytes.get(at).copied().unwrap_or(0),
-                    repeated: repeated.get(at).copied().unwrap_or(0),
-                    nanos: unfolded(nanos[at]).wrapping_add(estimate),
-                    durations,
-                };
-                found.push((number, figures));
             }
-            place.map_or(Ok(()), |place| take(place, found.drain(..)))?;
         }
         Ok(())
+    }
+}
+
+/// Empty minutes with room for the figures of all these parts, unless minutes are combined.
+pub(super) fn room_for<'a>(
+    parts: impl Iterator<Item = &'a Part<'a>>,
+    wanted: &Wanted,
+) -> Result<BTreeMap<Minute, Cells>, Damaged> {
+    let mut counts: BTreeMap<Minute, usize> = BTreeMap::new();
+    for part in parts.filter(|_| wanted.step <= 1) {
+        // Every figure takes several bytes.
+        let mut left = part.figures.len();
+        for (place, count) in part.places(wanted)? {
+            left = left.checked_sub(count).ok_or(SHORT)?;
+            if let Some(place) = place.filter(|_| count > 0) {
+                *counts.entry(place).or_default() += count;
+            }
+        }
+    }
+    Ok(counts.into_iter().map(|(minute, count)| (minute, Cells::with_capacity(count))).collect())
+}
+
+/// The columns of a part. Histograms have to be read in order.
+struct Unpacked<'a> {
+    series: Vec<u64>,
+    counts: Vec<u64>,
+    errors: Vec<u64>,
+    bytes: Vec<u64>,
+    repeated: Vec<u64>,
+    nanos: Vec<u64>,
+    /// `None` if neither they nor their estimates are needed.
+    histograms: Option<Histograms<'a>>,
+    has_plain_sums: bool,
+    wants_histograms: bool,
+}
+
+impl<'a> Unpacked<'a> {
+    fn new(
+        part: &Part<'a>,
+        family: Family,
+        wanted: &Wanted,
+        count: usize,
+    ) -> Result<Unpacked<'a>, Damaged> {
+        let (mut input, has_plain_sums) = (Input(part.figures), part.kind & PLAIN_SUMS != 0);
+        let has_repeated = matches!(family, Family::OwnTimes | Family::Gaps);
+        let wants_histograms = wanted.histograms.has(family);
+        Ok(Unpacked {
+            series: input.column(count)?,
+            counts: input.column(count)?,
+            errors: input.column(count)?,
+            bytes: input.column(if family == Family::Operations { count } else { 0 })?,
+            repeated: input.column(if has_repeated { count } else { 0 })?,
+            nanos: input.column(count)?,
+            histograms: (wants_histograms || !has_plain_sums)
+                .then(|| Histograms::new(input, count, part.kind & DISTANCES != 0))
+                .transpose()?,
+            has_plain_sums,
+            wants_histograms,
+        })
+    }
+
+    fn skip(&mut self, at: usize) -> Result<(), Damaged> {
+        self.histograms.as_mut().map_or(Ok(()), |all| all.read(at, self.counts[at]))
+    }
+
+    #[inline]
+    fn figures(&mut self, at: usize) -> Result<Figures, Damaged> {
+        self.skip(at)?;
+        let (count, stored) = (self.counts[at], self.histograms.as_ref());
+        let estimate = stored.filter(|_| !self.has_plain_sums).map_or(0, |stored| stored.nanos);
+        Ok(Figures {
+            count,
+            errors: self.errors[at],
+            bytes: self.bytes.get(at).copied().unwrap_or(0),
+            repeated: self.repeated.get(at).copied().unwrap_or(0),
+            nanos: unfolded(self.nanos[at]).wrapping_add(estimate),
+            durations: match stored.filter(|_| self.wants_histograms) {
+                Some(stored) => Durations::of_bins(&stored.bins),
+                None => Durations::unknown(count),
+            },
+        })
     }
 }
 
@@ -216,7 +272,9 @@ struct Histograms<'a> {
     lowest: Vec<u64>,
     widths: Vec<u64>,
     bits: BitReader<'a>,
-    last: Durations,
+    /// The histogram that was read last, and its [estimate](nanos_of) of the sum.
+    bins: Vec<Bin>,
+    nanos: u64,
     can_repeat: bool,
     has_distances: bool,
 }
@@ -228,24 +286,20 @@ impl<'a> Histograms<'a> {
         has_distances: bool,
     ) -> Result<Histograms<'a>, Damaged> {
         let (lowest, widths) = (input.column(count)?, input.column(count)?);
-        let (bits, last) = (BitReader::new(input.0), Durations::default());
-        Ok(Histograms { lowest, widths, bits, last, can_repeat: false, has_distances })
+        let (bits, bins) = (BitReader::new(input.0), Vec::new());
+        Ok(Histograms { lowest, widths, bits, bins, nanos: 0, can_repeat: false, has_distances })
     }
 
-    fn next(&mut self, at: usize, total: u64) -> Result<&Durations, Damaged> {
+    #[inline]
+    fn read(&mut self, at: usize, total: u64) -> Result<(), Damaged> {
         if let Some(first) = self.lowest[at].checked_sub(1) {
             self.can_repeat = true;
             let last = first.saturating_add(self.widths[at]);
-            let ends = bucket_numbered(first).zip(bucket_numbered(last));
-            self.bits.histogram(
-                ends.ok_or(OUT_OF_RANGE)?,
-                total,
-                self.has_distances,
-                self.last.bins_mut(),
-            )?;
+            let ends = bucket_numbered(first).zip(bucket_numbered(last)).ok_or(OUT_OF_RANGE)?;
+            self.nanos = self.bits.histogram(ends, total, self.has_distances, &mut self.bins)?;
         } else if !std::mem::take(&mut self.can_repeat) {
             return Err(Damaged("a histogram is repeated too often"));
         }
-        Ok(&self.last)
+        Ok(())
     }
 }

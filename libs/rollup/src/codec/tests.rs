@@ -80,7 +80,7 @@ proptest! {
                 let sum = expected.figures(place, series);
                 sum.absorb(figures);
                 if !histograms {
-                    *sum.durations.bins_mut() = vec![crate::durations::Bin::new(0, sum.count)];
+                    sum.durations = crate::Durations::unknown(sum.count);
                 }
             }
         }

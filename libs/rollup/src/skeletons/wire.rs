@@ -1,11 +1,13 @@
-//! Skeletons in messages: the strings, the services, and the traces with their spans. Each list is
-//! preceded by its length, and all numbers are varints.
+//! Skeletons in messages and in blocks: the strings, the services, and the traces. Each list is
+//! preceded by its length. A trace has its ID, the number of its spans, their size in bytes, and
+//! the spans. IDs are plain bytes, all other numbers are varints, and the start of a span is the
+//! difference to the previous one of its trace.
 
 use clew_model::TraceId;
 use clew_model::wire::put_varint;
 
-use super::{LinkedSpan, Skeletons};
-use crate::codec::{Damaged, Input};
+use super::{Fragment, LinkedSpan, Skeletons};
+use crate::codec::{Damaged, Input, folded, unfolded};
 use crate::{Connection, Parent, Peer, ServiceNumber, Span, TextNumber};
 
 const OUT_OF_RANGE: Damaged = Damaged("a number is out of range");
@@ -23,10 +25,16 @@ impl Skeletons {
             put_varint(&mut out, text.0.into());
         }
         put_varint(&mut out, self.traces.len() as u64);
-        for (id, spans) in &self.traces {
+        let mut body = Vec::new();
+        for Fragment { id, spans, .. } in &self.traces {
+            let mut before = 0;
+            for linked in spans.iter() {
+                put_span(&mut body, linked, std::mem::replace(&mut before, linked.span.start));
+            }
             out.extend_from_slice(&id.0);
             put_varint(&mut out, spans.len() as u64);
-            spans.iter().for_each(|span| put_span(&mut out, span));
+            put_varint(&mut out, body.len() as u64);
+            out.append(&mut body);
         }
         out
     }
@@ -34,6 +42,17 @@ impl Skeletons {
     /// # Errors
     /// [`Damaged`].
     pub fn decode(bytes: &[u8]) -> Result<Skeletons, Damaged> {
+        Skeletons::decode_only(bytes, |_| true)
+    }
+
+    /// Decodes the traces that `is_wanted`, and skips the others.
+    ///
+    /// # Errors
+    /// [`Damaged`].
+    pub fn decode_only(
+        bytes: &[u8],
+        is_wanted: impl Fn(&TraceId) -> bool,
+    ) -> Result<Skeletons, Damaged> {
         let (mut input, mut all) = (Input(bytes), Skeletons::default());
         for _ in 0..input.count()? {
             all.texts.push(input.text()?);
@@ -41,26 +60,50 @@ impl Skeletons {
         for _ in 0..input.count()? {
             all.services.push((all.read_text(&mut input)?, all.read_text(&mut input)?));
         }
+        let mut spans = Vec::new();
         for _ in 0..input.count()? {
-            let id = TraceId(input.take(16)?.try_into().map_err(|_| OUT_OF_RANGE)?);
-            let count = input.count()?;
-            let spans = (0..count).map(|_| all.read_span(&mut input, count));
-            all.traces.push((id, spans.collect::<Result<_, _>>()?));
+            let (id, count, length) = (TraceId(input.array()?), input.count()?, input.number()?);
+            let body = Input(input.take(length)?);
+            if is_wanted(&id) {
+                all.read_spans(body, count, &mut spans)?;
+                all.traces.push(Fragment::new(id, &spans));
+            }
         }
         Ok(all)
     }
 
+    fn read_spans(
+        &self,
+        mut input: Input<'_>,
+        count: usize,
+        spans: &mut Vec<LinkedSpan>,
+    ) -> Result<(), Damaged> {
+        spans.clear();
+        for _ in 0..count {
+            let before = spans.last().map_or(0, |linked| linked.span.start);
+            spans.push(self.read_span(&mut input, count, before)?);
+        }
+        Ok(())
+    }
+
+    #[inline(always)]
     fn read_text(&self, input: &mut Input<'_>) -> Result<TextNumber, Damaged> {
         below(input.number()?, self.texts.len()).map(TextNumber)
     }
 
-    fn read_span(&self, input: &mut Input<'_>, spans: usize) -> Result<LinkedSpan, Damaged> {
+    #[inline(always)]
+    fn read_span(
+        &self,
+        input: &mut Input<'_>,
+        spans: usize,
+        before: u64,
+    ) -> Result<LinkedSpan, Damaged> {
         let span = Span {
             kind: input.byte()?,
             status: input.byte()?,
             service: ServiceNumber(below(input.number()?, self.services.len())?),
             name: self.read_text(input)?,
-            start: input.number()?,
+            start: before.wrapping_add(unfolded(input.number()?)),
             nanos: input.number()?,
             bytes: input.number()?,
             parent: match input.number()? {
@@ -74,11 +117,16 @@ impl Skeletons {
                 Some(Some(connection)) => Some(Peer { connection, name: self.read_text(input)? }),
             },
         };
-        Ok(LinkedSpan { span, id: input.number()?, parent_id: input.number()? })
+        let mut id = || input.array().map(u64::from_be_bytes);
+        Ok(LinkedSpan {
+            span,
+            id: id()?,
+            parent_id: if span.parent == Parent::Missing { id()? } else { 0 },
+        })
     }
 }
 
-fn put_span(out: &mut Vec<u8>, LinkedSpan { span, id, parent_id }: &LinkedSpan) {
+fn put_span(out: &mut Vec<u8>, LinkedSpan { span, id, parent_id }: &LinkedSpan, before: u64) {
     let parent = match span.parent {
         Parent::Root => 0,
         Parent::Missing => 1,
@@ -86,14 +134,19 @@ fn put_span(out: &mut Vec<u8>, LinkedSpan { span, id, parent_id }: &LinkedSpan) 
     };
     out.extend([span.kind, span.status]);
     let mut put = |numbers: &[u64]| numbers.iter().for_each(|number| put_varint(out, *number));
-    put(&[span.service.0.into(), span.name.0.into(), span.start, span.nanos, span.bytes, parent]);
+    let later = folded(span.start.wrapping_sub(before));
+    put(&[span.service.0.into(), span.name.0.into(), later, span.nanos, span.bytes, parent]);
     match span.peer {
         None => put(&[0]),
         Some(peer) => put(&[peer.connection.number() + 1, peer.name.0.into()]),
     }
-    put(&[*id, *parent_id]);
+    out.extend(id.to_be_bytes());
+    if span.parent == Parent::Missing {
+        out.extend(parent_id.to_be_bytes());
+    }
 }
 
+#[inline]
 fn below(number: u64, count: usize) -> Result<u32, Damaged> {
     u32::try_from(number).ok().filter(|number| (*number as usize) < count).ok_or(OUT_OF_RANGE)
 }

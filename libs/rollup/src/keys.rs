@@ -1,0 +1,258 @@
+//! Series as numbers. A rollup has thousands of series with up to seven names each, but few
+//! distinct names. So rollups are added without hashing or copying the names of each series.
+
+use std::hash::{Hash, Hasher};
+use std::sync::{Arc, OnceLock};
+
+use crate::numbers::Numbers;
+use crate::{Class, Connection, Family, Series, Service, Side};
+
+/// What a series has apart from its names.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) enum Shape {
+    Operation { kind: u8, status: u8 },
+    Call { connection: Connection, side: Side },
+    Request,
+    Own,
+    Gap,
+    Other(Family),
+}
+
+impl Shape {
+    pub(crate) const fn family(self) -> Family {
+        match self {
+            Shape::Operation { .. } => Family::Operations,
+            Shape::Call { .. } => Family::Calls,
+            Shape::Request => Family::Requests,
+            Shape::Own => Family::OwnTimes,
+            Shape::Gap => Family::Gaps,
+            Shape::Other(family) => family,
+        }
+    }
+
+    #[inline]
+    const fn count_names(self) -> usize {
+        match self {
+            Shape::Operation { .. } => 3,
+            Shape::Call { .. } => 4,
+            Shape::Request => 2,
+            Shape::Own => 5,
+            Shape::Gap => 7,
+            Shape::Other(_) => 0,
+        }
+    }
+
+    /// The positions of the names of operations among all names.
+    const fn operations(self) -> &'static [usize] {
+        match self {
+            Shape::Operation { .. } => &[2],
+            Shape::Request => &[1],
+            Shape::Own => &[1, 4],
+            Shape::Gap => &[1, 6],
+            Shape::Call { .. } | Shape::Other(_) => &[],
+        }
+    }
+}
+
+/// A series with the numbers of its names, in the order of the fields of [`Series`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Key {
+    pub(crate) shape: Shape,
+    /// Those that the shape does not need are zero.
+    names: [u32; 7],
+}
+
+impl Hash for Key {
+    #[inline]
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let join = |names: &[u32]| names.iter().fold(0, |all, name| all << 32 | u128::from(*name));
+        state.write_u128(join(&self.names[..4]));
+        state.write_u128(join(&self.names[4..]));
+        self.shape.hash(state);
+    }
+}
+
+impl Key {
+    /// Takes as many names as the shape needs.
+    #[inline]
+    pub(crate) fn new(shape: Shape, names: impl IntoIterator<Item = u32>) -> Key {
+        let mut key = Key { shape, names: [0; 7] };
+        key.names[..shape.count_names()].iter_mut().zip(names).for_each(|(own, name)| *own = name);
+        key
+    }
+
+    /// The same series with other numbers for its names.
+    #[inline]
+    fn renumbered(mut self, mut number: impl FnMut(u32) -> u32) -> Key {
+        self.names[..self.shape.count_names()].iter_mut().for_each(|name| *name = number(*name));
+        self
+    }
+
+    #[inline]
+    pub(crate) fn names(&self) -> &[u32] {
+        &self.names[..self.shape.count_names()]
+    }
+
+    fn of(series: &Series, number: impl FnMut(&Arc<str>) -> u32) -> Key {
+        let key = |shape, names: &[&Arc<str>]| Key::new(shape, names.iter().copied().map(number));
+        match series {
+            &Series::Operation { ref service, ref name, kind, status } => {
+                key(Shape::Operation { kind, status }, &[&service.name, &service.namespace, name])
+            }
+            &Series::Call { ref client, ref server, connection, side } => key(
+                Shape::Call { connection, side },
+                &[&client.name, &client.namespace, &server.name, &server.namespace],
+            ),
+            Series::Request(class) => key(Shape::Request, &[&class.service, &class.operation]),
+            Series::Own { class, service, operation } => key(
+                Shape::Own,
+                &[&class.service, &class.operation, &service.name, &service.namespace, operation],
+            ),
+            Series::Gap { class, client, server, operation } => key(
+                Shape::Gap,
+                &[
+                    &class.service,
+                    &class.operation,
+                    &client.name,
+                    &client.namespace,
+                    &server.name,
+                    &server.namespace,
+                    operation,
+                ],
+            ),
+            Series::Other(family) => key(Shape::Other(*family), &[]),
+        }
+    }
+
+    fn series(&self, names: &Numbers<Arc<str>>) -> Series {
+        let name = |at: usize| Arc::clone(&names[self.names[at]]);
+        let service = |at: usize| Service { name: name(at), namespace: name(at + 1) };
+        let class = || Class { service: name(0), operation: name(1) };
+        match self.shape {
+            Shape::Operation { kind, status } => {
+                Series::Operation { service: service(0), name: name(2), kind, status }
+            }
+            Shape::Call { connection, side } => {
+                Series::Call { client: service(0), server: service(2), connection, side }
+            }
+            Shape::Request => Series::Request(class()),
+            Shape::Own => Series::Own { class: class(), service: service(2), operation: name(4) },
+            Shape::Gap => {
+                let (client, server) = (service(2), service(4));
+                Series::Gap { class: class(), client, server, operation: name(6) }
+            }
+            Shape::Other(family) => Series::Other(family),
+        }
+    }
+}
+
+/// The series of a rollup, numbered.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Keys {
+    names: Numbers<Arc<str>>,
+    keys: Numbers<Key>,
+    /// The same series with their names, once somebody has asked for them.
+    series: OnceLock<Vec<Series>>,
+}
+
+impl Keys {
+    /// Both lists must be free of duplicates, and the keys may only refer to these names.
+    pub(crate) fn of_distinct(names: Vec<Arc<str>>, keys: Vec<Key>) -> Keys {
+        let (names, keys) = (Numbers::of_distinct(names), Numbers::of_distinct(keys));
+        Keys { names, keys, series: OnceLock::new() }
+    }
+
+    /// Some may not belong to any series.
+    pub(crate) fn names(&self) -> &[Arc<str>] {
+        self.names.all()
+    }
+
+    pub(crate) fn all(&self) -> &[Key] {
+        self.keys.all()
+    }
+
+    pub(crate) fn series(&self) -> &[Series] {
+        self.series.get_or_init(|| self.all().iter().map(|key| key.series(&self.names)).collect())
+    }
+
+    /// The number of a series, which is added if necessary.
+    pub(crate) fn number(&mut self, series: &Series) -> u32 {
+        self.series.take();
+        let key = Key::of(series, |name| self.names.number(Arc::clone(name)));
+        self.keys.number(key)
+    }
+
+    /// The same for keys that refer to another list of names.
+    pub(crate) fn import(
+        &mut self,
+        names: &[Arc<str>],
+        keys: impl Iterator<Item = Key>,
+    ) -> Vec<u32> {
+        self.series.take();
+        let mut known = vec![None; names.len()];
+        let mut own = |name: u32| {
+            let number = || self.names.number(Arc::clone(&names[name as usize]));
+            *known[name as usize].get_or_insert_with(number)
+        };
+        keys.map(|key| self.keys.number(key.renumbered(&mut own))).collect()
+    }
+
+    /// The same for all series of another rollup.
+    pub(crate) fn import_all(&mut self, other: &Keys) -> Vec<u32> {
+        self.import(other.names(), other.all().iter().copied())
+    }
+
+    /// The numbers that the series of another rollup have here, if any.
+    pub(crate) fn find_all(&mut self, other: &Keys) -> Vec<Option<u32>> {
+        // No key has this number.
+        let own = |name| self.names.find::<Arc<str>>(name).unwrap_or(u32::MAX);
+        let names: Vec<u32> = other.names().iter().map(own).collect();
+        let own = |key: &Key| key.renumbered(|name| names[name as usize]);
+        other.all().iter().map(|key| self.keys.find(&own(key))).collect()
+    }
+
+    /// The number of the overflow series of a family.
+    pub(crate) fn find_other(&mut self, family: Family) -> Option<u32> {
+        self.keys.find(&Key::new(Shape::Other(family), []))
+    }
+
+    /// Removes the series that are not used, and returns the new numbers of the others.
+    pub(crate) fn retain(&mut self, is_used: &[bool]) -> Vec<u32> {
+        self.series.take();
+        let (mut keys, mut each) = (std::mem::take(&mut self.keys).into_all(), is_used.iter());
+        keys.retain(|_| each.next() == Some(&true));
+        self.keys = Numbers::of_distinct(keys);
+        let mut kept = 0;
+        let number = |is_used: &bool| {
+            kept += u32::from(*is_used);
+            kept.wrapping_sub(1)
+        };
+        is_used.iter().map(number).collect()
+    }
+
+    /// Removes the names that no series has. Series keep their numbers.
+    pub(crate) fn shrink(&mut self) {
+        let all = std::mem::take(self);
+        self.import_all(&all);
+    }
+
+    /// Changes the names of operations, and returns the new numbers of all series. Series that
+    /// become equal get the same number.
+    pub(crate) fn rename_operations(&mut self, rename: impl Fn(&Arc<str>) -> Arc<str>) -> Vec<u32> {
+        let old = std::mem::take(self);
+        let renamed = old.names().iter().map(rename);
+        let names: Vec<Arc<str>> = old.names().iter().cloned().chain(renamed).collect();
+        let offset = u32::try_from(old.names().len()).unwrap_or(u32::MAX);
+        let renamed = |mut key: Key| {
+            key.shape.operations().iter().for_each(|at| key.names[*at] += offset);
+            key
+        };
+        self.import(&names, old.all().iter().copied().map(renamed))
+    }
+
+    /// Approximate size in memory, once the series have their names.
+    pub(crate) fn bytes(&self) -> usize {
+        let names = self.names().iter().map(|name| 2 * size_of::<Arc<str>>() + name.len());
+        self.all().len() * size_of::<(Key, Series)>() + names.sum::<usize>()
+    }
+}
