@@ -48,9 +48,10 @@ const INTERVAL_NANOS: u64 = 12_000_000;
 const READS_PER_SECOND: f64 = 20.0;
 
 /// Settings that keep a million spans in the head.
-const KEEP_FRESH: [&str; 4] = [
+const KEEP_FRESH: [&str; 5] = [
     "ingester.flush.spans_max=100000000",
     "ingester.flush.bytes_max=3GiB",
+    "ingester.flush.age_target=24h",
     "ingester.flush.age_max=24h",
     "ingester.head_bytes_max=12GiB",
 ];
@@ -177,6 +178,11 @@ impl Bench<'_> {
             return Err(Error::Server("some requests were refused at half the rate".to_owned()));
         }
         let (costs, findings) = self.ask(&server, truth, "the head", progress).await?;
+        if scrape::Scraped::read(&server).await?.objects > 0.0 {
+            return Err(Error::Server(
+                "the server flushed spans that should stay in memory".to_owned(),
+            ));
+        }
         server.kill().await;
         let reads = stats.read_summaries();
         let summary = |kind| reads.get(&kind).copied().unwrap_or_default();
