@@ -85,7 +85,7 @@ pub trait RowColumns {
     /// [`BlockError`]; none is known.
     fn visit_traces(&self, visit: &mut TraceVisitor<'_>) -> Result<(), BlockError>;
 
-    /// The start and the end of each row's trace. Only a block has a table of them.
+    /// The start and end time of each row's trace. Only blocks support this.
     fn trace_periods(&self, _rows: &[u32]) -> Option<Vec<(u64, u64)>> {
         None
     }

@@ -17,7 +17,7 @@ use crate::packed::{Column, put_column};
 const SECTION: &str = "seconds";
 const NANOS: u64 = 1_000_000_000;
 
-/// For each byte and each of its bits: how many are set up to that one.
+/// `RUNS_UP_TO[byte][bit]` is the number of set bits in `byte`, up to and including `bit`.
 static RUNS_UP_TO: [[u8; 8]; 256] = {
     let (mut table, mut at) = ([[0; 8]; 256], 0);
     while at < 256 * 8 {
@@ -67,7 +67,7 @@ pub(crate) struct Seconds {
     before: Vec<u32>,
     earliest: u32,
     latest: u32,
-    /// The second of each run, up to the highest number, which no [grid](Seconds::grid_of) has.
+    /// The second of each run, clamped to `u32::MAX`. No [grid](Seconds::grid_of) goes that far.
     of_runs: Vec<u32>,
 }
 

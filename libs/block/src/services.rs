@@ -1,5 +1,5 @@
-//! The services of the resources of a block. Most metrics queries group by them, and parsing every
-//! resource again would take longer than counting a few thousand spans.
+//! The services of the resources of a block. Most metrics queries group by service, so the
+//! resources are parsed once, not for every query.
 
 use std::sync::Arc;
 

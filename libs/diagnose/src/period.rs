@@ -35,7 +35,7 @@ fn sum(minutes: Minutes<'_>) -> Period {
     Period::sum(minutes.iter().map(|(_, period)| period))
 }
 
-/// The sum of `first` and all the others, followed by sums with fewer and fewer of them.
+/// Running totals that start with `first`, in reverse order: the grand total comes first.
 fn running_sums<'a>(first: Period, others: impl Iterator<Item = &'a Period>) -> Vec<Period> {
     let mut sums = vec![first];
     for other in others {
@@ -48,7 +48,7 @@ fn running_sums<'a>(first: Period, others: impl Iterator<Item = &'a Period>) -> 
 }
 
 /// The minutes to search for a fault, with all the sums that the search needs. These are computed
-/// once, for all questions.
+/// once, for both errors and latency.
 pub(crate) struct Search<'a> {
     /// Minutes to compare with.
     base: Minutes<'a>,
@@ -61,7 +61,7 @@ pub(crate) struct Search<'a> {
     size: usize,
     parts: Vec<Minutes<'a>>,
     sums: Vec<Cow<'a, Period>>,
-    /// For each part, the sum of it and all later ones. Then follows an empty one.
+    /// Suffix sums of the parts. The last entry is empty.
     rests: Vec<Period>,
 }
 

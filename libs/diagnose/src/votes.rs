@@ -271,8 +271,7 @@ fn normal(deviation: f64, freedom: f64) -> f64 {
 #[derive(Default)]
 struct Ranks {
     first: u16,
-    /// By bucket, from the first one on: the number of shorter durations twice, plus the number of
-    /// those in the bucket. Divided by `highest`, that is the rank.
+    /// Each bucket's midrank, doubled so that it is an integer. `highest` scales it to 0..1.
     doubled: Vec<u64>,
     highest: f64,
     /// Above this, durations are among the slowest.

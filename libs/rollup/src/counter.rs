@@ -132,7 +132,7 @@ pub struct Counter {
     pub(crate) replaces_ids: bool,
     pub(crate) texts: Numbers<Arc<str>>,
     pub(crate) services: Numbers<(TextNumber, TextNumber)>,
-    /// Services without a namespace, by their name.
+    /// Caches the services that have no namespace, indexed by name number.
     plain_services: Vec<Option<ServiceNumber>>,
     classes: Numbers<(TextNumber, TextNumber)>,
     /// Numbers the cells.

@@ -76,7 +76,7 @@ pub(crate) fn middle_of(bucket: u16) -> u64 {
     MIDDLES[usize::from(bucket) % MIDDLES.len()]
 }
 
-/// Approximate sum of all durations in some buckets. It wraps around after 64 bits.
+/// Approximate sum of all durations in some buckets. Wraps on overflow.
 pub(crate) fn nanos_of(bins: &[Bin]) -> u64 {
     let nanos = bins.iter().map(|bin| middle_of(bin.bucket()).wrapping_mul(bin.count()));
     nanos.fold(0, u64::wrapping_add)

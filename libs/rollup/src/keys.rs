@@ -58,7 +58,7 @@ impl Shape {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Key {
     pub(crate) shape: Shape,
-    /// Those that the shape does not need are zero.
+    /// Unused entries are zero.
     names: [u32; 7],
 }
 
@@ -216,7 +216,7 @@ impl Keys {
         self.keys.find(&Key::new(Shape::Other(family), []))
     }
 
-    /// Removes the series that are not used, and returns the new numbers of the others.
+    /// Removes unused series. Returns a map from old to new series numbers.
     pub(crate) fn retain(&mut self, is_used: &[bool]) -> Vec<u32> {
         self.series.take();
         let (mut keys, mut each) = (std::mem::take(&mut self.keys).into_all(), is_used.iter());

@@ -36,7 +36,7 @@ impl Arrivals {
     }
 
     /// The ordinals of traces that are marked as split, or that have not been quiet for longer than
-    /// other traces paused. None if they have more than `percent_max` of the spans.
+    /// other traces paused. Empty if they have more than `percent_max` percent of the spans.
     pub(super) fn open(&self, percent_max: u8) -> Vec<usize> {
         let end = self.traces.iter().map(|trace| trace.last).max().unwrap_or(0);
         let since = end.saturating_sub(self.longest_pause.min(self.spans / PAUSE_SHARE));

@@ -1,5 +1,5 @@
-//! A list of rows. Many queries select all rows of a source, and writing their numbers would take a
-//! tenth of the time of counting them. So all such lists are the beginning of a shared one.
+//! A list of rows. Many queries select all rows of a source, and writing their numbers would take
+//! up to a tenth of the query's time. So all such lists are prefixes of a shared one.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 /// Longer lists are not kept.
 const SHARED_MAX: u32 = 1 << 21;
 
-/// The numbers from zero on. It grows with the largest source.
+/// The list 0, 1, 2 and so on. It grows to fit the largest source.
 static SHARED: Mutex<Option<Arc<[u32]>>> = Mutex::new(None);
 
 /// Rows in ascending order.
