@@ -1,10 +1,14 @@
 //! Spawning as a value: background tasks, and heavy work kept off the async threads.
 
+mod queue;
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use tokio::sync::Semaphore;
-use tokio_util::task::{AbortOnDropHandle, TaskTracker};
+use tokio::sync::oneshot;
+use tokio_util::task::TaskTracker;
 
+use self::queue::Queue;
 use crate::process::{self, Process};
 
 /// Why work handed to [`Tasks::compute`] gave no result.
@@ -22,15 +26,15 @@ pub enum TaskError {
 #[derive(Clone)]
 pub struct Tasks {
     tracker: TaskTracker,
-    compute: Arc<Semaphore>,
-    urgent: Arc<Semaphore>,
+    compute: Arc<Queue>,
+    urgent: Arc<Queue>,
 }
 
 impl Tasks {
     /// Runs at most `compute_max` pieces of heavy work at the same time.
     pub fn new(compute_max: usize) -> Tasks {
-        let turns = || Arc::new(Semaphore::new(compute_max.max(1)));
-        Tasks { tracker: TaskTracker::new(), compute: turns(), urgent: turns() }
+        let queue = || Queue::new(compute_max);
+        Tasks { tracker: TaskTracker::new(), compute: queue(), urgent: queue() }
     }
 
     /// The same tasks with a separate queue, for short work that others wait for with a deadline.
@@ -66,11 +70,11 @@ impl Tasks {
     }
 
     /// Runs work of more than half a millisecond on a blocking thread; in a simulation here and
-    /// now, since there is only one thread.
+    /// now, since there is only one thread. Work that has to wait for a thread is skipped if the
+    /// caller goes away meanwhile.
     ///
     /// # Errors
     /// [`TaskError`] when it panics or the runtime ends.
-    #[allow(clippy::disallowed_methods, reason = "the one place that leaves the async threads")]
     pub async fn compute<T, F>(&self, work: F) -> Result<T, TaskError>
     where
         F: FnOnce() -> T + Send + 'static,
@@ -79,24 +83,15 @@ impl Tasks {
         if Process::current().is_some() {
             return Ok(work());
         }
-        let (turns, tracker) = (Arc::clone(&self.compute), self.tracker.clone());
-        let start = move |turn| {
-            tracker.spawn_blocking(move || {
-                let output = work();
-                drop(turn);
-                output
-            })
-        };
-        if let Ok(turn) = Arc::clone(&turns).try_acquire_owned() {
-            return start(turn).await.map_err(describe);
-        }
-        // A task waits for the turn: the caller may be one of several futures that are not polled
-        // while another one of them waits for a turn, too, and would keep its own for ever.
-        let waiting = self.tracker.track_future(async move {
-            let turn = turns.acquire_owned().await.map_err(|_| TaskError::ShuttingDown)?;
-            start(turn).await.map_err(describe)
+        let ((sender, receiver), tracked) = (oneshot::channel(), self.tracker.token());
+        self.compute.push(move |has_waited| {
+            if !(has_waited && sender.is_closed()) {
+                drop(sender.send(catch_unwind(AssertUnwindSafe(work))));
+            }
+            drop(tracked);
         });
-        AbortOnDropHandle::new(process::spawn(waiting)).await.map_err(describe)?
+        let outcome = receiver.await.map_err(|_| TaskError::ShuttingDown)?;
+        outcome.map_err(|payload| TaskError::Panicked(text_of(&*payload)))
     }
 
     /// Completes when every task has ended; no new ones should be started meanwhile.
@@ -128,6 +123,12 @@ impl std::fmt::Debug for Tasks {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Barrier;
+    use std::sync::atomic::AtomicUsize;
+    use std::sync::atomic::Ordering::SeqCst;
+
+    use futures::FutureExt;
+
     use super::*;
 
     #[tokio::test]
@@ -158,9 +159,58 @@ mod tests {
         drop(go);
         assert_eq!(tasks.compute(|| 2).await, Ok(2));
         assert_eq!((first.await, idle.await), (Ok(true), Ok(1)));
-        // Work that nobody waits for any more gives its turn back.
-        drop(tasks.compute(|| 3));
-        assert_eq!(tasks.compute(|| 4).await, Ok(4));
+    }
+
+    #[tokio::test]
+    async fn waiting_work_is_skipped_if_the_caller_goes_away() {
+        let (tasks, runs) = (Tasks::new(1), Arc::new(AtomicUsize::new(0)));
+        let (go, wait) = std::sync::mpsc::channel::<()>();
+        let mut first = Box::pin(tasks.compute(move || wait.recv().is_err()));
+        assert!(futures::poll!(&mut first).is_pending());
+        let counted = Arc::clone(&runs);
+        let mut second = Box::pin(tasks.compute(move || counted.fetch_add(1, SeqCst)));
+        assert!(futures::poll!(&mut second).is_pending());
+        drop((second, go));
+        assert_eq!(tasks.compute(move || runs.load(SeqCst)).await, Ok(0));
+    }
+
+    #[tokio::test]
+    async fn work_that_finds_a_thread_runs_even_if_the_caller_goes_away() {
+        for _ in 0..50 {
+            let (tasks, runs) = (Tasks::new(1), Arc::new(AtomicUsize::new(0)));
+            let counted = Arc::clone(&runs);
+            let _ = tasks.compute(move || counted.fetch_add(1, SeqCst)).now_or_never();
+            tasks.finish().await;
+            assert_eq!(runs.load(SeqCst), 1);
+        }
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn as_many_jobs_as_allowed_run_at_once() {
+        let (tasks, running) = (Tasks::new(3), Arc::new(AtomicUsize::new(0)));
+        let all_three = Arc::new(Barrier::new(3));
+        let job = |_| {
+            let (running, all_three) = (Arc::clone(&running), Arc::clone(&all_three));
+            tasks.compute(move || {
+                let count = running.fetch_add(1, SeqCst) + 1;
+                all_three.wait();
+                running.fetch_sub(1, SeqCst);
+                count
+            })
+        };
+        // From the second round on, the threads are there already.
+        for _ in 0..20 {
+            let counts = futures::future::try_join_all((0..9).map(job)).await.unwrap();
+            assert_eq!(counts.into_iter().max(), Some(3));
+        }
+    }
+
+    #[test]
+    fn work_fails_if_the_runtime_has_ended_and_runs_in_the_next() {
+        let runtime = || tokio::runtime::Builder::new_current_thread().build().unwrap();
+        let (tasks, ended) = (Tasks::new(1), runtime().handle().clone());
+        assert_eq!(ended.block_on(tasks.compute(|| 1)), Err(TaskError::ShuttingDown));
+        assert_eq!(runtime().block_on(tasks.compute(|| 2)), Ok(2));
     }
 
     #[tokio::test]
