@@ -17,7 +17,7 @@ mod value;
 pub(crate) use diagnose::diagnosis_json;
 pub(crate) use diff::{Side, diff_json};
 pub(crate) use explain::explained;
-pub(crate) use metrics::{InstantJson, RangeJson};
+pub(crate) use metrics::{instant_json, range_json};
 pub(crate) use outline::outline_json;
 pub(crate) use search::{SearchJson, write_found_trace};
 pub(crate) use tags::{

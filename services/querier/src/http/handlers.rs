@@ -18,14 +18,14 @@ use super::gate::guarded;
 use super::query_string::Parameters;
 use super::reply::{json, json_of, marked, protobuf, wants_protobuf, weighted};
 use super::tag_path::tag_of;
-use super::written::{Form, search_body};
+use super::written::{Form, search_body, series_body};
 use super::{metrics, params, tenant};
 use crate::answers::{self, MetricsAnswer};
 use crate::ask::{TagNamesAsk, TagValuesAsk};
 use crate::root::{Answer, FoundTrace, Missing, SearchProgress, SeriesProgress};
 use crate::shape::{
-    InstantJson, RangeJson, TagNamesJson, TagNamesV2Json, TagValuesJson, TagValuesV2Json,
-    explained, trace_v1_json, trace_v2_json,
+    TagNamesJson, TagNamesV2Json, TagValuesJson, TagValuesV2Json, explained, instant_json,
+    range_json, trace_v1_json, trace_v2_json,
 };
 
 /// A response is this many times larger as JSON.
@@ -242,16 +242,9 @@ macro_rules! metrics_routes {
                 let Answer { value, missing } =
                     $answer(&api, &asked.tenants, &ask, &nobody).await?;
                 let MetricsAnswer { response, explanation, hold } = value;
-                let query = ask.expr.to_string();
-                let explained = explain.then(|| explained(&query, &explanation));
-                let bytes = JSON_GROWTH * response.encoded_len() as u64;
-                let write = move || {
-                    let mut out = Vec::with_capacity(usize::try_from(bytes).unwrap_or(0));
-                    let json = $json { response: &response, explained: explained.as_ref() };
-                    json.write(&mut out).map(|()| out)
-                };
-                let response = json(api.written(bytes, write).await?);
-                drop(hold);
+                let explained = explain.then(|| explained(&ask.expr.to_string(), &explanation));
+                let chunks = $json(response, explained.as_ref());
+                let response = json(series_body(chunks, hold, &api.deps.clock)?);
                 Ok(api.finish(response, &missing))
             })
             .await
@@ -261,9 +254,9 @@ macro_rules! metrics_routes {
 
 metrics_routes! {
     /// `GET /api/metrics/query_range`
-    metrics_range answers answers::metrics_range as RangeJson, instant: false;
+    metrics_range answers answers::metrics_range as range_json, instant: false;
     /// `GET /api/metrics/query`
-    metrics_instant answers answers::metrics_instant as InstantJson, instant: true;
+    metrics_instant answers answers::metrics_instant as instant_json, instant: true;
 }
 
 macro_rules! tag_routes {

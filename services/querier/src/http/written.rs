@@ -1,5 +1,6 @@
-//! Sends responses to clients. The memory that they need stays reserved until they are sent. The
-//! response of a search is encoded a few traces at a time, as fast as the client reads it.
+//! Sends responses to clients. The memory that they need stays reserved until they are sent. Traces
+//! of a search and series of a metrics query are encoded a few at a time, as fast as the client
+//! reads them.
 
 use std::io;
 use std::time::Duration;
@@ -80,12 +81,9 @@ struct Writing {
     tail: Option<Vec<u8>>,
     /// For each reservation, the original size of its traces and the memory that is still reserved.
     holds: Vec<(u64, Hold)>,
-    clock: Clock,
-    until: Duration,
 }
 
-/// The body of a search response. A small one is sent as a whole, with its length. A large one is
-/// encoded while it is sent.
+/// The body of a search response.
 pub(super) fn search_body(
     form: Form,
     found: FoundTraces,
@@ -102,22 +100,46 @@ pub(super) fn search_body(
         }
         Form::Protobuf => (Vec::new(), response.encode_to_vec()),
     };
-    let mut writing = Writing {
+    let writing = Writing {
         form,
         count: traces.len(),
         traces: traces.into_iter(),
         head,
         tail: Some(tail),
         holds: holds.into_iter().map(|hold| (hold.bytes(), hold)).collect(),
-        clock: clock.clone(),
-        until: clock.monotonic().saturating_add(READ_WITHIN),
     };
-    let first = writing.next().transpose().map_err(|error| unwritable(&error))?;
-    let first = first.unwrap_or_default();
-    if writing.tail.is_none() {
+    body_of(writing, clock)
+}
+
+/// The body of a response to a metrics query. `hold` has the memory of its series.
+pub(super) fn series_body(
+    chunks: serde_json::Result<impl Iterator<Item = serde_json::Result<Vec<u8>>> + Send + 'static>,
+    hold: Hold,
+    clock: &Clock,
+) -> Result<Body, ApiError> {
+    let held = move |chunk: serde_json::Result<Vec<u8>>| {
+        let _until_the_end = &hold;
+        Ok(Bytes::from(chunk?))
+    };
+    body_of(chunks.map_err(|error| unwritable(&error))?.map(held), clock)
+}
+
+/// A single chunk is sent with its length. If there are more, they are encoded while they are sent.
+fn body_of(
+    chunks: impl Iterator<Item = io::Result<Bytes>> + Send + 'static,
+    clock: &Clock,
+) -> Result<Body, ApiError> {
+    let mut chunks = chunks.peekable();
+    let first = chunks.next().transpose().map_err(|error| unwritable(&error))?.unwrap_or_default();
+    if chunks.peek().is_none() {
         return Ok(Body::from(first));
     }
-    Ok(Body::from_stream(stream::iter([Ok(first)].into_iter().chain(writing))))
+    let (clock, until) = (clock.clone(), clock.monotonic().saturating_add(READ_WITHIN));
+    let in_time = move |chunk| match clock.monotonic() > until {
+        true => Err(io::Error::other("the client took too long to read the response")),
+        false => chunk,
+    };
+    Ok(Body::from_stream(stream::iter([Ok(first)].into_iter().chain(chunks.map(in_time)))))
 }
 
 fn unwritable(error: &dyn std::error::Error) -> ApiError {
@@ -130,10 +152,6 @@ impl Iterator for Writing {
 
     fn next(&mut self) -> Option<io::Result<Bytes>> {
         self.tail.as_ref()?;
-        if self.clock.monotonic() > self.until {
-            self.tail = None;
-            return Some(Err(io::Error::other("the client took too long to read the response")));
-        }
         let mut chunk = std::mem::take(&mut self.head);
         while chunk.len() < CHUNK_BYTES {
             let Some(mut trace) = self.traces.next() else {

@@ -1,6 +1,8 @@
 //! Responses to metrics queries. They can have millions of samples, so the keys are written as they
 //! are. A serializer would check each of them for characters to escape.
 
+use std::vec;
+
 use clew_proto::tempopb::{
     Exemplar, InstantSeries, PartialStatus, QueryInstantResponse, QueryRangeResponse,
     SearchMetrics, TimeSeries,
@@ -11,52 +13,95 @@ use super::PARTIAL;
 use super::search::MetricsJson;
 use super::value::{Attributes, Double, Text};
 
-/// The usual length of a sample in JSON, and of labels or an exemplar.
-const SAMPLE_BYTES: usize = 48;
+/// The length of a long sample in JSON, and the usual one of labels or an exemplar.
+const SAMPLE_BYTES: usize = 64;
 const LABELS_BYTES: usize = 400;
 
-/// Series over time.
-pub(crate) struct RangeJson<'a> {
-    pub(crate) response: &'a QueryRangeResponse,
-    /// How the query ran, if requested.
-    pub(crate) explained: Option<&'a serde_json::Value>,
+/// A chunk ends with the series that brings its estimated length to this. Chunks of this size are
+/// still in the caches of the CPU when they are sent.
+const CHUNK_BYTES: usize = 384 << 10;
+
+/// A response that is written in chunks, each with some of its series.
+pub(crate) struct SeriesJson<T> {
+    series: vec::IntoIter<T>,
+    /// What precedes the next series.
+    before: &'static str,
+    /// What follows the last. Taken when it is written.
+    end: Option<Vec<u8>>,
+    times: Times,
 }
 
-impl RangeJson<'_> {
-    pub(crate) fn write(&self, out: &mut Vec<u8>) -> serde_json::Result<()> {
-        let QueryRangeResponse { series, metrics, status, message } = self.response;
-        let bytes = |one: &TimeSeries| {
-            one.samples.len() * SAMPLE_BYTES + (1 + one.exemplars.len()) * LABELS_BYTES
+/// Series over time. `explained` says how the query ran, if that was requested.
+pub(crate) fn range_json(
+    response: QueryRangeResponse,
+    explained: Option<&serde_json::Value>,
+) -> serde_json::Result<SeriesJson<TimeSeries>> {
+    let QueryRangeResponse { series, metrics, status, message } = response;
+    Ok(SeriesJson::new(series, end_of((metrics.as_ref(), status, &message), explained)?))
+}
+
+/// The same with one value per series.
+pub(crate) fn instant_json(
+    response: QueryInstantResponse,
+    explained: Option<&serde_json::Value>,
+) -> serde_json::Result<SeriesJson<InstantSeries>> {
+    let QueryInstantResponse { series, metrics, status, message } = response;
+    Ok(SeriesJson::new(series, end_of((metrics.as_ref(), status, &message), explained)?))
+}
+
+/// A series of either kind.
+pub(crate) trait OneSeries {
+    /// Estimated length in JSON.
+    fn bytes(&self) -> usize;
+
+    fn put(&self, out: &mut Vec<u8>, times: &mut Times) -> serde_json::Result<()>;
+}
+
+impl<T: OneSeries> SeriesJson<T> {
+    fn new(series: Vec<T>, end: Vec<u8>) -> SeriesJson<T> {
+        let (series, times) = (series.into_iter(), Times::default());
+        SeriesJson { series, before: r#"{"series":["#, end: Some(end), times }
+    }
+
+    fn chunk(&mut self, end: Vec<u8>) -> serde_json::Result<Vec<u8>> {
+        let mut bytes = 0;
+        let fits = |one: &&T| {
+            let fits = bytes < CHUNK_BYTES;
+            bytes += if fits { one.bytes() } else { 0 };
+            fits
         };
-        out.reserve(series.iter().map(bytes).sum());
-        let mut times = Times::default();
-        put_list(out, r#"{"series":"#, series, |out, one| put_series(out, one, &mut times))?;
-        put_end(out, (metrics.as_ref(), *status, message), self.explained)
+        let count = self.series.as_slice().iter().take_while(fits).count();
+        let mut out = Vec::with_capacity(bytes + end.len());
+        out.extend_from_slice(std::mem::replace(&mut self.before, ",").as_bytes());
+        for one in self.series.by_ref().take(count) {
+            one.put(&mut out, &mut self.times)?;
+            out.push(b',');
+        }
+        out.pop_if(|last| *last == b',');
+        match self.series.len() {
+            0 => out.extend(end),
+            _ => self.end = Some(end),
+        }
+        Ok(out)
     }
 }
 
-/// One value per series.
-pub(crate) struct InstantJson<'a> {
-    pub(crate) response: &'a QueryInstantResponse,
-    /// How the query ran, if requested.
-    pub(crate) explained: Option<&'a serde_json::Value>,
-}
+impl<T: OneSeries> Iterator for SeriesJson<T> {
+    type Item = serde_json::Result<Vec<u8>>;
 
-impl InstantJson<'_> {
-    pub(crate) fn write(&self, out: &mut Vec<u8>) -> serde_json::Result<()> {
-        let QueryInstantResponse { series, metrics, status, message } = self.response;
-        put_list(out, r#"{"series":"#, series, |out, one| put(out, "", &ValueJson(one)))?;
-        put_end(out, (metrics.as_ref(), *status, message), self.explained)
+    fn next(&mut self) -> Option<Self::Item> {
+        self.end.take().map(|end| self.chunk(end))
     }
 }
 
 /// What follows the series. Some versions of Grafana reject unknown fields.
-fn put_end(
-    out: &mut Vec<u8>,
+fn end_of(
     (metrics, status, message): (Option<&SearchMetrics>, i32, &str),
     explained: Option<&serde_json::Value>,
-) -> serde_json::Result<()> {
-    put(out, r#","metrics":"#, &MetricsJson(metrics.unwrap_or(&SearchMetrics::default())))?;
+) -> serde_json::Result<Vec<u8>> {
+    let mut end = Vec::new();
+    let out = &mut end;
+    put(out, r#"],"metrics":"#, &MetricsJson(metrics.unwrap_or(&SearchMetrics::default())))?;
     if status == i32::from(PartialStatus::Partial) {
         put(out, r#","status":"#, &PARTIAL)?;
         put(out, r#","message":"#, &message)?;
@@ -65,28 +110,46 @@ fn put_end(
         put(out, r#","explain":"#, explained)?;
     }
     out.push(b'}');
-    Ok(())
+    Ok(end)
 }
 
-fn put_series(out: &mut Vec<u8>, series: &TimeSeries, times: &mut Times) -> serde_json::Result<()> {
-    let TimeSeries { labels, samples, exemplars } = series;
-    put(out, r#"{"labels":"#, &Attributes(labels))?;
-    let mut places = 0..;
-    put_list(out, r#","samples":"#, samples, |out, sample| {
-        times.put(out, places.next().unwrap_or(0), sample.timestamp_ms)?;
-        put_value(out, sample.value)
-    })?;
-    if !exemplars.is_empty() {
-        put_list(out, r#","exemplars":"#, exemplars, |out, one| put(out, "", &ExemplarJson(one)))?;
+impl OneSeries for InstantSeries {
+    fn bytes(&self) -> usize {
+        LABELS_BYTES
     }
-    out.push(b'}');
-    Ok(())
+
+    fn put(&self, out: &mut Vec<u8>, _: &mut Times) -> serde_json::Result<()> {
+        put(out, "", &ValueJson(self))
+    }
+}
+
+impl OneSeries for TimeSeries {
+    fn bytes(&self) -> usize {
+        self.samples.len() * SAMPLE_BYTES + (1 + self.exemplars.len()) * LABELS_BYTES
+    }
+
+    fn put(&self, out: &mut Vec<u8>, times: &mut Times) -> serde_json::Result<()> {
+        let TimeSeries { labels, samples, exemplars } = self;
+        put(out, r#"{"labels":"#, &Attributes(labels))?;
+        let mut places = 0..;
+        put_list(out, r#","samples":"#, samples, |out, sample| {
+            times.put(out, places.next().unwrap_or(0), sample.timestamp_ms)?;
+            put_value(out, sample.value)
+        })?;
+        if !exemplars.is_empty() {
+            put_list(out, r#","exemplars":"#, exemplars, |out, one| {
+                put(out, "", &ExemplarJson(one))
+            })?;
+        }
+        out.push(b'}');
+        Ok(())
+    }
 }
 
 /// The beginnings of samples that were written before, with their times. Most series have the same
 /// times.
 #[derive(Default)]
-struct Times(Vec<(i64, Vec<u8>)>);
+pub(crate) struct Times(Vec<(i64, Vec<u8>)>);
 
 impl Times {
     /// Writes a sample up to its value. `place` is its position in the series.
@@ -168,5 +231,33 @@ impl Serialize for ValueJson<'_> {
         map.serialize_entry("labels", &Attributes(&self.0.labels))?;
         map.serialize_entry("value", &Double(self.0.value))?;
         map.end()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clew_proto::tempopb::Sample;
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[test]
+    fn chunks_add_up_to_one_document() {
+        for (count, chunks) in [(0, 1), (1, 1), (6, 1), (7, 2), (12, 2), (13, 3)] {
+            let series = |number: u32| {
+                let sample = |timestamp_ms| Sample { timestamp_ms, value: number.into() };
+                TimeSeries { samples: (0..1100).map(sample).collect(), ..TimeSeries::default() }
+            };
+            let series = (0..count).map(series).collect();
+            let response = QueryRangeResponse { series, ..QueryRangeResponse::default() };
+            let parts = range_json(response, Some(&json!("why"))).unwrap().map(Result::unwrap);
+            let parts = Vec::from_iter(parts);
+            assert_eq!(parts.len(), chunks, "{count}");
+            let whole: Value = serde_json::from_slice(&parts.concat()).unwrap();
+            let last = |series: &Value| series["samples"][1099]["value"].as_f64().unwrap();
+            let values = whole["series"].as_array().unwrap().iter().map(last);
+            assert!(values.eq((0..count).map(f64::from)), "{count}");
+            assert_eq!(whole["explain"], "why");
+        }
     }
 }
