@@ -34,7 +34,7 @@ pub use self::source::{BlockReader, BlockRef, BlockSource};
 use self::verified::{KnownRows, VerifiedIndex};
 use crate::metrics::{MetricsPlan, OfSource, measure};
 use crate::plan::SearchPlan;
-use crate::rollup::{FoundSkeletons, OfIndex, RollupPlan, roll_up};
+use crate::rollup::{FoundSkeletons, OfIndex, RollupPlan, RollupSum, roll_up};
 use crate::select::{exact_rows, select};
 use crate::selection::{Selected, Selection};
 use crate::source::{Pieces, SourceInfo, SpanSource};
@@ -120,8 +120,8 @@ impl SpanSource for BlockSource {
         self.look_up(&index, measured).await?
     }
 
-    async fn roll_up(&self, plan: &RollupPlan) -> Result<OfIndex, QueryError> {
-        if let Some(stored) = self.stored_rollup(plan).await? {
+    async fn roll_up(&self, plan: &RollupPlan, sum: &RollupSum) -> Result<OfIndex, QueryError> {
+        if let Some(stored) = self.add_stored_rollup(plan, sum).await? {
             return Ok(stored);
         }
         let index = self.lend_index().await?;

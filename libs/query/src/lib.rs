@@ -61,7 +61,9 @@ pub use outline::Outline;
 pub use piece::judge_pieces;
 pub use plan::SearchPlan;
 pub use prune::Prune;
-pub use rollup::{FoundSkeletons, OfIndex, RolledUp, RollupPlan, count_skeletons, count_trace};
+pub use rollup::{
+    FoundSkeletons, OfIndex, RolledUp, RollupPlan, RollupSum, count_skeletons, count_trace,
+};
 pub use search::search_traces;
 pub use selection::{Candidate, Selected, Selection, TimeRange};
 pub use senders::Senders;

@@ -9,6 +9,7 @@ mod plan;
 mod rows;
 mod skeletons;
 mod spans;
+mod sum;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,6 +27,7 @@ pub(crate) use self::rows::roll_up;
 pub(crate) use self::skeletons::find_skeletons;
 pub use self::skeletons::{FoundSkeletons, count_skeletons};
 pub use self::spans::count_trace;
+pub use self::sum::RollupSum;
 use crate::QueryError;
 use crate::engine::{Engine, Meter, Outcome, add_inspected, failures};
 use crate::ids::{decode_ids, encode_ids};
@@ -89,35 +91,28 @@ impl Engine {
     ) -> Result<Outcome<RolledUp>, QueryError> {
         let mut meter = Meter::new(&self.limits, sources);
         let (mut rolled_up, mut failed) = (RolledUp::default(), BTreeMap::new());
-        let (mut hold, mut measured, mut added) = (reads::hold(), 0, 0);
+        let (mut hold, sum) = (reads::hold(), RollupSum::default());
         let range = plan.range();
         let is_asked = |at: &usize| {
             let info = sources[*at].info();
             range.overlaps(info.min_time, info.max_time)
         };
         let asked: Vec<usize> = (0..sources.len()).filter(is_asked).collect();
+        let shared = &sum;
         let mut answers = stream::iter(asked)
-            .map(|at| async move { (at, sources[at].roll_up(plan).await) })
+            .map(|at| async move { (at, sources[at].roll_up(plan, shared).await) })
             .buffer_unordered(self.limits.sources_at_once.max(1));
         while let Some((at, answer)) = answers.next().await {
-            let read = match answer {
-                Ok(OfIndex { rollup, undecided, split, spans }) => {
-                    meter.counted(spans);
-                    let part = RolledUp { rollup, split, ..RolledUp::default() };
-                    self.count_undecided(sources[at].as_ref(), plan, &undecided, &mut meter, part)
-                        .await
-                }
-                Err(error) => Err(error),
-            };
-            match read {
-                Ok(part) => {
-                    added += part.bytes();
-                    rolled_up.absorb(part);
-                    // Measuring the sum after each source would take quadratic time.
-                    if added > measured {
-                        (measured, added) = (rolled_up.bytes(), 0);
+            let rest =
+                async { self.complete(sources[at].as_ref(), plan, answer?, &mut meter).await };
+            match rest.await {
+                Ok(RolledUp { rollup, split, .. }) => {
+                    if !rollup.is_empty() || rollup.is_without_ids() {
+                        let sum = sum.clone();
+                        self.tasks.compute(move || sum.add(rollup)).await?;
                     }
-                    hold.set(measured + added).await?;
+                    rolled_up.split.extend(split);
+                    hold.set(sum.bytes() + rolled_up.bytes()).await?;
                 }
                 Err(error) => {
                     failed.insert(at, error.of_source()?);
@@ -125,22 +120,23 @@ impl Engine {
             }
         }
         drop(answers);
-        rolled_up.inspected = meter.finish();
+        (rolled_up.rollup, rolled_up.inspected) = (sum.take(), meter.finish());
         Ok(Outcome { response: rolled_up, failed: failures(sources, failed) })
     }
 
-    /// Decodes the traces of a source for which its index is not sufficient, and adds them to
-    /// `part`.
-    async fn count_undecided(
+    /// Decodes the traces of a source for which its index is not sufficient, and adds them to the
+    /// others.
+    async fn complete(
         &self,
         source: &dyn SpanSource,
         plan: &RollupPlan,
-        ordinals: &[u32],
+        OfIndex { rollup, undecided, split, spans }: OfIndex,
         meter: &mut Meter<'_>,
-        mut part: RolledUp,
     ) -> Result<RolledUp, QueryError> {
-        let mut hold = reads::hold();
-        for ordinals in ordinals.chunks(self.limits.batch_traces_max.max(1)) {
+        meter.counted(spans);
+        let (mut part, mut hold) =
+            (RolledUp { rollup, split, ..RolledUp::default() }, reads::hold());
+        for ordinals in undecided.chunks(self.limits.batch_traces_max.max(1)) {
             let traces = source.fetch(ordinals).await?;
             hold.set(traces_bytes(&traces)).await?;
             meter.decoded(&traces)?;

@@ -15,7 +15,7 @@ use clew_traceql::value::Static;
 
 use crate::metrics::{MetricsPlan, OfSource};
 use crate::plan::SearchPlan;
-use crate::rollup::{FoundSkeletons, OfIndex, RollupPlan};
+use crate::rollup::{FoundSkeletons, OfIndex, RollupPlan, RollupSum};
 use crate::selection::{Selected, Selection};
 use crate::tags::TagField;
 use crate::{QueryError, SplitSet};
@@ -87,8 +87,9 @@ pub trait SpanSource: Send + Sync {
     /// Runs a metrics query, except for traces that have to be decoded.
     async fn measure(&self, plan: &MetricsPlan) -> Result<OfSource, QueryError>;
 
-    /// Counts spans, calls and requests, except for traces that have to be decoded.
-    async fn roll_up(&self, plan: &RollupPlan) -> Result<OfIndex, QueryError>;
+    /// Counts spans, calls and requests, except for traces that have to be decoded. If nothing
+    /// else can fail, the source may add its rollup to `sum` instead of returning it.
+    async fn roll_up(&self, plan: &RollupPlan, sum: &RollupSum) -> Result<OfIndex, QueryError>;
 
     /// What rollups need of the traces with these IDs.
     async fn skeletons(&self, ids: &SplitSet) -> Result<FoundSkeletons, QueryError>;

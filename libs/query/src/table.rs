@@ -16,7 +16,7 @@ use parking_lot::RwLock;
 
 use crate::metrics::{MetricsPlan, OfSource, Told, measure};
 use crate::plan::SearchPlan;
-use crate::rollup::{FoundSkeletons, OfIndex, RollupPlan, find_skeletons, roll_up};
+use crate::rollup::{FoundSkeletons, OfIndex, RollupPlan, RollupSum, find_skeletons, roll_up};
 use crate::search::judge_all;
 use crate::select::{FilterRows, RowIndex, TraceRows, cut_pieces, exact_rows, select};
 use crate::selection::{Candidate, Selected, Selection};
@@ -163,8 +163,9 @@ impl RowIndex for Cut<'_> {
             let RowFacts { span_id, kind, .. } = table.row_facts(row)?;
             Some(TraceRow { id: u64::from_be_bytes(span_id), kind, row })
         };
-        let rows = table.rows_of_trace(ordinal, self.rows_max);
-        let mut rows: Vec<TraceRow> = rows.filter_map(entry).collect();
+        let count = table.trace_extent(ordinal, u32::MAX).map_or(0, |trace| trace.spans);
+        let mut rows = Vec::with_capacity(count as usize);
+        rows.extend(table.rows_of_trace(ordinal, self.rows_max).filter_map(entry));
         rows.sort_unstable_by_key(|row| (row.id, row.kind));
         let same_id = |pair: &[TraceRow]| pair[0].id == pair[1].id;
         if !rows.windows(2).any(same_id) {
@@ -323,7 +324,7 @@ impl SpanSource for TableSource {
         .await?
     }
 
-    async fn roll_up(&self, plan: &RollupPlan) -> Result<OfIndex, QueryError> {
+    async fn roll_up(&self, plan: &RollupPlan, _: &RollupSum) -> Result<OfIndex, QueryError> {
         let plan = plan.clone();
         self.compute(move |table, rows_max| roll_up(&Cut { table, rows_max }, &plan)).await
     }

@@ -14,14 +14,17 @@ use super::reads::Via;
 use super::skeletons::Fragments;
 use super::source::BlockSource;
 use crate::metrics::{MetricsPlan, OfSource, Told, measure_rollup};
-use crate::rollup::{FoundSkeletons, OfIndex, RollupPlan, count_skeletons, count_traces};
+use crate::rollup::{
+    FoundSkeletons, OfIndex, RollupPlan, RollupSum, count_skeletons, count_traces,
+};
 use crate::{Candidate, QueryError};
 
 impl BlockSource {
-    /// The requested part of the block's rollup, or `None` if it has none.
-    pub(super) async fn stored_rollup(
+    /// Adds the requested part of the block's rollup to `sum`, or returns `None` if it has none.
+    pub(super) async fn add_stored_rollup(
         &self,
         plan: &RollupPlan,
+        sum: &RollupSum,
     ) -> Result<Option<OfIndex>, QueryError> {
         let block = self.opened().await?;
         if block.rollup_range().is_none() {
@@ -29,9 +32,10 @@ impl BlockSource {
         }
         let apart = self.traces_apart(&block, plan).await?;
         let split = apart.ids().filter(|id| !self.is_deleted(id)).copied().collect();
-        let rollup = self.rollup_without(&block, &apart, plan).await?;
+        let sum = sum.clone();
+        self.rollup_without(&block, &apart, plan, move |rollup| sum.add(rollup)).await?;
         let spans = usize::try_from(self.block.place.spans).unwrap_or(usize::MAX);
-        Ok(Some(OfIndex { rollup, undecided: Vec::new(), split, spans }))
+        Ok(Some(OfIndex { split, spans, ..OfIndex::default() }))
     }
 
     /// Answers a metrics query from the block's rollup, or returns `None` if that is not
@@ -60,26 +64,26 @@ impl BlockSource {
             true => self.traces_apart(&block, &counting).await?,
             false => Fragments::default(),
         };
-        let rollup = self.rollup_without(&block, &apart, &counting).await?;
-        if rollup.is_without_ids() {
-            return Ok(None);
-        }
         let mut told = Told::default();
         if plan.told().ids().iter().any(is_here) {
             told = self.told(&self.lend_index().await?, plan).await?;
         }
         let plan = plan.clone();
-        let measured = self.compute(move || Ok(measure_rollup(&rollup, &plan, told))).await?;
-        measured.transpose()
+        let measure = move |rollup: Rollup| {
+            (!rollup.is_without_ids()).then(|| measure_rollup(&rollup, &plan, told)).flatten()
+        };
+        self.rollup_without(&block, &apart, &counting, measure).await?.transpose()
     }
 
-    /// Decodes the requested part of the block's rollup, and subtracts some traces.
-    async fn rollup_without(
+    /// Decodes the requested part of the block's rollup, subtracts some traces, and passes the rest
+    /// to `then`.
+    async fn rollup_without<R: Send + 'static>(
         &self,
         block: &Arc<Block>,
         apart: &Fragments,
         plan: &RollupPlan,
-    ) -> Result<Rollup, QueryError> {
+        then: impl FnOnce(Rollup) -> R + Send + 'static,
+    ) -> Result<R, QueryError> {
         let make = self.twice(|via| self.read_rollup(block, via));
         let Cached::Section(stored) = Box::pin(self.part(Part::Rollup, make)).await? else {
             return Err(self.confused());
@@ -105,7 +109,7 @@ impl BlockSource {
             if plan.replaces_ids() {
                 rollup.replace_ids();
             }
-            Ok(rollup)
+            Ok(then(rollup))
         })
         .await
     }

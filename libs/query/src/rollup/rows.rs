@@ -90,6 +90,7 @@ pub(super) struct Known {
     places: Vec<u32>,
     starts: Vec<u64>,
     durations: Vec<u64>,
+    /// Empty unless operations are counted.
     sizes: Vec<u64>,
     kinds: Vec<u32>,
     statuses: Vec<u32>,
@@ -120,7 +121,7 @@ impl Known {
             places,
             starts: columns.starts(&rows),
             durations: columns.durations(&rows),
-            sizes: columns.sizes(&rows),
+            sizes: if families.has(Family::Operations) { columns.sizes(&rows) } else { Vec::new() },
             kinds: columns.kinds(&rows),
             statuses: columns.statuses(&rows),
             resources: columns.resources(&rows),
@@ -201,7 +202,7 @@ impl Known {
             status: u8::try_from(*self.statuses.get(at)?).ok()?,
             start: self.starts[at],
             nanos: *self.durations.get(at)?,
-            bytes: *self.sizes.get(at)?,
+            bytes: self.sizes.get(at).copied().unwrap_or(0),
             parent: parent_of(of_trace.parent(place)),
             peer: self.peers[at],
         })

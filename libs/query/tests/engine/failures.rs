@@ -10,8 +10,8 @@ use clew_node::Deps;
 use clew_proto::query::v1::{FetchRequest, FoundTrace, SearchRequest, TagNamesRequest};
 use clew_query::{
     BlockCache, BlockReader, BlockRef, Engine, FoundSkeletons, MetricsPlan, OfIndex, OfSource,
-    Pieces, QueryError, QueryLimits, RollupPlan, SearchPlan, Selected, Selection, SourceInfo,
-    SpanSource, SplitSet, TagField, decode_ids, encode_ids,
+    Pieces, QueryError, QueryLimits, RollupPlan, RollupSum, SearchPlan, Selected, Selection,
+    SourceInfo, SpanSource, SplitSet, TagField, decode_ids, encode_ids,
 };
 use clew_storage::faults::{Fault, FaultPlan};
 use clew_storage::{Bucket, Operation};
@@ -62,8 +62,8 @@ impl SpanSource for Counted {
         self.inner.measure(plan).await
     }
 
-    async fn roll_up(&self, plan: &RollupPlan) -> Result<OfIndex, QueryError> {
-        self.inner.roll_up(plan).await
+    async fn roll_up(&self, plan: &RollupPlan, sum: &RollupSum) -> Result<OfIndex, QueryError> {
+        self.inner.roll_up(plan, sum).await
     }
 
     async fn skeletons(&self, ids: &SplitSet) -> Result<FoundSkeletons, QueryError> {

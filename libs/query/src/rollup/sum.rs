@@ -1,0 +1,45 @@
+//! The sum of the rollups of many sources. The thread that has decoded a rollup also adds it. Then
+//! it is still in the caches of the CPU, and its memory can be reused for the next one.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+
+use clew_rollup::{Rollup, SERIES_MAX};
+use parking_lot::Mutex;
+
+/// Clones share the same sum.
+#[derive(Debug, Clone, Default)]
+pub struct RollupSum(Arc<Shared>);
+
+#[derive(Debug, Default)]
+struct Shared {
+    /// The sum, and its size when that was last measured.
+    sum: Mutex<(Rollup, usize)>,
+    /// Outside of the lock, so that async threads do not wait for an addition.
+    bytes: AtomicUsize,
+}
+
+impl RollupSum {
+    /// This takes too long for an async thread.
+    pub(crate) fn add(&self, part: Rollup) {
+        let more = part.bytes();
+        let (sum, measured) = &mut *self.0.sum.lock();
+        sum.absorb(part);
+        sum.bound(SERIES_MAX);
+        // Measuring the sum after each part would take quadratic time.
+        if self.0.bytes.fetch_add(more, Relaxed) + more > 2 * *measured {
+            *measured = sum.bytes();
+            self.0.bytes.store(*measured, Relaxed);
+        }
+    }
+
+    /// At least the size in memory, and up to twice as much.
+    pub(super) fn bytes(&self) -> u64 {
+        self.0.bytes.load(Relaxed) as u64
+    }
+
+    pub(super) fn take(self) -> Rollup {
+        std::mem::take(&mut self.0.sum.lock().0)
+    }
+}
