@@ -2,6 +2,7 @@
 //! they take a bit for every row of the source.
 
 use crate::codec::ByteReader;
+use crate::cpu::natively;
 use crate::error::BlockError;
 use crate::rows::{ARRAY_MAX, COOKIE, RowSet, ValueRows};
 
@@ -23,7 +24,12 @@ pub struct RowBits {
 
 impl RowBits {
     fn new(words: Vec<u64>) -> RowBits {
-        RowBits { len: words.iter().map(|word| word.count_ones() as usize).sum(), words }
+        let add = |len: usize, word: &u64| len.wrapping_add(word.count_ones() as usize);
+        let len = natively(
+            #[inline(always)]
+            || words.iter().fold(0, add),
+        );
+        RowBits { words, len }
     }
 
     /// Reads a bitmap in roaring's portable format. Rows from `rows` on are left out.

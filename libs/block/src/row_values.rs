@@ -9,6 +9,7 @@ use clew_traceql::value::Static;
 use hashbrown::HashMap;
 
 use crate::bits::RowBits;
+use crate::codec::narrow;
 use crate::error::BlockError;
 use crate::probe::{self, Plan};
 use crate::rows::{RowSet, ValueRows};
@@ -213,9 +214,9 @@ fn each_rare_number(
     source.visit_rare_numbers(key, type_code, &mut |row, value| {
         let place = *places.entry(value).or_insert_with(|| {
             values.push((value, 0usize));
-            values.len() - 1
+            narrow(values.len() - 1)
         });
-        values[place].1 += 1;
+        values[place as usize].1 += 1;
         rows.push((place, row));
     })?;
     // From here on, each value has the position for its next row.
@@ -223,8 +224,9 @@ fn each_rare_number(
     values.iter_mut().for_each(|(_, count)| total += std::mem::replace(count, total));
     let mut sorted = vec![0; total];
     for (place, row) in rows {
-        sorted[values[place].1] = row;
-        values[place].1 += 1;
+        let (_, next) = &mut values[place as usize];
+        sorted[*next] = row;
+        *next += 1;
     }
     let mut begin = 0;
     let range = |(value, end)| (value, std::mem::replace(&mut begin, end)..end);

@@ -10,6 +10,7 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use crate::codec::ByteReader;
+use crate::cpu::natively;
 use crate::error::BlockError;
 use crate::grid::Grid;
 use crate::packed::{Column, put_column};
@@ -114,11 +115,23 @@ impl Seconds {
     pub(crate) fn steps(&self, rows: &[u32], grid: &Grid) -> Vec<u32> {
         let (Some(first), Some(last)) = (rows.first(), rows.last()) else { return Vec::new() };
         if ((last - first) as usize) >= rows.len() {
-            let seconds = rows.iter().map(|row| self.of_runs[self.run_of(*row)]);
-            return grid.steps_of(&Vec::from_iter(seconds));
+            return grid.steps_of(&self.of_rows(rows));
         }
         let of_runs = grid.steps_of(&self.of_runs[self.run_of(*first)..=self.run_of(*last)]);
         self.repeat(&of_runs, *first as usize, rows.len())
+    }
+
+    fn of_rows(&self, rows: &[u32]) -> Vec<u32> {
+        let mut seconds = vec![0; rows.len()];
+        natively(
+            #[inline(always)]
+            || {
+                for (second, row) in seconds.iter_mut().zip(rows) {
+                    *second = self.of_runs[self.run_of(*row)];
+                }
+            },
+        );
+        seconds
     }
 
     /// Repeats the value of each run for its rows, for `count` rows from `first` on. A loop over
@@ -142,7 +155,7 @@ impl Seconds {
         values
     }
 
-    #[inline]
+    #[inline(always)]
     fn run_of(&self, row: u32) -> usize {
         let word = row as usize / 64;
         let begun = (self.firsts[word] << (!row % 64)).count_ones();

@@ -5,11 +5,8 @@ use std::sync::Arc;
 
 use clew_model::otlp::AnyValueView;
 use clew_model::otlp::view::resource_attributes;
-use clew_model::trace::ResourceRecord;
+use clew_model::trace::{ResourceRecord, SERVICE_NAME};
 use clew_rollup::Numbers;
-
-/// The attribute of resources that names their service.
-pub const SERVICE_NAME: &str = "service.name";
 
 #[derive(Debug, Clone)]
 pub struct Services {

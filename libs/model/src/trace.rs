@@ -18,7 +18,7 @@ use bytes::Bytes;
 
 pub(crate) use self::encode::{ResourceGroup, ScopeGroup, group_spans};
 pub use self::merge::{Version, is_preferred};
-pub use self::summary::{RootRank, ServiceStats, TraceSummary};
+pub use self::summary::{RootRank, SERVICE_NAME, ServiceStats, TraceSummary};
 use crate::TraceId;
 
 /// A resource as it was sent: the encoded `Resource` message and its schema URL.

@@ -17,6 +17,9 @@ use crate::plan::SearchPlan;
 use crate::rollup::RollupPlan;
 use crate::source::SpanSource;
 
+/// Encoding a smaller result takes less time than handing it to another thread.
+const SMALL_BYTES: u64 = 4096;
+
 impl Engine {
     /// Answers a question from the sources.
     ///
@@ -54,7 +57,11 @@ impl Engine {
             Question::Metrics(request) => {
                 let plan = MetricsPlan::from_request(&request, self.limits.samples_max)?;
                 let Outcome { response, failed } = self.metrics(sources, &plan).await?;
-                let response = self.tasks.compute(move || response.encode()).await??;
+                // Heads often have nothing in the time range.
+                let response = match response.bytes() < SMALL_BYTES {
+                    true => response.encode()?,
+                    false => self.tasks.compute(move || response.encode()).await??,
+                };
                 Outcome { response: Answer::Metrics(response), failed }
             }
             Question::Rollup(request) => {

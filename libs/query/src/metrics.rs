@@ -117,7 +117,9 @@ impl Engine {
             !plan.is_empty()
                 && (!plan.judges_spans() || range.overlaps(info.min_time, info.max_time))
         };
-        let asked: Vec<usize> = (0..sources.len()).filter(is_asked).collect();
+        let mut asked: Vec<usize> = (0..sources.len()).filter(is_asked).collect();
+        // Series grow more cheaply at their end.
+        asked.sort_by_key(|at| sources[*at].info().min_time);
         let meter = &meter;
         let mut answers = stream::iter(asked)
             .map(|at| async move { (at, self.measure(sources[at].as_ref(), plan, meter).await) })

@@ -4,9 +4,10 @@
 //! Values are encoded as in tantivy's own term dictionaries. Those have a second list for each
 //! term, of positions, which is always empty here.
 
+use std::collections::VecDeque;
 use std::io;
 use std::ops::{Bound, ControlFlow, Range};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use tantivy_common::file_slice::{FileHandle, FileSlice};
@@ -24,6 +25,10 @@ const KIND: [u8; 4] = 2u32.to_le_bytes();
 
 /// A lookup decodes a whole block of terms, so they are a quarter of the usual size.
 const BLOCK_BYTES: usize = 1_000;
+
+/// Number of lookups that a dictionary remembers. Nearly every metrics query looks up the failed
+/// spans, and the panels of a dashboard share their filters.
+const RECENT_MAX: usize = 4;
 
 /// Where the posting list of a term is.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -49,6 +54,8 @@ type Visitor<'a> = dyn FnMut(&[u8], &TermRows) -> Result<ControlFlow<()>, BlockE
 pub(crate) struct Dictionary {
     terms: tantivy_sstable::Dictionary<Terms>,
     bytes: usize,
+    /// The terms that were looked up last, the latest first.
+    recent: Mutex<VecDeque<(Vec<u8>, Option<TermRows>)>>,
 }
 
 impl std::fmt::Debug for Dictionary {
@@ -65,7 +72,7 @@ impl Dictionary {
         let handle: Arc<dyn FileHandle> = Arc::new(Shared(section.slice(..bytes - KIND.len())));
         let terms = tantivy_sstable::Dictionary::open(FileSlice::new(handle))
             .map_err(|_| BlockError::corrupt(SECTION, "it cannot be opened"))?;
-        Ok(Dictionary { terms, bytes })
+        Ok(Dictionary { terms, bytes, recent: Mutex::default() })
     }
 
     /// About how many bytes of memory it takes.
@@ -74,7 +81,15 @@ impl Dictionary {
     }
 
     pub(super) fn get(&self, term: &[u8]) -> Result<Option<TermRows>, BlockError> {
-        self.terms.get(term).map_err(damaged)
+        let recent = || self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, rows)) = recent().iter().find(|(known, _)| known == term) {
+            return Ok(rows.clone());
+        }
+        let rows = self.terms.get(term).map_err(damaged)?;
+        let mut recent = recent();
+        recent.truncate(RECENT_MAX - 1);
+        recent.push_front((term.to_vec(), rows.clone()));
+        Ok(rows)
     }
 
     /// Visits the terms between two bounds until `visit` says that it has seen enough.

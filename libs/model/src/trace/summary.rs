@@ -9,7 +9,7 @@ use crate::time::Period;
 use crate::{TraceId, UnixNanos};
 
 /// The resource attribute that names a service.
-const SERVICE_NAME: &str = "service.name";
+pub const SERVICE_NAME: &str = "service.name";
 
 /// Spans of one service in a trace.
 #[derive(Debug, Clone, PartialEq, Eq)]

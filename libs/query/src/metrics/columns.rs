@@ -4,8 +4,9 @@
 
 use std::sync::Arc;
 
-use clew_block::{BlockError, RowColumns, RowSet, SERVICE_NAME, Services};
+use clew_block::{BlockError, RowColumns, RowSet, Services};
 use clew_model::otlp::view::resource_attributes;
+use clew_model::trace::SERVICE_NAME;
 use clew_traceql::FieldRef;
 use clew_traceql::plan::{Field, Intrinsic, Scope};
 use clew_traceql::series::Exact;

@@ -3,10 +3,11 @@
 //! are merged.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
-use clew_block::{NO_STEP, SERVICE_NAME};
+use clew_block::NO_STEP;
 use clew_model::otlp::view::status;
+use clew_model::trace::SERVICE_NAME;
 use clew_model::{TraceId, id};
 use clew_traceql::plan::{Condition, Field, Intrinsic, Test};
 use clew_traceql::series::{Exact, Exemplar};
@@ -18,12 +19,15 @@ use super::tally::Group;
 use crate::select::RowIndex;
 use crate::view::status_of;
 
-/// Number of rows of a source that are considered: this many of all spans, and as many failed ones.
-/// Looking at more would take longer than the counting itself.
+/// Number of rows of a source that are considered. Looking at more would take longer than the
+/// counting itself.
 const LOOKED_AT: usize = 512;
 
 /// The same for each part of the time range that a large source covers.
 const LOOKED_AT_PER_PART: usize = 32;
+
+/// Every failed span is a good example, so this many times fewer of them are considered.
+const FEWER_FAILED: usize = 4;
 
 /// The columns of a source with at most this many rows are quickly read.
 const SMALL_ROWS_MAX: u32 = 16_384;
@@ -136,18 +140,23 @@ impl Examples {
     }
 }
 
+/// The names of an exemplar's labels.
+static LABELS: LazyLock<[Arc<str>; 5]> = LazyLock::new(|| {
+    ["trace:id", "span:id", "resource.service.name", "duration", "status"].map(Arc::from)
+});
+
 impl Example {
     pub(super) fn shown(&self, value: f64) -> Exemplar {
         let duration = i64::try_from(self.duration).unwrap_or(i64::MAX);
-        let labels = [
-            ("trace:id", Static::string(&self.trace.to_string())),
-            ("span:id", Static::string(&id::to_hex(&self.span))),
-            ("resource.service.name", Static::String(Arc::clone(&self.service))),
-            ("duration", Static::Duration(duration)),
-            ("status", Static::Status(status_of(self.status))),
+        let values = [
+            Static::string(&self.trace.to_string()),
+            Static::string(&id::to_hex(&self.span)),
+            Static::String(Arc::clone(&self.service)),
+            Static::Duration(duration),
+            Static::Status(status_of(self.status)),
         ];
-        let label = |(name, value): (&str, Static)| (Arc::from(name), Exact(value));
-        Exemplar { labels: labels.into_iter().map(label).collect(), value, start: self.start }
+        let labels = LABELS.iter().cloned().zip(values.map(Exact)).collect();
+        Exemplar { labels, value, start: self.start }
     }
 }
 
@@ -158,11 +167,15 @@ pub(super) fn sample(index: &impl RowIndex, plan: &MetricsPlan, rows: Rows<'_>) 
         return Vec::new();
     }
     // Rows are ordered by random IDs, so taking every nth one is a fair sample.
-    let count = rows.rows.len();
+    let every_nth = |wanted: usize| {
+        Vec::from_iter((0..rows.rows.len()).step_by((rows.rows.len() / wanted).max(1)))
+    };
     let wanted = looked_at(index, plan);
-    let any: Vec<usize> = (0..count).step_by((count / wanted).max(1)).collect();
-    let failed = if plan.selects_errors() { Vec::new() } else { failed(index, rows.rows, wanted) };
-    let mut samples = [any, failed];
+    let mut samples = match plan.selects_errors() {
+        true if plan.measured().is_none() => [every_nth(wanted / FEWER_FAILED), Vec::new()],
+        true => [every_nth(wanted), Vec::new()],
+        false => [every_nth(wanted), failed(index, rows.rows, wanted / FEWER_FAILED)],
+    };
     if !plan.reads_columns() && index.row_count() > SMALL_ROWS_MAX {
         samples = samples.map(|sample| match plan.measured() {
             None => shortlist(plan, rows, sample),

@@ -9,7 +9,9 @@ pub(super) type Lanes = [u32; LANES];
 
 /// Pads a list to whole turns.
 pub(super) fn turns<T: Clone>(mut list: Vec<T>, padding: T) -> Vec<T> {
-    list.resize(list.len().next_multiple_of(LANES), padding);
+    let length = list.len().next_multiple_of(LANES);
+    list.reserve_exact(length - list.len());
+    list.resize(length, padding);
     list
 }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use clew_block::{BlockError, Grid, RowColumns, RowSet};
 use clew_model::otlp::whole_weight;
+use clew_model::trace::SERVICE_NAME;
 use clew_model::{TraceId, UnixNanos};
 use clew_proto::query::v1::MetricsRequest;
 use clew_rollup::{Families, Family, MINUTE_NANOS, Minute, Wanted};
@@ -21,8 +22,6 @@ use crate::plan::plain_filter;
 use crate::selection::{Selection, TimeRange};
 use crate::senders::{Senders, Weights};
 use crate::view::SpanRef;
-
-const SERVICE: &str = "service.name";
 
 /// Rollups also have totals per hour.
 const HOUR: u32 = 60;
@@ -427,7 +426,7 @@ fn rollup_part(
 fn is_known(field: &FieldRef) -> bool {
     match field {
         FieldRef::Attribute { parent: false, scope: Some(Scope::Resource), name } => {
-            &**name == SERVICE
+            &**name == SERVICE_NAME
         }
         FieldRef::Intrinsic { intrinsic, .. } => {
             matches!(intrinsic, Intrinsic::Name | Intrinsic::Kind | Intrinsic::Status)

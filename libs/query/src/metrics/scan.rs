@@ -82,6 +82,7 @@ impl<'a> Scan<'a> {
     }
 
     pub(super) fn count(&self, tally: &mut Tally) -> Result<(), QueryError> {
+        tally.reserve(self.groups.len().min(tally.bounds().series));
         match tally.fold() {
             Fold::Sketch => {
                 let mut parts = self.rows.rows.chunks(SORTED_ROWS.max(self.size() * CELLS_PER_ROW));

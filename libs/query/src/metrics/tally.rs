@@ -197,6 +197,12 @@ impl Tally {
         self.bounds
     }
 
+    /// Makes room for this many more groups.
+    pub(super) fn reserve(&mut self, groups: usize) {
+        self.lines.reserve(groups);
+        self.places.reserve(groups, |(hash, _)| *hash);
+    }
+
     /// Changes the line of a group, which is added if necessary, and checks the limits.
     fn change(
         &mut self,

@@ -67,7 +67,8 @@ impl Told {
 
     /// The traces with a span that is stored in several places.
     pub(super) fn repeated(&self) -> Vec<TraceId> {
-        let mut all: Vec<(TraceId, &[Short])> = Vec::new();
+        let count = self.0.iter().map(|fragments| fragments.ids.len()).sum();
+        let mut all: Vec<(TraceId, &[Short])> = Vec::with_capacity(count);
         for fragments in &self.0 {
             let mut rest = &*fragments.spans;
             let spans =

@@ -97,7 +97,10 @@ impl Attribute {
     }
 
     /// The values of a side. Each has its total on that side, and its cell counts for both sides.
-    pub(super) fn values(&self, side: usize) -> impl Iterator<Item = (&Exact, u64, &CellCounts)> {
+    pub(super) fn values(
+        &self,
+        side: usize,
+    ) -> impl ExactSizeIterator<Item = (&Exact, u64, &CellCounts)> {
         let values = self.rankings[side].values.iter();
         values.map(|(spans, value, place)| (value, *spans, &self.counts[place.clone()]))
     }

@@ -19,12 +19,16 @@ pub(super) struct Layout {
 
 impl Layout {
     /// The counts of one side, by step.
-    pub(super) fn steps(self, counts: &CellCounts, side: usize) -> Vec<(u32, u64)> {
-        let of_side = |(cell, count): &(Cell, u32)| {
+    pub(super) fn steps(
+        self,
+        counts: &CellCounts,
+        side: usize,
+    ) -> impl Iterator<Item = (u32, u64)> {
+        let of_side = move |(cell, count): &(Cell, u32)| {
             let step = if side == 0 { *cell } else { cell.wrapping_sub(self.width) };
             (step < self.width).then(|| (self.first + u32::from(step), u64::from(*count)))
         };
-        counts.iter().filter_map(of_side).collect()
+        counts.iter().filter_map(of_side)
     }
 }
 

@@ -1,7 +1,9 @@
 //! Counts the rows of one value by cell. A comparison does this for every value of every attribute,
 //! so most of its time is spent here.
 
-use clew_block::{RowBits, ValueRows};
+use std::cell::OnceCell;
+
+use clew_block::{RowBits, Segments, ValueRows};
 
 use crate::metrics::lanes::{LANES, Lanes, add_turn};
 
@@ -14,9 +16,13 @@ pub(super) const NO_CELL: Cell = Cell::MAX;
 /// Cells that are not empty, each with its number of rows.
 pub(super) type CellCounts = [(Cell, u32)];
 
+/// Segments are only made for a bitmap with at least one in this many rows.
+const DENSE: usize = 16;
+
 pub(super) struct CellCounter {
     /// The cell of every row of the source, padded to whole words of [`RowBits`].
     of_rows: Vec<Cell>,
+    segments: OnceCell<Option<Segments>>,
     /// The number of rows in each cell.
     totals: Vec<u32>,
     /// Only used during a count. Otherwise, all are zero.
@@ -32,7 +38,8 @@ impl CellCounter {
         let mut lanes = vec![Lanes::default(); cells];
         add_each(&of_rows, usize::from, &mut lanes);
         let totals = lanes.iter_mut().map(|of| std::mem::take(of).into_iter().sum()).collect();
-        CellCounter { of_rows, totals, lanes, counts: vec![(0, 0); cells + 1], used: 0 }
+        let (segments, counts) = (OnceCell::new(), vec![(0, 0); cells + 1]);
+        CellCounter { of_rows, segments, totals, lanes, counts, used: 0 }
     }
 
     #[inline]
@@ -54,19 +61,29 @@ impl CellCounter {
         match rows {
             ValueRows::One(row) => self.count_few(&[row]),
             ValueRows::List(rows) if rows.len() <= self.lanes.len() => self.count_few(rows),
-            ValueRows::Bits(rows) if rows.len() > self.of_rows.len() / 2 => {
-                add_bits(&rows.complement(self.of_rows.len()), &self.of_rows, &mut self.lanes);
-                self.take_lanes(|total, others| total - others);
-            }
-            ValueRows::Bits(rows) => {
-                add_bits(rows, &self.of_rows, &mut self.lanes);
-                self.take_lanes(|_, count| count);
-            }
+            ValueRows::Bits(rows) => self.count_bits(rows),
             _ => {
                 rows.for_each_batch(&mut |rows| add_rows(rows, &self.of_rows, &mut self.lanes));
                 self.take_lanes(|_, count| count);
             }
         }
+    }
+
+    /// Visits the segments, the rows, or all other rows, whichever is the least work.
+    fn count_bits(&mut self, rows: &RowBits) {
+        let others = self.of_rows.len().saturating_sub(rows.len());
+        let fewest = rows.len().min(others);
+        let segments = (fewest * DENSE >= self.of_rows.len())
+            .then(|| self.segments.get_or_init(|| Segments::of(&self.of_rows)).as_ref());
+        match segments.flatten().filter(|segments| segments.count() < 2 * fewest) {
+            Some(segments) => segments.add(rows, &mut self.lanes),
+            None if others < rows.len() => {
+                add_bits(&rows.complement(self.of_rows.len()), &self.of_rows, &mut self.lanes);
+                return self.take_lanes(|total, others| total - others);
+            }
+            None => add_bits(rows, &self.of_rows, &mut self.lanes),
+        }
+        self.take_lanes(|_, count| count);
     }
 
     fn count_few(&mut self, rows: &[u32]) {
@@ -150,14 +167,16 @@ mod tests {
     proptest! {
         #[test]
         fn few_many_and_most_rows_are_counted_alike(
-            of_rows in vec(0u16..8, 50..80),
-            values in vec(btree_set(0u32..100, 0..90), 1..5),
+            of_rows in vec(prop_oneof![9 => 0u16..30, 1 => Just(NO_CELL)], 100..160),
+            run in 1usize..20,
+            values in vec(btree_set(0u32..200, 0..190), 1..5),
         ) {
-            let mut counter = CellCounter::new(of_rows.clone(), 6);
+            let of_rows = Vec::from_iter((0..of_rows.len()).map(|row| of_rows[row / run]));
+            let mut counter = CellCounter::new(of_rows.clone(), 26);
             for rows in values {
                 let (rows, mut right) = (Vec::from_iter(rows), BTreeMap::new());
                 let cells = rows.iter().filter_map(|row| of_rows.get(*row as usize));
-                for cell in cells.filter(|cell| **cell < 6) {
+                for cell in cells.filter(|cell| **cell < 26) {
                     *right.entry(*cell).or_default() += 1;
                 }
                 let bits = RowBits::from(&RowSet::from_ascending(&rows));

@@ -16,6 +16,9 @@ use super::{SIDES, Selected, group, too_many};
 use crate::QueryError;
 use crate::metrics::tally::Tally;
 
+/// Memory is reserved in advance for the values of up to this many sources.
+const SOURCES_RESERVED: usize = 16;
+
 /// Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub(in crate::metrics) struct Pending {
@@ -44,6 +47,16 @@ struct Candidate {
     spans: u64,
     /// The position of its last counts.
     last: Option<usize>,
+}
+
+impl Candidates<'_> {
+    /// Growing would hash all values again, so the first source makes room for those of others.
+    fn make_room(&mut self, values: usize, sources: usize) {
+        if self.counts.is_empty() {
+            self.by_value.reserve(values * sources.min(SOURCES_RESERVED));
+            self.counts.reserve(values * sources.min(SOURCES_RESERVED));
+        }
+    }
 }
 
 impl Pending {
@@ -82,6 +95,7 @@ impl Pending {
             return Ok(());
         }
         let known = Vec::from_iter(tally.lines().map(|(of, line)| (Arc::clone(of), spans(line))));
+        let mut steps = Vec::new();
         for ((name, side), Candidates { by_value, counts }) in self.candidates(&known) {
             let mut ranked = Vec::from_iter(by_value);
             if ranked.len() > selected.top {
@@ -92,11 +106,10 @@ impl Pending {
                 tally.add_counts(&too_many(&name.0), &[(0, 1)])?;
             }
             for (value, Candidate { last, .. }) in ranked {
-                let group = group(&name.0, value.0.clone(), side == 1);
-                for at in std::iter::successors(last, |at| counts[*at].2) {
-                    let (layout, counts, _) = counts[at];
-                    tally.add_counts(&group, &layout.steps(counts, side))?;
-                }
+                let parts = std::iter::successors(last, |at| counts[*at].2).map(|at| counts[at]);
+                steps.clear();
+                parts.for_each(|(layout, counts, _)| steps.extend(layout.steps(counts, side)));
+                tally.add_counts(&group(&name.0, value.0.clone(), side == 1), &steps)?;
             }
         }
         self.sources.iter().try_for_each(|source| source.put_totals(tally))
@@ -120,6 +133,7 @@ impl Pending {
             for (name, attribute) in attributes {
                 for side in 0..SIDES {
                     let candidates = all.entry((name, side)).or_default();
+                    candidates.make_room(attribute.values(side).len(), self.sources.len());
                     for (value, spans, counts) in attribute.values(side) {
                         let candidate = candidates.by_value.entry(value).or_default();
                         candidate.spans = candidate.spans.saturating_add(spans);
@@ -140,7 +154,7 @@ impl Compared {
             for side in 0..SIDES {
                 for (value, _, counts) in attribute.values(side) {
                     let group = group(&name.0, value.0.clone(), side == 1);
-                    tally.add_counts(&group, &self.layout.steps(counts, side))?;
+                    tally.add_counts(&group, &Vec::from_iter(self.layout.steps(counts, side)))?;
                 }
             }
         }
@@ -154,7 +168,7 @@ impl Compared {
                 tally.add_counts(&too_many(name), &[(0, 1)])?;
             }
             for side in 0..SIDES {
-                let steps = self.layout.steps(&attribute.all, side);
+                let steps = Vec::from_iter(self.layout.steps(&attribute.all, side));
                 if !steps.is_empty() {
                     tally.add_counts(&group(name, Static::Nil, side == 1), &steps)?;
                 }

@@ -1,7 +1,7 @@
 //! Compares the attributes of resources. Rows are counted once, by resource. The count of a value
 //! is the sum of the resources that have it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use clew_model::otlp::view::resource_attributes;
 use clew_traceql::plan::Scope;
@@ -21,6 +21,7 @@ const TABLE_MAX: usize = 8 << 20;
 /// The counts of the resources that have an attribute.
 #[derive(Default)]
 struct Having<'a> {
+    last_resource: Option<u32>,
     any_value: Vec<&'a CellCounts>,
     by_value: BTreeMap<Exact, Vec<&'a CellCounts>>,
 }
@@ -34,10 +35,13 @@ pub(super) fn of_resources(
     let counts = by_resource(cells, rows);
     let mut attributes: BTreeMap<&str, Having<'_>> = BTreeMap::new();
     for (ordinal, counts) in (0..).zip(&counts).filter(|(_, counts)| !counts.is_empty()) {
-        let mut seen = BTreeSet::new();
         let pairs = resource_attributes(rows.columns.resource_message(ordinal));
-        for pair in pairs.filter_map(Result::ok).filter(|pair| seen.insert(pair.key)) {
+        for pair in pairs.filter_map(Result::ok) {
             let having = attributes.entry(pair.key).or_default();
+            // If a resource repeats a key, the first value counts.
+            if having.last_resource.replace(ordinal) == Some(ordinal) {
+                continue;
+            }
             having.any_value.push(counts);
             for value in distinct(static_of(&pair.value).ok().flatten()) {
                 having.by_value.entry(value).or_default().push(counts);
