@@ -7,7 +7,7 @@ use crate::cpu::natively;
 
 type Cell = u16;
 
-/// With more segments per word than this, counting single rows is quicker.
+/// Above this many segments per word, it is faster to count row by row.
 const PER_WORD_MAX: usize = 16;
 
 /// The rows of one word that have the same cell.

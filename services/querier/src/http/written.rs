@@ -124,7 +124,7 @@ pub(super) fn series_body(
     body_of(chunks.map_err(|error| unwritable(&error))?.map(held), clock)
 }
 
-/// A single chunk is sent with its length. If there are more, they are encoded while they are sent.
+/// A response with one chunk has a `Content-Length`. A larger one is streamed.
 fn body_of(
     chunks: impl Iterator<Item = io::Result<Bytes>> + Send + 'static,
     clock: &Clock,
