@@ -51,9 +51,23 @@ impl Cells {
 
     /// Adds a series that is known to be new.
     #[inline]
-    pub(crate) fn push(&mut self, series: u32, figures: Figures) {
-        self.series.add(series);
+    pub(crate) fn push(&mut self, series: u32, figures: Figures) -> &mut Figures {
         self.figures.push(figures);
+        &mut self.figures[self.series.add(series) as usize]
+    }
+
+    /// Adds all figures of other cells, whose series have the same numbers.
+    pub(crate) fn absorb(&mut self, other: Cells) {
+        // In a loop of their own, the cache misses of several lookups overlap.
+        let places = other.series.into_all().into_iter().map(|series| self.series.number(series));
+        let places = Vec::from_iter(places);
+        self.figures.reserve(self.series.all().len() - self.figures.len());
+        for (at, figures) in places.into_iter().zip(other.figures) {
+            match self.figures.get_mut(at as usize) {
+                Some(known) => known.absorb(&figures),
+                None => self.figures.push(figures),
+            }
+        }
     }
 
     #[inline]

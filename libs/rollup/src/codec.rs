@@ -20,7 +20,7 @@ use self::names::{put_names, read_series};
 use self::part::{Columns, Part, room_for};
 use crate::cells::Cells;
 use crate::keys::{Key, Keys, Shape};
-use crate::{Families, Family, Figures, Minute, Rollup, Series, Wanted};
+use crate::{Family, Figures, Minute, Rollup, Series, Wanted};
 
 /// Versions 1 and 2 were never released.
 const VERSION: u8 = 3;
@@ -118,8 +118,8 @@ impl Rollup {
     /// # Errors
     /// [`Damaged`].
     pub fn overflow(bytes: &[u8]) -> Result<u64, Damaged> {
-        let Header { keys, .. } = Header::read(&mut Input(bytes), Families::NONE)?;
-        if !keys.iter().flatten().any(|key| matches!(key.shape, Shape::Other(_))) {
+        let Header { keys, .. } = Header::read(&mut Input(bytes))?;
+        if !keys.iter().any(|key| matches!(key.shape, Shape::Other(_))) {
             return Ok(0);
         }
         let is_overflow = |series: &Series| matches!(series, Series::Other(_));
@@ -136,7 +136,7 @@ impl Rollup {
     /// [`Damaged`].
     pub fn decode(bytes: &[u8], wanted: &Wanted) -> Result<Rollup, Damaged> {
         let mut input = Input(bytes);
-        let Header { without_ids, names, keys } = Header::read(&mut input, wanted.families)?;
+        let Header { without_ids, names, keys } = Header::read(&mut input)?;
         let mut parts = Vec::new();
         while !input.0.is_empty() {
             parts.push(Part::take(&mut input)?);
@@ -166,41 +166,41 @@ impl Rollup {
 struct Header {
     without_ids: bool,
     names: Vec<Arc<str>>,
-    /// Those of families that are not wanted may be left out.
-    keys: Vec<Option<Key>>,
+    keys: Vec<Key>,
 }
 
 impl Header {
-    fn read(input: &mut Input<'_>, families: Families) -> Result<Header, Damaged> {
+    fn read(input: &mut Input<'_>) -> Result<Header, Damaged> {
         if input.byte()? != VERSION {
             return Err(Damaged("unknown version"));
         }
         let without_ids = input.byte()? != 0;
         let names = (0..input.count()?).map(|_| input.text()).collect::<Result<Vec<_>, _>>()?;
-        Ok(Header { without_ids, keys: read_series(input, names.len(), families)?, names })
+        Ok(Header { without_ids, keys: read_series(input, names.len())?, names })
     }
 }
 
 /// Numbers the series that have figures in the minutes that are read.
 struct Found {
-    encoded: Vec<Option<Key>>,
+    encoded: Vec<Key>,
     numbers: Vec<Option<u32>>,
     keys: Vec<Key>,
 }
 
 impl Found {
-    fn among(encoded: Vec<Option<Key>>) -> Found {
+    fn among(encoded: Vec<Key>) -> Found {
         let (numbers, keys) = (vec![None; encoded.len()], Vec::with_capacity(encoded.len()));
         Found { encoded, numbers, keys }
     }
 
-    /// `None` if there is no series at this position.
+    /// `None` if there is no series of this family at this position.
     #[inline]
-    fn number(&mut self, position: u64) -> Option<u32> {
+    fn number(&mut self, position: u64, family: Family) -> Option<u32> {
         let at = usize::try_from(position).ok()?;
         let number = self.numbers.get_mut(at)?;
         if number.is_none() {
-            self.keys.push(self.encoded[at]?);
+            let key = self.encoded.get(at).filter(|key| key.shape.family() == family)?;
+            self.keys.push(*key);
             *number = u32::try_from(self.keys.len() - 1).ok();
         }
         *number

@@ -9,7 +9,8 @@ use std::sync::Arc;
 use clew_model::otlp::AnyValueView;
 use clew_model::otlp::view::resource_attributes;
 
-use crate::durations::{Durations, bucket_of};
+use crate::buckets::bucket_of;
+use crate::durations::Durations;
 use crate::keys::{Key, Shape};
 use crate::numbers::Numbers;
 use crate::trace::Walk;
@@ -241,9 +242,7 @@ impl Counter {
         let histograms = Durations::of_each(self.cells.len(), &self.waiting);
         for (cell, more) in self.cells.iter_mut().zip(histograms) {
             let earlier = std::mem::replace(&mut cell.figures.durations, more);
-            if earlier.ends().is_some() {
-                cell.figures.durations.absorb(&earlier);
-            }
+            cell.figures.durations.absorb(&earlier);
         }
         self.waiting.clear();
     }

@@ -8,7 +8,7 @@ use crate::numbers::Numbers;
 use crate::{Class, Connection, Family, Series, Service, Side};
 
 /// What a series has apart from its names.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Shape {
     Operation { kind: u8, status: u8 },
     Call { connection: Connection, side: Side },
@@ -27,6 +27,16 @@ impl Shape {
             Shape::Own => Family::OwnTimes,
             Shape::Gap => Family::Gaps,
             Shape::Other(family) => family,
+        }
+    }
+
+    /// Tells apart the series of a family that have the same names.
+    #[inline]
+    const fn number(self) -> u32 {
+        match self {
+            Shape::Operation { kind, status } => u32::from_le_bytes([kind, status, 0, 0]),
+            Shape::Call { connection, side } => (connection as u32) << 1 | side as u32,
+            _ => 0,
         }
     }
 
@@ -65,10 +75,10 @@ pub(crate) struct Key {
 impl Hash for Key {
     #[inline]
     fn hash<H: Hasher>(&self, state: &mut H) {
-        let join = |names: &[u32]| names.iter().fold(0, |all, name| all << 32 | u128::from(*name));
-        state.write_u128(join(&self.names[..4]));
-        state.write_u128(join(&self.names[4..]));
-        self.shape.hash(state);
+        let [a, b, c, d, e, f, g] = self.names;
+        for four in [[a, b, c, d], [e, f, g, self.shape.number()]] {
+            state.write_u128(four.into_iter().rfold(0, |all, one| all << 32 | u128::from(one)));
+        }
     }
 }
 
@@ -76,16 +86,21 @@ impl Key {
     /// Takes as many names as the shape needs.
     #[inline]
     pub(crate) fn new(shape: Shape, names: impl IntoIterator<Item = u32>) -> Key {
-        let mut key = Key { shape, names: [0; 7] };
-        key.names[..shape.count_names()].iter_mut().zip(names).for_each(|(own, name)| *own = name);
-        key
+        let mut names = names.into_iter();
+        Key::from_fn(shape, |_| names.next().unwrap_or(0))
+    }
+
+    /// Asks for as many names as the shape needs. Unlike a loop, this stays in registers.
+    #[inline(always)]
+    pub(crate) fn from_fn(shape: Shape, mut name: impl FnMut(usize) -> u32) -> Key {
+        let count = shape.count_names();
+        Key { shape, names: std::array::from_fn(|at| if at < count { name(at) } else { 0 }) }
     }
 
     /// The same series with other numbers for its names.
-    #[inline]
-    fn renumbered(mut self, mut number: impl FnMut(u32) -> u32) -> Key {
-        self.names[..self.shape.count_names()].iter_mut().for_each(|name| *name = number(*name));
-        self
+    #[inline(always)]
+    fn renumbered(self, mut number: impl FnMut(u32) -> u32) -> Key {
+        Key::from_fn(self.shape, |at| number(self.names[at]))
     }
 
     #[inline]
@@ -189,12 +204,15 @@ impl Keys {
         keys: impl Iterator<Item = Key>,
     ) -> Vec<u32> {
         self.series.take();
-        let mut known = vec![None; names.len()];
-        let mut own = |name: u32| {
-            let number = || self.names.number(Arc::clone(&names[name as usize]));
-            *known[name as usize].get_or_insert_with(number)
-        };
-        keys.map(|key| self.keys.number(key.renumbered(&mut own))).collect()
+        let (mut known, mut keys) = (vec![None; names.len()], Vec::from_iter(keys));
+        for key in &mut keys {
+            *key = key.renumbered(|name| {
+                let number = || self.names.number(Arc::clone(&names[name as usize]));
+                *known[name as usize].get_or_insert_with(number)
+            });
+        }
+        // In a loop of their own, the cache misses of several lookups overlap.
+        keys.into_iter().map(|key| self.keys.number(key)).collect()
     }
 
     /// The same for all series of another rollup.

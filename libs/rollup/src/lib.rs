@@ -10,6 +10,7 @@
 //! - [`Rollup::encode`] converts it for storage and messages.
 
 mod bound;
+mod buckets;
 mod cells;
 mod codec;
 mod counter;

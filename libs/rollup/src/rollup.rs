@@ -46,7 +46,7 @@ impl Rollup {
                     if cells.len() > known.len() {
                         std::mem::swap(known, &mut cells);
                     }
-                    cells.into_each().for_each(|(series, figures)| known.add(series, figures));
+                    known.absorb(cells);
                 }
             }
         }

@@ -2,6 +2,9 @@
 
 use std::hint::select_unpredictable;
 
+/// A word that begins within a byte has at least this many bits.
+const PEEKED_BITS: u32 = 57;
+
 /// Writes bits, starting with the highest of each byte.
 #[derive(Default)]
 pub(super) struct BitWriter {
@@ -123,6 +126,25 @@ impl<'a> BitReader<'a> {
         skipped.wrapping_add(zeros).wrapping_sub(1).wrapping_shl(bits).wrapping_add(low)
     }
 
+    /// Reads four such numbers. They nearly always fit into one word, so that none has to wait for
+    /// a read from memory.
+    #[inline(always)]
+    pub(super) fn four_rice(&mut self, bits: u32) -> [u32; 4] {
+        let (mut next, mut used, mut numbers) = (self.peek(), 0u32, [0; 4]);
+        for number in &mut numbers {
+            let zeros = (next | 1).leading_zeros();
+            let length = zeros.wrapping_add(bits).wrapping_add(1);
+            let low = low_half(next.wrapping_shr(length.wrapping_neg()));
+            *number = zeros.wrapping_sub(1).wrapping_shl(bits).wrapping_add(low);
+            (next, used) = (next.wrapping_shl(length), used.wrapping_add(length));
+        }
+        match used <= PEEKED_BITS {
+            true => self.skip(used),
+            false => numbers.iter_mut().for_each(|number| *number = self.rice(bits)),
+        }
+        numbers
+    }
+
     /// Whether more bits were read than there are.
     #[inline]
     pub(super) const fn is_beyond_end(&self) -> bool {
@@ -144,7 +166,7 @@ impl<'a> BitReader<'a> {
         self.read = self.read.wrapping_add(bits as usize);
     }
 
-    /// At least the next 57 bits, from the highest on.
+    /// At least the next [`PEEKED_BITS`] bits, from the highest on.
     #[inline(always)]
     fn peek(&self) -> u64 {
         let at = self.read / 8;
@@ -193,6 +215,17 @@ mod tests {
         let mut reader = BitReader::new(&bytes);
         all().for_each(|(number, bits)| assert_eq!(reader.rice(bits), u32::from(number)));
         assert!(!reader.is_beyond_end());
+        for (bits, four) in (0..16).flat_map(|bits| numbers.windows(4).map(move |of| (bits, of))) {
+            let mut writer = BitWriter::default();
+            [&[3], four, &[5]]
+                .concat()
+                .into_iter()
+                .for_each(|number| writer.put_rice(number, bits));
+            let bytes = writer.finish();
+            let mut reader = BitReader::new(&bytes);
+            let read = (reader.rice(bits), reader.four_rice(bits), reader.rice(bits));
+            assert_eq!(read, (3, std::array::from_fn(|at| four[at].into()), 5));
+        }
         reader.rice(0);
         assert!(reader.is_beyond_end());
     }

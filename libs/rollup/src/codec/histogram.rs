@@ -8,11 +8,10 @@
 //!   for each half, down to single buckets. Empty halves need no bits. Counts near the middle of
 //!   the possible range are the most likely, so they have shorter codes.
 
-use std::hint::select_unpredictable;
-
 use super::bits::{BitReader, BitWriter};
 use super::{Damaged, OUT_OF_RANGE, SHORT};
-use crate::durations::{Bin, middle_of, nanos_of};
+use crate::buckets::{Bin, middle_of, nanos_of};
+use crate::durations::Durations;
 
 /// Buckets that are not empty, in ascending order.
 type Buckets = [Bin];
@@ -127,54 +126,65 @@ impl BitWriter {
 }
 
 impl BitReader<'_> {
-    /// Reads a histogram between two buckets into `found`, and returns its [estimate](nanos_of) of
-    /// the sum. Some parts have only halves.
+    /// Reads a histogram between two buckets into an empty one, and returns its
+    /// [estimate](nanos_of) of the sum. Some parts have only halves.
     #[inline]
     pub(super) fn histogram(
         &mut self,
         ends: (u16, u16),
         total: u64,
         has_distances: bool,
-        found: &mut Vec<Bin>,
+        found: &mut Durations,
     ) -> Result<u64, Damaged> {
         if ends.0 < ends.1 && total < 2 {
             return Err(Damaged("a histogram has a wrong total"));
+        }
+        if total == 1 {
+            found.make_loose(1)[0] = ends.0;
+            return Ok(middle_of(ends.0));
         }
         let range = Range::new(ends, total);
         let nanos = match range.distance_bits().filter(|_| has_distances) {
             Some(bits) => self.distances(range, bits, found)?,
             None => {
-                found.clear();
-                self.range(range, found);
-                nanos_of(found)
+                let most = u16::try_from(total).unwrap_or(u16::MAX).min(ends.1 - ends.0 + 1);
+                let mut bins = Vec::with_capacity(most.into());
+                self.range(range, &mut bins);
+                let nanos = nanos_of(&bins);
+                *found = Durations::of_bins(bins);
+                nanos
             }
         };
         if self.is_beyond_end() { Err(SHORT) } else { Ok(nanos) }
     }
 
+    /// There must be at least two values.
     #[inline]
     #[allow(clippy::cast_possible_truncation, reason = "buckets and values are few, or damaged")]
-    fn distances(&mut self, range: Range, bits: u32, found: &mut Vec<Bin>) -> Result<u64, Damaged> {
-        found.resize(range.total as usize, Bin::default());
-        found[0] = Bin::new(range.first, 1);
-        let (mut at, mut bin, mut nanos) = (0usize, found[0], middle_of(range.first));
-        let mut put = |bucket: u16| {
-            // Written without a branch, because it would be unpredictable.
-            let is_new = bucket != bin.bucket();
-            bin = select_unpredictable(is_new, Bin::new(bucket, 1), bin.and_one_more());
-            at = at.wrapping_add(is_new.into());
-            found[at] = bin;
-            nanos = nanos.wrapping_add(middle_of(bucket));
+    fn distances(
+        &mut self,
+        range: Range,
+        bits: u32,
+        found: &mut Durations,
+    ) -> Result<u64, Damaged> {
+        let [first, between @ .., last] = found.make_loose(range.total as usize) else {
+            return Err(OUT_OF_RANGE);
         };
+        (*first, *last) = (range.first, range.last);
+        let mut nanos = middle_of(range.first).wrapping_add(middle_of(range.last));
         // A copy stays in registers.
         let (mut reader, mut bucket) = (*self, u64::from(range.first));
-        for _ in 2..range.total {
-            bucket = bucket.wrapping_add(reader.rice(bits).into());
-            put(bucket as u16);
+        let mut put = |place: &mut u16, distance: u32| {
+            bucket = bucket.wrapping_add(distance.into());
+            *place = bucket as u16;
+            nanos = nanos.wrapping_add(middle_of(bucket as u16));
+        };
+        let (fours, rest) = between.as_chunks_mut::<4>();
+        for four in fours {
+            four.iter_mut().zip(reader.four_rice(bits)).for_each(|(place, more)| put(place, more));
         }
-        put(range.last);
+        rest.iter_mut().for_each(|place| put(place, reader.rice(bits)));
         *self = reader;
-        found.truncate(at + 1);
         if bucket > range.last.into() { Err(OUT_OF_RANGE) } else { Ok(nanos) }
     }
 
@@ -207,6 +217,17 @@ mod tests {
 
     use super::*;
 
+    fn read(
+        reader: &mut BitReader<'_>,
+        ends: (u16, u16),
+        total: u64,
+        has_distances: bool,
+    ) -> Result<(Vec<Bin>, u64), Damaged> {
+        let mut found = Durations::default();
+        let nanos = reader.histogram(ends, total, has_distances, &mut found)?;
+        Ok((found.bins().into_owned(), nanos))
+    }
+
     proptest! {
         #[test]
         fn sparse_and_dense_histograms_come_back(
@@ -216,17 +237,17 @@ mod tests {
             let all = counts.into_iter().chain(outlier.map(|bucket| (bucket, 2)));
             let bins: Vec<Bin> = all.map(|(bucket, count)| Bin::new(bucket, count)).collect();
             let total = bins.iter().map(|bin| bin.count()).sum();
-            let (mut writer, mut found) = (BitWriter::default(), Vec::new());
+            let mut writer = BitWriter::default();
             writer.put_histogram(&bins, total);
             let ends = (bins[0].bucket(), bins[bins.len() - 1].bucket());
-            let nanos = BitReader::new(&writer.finish()).histogram(ends, total, true, &mut found);
-            prop_assert_eq!(nanos, Ok(nanos_of(&bins)));
-            prop_assert_eq!(&found, &bins);
+            let expected = Ok((bins.clone(), nanos_of(&bins)));
+            let found = read(&mut BitReader::new(&writer.finish()), ends, total, true);
+            prop_assert_eq!(&found, &expected);
 
             let mut writer = BitWriter::default();
             writer.put_range(&bins, Range::new(ends, total));
-            BitReader::new(&writer.finish()).histogram(ends, total, false, &mut found).unwrap();
-            prop_assert_eq!(found, bins);
+            let found = read(&mut BitReader::new(&writer.finish()), ends, total, false);
+            prop_assert_eq!(found, expected);
         }
     }
 
@@ -255,14 +276,13 @@ mod tests {
         let first = written(&histograms[..1]).len();
         assert!(first < 64, "{first} bytes for 128 buckets");
         let bytes = written(&histograms);
-        let (mut reader, mut found) = (BitReader::new(&bytes), Vec::new());
+        let reader = &mut BitReader::new(&bytes);
         for one in &histograms {
             let ends = (one[0].bucket(), one[one.len() - 1].bucket());
-            reader.histogram(ends, total(one), true, &mut found).unwrap();
-            assert_eq!(&found, one);
+            assert_eq!(read(reader, ends, total(one), true).unwrap().0, *one);
         }
-        assert!(reader.histogram((0, 3775), 1, true, &mut found).is_err());
-        assert_eq!(reader.histogram((0, 3775), 1000, false, &mut found), Err(SHORT));
-        assert!(reader.histogram((0, 3775), 1000, true, &mut found).is_err());
+        assert!(read(reader, (0, 3775), 1, true).is_err());
+        assert_eq!(read(reader, (0, 3775), 1000, false), Err(SHORT));
+        assert!(read(reader, (0, 3775), 1000, true).is_err());
     }
 }

@@ -46,7 +46,11 @@ impl<'a> Input<'a> {
             let word = (word & 0x0000_3fff_0000_3fff) | (word & 0x3fff_0000_3fff_0000) >> 2;
             return Ok((word & 0x0fff_ffff) | (word & 0x0fff_ffff_0000_0000) >> 4);
         }
-        self.number_by_bytes()
+        // A copy lets the input stay in registers.
+        let mut copy = Input(self.0);
+        let number = copy.number_by_bytes();
+        self.0 = copy.0;
+        number
     }
 
     #[cold]

@@ -5,7 +5,7 @@ use clew_model::wire::put_varint;
 
 use super::{Damaged, Input};
 use crate::keys::{Key, Keys, Shape};
-use crate::{Connection, Families, Family, Side};
+use crate::{Connection, Family, Side};
 
 /// Written instead of the number of a family for [`Series::Other`](crate::Series::Other).
 const OTHER: u64 = 255;
@@ -68,13 +68,8 @@ fn fields_of(key: &Key, names: &[u64]) -> (Fields, usize) {
     (fields, 1 + key.names().len() + details.len())
 }
 
-/// Reads the series of [`put_names`], which has written this many `strings`. Those of other
-/// families are `None`, except for overflow series.
-pub(super) fn read_series(
-    input: &mut Input<'_>,
-    strings: usize,
-    families: Families,
-) -> Result<Vec<Option<Key>>, Damaged> {
+/// Reads the series of [`put_names`], which has written this many `strings`.
+pub(super) fn read_series(input: &mut Input<'_>, strings: usize) -> Result<Vec<Key>, Damaged> {
     let count = input.count()?;
     let (mut keys, mut fields, mut length) = (Vec::with_capacity(count), Fields::default(), 0);
     for _ in 0..count {
@@ -88,9 +83,14 @@ pub(super) fn read_series(
         for field in &mut fields[same.max(1)..length] {
             *field = input.number()?;
         }
-        let shape = shape_of(&fields)?;
-        let is_wanted = matches!(shape, Shape::Other(_)) || families.has(shape.family());
-        keys.push(is_wanted.then(|| key_of(shape, &fields, strings)).transpose()?);
+        let mut highest = 0;
+        keys.push(Key::from_fn(shape_of(&fields)?, |at| {
+            highest = highest.max(fields[at + 1].saturating_add(1));
+            u32::try_from(fields[at + 1]).unwrap_or(u32::MAX)
+        }));
+        if highest > strings as u64 {
+            return Err(Damaged("it refers to a missing string"));
+        }
     }
     Ok(keys)
 }
@@ -127,11 +127,4 @@ fn shape_of(fields: &Fields) -> Result<Shape, Damaged> {
             Shape::Other(Family::ALL.into_iter().find(is_it).ok_or(UNKNOWN)?)
         }
     })
-}
-
-#[inline]
-fn key_of(shape: Shape, fields: &Fields, strings: usize) -> Result<Key, Damaged> {
-    let key = Key::new(shape, fields[1..].iter().map(|at| u32::try_from(*at).unwrap_or(u32::MAX)));
-    let has_names = key.names().iter().all(|name| (*name as usize) < strings);
-    has_names.then_some(key).ok_or(Damaged("it refers to a missing string"))
 }

@@ -2,14 +2,16 @@
 //! kind are adjacent, which compresses well. The [histograms](super::histogram) come last, because
 //! they do not compress any further.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use clew_model::wire::put_varint;
 
 use super::bits::{BitReader, BitWriter};
 use super::{Damaged, Found, Input, OUT_OF_RANGE, SHORT, folded, unfolded};
+use crate::buckets::{Bin, bucket_numbered, nanos_of};
 use crate::cells::Cells;
-use crate::durations::{Bin, Durations, bucket_numbered, nanos_of};
+use crate::durations::Durations;
 use crate::{Family, Figures, Minute, Wanted};
 
 /// Flags that are added to the number of the family.
@@ -40,7 +42,7 @@ pub(super) struct Columns<'a> {
     widths: Vec<u8>,
     histograms: BitWriter,
     /// The histogram that may be repeated.
-    before: Option<&'a [Bin]>,
+    before: Option<Cow<'a, [Bin]>>,
 }
 
 impl<'a> Columns<'a> {
@@ -90,9 +92,9 @@ impl<'a> Columns<'a> {
             Family::OwnTimes | Family::Gaps => put_varint(&mut self.more, figures.repeated),
             _ => {}
         }
-        let estimate = if self.has_plain_sums { 0 } else { nanos_of(buckets) };
+        let estimate = if self.has_plain_sums { 0 } else { nanos_of(&buckets) };
         put_varint(&mut self.nanos, folded(figures.nanos.wrapping_sub(estimate)));
-        let is_known = self.before.take() == Some(buckets);
+        let is_known = self.before.take().is_some_and(|before| before == buckets);
         let (lowest, width) = match (buckets.first(), buckets.last()) {
             _ if is_known => (0, 0),
             (Some(first), Some(last)) => (first.bucket() + 1, last.bucket() - first.bucket()),
@@ -101,7 +103,7 @@ impl<'a> Columns<'a> {
         put_varint(&mut self.lowest, u64::from(lowest));
         put_varint(&mut self.widths, u64::from(width));
         if !is_known {
-            self.histograms.put_histogram(buckets, total);
+            self.histograms.put_histogram(&buckets, total);
             self.before = Some(buckets);
         }
     }
@@ -169,16 +171,20 @@ impl<'a> Part<'a> {
         for (place, count) in &places[..=last] {
             let mut of_minute = rest.by_ref().take(*count);
             let Some(place) = place.filter(|_| *count > 0) else {
-                of_minute.try_for_each(|at| columns.skip(at))?;
+                of_minute.try_for_each(|at| columns.read(at, &mut Figures::default()))?;
                 continue;
             };
             let (cells, mut position) = (minutes.entry(place).or_default(), 0u64);
             for at in of_minute {
                 position = position.saturating_add(columns.series[at]);
-                let series = found.number(position).ok_or(Damaged("a series is missing"))?;
-                match wanted.step {
-                    ..=1 => cells.push(series, columns.figures(at)?),
-                    _ => cells.add(series, columns.figures(at)?),
+                let series =
+                    found.number(position, family).ok_or(Damaged("a series is missing"))?;
+                if wanted.step <= 1 {
+                    columns.read(at, cells.push(series, Figures::default()))?;
+                } else {
+                    let mut figures = Figures::default();
+                    columns.read(at, &mut figures)?;
+                    cells.add(series, figures);
                 }
             }
         }
@@ -244,26 +250,24 @@ impl<'a> Unpacked<'a> {
         })
     }
 
-    fn skip(&mut self, at: usize) -> Result<(), Damaged> {
-        self.histograms.as_mut().map_or(Ok(()), |all| all.read(at, self.counts[at]))
-    }
-
+    /// Fills in empty figures. Returning them would copy them several times.
     #[inline]
-    fn figures(&mut self, at: usize) -> Result<Figures, Damaged> {
-        self.skip(at)?;
-        let (count, stored) = (self.counts[at], self.histograms.as_ref());
-        let estimate = stored.filter(|_| !self.has_plain_sums).map_or(0, |stored| stored.nanos);
-        Ok(Figures {
-            count,
-            errors: self.errors[at],
-            bytes: self.bytes.get(at).copied().unwrap_or(0),
-            repeated: self.repeated.get(at).copied().unwrap_or(0),
-            nanos: unfolded(self.nanos[at]).wrapping_add(estimate),
-            durations: match stored.filter(|_| self.wants_histograms) {
-                Some(stored) => Durations::of_bins(&stored.bins),
-                None => Durations::unknown(count),
-            },
-        })
+    fn read(&mut self, at: usize, figures: &mut Figures) -> Result<(), Damaged> {
+        let count = self.counts[at];
+        (figures.count, figures.errors) = (count, self.errors[at]);
+        figures.bytes = self.bytes.get(at).copied().unwrap_or(0);
+        figures.repeated = self.repeated.get(at).copied().unwrap_or(0);
+        figures.nanos = unfolded(self.nanos[at]);
+        if let Some(histograms) = &mut self.histograms {
+            let estimate = histograms.read(at, count, &mut figures.durations)?;
+            if !self.has_plain_sums {
+                figures.nanos = figures.nanos.wrapping_add(estimate);
+            }
+        }
+        if !self.wants_histograms {
+            figures.durations = Durations::unknown(count);
+        }
+        Ok(())
     }
 }
 
@@ -272,10 +276,8 @@ struct Histograms<'a> {
     lowest: Vec<u64>,
     widths: Vec<u64>,
     bits: BitReader<'a>,
-    /// The histogram that was read last, and its [estimate](nanos_of) of the sum.
-    bins: Vec<Bin>,
-    nanos: u64,
-    can_repeat: bool,
+    /// The histogram that was read last and its estimate, if the next one repeats it.
+    repeated: Option<(Durations, u64)>,
     has_distances: bool,
 }
 
@@ -286,20 +288,25 @@ impl<'a> Histograms<'a> {
         has_distances: bool,
     ) -> Result<Histograms<'a>, Damaged> {
         let (lowest, widths) = (input.column(count)?, input.column(count)?);
-        let (bits, bins) = (BitReader::new(input.0), Vec::new());
-        Ok(Histograms { lowest, widths, bits, bins, nanos: 0, can_repeat: false, has_distances })
+        let bits = BitReader::new(input.0);
+        Ok(Histograms { lowest, widths, bits, repeated: None, has_distances })
     }
 
+    /// Fills in an empty histogram, and returns its [estimate](nanos_of) of the sum.
     #[inline]
-    fn read(&mut self, at: usize, total: u64) -> Result<(), Damaged> {
-        if let Some(first) = self.lowest[at].checked_sub(1) {
-            self.can_repeat = true;
-            let last = first.saturating_add(self.widths[at]);
-            let ends = bucket_numbered(first).zip(bucket_numbered(last)).ok_or(OUT_OF_RANGE)?;
-            self.nanos = self.bits.histogram(ends, total, self.has_distances, &mut self.bins)?;
-        } else if !std::mem::take(&mut self.can_repeat) {
-            return Err(Damaged("a histogram is repeated too often"));
+    fn read(&mut self, at: usize, total: u64, found: &mut Durations) -> Result<u64, Damaged> {
+        let Some(first) = self.lowest[at].checked_sub(1) else {
+            let repeated = self.repeated.take();
+            let nanos;
+            (*found, nanos) = repeated.ok_or(Damaged("a histogram is repeated too often"))?;
+            return Ok(nanos);
+        };
+        let last = first.saturating_add(self.widths[at]);
+        let ends = bucket_numbered(first).zip(bucket_numbered(last)).ok_or(OUT_OF_RANGE)?;
+        let nanos = self.bits.histogram(ends, total, self.has_distances, found)?;
+        if self.lowest.get(at + 1) == Some(&0) {
+            self.repeated = Some((found.clone(), nanos));
         }
-        Ok(())
+        Ok(nanos)
     }
 }
