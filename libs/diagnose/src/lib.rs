@@ -18,6 +18,7 @@ mod failures;
 mod growth;
 mod latency;
 mod period;
+mod slots;
 mod sums;
 mod table;
 mod volume;

@@ -60,6 +60,10 @@ impl<K, V> Default for Sums<K, V> {
 }
 
 impl<K: Copy + Ord, V: Summand> Sums<K, V> {
+    pub(crate) fn with_capacity(keys: usize) -> Self {
+        Sums(Vec::with_capacity(keys))
+    }
+
     /// Adds up the entries with the same key.
     pub(crate) fn new(mut entries: Vec<(K, V)>) -> Self {
         entries.sort_unstable_by_key(|(key, _)| *key);
@@ -74,14 +78,18 @@ impl<K: Copy + Ord, V: Summand> Sums<K, V> {
 
     /// The same for entries that are sorted by key.
     pub(crate) fn of_sorted(entries: impl Iterator<Item = (K, V)>) -> Self {
-        let mut sums: Vec<(K, V)> = Vec::with_capacity(entries.size_hint().0);
-        for (key, value) in entries {
-            match sums.last_mut() {
-                Some((last, sum)) if *last == key => *sum = sum.plus(value),
-                _ => sums.push((key, value)),
-            }
+        let mut sums = Sums::with_capacity(entries.size_hint().0);
+        entries.for_each(|(key, value)| sums.push(key, value));
+        sums
+    }
+
+    /// Adds to the last key, or appends a higher one.
+    #[inline]
+    pub(crate) fn push(&mut self, key: K, value: V) {
+        match self.0.last_mut() {
+            Some((last, sum)) if *last == key => *sum = sum.plus(value),
+            _ => self.0.push((key, value)),
         }
-        Sums(sums)
     }
 
     /// Only the entry of one key.

@@ -1,14 +1,12 @@
 //! Rollups in a form in which periods can be compared: sums over minutes, with numbers instead of
 //! names.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use clew_rollup::{
-    Class, Durations, Figures, Minute, Numbers, Rollup, Series, Service, Side, without_ids,
-};
+use clew_rollup::{Class, Durations, Figures, Minute, Rollup, Service};
 
+use crate::slots::{Slot, Slots};
 use crate::sums::{Sums, Totals};
 use crate::votes::{Poll, vote};
 
@@ -101,14 +99,6 @@ pub(crate) struct Histogram<'a> {
     pub(crate) durations: &'a Durations,
 }
 
-/// Where the figures of a series are added.
-#[derive(Debug, Clone, Copy)]
-enum Slot {
-    Request(u32),
-    Spent(u32, u32),
-    Call(u32, u32),
-}
-
 #[derive(Debug, Default)]
 pub(crate) struct Table<'a> {
     pub(crate) classes: Vec<Class>,
@@ -129,58 +119,45 @@ pub(crate) struct Table<'a> {
 impl<'a> Table<'a> {
     /// The table of all requests, or only of what the calls of one service lead to.
     pub(crate) fn new(rollup: &'a Rollup, service: Option<&str>) -> Table<'a> {
-        let all = rollup.series();
-        // Numbered by name, so that results are reproducible.
-        let mut sorted: Vec<usize> = (0..all.len()).collect();
-        sorted.sort_unstable_by_key(|at| &all[*at]);
-        let mut names = Names::default();
-        let within = service.map(|service| reached_from(all, service));
-        let mut slots = vec![None; all.len()];
-        for at in sorted {
-            slots[at] = names.slot(&all[at], service, within.as_ref());
-        }
-        let ends = names.ends();
-        let mut table = Table {
-            times: vec![Vec::new(); ends.len()],
-            ends,
-            classes: names.classes.into_all(),
-            places: names.places.into_all(),
-            services: names.services.into_all(),
-            ..Table::default()
-        };
+        let Slots { of_series, classes, places, services, ends } =
+            Slots::new(rollup.series(), service);
+        let times = vec![Vec::new(); places.len()];
+        let mut table = Table { classes, places, services, ends, times, ..Table::default() };
         for (minute, cells) in rollup.indexed() {
-            let cells = cells.filter_map(|(at, of)| slots[at].map(|slot| (slot, of)));
-            table.add_minute(minute, cells);
+            let (minutes, spent) = (vec![minute], Sums::with_capacity(cells.len()));
+            table.minutes.push((minute, Period { minutes, spent, ..Period::default() }));
         }
-        table.times.iter_mut().for_each(|times| times.sort_by_key(|of| of.class));
+        let (ends, cells) = by_series(rollup);
+        let slots = of_series.into_iter().zip(0..).filter_map(|(slot, at)| Some((slot?, at)));
+        let mut slots: Vec<(Slot, usize)> = slots.collect();
+        slots.sort_unstable();
+        for (slot, series) in slots {
+            let begin = series.checked_sub(1).map_or(0, |before| ends[before]);
+            table.add_series(slot, &cells[begin..ends[series]]);
+        }
+        table.minutes.retain(|(_, Period { requests, spent, .. })| {
+            !requests.entries().is_empty() || !spent.entries().is_empty()
+        });
         vote(&mut table);
         table
     }
 
-    fn add_minute(&mut self, minute: Minute, cells: impl Iterator<Item = (Slot, &'a Figures)>) {
-        let (mut requests, mut spent, mut calls) = (Vec::new(), Vec::new(), Vec::new());
-        for (slot, figures) in cells {
-            let durations = &figures.durations;
+    /// Series must be added in the order of their slots.
+    fn add_series(&mut self, slot: Slot, cells: &[Cell<'a>]) {
+        for (at, figures) in cells.iter().flatten() {
+            let (minute, period) = &mut self.minutes[*at];
+            let (minute, durations, totals) = (*minute, &figures.durations, Totals::of(figures));
             match slot {
                 Slot::Request(class) => {
-                    requests.push((class, Totals::of(figures)));
+                    period.requests.push(class, totals);
                     self.requests.push(Histogram { class, minute, durations });
                 }
-                Slot::Spent(class, place) => {
-                    spent.push((place, class, figures));
+                Slot::Spent { place, class } => {
+                    period.spent.push((place, class), totals);
                     self.times[place as usize].push(Histogram { class, minute, durations });
                 }
-                Slot::Call(from, to) => calls.push(((from, to), Totals::of(figures))),
+                Slot::Call(from, to) => period.calls.push((from, to), totals),
             }
-        }
-        // These are by far the most, so they are sorted while they are small.
-        spent.sort_unstable_by_key(|(place, class, _)| u64::from(*place) << 32 | u64::from(*class));
-        if !requests.is_empty() || !spent.is_empty() {
-            let spent = spent.iter().map(|(place, class, of)| ((*place, *class), Totals::of(of)));
-            let (requests, spent, calls) =
-                (Sums::new(requests), Sums::of_sorted(spent), Sums::new(calls));
-            let (minutes, poll) = (vec![minute], Poll::default());
-            self.minutes.push((minute, Period { minutes, requests, spent, calls, poll }));
         }
     }
 
@@ -209,115 +186,21 @@ impl<'a> Table<'a> {
     }
 }
 
-#[derive(Debug, Default)]
-struct Names {
-    classes: Numbers<Class>,
-    places: Numbers<Place>,
-    services: Numbers<Service>,
-    /// The names of operations, and the same without IDs.
-    operations: (Numbers<Arc<str>>, Vec<Arc<str>>),
-}
+/// The figures of a series in a minute, with the position of that minute. Never `None` once sorted.
+type Cell<'a> = Option<(usize, &'a Figures)>;
 
-impl Names {
-    fn ends(&mut self) -> Vec<(u32, Option<u32>, bool)> {
-        let services = &mut self.services;
-        let places = self.places.all().iter();
-        places
-            .map(|Place { service, caller, is_visit, .. }| {
-                let caller = caller.as_ref().map(|caller| services.number(caller.clone()));
-                (services.number(service.clone()), caller, *is_visit)
-            })
-            .collect()
-    }
-
-    fn slot(
-        &mut self,
-        series: &Series,
-        service: Option<&str>,
-        within: Option<&BTreeSet<&Service>>,
-    ) -> Option<Slot> {
-        let is_within = |of: &Service| within.is_none_or(|within| within.contains(of));
-        match series {
-            Series::Request(class) => match service {
-                None => Some(Slot::Request(self.class(class))),
-                Some(service) if *class.service == *service => Some(Slot::Request(ANY)),
-                Some(_) => None,
-            },
-            Series::Call { server, side: Side::Server, .. } if service == Some(&*server.name) => {
-                Some(Slot::Request(ANY))
-            }
-            Series::Call { client, server, side: Side::Client, .. } if is_within(client) => {
-                let [from, to] = [client, server].map(|end| self.services.number(end.clone()));
-                Some(Slot::Call(from, to))
-            }
-            Series::Own { class, service, operation } if is_within(service) => {
-                Some(self.spent(class, service, None, operation, true))
-            }
-            // If nothing is known about the server, only the caller can be blamed.
-            Series::Gap { class, client, server, operation }
-                if server.name.is_empty() && is_within(client) =>
-            {
-                Some(self.spent(class, client, None, operation, false))
-            }
-            Series::Gap { class, client, server, operation }
-                if is_within(server) && (is_within(client) || service == Some(&*server.name)) =>
-            {
-                Some(self.spent(class, server, Some(client), operation, false))
-            }
-            _ => None,
+/// Sorts all figures by series, with a counting sort. Also returns where those of each series end.
+fn by_series(rollup: &Rollup) -> (Vec<usize>, Vec<Cell<'_>>) {
+    let mut next = vec![0; rollup.series().len()];
+    rollup.indexed().for_each(|(_, cells)| cells.for_each(|(series, _)| next[series] += 1));
+    let mut total = 0;
+    next.iter_mut().for_each(|count| total += std::mem::replace(count, total));
+    let mut sorted = vec![None; total];
+    for (at, (_, cells)) in rollup.indexed().enumerate() {
+        for (series, figures) in cells {
+            sorted[next[series]] = Some((at, figures));
+            next[series] += 1;
         }
     }
-
-    fn spent(
-        &mut self,
-        class: &Class,
-        service: &Service,
-        caller: Option<&Service>,
-        operation: &Arc<str>,
-        is_visit: bool,
-    ) -> Slot {
-        self.services.number(service.clone());
-        let place = Place {
-            service: service.clone(),
-            caller: caller.cloned(),
-            operation: self.without_ids(operation),
-            is_visit,
-        };
-        let class = self.class(class);
-        Slot::Spent(class, self.places.number(place))
-    }
-
-    fn without_ids(&mut self, operation: &Arc<str>) -> Arc<str> {
-        let (known, plain) = &mut self.operations;
-        let at = known.number(Arc::clone(operation)) as usize;
-        if at == plain.len() {
-            plain.push(without_ids(operation).into());
-        }
-        Arc::clone(&plain[at])
-    }
-
-    fn class(&mut self, class: &Class) -> u32 {
-        let operation = self.without_ids(&class.operation);
-        self.classes.number(Class { service: Arc::clone(&class.service), operation })
-    }
-}
-
-/// The services that calls of `service` lead to, including itself.
-fn reached_from<'a>(all: &'a [Series], service: &str) -> BTreeSet<&'a Service> {
-    let mut calls: BTreeMap<&Service, Vec<&Service>> = BTreeMap::new();
-    let mut next = Vec::new();
-    for series in all {
-        match series {
-            Series::Call { client, server, .. } => calls.entry(client).or_default().push(server),
-            Series::Own { service: own, .. } if *own.name == *service => next.push(own),
-            _ => {}
-        }
-    }
-    let mut reached = BTreeSet::new();
-    while let Some(service) = next.pop() {
-        if reached.insert(service) {
-            next.extend(calls.get(service).into_iter().flatten());
-        }
-    }
-    reached
+    (next, sorted)
 }

@@ -282,18 +282,17 @@ impl Ranks {
     /// Forgets the place before, but reuses its memory.
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a part of a count")]
     fn begin(&mut self, times: &[Histogram<'_>]) {
-        let ends = times.iter().filter_map(|of| of.durations.ends());
         let (first, last) =
-            ends.reduce(|all, one| (all.0.min(one.0), all.1.max(one.1))).unwrap_or_default();
+            Durations::ends(times.iter().map(|of| of.durations)).unwrap_or_default();
         self.first = first;
         self.doubled.clear();
         self.doubled.resize(usize::from(last - first) + 1, 0);
         let counts = &mut *self.doubled;
         for histogram in times {
-            for (bucket, more) in histogram.durations.numbered() {
+            histogram.durations.for_each(|bucket, more| {
                 let count = &mut counts[usize::from(bucket.wrapping_sub(first))];
                 *count = count.wrapping_add(more);
-            }
+            });
         }
         let mut below = 0u64;
         for entry in counts {
@@ -308,11 +307,11 @@ impl Ranks {
     /// Adds the ranks of some of the durations, and the number of them among the slowest.
     fn add(&self, durations: &Durations, [sum, slowest]: [f64; 2]) -> [f64; 2] {
         let (mut ranks, mut slow) = (0u128, 0u64);
-        for (bucket, count) in durations.numbered() {
+        durations.for_each(|bucket, count| {
             let rank = self.doubled[usize::from(bucket.wrapping_sub(self.first))];
             ranks = ranks.wrapping_add(u128::from(rank) * u128::from(count));
             slow = slow.wrapping_add(select_unpredictable(rank > self.slowest, count, 0));
-        }
+        });
         #[allow(clippy::cast_precision_loss, reason = "a statistic of billions may be one off")]
         let ranks = u64::try_from(ranks).map_or_else(|_| ranks as f64, float);
         [sum + ranks / self.highest, slowest + float(slow)]
@@ -339,6 +338,28 @@ pub(crate) fn vote(table: &mut Table<'_>) {
     }
 }
 
+/// The times of a minute in a service, or on the way to it from a caller.
+#[derive(Debug, Clone, Copy, Default)]
+struct Edge {
+    count: u64,
+    /// How many of them are visits.
+    visits: u64,
+    /// The [sums of their ranks](Ranks::add).
+    ranks: f64,
+    slowest: f64,
+}
+
+impl Summand for Edge {
+    fn plus(self, other: Edge) -> Edge {
+        Edge {
+            count: self.count.plus(other.count),
+            visits: self.visits.plus(other.visits),
+            ranks: self.ranks + other.ranks,
+            slowest: self.slowest + other.slowest,
+        }
+    }
+}
+
 /// `ranked` has the [sums of ranks](Ranks::add) of each place of the minute, in ascending order.
 fn poll(ends: &[(u32, Option<u32>, bool)], ranked: &[(usize, [f64; 2])], minute: &Period) -> Poll {
     let (mut counts, mut subjects) = (Vec::new(), Vec::new());
@@ -348,20 +369,28 @@ fn poll(ends: &[(u32, Option<u32>, bool)], ranked: &[(usize, [f64; 2])], minute:
         add(Subject::Class(*class), float(totals.count));
         add(Subject::Failures, float(totals.errors));
     }
+    // Places are sorted by service and caller, and only their sums matter.
+    let mut edges = Sums::default();
     for ((place, totals), (_, [sum, slowest])) in minute.by_place().entries().iter().zip(ranked) {
         let (service, caller, is_visit) = ends[*place as usize];
-        counts.push((Voters::Times(service, caller), totals.count));
-        add(Subject::Time(service, caller), *sum);
-        add(Subject::Slowest(service, caller), *slowest);
         if totals.errors > 0 {
             add(Subject::FailuresAt(*place), float(totals.errors));
         }
-        if is_visit {
-            counts.push((Voters::Visits(service), totals.count));
-            counts.push((Voters::AllVisits, totals.count));
+        let visits = if is_visit { totals.count } else { 0 };
+        edges.push(
+            (service, caller),
+            Edge { count: totals.count, visits, ranks: *sum, slowest: *slowest },
+        );
+    }
+    for &((service, caller), Edge { count, visits, ranks, slowest }) in edges.entries() {
+        counts.push((Voters::Times(service, caller), count));
+        add(Subject::Time(service, caller), ranks);
+        add(Subject::Slowest(service, caller), slowest);
+        if visits > 0 {
+            counts.extend([(Voters::Visits(service), visits), (Voters::AllVisits, visits)]);
         }
         if let Some(caller) = caller {
-            add(Subject::Calls(caller, service), float(totals.count));
+            add(Subject::Calls(caller, service), float(count));
         }
     }
     Poll::of_minute(&Sums::new(counts), &Sums::new(subjects))

@@ -69,7 +69,6 @@ impl Read for RollingUp {
         hold.set(parts.iter().map(RolledUp::bytes).sum()).await?;
         let mut rolled_up = RolledUp::default();
         parts.into_iter().for_each(|part| rolled_up.absorb(part));
-        hold.set(rolled_up.bytes()).await?;
         // There is no limit on spans that were counted by indexes.
         root.check_cost(&Inspected { spans: 0, ..rolled_up.inspected })?;
         let gathering = Gathering { root, snapshot, range, last, plan: &plan };
