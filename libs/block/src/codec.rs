@@ -64,7 +64,7 @@ impl<'a> ByteReader<'a> {
         Ok(u64::from_le_bytes(self.array()?))
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn varint(&mut self) -> Result<u64, BlockError> {
         match self.rest {
             // One or two bytes, without a branch between them, which would be unpredictable.

@@ -14,6 +14,7 @@
 //! read when a block is opened: with it frames are read one by one. Its form: per frame raw and
 //! packed length (varints) and the checksum (4 bytes).
 
+mod distances;
 mod read;
 
 use std::ops::Range;

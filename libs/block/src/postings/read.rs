@@ -1,18 +1,22 @@
 //! Decodes a single posting list.
 
+use std::cell::Cell;
+
 use roaring::RoaringBitmap;
 
+use super::distances::{SPARE, add_distances};
 use super::{SECTION, is_dense};
 use crate::bits::RowBits;
-use crate::codec::ByteReader;
 use crate::error::BlockError;
 use crate::rows::{RowSet, ValueRows, ascends};
 
-/// Set in every byte of a varint but the last.
-const CONTINUES: u8 = 0x80;
+/// A larger buffer is not kept.
+const KEPT_ROWS_MAX: usize = 1 << 16;
 
-/// Number of bytes that are decoded at a time.
-const CHUNK: usize = 128;
+thread_local! {
+    /// Working memory. Most lists are so short that an allocation would double their cost.
+    static BUFFER: Cell<Vec<u32>> = const { Cell::new(Vec::new()) };
+}
 
 /// A list with `count` of the `rows` of a block.
 #[derive(Debug, Clone, Copy)]
@@ -33,7 +37,7 @@ impl StoredList<'_> {
         match is_dense(self.count, self.rows) {
             true if set.is_empty() => *set = self.dense()?,
             true => set.unite(&self.dense()?),
-            false => set.extend_sorted(&self.sparse()?),
+            false => self.sparse(|rows| set.extend_sorted(rows))?,
         }
         Ok(())
     }
@@ -41,7 +45,7 @@ impl StoredList<'_> {
     /// Calls `visit` with the rows in the form that is quickest to make.
     pub(crate) fn visit(self, visit: &mut dyn FnMut(ValueRows<'_>)) -> Result<(), BlockError> {
         if !is_dense(self.count, self.rows) {
-            return self.sparse().map(|rows| visit(ValueRows::List(&rows)));
+            return self.sparse(|rows| visit(ValueRows::List(rows)));
         }
         let bits = RowBits::read(self.bytes, self.rows)?;
         if bits.len() != self.count as usize {
@@ -62,95 +66,34 @@ impl StoredList<'_> {
         Ok(RowSet(bitmap))
     }
 
-    fn sparse(self) -> Result<Vec<u32>, BlockError> {
-        if self.count as usize > self.bytes.len() {
+    fn sparse(self, visit: impl FnOnce(&[u32])) -> Result<(), BlockError> {
+        let count = self.count as usize;
+        if count > self.bytes.len() {
             return Err(corrupt("a list is too short"));
         }
-        let list = add_distances(self.bytes, self.count as usize);
-        let list = list.ok_or_else(|| corrupt("a list is damaged"))?;
-        if !ascends(&list) || list.last().is_some_and(|last| *last >= self.rows) {
+        let mut buffer = BUFFER.take();
+        buffer.resize(buffer.len().max(count + SPARE), 0);
+        add_distances(self.bytes, &mut buffer[..count + SPARE])
+            .ok_or_else(|| corrupt("a list is damaged"))?;
+        let list = &buffer[..count];
+        if !ascends(list) || list.last().is_some_and(|last| *last >= self.rows) {
             return Err(corrupt("a list does not ascend, or is longer than the block"));
         }
-        Ok(list)
-    }
-}
-
-/// Decodes exactly `count` varint deltas into rows.
-fn add_distances(bytes: &[u8], count: usize) -> Option<Vec<u32>> {
-    let (mut list, mut reader) = (Vec::with_capacity(count), ByteReader::new(SECTION, bytes));
-    let mut row = 0u32;
-    while reader.remaining() > 0 {
-        // The first distance is often long. After that, this reads a chunk that has a long one.
-        let end = reader.remaining().saturating_sub(if list.is_empty() { 1 } else { CHUNK });
-        while reader.remaining() > end {
-            row = row.checked_add(reader.varint_u32().ok()?)?;
-            list.push(row);
+        visit(list);
+        if buffer.len() <= KEPT_ROWS_MAX {
+            BUFFER.set(buffer);
         }
-        // With the last byte of the varint before.
-        let mut rest = &bytes[bytes.len() - reader.remaining() - 1..];
-        while let Some(taken) = add_short_distances(rest, &mut row, &mut list) {
-            reader.take(taken).ok()?;
-            rest = &rest[taken..];
-        }
+        Ok(())
     }
-    (list.len() == count).then_some(list)
-}
-
-/// Decodes the next chunk of deltas, unless one of them has more than two bytes. They begin at
-/// `bytes[1]`. Returns the number of bytes that were read.
-///
-/// A branch on the length of a varint would be unpredictable, so every byte is treated alike: it
-/// adds its part to the total, and only the last of a varint moves on to the next row. A total that
-/// wraps around does not ascend, which the caller checks.
-fn add_short_distances(bytes: &[u8], row: &mut u32, list: &mut Vec<u32>) -> Option<usize> {
-    let near = &bytes[..bytes.len().min(CHUNK + 1)];
-    let length = near.iter().rposition(|byte| *byte < CONTINUES).filter(|length| *length > 0)?;
-    let (before, own) = (&near[..length], &near[1..=length]);
-    if before.iter().zip(own).fold(0, |both, (before, own)| both | before & own) >= CONTINUES {
-        return None;
-    }
-    let mut parts = [0u16; CHUNK];
-    for (part, (before, own)) in parts.iter_mut().zip(before.iter().zip(own)) {
-        let bits = u16::from(own & !CONTINUES);
-        *part = if *before < CONTINUES { bits } else { bits << 7 };
-    }
-    let (mut rows, mut used, mut total) = ([0; CHUNK], 0usize, *row);
-    for (part, byte) in parts.iter().zip(own) {
-        total = total.wrapping_add((*part).into());
-        rows[used % CHUNK] = total;
-        used = used.wrapping_add((*byte < CONTINUES).into());
-    }
-    list.extend_from_slice(&rows[..used]);
-    *row = total;
-    Some(length)
 }
 
 #[cfg(test)]
 mod tests {
-    use clew_model::wire::put_varint;
-    use proptest::collection::vec;
     use proptest::prelude::*;
 
     use super::*;
 
     proptest! {
-        #[test]
-        fn distances_of_every_length_are_read(
-            distances in vec(prop_oneof![99 => 0u32..300, 20 => 0u32..1 << 14, 1 => 0u32..1 << 23], 0..400),
-        ) {
-            let (mut bytes, mut rows, mut row) = (Vec::new(), Vec::new(), 0);
-            for distance in distances {
-                put_varint(&mut bytes, distance.into());
-                row += distance;
-                rows.push(row);
-            }
-            prop_assert_eq!(add_distances(&bytes, rows.len() + 1), None);
-            for more in [1, CONTINUES] {
-                prop_assert_eq!(add_distances(&[&*bytes, &[more]].concat(), rows.len()), None);
-            }
-            prop_assert_eq!(add_distances(&bytes, rows.len()), Some(rows));
-        }
-
         #[test]
         fn any_bytes_are_rows_of_the_block_or_an_error(
             bytes: Vec<u8>, count in 0u32..200, rows in 0u32..200,
