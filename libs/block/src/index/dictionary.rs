@@ -246,3 +246,24 @@ impl ValueWriter for TermRowsWriter {
         self.0.clear();
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn repeated_lookups_have_the_same_result() {
+        let rows = |term: u8| {
+            let start = usize::from(term / 2);
+            TermRows { count: term.into(), postings: start..start + 1 }
+        };
+        let mut writer = DictionaryWriter::new();
+        (0..20).step_by(2).for_each(|term| writer.put(&[term], &rows(term)).unwrap());
+        let dictionary = Dictionary::open(writer.finish().unwrap().into()).unwrap();
+        // Some are still remembered when they are repeated, and odd ones do not exist.
+        for term in [2, 3, 2, 3, 4, 6, 8, 10, 2, 3, 10] {
+            assert_eq!(dictionary.get(&[term]).unwrap(), (term % 2 == 0).then(|| rows(term)));
+            assert!(dictionary.recent.lock().unwrap().len() <= RECENT_MAX);
+        }
+    }
+}
