@@ -6,6 +6,6 @@ use fearless_simd::{Level, dispatch};
 /// Runs a copy of `work` that was compiled for this processor. Only code that is inlined into the
 /// closure benefits, so mark the closure with `#[inline(always)]`.
 #[inline(always)]
-pub(crate) fn natively<R>(work: impl FnOnce() -> R) -> R {
+pub fn natively<R>(work: impl FnOnce() -> R) -> R {
     dispatch!(Level::new(), _ => work())
 }

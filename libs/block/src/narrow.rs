@@ -44,6 +44,18 @@ impl Narrow {
         }
     }
 
+    /// The [entries](entry) of the numbers of ascending rows in a list.
+    pub(crate) fn entries(&self, rows: &[u32], entries: &[u32]) -> Vec<u32> {
+        if self.width > 1 {
+            return self.of(rows, move |number| entry(entries, number));
+        }
+        // With an entry for every byte, there are no bounds to check.
+        let mut all = [u32::MAX; 256];
+        all.iter_mut().zip(entries).for_each(|(own, entry)| *own = *entry);
+        let all = &all;
+        self.read(rows, move |[byte]| all[usize::from(byte)])
+    }
+
     fn read<const N: usize, T>(&self, rows: &[u32], number: impl Fn([u8; N]) -> T) -> Vec<T> {
         let all = self.bytes.as_chunks().0;
         match without_gaps(all, rows) {
@@ -53,6 +65,12 @@ impl Narrow {
             }
         }
     }
+}
+
+/// An entry of a list, or `u32::MAX` if it has none.
+#[inline]
+pub(crate) fn entry(entries: &[u32], number: u32) -> u32 {
+    entries.get(number as usize).copied().unwrap_or(u32::MAX)
 }
 
 #[cfg(test)]
@@ -68,6 +86,7 @@ mod tests {
             let read = Narrow::parse(bytes, 4).unwrap();
             assert_eq!(read.of(&[1, 2, 3], u32::from), [highest, 0, 7]);
             assert_eq!(read.of(&[0, 1, 3], u32::from), [3, highest, 7]);
+            assert_eq!(read.entries(&[0, 1, 2], &[10, 11, 12, 13]), [13, u32::MAX, 10]);
         }
     }
 }

@@ -11,6 +11,7 @@ use clew_traceql::plan::Field;
 use crate::error::BlockError;
 use crate::grid::{Grid, NO_STEP};
 use crate::index::BlockSearch;
+use crate::narrow::entry;
 use crate::rough::RoughDuration;
 use crate::row_values::{EachValue, ValueVisitor, by_value, every, sender_weights};
 use crate::rows::{RowSet, without_gaps};
@@ -49,6 +50,9 @@ pub trait RowColumns {
 
     /// The ordinals of resources.
     fn resources(&self, rows: &[u32]) -> Vec<u32>;
+
+    /// The entry of each row's resource in a list, or `u32::MAX` if it has none.
+    fn by_resource(&self, rows: &[u32], entries: &[u32]) -> Vec<u32>;
 
     /// Kinds as OTLP numbers them.
     fn kinds(&self, rows: &[u32]) -> Vec<u32>;
@@ -250,6 +254,10 @@ impl RowColumns for &BlockSearch {
         self.columns().resources(rows)
     }
 
+    fn by_resource(&self, rows: &[u32], entries: &[u32]) -> Vec<u32> {
+        self.columns().by_resource(rows, entries)
+    }
+
     fn kinds(&self, rows: &[u32]) -> Vec<u32> {
         self.columns().kinds(rows)
     }
@@ -419,6 +427,10 @@ impl RowColumns for TableView<'_> {
 
     fn resources(&self, rows: &[u32]) -> Vec<u32> {
         gather(&self.table().scanned().resources, rows, u32::from)
+    }
+
+    fn by_resource(&self, rows: &[u32], entries: &[u32]) -> Vec<u32> {
+        gather(&self.table().scanned().resources, rows, move |resource| entry(entries, resource))
     }
 
     fn kinds(&self, rows: &[u32]) -> Vec<u32> {

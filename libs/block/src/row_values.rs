@@ -165,9 +165,26 @@ fn not_a_value() -> BlockError {
     BlockError::corrupt("index", "a term is not a value")
 }
 
+/// A value whose text is not copied.
+#[derive(Debug, Clone, PartialEq)]
+pub enum LentValue<'a> {
+    Text(&'a str),
+    /// Never a string.
+    Other(Static),
+}
+
+impl<'a> From<&'a Static> for LentValue<'a> {
+    fn from(value: &'a Static) -> LentValue<'a> {
+        match value {
+            Static::String(text) => LentValue::Text(text),
+            other => LentValue::Other(other.clone()),
+        }
+    }
+}
+
 /// Takes all rows that have a value. Most values are of no interest, so they are only decoded on
 /// demand. `None` stands for values that the index does not hold as a whole.
-pub type EachValue<'a> = dyn FnMut(&dyn Fn() -> Option<Static>, ValueRows<'_>) + 'a;
+pub type EachValue<'a> = dyn for<'v> FnMut(&dyn Fn() -> Option<LentValue<'v>>, ValueRows<'_>) + 'a;
 
 /// Visits every value that spans have under a field once, and each element of an array on its
 /// own. Returns whether a row may have several values.
@@ -181,25 +198,36 @@ pub(crate) fn every(
     let mut several = key.repeated;
     source.visit_rare_text_rows(key.handle, &mut |rows| visit(&|| None, rows))?;
     let is_damaged = Cell::new(false);
-    let whole = |code, bytes: &[u8]| match decode(code, bytes) {
-        Some(Decoded::Value(value)) => Some(value),
-        other => {
-            is_damaged.set(is_damaged.get() || other.is_none());
-            None
-        }
-    };
     source.visit_terms(key.handle, None, &mut |term| {
         several |= term.code & code::ARRAY != 0;
-        source
-            .visit_rows(&term.place, &mut |rows| visit(&|| whole(term.code, term.value), rows))?;
+        source.visit_rows(&term.place, &mut |rows| {
+            visit(&|| whole(term.code, term.value, &is_damaged), rows)
+        })?;
         Ok(ControlFlow::Continue(()))
     })?;
     for type_code in [code::INT, code::FLOAT] {
         each_rare_number(source, key.handle, type_code, |value, rows| {
-            visit(&|| whole(type_code, &value.to_be_bytes()), ValueRows::List(rows));
+            let bytes = value.to_be_bytes();
+            visit(&|| whole(type_code, &bytes, &is_damaged), ValueRows::List(rows));
         })?;
     }
     if is_damaged.get() { Err(not_a_value()) } else { Ok(several) }
+}
+
+/// The value of a term, if the index has all of it.
+fn whole<'a>(type_code: u8, bytes: &'a [u8], is_damaged: &Cell<bool>) -> Option<LentValue<'a>> {
+    if type_code & !code::ARRAY == code::STRING
+        && let Ok(text) = std::str::from_utf8(bytes)
+    {
+        return Some(LentValue::Text(text));
+    }
+    match decode(type_code, bytes) {
+        Some(Decoded::Value(value)) => Some(LentValue::Other(value)),
+        other => {
+            is_damaged.set(is_damaged.get() || other.is_none());
+            None
+        }
+    }
 }
 
 /// Visits the rare numbers of a type in ascending order, each with all its rows. Grouping the rows

@@ -8,6 +8,8 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use fearless_simd::prelude::*;
+use fearless_simd::{Level, dispatch, u8x32, u32x8};
 
 use crate::codec::ByteReader;
 use crate::cpu::natively;
@@ -18,12 +20,14 @@ use crate::packed::{Column, put_column};
 const SECTION: &str = "seconds";
 const NANOS: u64 = 1_000_000_000;
 
-/// `RUNS_UP_TO[byte][bit]` is the number of set bits in `byte`, up to and including `bit`.
-static RUNS_UP_TO: [[u8; 8]; 256] = {
-    let (mut table, mut at) = ([[0; 8]; 256], 0);
-    while at < 256 * 8 {
-        let (byte, bit) = (at / 8, at % 8);
-        table[byte][bit] = (byte & ((2 << bit) - 1usize)).count_ones().to_le_bytes()[0];
+/// Shuffles that repeat the values of runs for eight rows. The index has a bit for each row but the
+/// first, which is set if it begins a run.
+static REPEATS: [[u8; 32]; 128] = {
+    let (mut table, mut at) = ([[0; 32]; 128], 0usize);
+    while at < 128 * 32 {
+        let (firsts, byte) = (at / 32, at % 32);
+        let run = (firsts & ((1 << (byte / 4)) - 1)).count_ones() as usize;
+        table[firsts][byte] = (run * 4 + byte % 4).to_le_bytes()[0];
         at += 1;
     }
     table
@@ -138,17 +142,24 @@ impl Seconds {
     /// the rows of a run would be unpredictable, so this takes eight rows at a time.
     fn repeat(&self, of_runs: &[u32], first: usize, count: usize) -> Vec<u32> {
         let skipped = first % 8;
-        let byte_at = |at: usize| self.firsts[at / 8].to_le_bytes()[at % 8];
+        let bytes = Vec::from_iter(
+            self.firsts[first / 64..(first + count).div_ceil(64)].iter().map(|of| of.to_le_bytes()),
+        );
+        let bytes = &bytes.as_flattened()[first / 8 % 8..];
         // The rows of the first byte that precede `first` may belong to earlier runs.
-        let earlier = usize::from(RUNS_UP_TO[usize::from(byte_at(first / 8))][skipped]);
-        let padded = [&[0; 8][..earlier], of_runs, &[0; 256]].concat();
-        let (mut values, mut rest) = (vec![[0; 8]; (skipped + count).div_ceil(8)], &*padded);
-        for (eight, at) in values.iter_mut().zip(first / 8..) {
-            let Some(near) = rest.first_chunk::<256>() else { break };
-            let runs = &RUNS_UP_TO[usize::from(byte_at(at))];
-            *eight = runs.map(|run| near[usize::from(run)]);
-            rest = &rest[usize::from(runs[7])..];
-        }
+        let earlier = (bytes[0] << (7 - skipped)).count_ones() as usize;
+        let padded = [&[0; 8][..earlier], of_runs, &[0; 16]].concat();
+        let mut values = vec![[0; 8]; (skipped + count).div_ceil(8)];
+        dispatch!(Level::new(), simd => {
+            let mut run = 0usize;
+            for (eight, firsts) in values.iter_mut().zip(bytes) {
+                let near = padded.get(run.wrapping_add((firsts & 1).into())..);
+                let Some(near) = near.and_then(<[u32]>::first_chunk) else { break };
+                let shuffle = u8x32::load_array_ref(simd, &REPEATS[usize::from(firsts >> 1)]);
+                u32x8::load_array_ref(simd, near).swizzle_dyn(shuffle).store_array(eight);
+                run = run.wrapping_add(firsts.count_ones() as usize);
+            }
+        });
         let mut values = values.into_flattened();
         values.truncate(skipped + count);
         values.drain(..skipped);

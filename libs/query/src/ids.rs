@@ -16,7 +16,7 @@ const ID_BYTES: usize = 16;
 
 /// Concatenates the IDs.
 pub fn encode_ids<'a>(ids: impl IntoIterator<Item = &'a TraceId>) -> Vec<u8> {
-    ids.into_iter().flat_map(|id| id.0).collect()
+    Vec::from_iter(ids.into_iter().map(|id| id.0)).into_flattened()
 }
 
 /// Decodes a list of IDs, in its order.

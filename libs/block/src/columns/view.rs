@@ -6,7 +6,7 @@ use std::ops::{Range, RangeInclusive};
 use super::{ColumnChunk, Parent};
 use crate::grid::{Grid, NO_STEP};
 use crate::index::Parts;
-use crate::narrow::Narrow;
+use crate::narrow::{Narrow, entry};
 use crate::packed::Column;
 use crate::page::PageDirectory;
 use crate::rough::RoughDuration;
@@ -193,6 +193,14 @@ impl<'a> Columns<'a> {
             return narrow_values(self.parts.row_resources(), rows, u32::from);
         }
         self.each(rows, |chunk| &chunk.resources, |value| u32::try_from(value).unwrap_or(u32::MAX))
+    }
+
+    /// The [entries](entry) of these ordinals in a list.
+    pub(crate) fn by_resource(&self, rows: &[u32], entries: &[u32]) -> Vec<u32> {
+        match self.prefers_narrow(rows).then(|| self.parts.row_resources()).flatten() {
+            Some(column) => column.entries(rows, entries),
+            None => self.resources(rows).into_iter().map(|of| entry(entries, of)).collect(),
+        }
     }
 
     /// Kinds of rows that ascend.

@@ -12,10 +12,12 @@ mod finish;
 mod pending;
 mod resources;
 mod rows;
+mod value;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use clew_block::LentValue;
 use clew_traceql::FieldRef;
 use clew_traceql::ast::MetricsFunction;
 use clew_traceql::eval::{Filter, SpanValues};
@@ -97,16 +99,16 @@ fn attribute_of(scope: Scope, name: &str) -> Static {
 }
 
 /// Whether a value is counted, and not only the presence of its attribute.
-fn is_told(value: &Static) -> bool {
+fn is_told(value: &LentValue<'_>) -> bool {
     match value {
-        Static::String(text) => text.len() <= TEXT_BYTES_MAX,
-        value => !value.is_nil(),
+        LentValue::Text(text) => text.len() <= TEXT_BYTES_MAX,
+        LentValue::Other(value) => !value.is_nil(),
     }
 }
 
 /// Whether an intrinsic is set. Every span has all of them, if only as an empty string.
-fn is_said(value: &Static) -> bool {
-    !matches!(value, Static::Nil) && !matches!(value, Static::String(text) if text.is_empty())
+fn is_said(value: &LentValue<'_>) -> bool {
+    !matches!(value, LentValue::Text("") | LentValue::Other(Static::Nil))
 }
 
 /// Counts the attributes of one decoded span.
@@ -136,12 +138,12 @@ pub(super) fn compare_span(
         });
     }
     for (intrinsic, name) in INTRINSICS {
-        if let Some(value) = span.intrinsic(intrinsic).filter(is_said) {
+        if let Some(value) = span.intrinsic(intrinsic).filter(|value| is_said(&value.into())) {
             attributes.entry(Exact(Static::string(name))).or_default().insert(Exact(value));
         }
     }
     for (Exact(attribute), values) in attributes {
-        let told = values.into_iter().map(|value| value.0).filter(is_told);
+        let told = values.into_iter().map(|value| value.0).filter(|value| is_told(&value.into()));
         for value in std::iter::once(Static::Nil).chain(told) {
             let counted = tally.add(&group(&attribute, value, is_selected), step, 0.0, 1);
             counted.map_err(MeasureError::Query)?;

@@ -125,6 +125,10 @@ impl Examples {
     }
 
     pub(super) fn absorb(&mut self, other: Examples) {
+        if self.0.0.is_empty() {
+            *self = other;
+            return;
+        }
         for (place, (rank, example)) in other.0.0 {
             if self.0.0.get(&place).is_none_or(|(known, _)| rank > *known) {
                 self.0.0.insert(place, (rank, example));

@@ -15,9 +15,17 @@ pub(super) fn turns<T: Clone>(mut list: Vec<T>, padding: T) -> Vec<T> {
     list
 }
 
-/// Counts the rows of a turn. Cells outside of the table are ignored.
+/// Counts each item in its cell. Cells outside of the table are ignored.
 #[inline(always)]
-pub(super) fn add_turn(table: &mut [Lanes], cells: [usize; LANES]) {
+pub(super) fn add_each<T: Copy>(items: &[T], cell: impl Fn(T) -> usize, table: &mut [Lanes]) {
+    let (turns, rest) = items.as_chunks::<LANES>();
+    turns.iter().for_each(|turn| add_turn(table, turn.map(&cell)));
+    let last = |lane: usize| rest.get(lane).map_or(usize::MAX, |item| cell(*item));
+    add_turn(table, std::array::from_fn(last));
+}
+
+#[inline(always)]
+fn add_turn(table: &mut [Lanes], cells: [usize; LANES]) {
     for lane in 0..LANES {
         if let Some(counts) = table.get_mut(cells[lane]) {
             counts[lane] = counts[lane].wrapping_add(1);

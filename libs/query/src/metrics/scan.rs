@@ -2,23 +2,24 @@
 //! durations, in total or by an attribute of resources.
 //!
 //! Rows are read in small batches that stay in the caches of the CPU, and go straight into one
-//! table for the whole source.
+//! table for the whole source. Each step is a loop of its own: counting is twice as fast if the
+//! cells are known beforehand.
 
-use clew_block::{Grid, NO_STEP, RoughDuration};
+use clew_block::{Grid, NO_STEP, RoughDuration, natively};
 use clew_traceql::FieldRef;
 use clew_traceql::plan::Scope;
 use clew_traceql::series::Exact;
 use clew_traceql::value::Static;
 
 use super::columns::Rows;
-use super::lanes::{LANES, Lanes, add_turn, turns};
+use super::lanes::{LANES, Lanes, add_each, turns};
 use super::loose::{Loose, Stored};
 use super::plan::MetricsPlan;
 use super::sketch::{Distribution, Short, short_of_duration};
 use super::tally::{Fold, Tally};
 use crate::QueryError;
 
-const BATCH_ROWS: usize = 8192;
+const BATCH_ROWS: usize = 4096;
 
 /// Values for quantiles are sorted by cell in parts of at least this many rows.
 const SORTED_ROWS: usize = 1 << 17;
@@ -63,13 +64,11 @@ impl<'a> Scan<'a> {
         let (grid, has_buckets) = (plan.grid().part(first..end)?, plan.has_buckets());
         let mut scan = Scan { rows, grid, first, groups, of_resources: numbers, has_buckets };
         let size = scan.size().saturating_mul(if has_buckets { POWERS } else { 1 });
-        if size > (rows.rows.len() * CELLS_PER_ROW).min(tally.bounds().cells) {
+        if size > (rows.rows.len() * CELLS_PER_ROW).min(tally.bounds().cells).min(NO_STEP as usize)
+        {
             return None;
         }
         scan.of_resources.iter_mut().for_each(|group| *group = group.saturating_mul(grid.count()));
-        if !by.is_empty() {
-            scan.of_resources.resize(scan.of_resources.len().next_power_of_two(), NO_STEP);
-        }
         Some(scan)
     }
 
@@ -92,45 +91,21 @@ impl<'a> Scan<'a> {
             _ => {
                 let mut table = vec![Lanes::default(); self.size()];
                 for rows in self.rows.rows.chunks(BATCH_ROWS) {
-                    let table = &mut *table;
-                    self.visit_cells(rows, std::iter::repeat(()), |cells, ()| {
-                        add_turn(table, cells);
-                    });
+                    count_cells(&self.cells(rows), &mut table);
                 }
                 self.put(&table, None, tally)
             }
         }
     }
 
-    /// Calls `visit` with the cells of [`LANES`] rows at a time, and the next item of `with`. Rows
-    /// that do not count get a cell outside of the table.
-    #[inline]
-    fn visit_cells<T>(
-        &self,
-        rows: &[u32],
-        with: impl Iterator<Item = T>,
-        mut visit: impl FnMut([usize; LANES], T),
-    ) {
-        let steps = turns(self.rows.columns.steps(rows, &self.grid), NO_STEP);
-        let (steps, of_resources) = (steps.as_chunks::<LANES>().0.iter(), &*self.of_resources);
-        // The length is a power of two, so a mask replaces bounds checks.
-        let Some(mask) = of_resources.len().checked_sub(1) else {
-            return steps
-                .zip(with)
-                .for_each(|(steps, with)| visit(steps.map(|step| step as usize), with));
-        };
-        let resources = turns(self.rows.columns.resources(rows), 0);
-        for ((steps, resources), with) in steps.zip(resources.as_chunks::<LANES>().0).zip(with) {
-            let first = |lane: usize| of_resources[resources[lane] as usize & mask] as usize;
-            visit(
-                std::array::from_fn(|lane| first(lane).saturating_add(steps[lane] as usize)),
-                with,
-            );
+    /// The cell of each row. It is outside of the table if the row does not count.
+    fn cells(&self, rows: &[u32]) -> Vec<u32> {
+        let mut cells = self.rows.columns.steps(rows, &self.grid);
+        if !self.of_resources.is_empty() {
+            let firsts = self.rows.columns.by_resource(rows, &self.of_resources);
+            shift_cells(&mut cells, &firsts, |first| first);
         }
-    }
-
-    fn durations(&self, rows: &[u32]) -> Vec<RoughDuration> {
-        turns(self.rows.columns.rough_durations(rows), RoughDuration::of(0))
+        cells
     }
 
     fn put(
@@ -153,13 +128,13 @@ impl<'a> Scan<'a> {
     fn histograms(&self, tally: &mut Tally) -> Result<(), QueryError> {
         let size = self.size();
         let mut table = vec![Lanes::default(); size * POWERS];
+        #[allow(clippy::cast_possible_truncation, reason = "the size of the table is bounded")]
+        let first =
+            move |duration: RoughDuration| (duration.power() as u32).wrapping_mul(size as u32);
         for rows in self.rows.rows.chunks(BATCH_ROWS) {
-            let (durations, table) = (self.durations(rows), &mut *table);
-            self.visit_cells(rows, durations.as_chunks::<LANES>().0.iter(), |cells, durations| {
-                let first = |lane: usize| durations[lane].power().wrapping_mul(size);
-                let place = |lane: usize| first(lane).wrapping_add(cells[lane]);
-                add_turn(table, std::array::from_fn(place));
-            });
+            let mut cells = self.cells(rows);
+            shift_cells(&mut cells, &self.rows.columns.rough_durations(rows), first);
+            count_cells(&cells, &mut table);
         }
         let bounds = std::iter::once(0.0).chain((0..).map(|power| 2f64.powi(power)));
         table.chunks(size).zip(bounds).try_for_each(|(of, bound)| self.put(of, Some(bound), tally))
@@ -168,22 +143,20 @@ impl<'a> Scan<'a> {
     /// Sorts the durations by cell, with a counting sort.
     fn distributions(&self, rows: &[u32], tally: &mut Tally) -> Result<(), QueryError> {
         let mut table = vec![Lanes::default(); self.size()];
-        let mut cells = vec![[NO_STEP; LANES]; rows.len().div_ceil(LANES)];
-        for (rows, cells) in rows.chunks(BATCH_ROWS).zip(cells.chunks_mut(BATCH_ROWS / LANES)) {
-            let table = &mut *table;
-            self.visit_cells(rows, cells.iter_mut(), |cells, kept| {
-                *kept = cells.map(|cell| u32::try_from(cell).unwrap_or(NO_STEP));
-                add_turn(table, cells);
-            });
-        }
+        let count = |rows| {
+            let cells = turns(self.cells(rows), NO_STEP);
+            count_cells(&cells, &mut table);
+            cells
+        };
+        let cells = Vec::from_iter(rows.chunks(BATCH_ROWS).map(count));
         // From here on, the table says where the next value is written.
         let mut total = 0;
         table.as_flattened_mut().iter_mut().for_each(|at| total += std::mem::replace(at, total));
         let mut sorted = vec![Stored::default(); total as usize];
-        for (rows, cells) in rows.chunks(BATCH_ROWS).zip(cells.chunks(BATCH_ROWS / LANES)) {
-            let values =
-                Vec::from_iter(self.durations(rows).iter().copied().map(short_of_duration));
-            scatter(cells, values.as_chunks().0, &mut table, &mut sorted);
+        for (rows, cells) in rows.chunks(BATCH_ROWS).zip(cells) {
+            let values = self.rows.columns.rough_durations(rows).into_iter().map(short_of_duration);
+            let values = turns(values.collect(), 0);
+            scatter(cells.as_chunks().0, values.as_chunks().0, &mut table, &mut sorted);
         }
         let mut begin = 0;
         let ends = table.into_iter().map(|[.., end]| end as usize);
@@ -196,6 +169,23 @@ impl<'a> Scan<'a> {
             tally.add_distributions(group, used)
         })
     }
+}
+
+/// Moves each cell by an offset that depends on its row. Cells outside of the table stay there.
+fn shift_cells<T: Copy>(cells: &mut [u32], of_rows: &[T], offset: impl Fn(T) -> u32) {
+    natively(
+        #[inline(always)]
+        move || {
+            for (cell, of_row) in cells.iter_mut().zip(of_rows) {
+                *cell = cell.saturating_add(offset(*of_row));
+            }
+        },
+    );
+}
+
+#[inline(never)]
+fn count_cells(cells: &[u32], table: &mut [Lanes]) {
+    add_each(cells, |cell| cell as usize, table);
 }
 
 /// Writes each value to the next free position of its cell and lane.

@@ -112,6 +112,9 @@ impl Line {
             return;
         }
         let step = |at: usize| first.saturating_add(u32::try_from(at).unwrap_or(u32::MAX));
+        if self.counts.is_empty() {
+            self.counts.reserve_exact(used.len());
+        }
         let begin = self.place(step(used.start), fold);
         self.place(step(used.end - 1), fold);
         for (known, count) in self.counts[begin..].iter_mut().zip(&counts[used.start..]) {

@@ -6,10 +6,10 @@
 use std::cmp::Reverse;
 use std::ops::Range;
 
-use clew_traceql::series::Exact;
-use clew_traceql::value::Static;
+use clew_block::LentValue;
 
 use super::counter::{Cell, CellCounts};
+use super::value::{KeptValue, Value};
 use super::{SIDES, VALUES_MAX, is_told};
 
 /// If there are too many values to keep all, this many are kept for each one that is shown.
@@ -22,6 +22,8 @@ pub(super) struct Attribute {
     rankings: [Ranking; SIDES],
     /// The counts of all values, concatenated.
     counts: Vec<(Cell, u32)>,
+    /// The same for their texts.
+    texts: String,
     /// Number of values per side that are kept once there are too many.
     kept: usize,
     pub(super) has_too_many: bool,
@@ -30,7 +32,7 @@ pub(super) struct Attribute {
 #[derive(Debug, Default)]
 struct Ranking {
     /// Each with its number of spans on this side, and the place of its counts.
-    values: Vec<(u64, Exact, Range<usize>)>,
+    values: Vec<(u64, KeptValue, Range<usize>)>,
     /// Values on this many spans or fewer are no longer kept.
     least: u64,
 }
@@ -59,19 +61,20 @@ impl Attribute {
     }
 
     /// Adds a value if it has enough spans on either side. Other values are not decoded.
-    pub(super) fn add(
+    pub(super) fn add<'a>(
         &mut self,
-        value: &dyn Fn() -> Option<Static>,
+        value: &dyn Fn() -> Option<LentValue<'a>>,
         spans: [u64; SIDES],
         counts: &CellCounts,
     ) {
         let is_wanted = (0..SIDES).any(|side| self.wants(side, spans[side]));
         let Some(value) = is_wanted.then(value).flatten().filter(is_told) else { return };
+        let value = KeptValue::new(value, &mut self.texts);
         let place = self.counts.len()..self.counts.len() + counts.len();
         self.counts.extend_from_slice(counts);
         for (ranking, spans) in self.rankings.iter_mut().zip(spans) {
             if spans > ranking.least {
-                ranking.values.push((spans, Exact(value.clone()), place.clone()));
+                ranking.values.push((spans, value.clone(), place.clone()));
                 self.has_too_many |= ranking.values.len() > VALUES_MAX;
                 if self.has_too_many && ranking.values.len() >= 2 * self.kept {
                     ranking.keep(self.kept);
@@ -80,45 +83,63 @@ impl Attribute {
         }
     }
 
-    /// Drops the values that are not kept, and their counts.
-    pub(super) fn finish(&mut self) {
-        if self.has_too_many {
-            let all = std::mem::take(&mut self.counts);
-            for ranking in &mut self.rankings {
+    /// Returns a copy without the values that are not kept, and starts over. The memory is reused
+    /// for the next attribute. `all` has the counts of all spans with this one.
+    pub(super) fn take(&mut self, all: Vec<(Cell, u32)>) -> Attribute {
+        let has_too_many = std::mem::take(&mut self.has_too_many);
+        let mut taken = Attribute { all, has_too_many, ..Attribute::default() };
+        for (ranking, copy) in self.rankings.iter_mut().zip(&mut taken.rankings) {
+            if has_too_many {
                 ranking.keep(self.kept);
-                for (.., place) in &mut ranking.values {
-                    let begin = self.counts.len();
-                    self.counts.extend_from_slice(&all[place.clone()]);
-                    *place = begin..self.counts.len();
-                }
             }
+            copy.values = ranking.values.drain(..).collect();
+            ranking.least = 0;
         }
-        self.counts.shrink_to_fit();
+        if has_too_many {
+            taken.copy_kept(self);
+        } else {
+            (taken.counts, taken.texts) = (self.counts.clone(), self.texts.clone());
+        }
+        self.counts.clear();
+        self.texts.clear();
+        taken
+    }
+
+    /// Copies the counts and texts that the rankings refer to.
+    fn copy_kept(&mut self, from: &Attribute) {
+        let values = self.rankings.iter().flat_map(|ranking| &ranking.values);
+        self.counts.reserve_exact(values.map(|(.., place)| place.len()).sum());
+        for (_, value, place) in self.rankings.iter_mut().flat_map(|ranking| &mut ranking.values) {
+            value.move_text(&from.texts, &mut self.texts);
+            let begin = self.counts.len();
+            self.counts.extend_from_slice(&from.counts[place.clone()]);
+            *place = begin..self.counts.len();
+        }
     }
 
     /// The values of a side. Each has its total on that side, and its cell counts for both sides.
     pub(super) fn values(
         &self,
         side: usize,
-    ) -> impl ExactSizeIterator<Item = (&Exact, u64, &CellCounts)> {
+    ) -> impl ExactSizeIterator<Item = (Value<'_>, u64, &CellCounts)> {
         let values = self.rankings[side].values.iter();
-        values.map(|(spans, value, place)| (value, *spans, &self.counts[place.clone()]))
+        values.map(|(spans, value, place)| {
+            (value.get(&self.texts), *spans, &self.counts[place.clone()])
+        })
     }
 
     /// Approximate size in memory.
     pub(super) fn bytes(&self) -> usize {
-        let values = self.rankings.iter().flat_map(|ranking| &ranking.values);
-        let size = |entry @ (_, value, _): &(u64, Exact, _)| match &value.0 {
-            Static::String(text) => size_of_val(entry) + text.len(),
-            _ => size_of_val(entry),
-        };
+        let values = self.rankings.iter().map(|ranking| size_of_val(&*ranking.values));
         let counts = size_of_val(&*self.all) + size_of_val(&*self.counts);
-        size_of::<Attribute>() + counts + values.map(size).sum::<usize>()
+        size_of::<Attribute>() + counts + self.texts.len() + values.sum::<usize>()
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use clew_traceql::value::Static;
+
     use super::*;
 
     #[test]
@@ -127,11 +148,13 @@ mod tests {
         for user in 0..5_000 {
             let counts = [(0, 10 + user), (1, if user == 7 { 3 } else { 0 })];
             let spans = counts.map(|(_, count)| u64::from(count));
-            attribute.add(&|| Some(Static::Int(user.into())), spans, &counts);
+            attribute.add(&|| Some(LentValue::Other(Static::Int(user.into()))), spans, &counts);
         }
-        attribute.finish();
+        let (attribute, next) = (attribute.take(Vec::new()), attribute);
+        assert!(next.wants(0, 1) && next.values(0).len() == 0 && !next.has_too_many);
         let counts = |side, user| {
-            let found = attribute.values(side).find(|(value, ..)| value.0 == Static::Int(user));
+            let found =
+                attribute.values(side).find(|(value, ..)| value.to_static() == Static::Int(user));
             found.map(|(_, spans, counts)| (spans, counts.to_vec()))
         };
         assert_eq!(counts(1, 7), Some((3, vec![(0, 17), (1, 3)])));

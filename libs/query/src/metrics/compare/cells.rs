@@ -1,11 +1,10 @@
 //! Assigns each row of a source to a cell, and counts values by cell. The cell of a row is its
 //! step, offset by the number of steps if the span is selected.
 
-use clew_block::{NO_STEP, ValueRows};
-use clew_traceql::value::Static;
+use clew_block::{LentValue, NO_STEP, ValueRows};
 
 use super::attribute::Attribute;
-use super::counter::{Cell, CellCounter, CellCounts, NO_CELL};
+use super::counter::{Cell, CellCounter, CellCounts, NO_CELL, used_cells};
 use crate::metrics::cells::extent;
 use crate::metrics::columns::Rows;
 
@@ -64,9 +63,9 @@ impl Cells {
     }
 
     /// Counts the rows of a value, and adds them to its attribute.
-    pub(super) fn add(
+    pub(super) fn add<'a>(
         &mut self,
-        value: &dyn Fn() -> Option<Static>,
+        value: &dyn Fn() -> Option<LentValue<'a>>,
         rows: ValueRows<'_>,
         found: &mut Attribute,
     ) {
@@ -99,9 +98,9 @@ impl Cells {
     }
 
     /// Adds the result of the counter to an attribute.
-    pub(super) fn add_counted(
+    pub(super) fn add_counted<'a>(
         &mut self,
-        value: &dyn Fn() -> Option<Static>,
+        value: &dyn Fn() -> Option<LentValue<'a>>,
         found: &mut Attribute,
     ) {
         let (mut all, mut selected) = (0u64, 0u64);
@@ -117,7 +116,8 @@ impl Cells {
 
     /// Returns and resets the counts of all values.
     pub(super) fn take_all(&mut self) -> Vec<(Cell, u32)> {
-        let counts = (0..NO_CELL).zip(self.all.iter_mut().map(std::mem::take));
-        counts.filter(|(_, count)| *count > 0).collect()
+        let used = used_cells(&self.all);
+        self.all.fill(0);
+        used
     }
 }

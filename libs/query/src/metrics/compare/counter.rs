@@ -5,7 +5,7 @@ use std::cell::OnceCell;
 
 use clew_block::{RowBits, Segments, ValueRows};
 
-use crate::metrics::lanes::{LANES, Lanes, add_turn};
+use crate::metrics::lanes::{LANES, Lanes, add_each};
 
 /// Short, so that the cells of all rows stay in the caches of the CPU.
 pub(super) type Cell = u16;
@@ -120,6 +120,13 @@ impl CellCounter {
     }
 }
 
+/// The cells that are not empty, given the count of each.
+pub(super) fn used_cells(counts: &[u32]) -> Vec<(Cell, u32)> {
+    let mut used = Vec::with_capacity(counts.iter().filter(|count| **count > 0).count());
+    used.extend((0..NO_CELL).zip(counts.iter().copied()).filter(|(_, count)| *count > 0));
+    used
+}
+
 #[inline(never)]
 fn add_rows(rows: &[u32], of_rows: &[Cell], lanes: &mut [Lanes]) {
     #[cold]
@@ -144,14 +151,6 @@ fn add_bits(rows: &RowBits, of_rows: &[Cell], lanes: &mut [Lanes]) {
             word &= word - 1;
         }
     }
-}
-
-#[inline(always)]
-fn add_each<T: Copy>(items: &[T], cell: impl Fn(T) -> usize, lanes: &mut [Lanes]) {
-    let (turns, rest) = items.as_chunks::<LANES>();
-    turns.iter().for_each(|turn| add_turn(lanes, turn.map(&cell)));
-    let last = |lane: usize| rest.get(lane).map_or(usize::MAX, |item| cell(*item));
-    add_turn(lanes, std::array::from_fn(last));
 }
 
 #[cfg(test)]

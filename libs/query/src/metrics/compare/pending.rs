@@ -12,6 +12,7 @@ use super::attribute::Attribute;
 use super::cells::Layout;
 use super::counter::CellCounts;
 use super::finish::spans;
+use super::value::Value;
 use super::{SIDES, Selected, group, too_many};
 use crate::QueryError;
 use crate::metrics::tally::Tally;
@@ -36,7 +37,7 @@ pub(in crate::metrics) struct Compared {
 /// The values of an attribute on one side.
 #[derive(Default)]
 struct Candidates<'a> {
-    by_value: HashMap<&'a Exact, Candidate>,
+    by_value: HashMap<Value<'a>, Candidate>,
     /// The counts of all values. Each has the position of the previous one of the same value.
     counts: Vec<(Layout, &'a CellCounts, Option<usize>)>,
 }
@@ -61,11 +62,7 @@ impl Candidates<'_> {
 
 impl Pending {
     pub(super) fn of_source(layout: Layout, attributes: Vec<(Static, Attribute)>) -> Pending {
-        let finish = |(name, mut attribute): (Static, Attribute)| {
-            attribute.finish();
-            (Exact(name), attribute)
-        };
-        let attributes: Vec<_> = attributes.into_iter().map(finish).collect();
+        let attributes = Vec::from_iter(attributes.into_iter().map(|(name, of)| (Exact(name), of)));
         let bytes = attributes.iter().map(|(_, attribute)| attribute.bytes()).sum();
         Pending { sources: vec![Arc::new(Compared { layout, attributes })], bytes }
     }
@@ -109,7 +106,7 @@ impl Pending {
                 let parts = std::iter::successors(last, |at| counts[*at].2).map(|at| counts[at]);
                 steps.clear();
                 parts.for_each(|(layout, counts, _)| steps.extend(layout.steps(counts, side)));
-                tally.add_counts(&group(&name.0, value.0.clone(), side == 1), &steps)?;
+                tally.add_counts(&group(&name.0, value.to_static(), side == 1), &steps)?;
             }
         }
         self.sources.iter().try_for_each(|source| source.put_totals(tally))
@@ -126,7 +123,7 @@ impl Pending {
                 && !value.0.is_nil()
             {
                 let candidates = all.entry((name, usize::from(*is_selected))).or_default();
-                candidates.by_value.entry(value).or_default().spans = *spans;
+                candidates.by_value.entry(Value::of(value)).or_default().spans = *spans;
             }
         }
         for Compared { layout, attributes } in self.sources.iter().map(Arc::as_ref) {
@@ -153,7 +150,7 @@ impl Compared {
         for (name, attribute) in &self.attributes {
             for side in 0..SIDES {
                 for (value, _, counts) in attribute.values(side) {
-                    let group = group(&name.0, value.0.clone(), side == 1);
+                    let group = group(&name.0, value.to_static(), side == 1);
                     tally.add_counts(&group, &Vec::from_iter(self.layout.steps(counts, side)))?;
                 }
             }

@@ -11,7 +11,7 @@ use clew_traceql::value::Static;
 use super::attribute::Attribute;
 use super::attribute_of;
 use super::cells::Cells;
-use super::counter::{Cell, CellCounts};
+use super::counter::{Cell, CellCounts, used_cells};
 use crate::metrics::columns::Rows;
 use crate::view::static_of;
 
@@ -26,11 +26,11 @@ struct Having<'a> {
     by_value: BTreeMap<Exact, Vec<&'a CellCounts>>,
 }
 
-/// Counts the values of all resource attributes. `shown` is the number of values in the response.
+/// Counts the values of all resource attributes. `found` is working memory.
 pub(super) fn of_resources(
     cells: &mut Cells,
     rows: Rows<'_>,
-    shown: usize,
+    found: &mut Attribute,
 ) -> Vec<(Static, Attribute)> {
     let counts = by_resource(cells, rows);
     let mut attributes: BTreeMap<&str, Having<'_>> = BTreeMap::new();
@@ -48,7 +48,7 @@ pub(super) fn of_resources(
             }
         }
     }
-    let count = |(name, having)| (attribute_of(Scope::Resource, name), count(cells, having, shown));
+    let count = |(name, having)| (attribute_of(Scope::Resource, name), count(cells, having, found));
     attributes.into_iter().map(count).collect()
 }
 
@@ -63,18 +63,16 @@ fn distinct(value: Option<Static>) -> Vec<Exact> {
     each
 }
 
-fn count(cells: &mut Cells, having: Having<'_>, shown: usize) -> Attribute {
-    let mut found = Attribute::new(shown);
+fn count(cells: &mut Cells, having: Having<'_>, found: &mut Attribute) -> Attribute {
     for (value, counts) in having.by_value {
         cells.counter.sum(counts.into_iter().flatten().copied());
-        cells.add_counted(&|| Some(value.0.clone()), &mut found);
+        cells.add_counted(&|| Some((&value.0).into()), found);
     }
     // A resource may have several values or none, so their sum is not the total.
     cells.take_all();
     cells.counter.sum(having.any_value.into_iter().flatten().copied());
-    cells.add_counted(&|| None, &mut found);
-    found.all = cells.take_all();
-    found
+    cells.add_counted(&|| None, found);
+    found.take(cells.take_all())
 }
 
 fn by_resource(cells: &Cells, rows: Rows<'_>) -> Vec<Vec<(Cell, u32)>> {
@@ -89,10 +87,7 @@ fn by_resource(cells: &Cells, rows: Rows<'_>) -> Vec<Vec<(Cell, u32)>> {
             let known = &mut table[resource.wrapping_mul(size).wrapping_add(cell.into())];
             *known = known.wrapping_add(1);
         }
-        let used = |line: &[u32]| {
-            (0..Cell::MAX).zip(line.iter().copied()).filter(|(_, count)| *count > 0).collect()
-        };
-        return table.chunks(size).map(used).collect();
+        return table.chunks(size).map(used_cells).collect();
     }
     let (mut counted, mut found) = (Vec::from_iter(counted), vec![Vec::new(); count]);
     counted.sort_unstable();

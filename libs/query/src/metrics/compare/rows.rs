@@ -39,9 +39,10 @@ pub(in crate::metrics) fn compare_rows(
         return Ok(Some(Pending::default()));
     }
     let Some(mut cells) = Cells::new(rows, steps, &chosen) else { return Ok(None) };
-    let mut attributes = of_resources(&mut cells, rows, selected.top);
+    let found = &mut Attribute::new(selected.top);
+    let mut attributes = of_resources(&mut cells, rows, found);
     let within = rows.within.map(RowBits::from);
-    let mut count = |field| of_field(&mut cells, rows, within.as_ref(), &field, selected.top);
+    let mut count = |field| of_field(&mut cells, rows, within.as_ref(), &field, found);
     for name in rows.columns.attribute_names() {
         if rows.within.map_or(Ok(true), |within| rows.columns.may_have(&name, within))? {
             let label = attribute_of(Scope::Span, &name);
@@ -77,32 +78,31 @@ fn selected_rows(
     Ok(Some(inside(&passing, &steps)))
 }
 
-/// Counts the values of a span attribute or an intrinsic.
+/// Counts the values of a span attribute or an intrinsic. `found` is working memory.
 fn of_field(
     cells: &mut Cells,
     rows: Rows<'_>,
     within: Option<&RowBits>,
     field: &Field,
-    shown: usize,
+    found: &mut Attribute,
 ) -> Result<Attribute, BlockError> {
-    let mut found = Attribute::new(shown);
     let is_intrinsic = matches!(field, Field::Intrinsic(_));
     let several = rows.columns.each_value(field, &mut |value, rows| match (rows, within) {
         _ if is_intrinsic && value().is_some_and(|value| !is_said(&value)) => {}
         (ValueRows::Bits(rows), Some(within)) => {
-            cells.add(value, ValueRows::Bits(&rows.intersection(within)), &mut found);
+            cells.add(value, ValueRows::Bits(&rows.intersection(within)), found);
         }
-        _ => cells.add(value, rows, &mut found),
+        _ => cells.add(value, rows, found),
     })?;
-    found.all = cells.take_all();
+    let mut all = cells.take_all();
     if several {
         let mut has = vec![false; rows.columns.row_count() as usize];
         rows.columns.each_value(field, &mut |_, rows| {
             rows.for_each(|row| has.get_mut(row as usize).into_iter().for_each(|has| *has = true));
         })?;
         let having: Vec<u32> = (0..).zip(has).filter_map(|(row, has)| has.then_some(row)).collect();
-        cells.add(&|| None, ValueRows::List(&having), &mut found);
-        found.all = cells.take_all();
+        cells.add(&|| None, ValueRows::List(&having), found);
+        all = cells.take_all();
     }
-    Ok(found)
+    Ok(found.take(all))
 }
