@@ -74,7 +74,7 @@ pub(crate) async fn metrics_range(
     leave_out(&mut series, ask, &mut missing);
     let (status, message) = status_of(&missing);
     let value = tempopb::QueryRangeResponse {
-        series: series.into_iter().map(|series| time_series(series, ask)).collect(),
+        series: all_time_series(series, ask),
         metrics: Some(metrics_of(inspected, reach)),
         status,
         message,
@@ -112,8 +112,7 @@ pub(crate) fn range_so_far(
 ) -> tempopb::QueryRangeResponse {
     let found = progress.take();
     let metrics = Some(jobs_of(&found));
-    let series = found.news.unwrap_or_default().into_iter();
-    let series = series.map(|series| time_series(series, ask)).collect();
+    let series = all_time_series(found.news.unwrap_or_default(), ask);
     tempopb::QueryRangeResponse { series, metrics, ..tempopb::QueryRangeResponse::default() }
 }
 
@@ -173,21 +172,31 @@ fn instant_series(series: Series) -> tempopb::InstantSeries {
     }
 }
 
-fn time_series(series: Series, ask: &MetricsAsk) -> tempopb::TimeSeries {
-    const MILLI: u64 = 1_000_000;
-    let millis = |nanos: u64| i64::try_from(nanos / MILLI).unwrap_or(i64::MAX);
+fn millis(nanos: u64) -> i64 {
+    i64::try_from(nanos / 1_000_000).unwrap_or(i64::MAX)
+}
+
+fn all_time_series(series: Vec<Series>, ask: &MetricsAsk) -> Vec<tempopb::TimeSeries> {
+    let times = Vec::from_iter((0..ask.grid.count()).map(|step| millis(ask.grid.end_of(step))));
+    series.into_iter().map(|series| time_series(series, &times)).collect()
+}
+
+/// `times` has the end of each step in milliseconds.
+fn time_series(series: Series, times: &[i64]) -> tempopb::TimeSeries {
     let Series { labels, values, exemplars } = series;
-    let sample = |(step, value): (u32, f64)| tempopb::Sample {
-        value,
-        timestamp_ms: millis(ask.grid.end_of(step)),
-    };
+    let sample =
+        |(value, time): (&f64, &i64)| tempopb::Sample { value: *value, timestamp_ms: *time };
     let exemplar = |exemplar: Exemplar| tempopb::Exemplar {
         labels: labels_of(exemplar.labels),
         value: exemplar.value,
         timestamp_ms: millis(exemplar.start),
     };
-    let mut samples = Vec::with_capacity(values.iter().filter(|value| value.is_finite()).count());
-    samples.extend((0..).zip(values).filter(|(_, value)| value.is_finite()).map(sample));
+    let samples = values.iter().zip(times);
+    // Counts have no gaps, and are copied much faster without a filter.
+    let samples = match values.iter().fold(true, |all, value| all & value.is_finite()) {
+        true => samples.map(sample).collect(),
+        false => samples.filter(|(value, _)| value.is_finite()).map(sample).collect(),
+    };
     tempopb::TimeSeries {
         labels: labels_of(labels),
         samples,

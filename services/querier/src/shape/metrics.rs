@@ -149,21 +149,33 @@ impl OneSeries for TimeSeries {
 /// The beginnings of samples that were written before, with their times. Most series have the same
 /// times.
 #[derive(Default)]
-pub(crate) struct Times(Vec<(i64, Vec<u8>)>);
+pub(crate) struct Times(Vec<Time>);
+
+/// The text is padded, because a copy of a fixed length needs no function call.
+struct Time {
+    millis: i64,
+    text: [u8; 48],
+    length: usize,
+}
 
 impl Times {
     /// Writes a sample up to its value. `place` is its position in the series.
     #[inline]
     fn put(&mut self, out: &mut Vec<u8>, place: usize, millis: i64) -> serde_json::Result<()> {
-        if let Some((_, text)) = self.0.get(place).filter(|(known, _)| *known == millis) {
-            out.extend_from_slice(text);
+        let begin = out.len();
+        if let Some(known) = self.0.get(place).filter(|known| known.millis == millis) {
+            out.extend_from_slice(&known.text);
+            out.truncate(begin.wrapping_add(known.length));
             return Ok(());
         }
-        let begin = out.len();
         put(out, r#"{"timestampMs":""#, &millis)?;
         out.extend_from_slice(br#"","value":"#);
-        if place == self.0.len() {
-            self.0.push((millis, out[begin..].to_vec()));
+        let mut time = Time { millis, text: [0; _], length: out.len() - begin };
+        if place == self.0.len()
+            && let Some(text) = time.text.get_mut(..time.length)
+        {
+            text.copy_from_slice(&out[begin..]);
+            self.0.push(time);
         }
         Ok(())
     }
