@@ -214,7 +214,7 @@ pub(crate) fn every(
     if is_damaged.get() { Err(not_a_value()) } else { Ok(several) }
 }
 
-/// The value of a term, if the index has all of it.
+/// Decodes a term. `None` if the index does not store the complete value.
 fn whole<'a>(type_code: u8, bytes: &'a [u8], is_damaged: &Cell<bool>) -> Option<LentValue<'a>> {
     if type_code & !code::ARRAY == code::STRING
         && let Ok(text) = std::str::from_utf8(bytes)

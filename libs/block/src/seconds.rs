@@ -20,8 +20,8 @@ use crate::packed::{Column, put_column};
 const SECTION: &str = "seconds";
 const NANOS: u64 = 1_000_000_000;
 
-/// Shuffles that repeat the values of runs for eight rows. The index has a bit for each row but the
-/// first, which is set if it begins a run.
+/// Shuffle masks that expand run values to eight rows. Bit `n` of the index is set if row `n + 1`
+/// starts a new run.
 static REPEATS: [[u8; 32]; 128] = {
     let (mut table, mut at) = ([[0; 32]; 128], 0usize);
     while at < 128 * 32 {

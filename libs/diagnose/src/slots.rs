@@ -28,7 +28,7 @@ pub(crate) struct Slots {
 }
 
 impl Slots {
-    /// For all requests, or only for what the calls of one service lead to.
+    /// With a `service`, only that service and those downstream of it are included.
     pub(crate) fn new(all: &[Series], service: Option<&str>) -> Slots {
         let (mut names, within) = (Names::default(), service.map(|of| reached_from(all, of)));
         let slots = Vec::from_iter(all.iter().map(|of| names.slot(of, service, within.as_ref())));

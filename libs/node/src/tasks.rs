@@ -69,9 +69,8 @@ impl Tasks {
         process::spawn(self.tracker.track_future(future)).await.map_err(describe)
     }
 
-    /// Runs work of more than half a millisecond on a blocking thread; in a simulation here and
-    /// now, since there is only one thread. Work that has to wait for a thread is skipped if the
-    /// caller goes away meanwhile.
+    /// Runs work of more than half a millisecond on a blocking thread. A simulation has only one
+    /// thread, so it runs the work inline. Queued work is skipped if the caller is cancelled.
     ///
     /// # Errors
     /// [`TaskError`] when it panics or the runtime ends.

@@ -98,7 +98,7 @@ pub(crate) fn merged(own: &[Bin], others: &[Bin]) -> Vec<Bin> {
     sum
 }
 
-/// The bins of buckets in ascending order, each of which counts once.
+/// Run-length encodes a sorted list of buckets.
 pub(crate) fn bins_of(buckets: &[u16]) -> Vec<Bin> {
     let Some(first) = buckets.first() else { return Vec::new() };
     let (mut bins, mut at) = (vec![Bin::default(); buckets.len()], 0);

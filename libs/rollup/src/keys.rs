@@ -90,7 +90,7 @@ impl Key {
         Key::from_fn(shape, |_| names.next().unwrap_or(0))
     }
 
-    /// Asks for as many names as the shape needs. Unlike a loop, this stays in registers.
+    /// Calls `name` for each name that the shape has.
     #[inline(always)]
     pub(crate) fn from_fn(shape: Shape, mut name: impl FnMut(usize) -> u32) -> Key {
         let count = shape.count_names();

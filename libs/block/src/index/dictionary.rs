@@ -54,7 +54,7 @@ type Visitor<'a> = dyn FnMut(&[u8], &TermRows) -> Result<ControlFlow<()>, BlockE
 pub(crate) struct Dictionary {
     terms: tantivy_sstable::Dictionary<Terms>,
     bytes: usize,
-    /// The terms that were looked up last, the latest first.
+    /// Recent lookups, newest first.
     recent: Mutex<VecDeque<(Vec<u8>, Option<TermRows>)>>,
 }
 

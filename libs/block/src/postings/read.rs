@@ -14,7 +14,7 @@ use crate::rows::{RowSet, ValueRows, ascends};
 const KEPT_ROWS_MAX: usize = 1 << 16;
 
 thread_local! {
-    /// Working memory. Most lists are so short that an allocation would double their cost.
+    /// Reused between lists, because a comparison decodes thousands of short ones.
     static BUFFER: Cell<Vec<u32>> = const { Cell::new(Vec::new()) };
 }
 

@@ -26,7 +26,7 @@ const LOOKED_AT: usize = 512;
 /// The same for each part of the time range that a large source covers.
 const LOOKED_AT_PER_PART: usize = 32;
 
-/// The sample of failed spans is smaller by this factor, because any of them is a good example.
+/// Failed spans are sampled this many times less, because any of them makes a good exemplar.
 const FEWER_FAILED: usize = 4;
 
 /// The columns of a source with at most this many rows are quickly read.

@@ -2,8 +2,8 @@
 //! durations, in total or by an attribute of resources.
 //!
 //! Rows are read in small batches that stay in the caches of the CPU, and go straight into one
-//! table for the whole source. Each step is a loop of its own: counting is twice as fast if the
-//! cells are known beforehand.
+//! table for the whole source. Cells are computed in one loop and counted in another, which is
+//! faster than doing both at once.
 
 use clew_block::{Grid, NO_STEP, RoughDuration, natively};
 use clew_traceql::FieldRef;

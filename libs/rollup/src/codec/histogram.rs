@@ -126,8 +126,9 @@ impl BitWriter {
 }
 
 impl BitReader<'_> {
-    /// Reads a histogram between two buckets into an empty one, and returns its
-    /// [estimate](nanos_of) of the sum. Some parts have only halves.
+    /// Decodes a histogram into `found`, which must be empty, and returns its [estimated
+    /// sum](nanos_of). `ends` are its first and last bucket. Without `has_distances`, it always
+    /// uses the halves code.
     #[inline]
     pub(super) fn histogram(
         &mut self,

@@ -69,7 +69,7 @@ impl CellCounter {
         }
     }
 
-    /// Visits the segments, the rows, or all other rows, whichever is the least work.
+    /// Counts by segment, row by row, or via the complement, whichever is cheapest.
     fn count_bits(&mut self, rows: &RowBits) {
         let others = self.of_rows.len().saturating_sub(rows.len());
         let fewest = rows.len().min(others);
