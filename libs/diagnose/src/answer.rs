@@ -80,7 +80,7 @@ impl Changed {
     ) -> Changed {
         let value = |period: &Period| match (about, period.all_requests()) {
             (About::Latency, _) => {
-                let nanos = period.durations(&table.requests).quantile(quantile)?;
+                let nanos = period.durations(table.requests()).quantile(quantile)?;
                 Some(float(nanos) / NANOS_PER_MS)
             }
             (About::Errors, all) => (all.count > 0).then(|| float(all.errors) / float(all.count)),
@@ -167,7 +167,7 @@ pub(crate) fn failure_causes(
     now: &Period,
     needed: f64,
 ) -> (Vec<Cause>, f64) {
-    let found = failing(before, now);
+    let found = failing(table, before, now);
     let all: f64 = found.iter().map(|failing| failing.per_request).sum();
     let clear = found.iter().filter(|failing| failing.evidence >= needed);
     let causes: Vec<Cause> = clear

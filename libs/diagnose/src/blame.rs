@@ -7,7 +7,7 @@ use clew_rollup::Service;
 
 use crate::growth::{Growth, Sample, float, growth};
 use crate::sums::{Summand, Totals};
-use crate::table::{ANY, Period, Place, Table};
+use crate::table::{ANY, Cell, Ends, Period, Place, Table};
 use crate::votes::Subject;
 
 const NANOS_PER_MS: f64 = 1e6;
@@ -32,7 +32,7 @@ const CLEAR: f64 = 1.0;
 const NEARLY_ALL: f64 = 0.8;
 
 /// A place with enough data to compare.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Grown {
     pub(crate) place: u32,
     pub(crate) evidence: f64,
@@ -68,22 +68,39 @@ struct Pair {
     class: u32,
     /// The classes that [`ANY`] stands for, if the place is in question.
     combined: Vec<u32>,
-    totals: [Totals; 2],
+    counts: [u64; 2],
 }
 
 impl Pair {
     const fn has(&self, counts: (u64, u64)) -> bool {
-        self.totals[0].count >= counts.0 && self.totals[1].count >= counts.1
+        self.counts[0] >= counts.0 && self.counts[1] >= counts.1
     }
 
-    fn growth(&self, table: &Table<'_>, before: &Period, now: &Period) -> Growth {
+    fn cells<'a>(&self, table: &'a Table<'_>) -> impl Iterator<Item = &'a Cell<'a>> {
         let classes = self.combined.iter().chain([&self.class]);
-        let histograms = classes.flat_map(|class| table.times_of(self.place, *class));
-        let sample = |period: &Period, totals: Totals| {
-            Sample::of(&period.durations(histograms.clone()), totals.independent)
-        };
-        let samples = (sample(before, self.totals[0]), sample(now, self.totals[1]));
-        growth(&samples.0, &samples.1, !table.has_few_minutes)
+        classes.flat_map(|class| table.times_of(self.place, *class))
+    }
+
+    fn compare(&self, table: &Table<'_>, before: &Period, now: &Period, all: [Totals; 2]) -> Grown {
+        let [(times_before, sample_before), (times_now, sample_now)] =
+            [before, now].map(|period| {
+                let totals = period.totals(self.cells(table));
+                (totals, Sample::of(&period.durations(self.cells(table)), totals.independent))
+            });
+        let Growth { evidence, ms, deviations, weight } =
+            growth(&sample_before, &sample_now, !table.has_few_minutes);
+        let each_request = float(times_now.count) / float(all[1].count.max(1));
+        let request_ms = mean_ms(before.requests.get(&self.class).unwrap_or(&all[0]));
+        let matters =
+            ms >= SHARE_MIN.0 * request_ms || ms * each_request >= SHARE_MIN.1 * request_ms;
+        let each = (mean_ms(&times_before), mean_ms(&times_now));
+        Grown {
+            place: self.place,
+            evidence: if evidence > 0.0 && matters { evidence } else { 0.0 },
+            ms_per_request: (each.1 - each.0).max(0.0) * each_request,
+            each,
+            moved: (deviations, weight),
+        }
     }
 }
 
@@ -91,14 +108,14 @@ impl Pair {
 /// operations with IDs in their names, provide evidence together.
 fn pairs(before: &Period, now: &Period, in_question: &[bool], mut visit: impl FnMut(&Pair)) {
     let mut rest = Vec::<Pair>::new();
-    for ((place, class), totals) in before.spent.beside(&now.spent) {
-        let pair = Pair { place, class, combined: Vec::new(), totals };
+    for ((place, class), counts) in before.times.beside(&now.times) {
+        let pair = Pair { place, class, combined: Vec::new(), counts };
         let listed = in_question[place as usize].then_some(class);
         if pair.has(COUNT_MIN) {
             visit(&pair);
         } else if let Some(sum) = rest.last_mut().filter(|sum| sum.place == place) {
             sum.combined.extend(listed);
-            sum.totals = [sum.totals[0].plus(totals[0]), sum.totals[1].plus(totals[1])];
+            sum.counts = [sum.counts[0].plus(counts[0]), sum.counts[1].plus(counts[1])];
         } else {
             rest.push(Pair { class: ANY, combined: Vec::from_iter(listed), ..pair });
         }
@@ -116,35 +133,18 @@ pub(crate) fn grown(
     risen: &BTreeSet<Subject>,
     everywhere: bool,
 ) -> Vec<Grown> {
-    let (all_before, all_now) = (before.all_requests(), now.all_requests());
-    let requests = float(all_now.count.max(1));
-    let is_in_question = |&(service, caller, _): &(u32, Option<u32>, bool)| {
+    let is_in_question = |&(service, caller, _): &Ends| {
         everywhere
             || risen.contains(&Subject::Time(service, caller))
             || risen.contains(&Subject::Slowest(service, caller))
     };
     let in_question: Vec<bool> = table.ends.iter().map(is_in_question).collect();
-    let compare = |pair: &Pair| {
-        let Pair { place, class, totals: [times_before, times_now], .. } = *pair;
-        let Growth { evidence, ms, deviations, weight } = match in_question[place as usize] {
-            true => pair.growth(table, before, now),
-            false => Growth::default(),
-        };
-        let each_request = float(times_now.count) / requests;
-        let matters = || {
-            let request_ms = mean_ms(before.requests.get(&class).unwrap_or(&all_before));
-            ms >= SHARE_MIN.0 * request_ms || ms * each_request >= SHARE_MIN.1 * request_ms
-        };
-        let each = (mean_ms(&times_before), mean_ms(&times_now));
-        Grown {
-            place,
-            evidence: if evidence > 0.0 && matters() { evidence } else { 0.0 },
-            ms_per_request: (each.1 - each.0).max(0.0) * each_request,
-            each,
-            moved: (deviations, weight),
-        }
+    let all = [before, now].map(Period::all_requests);
+    let compare = |pair: &Pair| match in_question[pair.place as usize] {
+        true => pair.compare(table, before, now, all),
+        false => Grown { place: pair.place, ..Grown::default() },
     };
-    let mut grown = Vec::with_capacity(now.spent.entries().len());
+    let mut grown = Vec::with_capacity(now.times.entries().len());
     pairs(before, now, &in_question, |pair| grown.push(compare(pair)));
     grown
 }

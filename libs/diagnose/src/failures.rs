@@ -3,7 +3,7 @@
 
 use crate::growth::{deviations, evidence_of, float};
 use crate::sums::Totals;
-use crate::table::Period;
+use crate::table::{Period, Table};
 use crate::votes::Subject;
 
 /// With fewer failures now, there is nothing to look for.
@@ -36,25 +36,21 @@ pub(crate) fn compare(before: &Totals, now: &Totals) -> (f64, (f64, f64)) {
 }
 
 /// Places with a higher failure rate than before, those with most failures first.
-pub(crate) fn failing(before: &Period, now: &Period) -> Vec<Failing> {
+pub(crate) fn failing(table: &Table<'_>, before: &Period, now: &Period) -> Vec<Failing> {
     let requests = float(now.all_requests().count.max(1));
-    let (of_before, of_now) = (before.by_place(), now.by_place());
+    let failing = |subject: Subject| {
+        let Subject::FailuresAt(place) = subject else { return None };
+        let [mut before, now] = [before, now].map(|period| period.totals(table.times_at(place)));
+        // If it was never called before, it did not fail either.
+        if before.count == 0 {
+            before.count = now.count;
+        }
+        let (evidence, rates) = compare(&before, &now);
+        let per_request = (rates.1 - rates.0) * float(now.count) / requests;
+        (evidence > 0.0).then_some(Failing { place, evidence, per_request, rates })
+    };
     let risen = now.poll.risen_since(&before.poll);
-    let mut found: Vec<Failing> = of_now
-        .entries()
-        .iter()
-        .map(|(place, now)| {
-            // If it was never called before, it did not fail either.
-            let never = Totals { count: now.count, ..Totals::default() };
-            let known = of_before.get(place).unwrap_or(&never);
-            let (evidence, rates) = compare(known, now);
-            let per_request = (rates.1 - rates.0) * float(now.count) / requests;
-            Failing { place: *place, evidence, per_request, rates }
-        })
-        .filter(|failing| {
-            failing.evidence > 0.0 && risen.contains(&Subject::FailuresAt(failing.place))
-        })
-        .collect();
+    let mut found: Vec<Failing> = risen.into_iter().filter_map(failing).collect();
     found.sort_by(|a, b| b.per_request.total_cmp(&a.per_request));
     found
 }

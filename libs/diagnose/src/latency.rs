@@ -22,7 +22,7 @@ const OWN_SHARE_MIN: f64 = 0.2;
 const TIMES_MAX: u64 = 100_000;
 
 fn is_busy(before: &Period, now: &Period) -> bool {
-    now.spent.total().plus(before.spent.total()).count > TIMES_MAX
+    now.times.total().plus(before.times.total()) > TIMES_MAX
 }
 
 /// The evidence that requests became slower for a reason.

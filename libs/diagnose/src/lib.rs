@@ -13,6 +13,7 @@
 //! calculation. `loadtest/diagnose/score.py` measures how well all of this works.
 
 mod answer;
+mod ballots;
 mod blame;
 mod failures;
 mod growth;

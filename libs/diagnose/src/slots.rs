@@ -1,12 +1,11 @@
 //! Decides which series matter for a question, and numbers their classes, places and services.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::hash::Hash;
 use std::sync::Arc;
 
 use clew_rollup::{Class, Numbers, Series, Service, Side, without_ids};
 
-use crate::table::{ANY, Place};
+use crate::table::{ANY, Ends, Place};
 
 /// Where the figures of a series are added.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -16,6 +15,15 @@ pub(crate) enum Slot {
     Call(u32, u32),
 }
 
+impl Slot {
+    pub(crate) const fn class(self) -> u32 {
+        match self {
+            Slot::Request(class) | Slot::Spent { class, .. } => class,
+            Slot::Call(..) => ANY,
+        }
+    }
+}
+
 /// All names are sorted, so that results do not depend on the order of the series.
 pub(crate) struct Slots {
     /// One for each series, or `None` if it does not matter.
@@ -23,8 +31,8 @@ pub(crate) struct Slots {
     pub(crate) classes: Vec<Class>,
     pub(crate) places: Vec<Place>,
     pub(crate) services: Vec<Service>,
-    /// For each place, the numbers of the service and the caller, and whether it is a visit.
-    pub(crate) ends: Vec<(u32, Option<u32>, bool)>,
+    /// One for each place.
+    pub(crate) ends: Vec<Ends>,
 }
 
 impl Slots {
@@ -32,14 +40,21 @@ impl Slots {
     pub(crate) fn new(all: &[Series], service: Option<&str>) -> Slots {
         let (mut names, within) = (Names::default(), service.map(|of| reached_from(all, of)));
         let slots = Vec::from_iter(all.iter().map(|of| names.slot(of, service, within.as_ref())));
-        let (classes, class_numbers) = sorted(names.classes);
-        let (places, place_numbers) = sorted(names.places);
-        let mut number = |service: &Service| names.services.number(service.clone());
+        let (classes, class_numbers) = sorted(names.classes.all().iter().map(|class| Class {
+            service: Arc::clone(&class.service),
+            operation: without_ids(&class.operation).into(),
+        }));
+        let places = names.places.all().iter();
+        let (places, place_numbers) = sorted(places.map(|&(service, caller, name, is_visit)| {
+            let (service, caller) = (service.clone(), caller.cloned());
+            Place { service, caller, operation: without_ids(name).into(), is_visit }
+        }));
+        let mut services = names.services;
         let ends =
             Vec::from_iter(places.iter().map(|Place { service, caller, is_visit, .. }| {
-                (number(service), caller.as_ref().map(&mut number), *is_visit)
+                (services.number(service), caller.as_ref().map(|of| services.number(of)), *is_visit)
             }));
-        let (services, service_numbers) = sorted(names.services);
+        let (services, service_numbers) = sorted(services.into_all().into_iter().cloned());
         let class = |old: u32| class_numbers.get(old as usize).copied().unwrap_or(ANY);
         let service = |old: u32| service_numbers[old as usize];
         let renumber = |slot| match slot {
@@ -56,26 +71,26 @@ impl Slots {
     }
 }
 
+/// Numbers the names in series. They are borrowed, because most of them occur many times.
 #[derive(Debug, Default)]
-struct Names {
-    classes: Numbers<Class>,
-    places: Numbers<Place>,
-    services: Numbers<Service>,
-    /// The names of operations, and the same without IDs.
-    operations: (Numbers<Arc<str>>, Vec<Arc<str>>),
+struct Names<'a> {
+    classes: Numbers<&'a Class>,
+    /// The fields of a [`Place`].
+    places: Numbers<(&'a Service, Option<&'a Service>, &'a str, bool)>,
+    services: Numbers<&'a Service>,
 }
 
-impl Names {
+impl<'a> Names<'a> {
     fn slot(
         &mut self,
-        series: &Series,
+        series: &'a Series,
         service: Option<&str>,
         within: Option<&BTreeSet<&Service>>,
     ) -> Option<Slot> {
         let is_within = |of: &Service| within.is_none_or(|within| within.contains(of));
         match series {
             Series::Request(class) => match service {
-                None => Some(Slot::Request(self.class(class))),
+                None => Some(Slot::Request(self.classes.number(class))),
                 Some(service) if *class.service == *service => Some(Slot::Request(ANY)),
                 Some(_) => None,
             },
@@ -83,7 +98,7 @@ impl Names {
                 Some(Slot::Request(ANY))
             }
             Series::Call { client, server, side: Side::Client, .. } if is_within(client) => {
-                let [from, to] = [client, server].map(|end| self.services.number(end.clone()));
+                let [from, to] = [client, server].map(|end| self.services.number(end));
                 Some(Slot::Call(from, to))
             }
             Series::Own { class, service, operation } if is_within(service) => {
@@ -106,34 +121,14 @@ impl Names {
 
     fn spent(
         &mut self,
-        class: &Class,
-        service: &Service,
-        caller: Option<&Service>,
-        operation: &Arc<str>,
+        class: &'a Class,
+        service: &'a Service,
+        caller: Option<&'a Service>,
+        operation: &'a str,
         is_visit: bool,
     ) -> Slot {
-        let place = Place {
-            service: service.clone(),
-            caller: caller.cloned(),
-            operation: self.without_ids(operation),
-            is_visit,
-        };
-        let class = self.class(class);
-        Slot::Spent { place: self.places.number(place), class }
-    }
-
-    fn without_ids(&mut self, operation: &Arc<str>) -> Arc<str> {
-        let (known, plain) = &mut self.operations;
-        let at = known.number(Arc::clone(operation)) as usize;
-        if at == plain.len() {
-            plain.push(without_ids(operation).into());
-        }
-        Arc::clone(&plain[at])
-    }
-
-    fn class(&mut self, class: &Class) -> u32 {
-        let operation = self.without_ids(&class.operation);
-        self.classes.number(Class { service: Arc::clone(&class.service), operation })
+        let place = self.places.number((service, caller, operation, is_visit));
+        Slot::Spent { place, class: self.classes.number(class) }
     }
 }
 
@@ -157,11 +152,14 @@ fn reached_from<'a>(all: &'a [Series], service: &str) -> BTreeSet<&'a Service> {
     reached
 }
 
-/// Sorts things, and returns the new number for each old one.
-fn sorted<T: Ord + Hash>(things: Numbers<T>) -> (Vec<T>, Vec<u32>) {
-    let mut things = Vec::from_iter(things.into_all().into_iter().zip(0..));
+/// Sorts things and removes duplicates. Also returns the new position of each.
+fn sorted<T: Ord>(things: impl Iterator<Item = T>) -> (Vec<T>, Vec<u32>) {
+    let mut things: Vec<(T, usize)> = things.zip(0..).collect();
     things.sort_unstable();
     let mut numbers = vec![0; things.len()];
-    things.iter().zip(0..).for_each(|((_, old), new): (&(T, usize), u32)| numbers[*old] = new);
+    for (equal, new) in things.chunk_by(|a, b| a.0 == b.0).zip(0..) {
+        equal.iter().for_each(|(_, old)| numbers[*old] = new);
+    }
+    things.dedup_by(|a, b| a.0 == b.0);
     (things.into_iter().map(|(thing, _)| thing).collect(), numbers)
 }

@@ -76,13 +76,6 @@ impl<K: Copy + Ord, V: Summand> Sums<K, V> {
         Sums(entries)
     }
 
-    /// The same for entries that are sorted by key.
-    pub(crate) fn of_sorted(entries: impl Iterator<Item = (K, V)>) -> Self {
-        let mut sums = Sums::with_capacity(entries.size_hint().0);
-        entries.for_each(|(key, value)| sums.push(key, value));
-        sums
-    }
-
     /// Adds to the last key, or appends a higher one.
     #[inline]
     pub(crate) fn push(&mut self, key: K, value: V) {
@@ -147,6 +140,7 @@ impl<K: Copy + Ord, V: Summand> Sums<K, V> {
             }
         }
         let mut end = self.0.len();
+        self.0.reserve_exact(new.len());
         self.0.extend(new.iter().map(|(_, entry)| *entry));
         for (before, (at, entry)) in new.into_iter().enumerate().rev() {
             self.0.copy_within(at..end, at + before + 1);

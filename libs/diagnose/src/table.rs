@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use clew_rollup::{Class, Durations, Figures, Minute, Rollup, Service};
 
+use crate::ballots::Ballots;
 use crate::slots::{Slot, Slots};
-use crate::sums::{Sums, Totals};
-use crate::votes::{Poll, vote};
+use crate::sums::{Summand, Sums, Totals};
+use crate::votes::Poll;
 
 /// Stands for all classes of requests.
 pub(crate) const ANY: u32 = u32::MAX;
@@ -32,16 +33,20 @@ impl Place {
     }
 }
 
+/// The numbers of the service and the caller of a place, and whether it is a visit.
+pub(crate) type Ends = (u32, Option<u32>, bool);
+
 /// The figures of some minutes.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Period {
-    /// The minutes with data, in ascending order.
-    pub(crate) minutes: Vec<Minute>,
+    /// The [positions](Cell::minute) of the minutes with data, in ascending order.
+    pub(crate) minutes: Vec<u32>,
     /// Requests by class. If the question is about one service, these are the calls of that
     /// service.
     pub(crate) requests: Sums<u32>,
-    /// By place and class.
-    pub(crate) spent: Sums<(u32, u32)>,
+    /// Number of times by place and class. Their other figures are needed for few places, so they
+    /// stay in the [cells](Table::times_at).
+    pub(crate) times: Sums<(u32, u32), u64>,
     /// Whole calls, by client and server.
     pub(crate) calls: Sums<(u32, u32)>,
     /// Distinguishes changes from chance.
@@ -53,7 +58,7 @@ impl Period {
         self.minutes.extend(&other.minutes);
         self.minutes.sort_unstable();
         self.requests.absorb(&other.requests);
-        self.spent.absorb(&other.spent);
+        self.times.absorb(&other.times);
         self.calls.absorb(&other.calls);
         self.poll.absorb(&other.poll);
     }
@@ -64,20 +69,24 @@ impl Period {
         Period { minutes, requests, poll: self.poll.only_failures(), ..Period::default() }
     }
 
-    /// The sum of those histograms that belong to this period.
-    pub(crate) fn durations<'a>(
+    /// The figures of those cells that belong to this period.
+    fn own<'a>(
         &self,
-        histograms: impl IntoIterator<Item = &'a Histogram<'a>>,
-    ) -> Durations {
-        let own =
-            histograms.into_iter().filter(|of| self.minutes.binary_search(&of.minute).is_ok());
-        let own: Vec<&Durations> = own.map(|of| of.durations).collect();
-        Durations::sum(own.iter().copied())
+        cells: impl IntoIterator<Item = &'a Cell<'a>>,
+    ) -> impl Iterator<Item = &'a Figures> {
+        let own = cells.into_iter().filter(|cell| self.minutes.binary_search(&cell.minute).is_ok());
+        own.map(|cell| cell.figures)
     }
 
-    /// What was spent at each place, by all classes.
-    pub(crate) fn by_place(&self) -> Sums<u32> {
-        Sums::of_sorted(self.spent.entries().iter().map(|((place, _), totals)| (*place, *totals)))
+    /// The sum of those cells that belong to this period.
+    pub(crate) fn totals<'a>(&self, cells: impl IntoIterator<Item = &'a Cell<'a>>) -> Totals {
+        self.own(cells).map(Totals::of).fold(Totals::default(), Totals::plus)
+    }
+
+    /// The same for their histograms.
+    pub(crate) fn durations<'a>(&self, cells: impl IntoIterator<Item = &'a Cell<'a>>) -> Durations {
+        let own = Vec::from_iter(self.own(cells).map(|figures| &figures.durations));
+        Durations::sum(own.iter().copied())
     }
 
     pub(crate) fn sum<'a>(periods: impl IntoIterator<Item = &'a Period>) -> Period {
@@ -91,12 +100,13 @@ impl Period {
     }
 }
 
-/// The durations of a class of requests in a minute. Few of them are ever added up.
+/// The figures of a series in a minute.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Histogram<'a> {
+pub(crate) struct Cell<'a> {
     pub(crate) class: u32,
-    pub(crate) minute: Minute,
-    pub(crate) durations: &'a Durations,
+    /// The position among the minutes of the rollup.
+    pub(crate) minute: u32,
+    pub(crate) figures: &'a Figures,
 }
 
 #[derive(Debug, Default)]
@@ -104,13 +114,15 @@ pub(crate) struct Table<'a> {
     pub(crate) classes: Vec<Class>,
     pub(crate) places: Vec<Place>,
     pub(crate) services: Vec<Service>,
-    /// For each place, the numbers of the service and the caller, and whether it is a visit.
-    pub(crate) ends: Vec<(u32, Option<u32>, bool)>,
+    /// One for each place.
+    pub(crate) ends: Vec<Ends>,
     pub(crate) minutes: Vec<(Minute, Period)>,
-    /// The durations of requests.
-    pub(crate) requests: Vec<Histogram<'a>>,
-    /// For each place, the times that were spent there, ordered by class.
-    pub(crate) times: Vec<Vec<Histogram<'a>>>,
+    /// In the order of their slots.
+    cells: Vec<Cell<'a>>,
+    /// Number of cells of requests, which come first.
+    request_cells: usize,
+    /// Where the cells of each place begin, and where those of the last one end.
+    bounds: Vec<usize>,
     /// Whether there are too few minutes to know [how much they usually differ](crate::votes). In
     /// that case, individual times have to distinguish a change from chance.
     pub(crate) has_few_minutes: bool,
@@ -121,49 +133,67 @@ impl<'a> Table<'a> {
     pub(crate) fn new(rollup: &'a Rollup, service: Option<&str>) -> Table<'a> {
         let Slots { of_series, classes, places, services, ends } =
             Slots::new(rollup.series(), service);
-        let times = vec![Vec::new(); places.len()];
-        let mut table = Table { classes, places, services, ends, times, ..Table::default() };
-        for (minute, cells) in rollup.indexed() {
-            let (minutes, spent) = (vec![minute], Sums::with_capacity(cells.len()));
-            table.minutes.push((minute, Period { minutes, spent, ..Period::default() }));
+        let (cells, ranges) = by_slot(rollup, &of_series);
+        let mut table = Table { classes, places, services, ends, cells, ..Table::default() };
+        for ((minute, cells), at) in rollup.indexed().zip(0..) {
+            let (minutes, times) = (vec![at], Sums::with_capacity(cells.len()));
+            table.minutes.push((minute, Period { minutes, times, ..Period::default() }));
         }
-        let (ends, cells) = by_series(rollup);
-        let slots = of_series.into_iter().zip(0..).filter_map(|(slot, at)| Some((slot?, at)));
-        let mut slots: Vec<(Slot, usize)> = slots.collect();
-        slots.sort_unstable();
-        for (slot, series) in slots {
-            let begin = series.checked_sub(1).map_or(0, |before| ends[before]);
-            table.add_series(slot, &cells[begin..ends[series]]);
-        }
-        table.minutes.retain(|(_, Period { requests, spent, .. })| {
-            !requests.entries().is_empty() || !spent.entries().is_empty()
+        ranges.into_iter().for_each(|(slot, range)| table.add_series(slot, range));
+        table.add_times();
+        table.minutes.retain(|(_, Period { requests, times, .. })| {
+            !requests.entries().is_empty() || !times.entries().is_empty()
         });
-        vote(&mut table);
         table
     }
 
     /// Series must be added in the order of their slots.
-    fn add_series(&mut self, slot: Slot, cells: &[Cell<'a>]) {
-        for (at, figures) in cells.iter().flatten() {
-            let (minute, period) = &mut self.minutes[*at];
-            let (minute, durations, totals) = (*minute, &figures.durations, Totals::of(figures));
-            match slot {
-                Slot::Request(class) => {
-                    period.requests.push(class, totals);
-                    self.requests.push(Histogram { class, minute, durations });
-                }
-                Slot::Spent { place, class } => {
-                    period.spent.push((place, class), totals);
-                    self.times[place as usize].push(Histogram { class, minute, durations });
-                }
-                Slot::Call(from, to) => period.calls.push((from, to), totals),
+    fn add_series(&mut self, slot: Slot, range: Range<usize>) {
+        let cells = self.cells[range.clone()].iter();
+        let totals = cells.map(|cell| (cell.minute as usize, Totals::of(cell.figures)));
+        match slot {
+            Slot::Request(class) => {
+                totals.for_each(|(at, totals)| self.minutes[at].1.requests.push(class, totals));
+                self.request_cells = range.end;
+            }
+            Slot::Spent { place, .. } => {
+                self.bounds.resize(place as usize + 1, range.start);
+                self.bounds.push(range.end);
+            }
+            Slot::Call(from, to) => {
+                totals.for_each(|(at, totals)| self.minutes[at].1.calls.push((from, to), totals));
             }
         }
     }
 
-    /// The histograms of one class at a place.
-    pub(crate) fn times_of(&self, place: u32, class: u32) -> &[Histogram<'a>] {
-        let all = &self.times[place as usize];
+    /// Counts the times of each place, and computes the votes while its cells are still in the
+    /// caches of the CPU.
+    fn add_times(&mut self) {
+        let mut ballots = Ballots::new(self.minutes.len());
+        for ((place, ends), bounds) in (0..).zip(&self.ends).zip(self.bounds.windows(2)) {
+            let cells = &self.cells[bounds[0]..bounds[1]];
+            for Cell { class, minute, figures } in cells {
+                self.minutes[*minute as usize].1.times.push((place, *class), figures.count);
+            }
+            ballots.add(place, *ends, cells);
+        }
+        for ((_, period), ballot) in self.minutes.iter_mut().zip(ballots.into_each()) {
+            period.poll = ballot.poll(&period.requests);
+        }
+    }
+
+    pub(crate) fn requests(&self) -> &[Cell<'a>] {
+        &self.cells[..self.request_cells]
+    }
+
+    /// The times that were spent at a place, ordered by class.
+    pub(crate) fn times_at(&self, place: u32) -> &[Cell<'a>] {
+        &self.cells[self.bounds[place as usize]..self.bounds[place as usize + 1]]
+    }
+
+    /// The same for one class.
+    pub(crate) fn times_of(&self, place: u32, class: u32) -> &[Cell<'a>] {
+        let all = self.times_at(place);
         &all[all.partition_point(|of| of.class < class)
             ..all.partition_point(|of| of.class <= class)]
     }
@@ -186,21 +216,35 @@ impl<'a> Table<'a> {
     }
 }
 
-/// The figures of a series in a minute, with the position of that minute. Never `None` once sorted.
-type Cell<'a> = Option<(usize, &'a Figures)>;
-
-/// Sorts all figures by series, with a counting sort. Also returns where those of each series end.
-fn by_series(rollup: &Rollup) -> (Vec<usize>, Vec<Cell<'_>>) {
-    let mut next = vec![0; rollup.series().len()];
-    rollup.indexed().for_each(|(_, cells)| cells.for_each(|(series, _)| next[series] += 1));
-    let mut total = 0;
-    next.iter_mut().for_each(|count| total += std::mem::replace(count, total));
-    let mut sorted = vec![None; total];
-    for (at, (_, cells)) in rollup.indexed().enumerate() {
+/// Sorts the cells by slot, with a counting sort. Also returns where those of each series are, in
+/// the same order.
+fn by_slot<'a>(
+    rollup: &'a Rollup,
+    slots: &[Option<Slot>],
+) -> (Vec<Cell<'a>>, Vec<(Slot, Range<usize>)>) {
+    let mut counts = vec![0; slots.len()];
+    rollup.indexed().for_each(|(_, cells)| cells.for_each(|(series, _)| counts[series] += 1));
+    let mut order = Vec::from_iter(slots.iter().zip(0..).filter_map(|(of, at)| Some(((*of)?, at))));
+    order.sort_unstable();
+    // The class of each series that matters, and the position of its next cell.
+    let (mut next, mut total) = (vec![None; slots.len()], 0);
+    let place = |(slot, series): (Slot, usize)| {
+        next[series] = Some((slot.class(), total));
+        total += counts[series];
+        (slot, total - counts[series]..total)
+    };
+    let ranges = order.into_iter().map(place).collect();
+    let mut sorted = Vec::new();
+    for ((_, cells), minute) in rollup.indexed().zip(0..) {
         for (series, figures) in cells {
-            sorted[next[series]] = Some((at, figures));
-            next[series] += 1;
+            let Some((class, at)) = &mut next[series] else { continue };
+            let cell = Cell { class: *class, minute, figures };
+            if sorted.is_empty() {
+                sorted = vec![cell; total];
+            }
+            sorted[*at] = cell;
+            *at += 1;
         }
     }
-    (next, sorted)
+    (sorted, ranges)
 }

@@ -69,10 +69,10 @@ pub(crate) fn more(
 /// Number of visits by class and service.
 fn visits<'a>(table: &'a Table<'_>, period: &Period) -> BTreeMap<(u32, &'a Service), u64> {
     let mut visits = BTreeMap::new();
-    for ((place, class), totals) in period.spent.entries() {
+    for ((place, class), count) in period.times.entries() {
         let place = &table.places[*place as usize];
         if place.is_visit {
-            *visits.entry((*class, &place.service)).or_default() += totals.count;
+            *visits.entry((*class, &place.service)).or_default() += count;
         }
     }
     visits
@@ -103,7 +103,7 @@ fn more_calls(table: &Table<'_>, before: &Period, now: &Period) -> Vec<More> {
         }
     }
     let mut pairs: BTreeMap<(&Service, &Service), Calls> = BTreeMap::new();
-    for ((number, class), totals) in before.spent.beside(&now.spent) {
+    for ((number, class), counts) in before.times.beside(&now.times) {
         let place = &table.places[number as usize];
         let Some(caller) = &place.caller else { continue };
         let visits_before = visits.0.get(&(class, caller)).copied().unwrap_or(0);
@@ -111,7 +111,7 @@ fn more_calls(table: &Table<'_>, before: &Period, now: &Period) -> Vec<More> {
         if visits_before < COUNT_MIN {
             continue;
         }
-        let [calls_before, calls_now] = totals.map(|calls| float(calls.count));
+        let [calls_before, calls_now] = counts.map(float);
         let expected = calls_before * float(visits_now) / float(visits_before);
         let more = calls_now - expected;
         let calls = pairs.entry((caller, &place.service)).or_default();

@@ -7,14 +7,10 @@
 //! others that are also long.
 
 use std::collections::BTreeSet;
-use std::hint::select_unpredictable;
 use std::mem::discriminant;
-
-use clew_rollup::{Durations, Minute};
 
 use crate::growth::float;
 use crate::sums::{Summand, Sums};
-use crate::table::{Histogram, Period, Table};
 
 /// The probability that anything of a kind stands out by chance, over all comparisons. Services are
 /// only blamed with more evidence than that.
@@ -33,7 +29,7 @@ const PLAIN: f64 = 0.2;
 const PLAIN_DEVIATIONS: f64 = 5.0;
 
 /// From this rank on, durations are among the slowest.
-const SLOWEST: f64 = 0.95;
+pub(crate) const SLOWEST: f64 = 0.95;
 
 /// Who votes: the minutes with any of these.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -174,7 +170,7 @@ impl Poll {
     }
 
     /// The vote of a minute, given the number of values and their total for each subject.
-    fn of_minute(counts: &Sums<Voters, u64>, subjects: &Sums<Subject, f64>) -> Poll {
+    pub(crate) fn of_minute(counts: &Sums<Voters, u64>, subjects: &Sums<Subject, f64>) -> Poll {
         let mut count_of = counts.cursor();
         let vote = |(subject, sum): &(Subject, f64)| {
             let count = count_of(subject.voters()).filter(|count| *count > 0)?;
@@ -265,135 +261,6 @@ impl Subject {
 fn normal(deviation: f64, freedom: f64) -> f64 {
     let scale = (8.0 * freedom + 1.0) / (8.0 * freedom + 3.0);
     scale * (freedom * (deviation * deviation / freedom).ln_1p()).sqrt()
-}
-
-/// The rank of each duration among all at a place, from 0 to 1.
-#[derive(Default)]
-struct Ranks {
-    first: u16,
-    /// Each bucket's midrank, doubled so that it is an integer. `highest` scales it to 0..1.
-    doubled: Vec<u64>,
-    highest: f64,
-    /// Above this, durations are among the slowest.
-    slowest: u64,
-}
-
-impl Ranks {
-    /// Forgets the place before, but reuses its memory.
-    #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a part of a count")]
-    fn begin(&mut self, times: &[Histogram<'_>]) {
-        let (first, last) =
-            Durations::ends(times.iter().map(|of| of.durations)).unwrap_or_default();
-        self.first = first;
-        self.doubled.clear();
-        self.doubled.resize(usize::from(last - first) + 1, 0);
-        let counts = &mut *self.doubled;
-        for histogram in times {
-            histogram.durations.for_each(|bucket, more| {
-                let count = &mut counts[usize::from(bucket.wrapping_sub(first))];
-                *count = count.wrapping_add(more);
-            });
-        }
-        let mut below = 0u64;
-        for entry in counts {
-            let count = *entry;
-            *entry = below.wrapping_add(count);
-            below = entry.wrapping_add(count);
-        }
-        self.highest = float(below).max(1.0);
-        self.slowest = (self.highest * SLOWEST) as u64;
-    }
-
-    /// Adds the ranks of some of the durations, and the number of them among the slowest.
-    fn add(&self, durations: &Durations, [sum, slowest]: [f64; 2]) -> [f64; 2] {
-        let (mut ranks, mut slow) = (0u128, 0u64);
-        durations.for_each(|bucket, count| {
-            let rank = self.doubled[usize::from(bucket.wrapping_sub(self.first))];
-            ranks = ranks.wrapping_add(u128::from(rank) * u128::from(count));
-            slow = slow.wrapping_add(select_unpredictable(rank > self.slowest, count, 0));
-        });
-        #[allow(clippy::cast_precision_loss, reason = "a statistic of billions may be one off")]
-        let ranks = u64::try_from(ranks).map_or_else(|_| ranks as f64, float);
-        [sum + ranks / self.highest, slowest + float(slow)]
-    }
-}
-
-/// Computes the votes of every minute.
-pub(crate) fn vote(table: &mut Table<'_>) {
-    let minutes: Vec<Minute> = table.minutes.iter().map(|(minute, _)| *minute).collect();
-    let mut ranked: Vec<Vec<(usize, [f64; 2])>> = vec![Vec::new(); minutes.len()];
-    let mut ranks = Ranks::default();
-    for (place, times) in table.times.iter().enumerate() {
-        ranks.begin(times);
-        for histogram in times {
-            let of_minute = &mut ranked[minutes.partition_point(|at| *at < histogram.minute)];
-            match of_minute.last_mut().filter(|(last, _)| *last == place) {
-                Some((_, sums)) => *sums = ranks.add(histogram.durations, *sums),
-                None => of_minute.push((place, ranks.add(histogram.durations, [0.0; 2]))),
-            }
-        }
-    }
-    for ((_, period), ranked) in table.minutes.iter_mut().zip(ranked) {
-        period.poll = poll(&table.ends, &ranked, period);
-    }
-}
-
-/// The times of a minute in a service, or on the way to it from a caller.
-#[derive(Debug, Clone, Copy, Default)]
-struct Edge {
-    count: u64,
-    /// How many of them are visits.
-    visits: u64,
-    /// The [sums of their ranks](Ranks::add).
-    ranks: f64,
-    slowest: f64,
-}
-
-impl Summand for Edge {
-    fn plus(self, other: Edge) -> Edge {
-        Edge {
-            count: self.count.plus(other.count),
-            visits: self.visits.plus(other.visits),
-            ranks: self.ranks + other.ranks,
-            slowest: self.slowest + other.slowest,
-        }
-    }
-}
-
-/// `ranked` has the [sums of ranks](Ranks::add) of each place of the minute, in ascending order.
-fn poll(ends: &[(u32, Option<u32>, bool)], ranked: &[(usize, [f64; 2])], minute: &Period) -> Poll {
-    let (mut counts, mut subjects) = (Vec::new(), Vec::new());
-    let mut add = |subject: Subject, sum: f64| subjects.push((subject, sum));
-    for (class, totals) in minute.requests.entries() {
-        counts.push((Voters::Requests, totals.count));
-        add(Subject::Class(*class), float(totals.count));
-        add(Subject::Failures, float(totals.errors));
-    }
-    // Places are sorted by service and caller, and only their sums matter.
-    let mut edges = Sums::default();
-    for ((place, totals), (_, [sum, slowest])) in minute.by_place().entries().iter().zip(ranked) {
-        let (service, caller, is_visit) = ends[*place as usize];
-        if totals.errors > 0 {
-            add(Subject::FailuresAt(*place), float(totals.errors));
-        }
-        let visits = if is_visit { totals.count } else { 0 };
-        edges.push(
-            (service, caller),
-            Edge { count: totals.count, visits, ranks: *sum, slowest: *slowest },
-        );
-    }
-    for &((service, caller), Edge { count, visits, ranks, slowest }) in edges.entries() {
-        counts.push((Voters::Times(service, caller), count));
-        add(Subject::Time(service, caller), ranks);
-        add(Subject::Slowest(service, caller), slowest);
-        if visits > 0 {
-            counts.extend([(Voters::Visits(service), visits), (Voters::AllVisits, visits)]);
-        }
-        if let Some(caller) = caller {
-            add(Subject::Calls(caller, service), float(count));
-        }
-    }
-    Poll::of_minute(&Sums::new(counts), &Sums::new(subjects))
 }
 
 #[cfg(test)]
