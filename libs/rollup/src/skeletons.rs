@@ -63,9 +63,9 @@ impl Skeletons {
         self.traces.iter().map(|trace| &trace.id)
     }
 
-    /// The traces that `is_wanted`, given their starts and ends. `None` if there are none.
-    pub fn only(&self, is_wanted: impl Fn((u64, u64)) -> bool) -> Option<Skeletons> {
-        let wanted = self.traces.iter().filter(|trace| is_wanted(trace.period));
+    /// The traces that `is_wanted`, given their IDs, starts and ends. `None` if there are none.
+    pub fn only(&self, is_wanted: impl Fn(&TraceId, (u64, u64)) -> bool) -> Option<Skeletons> {
+        let wanted = self.traces.iter().filter(|trace| is_wanted(&trace.id, trace.period));
         let traces: Vec<Fragment> = wanted.cloned().collect();
         let Skeletons { texts, services, .. } = (!traces.is_empty()).then_some(self)?;
         Some(Skeletons { texts: texts.clone(), services: services.clone(), traces })

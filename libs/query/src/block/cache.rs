@@ -17,9 +17,9 @@ use parking_lot::{Mutex, RwLock};
 
 use self::store::{Store, Worth};
 use super::verified::Verified;
-use crate::QueryError;
 use crate::metrics::Told;
 use crate::rollup::FoundSkeletons;
+use crate::{QueryError, SplitSet};
 
 /// Approximate overhead of an entry.
 const ENTRY_BYTES: usize = 256;
@@ -41,10 +41,8 @@ pub(super) enum Part {
     Told(u64),
     /// The same for their skeletons.
     Skeletons(u64),
-    /// The same if they are stored with the block.
-    OpenSkeletons(u64),
-    /// The section that they are stored in.
-    SkeletonSection,
+    /// Those of the skeletons stored with the block that queries have asked for.
+    OpenSkeletons,
     /// The rows of a rare text, by a hash of it and its attribute.
     Text(u64),
 }
@@ -57,8 +55,7 @@ impl Part {
             Part::Index(IndexPart::Columns(_) | IndexPart::Numbers) => 1,
             Part::Page(_)
             | Part::Skeletons(_)
-            | Part::OpenSkeletons(_)
-            | Part::SkeletonSection
+            | Part::OpenSkeletons
             | Part::Rollup
             | Part::Index(
                 IndexPart::Postings(_) | IndexPart::RowResources | IndexPart::RoughDurations,
@@ -69,10 +66,7 @@ impl Part {
         // A query that decodes many pages must not evict the indexes that all searches need.
         Worth {
             factor,
-            is_expendable: matches!(
-                self,
-                Part::Page(_) | Part::Skeletons(_) | Part::OpenSkeletons(_)
-            ),
+            is_expendable: matches!(self, Part::Page(_) | Part::Skeletons(_) | Part::OpenSkeletons),
         }
     }
 }
@@ -97,7 +91,7 @@ pub(super) enum Cached {
     Section(Bytes),
     Told(Arc<[TraceId]>, Told),
     Text(Verified),
-    OpenSkeletons(Arc<[TraceId]>, Arc<Skeletons>),
+    OpenSkeletons(SplitSet, Arc<Skeletons>),
     Skeletons(Arc<[TraceId]>, FoundSkeletons),
 }
 
@@ -175,6 +169,13 @@ impl BlockCache {
         let evicted = self.store.write().insert(key, entry.cached, bytes, worth);
         // Freeing takes time, so it happens after the lock was released.
         drop(evicted);
+    }
+
+    /// The same, in place of the entry that the key had.
+    pub(super) fn replace(&self, key: Key, entry: Entry) {
+        let replaced = self.store.write().remove(&key);
+        drop(replaced);
+        self.keep(key, entry);
     }
 
     /// Returns the entry, or creates it with `make`. Others that need it in the meantime wait and

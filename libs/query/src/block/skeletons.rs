@@ -5,7 +5,7 @@
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
-use clew_block::{Block, BlockSearch};
+use clew_block::{Block, BlockError, BlockSearch};
 use clew_model::{TraceId, UnixNanos};
 use clew_rollup::Skeletons;
 use rustc_hash::FxBuildHasher;
@@ -50,8 +50,10 @@ impl BlockSource {
         let mut found = Fragments::default();
         if !ids.is_empty() && block.skeletons_range().is_some() {
             let open = self.open_skeletons(block, &ids).await?;
-            let is_near = |(start, end)| is_near(UnixNanos(start), UnixNanos(end));
-            found.stored = open.only(is_near).map(Arc::new);
+            let is_wanted = |id: &TraceId, (start, end)| {
+                ids.binary_search(id).is_ok() && is_near(UnixNanos(start), UnixNanos(end))
+            };
+            found.stored = open.only(is_wanted).map(Arc::new);
             let open: SplitSet = open.ids().copied().collect();
             ids.retain(|id| !open.contains(id));
         }
@@ -74,38 +76,45 @@ impl BlockSource {
         Ok(found)
     }
 
-    /// The skeletons of those of the traces that are open. The IDs must ascend.
+    /// The skeletons of those of the traces that are open, and of those that earlier queries asked
+    /// for. Few open traces turn out to be split, so only these are cached and not the section.
     async fn open_skeletons(
         &self,
         block: &Arc<Block>,
         ids: &[TraceId],
     ) -> Result<Arc<Skeletons>, QueryError> {
-        let part = Part::OpenSkeletons(FxBuildHasher.hash_one(ids));
-        if let Some(Cached::OpenSkeletons(of, skeletons)) = self.cached(part)
-            && *of == *ids
-        {
-            return Ok(skeletons);
-        }
-        let make = self.twice(|via| self.read_skeletons(block, via));
-        let Cached::Section(section) = Box::pin(self.part(Part::SkeletonSection, make)).await?
-        else {
-            return Err(self.confused());
+        let earlier = match self.cached(Part::OpenSkeletons) {
+            Some(Cached::OpenSkeletons(of, known)) if ids.iter().all(|id| of.contains(id)) => {
+                return Ok(known);
+            }
+            Some(Cached::OpenSkeletons(of, _)) => of,
+            _ => SplitSet::default(),
         };
-        let wanted: SplitSet = ids.iter().copied().collect();
-        let decode = move || Ok(Skeletons::decode_only(&section, |id| wanted.contains(id)));
-        let decoded = self.compute(decode).await?.map(Arc::new);
-        let skeletons = decoded.map_err(|_| self.corrupt("skeletons", "they cannot be read"))?;
-        let cached = Cached::OpenSkeletons(ids.into(), Arc::clone(&skeletons));
-        self.keep(part, Entry { cached, bytes: skeletons.bytes() + size_of_val(ids) });
+        let wanted: SplitSet = ids.iter().chain(earlier.ids()).copied().collect();
+        let skeletons = self.twice(|via| self.read_skeletons(block, &wanted, via)).await?;
+        let bytes = skeletons.bytes() + size_of_val(wanted.ids());
+        let cached = Cached::OpenSkeletons(wanted, Arc::clone(&skeletons));
+        self.reader.cache.replace(self.key(Part::OpenSkeletons), Entry { cached, bytes });
         Ok(skeletons)
     }
 
-    async fn read_skeletons(&self, block: &Arc<Block>, via: Via) -> Result<Entry, QueryError> {
+    async fn read_skeletons(
+        &self,
+        block: &Arc<Block>,
+        wanted: &SplitSet,
+        via: Via,
+    ) -> Result<Arc<Skeletons>, QueryError> {
         let section = self.read(block.skeletons_range().unwrap_or_default(), via).await?;
-        let (block, bytes) = (Arc::clone(block), section.bytes.clone());
-        let verified = self.compute(move || block.skeletons(&bytes)).await?;
+        let (block, bytes, wanted) = (Arc::clone(block), section.bytes.clone(), wanted.clone());
+        let decode = move || {
+            let decoded =
+                Skeletons::decode_only(&block.skeletons(&bytes)?, |id| wanted.contains(id));
+            let reason = "they cannot be read";
+            decoded.map_err(|_| BlockError::Corrupt { section: "skeletons", reason })
+        };
+        let skeletons = self.compute(decode).await?;
         self.keep_on_disk([section]);
-        Ok(Entry { bytes: verified.len(), cached: Cached::Section(verified) })
+        Ok(Arc::new(skeletons))
     }
 
     async fn indexed_skeletons(&self, traces: &[Candidate]) -> Result<FoundSkeletons, QueryError> {

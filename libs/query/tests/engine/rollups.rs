@@ -399,6 +399,31 @@ fn open_traces_are_counted_without_the_index() {
     });
 }
 
+#[test]
+fn stored_skeletons_are_read_again_only_for_new_traces() {
+    let mut table = SpanTable::new(7);
+    for id in 1..=20 {
+        table.push(&client(id, &[("peer.service", "mail")])).unwrap();
+    }
+    (0..3).for_each(|ordinal| table.mark_split(ordinal));
+    run(async {
+        let deps = Deps::system(1);
+        let bucket = Bucket::memory(&deps);
+        let reader = BlockReader::new(bucket.clone(), BlockCache::new(1 << 20), deps.tasks.clone());
+        let source = reader.source(put_block(&bucket, "open", &table).await);
+        let sources: [Arc<dyn SpanSource>; 1] = [Arc::new(source)];
+        let engine = Engine::new(deps.tasks, QueryLimits::default());
+        // The first query also opens the block.
+        let queries: [(&[u8], u64); 5] = [(&[1], 2), (&[1], 0), (&[2], 1), (&[1, 2], 0), (&[1], 0)];
+        for (ids, reads) in queries {
+            let ids = Vec::from_iter(ids.iter().map(|id| TraceId([*id; 16])));
+            let found = engine.skeletons(&sources, &ids).await.unwrap().response;
+            assert!(found.skeletons.iter().flat_map(|skeletons| skeletons.ids()).eq(&ids));
+            assert_eq!(found.inspected.reads, reads, "{ids:?}");
+        }
+    });
+}
+
 /// A client span with attributes that name a server without spans.
 fn client(id: u8, peers: &[(&str, &str)]) -> Bytes {
     let mut span = Vec::new();

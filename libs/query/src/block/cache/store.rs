@@ -98,6 +98,11 @@ impl<K: Clone + Eq + Hash, V> Store<K, V> {
         evicted
     }
 
+    pub(super) fn remove(&mut self, key: &K) -> Option<V> {
+        let at = *self.places.get(key)?;
+        Some(self.evict(at))
+    }
+
     /// Whether an entry is worth more than a new one, and still in use.
     fn is_protected(&self, at: usize, new: Worth) -> bool {
         let Slot { worth, used_at, .. } = &self.slots[at];
