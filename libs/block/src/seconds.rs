@@ -121,21 +121,20 @@ impl Seconds {
         if ((last - first) as usize) >= rows.len() {
             return grid.steps_of(&self.of_rows(rows));
         }
-        let of_runs = grid.steps_of(&self.of_runs[self.run_of(*first)..=self.run_of(*last)]);
+        let runs = self.run_of(*first) as usize..=self.run_of(*last) as usize;
+        let of_runs = grid.steps_of(&self.of_runs[runs]);
         self.repeat(&of_runs, *first as usize, rows.len())
     }
 
     fn of_rows(&self, rows: &[u32]) -> Vec<u32> {
-        let mut seconds = vec![0; rows.len()];
+        let mut runs = vec![0; rows.len()];
         natively(
             #[inline(always)]
-            || {
-                for (second, row) in seconds.iter_mut().zip(rows) {
-                    *second = self.of_runs[self.run_of(*row)];
-                }
-            },
+            || runs.iter_mut().zip(rows).for_each(|(run, row)| *run = self.run_of(*row)),
         );
-        seconds
+        // In a loop of their own, more of the cache misses overlap.
+        let of_runs = &*self.of_runs;
+        runs.into_iter().map(|run| of_runs[run as usize]).collect()
     }
 
     /// Repeats the value of each run for its rows, for `count` rows from `first` on. A loop over
@@ -167,10 +166,10 @@ impl Seconds {
     }
 
     #[inline(always)]
-    fn run_of(&self, row: u32) -> usize {
+    fn run_of(&self, row: u32) -> u32 {
         let word = row as usize / 64;
         let begun = (self.firsts[word] << (!row % 64)).count_ones();
-        self.before[word].wrapping_add(begun).wrapping_sub(1) as usize
+        self.before[word].wrapping_add(begun).wrapping_sub(1)
     }
 }
 

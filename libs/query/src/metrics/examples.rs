@@ -81,12 +81,15 @@ impl<T: Clone> Best<T> {
     }
 }
 
-/// The part of the time range that a step belongs to. The number of parts depends on how many
-/// examples are requested.
+/// The number of parts of the time range, which depends on how many examples are requested.
+fn parts(plan: &MetricsPlan) -> usize {
+    (plan.exemplars() / SORTS.len()).clamp(1, plan.grid().count() as usize)
+}
+
+/// The part of the time range that a step belongs to.
 fn part_of(plan: &MetricsPlan, step: u32) -> usize {
-    let count = u64::from(plan.grid().count());
-    let parts = ((plan.exemplars() / SORTS.len()) as u64).clamp(1, count);
-    usize::try_from(u64::from(step) * parts / count).unwrap_or(0)
+    let part = u64::from(step) * parts(plan) as u64 / u64::from(plan.grid().count());
+    usize::try_from(part).unwrap_or(0)
 }
 
 /// A counted span.
@@ -174,13 +177,18 @@ pub(super) fn sample(index: &impl RowIndex, plan: &MetricsPlan, rows: Rows<'_>) 
     let every_nth = |wanted: usize| {
         Vec::from_iter((0..rows.rows.len()).step_by((rows.rows.len() / wanted).max(1)))
     };
+    let shortlists = !plan.reads_columns() && index.row_count() > SMALL_ROWS_MAX;
+    let counts_errors = plan.selects_errors() && plan.measured().is_none();
+    if shortlists && counts_errors {
+        return one_per_part(plan, rows, &every_nth(LOOKED_AT / FEWER_FAILED));
+    }
     let wanted = looked_at(index, plan);
     let mut samples = match plan.selects_errors() {
-        true if plan.measured().is_none() => [every_nth(wanted / FEWER_FAILED), Vec::new()],
+        true if counts_errors => [every_nth(wanted / FEWER_FAILED), Vec::new()],
         true => [every_nth(wanted), Vec::new()],
         false => [every_nth(wanted), failed(index, rows.rows, wanted / FEWER_FAILED)],
     };
-    if !plan.reads_columns() && index.row_count() > SMALL_ROWS_MAX {
+    if shortlists {
         samples = samples.map(|sample| match plan.measured() {
             None => shortlist(plan, rows, sample),
             _ if plan.takes_rough_durations() => shortlist_by_spans(plan, rows, &sample),
@@ -206,6 +214,19 @@ fn looked_at(index: &impl RowIndex, plan: &MetricsPlan) -> usize {
     // If some traces are outside of the time range, so is a part of the sample.
     let parts: Option<BTreeSet<usize>> = parts.collect();
     parts.map_or(probes, |parts| parts.len().clamp(1, probes)) * LOOKED_AT_PER_PART
+}
+
+/// Reduces a sample of failed spans to the first of each part of the time range.
+fn one_per_part(plan: &MetricsPlan, rows: Rows<'_>, sample: &[usize]) -> Vec<usize> {
+    let sampled: Vec<u32> = sample.iter().map(|at| rows.rows[*at]).collect();
+    let steps = rows.columns.steps(&sampled, plan.grid()).into_iter().zip(sample);
+    let mut firsts = vec![None; parts(plan)];
+    for (step, at) in steps.filter(|(step, _)| *step != NO_STEP) {
+        firsts[part_of(plan, step)].get_or_insert(*at);
+    }
+    let mut places = Vec::from_iter(firsts.into_iter().flatten());
+    places.sort_unstable();
+    places
 }
 
 /// Reduces a sample to the first and the slowest trace of each part of the time range. The whole
@@ -236,7 +257,7 @@ fn first_and_slowest<D: Ord + Copy>(
     plan: &MetricsPlan,
     rows: impl Iterator<Item = (u32, D, usize)>,
 ) -> Vec<usize> {
-    let mut parts = vec![None; part_of(plan, plan.grid().count() - 1) + 1];
+    let mut parts = vec![None; parts(plan)];
     for (step, duration, at) in rows.filter(|(step, ..)| *step != NO_STEP) {
         let (_, slowest) = parts[part_of(plan, step)].get_or_insert((at, (duration, at)));
         *slowest = (duration, at).max(*slowest);

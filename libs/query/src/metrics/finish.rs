@@ -141,34 +141,28 @@ impl Finish<'_> {
     #[allow(clippy::cast_precision_loss, reason = "series are doubles")]
     fn values(&self, line: &Line) -> Vec<f64> {
         let function = &self.plan.query().function;
-        let is_count = match function {
-            MetricsFunction::Rate
-            | MetricsFunction::CountOverTime
+        let (mut values, first) = (self.no_values(), line.first as usize);
+        let divisor = match function {
+            MetricsFunction::Rate => Some(self.window),
+            MetricsFunction::CountOverTime
             | MetricsFunction::HistogramOverTime(_)
-            | MetricsFunction::Compare { .. } => true,
+            | MetricsFunction::Compare { .. } => Some(1.0),
             MetricsFunction::MinOverTime(_)
             | MetricsFunction::MaxOverTime(_)
             | MetricsFunction::AvgOverTime(_)
             | MetricsFunction::SumOverTime(_)
-            | MetricsFunction::QuantileOverTime(..) => false,
+            | MetricsFunction::QuantileOverTime(..) => None,
         };
-        let mut values = self.no_values();
-        if is_count {
+        if let Some(divisor) = divisor {
             values.fill(0.0);
+            let places = values.iter_mut().skip(first).zip(&line.counts);
+            places.for_each(|(place, count)| *place = *count as f64 / divisor);
+            return values;
         }
-        let places = values.iter_mut().skip(line.first as usize);
-        for ((at, count), place) in line.counts.iter().enumerate().zip(places) {
-            if *count == 0 {
-                continue;
-            }
-            let count = *count as f64;
-            let value = line.values.get(at).copied().unwrap_or(0.0) / self.unit;
-            *place = match function {
-                MetricsFunction::Rate => count / self.window,
-                MetricsFunction::AvgOverTime(_) => value / count,
-                _ if is_count => count,
-                _ => value,
-            };
+        let is_mean = matches!(function, MetricsFunction::AvgOverTime(_));
+        let steps = values.iter_mut().skip(first).zip(&line.counts).zip(&line.values);
+        for ((place, count), value) in steps.filter(|((_, count), _)| **count > 0) {
+            *place = value / self.unit / if is_mean { *count as f64 } else { 1.0 };
         }
         values
     }

@@ -117,10 +117,13 @@ impl<'a> Scan<'a> {
         let bucket = bucket.map(|bucket| Exact(Static::Float(bucket)));
         let total = |lanes: &Lanes| u64::from(lanes.iter().sum::<u32>());
         let counts: Vec<u64> = table.iter().map(total).collect();
+        let mut values = Vec::new();
         let lines = self.groups.iter().zip(counts.chunks(self.steps()));
         lines.filter(|(_, counts)| counts.iter().any(|count| *count > 0)).try_for_each(
             |(group, counts)| {
-                tally.add_steps(&[group, bucket.as_slice()].concat(), self.first, counts, &[])
+                values.clear();
+                values.extend(group.iter().chain(&bucket).cloned());
+                tally.add_steps(&values, self.first, counts, &[])
             },
         )
     }

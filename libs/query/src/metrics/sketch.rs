@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::f64::consts::LOG10_2;
 
 use clew_block::RoughDuration;
 
@@ -15,9 +16,9 @@ use super::loose::Loose;
 const DROPPED: u32 = 52 - 7;
 const SIGN: u64 = 1 << 63;
 
-/// Single values are counted by bucket once there are this many. Fewer durations have nearly a
-/// bucket each, so counting them would cost time and memory.
-const LOOSE_MAX: usize = 4096;
+/// Single values are counted by bucket once there are this many. Durations spread over a thousand
+/// buckets or more, so counting fewer would cost time and save little memory.
+const LOOSE_MAX: usize = 16_384;
 
 /// Buckets are ordered like their values.
 pub(super) type Bucket = u32;
@@ -68,18 +69,17 @@ fn bounds(bucket: Bucket) -> (f64, f64, bool) {
 /// The value in a bucket that has the fewest digits, which more often than not is what users sent.
 fn value_of(bucket: Bucket) -> f64 {
     let (low, high, is_negative) = bounds(bucket);
-    let mut value = low;
-    if low > 0.0 && high.is_finite() {
-        let mut unit = 10f64.powf(high.log10().floor());
-        while unit > 0.0 {
-            let round = (low / unit).ceil() * unit;
-            if round >= low && round < high {
-                value = round;
-                break;
-            }
-            unit /= 10.0;
-        }
-    }
+    // The bucket has at most one multiple of this power of ten, and at least one of the next lower.
+    let width_exponent = ((high - low).to_bits() >> 52) as i32 - 1023;
+    #[allow(clippy::cast_possible_truncation, reason = "a double has fewer than 400 digits")]
+    let digits = (f64::from(width_exponent) * LOG10_2).ceil() as i32;
+    let first_multiple = |digits: i32| match 10f64.powi(digits.abs()) {
+        unit if digits >= 0 => (low / unit).ceil() * unit,
+        // Unlike a tenth, its inverse is exact.
+        inverse => (low * inverse).ceil() / inverse,
+    };
+    let mut round = [digits, digits - 1].into_iter().map(first_multiple);
+    let value = round.find(|round| (low..high).contains(round)).unwrap_or(low);
     if is_negative { -value } else { value }
 }
 
@@ -290,7 +290,7 @@ mod tests {
 
     #[test]
     fn a_bucket_is_called_by_its_roundest_number() {
-        for value in [0.0, 1.0, 7.0, 200.0, 404.0, 0.25, 1.5, -3.0, 250_000_000.0] {
+        for value in [0.0, 1.0, 7.0, 200.0, 404.0, 0.25, 0.3, 0.007, 1.5, -3.0, 250_000_000.0] {
             assert_eq!(distribution(&[(value, 1)]).quantile(0.5), value);
         }
     }
