@@ -67,8 +67,6 @@ pub(crate) struct Row {
     chunk: u32,
     offset: u32,
     pub(crate) length: u32,
-    /// The trace's next row.
-    next: u32,
 }
 
 /// Copies of the fields of [`Row`] that metrics read of all spans. A pass over one of these moves
@@ -128,6 +126,8 @@ pub struct SpanTable {
     scanned: Scanned,
     /// The trace of each row, apart because a search looks at it for every row it finds.
     trace_of: Vec<u32>,
+    /// The next row of the same trace, apart so that a step along a trace does not wait for a row.
+    next_of: Vec<u32>,
     traces: Vec<TraceRows>,
     /// See [`SpanTable::newest_starts`].
     newest_starts: Vec<u64>,
@@ -157,6 +157,7 @@ impl SpanTable {
             rows: Vec::new(),
             scanned: Scanned::default(),
             trace_of: Vec::new(),
+            next_of: Vec::new(),
             traces: Vec::new(),
             newest_starts: Vec::new(),
             split: Vec::new(),
@@ -213,6 +214,7 @@ impl SpanTable {
             self.bounds = Some((first.min(start), last.max(end)));
             self.note_identity(trace, row, id.0, view.kind);
             self.trace_of.push(trace);
+            self.next_of.push(NO_ROW);
             self.scanned.push(period, resource, view.kind, view.status_code);
             self.rows.push(Row {
                 period,
@@ -225,7 +227,6 @@ impl SpanTable {
                 chunk: narrow(self.chunks.len()),
                 offset: narrow(span.bytes.start),
                 length: narrow(span.bytes.len()),
-                next: NO_ROW,
             });
         }
         let pushed = Pushed {
@@ -254,7 +255,7 @@ impl SpanTable {
     fn note_trace(&mut self, id: TraceId, row: u32, period: Period) -> u32 {
         if let Some(ordinal) = self.find(&id) {
             let trace = &mut self.traces[ordinal as usize];
-            self.rows[trace.last as usize].next = row;
+            self.next_of[trace.last as usize] = row;
             trace.last = row;
             let was_known = trace.period.is_known();
             trace.period = trace.period.covering(period);
@@ -375,7 +376,7 @@ impl SpanTable {
     /// About how many bytes of memory the table takes, with the buffers it keeps.
     pub fn memory_bytes(&self) -> usize {
         self.chunk_bytes
-            + self.rows.capacity() * (size_of::<Row>() + Scanned::ROW_BYTES + 4)
+            + self.rows.capacity() * (size_of::<Row>() + Scanned::ROW_BYTES + 4 + 4)
             + self.traces.capacity() * size_of::<TraceRows>()
             + self.trace_index.capacity() * 5
             + self.identities.capacity() * 9
@@ -426,7 +427,7 @@ impl SpanTable {
             if row >= rows_max {
                 return None;
             }
-            next = self.rows.get(row as usize)?.next;
+            next = *self.next_of.get(row as usize)?;
             Some(row)
         })
     }
