@@ -83,6 +83,24 @@ impl<'a> ByteReader<'a> {
         }
     }
 
+    /// Fills a list with varints. It is quickest if most have one byte.
+    pub(crate) fn varints(&mut self, values: &mut [u64]) -> Result<(), BlockError> {
+        // A copy lets the reader stay in registers.
+        let mut reader = *self;
+        for eight in values.chunks_mut(8) {
+            let short = reader.rest.first_chunk::<8>().filter(|bytes| bytes.is_ascii());
+            if let (Some(bytes), Ok(eight)) = (short, <&mut [u64; 8]>::try_from(&mut *eight)) {
+                (*eight, reader.rest) = (bytes.map(u64::from), &reader.rest[8..]);
+                continue;
+            }
+            for value in eight {
+                *value = reader.varint()?;
+            }
+        }
+        *self = reader;
+        Ok(())
+    }
+
     fn long_varint(&mut self) -> Result<u64, BlockError> {
         let mut value = 0u64;
         for at in 0..10 {
@@ -253,6 +271,20 @@ mod tests {
                 }
                 prop_assert_eq!(zstd.decompress("test", &packed, raw.len()).unwrap(), &raw[..]);
             }
+        }
+
+        #[test]
+        fn lists_of_short_and_long_varints_come_back(
+            numbers in prop::collection::vec(prop_oneof![9 => 0u64..128, 1 => any::<u64>()], 0..40),
+        ) {
+            let mut bytes = Vec::new();
+            numbers.iter().for_each(|number| clew_model::wire::put_varint(&mut bytes, *number));
+            let read = |count: usize| {
+                let (mut reader, mut found) = (ByteReader::new("test", &bytes), vec![0; count]);
+                reader.varints(&mut found).ok().map(|()| (found, reader.remaining()))
+            };
+            prop_assert_eq!(read(numbers.len() + 1), None);
+            prop_assert_eq!(read(numbers.len()), Some((numbers, 0)));
         }
 
         #[test]

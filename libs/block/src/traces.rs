@@ -354,15 +354,14 @@ struct ColumnReader<'a> {
 
 impl ColumnReader<'_> {
     fn read(&mut self, count: usize, max: u64) -> Result<&[u64], BlockError> {
-        let mut reader = self.reader;
-        if count > reader.remaining() {
-            return Err(reader.corrupt("it ends too early"));
+        if count > self.reader.remaining() {
+            return Err(self.reader.corrupt("it ends too early"));
         }
         self.values.resize(count, 0);
-        for value in &mut self.values {
-            *value = Some(reader.varint()?).filter(|value| *value <= max).ok_or_else(too_large)?;
+        self.reader.varints(&mut self.values)?;
+        if self.values.iter().any(|value| *value > max) {
+            return Err(too_large());
         }
-        self.reader = reader;
         Ok(&self.values)
     }
 
