@@ -2,7 +2,7 @@
 //! it found without decoding them, and what metrics group and measure by.
 
 use std::cell::{Cell, OnceCell};
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 
 use clew_traceql::plan::{Field, Intrinsic, Scope, Test};
 use clew_traceql::value::Static;
@@ -141,13 +141,14 @@ fn of_key(
 /// Selects some rows from the lists of many terms.
 struct Within<'a> {
     set: &'a RowSet,
+    extent: Range<u32>,
     /// The same as plain bits, which are quicker to test.
     bits: OnceCell<RowBits>,
 }
 
 impl Within<'_> {
-    const fn new(set: &RowSet) -> Within<'_> {
-        Within { set, bits: OnceCell::new() }
+    fn new(set: &RowSet) -> Within<'_> {
+        Within { set, extent: set.extent(), bits: OnceCell::new() }
     }
 
     fn visit(&self, rows: ValueRows<'_>, visit: impl FnOnce(ValueRows<'_>)) {
@@ -156,7 +157,7 @@ impl Within<'_> {
             return visit(ValueRows::Bits(&rows.intersection(bits)));
         }
         let mut kept = Vec::new();
-        rows.for_each(|row| kept.extend(bits.contains(row).then_some(row)));
+        rows.near(&self.extent).for_each(|row| kept.extend(bits.contains(row).then_some(row)));
         visit(ValueRows::List(&kept));
     }
 }

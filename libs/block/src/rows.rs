@@ -104,6 +104,11 @@ impl RowSet {
         self.0.range(range)
     }
 
+    /// The range from the first row to the last.
+    pub fn extent(&self) -> Range<u32> {
+        self.0.min().unwrap_or(0)..self.0.max().map_or(0, |last| last.saturating_add(1))
+    }
+
     /// The smallest row at or after `row`.
     pub fn first_at_or_after(&self, row: u32) -> Option<u32> {
         self.0.range(row..).next()
@@ -196,7 +201,7 @@ pub enum ValueRows<'a> {
     Set(&'a RowSet),
     /// Many.
     Bits(&'a RowBits),
-    /// Some, in any order.
+    /// Some, in ascending order.
     List(&'a [u32]),
     /// One.
     One(u32),
@@ -211,6 +216,14 @@ impl ValueRows<'_> {
             ValueRows::List(rows) => rows.is_empty(),
             ValueRows::One(_) => false,
         }
+    }
+
+    /// At least those in a range. Only lists are shortened, which is quick.
+    #[must_use]
+    pub fn near(self, range: &Range<u32>) -> Self {
+        let ValueRows::List(rows) = self else { return self };
+        let rows = &rows[rows.partition_point(|row| *row < range.start)..];
+        ValueRows::List(&rows[..rows.partition_point(|row| *row < range.end)])
     }
 
     /// Calls `visit` with each of them.
@@ -272,6 +285,18 @@ mod tests {
             ValueRows::Set(&set).for_each(|row| visited.push(row));
             assert!(visited.into_iter().eq(range));
         }
+    }
+
+    #[test]
+    fn lists_are_shortened_to_the_extent_of_a_set() {
+        let near = |set: &[u32]| {
+            let (extent, mut rows) = (RowSet::from_ascending(set).extent(), Vec::new());
+            ValueRows::List(&[1, 3, 5, 7, 9]).near(&extent).for_each(|row| rows.push(row));
+            rows
+        };
+        assert_eq!(near(&[3, 7]), [3, 5, 7]);
+        assert_eq!(near(&[4, 6]), [5]);
+        assert!(near(&[]).is_empty() && near(&[10]).is_empty());
     }
 
     proptest! {

@@ -103,7 +103,8 @@ pub(crate) trait IndexSource {
         visit: &mut dyn FnMut(ValueRows<'_>),
     ) -> Result<(), BlockError>;
 
-    /// Visits the rows of the rare numbers of a type, with the numbers as terms order them.
+    /// Visits the rows of the rare numbers of a type in ascending order, with the numbers as terms
+    /// order them.
     fn visit_rare_numbers(
         &self,
         key: u32,

@@ -87,12 +87,15 @@ fn of_field(
     found: &mut Attribute,
 ) -> Result<Attribute, BlockError> {
     let is_intrinsic = matches!(field, Field::Intrinsic(_));
+    // In a head, the spans of a short time range are close to each other.
+    let extent = rows.within.map_or(0..0, RowSet::extent);
     let several = rows.columns.each_value(field, &mut |value, rows| match (rows, within) {
         _ if is_intrinsic && value().is_some_and(|value| !is_said(&value)) => {}
         (ValueRows::Bits(rows), Some(within)) => {
             cells.add(value, ValueRows::Bits(&rows.intersection(within)), found);
         }
-        _ => cells.add(value, rows, found),
+        (_, Some(_)) => cells.add(value, rows.near(&extent), found),
+        (_, None) => cells.add(value, rows, found),
     })?;
     let mut all = cells.take_all();
     if several {
