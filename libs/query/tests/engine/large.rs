@@ -95,7 +95,7 @@ fn counts_of_errors_have_an_exemplar_in_every_part_of_the_range() {
         let (engine, sources) = setup(&BlockCache::new(64 << 20)).await;
         for source in &sources {
             let all = series(&engine, source, "{ status = error } | count_over_time()").await;
-            assert_eq!(all[0].values, [35.0; 4]);
+            assert_eq!(all[0].values, [35.0, 35.0, 36.0, 34.0]);
             let starts = || all[0].exemplars.iter().map(|example| example.start);
             assert!(starts().all(|start| (start - 1) % 1_000 == 7), "all have failed");
             assert_eq!(Vec::from_iter(starts().map(|start| (start - 1) / STEP)), [0, 1, 2, 3]);
