@@ -218,7 +218,7 @@ impl ValueRows<'_> {
         }
     }
 
-    /// At least those in a range. Only lists are shortened, which is quick.
+    /// Trims a list to the rows in a range. Other forms are returned unchanged.
     #[must_use]
     pub fn near(self, range: &Range<u32>) -> Self {
         let ValueRows::List(rows) = self else { return self };

@@ -126,7 +126,7 @@ pub struct SpanTable {
     scanned: Scanned,
     /// The trace of each row, apart because a search looks at it for every row it finds.
     trace_of: Vec<u32>,
-    /// The next row of the same trace, apart so that a step along a trace does not wait for a row.
+    /// The next row of the same trace. Kept outside of [`Row`], so walking a trace loads no rows.
     next_of: Vec<u32>,
     traces: Vec<TraceRows>,
     /// See [`SpanTable::newest_starts`].

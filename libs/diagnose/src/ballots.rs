@@ -55,7 +55,7 @@ pub(crate) struct Ballot {
 }
 
 impl Ballot {
-    /// `requests` are those of the minute, by class.
+    /// `requests` has the minute's requests by class.
     pub(crate) fn poll(self, requests: &Sums<u32>) -> Poll {
         let (mut counts, mut subjects) = (Vec::new(), Vec::new());
         let mut add = |subject: Subject, sum: f64| subjects.push((subject, sum));
@@ -90,7 +90,7 @@ struct Edge {
     visits: u64,
     /// The sum of their [ranks](Ranks).
     ranks: f64,
-    /// How many of them are among the slowest.
+    /// How many of them rank above [`SLOWEST`].
     slowest: u64,
 }
 
@@ -112,12 +112,12 @@ struct Ranks {
     /// Each bucket's midrank, doubled so that it is an integer. `highest` scales it to 0..1.
     doubled: Vec<u64>,
     highest: f64,
-    /// Above this, durations are among the slowest.
+    /// [`SLOWEST`] on the scale of `doubled`.
     slowest: u64,
 }
 
 impl Ranks {
-    /// Forgets the place before, but reuses its memory.
+    /// Computes the ranks for the next place, reusing the buffer.
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a part of a count")]
     fn begin(&mut self, times: &[Cell<'_>]) {
         let (first, last) =
@@ -142,7 +142,7 @@ impl Ranks {
         self.slowest = (self.highest * SLOWEST) as u64;
     }
 
-    /// The sum of the ranks of some of the durations, and the number of them among the slowest.
+    /// Returns the rank sum of these durations, and how many of them rank above [`SLOWEST`].
     fn of(&self, durations: &Durations) -> (f64, u64) {
         let (mut ranks, mut slow) = (0u128, 0u64);
         durations.for_each(|bucket, count| {

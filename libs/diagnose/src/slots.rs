@@ -71,7 +71,7 @@ impl Slots {
     }
 }
 
-/// Numbers the names in series. They are borrowed, because most of them occur many times.
+/// Interns the names in series. It borrows them, because most occur many times.
 #[derive(Debug, Default)]
 struct Names<'a> {
     classes: Numbers<&'a Class>,

@@ -41,7 +41,7 @@ pub(super) enum Part {
     Told(u64),
     /// The same for their skeletons.
     Skeletons(u64),
-    /// Those of the skeletons stored with the block that queries have asked for.
+    /// The block's stored skeletons that queries have asked for.
     OpenSkeletons,
     /// The rows of a rare text, by a hash of it and its attribute.
     Text(u64),
@@ -171,7 +171,7 @@ impl BlockCache {
         drop(evicted);
     }
 
-    /// The same, in place of the entry that the key had.
+    /// Like [`BlockCache::keep`], but first removes any entry with this key.
     pub(super) fn replace(&self, key: Key, entry: Entry) {
         let replaced = self.store.write().remove(&key);
         drop(replaced);

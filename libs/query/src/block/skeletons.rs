@@ -76,8 +76,8 @@ impl BlockSource {
         Ok(found)
     }
 
-    /// The skeletons of those of the traces that are open, and of those that earlier queries asked
-    /// for. Few open traces turn out to be split, so only these are cached and not the section.
+    /// Returns the stored skeletons of these traces, plus any that earlier queries asked for. Most
+    /// open traces are not split, so the cache keeps only the requested skeletons.
     async fn open_skeletons(
         &self,
         block: &Arc<Block>,

@@ -26,7 +26,7 @@ const LOOKED_AT: usize = 512;
 /// The same for each part of the time range that a large source covers.
 const LOOKED_AT_PER_PART: usize = 32;
 
-/// Failed spans are sampled this many times less, because any of them makes a good exemplar.
+/// Divides the sample size for failed spans, because any of them makes a good exemplar.
 const FEWER_FAILED: usize = 4;
 
 /// The columns of a source with at most this many rows are quickly read.
@@ -216,7 +216,7 @@ fn looked_at(index: &impl RowIndex, plan: &MetricsPlan) -> usize {
     parts.map_or(probes, |parts| parts.len().clamp(1, probes)) * LOOKED_AT_PER_PART
 }
 
-/// Reduces a sample of failed spans to the first of each part of the time range.
+/// Picks one failed span from the sample for each part of the time range.
 fn one_per_part(plan: &MetricsPlan, rows: Rows<'_>, sample: &[usize]) -> Vec<usize> {
     let sampled: Vec<u32> = sample.iter().map(|at| rows.rows[*at]).collect();
     let steps = rows.columns.steps(&sampled, plan.grid()).into_iter().zip(sample);

@@ -16,8 +16,8 @@ use super::loose::Loose;
 const DROPPED: u32 = 52 - 7;
 const SIGN: u64 = 1 << 63;
 
-/// Single values are counted by bucket once there are this many. Durations spread over a thousand
-/// buckets or more, so counting fewer would cost time and save little memory.
+/// Single values are counted by bucket once there are this many. Durations fall into many buckets,
+/// so compacting earlier would cost time and save little memory.
 const LOOSE_MAX: usize = 16_384;
 
 /// Buckets are ordered like their values.
