@@ -316,19 +316,7 @@ pub(crate) struct ReportArgs {
 }
 
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
-    let (number, unit) = text.split_at(digits);
-    let seconds = match unit {
-        "ms" => 0.001,
-        "s" => 1.0,
-        "m" => 60.0,
-        "h" => 3600.0,
-        _ => {
-            return Err("invalid duration: use a number with ms, s, m or h, such as 90s".to_owned());
-        }
-    };
-    let number: f64 = number.parse().map_err(|_| format!("not a number: {number}"))?;
-    Duration::try_from_secs_f64(number * seconds).map_err(|error| error.to_string())
+    clew_model::time::parse_duration(text).map_err(|error| error.to_string())
 }
 
 fn header(text: &str) -> Result<(String, String), String> {
@@ -352,15 +340,6 @@ mod tests {
         match Cli::try_parse_from(arguments).unwrap().command {
             Command::Run(run) => run.workload,
             other => panic!("{other:?}"),
-        }
-    }
-
-    #[test]
-    fn durations_have_units() {
-        assert_eq!(duration("1.5s"), Ok(Duration::from_millis(1500)));
-        assert_eq!(duration("10m"), Ok(Duration::from_secs(600)));
-        for wrong in ["", "5", "s", "5d", "1e400s", "-3s"] {
-            assert!(duration(wrong).is_err(), "{wrong}");
         }
     }
 

@@ -1,4 +1,10 @@
-//! Wall-clock time as OTLP and the Tempo API count it.
+//! Wall-clock time as OTLP and the Tempo API count it, and durations and times as people write them.
+
+mod duration;
+mod timestamp;
+
+pub use self::duration::{DurationError, parse_duration};
+pub use self::timestamp::{TimestampError, format_rfc3339, parse_timestamp};
 
 /// Nanoseconds since the Unix epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]

@@ -19,7 +19,7 @@ use serde_json::Value;
 pub use self::auto::AutoBytes;
 use self::layers::{Layers, closest};
 pub use self::secret::{Secret, hide_password, shown};
-pub use self::units::{Bytes, HumanDuration, parse_bytes, parse_duration};
+pub use self::units::{Bytes, HumanDuration, parse_bytes};
 use crate::yaml::{self, Content, Document, YamlError};
 
 /// The prefix of environment variables that set a key: `CLEW_INGESTER_FLUSH_AGE_MAX` sets

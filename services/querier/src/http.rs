@@ -7,7 +7,6 @@ mod body;
 mod deletions;
 mod diagnose;
 mod diff;
-mod duration;
 mod error;
 mod events;
 mod gate;
@@ -24,6 +23,7 @@ mod sampling;
 mod slos;
 mod tag_path;
 mod tenant;
+mod time_params;
 mod ui;
 mod written;
 

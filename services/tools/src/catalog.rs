@@ -8,6 +8,7 @@ use clew_catalog::{
     AcceptGap, BACKUP_HEAD_BYTES, BackupKey, BackupSummary, ForgetGaps, GapOutcome, ShardId, View,
 };
 use clew_model::ErrorKind;
+use clew_model::time::format_rfc3339;
 use clew_node::Problem;
 use clew_node::rpc::{Channel, MESSAGE_BYTES_MAX};
 use clew_node::tls::MutualConfig;
@@ -21,7 +22,6 @@ use serde_json::{Value, json};
 use crate::blocks::bucket;
 use crate::cli::{Catalog, CatalogCommand, Options, Restoring};
 use crate::cluster::{apply, ask, catalog, look};
-use crate::instant::rfc3339;
 use crate::member::Reached;
 
 /// Size of the pieces in which a backup is copied.
@@ -109,7 +109,7 @@ fn backups_text(backups: &[Listed]) -> String {
                 text,
                 "{key}\t{}\t{}\t{}\t{bytes}\t{}",
                 summary.revision,
-                rfc3339(summary.at),
+                format_rfc3339(summary.at),
                 summary.objects,
                 summary.cluster
             ),

@@ -21,7 +21,7 @@ const TOKEN_VARIABLE: &str = "CLEW_TOKEN";
 const CERTIFICATE_VARIABLE: &str = "CLEW_CLIENT_CERT";
 
 fn duration(text: &str) -> Result<Duration, String> {
-    match clew_node::config::parse_duration(text)? {
+    match clew_model::time::parse_duration(text).map_err(|error| error.to_string())? {
         Duration::ZERO => Err("use more than 0s".to_owned()),
         duration => Ok(duration),
     }

@@ -4,14 +4,13 @@ use std::time::Duration;
 
 use clew_catalog::CLOCKS_APART_MAX;
 use clew_model::UnixNanos;
+use clew_model::time::format_rfc3339;
 use clew_node::Problem;
 use clew_node::config::HumanDuration;
 use clew_node::rpc::Channel;
 use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
 use clew_proto::metastore::v1::{ClockStatus, NodeStatus, StatusResponse, TrustClockRequest};
 use serde_json::{Value, json};
-
-use crate::instant::rfc3339;
 
 /// Whether the clocks agree, and what retention holds back, in one line.
 pub(crate) fn line(account: &StatusResponse) -> String {
@@ -84,7 +83,7 @@ pub(crate) async fn trust(channel: &Channel, is_sure: bool) -> Result<String, Pr
 }
 
 fn told(clocks: &ClockStatus) -> String {
-    let now = rfc3339(UnixNanos(clocks.own_unix_nanos));
+    let now = format_rfc3339(UnixNanos(clocks.own_unix_nanos));
     let uncounted = whole_seconds(Duration::from_nanos(clocks.uncounted_nanos));
     format!(
         "According to the leader of the metastore, it is {now}, and no node was running for \

@@ -1,11 +1,11 @@
 //! `clew delete`: has the query API delete traces, and shows the result.
 
 use clew_model::UnixNanos;
+use clew_model::time::format_rfc3339;
 use reqwest::Method;
 use serde_json::Value;
 
 use crate::cli::{Api, Delete};
-use crate::instant::rfc3339;
 use crate::web;
 
 /// Maximum size of a response, in bytes.
@@ -60,7 +60,7 @@ fn listed(answer: &Value) -> String {
         let time = |key: &str| {
             let nanos = deletion[key].as_str().and_then(|nanos| nanos.parse::<u64>().ok());
             let at = nanos.filter(|nanos| *nanos > 0).map(UnixNanos);
-            at.map_or("-".to_owned(), rfc3339)
+            at.map_or("-".to_owned(), format_rfc3339)
         };
         let query = match deletion["wholeTenant"].as_bool() {
             Some(true) => "(the whole tenant)",

@@ -12,7 +12,6 @@ pub mod delete;
 pub mod diagnose;
 pub mod explain;
 pub mod fsck;
-mod instant;
 mod member;
 pub mod migrate;
 mod parquet;

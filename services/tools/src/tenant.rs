@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use clew_catalog::{LimitTenant, SetTenant, TenantLimits, TenantSettings, View};
+use clew_model::time::format_rfc3339;
 use clew_model::{TenantId, UnixNanos};
 use clew_node::Problem;
 use clew_node::config::{Bytes, HumanDuration};
@@ -19,7 +20,6 @@ use crate::blocks::view;
 use crate::cli::{Api, Caller, Limits, Tenant, TenantCommand};
 use crate::cluster::{apply, look};
 use crate::delete::ask;
-use crate::instant::rfc3339;
 use crate::member::Reached;
 
 /// What the blocks of a tenant hold, and its settings.
@@ -168,7 +168,9 @@ fn shown(account: &Account) -> String {
 
 fn times(account: &Account) -> (String, String) {
     let none = || "-".to_owned();
-    account.times.map_or_else(|| (none(), none()), |(from, to)| (rfc3339(from), rfc3339(to)))
+    account
+        .times
+        .map_or_else(|| (none(), none()), |(from, to)| (format_rfc3339(from), format_rfc3339(to)))
 }
 
 /// The retention by age and by size, in words.

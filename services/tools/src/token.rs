@@ -5,10 +5,10 @@ use std::path::Path;
 
 use clew_access::{Entry, Token};
 use clew_model::UnixNanos;
+use clew_model::time::format_rfc3339;
 use clew_node::{Clock, Rng};
 
 use crate::cli::{self, NewToken, TokenCommand};
-use crate::instant::rfc3339;
 
 /// Runs `clew token` and returns what to print: the new token.
 pub fn run(token: cli::Token) -> Result<String, String> {
@@ -36,7 +36,7 @@ fn make(new: &NewToken, rng: &Rng, now: UnixNanos) -> (Token, Entry) {
     let token = Token::from_random(random);
     let end = |lasts: std::time::Duration| {
         let nanos = u64::try_from(lasts.as_nanos()).unwrap_or(u64::MAX);
-        rfc3339(UnixNanos(now.0.saturating_add(nanos)))
+        format_rfc3339(UnixNanos(now.0.saturating_add(nanos)))
     };
     let entry = Entry {
         name: new.name.clone(),

@@ -1,5 +1,6 @@
 //! Durations and sizes as people write them.
 
+use clew_model::time::parse_duration;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -36,57 +37,6 @@ impl std::fmt::Display for HumanDuration {
         }
         Ok(())
     }
-}
-
-/// Parses a duration such as `1m30s`, `1.5h` or `2 hours 30 minutes`.
-///
-/// # Errors
-/// What is wrong with it and what to write instead.
-pub fn parse_duration(text: &str) -> Result<std::time::Duration, String> {
-    let text = text.trim();
-    if text == "0" {
-        return Ok(std::time::Duration::ZERO);
-    }
-    let is_number = text.parse::<f64>().is_ok_and(|number| number >= 0.0 && number.is_finite());
-    if is_number {
-        return Err(format!("invalid duration {text:?}: add a unit, such as {text}s"));
-    }
-    let total = sum(text).and_then(|seconds| std::time::Duration::try_from_secs_f64(seconds).ok());
-    total.ok_or_else(|| {
-        format!("invalid duration {text:?}: use a number and a unit, such as 30s, 1h30m or 14d")
-    })
-}
-
-/// The seconds of all parts together.
-fn sum(mut rest: &str) -> Option<f64> {
-    let mut total = None;
-    while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit() && c != '.')?;
-        let number: f64 = rest[..digits].parse().ok()?;
-        rest = rest[digits..].trim_start();
-        let letters = rest.find(|c: char| !c.is_alphabetic()).unwrap_or(rest.len());
-        total = Some(total.unwrap_or(0.0) + number * seconds(&rest[..letters])?);
-        rest = rest[letters..].trim_start();
-    }
-    total
-}
-
-fn seconds(unit: &str) -> Option<f64> {
-    // `M` could be a month.
-    if unit == "M" {
-        return None;
-    }
-    Some(match unit.to_lowercase().as_str() {
-        "ns" => 1e-9,
-        "us" | "µs" | "μs" => 1e-6,
-        "ms" | "msec" | "millisecond" | "milliseconds" => 1e-3,
-        "s" | "sec" | "secs" | "second" | "seconds" => 1.0,
-        "m" | "min" | "mins" | "minute" | "minutes" => 60.0,
-        "h" | "hr" | "hrs" | "hour" | "hours" => 3_600.0,
-        "d" | "day" | "days" => 86_400.0,
-        "w" | "week" | "weeks" => 604_800.0,
-        _ => return None,
-    })
 }
 
 impl<'de> Deserialize<'de> for HumanDuration {
@@ -208,27 +158,6 @@ mod tests {
     fn durations_print_as_they_parse() {
         for text in ["0s", "250ms", "1m30s", "14d", "2h"] {
             assert_eq!(HumanDuration(parse_duration(text).unwrap()).to_string(), text);
-        }
-    }
-
-    #[test]
-    fn durations_have_many_spellings() {
-        for (text, seconds) in [
-            ("0", 0),
-            ("1.5h", 5_400),
-            ("30 days", 30 * 86_400),
-            ("1 hour 30 minutes", 5_400),
-            ("1h 30m", 5_400),
-            ("2 Weeks", 14 * 86_400),
-            ("90S", 90),
-        ] {
-            assert_eq!(parse_duration(text), Ok(std::time::Duration::from_secs(seconds)), "{text}");
-        }
-        let error = |text| parse_duration(text).unwrap_err();
-        assert_eq!(error("60"), "invalid duration \"60\": add a unit, such as 60s");
-        for text in ["", "soon", "5 parsecs", "-1s", "1M", "1h30", "s", "1e400d", "inf", "1 month"]
-        {
-            assert!(error(text).contains("use a number and a unit, such as 30s"), "{text}");
         }
     }
 

@@ -244,7 +244,7 @@ NOW = BASE // SECOND
     {"spss": -1}, {"spss": 101}, {"spss": "x"}, {"spss": 4294967296},
     {"start": NOW}, {"end": NOW}, {"start": NOW, "end": NOW - 1},
     {"start": "x", "end": NOW}, {"start": NOW, "end": "x"}, {"start": -5, "end": NOW},
-    {"start": NOW, "end": 4294967296}, {"start": 1.5, "end": 2.5},
+    {"start": NOW, "end": 4294967296}, {"start": "01/02/2026", "end": NOW},
     {"start": NOW, "end": NOW + 168 * 3600 + 1}, {"start": 1, "end": NOW},
     {"since": "x"}, {"since": "1"}, {"since": "-"},
     {"minDuration": "x"}, {"maxDuration": "x"}, {"minDuration": "2s", "maxDuration": "1s"},

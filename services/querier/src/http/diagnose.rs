@@ -12,10 +12,11 @@ use http::{HeaderMap, Uri};
 
 use super::error::ApiError;
 use super::gate::guarded;
-use super::metrics::{range, time};
+use super::metrics::range;
 use super::params::expression;
 use super::query_string::Parameters;
 use super::reply::{json_of, marked};
+use super::time_params::time;
 use super::{Api, tenant};
 use crate::config::QueryConfig;
 use crate::diagnose::{DiagnoseAsk, answer};

@@ -9,10 +9,10 @@ use clew_proto::tempopb;
 use clew_traceql::Static;
 use clew_traceql::ast::{Body, Query};
 
-use super::duration::parse_nanos;
 use super::error::ApiError;
 use super::params::{check_length, expression};
 use super::query_string::Parameters;
+use super::time_params::{self, time};
 use crate::ask::MetricsAsk;
 use crate::config::QueryConfig;
 use crate::limits::Limit;
@@ -69,7 +69,7 @@ impl MetricsRequest {
             query: expression(parameters, &["q", "query"], limits)?.unwrap_or_default(),
             start: Some(start),
             end: Some(end),
-            step: if instant { None } else { step(parameters)? },
+            step: if instant { None } else { time_params::step(parameters)? },
             exemplars: if instant { 0 } else { number(parameters, "exemplars")? },
             series: number(parameters, "maxSeries")?,
             instant,
@@ -196,16 +196,9 @@ pub(super) fn range(
 
 fn ends(parameters: &Parameters, now: UnixNanos) -> Result<(u64, u64), ApiError> {
     let end = time(parameters, "end")?.unwrap_or(now.0);
-    let start = match (time(parameters, "start")?, parameters.get("since")) {
-        (Some(start), _) => start,
-        (None, None) => end.saturating_sub(SINCE),
-        (None, Some(since)) => {
-            let since = parse_nanos(since).ok_or_else(|| {
-                let since = since.escape_debug();
-                ApiError::bad(format!("invalid since: \"{since}\"; use a duration such as 1h30m"))
-            })?;
-            end.saturating_sub(since)
-        }
+    let start = match time(parameters, "start")? {
+        Some(start) => start,
+        None => end.saturating_sub(time_params::duration(parameters, "since")?.unwrap_or(SINCE)),
     };
     Ok((start, end))
 }
@@ -229,35 +222,6 @@ fn check_range(start: u64, end: u64, limits: &QueryConfig) -> Result<(), ApiErro
     Ok(())
 }
 
-/// A point in time: seconds since 1970, possibly with a fraction, nanoseconds if there are more
-/// than ten digits, or RFC 3339.
-pub(super) fn time(parameters: &Parameters, name: &str) -> Result<Option<u64>, ApiError> {
-    let Some(text) = parameters.get(name) else { return Ok(None) };
-    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    let parsed = match text.split_once('.') {
-        None if is_number(text) && text.len() > 10 => text.parse().ok(),
-        None if is_number(text) => text.parse::<u64>().ok().and_then(|s| s.checked_mul(SECOND)),
-        Some((seconds, fraction)) if is_number(seconds) && is_number(fraction) => {
-            let digits: String = fraction.chars().chain("000000000".chars()).take(9).collect();
-            let seconds = seconds.parse::<u64>().ok().and_then(|s| s.checked_mul(SECOND));
-            seconds
-                .zip(digits.parse().ok())
-                .and_then(|(whole, part): (_, u64)| whole.checked_add(part))
-        }
-        _ => text.parse::<prost_types::Timestamp>().ok().and_then(|time| {
-            let seconds = u64::try_from(time.seconds).ok()?.checked_mul(SECOND)?;
-            seconds.checked_add(u64::try_from(time.nanos).ok()?)
-        }),
-    };
-    parsed.map(Some).ok_or_else(|| {
-        let text = text.escape_debug();
-        ApiError::bad(format!(
-            "invalid {name}: \"{text}\"; use seconds since 1970 or a time such as \
-             2026-01-31T12:00:00Z"
-        ))
-    })
-}
-
 fn number(parameters: &Parameters, name: &str) -> Result<u32, ApiError> {
     let Some(text) = parameters.get(name) else { return Ok(0) };
     text.parse().map_err(|_| {
@@ -266,19 +230,6 @@ fn number(parameters: &Parameters, name: &str) -> Result<u32, ApiError> {
             text.escape_debug()
         ))
     })
-}
-
-fn step(parameters: &Parameters) -> Result<Option<u64>, ApiError> {
-    let Some(text) = parameters.get("step") else { return Ok(None) };
-    // Grafana sends seconds, possibly with a fraction, or a duration.
-    let step = parse_nanos(text).or_else(|| parse_nanos(&format!("{text}s")));
-    let step = step.filter(|step| *step > 0).ok_or_else(|| {
-        let text = text.escape_debug();
-        ApiError::bad(format!(
-            "invalid step: \"{text}\"; use seconds or a duration greater than 0, such as 15s"
-        ))
-    })?;
-    Ok(Some(step))
 }
 
 fn check_step(step: u64, range: u64) -> Result<(), ApiError> {

@@ -8,11 +8,11 @@ use clew_node::config::HumanDuration;
 use clew_proto::tempopb;
 use clew_query::Prune;
 
-use super::duration::parse_nanos;
 use super::error::ApiError;
 use super::logfmt;
 use super::query_string::Parameters;
 use super::tag_path::TagInPath;
+use super::time_params::{duration, plausible_time};
 use crate::ask::{SearchAsk, TagNamesAsk, TagScope, TagValuesAsk, TimeRange};
 use crate::config::QueryConfig;
 use crate::limits::Limit;
@@ -41,19 +41,17 @@ pub(crate) fn trace_id(segment: &str) -> Result<TraceId, ApiError> {
 
 /// The time range of a look-up by ID. It is only a hint, so either end may be missing.
 pub(crate) fn trace_range(parameters: &Parameters) -> Result<Option<TimeRange>, ApiError> {
-    let (start, end) = (seconds(parameters, "start")?, seconds(parameters, "end")?);
+    let (start, end) = (plausible_time(parameters, "start")?, plausible_time(parameters, "end")?);
     if let (Some(start), Some(end)) = (start, end)
         && end <= start
     {
-        return Err(ApiError::bad(format!(
-            "http parameter start must be before end. received start={start} end={end}"
-        )));
+        return Err(reversed_range(start, end));
     }
     Ok(match (start, end) {
         (None, None) => None,
         (start, end) => Some(TimeRange {
-            start: UnixNanos::from_seconds(start.unwrap_or(0)),
-            end: end_of(end.unwrap_or(u64::from(u32::MAX))),
+            start: UnixNanos(start.unwrap_or(0)),
+            end: inclusive_end(end.unwrap_or(u64::from(u32::MAX) * SECOND)),
         }),
     })
 }
@@ -216,7 +214,7 @@ pub(crate) fn from_search(
         tags: request.tags,
         min_duration_nanos: u64::from(request.min_duration_ms) * MILLI,
         max_duration_nanos: u64::from(request.max_duration_ms) * MILLI,
-        range: range_of(request.start.into(), request.end.into())?,
+        range: range_in_seconds(request.start, request.end)?,
         limit: unless_zero(request.limit, limits.default_limit),
         spans_per_spanset: unless_zero(
             request.spans_per_span_set,
@@ -237,7 +235,7 @@ pub(crate) fn from_tag_names(
     Ok(TagNamesAsk {
         scope: scope(&request.scope)?,
         query: request.query,
-        range: range_of(request.start.into(), request.end.into())?,
+        range: range_in_seconds(request.start, request.end)?,
         limit: request.max_tags_per_scope,
     })
 }
@@ -252,7 +250,7 @@ pub(crate) fn from_tag_values(
         tag: request.tag_name,
         decoded_again: None,
         query: request.query,
-        range: range_of(request.start.into(), request.end.into())?,
+        range: range_in_seconds(request.start, request.end)?,
         limit: request.max_tag_values,
     })
 }
@@ -314,13 +312,16 @@ pub(super) fn check_length(query: &str, limits: &QueryConfig) -> Result<(), ApiE
 }
 
 fn time_range(parameters: &Parameters) -> Result<Option<TimeRange>, ApiError> {
-    let start = seconds(parameters, "start")?.unwrap_or(0);
-    range_of(start, seconds(parameters, "end")?.unwrap_or(0))
+    let start = plausible_time(parameters, "start")?.unwrap_or(0);
+    range_in_nanos(start, plausible_time(parameters, "end")?.unwrap_or(0))
 }
 
-/// The range between two times in seconds. Either both are set or none, where 0 for both means
-/// none.
-fn range_of(start: u64, end: u64) -> Result<Option<TimeRange>, ApiError> {
+fn range_in_seconds(start: u32, end: u32) -> Result<Option<TimeRange>, ApiError> {
+    range_in_nanos(u64::from(start) * SECOND, u64::from(end) * SECOND)
+}
+
+/// Either both ends are set or none, where 0 for both means none.
+fn range_in_nanos(start: u64, end: u64) -> Result<Option<TimeRange>, ApiError> {
     if start == 0 && end == 0 {
         return Ok(None);
     }
@@ -330,25 +331,21 @@ fn range_of(start: u64, end: u64) -> Result<Option<TimeRange>, ApiError> {
         ));
     }
     if end < start {
-        return Err(ApiError::bad(format!(
-            "http parameter start must be before end. received start={start} end={end}"
-        )));
+        return Err(reversed_range(start, end));
     }
-    Ok(Some(TimeRange { start: UnixNanos::from_seconds(start), end: end_of(end) }))
+    Ok(Some(TimeRange { start: UnixNanos(start), end: inclusive_end(end) }))
 }
 
-/// Ranges are in whole seconds, and include the last one.
-fn end_of(second: u64) -> UnixNanos {
-    UnixNanos(second.saturating_mul(SECOND).saturating_add(SECOND - 1))
+fn reversed_range(start: u64, end: u64) -> ApiError {
+    let (start, end) = (start / SECOND, end / SECOND);
+    ApiError::bad(format!(
+        "http parameter start must be before end. received start={start} end={end}"
+    ))
 }
 
-fn seconds(parameters: &Parameters, name: &str) -> Result<Option<u64>, ApiError> {
-    let Some(text) = parameters.get(name) else { return Ok(None) };
-    let seconds: u32 = text.parse().map_err(|_| {
-        let text = text.escape_debug();
-        ApiError::bad(format!("invalid {name}: \"{text}\" is not a number of seconds since 1970"))
-    })?;
-    Ok(Some(u64::from(seconds)))
+/// A range that ends at a whole second includes that second.
+fn inclusive_end(end: u64) -> UnixNanos {
+    UnixNanos(if end.is_multiple_of(SECOND) { end.saturating_add(SECOND - 1) } else { end })
 }
 
 fn integer(parameters: &Parameters, name: &str) -> Result<Option<i64>, ApiError> {
@@ -357,15 +354,6 @@ fn integer(parameters: &Parameters, name: &str) -> Result<Option<i64>, ApiError>
         ApiError::bad(format!("invalid {name}: \"{}\" is not an integer", text.escape_debug()))
     })?;
     Ok(Some(number))
-}
-
-fn duration(parameters: &Parameters, name: &str) -> Result<Option<u64>, ApiError> {
-    let Some(text) = parameters.get(name) else { return Ok(None) };
-    let nanos = parse_nanos(text).ok_or_else(|| {
-        let text = text.escape_debug();
-        ApiError::bad(format!("invalid {name}: \"{text}\" is not a duration such as 1.5s"))
-    })?;
-    Ok(Some(nanos))
 }
 
 /// Numbers in tag requests are parsed leniently: invalid text means no limit.
@@ -396,6 +384,13 @@ mod tests {
         assert!(found.query.is_empty() && found.tags.is_empty());
         assert_eq!(ask("start=0&end=0").unwrap().range, None);
         assert!(ask("start=1&end=604801").is_ok());
+        let in_seconds = ask("q={}&start=1735689600&end=1735693200&minDuration=90s");
+        assert_eq!(
+            ask("q={}&start=2025-01-01T00:00:00Z&end=1735693200000&minDuration=1.5+minutes"),
+            in_seconds
+        );
+        let range = ask("start=1.5&end=2.25").unwrap().range.unwrap();
+        assert_eq!((range.start.0, range.end.0), (1_500 * MILLI, 2_250 * MILLI));
         let since = ask("since=1h").unwrap().range.unwrap();
         assert_eq!((since.start.as_seconds(), since.end), (1_000_000 - 3_600, NOW));
     }
@@ -461,9 +456,9 @@ mod tests {
             ("end=1", "start and end"),
             ("start=2&end=1", "start=2 end=1"),
             ("start=-1&end=1", "invalid start"),
-            ("start=1&end=4294967296", "invalid end"),
-            ("start=1.5&end=3", "invalid start"),
-            ("start=2025-01-01T00:00:00Z&end=3", "invalid start"),
+            ("start=17356896000&end=1735693200", "invalid start"),
+            ("start=1&end=2025-13-01T00:00:00Z", "invalid end"),
+            ("start=2025-01-01T00:00:00Z&end=3", "start=1735689600 end=3"),
             ("start=1&end=604802", "exceeds 7d"),
             ("since=8d", "exceeds 7d"),
             ("since=soon", "invalid since"),

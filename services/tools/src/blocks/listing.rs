@@ -4,10 +4,10 @@ use std::fmt::Write as _;
 
 use clew_block::Block;
 use clew_catalog::{ObjectMeta, TenantBlock, View};
+use clew_model::time::format_rfc3339;
 use serde_json::{Value, json};
 
 use super::every_block;
-use crate::instant::rfc3339;
 
 pub(super) fn text(view: &View) -> String {
     let mut text = String::from("OBJECT\tLEVEL\tTENANT\tBYTES\tSPANS\tTRACES\tSPLIT\tFROM\tTO\n");
@@ -23,8 +23,8 @@ pub(super) fn text(view: &View) -> String {
             block.spans,
             block.traces,
             block.splits,
-            rfc3339(block.min_time),
-            rfc3339(block.max_time),
+            format_rfc3339(block.min_time),
+            format_rfc3339(block.max_time),
         );
     }
     text

@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use clew_catalog::{ObjectKey, Unpark};
 use clew_model::UnixNanos;
+use clew_model::time::format_rfc3339;
 use clew_node::Problem;
 use clew_node::rpc::MESSAGE_BYTES_MAX;
 use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
@@ -11,7 +12,6 @@ use clew_proto::metastore::v1::{ParkedObject, ParkedRequest};
 use serde_json::{Value, json};
 
 use crate::cluster::apply;
-use crate::instant::rfc3339;
 use crate::member::Reached;
 
 async fn parked(metastore: &Reached) -> Result<Vec<ParkedObject>, String> {
@@ -38,7 +38,7 @@ pub(super) async fn list(metastore: &Reached, as_json: bool) -> Result<String, S
     }
     let mut text = String::from("OBJECT\tSINCE\tREASON\n");
     for ParkedObject { object, reason, at_unix_nanos } in &objects {
-        let since = rfc3339(UnixNanos(*at_unix_nanos));
+        let since = format_rfc3339(UnixNanos(*at_unix_nanos));
         let _ = writeln!(text, "{object}\t{since}\t{}", reason.replace(['\n', '\t'], " "));
     }
     Ok(text)

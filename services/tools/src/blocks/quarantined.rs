@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use clew_catalog::{LiftOutcome, LiftQuarantine, ObjectKey, ObjectMeta, TenantBlock};
+use clew_model::time::format_rfc3339;
 use clew_model::{TenantId, UnixNanos};
 use clew_node::Problem;
 use clew_node::rpc::MESSAGE_BYTES_MAX;
@@ -11,7 +12,6 @@ use clew_proto::metastore::v1::{QuarantinedBlock, QuarantinedRequest};
 use serde_json::{Value, json};
 
 use crate::cluster::apply;
-use crate::instant::rfc3339;
 use crate::member::Reached;
 
 /// A quarantined block.
@@ -71,9 +71,9 @@ pub(super) async fn list(metastore: &Reached, as_json: bool) -> Result<String, S
         let _ = writeln!(
             text,
             "{object}\t{tenant}\t{spans}\t{}\t{}\t{}\t{}",
-            rfc3339(*min_time),
-            rfc3339(*max_time),
-            rfc3339(*at),
+            format_rfc3339(*min_time),
+            format_rfc3339(*max_time),
+            format_rfc3339(*at),
             reason.replace(['\n', '\t'], " "),
         );
     }

@@ -55,7 +55,7 @@ pub(crate) enum TenantCommand {
         /// Name of the tenant
         name: String,
         /// How long to keep spans, such as 72h; 0s keeps them forever
-        #[arg(long, value_name = "DURATION", value_parser = clew_node::config::parse_duration)]
+        #[arg(long, value_name = "DURATION", value_parser = clew_model::time::parse_duration)]
         retention: Option<Duration>,
         /// Maximum size in the bucket, such as 50GiB; the oldest spans are deleted first. 0 for no
         /// limit
@@ -93,10 +93,10 @@ pub(crate) struct Limits {
     #[arg(long, value_name = "SPANS")]
     pub(crate) burst_spans: Option<u64>,
     /// Longest time range of a search, such as 24h
-    #[arg(long, value_name = "DURATION", value_parser = clew_node::config::parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = clew_model::time::parse_duration)]
     pub(crate) search_range_max: Option<Duration>,
     /// Longest time range of a metrics query
-    #[arg(long, value_name = "DURATION", value_parser = clew_node::config::parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = clew_model::time::parse_duration)]
     pub(crate) metrics_range_max: Option<Duration>,
     /// Series in the result of a metrics query; cannot be higher than the general limit
     #[arg(long, value_name = "SERIES")]

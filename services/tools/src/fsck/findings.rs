@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use clew_catalog::{ObjectKey, ObjectMeta, Unsound};
 use clew_model::TenantId;
+use clew_model::time::format_rfc3339;
 
 use crate::blocks::Quarantined;
-use crate::instant::rfc3339;
 
 /// What is wrong with an object or a block.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -176,7 +176,8 @@ impl Findings {
             print(&format!("broken {key}{whose}: {harm}\n"));
         }
         for Suspect { known, is_whole } in &self.suspects {
-            let (key, tenant, since) = (known.object, &known.block.tenant, rfc3339(known.at));
+            let (key, tenant, since) =
+                (known.object, &known.block.tenant, format_rfc3339(known.at));
             let reason = known.reason.replace(['\n', '\t'], " ");
             let now = if *is_whole { "intact now; error was: " } else { "" };
             print(&format!("quarantined {key} of {tenant} since {since}: {now}{reason}\n"));

@@ -2,9 +2,8 @@
 //! of the path counts, so exceptions come before the general rule. The keys come from Tempo's
 //! documentation of versions 2 and 3, including the old flat limits.
 
-use std::time::Duration;
-
-use clew_node::config::{HumanDuration, parse_duration};
+use clew_model::time::parse_duration;
+use clew_node::config::HumanDuration;
 use clew_node::yaml;
 use serde_json::Value;
 
@@ -291,16 +290,8 @@ fn tag_values(value: &Value) -> Result<Value, String> {
 
 /// A duration as Go's and Prometheus's libraries write it: `336h0m0s`, `2w`, `1y`.
 fn duration(value: &Value) -> Result<Value, String> {
-    const SECONDS_PER_YEAR: u64 = 365 * 86_400;
-    let text = value.as_str().unwrap_or_default();
-    let years = text.split_once('y').and_then(|(years, rest)| Some((years.parse().ok()?, rest)));
-    let (years, rest) = match years {
-        Some((years, rest)) => (SECONDS_PER_YEAR.saturating_mul(years), rest),
-        None => (0, text),
-    };
-    let rest = if years > 0 && rest.is_empty() { Duration::ZERO } else { parse_duration(rest)? };
-    let total = rest.saturating_add(Duration::from_secs(years));
-    Ok(HumanDuration(total).to_string().into())
+    let duration = parse_duration(value.as_str().unwrap_or_default());
+    Ok(HumanDuration(duration.map_err(|error| error.to_string())?).to_string().into())
 }
 
 /// In an override, zero means that nothing is overridden.

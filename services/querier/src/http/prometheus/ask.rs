@@ -7,11 +7,10 @@ use clew_promql::{Grid, Selector};
 use clew_rollup::Wanted;
 use http::{Method, StatusCode, header};
 
-use super::super::duration::parse_nanos;
 use super::super::error::ApiError;
-use super::super::metrics::time;
 use super::super::query_string::Parameters;
 use super::super::tenant::tenants_of;
+use super::super::time_params::{self, time};
 use super::fault_of;
 use crate::Config;
 use crate::config::QueryConfig;
@@ -88,14 +87,11 @@ impl Asked {
             self.time(name)?.ok_or_else(|| ApiError::bad(format!("missing parameter: {name}")))
         };
         let (start, end) = (needed("start")?, needed("end")?);
-        let text = self.parameters.get("step").unwrap_or_default();
-        // Seconds, possibly with a fraction, or a duration.
-        let step = parse_nanos(text).or_else(|| parse_nanos(&format!("{text}s")));
+        let step = time_params::step(&self.parameters)?;
         let step =
             step.and_then(|nanos| i64::try_from(nanos / MILLI).ok()).filter(|step| *step > 0);
         let step = step.ok_or_else(|| {
-            let text = text.escape_debug();
-            ApiError::bad(format!("invalid step: \"{text}\"; use seconds or a duration such as 1m"))
+            ApiError::bad("invalid step: use seconds or a duration of at least 1ms, such as 1m")
         })?;
         let grid = Grid::range(start, end, step)
             .ok_or_else(|| ApiError::bad("invalid end: must not be before start"))?;

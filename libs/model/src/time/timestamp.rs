@@ -1,0 +1,124 @@
+//! The parser and the formatter of timestamps for flags, files and request parameters.
+
+use chrono::{DateTime, Datelike, Timelike};
+
+use super::UnixNanos;
+use super::duration::scale;
+
+/// A text that is not a timestamp between 1970 and 2554.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("invalid time {0:?}: {advice}", advice = TimestampError::ADVICE)]
+pub struct TimestampError(pub String);
+
+impl TimestampError {
+    /// What to write instead, for messages that name the parameter themselves.
+    pub const ADVICE: &str = "use seconds since 1970 or a time such as 2026-01-31T12:00:00Z";
+}
+
+/// Parses a time in the form of RFC 3339, a date (its midnight in UTC), or a Unix time.
+///
+/// A Unix time is in seconds if it has a fraction or at most ten digits. As for any time since 2001,
+/// 13 digits are milliseconds and 16 are microseconds. Other numbers are nanoseconds, as in Tempo.
+///
+/// # Errors
+/// If the text is none of these, or is out of range.
+pub fn parse_timestamp(text: &str) -> Result<UnixNanos, TimestampError> {
+    let text = text.trim();
+    let nanos = parse_unix_time(text).or_else(|| parse_rfc3339(text));
+    let nanos = nanos.and_then(|nanos| u64::try_from(nanos).ok());
+    nanos.map(UnixNanos).ok_or_else(|| TimestampError(text.to_owned()))
+}
+
+fn parse_unix_time(text: &str) -> Option<u128> {
+    let unit = match text.len() {
+        _ if text.contains('.') => 1_000_000_000,
+        0..=10 => 1_000_000_000,
+        13 => 1_000_000,
+        16 => 1_000,
+        _ => 1,
+    };
+    scale(text, unit)
+}
+
+fn parse_rfc3339(text: &str) -> Option<u128> {
+    // The `+` of an offset becomes a space in a URL whose author did not escape it.
+    let with_plus = text.rsplit_once(' ').map(|(time, offset)| format!("{time}+{offset}"));
+    let time = [Some(text.to_owned()), with_plus]
+        .into_iter()
+        .flatten()
+        // A time without an offset is in UTC.
+        .chain([format!("{text}Z"), format!("{text}T00:00:00Z")])
+        .find_map(|text| DateTime::parse_from_rfc3339(&text).ok())?;
+    let seconds = u128::try_from(time.timestamp()).ok()?;
+    Some(seconds * 1_000_000_000 + u128::from(time.timestamp_subsec_nanos()))
+}
+
+/// Formats a time as in RFC 3339, in UTC and whole seconds.
+pub fn format_rfc3339(at: UnixNanos) -> String {
+    // Every `UnixNanos` is within chrono's range, so the default is never used.
+    let seconds = i64::try_from(at.as_seconds()).ok();
+    let time = seconds.and_then(|seconds| DateTime::from_timestamp(seconds, 0)).unwrap_or_default();
+    let (year, month, day) = (time.year(), time.month(), time.day());
+    let (hour, minute, second) = (time.hour(), time.minute(), time.second());
+    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_time_has_many_spellings() {
+        for text in [
+            "1709251200",
+            "1709251200.000",
+            "1709251200000",
+            "1709251200000000",
+            "1709251200000000000",
+            "2024-03-01T00:00:00Z",
+            "2024-03-01t00:00:00.000z",
+            "2024-03-01T01:00:00+01:00",
+            "2024-03-01T01:00:00 01:00",
+            "2024-02-29T19:00:00-05:00",
+            "2024-03-01 00:00:00",
+            " 2024-03-01 ",
+        ] {
+            assert_eq!(parse_timestamp(text), Ok(UnixNanos::from_seconds(1_709_251_200)), "{text}");
+        }
+        for text in ["100.000000001", "100000000001", "1970-01-01T00:01:40.000000001Z"] {
+            assert_eq!(parse_timestamp(text), Ok(UnixNanos(100_000_000_001)), "{text}");
+        }
+    }
+
+    #[test]
+    fn other_texts_are_refused() {
+        for text in [
+            "",
+            "now",
+            "-1",
+            "1e9",
+            "1.2.3",
+            "18446744073709551616",
+            "2023-02-29",
+            "01/02/2024",
+            "1969-12-31T23:59:59Z",
+            "2555-01-01T00:00:00Z",
+        ] {
+            assert_eq!(parse_timestamp(text), Err(TimestampError(text.to_owned())));
+        }
+    }
+
+    #[test]
+    fn formatted_times_parse_back() {
+        for (seconds, text) in [
+            (0, "1970-01-01T00:00:00Z"),
+            (951_782_400, "2000-02-29T00:00:00Z"),
+            (1_735_689_599, "2024-12-31T23:59:59Z"),
+            (4_107_542_400, "2100-03-01T00:00:00Z"),
+        ] {
+            assert_eq!(format_rfc3339(UnixNanos::from_seconds(seconds)), text);
+            assert_eq!(parse_timestamp(text), Ok(UnixNanos::from_seconds(seconds)));
+        }
+        assert_eq!(format_rfc3339(UnixNanos(u64::MAX)), "2554-07-21T23:34:33Z");
+    }
+}
