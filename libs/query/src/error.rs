@@ -15,12 +15,6 @@ pub enum QueryError {
     /// The text is not valid TraceQL.
     #[error("invalid TraceQL query: {0}")]
     Parse(#[from] ParseError),
-    /// This release cannot run the query, although it is valid TraceQL.
-    #[error("{what} are not supported yet")]
-    NotSupported {
-        /// The unsupported part of the language, as a plural.
-        what: &'static str,
-    },
     /// A field of the request is invalid.
     #[error("invalid {field}: {reason}")]
     BadRequest { field: &'static str, reason: String },
@@ -81,7 +75,6 @@ impl QueryError {
     pub fn kind(&self) -> ErrorKind {
         match self {
             QueryError::Parse(_)
-            | QueryError::NotSupported { .. }
             | QueryError::BadRequest { .. }
             | QueryError::Evaluate(_)
             | QueryError::TooMuch { .. }

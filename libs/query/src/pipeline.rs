@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use clew_traceql::EvalError;
 use clew_traceql::ast::{ArithmeticOp, Relation};
-use clew_traceql::eval::{Expression, Filter};
+use clew_traceql::eval::{Cursor, Expression, Filter, SpanValues};
 use clew_traceql::plan::Prefilter;
 use clew_traceql::value::{CompareOp, Static};
 
@@ -181,12 +181,24 @@ impl Pipeline {
         (&self.result.filters, self.result.all)
     }
 
-    /// The value of the expression with this number for a decoded span.
-    fn value_on(
+    /// The event and the link that made the filters match a span, if they refer to any.
+    pub(crate) fn matched_cursor(&self, span: &dyn SpanValues) -> Cursor {
+        let choosing = self.filters.iter().filter(|leaf| leaf.filter.chooses());
+        // Errors were already reported when the span was evaluated.
+        let matched = choosing.filter_map(|leaf| leaf.filter.place(span).ok().flatten());
+        matched.fold(Cursor::default(), |first, next| Cursor {
+            event: first.event.or(next.event),
+            link: first.link.or(next.link),
+        })
+    }
+
+    /// The value of an expression for a decoded span that the pipeline selected.
+    pub(crate) fn evaluate(
         &self,
-        value: usize,
-        span: &dyn clew_traceql::SpanValues,
+        expression: &Expression,
+        span: &dyn SpanValues,
     ) -> Result<Static, EvalError> {
-        self.values.get(value).map_or(Ok(Static::Nil), |expression| expression.value(span))
+        let matched = expression.uses_events_or_links().then(|| self.matched_cursor(span));
+        expression.value(span, matched.unwrap_or_default())
     }
 }

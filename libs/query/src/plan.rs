@@ -194,19 +194,14 @@ impl SearchPlan {
 
     /// The event and the link that made a filter match a span, if it refers to any.
     pub(crate) fn place(&self, span: &dyn SpanValues) -> Cursor {
-        let place = |filter: &Filter| {
+        match self.matcher() {
             // Errors were already reported when the span was evaluated.
-            let place = if filter.chooses() { filter.place(span).ok() } else { None };
-            place.flatten()
-        };
-        let found = match self.matcher() {
-            Matcher::Filter(filter) => place(filter),
-            Matcher::Pipeline(pipeline) => {
-                pipeline.filters().iter().find_map(|leaf| place(&leaf.filter))
+            Matcher::Filter(filter) if filter.chooses() => {
+                filter.place(span).ok().flatten().unwrap_or_default()
             }
-            Matcher::Tags(_) => None,
-        };
-        found.unwrap_or_default()
+            Matcher::Pipeline(pipeline) => pipeline.matched_cursor(span),
+            Matcher::Filter(_) | Matcher::Tags(_) => Cursor::default(),
+        }
     }
 
     /// Whether split traces can be evaluated by what the indexes know about their pieces.

@@ -24,7 +24,7 @@ mod arithmetic;
 mod choice;
 mod compile;
 
-use self::choice::{Choice, plan_choice};
+use self::choice::{Choice, bound_pairs, events_of, links_of, plan_choice};
 pub use self::choice::{Cursor, EVENT_LINK_PAIRS_MAX};
 
 /// What a filter can ask of a span. Absent is `None`; an array attribute is one value, and an empty
@@ -176,8 +176,7 @@ impl Filter {
     }
 }
 
-/// A compiled expression with a value on every span, for `by` and aggregates. Fields of events and
-/// links are those of the first one.
+/// A compiled expression with a value on every span, for `by` and aggregates.
 #[derive(Debug, Clone)]
 pub struct Expression {
     value: Value,
@@ -193,17 +192,41 @@ impl Expression {
         Expression { value, events, links }
     }
 
-    /// The value on a span; nil if there is none.
+    /// Whether the value depends on an event or a link.
+    pub fn uses_events_or_links(&self) -> bool {
+        self.events || self.links
+    }
+
+    /// The value on a span; nil if there is none. Fields of events and links are those of the
+    /// `matched` ones or, if that gives no value, of the first ones that do.
     ///
     /// # Errors
-    /// Integer division by zero, or arithmetic on an array.
-    pub fn value(&self, span: &dyn SpanValues) -> Result<Static, EvalError> {
-        let cursor = Cursor {
-            event: (self.events && span.event_count() > 0).then_some(0),
-            link: (self.links && span.link_count() > 0).then_some(0),
-        };
-        self.value.get(span, cursor)
+    /// Integer division by zero, arithmetic on an array, or too many pairs of events and links.
+    pub fn value(&self, span: &dyn SpanValues, matched: Cursor) -> Result<Static, EvalError> {
+        if !self.uses_events_or_links() {
+            return self.value.get(span, Cursor::default());
+        }
+        if self.events && self.links {
+            bound_pairs(span)?;
+        }
+        for event in preferring(matched.event, events_of(span, self.events)) {
+            for link in preferring(matched.link, links_of(span, self.links)) {
+                let value = self.value.get(span, Cursor { event, link })?;
+                if !value.is_nil() {
+                    return Ok(value);
+                }
+            }
+        }
+        Ok(Static::Nil)
     }
+}
+
+/// The positions of events or links, with the `preferred` one first.
+fn preferring(
+    preferred: Option<usize>,
+    all: impl Iterator<Item = Option<usize>>,
+) -> impl Iterator<Item = Option<usize>> {
+    preferred.map(Some).into_iter().chain(all)
 }
 
 /// `left op right` with numbers, as in a scalar filter. Nil if an operand is not a number or there

@@ -248,7 +248,7 @@ mod tests {
 
     #[tokio::test]
     async fn who_wants_a_part_meanwhile_shares_what_comes_of_it() {
-        let error = QueryError::NotSupported { what: "tests" };
+        let error = QueryError::bad("query", "for a test");
         for result in [Ok(entry()), Err(error)] {
             let (cache, count) = (BlockCache::new(1 << 20), AtomicUsize::new(0));
             let want = || cache.get_or_make(key(), make(&count, result.clone()));

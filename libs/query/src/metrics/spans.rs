@@ -40,14 +40,14 @@ pub(super) fn measure_trace(
         }
         let value = match plan.measured() {
             None => 0.0,
-            Some(measured) => match number(&measured.value.value(&span)?) {
+            Some(measured) => match number(&pipeline.evaluate(&measured.value, &span)?) {
                 Some(value) => value,
                 None => continue,
             },
         };
         group.clear();
         for by in plan.by() {
-            group.push(Exact(by.value.value(&span)?));
+            group.push(Exact(pipeline.evaluate(&by.value, &span)?));
         }
         if plan.has_buckets() {
             group.push(Exact(Static::Float(bucket_of(value))));

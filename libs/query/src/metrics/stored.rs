@@ -36,7 +36,8 @@ pub(crate) fn measure_rollup(
             let (service, unsure) = (&*service.name, Cell::new(false));
             let spans = Operation { service, name, kind: *kind, status: *status, unsure };
             let matches = filter.matches(&spans).ok()?;
-            let group = plan.by().iter().map(|by| by.value.value(&spans).map(Exact));
+            let group =
+                plan.by().iter().map(|by| plan.pipeline().evaluate(&by.value, &spans).map(Exact));
             let group: Vec<Exact> = group.collect::<Result<_, _>>().ok()?;
             if spans.unsure.get() {
                 return None;

@@ -64,23 +64,17 @@ fn extreme(
     Ok(best)
 }
 
-/// The sum, and the number of values in it. Only numbers of the same type as the first one count.
+/// The sum, and the number of values in it. Integers and floats add up, because JavaScript sends
+/// whole numbers as integers.
 fn sum(value: usize, spans: &[u32], trace: &dyn Spans) -> Result<(Static, usize), EvalError> {
     let mut sum = Static::Nil;
     let mut count = 0;
     for span in spans {
         let value = trace.value(value, *span)?;
-        if !is_number(&value) {
-            continue;
+        if is_number(&value) {
+            sum = if count == 0 { value } else { calculate(ArithmeticOp::Add, &sum, &value)? };
+            count += 1;
         }
-        sum = match (&sum, &value) {
-            (Static::Nil, _) => value,
-            (Static::Int(_), Static::Int(_))
-            | (Static::Duration(_), Static::Duration(_))
-            | (Static::Float(_), Static::Float(_)) => calculate(ArithmeticOp::Add, &sum, &value)?,
-            _ => continue,
-        };
-        count += 1;
     }
     Ok((sum, count))
 }

@@ -41,9 +41,9 @@ impl Spans for Decoded<'_, '_, '_> {
     }
 
     fn value(&self, value: usize, span: u32) -> Result<Static, EvalError> {
-        match span_values(self.view, span as usize) {
-            Some(values) => self.pipeline.value_on(value, &values),
-            None => Ok(Static::Nil),
+        match (self.pipeline.values.get(value), span_values(self.view, span as usize)) {
+            (Some(expression), Some(values)) => self.pipeline.evaluate(expression, &values),
+            _ => Ok(Static::Nil),
         }
     }
 

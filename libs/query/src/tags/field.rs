@@ -22,21 +22,29 @@ impl TagField {
     /// # Errors
     /// [`QueryError::BadRequest`] if it is something else.
     pub fn parse(tag: &str) -> Result<TagField, QueryError> {
-        match clew_traceql::parse_field(tag) {
-            Ok(field) if !field.is_parent() => Ok(TagField(field)),
-            Ok(_) => Err(QueryError::NotSupported { what: "values of the parent span" }),
-            Err(error) => Err(QueryError::bad("tagName", error.to_string())),
+        let field = clew_traceql::parse_field(tag);
+        field.map(TagField).map_err(|error| QueryError::bad("tagName", error.to_string()))
+    }
+
+    /// The fields to look up. For `parent.a`, these are fields of the parent span.
+    pub fn fields(&self) -> Vec<Field> {
+        match &self.0 {
+            FieldRef::Attribute { scope, name, .. } => {
+                let own = FieldRef::Attribute { parent: false, scope: *scope, name: name.clone() };
+                own.fields().into_vec()
+            }
+            other => other.fields().into_vec(),
         }
     }
 
-    /// The fields to look up.
-    pub fn fields(&self) -> Vec<Field> {
-        self.0.fields().into_vec()
+    pub(crate) fn is_of_parent(&self) -> bool {
+        self.0.is_parent()
     }
 
     /// Whether the value depends on other spans of the trace.
     pub(crate) fn is_of_trace(&self) -> bool {
-        matches!(&self.0, FieldRef::Intrinsic { intrinsic, .. } if intrinsic.is_trace_level())
+        self.is_of_parent()
+            || matches!(&self.0, FieldRef::Intrinsic { intrinsic, .. } if intrinsic.is_trace_level())
     }
 
     /// Whether it makes sense to list values. It does not for durations, IDs and positions in the

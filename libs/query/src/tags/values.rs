@@ -177,8 +177,16 @@ impl Collect for ValueSet {
     }
 
     fn span(&mut self, span: &SpanRef<'_, '_>) {
-        for field in &*Arc::clone(&self.places) {
-            values_of(span, field, &mut |value| self.insert(&value));
+        let places = Arc::clone(&self.places);
+        let of_parent = self.field.as_ref().is_some_and(TagField::is_of_parent);
+        let mut collect = |span: &SpanRef<'_, '_>| {
+            places
+                .iter()
+                .for_each(|field| values_of(span, field, &mut |value| self.insert(&value)));
+        };
+        match of_parent {
+            true => span.parent().iter().for_each(collect),
+            false => collect(span),
         }
     }
 

@@ -80,11 +80,17 @@ fn first(
     Ok(None)
 }
 
-fn events_of(span: &dyn SpanValues, needed: bool) -> impl Iterator<Item = Option<usize>> + use<> {
+pub(super) fn events_of(
+    span: &dyn SpanValues,
+    needed: bool,
+) -> impl Iterator<Item = Option<usize>> + use<> {
     each_or_none(if needed { span.event_count() } else { 0 })
 }
 
-fn links_of(span: &dyn SpanValues, needed: bool) -> impl Iterator<Item = Option<usize>> + use<> {
+pub(super) fn links_of(
+    span: &dyn SpanValues,
+    needed: bool,
+) -> impl Iterator<Item = Option<usize>> + use<> {
     each_or_none(if needed { span.link_count() } else { 0 })
 }
 
@@ -93,7 +99,7 @@ fn each_or_none(count: usize) -> impl Iterator<Item = Option<usize>> {
     (count == 0).then_some(None).into_iter().chain((0..count).map(Some))
 }
 
-fn bound_pairs(span: &dyn SpanValues) -> Result<(), EvalError> {
+pub(super) fn bound_pairs(span: &dyn SpanValues) -> Result<(), EvalError> {
     let (events, links) = (span.event_count(), span.link_count());
     if events.saturating_mul(links) > EVENT_LINK_PAIRS_MAX {
         return Err(EvalError::TooManyPairs { events, links });
