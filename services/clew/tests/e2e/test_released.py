@@ -10,6 +10,7 @@ import pytest
 import yaml
 
 from answers import differences
+from counts import count_differences
 from harness import THOROUGH, run_clew
 from ledger import Ledger
 
@@ -17,7 +18,12 @@ RELEASES = pathlib.Path(__file__).resolve().parents[1] / "releases"
 NAMES = sorted(path.name for path in RELEASES.iterdir() if path.is_dir())
 
 # Answers that were wrong and are corrected, by release: a pattern of the difference, and why.
-CORRECTED = {"017750c": {}}
+CORRECTED = {"017750c": {}, "a03f1ba": {}}
+
+
+def having(*folders):
+    """The releases that left data in one of these folders, each with the folder."""
+    return [(release, folder) for release in NAMES for folder in folders if (RELEASES / release / folder).is_dir()]
 
 
 def unpack(release, folder, place):
@@ -30,15 +36,17 @@ def check(release, folder, server, first=0, every=1):
     so many are compared span by span."""
     part = slice(None) if THOROUGH else slice(first, None, every)
     want = json.loads((RELEASES / release / folder / "answers.json").read_text())
-    found = [each for each in differences(want, server.url, part)
-             if not any(re.search(pattern, each) for pattern in CORRECTED[release])]
+    found = differences(want, server.url, part)
+    if (counts := RELEASES / release / folder / "counts.json").exists():
+        found += count_differences(json.loads(counts.read_text()), server)
+    found = [each for each in found if not any(re.search(pattern, each) for pattern in CORRECTED[release])]
     assert not found, "\n".join([*found[:20], f"{len(found)} differences"])
 
 
-@pytest.mark.parametrize("release", NAMES)
-@pytest.mark.parametrize("folder", ["one", "merged"])
+@pytest.mark.parametrize("release,folder", having("one", "merged"))
 def test_the_data_of_a_process_opens_whole(clew, release, folder):
-    server = clew("multitenancy_enabled=true", run=False)
+    # Rollups would otherwise expire 90 days after the release.
+    server = clew("multitenancy_enabled=true", "compactor.retention.rollups=36500d", run=False)
     unpack(release, folder, server.dir)
     server.start()
     check(release, folder, server)
@@ -52,7 +60,7 @@ def test_the_data_of_a_process_opens_whole(clew, release, folder):
     check(release, folder, server, first=1, every=10)
 
 
-@pytest.mark.parametrize("release", NAMES)
+@pytest.mark.parametrize("release", [release for release, _ in having("cluster")])
 def test_the_data_of_a_cluster_opens_whole(clew, release, tmp_path):
     unpack(release, "cluster", tmp_path)
     ports = [27_300 + 10 * number for number in range(3)]
@@ -123,7 +131,7 @@ ADDRESSES = {
 }
 
 
-@pytest.mark.parametrize("release", NAMES)
+@pytest.mark.parametrize("release", [release for release in NAMES if any(commands(release, "run"))])
 def test_its_command_lines_work(clew, release):
     # Without a compactor objects stay while they are looked at.
     server = clew(roles=["distributor", "ingester", "metastore", "querier"], run=False)
