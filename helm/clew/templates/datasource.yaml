@@ -20,6 +20,8 @@
 {{- $headers := list }}
 {{- if .Values.multitenancy }}{{ $headers = append $headers (dict "name" "X-Scope-OrgID" "value" $source.tenant) }}{{ end }}
 {{- if .Values.access.existingSecret.name }}{{ $headers = append $headers (dict "name" "Authorization" "value" (printf "Bearer ${%s}" $source.tokenVariable)) }}{{ end }}
+{{- /* Grafana fails on fields that Tempo does not have. */}}
+{{- $headers = append $headers (dict "name" "X-Clew-Fields" "value" "tempo") }}
 {{- $plain := dict }}
 {{- $secure := dict }}
 {{- range $at, $header := $headers }}
@@ -84,10 +86,8 @@ data:
             tags: [{key: service.name, value: service_name}]
             profileTypeId: process_cpu:cpu:nanoseconds:cpu:nanoseconds
           {{- end }}
-          {{- if $plain }}
           {{- toYaml $plain | nindent 10 }}
         secureJsonData: {{- toYaml $secure | nindent 10 }}
-          {{- end }}
       - name: {{ printf "%s metrics" $name | quote }}
         uid: {{ $ownMetrics | quote }}
         type: prometheus
@@ -98,8 +98,6 @@ data:
           # Clew counts by the minute.
           timeInterval: 1m
           exemplarTraceIdDestinations: [{name: trace_id, datasourceUid: {{ $uid | quote }}}]
-          {{- if $plain }}
           {{- toYaml $plain | nindent 10 }}
         secureJsonData: {{- toYaml $secure | nindent 10 }}
-          {{- end }}
 {{- end }}

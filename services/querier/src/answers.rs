@@ -13,7 +13,7 @@ use clew_traceql::{FieldRef, Intrinsic, Kind, Status};
 use prost::Message;
 
 use crate::ask::{MetricsAsk, SearchAsk, TagNamesAsk, TagScope, TagValuesAsk};
-use crate::http::{Api, ApiError};
+use crate::http::{Api, ApiError, PartialSearchPolicy};
 use crate::root::{
     Answer, Counted, Explanation, Found, FoundTraces, Missing, SearchProgress, SeriesProgress,
     TagNames, TagValues, metrics_of,
@@ -29,9 +29,11 @@ pub(crate) async fn search(
     api: &Api,
     tenants: &[TenantId],
     ask: &SearchAsk,
+    partial: PartialSearchPolicy,
     progress: &SearchProgress,
 ) -> Result<Answer<FoundTraces>, ApiError> {
     let mut answer = api.root.search(tenants, ask, progress).await?;
+    partial.check(&answer.missing).inspect_err(|_| api.count_missing(&answer.missing))?;
     let response = &mut answer.value.response;
     if let Some(message) = answer.missing.message() {
         response.status = tempopb::PartialStatus::Partial.into();

@@ -19,6 +19,10 @@ pub struct Config {
     pub tenants_per_query_max: usize,
     /// Allow traces and tenants to be deleted over the API.
     pub deletions_enabled: bool,
+    /// Return the traces that were found if a search cannot read a shard or a block. Otherwise the
+    /// search fails and says what is missing. The request header `X-Clew-Allow-Partial` overrides
+    /// this.
+    pub partial_search_enabled: bool,
     /// Prefix of the API's paths, such as `/tempo`.
     pub http_api_prefix: String,
     /// Limits of one request.
@@ -150,6 +154,7 @@ impl Default for Config {
             multi_tenant_queries_enabled: true,
             tenants_per_query_max: 100,
             deletions_enabled: true,
+            partial_search_enabled: true,
             http_api_prefix: String::new(),
             query: QueryConfig::default(),
             concurrent_queries_max: 64,

@@ -4,6 +4,7 @@
 //! clients expect.
 
 mod body;
+mod client;
 mod deletions;
 mod diagnose;
 mod diff;
@@ -34,6 +35,7 @@ use axum::routing::any;
 use clew_node::Deps;
 use tower_http::compression::CompressionLayer;
 
+pub(crate) use self::client::PartialSearchPolicy;
 pub(crate) use self::error::ApiError;
 pub(crate) use self::gate::{Gate, admitted};
 pub(crate) use self::metrics::{from_instant, from_range};

@@ -29,8 +29,8 @@ use tonic::{Code, Request, Response, Status};
 use crate::answers::{self, MetricsAnswer};
 use crate::ask::SearchAsk;
 use crate::http::{
-    Api, ApiError, admitted, from_instant, from_range, from_search, from_tag_names,
-    from_tag_values, tenants_of,
+    Api, ApiError, PartialSearchPolicy, admitted, from_instant, from_range, from_search,
+    from_tag_names, from_tag_values, tenants_of,
 };
 use crate::root::{Answer, FoundTraces, SearchProgress, SeriesProgress};
 
@@ -149,10 +149,11 @@ impl Streaming {
         route: &'static str,
         tenants: Vec<TenantId>,
         ask: SearchAsk,
+        partial: PartialSearchPolicy,
     ) -> Parts<SearchResponse> {
         let (api, of, progress) = (Arc::clone(&self.0), tenants.clone(), SearchProgress::heard());
         let (heard, mut sent) = (progress.clone(), Sent::default());
-        let answer = async move { answers::search(&api, &tenants, &ask, &progress).await };
+        let answer = async move { answers::search(&api, &tenants, &ask, partial, &progress).await };
         let news = move || Some(sent.news(&heard));
         self.parts(route, of, answer, news, |found| {
             let FoundTraces { response, holds, .. } = found;
@@ -176,10 +177,13 @@ impl StreamingQuerier for Streaming {
         request: Request<SearchRequest>,
     ) -> Result<Response<Self::SearchStream>, Status> {
         let tenants = self.tenants(&request)?;
+        let partial =
+            PartialSearchPolicy::from_headers(request.metadata().as_ref(), &self.0.config);
+        let partial = partial.map_err(status_of)?;
         let ask = from_search(request.into_inner(), &self.0.limits.of(&tenants));
         let ask = ask.and_then(|ask| self.0.limits.check_search(&tenants, ask));
         let ask = ask.map_err(|fault| self.refuse(&tenants, fault))?;
-        Ok(respond(self.search_parts("stream_search", tenants, ask)))
+        Ok(respond(self.search_parts("stream_search", tenants, ask, partial)))
     }
 
     async fn search_tags(

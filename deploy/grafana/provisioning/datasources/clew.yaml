@@ -11,7 +11,11 @@ datasources:
     type: tempo
     access: proxy
     url: http://clew:3200
+    secureJsonData:
+      httpHeaderValue1: tempo
     jsonData:
+      # Grafana fails on fields that Tempo does not have.
+      httpHeaderName1: X-Clew-Fields
       nodeGraph: {enabled: true}
       search: {hide: false}
       traceQuery: {timeShiftEnabled: false}

@@ -543,7 +543,9 @@ def test_whoever_calls_clew_has_a_token():
     for source in yaml.safe_load(text)["datasources"]:
         assert source["jsonData"]["httpHeaderName1"] == "X-Scope-OrgID"
         assert source["jsonData"]["httpHeaderName2"] == "Authorization"
-        assert source["secureJsonData"] == {"httpHeaderValue1": "team-a", "httpHeaderValue2": "Bearer ${CLEW_TOKEN}"}
+        assert source["secureJsonData"] == {"httpHeaderValue1": "team-a", "httpHeaderValue2": "Bearer ${CLEW_TOKEN}",
+                                            "httpHeaderValue3": "tempo"}
+        assert source["jsonData"]["httpHeaderName3"] == "X-Clew-Fields"
 
 
 def test_zones_have_a_set_each():

@@ -5,15 +5,17 @@ use std::sync::Arc;
 use axum::body::Bytes;
 use axum::extract::State;
 use axum::response::Response;
+use clew_model::TraceId;
 use http::{HeaderMap, Method, StatusCode};
 use serde::Deserialize;
+use serde_json::Value;
 
 use super::error::ApiError;
 use super::gate::guarded;
-use super::handlers::find;
 use super::query_string::Parameters;
 use super::reply::json;
-use super::{Api, tenant};
+use super::{Api, params, tenant};
+use crate::ask::TimeRange;
 use crate::root::{Answer, FoundTrace};
 use crate::shape::{Side, diff_json};
 
@@ -34,8 +36,23 @@ struct DiffRequest {
 #[serde(rename_all = "camelCase")]
 struct Named {
     trace_id: String,
-    start: Option<serde_json::Number>,
-    end: Option<serde_json::Number>,
+    start: Option<Value>,
+    end: Option<Value>,
+}
+
+impl Named {
+    /// The ID and the time range. `side` is the key in the request, for errors.
+    fn parse(&self, side: &str) -> Result<(TraceId, Option<TimeRange>), ApiError> {
+        let text = |time: &Option<Value>| match time {
+            None => String::new(),
+            Some(Value::String(text)) => text.clone(),
+            Some(other) => other.to_string(),
+        };
+        let range = Parameters::of([("start", text(&self.start)), ("end", text(&self.end))]);
+        let parsed =
+            params::trace_id(&self.trace_id).and_then(|id| Ok((id, params::trace_range(&range)?)));
+        parsed.map_err(|error| ApiError::bad(format!("{side}: {}", error.message)))
+    }
 }
 
 /// `POST /api/v2/traces/diff`
@@ -56,15 +73,13 @@ pub(crate) async fn diff(
         if let Some(format) = request.format.filter(|format| format != FORMAT) {
             return Err(ApiError::bad(format!("unsupported format {format:?}: use {FORMAT:?}")));
         }
-        let whole = async |named: Named| {
-            let time = |number: Option<serde_json::Number>| {
-                number.map_or_else(String::new, |number| number.to_string())
-            };
-            let range = Parameters::of([("start", time(named.start)), ("end", time(named.end))]);
-            let found = find(&api, &tenants, &named.trace_id, &range, None).await?;
-            complete(&named.trace_id, found)
+        // Both sides are checked first, so that a 404 for one does not hide a mistake in the other.
+        let (base, compare) = (request.base.parse("base")?, request.compare.parse("compare")?);
+        let whole = async |named: &Named, (id, range): (TraceId, Option<TimeRange>)| {
+            complete(&named.trace_id, api.root.trace(&tenants, id, range, None).await?)
         };
-        let (base, compare) = (whole(request.base).await?, whole(request.compare).await?);
+        let base = whole(&request.base, base).await?;
+        let compare = whole(&request.compare, compare).await?;
         let bytes = clew_query::traces_bytes(base.trace.as_slice())
             + clew_query::traces_bytes(compare.trace.as_slice());
         let (traces, holds) = ((base.trace, compare.trace), (base.holds, compare.holds));

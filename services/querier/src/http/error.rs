@@ -39,10 +39,10 @@ impl ApiError {
         ApiError::new(StatusCode::BAD_REQUEST, message)
     }
 
-    /// For requests that this release does not support yet. This must be an error, because an empty
-    /// response would mean "no data".
-    pub(crate) fn unsupported(what: &str) -> ApiError {
-        ApiError::bad(format!("{what} is not supported yet"))
+    /// For requests that may succeed in a moment.
+    pub(crate) fn unavailable(message: impl Into<String>) -> ApiError {
+        let error = ApiError::new(StatusCode::SERVICE_UNAVAILABLE, message);
+        ApiError { retry_after: Some(RETRY_AFTER_DEFAULT), ..error }
     }
 }
 

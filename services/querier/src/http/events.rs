@@ -14,7 +14,7 @@ use clew_proto::tempopb::SearchResponse;
 use futures::stream;
 use http::{HeaderMap, StatusCode, header};
 
-use super::{Api, ApiError};
+use super::{Api, ApiError, PartialSearchPolicy};
 use crate::ask::SearchAsk;
 use crate::shape::SearchJson;
 use crate::stream::Streaming;
@@ -33,8 +33,10 @@ pub(super) async fn search_events(
     api: &Arc<Api>,
     tenants: Vec<TenantId>,
     ask: SearchAsk,
+    partial: PartialSearchPolicy,
 ) -> Result<Response, ApiError> {
-    let mut parts = Streaming::new(Arc::clone(api)).search_parts("search_events", tenants, ask);
+    let mut parts =
+        Streaming::new(Arc::clone(api)).search_parts("search_events", tenants, ask, partial);
     let stopping = || ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "the server is stopping");
     let first = parts.recv().await.ok_or_else(stopping)??;
     let rest = stream::unfold(parts, |mut parts| async move {

@@ -12,6 +12,7 @@ use http::{HeaderMap, StatusCode, Uri};
 use prost::Message;
 
 use super::Api;
+use super::client::{PartialSearchPolicy, ResponseFields};
 use super::error::ApiError;
 use super::events::{search_events, wants_events};
 use super::gate::guarded;
@@ -36,6 +37,7 @@ pub(super) struct Asked {
     tenants: Vec<TenantId>,
     pub(super) parameters: Parameters,
     protobuf: bool,
+    fields: ResponseFields,
 }
 
 impl Asked {
@@ -44,6 +46,7 @@ impl Asked {
             tenants: tenant::tenants_of(headers, &api.config)?,
             parameters: Parameters::parse(uri.query().unwrap_or(""))?,
             protobuf: wants_protobuf(headers),
+            fields: ResponseFields::from_headers(headers)?,
         })
     }
 }
@@ -86,10 +89,7 @@ pub(crate) async fn trace_v1(
             // In version 1, the body cannot say that it is partial, and 404 would mean "does not
             // exist".
             return match missing.message() {
-                Some(message) => Err(ApiError {
-                    retry_after: Some(std::time::Duration::from_secs(1)),
-                    ..ApiError::new(StatusCode::SERVICE_UNAVAILABLE, message)
-                }),
+                Some(message) => Err(ApiError::unavailable(message)),
                 None => Err(ApiError::new(StatusCode::NOT_FOUND, "")),
             };
         };
@@ -115,9 +115,6 @@ pub(crate) async fn trace_v2(
 ) -> Response {
     guarded(&api, "trace_v2", &headers, async {
         let asked = Asked::of(&api, &uri, &headers)?;
-        if asked.parameters.get("span_pruning").is_some_and(|on| on != "false") {
-            return Err(ApiError::unsupported("span_pruning"));
-        }
         let prune = params::prune(&asked.parameters, &api.config.query)?;
         let Answer { value, mut missing } = find_trace(&api, &asked, &id, prune).await?;
         if value.left_out > 0 {
@@ -152,6 +149,7 @@ pub(crate) async fn trace_v2(
             };
             protobuf(api.encoded(2 * bytes, encode).await?)
         } else {
+            let weight = asked.fields.extension(Some(weight)).unwrap_or(1);
             let write = move || {
                 let (trace, inspected) = (value.trace.as_ref(), value.inspected_bytes);
                 Ok(trace_v2_json(trace, weight, inspected, message.as_deref())?.into_bytes())
@@ -170,19 +168,9 @@ pub(super) async fn find_trace(
     id: &str,
     prune: Option<Prune>,
 ) -> Result<Answer<FoundTrace>, ApiError> {
-    find(api, &asked.tenants, id, &asked.parameters, prune).await
-}
-
-pub(super) async fn find(
-    api: &Api,
-    tenants: &[TenantId],
-    id: &str,
-    range: &Parameters,
-    prune: Option<Prune>,
-) -> Result<Answer<FoundTrace>, ApiError> {
     let id = params::trace_id(id)?;
-    let range = params::trace_range(range)?;
-    Ok(api.root.trace(tenants, id, range, prune).await?)
+    let range = params::trace_range(&asked.parameters)?;
+    Ok(api.root.trace(&asked.tenants, id, range, prune).await?)
 }
 
 /// `GET /api/search`
@@ -197,13 +185,17 @@ pub(crate) async fn search(State(api): State<Arc<Api>>, uri: Uri, headers: Heade
         let ask = params::search(&asked.parameters, &api.limits.of(&asked.tenants), now)?;
         let ask = api.limits.check_search(&asked.tenants, ask)?;
         let explain = params::explain(&asked.parameters)?;
-        let Answer { value, missing } =
-            answers::search(&api, &asked.tenants, &ask, &SearchProgress::default()).await?;
-        let explained = explain.then(|| explained(&ask.query, &value.explanation));
+        let partial = PartialSearchPolicy::from_headers(&headers, &api.config)?;
+        let Answer { mut value, missing } =
+            answers::search(&api, &asked.tenants, &ask, partial, &SearchProgress::default())
+                .await?;
         let response = if asked.protobuf {
             protobuf(search_body(Form::Protobuf, value, None, None, &api.deps.clock)?)
         } else {
-            let (message, explained) = (missing.message(), explained.as_ref());
+            asked.fields.restrict_search(&mut value.response);
+            let message = asked.fields.extension(missing.message());
+            let explained = explain.then(|| explained(&ask.query, &value.explanation));
+            let explained = asked.fields.extension(explained.as_ref());
             json(search_body(Form::Json, value, message.as_deref(), explained, &api.deps.clock)?)
         };
         Ok(api.finish(response, &missing))
@@ -221,7 +213,8 @@ async fn search_in_events(
     let ask = params::search(&asked.parameters, &api.limits.of(&asked.tenants), now);
     let ask = ask.and_then(|ask| api.limits.check_search(&asked.tenants, ask));
     let ask = ask.inspect_err(|fault| api.limits.count(&asked.tenants, fault))?;
-    search_events(api, asked.tenants, ask).await
+    let partial = PartialSearchPolicy::from_headers(headers, &api.config)?;
+    search_events(api, asked.tenants, ask, partial).await
 }
 
 macro_rules! metrics_routes {
@@ -241,9 +234,10 @@ macro_rules! metrics_routes {
                 let nobody = SeriesProgress::default();
                 let Answer { value, missing } =
                     $answer(&api, &asked.tenants, &ask, &nobody).await?;
-                let MetricsAnswer { response, explanation, hold } = value;
+                let MetricsAnswer { mut response, explanation, hold } = value;
+                asked.fields.restrict_search_metrics(&mut response.metrics);
                 let explained = explain.then(|| explained(&ask.expr.to_string(), &explanation));
-                let chunks = $json(response, explained.as_ref());
+                let chunks = $json(response, asked.fields.extension(explained.as_ref()));
                 let response = json(series_body(chunks, hold, &api.deps.clock)?);
                 Ok(api.finish(response, &missing))
             })
@@ -270,11 +264,13 @@ macro_rules! tag_routes {
             guarded(&api, stringify!($handler), &headers, async {
                 let asked = Asked::of(&api, &uri, &headers)?;
                 let ask = $ask(&api, &asked, &uri)?;
-                let Answer { value, missing } = $answer(&api, &asked.tenants, &ask).await?;
+                let Answer { mut value, missing } = $answer(&api, &asked.tenants, &ask).await?;
                 let response = if asked.protobuf {
                     protobuf(value.encode_to_vec())
                 } else {
-                    json_of(&$json { response: &value, missing: missing.message().as_deref() })?
+                    asked.fields.restrict_tag_metrics(&mut value.metrics);
+                    let message = asked.fields.extension(missing.message());
+                    json_of(&$json { response: &value, missing: message.as_deref() })?
                 };
                 Ok(api.finish(response, &missing))
             })

@@ -8,7 +8,7 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 use super::PARTIAL;
 use super::value::{Attributes, Text};
 
-/// A search response as JSON. What is missing is in fields that Tempo's clients ignore.
+/// A search response as JSON. What is missing is in fields that Tempo does not have.
 pub(crate) struct SearchJson<'a> {
     pub(crate) response: &'a SearchResponse,
     pub(crate) missing: Option<&'a str>,
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_search_answer_is_what_grafana_decodes() {
+    fn a_search_response_is_protobuf_json() {
         let set = concat!(
             r#"{"spans":[{"spanID":"00000000000000a1","name":"GET /","#,
             r#""startTimeUnixNano":"1700000000000000001","durationNanos":"0","attributes":["#,
