@@ -44,9 +44,9 @@ release: system ## Build the optimised binary (slower build, faster program)
 PREFIX ?= $(HOME)/.local
 
 .PHONY: install
-install: build ## Copy the binary that `make run` runs to PREFIX/bin (~/.local/bin)
+install: release ## Copy the optimised binary to PREFIX/bin (~/.local/bin)
 	mkdir -p $(PREFIX)/bin
-	install -m 755 $(CLEW) $(PREFIX)/bin/clew
+	install -m 755 $(CARGO_TARGET_DIR)/release/clew $(PREFIX)/bin/clew
 
 PACKAGE_PROFILE ?= release
 
@@ -176,7 +176,9 @@ sim: system ## Simulate a cluster with many seeds (SEEDS=50), or show one run (S
 verify: system ## Check format, lints, layering and licences, without changing anything
 	cargo fmt --all --check
 	.ci/cargo clippy $(TEST_BUILD) --all-targets --quiet -- -D warnings
-	.ci/deny
+	CACHE=$(CACHE) .ci/conda cargo-deny=0.19 --locked --log-level error check licenses bans sources
+	CACHE=$(CACHE) .ci/conda actionlint=1.7 .github/workflows/*
+	.ci/lint-python $(CACHE)/venv-lint
 	.ci/web check
 
 .PHONY: fix
@@ -193,5 +195,7 @@ python: system
 	@.ci/python $(VENV) services/clew/tests/e2e/requirements.txt
 
 .PHONY: clean
-clean: ## Remove build results and local data
-	rm -rf $(CARGO_TARGET_DIR) $(DATA_DIR)
+clean: ## Remove build results, and the data in .clew
+	rm -rf .clew
+	@# The environment can name any directory, so remove only one that cargo created.
+	if grep -qs 'created by cargo' "$$CARGO_TARGET_DIR/CACHEDIR.TAG"; then rm -rf "$$CARGO_TARGET_DIR"; fi

@@ -245,6 +245,12 @@ async fn bind(
 }
 
 fn announce(config: &Config) {
+    if cfg!(development_build) {
+        tracing::info!(
+            "this is a development build, which is several times slower than a release; `make \
+             install` builds the optimised one"
+        );
+    }
     let roles: Vec<&str> = config.roles.iter().map(|role| role.as_str()).collect();
     tracing::info!(
         version = env!("CARGO_PKG_VERSION"),

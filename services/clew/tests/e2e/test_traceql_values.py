@@ -109,7 +109,8 @@ def test_all_routes_read_times_and_durations_alike(filled):
         for ago, found in [(0, True), (3600, False)]:
             window = {"start": spell(NOW - ago - 600), "end": spell(NOW - ago)}
             assert bool(filled.search("{}", **window)["traces"]) == found
-            assert bool(filled.get("/api/search/tag/tier/values", q="{ .cost > 0 }", **window).json()["tagValues"]) == found
+            values = filled.get("/api/search/tag/tier/values", q="{ .cost > 0 }", **window).json()["tagValues"]
+            assert bool(values) == found
             counts = filled.get("/api/metrics/query", q="{} | count_over_time()", **window).json()["series"]
             assert sum(one["value"] for one in counts) == (4 if found else 0)
     for since in ["1d12h", "3 days", "90m30s", "2.5h"]:
