@@ -127,11 +127,11 @@ ADDRESSES = {
     "cluster": ("--addr", "rpc"), "catalog": ("--addr", "rpc"), "block": ("--addr", "rpc"),
     "analyse": ("--addr", "rpc"), "fsck": ("--addr", "rpc"), "tenant set": ("--addr", "rpc"),
     "tenant remove": ("--api", "http"), "delete": ("--api", "http"), "explain": ("--url", "http"),
-    "health": ("--url", "http"),
+    "health": ("--url", "http"), "tenant limit": ("--addr", "rpc"), "tenant show": ("--addr", "rpc"),
 }
 
 
-@pytest.mark.parametrize("release", [release for release in NAMES if any(commands(release, "run"))])
+@pytest.mark.parametrize("release", NAMES)
 def test_its_command_lines_work(clew, release):
     # Without a compactor objects stay while they are looked at.
     server = clew(roles=["distributor", "ingester", "metastore", "querier"], run=False)
