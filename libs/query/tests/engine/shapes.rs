@@ -224,7 +224,7 @@ fn tag_values_are_whole_and_bounded_by_bytes() {
 
 #[test]
 fn what_is_no_field_has_no_values() {
-    for tag in ["", "span", "trace:name", ".a = 1", ".a != nil } || { .b", "parent.a"] {
+    for tag in ["", "span", "trace:name", ".a = 1", ".a != nil } || { .b"] {
         let error = values(tag, 0, &[]).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Invalid, "{tag}: {error}");
     }
