@@ -169,9 +169,12 @@ access:
     name: ""
     # -- The secret's key for the file that `clew token new` writes.
     fileKey: access.yaml
-    # -- The secret's key for a token with the rights `write`, `read` and `operate`. The prober, `helm
-    # test`, the collector and the ServiceMonitor use it.
+    # -- The secret's key for a token with the permissions `write` and `read`. The prober, `helm test`
+    # and the collector use it.
     tokenKey: token
+    # -- The secret's key for a token with the permission `monitor`, for the ServiceMonitor. Recommended.
+    # Empty: Prometheus gets the token of `tokenKey`, which then needs `monitor` or `operate`, too.
+    monitorTokenKey: ""
 
 serviceAccount:
   create: true
@@ -657,6 +660,9 @@ monitoring:
     tenant: ""
     # -- With `access`: the environment variable of Grafana that holds its token.
     tokenVariable: CLEW_TOKEN
+    # -- With `config.access.jwt`: Grafana sends the tokens of its signed-in user instead of its own.
+    # This turns streaming off, because Grafana sends no user token on streams.
+    oauthPassThru: false
     # -- With `server.tls`: the folder in Grafana's pod with the authority of the server (`ca.crt`)
     # and, if clients need one, Grafana's certificate (`tls.crt`, `tls.key`).
     tlsFolder: /etc/clew-tls

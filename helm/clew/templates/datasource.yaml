@@ -19,7 +19,7 @@
 {{- /* Not as basic authentication: Grafana's streams would need TLS for it. */}}
 {{- $headers := list }}
 {{- if .Values.multitenancy }}{{ $headers = append $headers (dict "name" "X-Scope-OrgID" "value" $source.tenant) }}{{ end }}
-{{- if .Values.access.existingSecret.name }}{{ $headers = append $headers (dict "name" "Authorization" "value" (printf "Bearer ${%s}" $source.tokenVariable)) }}{{ end }}
+{{- if and .Values.access.existingSecret.name (not $source.oauthPassThru) }}{{ $headers = append $headers (dict "name" "Authorization" "value" (printf "Bearer ${%s}" $source.tokenVariable)) }}{{ end }}
 {{- /* Grafana fails on fields that Tempo does not have. */}}
 {{- $headers = append $headers (dict "name" "X-Clew-Fields" "value" "tempo") }}
 {{- $plain := dict }}
@@ -28,6 +28,7 @@
 {{- $_ := set $plain (printf "httpHeaderName%d" (add1 $at)) $header.name }}
 {{- $_ := set $secure (printf "httpHeaderValue%d" (add1 $at)) $header.value }}
 {{- end }}
+{{- if $source.oauthPassThru }}{{ $_ := set $plain "oauthPassThru" true }}{{ end }}
 {{- if .Values.server.tls.existingSecret.name }}
 {{- $_ := set $plain "tlsAuthWithCACert" true }}
 {{- $_ := set $secure "tlsCACert" (printf "$__file{%s/ca.crt}" $source.tlsFolder) }}
@@ -37,8 +38,9 @@
 {{- $_ := set $secure "tlsClientCert" (printf "$__file{%s/tls.crt}" $source.tlsFolder) }}
 {{- $_ := set $secure "tlsClientKey" (printf "$__file{%s/tls.key}" $source.tlsFolder) }}
 {{- end }}
-{{- /* Some versions of Grafana use TLS for streams only together with basic authentication. */}}
-{{- $streams := not .Values.server.tls.existingSecret.name }}
+{{- /* Some versions of Grafana use TLS for streams only together with basic authentication, and it
+       sends no user token on them. */}}
+{{- $streams := not (or .Values.server.tls.existingSecret.name $source.oauthPassThru) }}
 apiVersion: v1
 kind: ConfigMap
 metadata:

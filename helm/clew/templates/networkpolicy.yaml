@@ -91,7 +91,7 @@ spec:
       {{- end }}
     {{- end }}
     {{- end }}
-    {{- with dig "access" "jwt" "keys" "" $root.Values.config }}
+    {{- with dig "access" "jwt" "keys" "" $root.Values.config | default (dig "access" "jwt" "issuer" "" $root.Values.config) }}
     {{- if and (contains "://" .) (has $role (append $nodes "single")) }}
     # The keys of the identity provider.
     - ports: [{port: {{ include "clew.urlPort" . }}, protocol: TCP}]

@@ -21,7 +21,7 @@ spec:
       {{- with .Values.access.existingSecret }}
       {{- if .name }}
       authorization:
-        credentials: {name: {{ .name | quote }}, key: {{ .tokenKey | quote }}}
+        credentials: {name: {{ .name | quote }}, key: {{ .monitorTokenKey | default .tokenKey | quote }}}
       {{- end }}
       {{- end }}
       {{- $server := .Values.server.tls.existingSecret }}

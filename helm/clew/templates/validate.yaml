@@ -127,6 +127,9 @@
 {{- if and (dig "access" "jwt" "issuer" "" .Values.config) (not .Values.access.existingSecret.name) -}}
   {{- fail "config.access.jwt: also set access.existingSecret. The pods of the chart need its token to reach Clew" -}}
 {{- end -}}
+{{- if and .Values.monitoring.datasource.oauthPassThru (not (dig "access" "jwt" "issuer" "" .Values.config)) -}}
+  {{- fail "monitoring.datasource.oauthPassThru: also set config.access.jwt, so that Clew accepts the tokens of users" -}}
+{{- end -}}
 {{- with .Values.access.existingSecret -}}
   {{- if and .name (not (and .fileKey .tokenKey)) -}}
     {{- fail "access.existingSecret: set fileKey and tokenKey" -}}

@@ -1,11 +1,12 @@
 //! Who sends a request, and whether they may.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use chrono::DateTime;
+use clew_model::time::parse_timestamp;
 use clew_model::{TenantId, UnixNanos};
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderName, HeaderValue};
@@ -36,12 +37,12 @@ pub struct Credentials {
 pub struct Credential {
     /// Who it is, for logs and messages.
     pub name: String,
-    /// What they may do.
-    pub rights: BTreeSet<Right>,
-    /// With whose data.
-    pub tenants: Tenants,
+    /// What they may do, and with the data of which tenants.
+    pub permissions: BTreeMap<Right, Tenants>,
     /// Until when.
     pub expires: Option<UnixNanos>,
+    /// What the operator should know about how a token got these permissions.
+    pub warnings: Vec<String>,
 }
 
 /// The tenants that a credential is for.
@@ -53,16 +54,30 @@ pub enum Tenants {
     Only(BTreeSet<TenantId>),
 }
 
+impl Tenants {
+    /// No tenant at all.
+    pub(crate) const NONE: Tenants = Tenants::Only(BTreeSet::new());
+
+    /// Adds the tenants of `other`.
+    pub(crate) fn extend(&mut self, other: &Tenants) {
+        match (&mut *self, other) {
+            (Tenants::All, _) => {}
+            (_, Tenants::All) => *self = Tenants::All,
+            (Tenants::Only(own), Tenants::Only(more)) => own.extend(more.iter().cloned()),
+        }
+    }
+}
+
 impl Credentials {
-    /// Reads a file of credentials, for a process with or without multitenancy.
+    /// Checks the entries of a file, for a process with or without multitenancy.
     ///
     /// # Errors
     /// [`FileError`] naming the credential and a way out.
-    pub fn parse(text: &str, multitenancy: bool) -> Result<Credentials, FileError> {
+    pub fn new(entries: &[Entry], multitenancy: bool) -> Result<Credentials, FileError> {
         let mut known = HashMap::new();
-        for (at, entry) in Entry::parse_all(text)?.into_iter().enumerate() {
+        for (at, entry) in entries.iter().enumerate() {
             let wrong = |message: String| FileError::of(at + 1, &entry.name, message);
-            let credential = Credential::of(&entry, multitenancy).map_err(wrong)?;
+            let credential = Credential::of(entry, multitenancy).map_err(wrong)?;
             let proof = entry.proof().map_err(|message| wrong(message.to_owned()))?;
             if known.insert(proof, Arc::new(credential)).is_some() {
                 return Err(wrong("another entry has the same token or certificate".to_owned()));
@@ -131,13 +146,20 @@ fn shown(names: &[String]) -> String {
     names.join(", ").chars().filter(|c| !c.is_control()).take(NAMES_SHOWN_MAX).collect()
 }
 
-/// The JSON Web Token that a request has as bearer token, if it has one. Tokens of Clew have no
-/// dots.
-pub fn json_web_token(headers: &HeaderMap) -> Option<String> {
+/// The bearer token in `Authorization`, if there is one.
+pub(crate) fn bearer_token(headers: &HeaderMap) -> Option<String> {
     match Presented::of(headers) {
-        Ok(Presented::Bearer(token)) if token.matches('.').count() == 2 => Some(token),
+        Ok(Presented::Bearer(token)) => Some(token),
         _ => None,
     }
+}
+
+/// The text of a header, unless it is repeated with different values. Some versions of Grafana send
+/// the headers of a data source twice on gRPC streams.
+pub(crate) fn single_value<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {
+    let mut values = headers.get_all(name).iter();
+    let first = values.next()?;
+    first.to_str().ok().filter(|_| values.all(|other| other == first)).map(str::trim)
 }
 
 /// What a request shows.
@@ -148,11 +170,11 @@ enum Presented {
 
 impl Presented {
     fn of(headers: &HeaderMap) -> Result<Presented, Denial> {
-        let mut given = headers.get_all(AUTHORIZATION).iter();
-        let value = given.next().ok_or(Denial::Missing)?;
-        let text = value.to_str().ok().filter(|_| given.next().is_none());
-        let (scheme, rest) =
-            text.and_then(|text| text.trim().split_once(' ')).ok_or(Denial::Malformed)?;
+        if !headers.contains_key(AUTHORIZATION) {
+            return Err(Denial::Missing);
+        }
+        let text = single_value(headers, &AUTHORIZATION);
+        let (scheme, rest) = text.and_then(|text| text.split_once(' ')).ok_or(Denial::Malformed)?;
         if scheme.eq_ignore_ascii_case("bearer") {
             return Ok(Presented::Bearer(rest.trim().to_owned()));
         }
@@ -176,13 +198,20 @@ impl Credential {
             ));
         }
         if rights.is_empty() {
-            return Err("no rights: list some of write, read, delete and operate".to_owned());
+            return Err(
+                "no rights: list some of write, read, delete, operate and monitor".to_owned()
+            );
         }
         let expires = expires.as_deref().map(end_of).transpose()?;
-        let needs_tenants = rights.iter().any(|right| right.is_of_tenants());
-        let tenants = tenants_of(tenants, needs_tenants, multitenancy)?;
-        let (name, rights) = (name.clone(), rights.iter().copied().collect());
-        Ok(Credential { name, rights, tenants, expires })
+        let needs_tenants = rights.iter().any(|right| right.requires_tenants());
+        // An operator who is not limited to some tenants is one of the whole cluster.
+        let tenants = if tenants.is_empty() && !needs_tenants {
+            Tenants::All
+        } else {
+            tenants_of(tenants, needs_tenants, multitenancy)?
+        };
+        let permissions = rights.iter().map(|right| (*right, tenants.clone())).collect();
+        Ok(Credential { name: name.clone(), permissions, expires, warnings: Vec::new() })
     }
 
     /// Lets a request pass, if this credential allows what it needs. A request that names no tenant
@@ -191,14 +220,13 @@ impl Credential {
     /// # Errors
     /// A [`Denial`] saying what the credential lacks.
     pub fn admit(&self, need: Need, headers: &mut HeaderMap) -> Result<(), Denial> {
-        let Need::Right(right) = need else { return Ok(()) };
-        if !self.rights.contains(&right) {
-            return Err(Denial::Right { name: self.name.clone(), right });
-        }
-        let Tenants::Only(own) = &self.tenants else { return Ok(()) };
-        if !right.is_of_tenants() {
-            return Ok(());
-        }
+        let (Need::Right(right) | Need::Cluster(right)) = need else { return Ok(()) };
+        let tenants = match (self.permissions.get(&right), right) {
+            (None, Right::Monitor) => self.permissions.get(&Right::Operate),
+            (granted, _) => granted,
+        };
+        let tenants = tenants.ok_or_else(|| Denial::Right { name: self.name.clone(), right })?;
+        let (Need::Right(_), Tenants::Only(own)) = (need, tenants) else { return Ok(()) };
         if own.is_empty() {
             return Err(Denial::NoTenant { name: self.name.clone() });
         }
@@ -226,9 +254,23 @@ impl Credential {
 }
 
 fn end_of(text: &str) -> Result<UnixNanos, String> {
+    if let Ok(end) = parse_timestamp(text) {
+        return Ok(end);
+    }
+    // Times beyond its range, such as the year 9999, are a way to say "never".
     let end = DateTime::parse_from_rfc3339(text.trim());
     let end = end.map_err(|_| "invalid expires: use a time such as 2027-01-31T00:00:00Z")?;
     Ok(UnixNanos::from_seconds(u64::try_from(end.timestamp()).unwrap_or(0)))
+}
+
+/// The tenants among `names`. The rest is ignored: providers list groups that have nothing to do
+/// with Clew.
+pub(crate) fn filter_tenants(names: &[impl AsRef<str>]) -> Tenants {
+    let names = || names.iter().map(AsRef::as_ref);
+    if names().any(|name| name == ALL) {
+        return Tenants::All;
+    }
+    Tenants::Only(names().filter_map(|name| TenantId::parse(name).ok()).collect())
 }
 
 /// The tenants in a list; all of them without multitenancy.

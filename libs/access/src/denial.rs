@@ -35,6 +35,12 @@ pub enum Denial {
     /// Nobody has these credentials.
     #[error("unknown credentials: the token is wrong, or was removed")]
     Unknown,
+    /// Nobody has this token, and it may be an access token that only its provider can read.
+    #[error(
+        "unknown credentials: the token is not in the access file, and it is no JSON Web Token. If it \
+         is an access token of the identity provider, send the ID token as X-Id-Token"
+    )]
+    OpaqueToken,
     /// A JSON Web Token is not valid here.
     #[error("invalid JSON Web Token: {reason}")]
     Invalid {
@@ -92,7 +98,7 @@ impl Denial {
             Denial::Missing | Denial::Stranger { .. } => "missing",
             Denial::Ambiguous { .. } => "ambiguous",
             Denial::Malformed => "malformed",
-            Denial::Unknown => "unknown",
+            Denial::Unknown | Denial::OpaqueToken => "unknown",
             Denial::Invalid { .. } | Denial::UnknownKey => "invalid",
             Denial::Unreachable { .. } => "unreachable",
             Denial::Expired { .. } => "expired",
@@ -122,6 +128,7 @@ impl Denial {
             | Denial::Ambiguous { .. }
             | Denial::Malformed
             | Denial::Unknown
+            | Denial::OpaqueToken
             | Denial::Invalid { .. }
             | Denial::UnknownKey
             | Denial::Expired { .. } => StatusCode::UNAUTHORIZED,

@@ -1,17 +1,20 @@
-//! The file of credentials: a YAML list that people and `clew token new` write.
+//! The entries of the access file, which people and `clew token new` write.
 
+use std::collections::BTreeSet;
 use std::str::FromStr;
 
-use serde::{Deserialize, Serialize};
-use serde_yaml_ng::Value;
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
 
 use crate::TokenHash;
+use crate::claims::split_list;
 
 /// How names of certificates begin, as `openssl x509 -text` prints them.
 const CERTIFICATE_NAMES: [&str; 3] = ["DNS:", "URI:", "CN="];
 
 /// Something that a credential may do.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Right {
     /// Send spans.
@@ -20,13 +23,16 @@ pub enum Right {
     Read,
     /// Delete traces, or a whole tenant.
     Delete,
-    /// Flush, and see the metrics and the state of the cluster. This is not limited to tenants.
+    /// Set the SLOs and sampling rules of tenants, and flush. Includes [`Right::Monitor`].
     Operate,
+    /// Read the metrics and the status of the cluster.
+    Monitor,
 }
 
 impl Right {
     /// All of them.
-    pub const ALL: [Right; 4] = [Right::Write, Right::Read, Right::Delete, Right::Operate];
+    pub const ALL: [Right; 5] =
+        [Right::Write, Right::Read, Right::Delete, Right::Operate, Right::Monitor];
 
     /// The name in the file.
     pub const fn as_str(self) -> &'static str {
@@ -35,12 +41,20 @@ impl Right {
             Right::Read => "read",
             Right::Delete => "delete",
             Right::Operate => "operate",
+            Right::Monitor => "monitor",
         }
     }
 
-    /// Whether it is about the data of tenants.
-    pub const fn is_of_tenants(self) -> bool {
-        !matches!(self, Right::Operate)
+    /// Whether an entry with this permission has to list tenants.
+    pub(crate) const fn requires_tenants(self) -> bool {
+        !matches!(self, Right::Operate | Right::Monitor)
+    }
+
+    /// Parses a list of names.
+    pub(crate) fn parse_all<'a>(
+        names: impl Iterator<Item = &'a str>,
+    ) -> Result<BTreeSet<Right>, String> {
+        names.map(str::parse).collect()
     }
 }
 
@@ -49,7 +63,9 @@ impl FromStr for Right {
 
     fn from_str(text: &str) -> Result<Right, String> {
         let found = Right::ALL.into_iter().find(|right| text.eq_ignore_ascii_case(right.as_str()));
-        found.ok_or_else(|| "use write, read, delete or operate".to_owned())
+        found.ok_or_else(|| {
+            format!("unknown permission {text:?}: use write, read, delete, operate or monitor")
+        })
     }
 }
 
@@ -67,13 +83,32 @@ pub struct Entry {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<String>,
     /// What it may do.
+    #[serde(deserialize_with = "deserialize_list")]
     pub rights: Vec<Right>,
     /// The tenants it is for; `*` stands for all.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, deserialize_with = "deserialize_list", skip_serializing_if = "Vec::is_empty")]
     pub tenants: Vec<String>,
     /// When it ends, as in RFC 3339.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<String>,
+}
+
+/// Reads a list, which may also be left empty or written as one text: `read, write`.
+fn deserialize_list<'de, D, T>(deserializer: D) -> Result<Vec<T>, D::Error>
+where
+    D: Deserializer<'de>,
+    T: FromStr<Err: std::fmt::Display>,
+{
+    let parse = |item: &str| item.parse().map_err(D::Error::custom);
+    let not_names = || D::Error::custom("use a list of names, such as [a, b]");
+    match Value::deserialize(deserializer)? {
+        Value::Null => Ok(Vec::new()),
+        Value::String(text) => split_list(&text).map(parse).collect(),
+        Value::Array(items) => {
+            items.iter().map(|item| parse(item.as_str().ok_or_else(not_names)?)).collect()
+        }
+        _ => Err(not_names()),
+    }
 }
 
 /// What clients prove who they are with.
@@ -87,10 +122,7 @@ pub(crate) enum Proof {
 /// What is wrong with a file of credentials.
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
-    /// It is not YAML.
-    #[error("invalid YAML: {0}")]
-    Yaml(serde_yaml_ng::Error),
-    /// It is YAML, but no list.
+    /// It is no list.
     #[error("not a list of credentials: `clew token new NAME --file FILE` adds one")]
     NotAList,
     /// A credential is wrong.
@@ -113,23 +145,22 @@ impl FileError {
 }
 
 impl Entry {
-    /// The entries of a file. One without any is fine: then nobody has access.
+    /// The entries in the document of a file. One without any is fine: then nobody has access.
     ///
     /// # Errors
     /// [`FileError`]. It never shows values, as somebody may have put a token in the file.
-    pub fn parse_all(text: &str) -> Result<Vec<Entry>, FileError> {
-        let text = text.trim_start_matches('\u{feff}');
-        let items = match serde_yaml_ng::from_str(text).map_err(FileError::Yaml)? {
-            Value::Sequence(items) => items,
+    pub fn parse_all(document: Value) -> Result<Vec<Entry>, FileError> {
+        let items = match document {
+            Value::Array(items) => items,
             Value::Null => Vec::new(),
             _ => return Err(FileError::NotAList),
         };
         let entries = items.into_iter().enumerate().map(|(at, item)| {
-            if !item.is_mapping() {
+            if !item.is_object() {
                 return Err(FileError::of(at + 1, "", "use name, hash, rights and tenants"));
             }
             let name = item.get("name").and_then(Value::as_str).unwrap_or_default().to_owned();
-            serde_yaml_ng::from_value(item).map_err(|error| FileError::of(at + 1, &name, error))
+            serde_json::from_value(item).map_err(|error| FileError::of(at + 1, &name, error))
         });
         entries.collect()
     }
@@ -153,13 +184,5 @@ impl Entry {
             }
             _ => Err("use either hash, which `clew token new` makes, or certificate"),
         }
-    }
-
-    /// The entry as an item of the list.
-    ///
-    /// # Errors
-    /// None with what an entry can hold.
-    pub fn to_yaml(&self) -> Result<String, FileError> {
-        serde_yaml_ng::to_string(&[self]).map_err(FileError::Yaml)
     }
 }

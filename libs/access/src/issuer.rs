@@ -1,19 +1,29 @@
 //! JSON Web Tokens of an identity provider: whether it signed them for Clew, and what they allow.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clew_model::UnixNanos;
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
+use serde_json::Value;
 
-use crate::credentials::{NAME_BYTES_MAX, tenants_of};
+use crate::claims::Claims;
+use crate::credentials::{filter_tenants, tenants_of};
+use crate::keys::UnverifiedToken;
+use crate::mapping::ClaimMapping;
 use crate::{Credential, Denial, Keys, Right, Tenants};
 
 /// How much the clock of the provider may differ, in seconds.
 const LEEWAY: u64 = 60;
 
-/// Which claim is the name of somebody: the first that there is.
-const NAMES: [&str; 4] = ["email", "preferred_username", "client_id", "sub"];
+/// How much of a claim a refusal repeats, in characters.
+const QUOTED_CHARS_MAX: usize = 300;
+
+const DEFAULT_RIGHTS_CLAIM: &str = "clew_rights";
+const DEFAULT_TENANTS_CLAIM: &str = "clew_tenants";
+
+/// Types of tokens that a provider signs for its clients, but that stand for no session. The first
+/// two are in the header; Keycloak has the others in a claim.
+const REFUSED_TYPES: [&str; 5] = ["logout+jwt", "secevent+jwt", "logout", "refresh", "offline"];
 
 /// JSON Web Tokens of an identity provider that give access.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,17 +33,22 @@ pub struct JwtConfig {
     pub issuer: String,
     /// The claim `aud` of tokens that are meant for Clew; one of several is enough.
     pub audience: Vec<String>,
-    /// Where the provider has its public keys (JWKS): an `https://` address, or a file.
+    /// Where the provider has its public keys (JWKS): an `https://` address, or a file. Empty:
+    /// Clew finds them by OpenID Connect Discovery from the issuer.
     pub keys: String,
-    /// Claim that lists the rights of somebody: `write`, `read`, `delete`, `operate`. Other words
-    /// in it are ignored. `a.b` stands for `b` within `a`.
+    /// Claim that lists permissions: `write`, `read`, `delete`, `operate`, `monitor`. Other words
+    /// in it are ignored. `a.b` stands for `b` within `a`; keys may contain dots themselves.
     pub rights_claim: String,
-    /// Rights of tokens without that claim.
+    /// Permissions of tokens without that claim.
     pub rights: Vec<String>,
-    /// Claim that lists the tenants of somebody, or `*` for all.
+    /// Claim that lists the tenants of somebody, or `*` for all. Values that are no valid tenant
+    /// IDs are ignored.
     pub tenants_claim: String,
     /// Tenants of tokens without that claim.
     pub tenants: Vec<String>,
+    /// Permissions and tenants for groups and roles, in addition to those above. Each is written
+    /// like `read for shop when groups = sre` ([syntax](security.md#groups-and-roles)).
+    pub mappings: Vec<String>,
 }
 
 impl Default for JwtConfig {
@@ -42,10 +57,11 @@ impl Default for JwtConfig {
             issuer: String::new(),
             audience: Vec::new(),
             keys: String::new(),
-            rights_claim: "clew_rights".to_owned(),
+            rights_claim: DEFAULT_RIGHTS_CLAIM.to_owned(),
             rights: Vec::new(),
-            tenants_claim: "clew_tenants".to_owned(),
+            tenants_claim: DEFAULT_TENANTS_CLAIM.to_owned(),
             tenants: Vec::new(),
+            mappings: Vec::new(),
         }
     }
 }
@@ -57,6 +73,7 @@ pub struct Issuer {
     /// Of tokens that do not say it.
     rights: BTreeSet<Right>,
     tenants: Tenants,
+    mappings: Vec<ClaimMapping>,
     multitenancy: bool,
 }
 
@@ -69,10 +86,10 @@ impl Issuer {
         config: &JwtConfig,
         multitenancy: bool,
     ) -> Result<Option<Issuer>, (&'static str, String)> {
-        let JwtConfig { issuer, audience, keys, rights, tenants, .. } = config;
+        let JwtConfig { issuer, audience, keys, rights, tenants, mappings, .. } = config;
         if issuer.is_empty() {
-            return match (audience.is_empty(), keys.is_empty()) {
-                (true, true) => Ok(None),
+            return match (audience.is_empty(), keys.is_empty(), mappings.is_empty()) {
+                (true, true, true) => Ok(None),
                 _ => Err(("issuer", "empty: set the claim `iss` of the tokens".to_owned())),
             };
         }
@@ -81,19 +98,21 @@ impl Issuer {
                            those for any other service of the provider would give access";
             return Err(("audience", message.to_owned()));
         }
-        if keys.is_empty() {
-            let message = "empty: set the address that the provider calls `jwks_uri`, or a file";
+        if keys.is_empty() && !issuer.contains("://") {
+            let message = "empty, and the issuer is no address to discover them at: set the address \
+                           that the provider calls `jwks_uri`, or a file";
             return Err(("keys", message.to_owned()));
         }
-        let rights = rights.iter().map(|right| {
-            right
-                .parse()
-                .map_err(|message| ("rights", format!("unknown right {right:?}: {message}")))
-        });
-        let rights = rights.collect::<Result<BTreeSet<Right>, _>>()?;
+        let rights = Right::parse_all(rights.iter().map(String::as_str));
+        let rights = rights.map_err(|message| ("rights", message))?;
         let tenants = tenants_of(tenants, false, multitenancy);
         let tenants = tenants.map_err(|message| ("tenants", message))?;
-        Ok(Some(Issuer { config: config.clone(), rights, tenants, multitenancy }))
+        let mappings = mappings.iter().map(|text| {
+            ClaimMapping::parse(text, multitenancy)
+                .map_err(|message| ("mappings", format!("{text:?}: {message}")))
+        });
+        let mappings = mappings.collect::<Result<_, _>>()?;
+        Ok(Some(Issuer { config: config.clone(), rights, tenants, mappings, multitenancy }))
     }
 
     /// Who the provider says that the owner of a token is.
@@ -102,14 +121,36 @@ impl Issuer {
     /// A [`Denial`] saying what is wrong with the token; [`Denial::UnknownKey`] if newer keys may
     /// help.
     pub fn identify(&self, token: &str, keys: &Keys, now: UnixNanos) -> Result<Credential, Denial> {
-        let claims = keys.open(token, &self.config)?;
-        self.credential(&claims, now.as_seconds())
+        let token = UnverifiedToken::parse(token)?;
+        // Before the signature, so that a token for somebody else is refused with the real cause,
+        // and does not make Clew ask the provider for keys.
+        self.check_issuer_and_audience(&token.claims)?;
+        check_type(&token)?;
+        self.credential(&keys.verify(&token)?, now.as_seconds())
+    }
+
+    fn check_issuer_and_audience(&self, claims: &Claims) -> Result<(), Denial> {
+        let JwtConfig { issuer, audience, .. } = &self.config;
+        let cause = if !claims.contains("iss", issuer) {
+            "it is from another issuer"
+        } else if !audience.iter().any(|expected| claims.contains("aud", expected)) {
+            "it is meant for another service"
+        } else {
+            return Ok(());
+        };
+        let [iss, aud] = ["iss", "aud"].map(|name| match claims.get(name) {
+            Some(value) => format!("`{name}` {:.QUOTED_CHARS_MAX$}", value.to_string()),
+            None => format!("no `{name}`"),
+        });
+        Err(Denial::invalid(format!(
+            "{cause}: it has {iss} and {aud}, but Clew expects the issuer {issuer:?} \
+             (access.jwt.issuer) and one of the audiences {audience:?} (access.jwt.audience)"
+        )))
     }
 
     /// What the owner of a token with these claims may do.
-    fn credential(&self, claims: &Map<String, Value>, now: u64) -> Result<Credential, Denial> {
-        let text = |name: &&str| claims.get(*name).and_then(Value::as_str);
-        let name = shown(NAMES.iter().find_map(text).unwrap_or("somebody"));
+    fn credential(&self, claims: &Claims, now: u64) -> Result<Credential, Denial> {
+        let name = claims.owner();
         let odd = |name: &str| Denial::invalid(format!("`{name}` is missing or no time"));
         let time = |name: &str| claims.get(name).map(|time| seconds(time).ok_or_else(|| odd(name)));
         let end = time("exp").unwrap_or_else(|| Err(odd("exp")))?;
@@ -119,48 +160,101 @@ impl Issuer {
         if time("nbf").transpose()?.is_some_and(|begin| begin > now.saturating_add(LEEWAY)) {
             return Err(Denial::invalid("it is not valid yet (`nbf`)"));
         }
+        Ok(Credential {
+            name,
+            permissions: self.resolve_permissions(claims),
+            expires: Some(UnixNanos::from_seconds(end)),
+            warnings: self.find_missing_claims(claims),
+        })
+    }
+
+    /// A mapping with both permissions and tenants grants exactly these. All other permissions of a
+    /// token apply to all of its other tenants.
+    fn resolve_permissions(&self, claims: &Claims) -> BTreeMap<Right, Tenants> {
+        // The defaults are for people who do not have the claim, not for those who have too much in it.
+        let words = |claim: &str| {
+            claims.words(claim).or_else(|| claims.is_distributed(claim).then(Vec::new))
+        };
         // Words for other services are none of our business.
-        let rights = match find(claims, &self.config.rights_claim) {
-            Some(claim) => words(claim).iter().filter_map(|word| word.parse().ok()).collect(),
+        let mut rights = match words(&self.config.rights_claim) {
+            Some(words) => words.iter().filter_map(|word| word.parse().ok()).collect(),
             None => self.rights.clone(),
         };
-        let claim = &self.config.tenants_claim;
-        let tenants = match find(claims, claim).filter(|_| self.multitenancy) {
-            Some(found) => tenants_of(&words(found), false, true)
-                .map_err(|reason| Denial::invalid(format!("`{claim}`: {reason}")))?,
+        let mut tenants = match words(&self.config.tenants_claim).filter(|_| self.multitenancy) {
+            Some(words) => filter_tenants(&words),
             None => self.tenants.clone(),
         };
-        Ok(Credential { name, rights, tenants, expires: Some(UnixNanos::from_seconds(end)) })
+        let mut permissions = BTreeMap::new();
+        let mut grant = |rights: &BTreeSet<Right>, tenants: &Tenants| {
+            for right in rights {
+                permissions.entry(*right).or_insert(Tenants::NONE).extend(tenants);
+            }
+        };
+        for mapping in self.mappings.iter().filter(|mapping| mapping.matches(claims)) {
+            match &mapping.tenants {
+                None => rights.extend(&mapping.rights),
+                Some(mapped) if mapping.rights.is_empty() => tenants.extend(mapped),
+                Some(mapped) => grant(&mapping.rights, mapped),
+            }
+        }
+        grant(&rights, &tenants);
+        permissions
+    }
+
+    /// Warnings about claims that the settings rely on, but that the token does not have.
+    fn find_missing_claims(&self, claims: &Claims) -> Vec<String> {
+        let JwtConfig { rights_claim, rights, tenants_claim, tenants, .. } = &self.config;
+        let mut warnings = Vec::new();
+        let mapped = self.mappings.iter().map(|mapping| &mapping.claim);
+        let mut used = [rights_claim, tenants_claim].into_iter().chain(mapped);
+        if let Some(claim) = used.find(|claim| claims.is_distributed(claim)) {
+            warnings.push(format!(
+                "the provider left the claim `{claim}` out of a token, so it grants nothing: have the \
+                 provider send fewer groups, or use roles"
+            ));
+        }
+        // Somebody who names a claim expects tokens to have it, and may have misspelled it.
+        for (claim, standard, setting, defaults) in [
+            (rights_claim, DEFAULT_RIGHTS_CLAIM, "rights", rights),
+            (tenants_claim, DEFAULT_TENANTS_CLAIM, "tenants", tenants),
+        ] {
+            let is_missing = claims.get(claim).is_none() && !claims.is_distributed(claim);
+            if is_missing && claim != standard && !defaults.is_empty() {
+                warnings.push(format!(
+                    "a token has no claim `{claim}`, so access.jwt.{setting} applies: {defaults:?}"
+                ));
+            }
+        }
+        warnings
     }
 }
 
-/// A name for logs and messages.
-fn shown(name: &str) -> String {
-    let clean = name.chars().map(|c| if c.is_control() { ' ' } else { c });
-    clean.take(NAME_BYTES_MAX).collect()
+/// Refuses logout tokens and the like, which have the same issuer, audience and key as ID tokens.
+fn check_type(token: &UnverifiedToken<'_>) -> Result<(), Denial> {
+    let types = [token.header.typ.as_deref(), token.claims.get("typ").and_then(Value::as_str)];
+    let mut types = types.into_iter().flatten().map(str::to_ascii_lowercase);
+    let is_refused =
+        |name: &String| REFUSED_TYPES.contains(&name.trim_start_matches("application/"));
+    let instead = "send an ID token or an access token";
+    if let Some(name) = types.find(is_refused) {
+        return Err(Denial::invalid(format!(
+            "its type (`typ`) is {name:.QUOTED_CHARS_MAX$}: {instead}"
+        )));
+    }
+    // The type is optional. Events are named by URIs (RFC 8417), unlike a custom claim of this name.
+    let events = token.claims.get("events").and_then(Value::as_object);
+    if events.is_some_and(|events| events.keys().any(|event| event.contains(':'))) {
+        return Err(Denial::invalid(format!(
+            "it reports a logout or another event (`events`): {instead}"
+        )));
+    }
+    Ok(())
 }
 
 /// Some providers write times with fractions.
 #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "saturates")]
 fn seconds(time: &Value) -> Option<u64> {
     time.as_u64().or_else(|| time.as_f64().map(|time| time as u64))
-}
-
-/// A claim by its name, or by the way to it: some providers have `resource_access.clew.roles`.
-fn find<'a>(claims: &'a Map<String, Value>, name: &str) -> Option<&'a Value> {
-    claims.get(name).or_else(|| {
-        let (first, rest) = name.split_once('.')?;
-        find(claims.get(first)?.as_object()?, rest)
-    })
-}
-
-/// A list, or a text with spaces as in `scope`.
-fn words(claim: &Value) -> Vec<String> {
-    match claim {
-        Value::String(text) => text.split_whitespace().map(str::to_owned).collect(),
-        Value::Array(items) => items.iter().filter_map(Value::as_str).map(str::to_owned).collect(),
-        _ => Vec::new(),
-    }
 }
 
 #[cfg(test)]
@@ -184,9 +278,10 @@ mod tests {
             keys,
             rights,
             tenants,
+            mappings: Vec::new(),
         };
         let issuer = Issuer::new(&config, true).unwrap().unwrap();
-        issuer.credential(claims.as_object().unwrap(), 1_000)
+        issuer.credential(&serde_json::from_value(claims).unwrap(), 1_000)
     }
 
     #[test]
@@ -195,15 +290,15 @@ mod tests {
         let claims =
             json!({"exp": 1_000, "sub": "7", "email": "a@b", "access": roles, "groups": "a b"});
         let made = credential([&["write"], &["*"]], claims).unwrap();
-        assert_eq!((&*made.name, made.rights), ("a@b", BTreeSet::from([Right::Read])));
-        assert!(matches!(made.tenants, Tenants::Only(tenants) if tenants.len() == 2));
+        assert_eq!(made.name, "a@b");
+        assert_eq!(made.permissions, BTreeMap::from([(Right::Read, filter_tenants(&["a", "b"]))]));
         let plain = credential([&["read"], &["*"]], json!({"exp": 941.5, "sub": "7"})).unwrap();
-        assert_eq!((plain.rights, plain.tenants), (BTreeSet::from([Right::Read]), Tenants::All));
+        assert_eq!(plain.permissions, BTreeMap::from([(Right::Read, Tenants::All)]));
         // An empty claim is an answer, too.
-        let claims = json!({"exp": 2_000, "access.roles": [], "groups": []});
-        let nothing = credential([&["read"], &["*"]], claims).unwrap();
-        assert_eq!(nothing.rights, BTreeSet::new());
-        assert_eq!(nothing.tenants, Tenants::Only(BTreeSet::new()));
+        let no_rights = credential([&["read"], &["*"]], json!({"exp": 2_000, "access.roles": []}));
+        assert_eq!(no_rights.unwrap().permissions, BTreeMap::new());
+        let no_tenants = credential([&["read"], &["*"]], json!({"exp": 2_000, "groups": []}));
+        assert_eq!(no_tenants.unwrap().permissions, BTreeMap::from([(Right::Read, Tenants::NONE)]));
     }
 
     #[test]
@@ -215,7 +310,6 @@ mod tests {
             (json!({"exp": "soon"}), "`exp` is missing or no time"),
             (json!({"exp": 2_000, "nbf": 1_061}), "not valid yet"),
             (json!({"exp": 2_000, "nbf": []}), "`nbf` is missing or no time"),
-            (json!({"exp": 2_000, "groups": ["a/b"]}), "`groups`: invalid tenant"),
         ] {
             let error = credential([&["read"], &["*"]], claims).unwrap_err().to_string();
             assert!(error.contains(word), "{error}");
@@ -239,7 +333,10 @@ mod tests {
         assert!(Issuer::new(&JwtConfig::default(), false).unwrap().is_none());
         assert_eq!(wrong(|config| config.issuer.clear()), "issuer");
         assert_eq!(wrong(|config| config.audience.clear()), "audience");
-        assert_eq!(wrong(|config| config.keys.clear()), "keys");
+        let undiscoverable =
+            JwtConfig { issuer: "id".to_owned(), keys: String::new(), ..full.clone() };
+        assert_eq!(Issuer::new(&undiscoverable, false).unwrap_err().0, "keys");
+        assert_eq!(wrong(|config| config.mappings = texts(&["read"])), "mappings");
         assert_eq!(wrong(|config| config.rights = texts(&["reed"])), "rights");
         assert_eq!(wrong(|config| config.tenants = texts(&["a"])), "tenants");
     }

@@ -2,12 +2,31 @@
 //! crate `jsonwebtoken` reads and verifies both.
 
 use jsonwebtoken::errors::{Error, ErrorKind};
-use jsonwebtoken::jwk::{AlgorithmParameters, EllipticCurve, Jwk, KeyAlgorithm, PublicKeyUse};
-use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, DecodingKeyKind, Validation};
+use jsonwebtoken::jwk::{
+    AlgorithmParameters, CommonParameters, EllipticCurve, Jwk, KeyAlgorithm, KeyOperations,
+    PublicKeyUse,
+};
+use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, DecodingKeyKind, Header, Validation};
 use serde::Deserialize;
-use serde_json::{Map, Value};
+use serde_json::Value;
 
-use crate::{Denial, JwtConfig};
+use crate::Denial;
+use crate::claims::Claims;
+
+/// A token whose signature has not been checked. Its claims can be a reason to refuse it, but not
+/// to accept it.
+pub(crate) struct UnverifiedToken<'a> {
+    text: &'a str,
+    pub(crate) header: Header,
+    pub(crate) claims: Claims,
+}
+
+impl UnverifiedToken<'_> {
+    pub(crate) fn parse(text: &str) -> Result<UnverifiedToken<'_>, Denial> {
+        let token = jsonwebtoken::dangerous::insecure_decode(text).map_err(denial)?;
+        Ok(UnverifiedToken { text, header: token.header, claims: token.claims })
+    }
+}
 
 /// The keys that sign tokens.
 #[derive(Debug, Default)]
@@ -59,29 +78,27 @@ impl Keys {
         self.0.is_empty()
     }
 
-    /// The claims of a token that one of the keys has signed, with the issuer and audience of
-    /// `config`. The caller checks its times, because the crate would read the system's clock.
+    /// The claims of a token that one of the keys has signed. The caller checks them: the crate
+    /// would read the system's clock, and does not tell which values it found.
     ///
     /// # Errors
     /// [`Denial::UnknownKey`] if it was signed with another key, [`Denial::Invalid`] if it is not
     /// valid.
-    pub(crate) fn open(
-        &self,
-        token: &str,
-        config: &JwtConfig,
-    ) -> Result<Map<String, Value>, Denial> {
-        let header = jsonwebtoken::decode_header(token).map_err(denial)?;
+    pub(crate) fn verify(&self, token: &UnverifiedToken<'_>) -> Result<Claims, Denial> {
+        let header = &token.header;
         if header.crit.is_some() {
             return Err(Denial::invalid("it needs an unknown extension (`crit`)"));
         }
         let key = self.find(header.kid.as_deref()).ok_or(Denial::UnknownKey)?;
         let algorithms = key.algorithms.clone();
-        let mut validation =
-            Validation { algorithms, validate_exp: false, ..Validation::default() };
-        validation.set_required_spec_claims(&["iss", "aud"]);
-        validation.set_issuer(&[&config.issuer]);
-        validation.set_audience(&config.audience);
-        Ok(jsonwebtoken::decode(token, &key.public, &validation).map_err(denial)?.claims)
+        let mut validation = Validation {
+            algorithms,
+            validate_exp: false,
+            validate_aud: false,
+            ..Validation::default()
+        };
+        validation.required_spec_claims.clear();
+        Ok(jsonwebtoken::decode(token.text, &key.public, &validation).map_err(denial)?.claims)
     }
 
     /// A token need not name the key if there is only one.
@@ -101,9 +118,19 @@ impl Key {
         if let Some(only) = common.key_algorithm {
             algorithms.retain(|algorithm| KeyAlgorithm::from(*algorithm) == only);
         }
-        let signs = common.public_key_use.is_none_or(|purpose| purpose == PublicKeyUse::Signature);
-        (signs && !algorithms.is_empty()).then_some(Key { id: common.key_id, algorithms, public })
+        let is_usable = is_for_signatures(&common) && !algorithms.is_empty();
+        is_usable.then_some(Key { id: common.key_id, algorithms, public })
     }
+}
+
+/// A key can state its purpose in `use`, in `key_ops`, in both or in neither.
+fn is_for_signatures(key: &CommonParameters) -> bool {
+    let operations = key.key_operations.as_deref().unwrap_or_default();
+    let signs = |operation: &KeyOperations| {
+        matches!(operation, KeyOperations::Verify | KeyOperations::Sign)
+    };
+    key.public_key_use.as_ref().is_none_or(|purpose| *purpose == PublicKeyUse::Signature)
+        && (operations.is_empty() || operations.iter().any(signs))
 }
 
 fn algorithms_of(key: &AlgorithmParameters) -> &'static [Algorithm] {
@@ -134,9 +161,6 @@ fn denial(error: Error) -> Denial {
     match error.kind() {
         ErrorKind::InvalidSignature => Denial::invalid("its signature is wrong"),
         ErrorKind::InvalidAlgorithm => Denial::invalid("its key is not for this algorithm (`alg`)"),
-        ErrorKind::InvalidIssuer => Denial::invalid("it is of another issuer (`iss`)"),
-        ErrorKind::InvalidAudience => Denial::invalid("it is meant for another service (`aud`)"),
-        ErrorKind::MissingRequiredClaim(name) => Denial::invalid(format!("it has no `{name}`")),
         _ => Denial::invalid("it cannot be read, or has an unknown algorithm (`alg`)"),
     }
 }

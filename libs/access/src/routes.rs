@@ -16,24 +16,27 @@ pub enum Need {
     SignIn,
     /// This right, for the tenants of the request.
     Right(Right),
+    /// This right, for whichever tenants: the route is about the whole cluster.
+    Cluster(Right),
 }
 
 const READ: Need = Need::Right(Right::Read);
 const DELETE: Need = Need::Right(Right::Delete);
 const OPERATE: Need = Need::Right(Right::Operate);
+const MONITOR: Need = Need::Cluster(Right::Monitor);
 
 /// The routes of the API port, as the router writes them.
 const API: &[(&str, Need)] = &[
     ("/ready", Need::Nothing),
     // Says that the process is alive, also while it starts.
     ("/status/version", Need::Nothing),
-    ("/metrics", OPERATE),
-    ("/status", OPERATE),
-    ("/status/cluster", OPERATE),
-    ("/status/config", OPERATE),
-    ("/status/services", OPERATE),
-    ("/status/tenants", OPERATE),
-    ("/flush", OPERATE),
+    ("/metrics", MONITOR),
+    ("/status", MONITOR),
+    ("/status/cluster", MONITOR),
+    ("/status/config", MONITOR),
+    ("/status/services", MONITOR),
+    ("/status/tenants", MONITOR),
+    ("/flush", Need::Cluster(Right::Operate)),
     // Says where spans are to be sent.
     ("/v1/traces", Need::Right(Right::Write)),
     // The web UI: browsers ask for credentials when they load it, and send them from then on.

@@ -16,7 +16,8 @@ pub fn check_site(
     uri: &Uri,
     headers: &HeaderMap,
 ) -> Result<(), Denial> {
-    let changes = matches!(need, Need::Right(Right::Delete | Right::Operate));
+    let changes =
+        matches!(need, Need::Right(Right::Delete | Right::Operate) | Need::Cluster(Right::Operate));
     let Some(origin) = headers.get(ORIGIN).filter(|_| changes && method != Method::GET) else {
         return Ok(());
     };
@@ -48,7 +49,10 @@ mod tests {
             assert!(!delete(Some(other)), "{other}");
         }
         let other = Some("http://evil.example");
-        assert!(!check(Right::Operate, Method::POST, "/flush", other));
+        assert!(!check(Right::Operate, Method::PUT, "/api/sampling", other));
+        let headers = HeaderMap::from_iter([(ORIGIN, HeaderValue::from_static("null"))]);
+        let (flush, uri) = (Need::Cluster(Right::Operate), Uri::from_static("/flush"));
+        assert_eq!(check_site(flush, &Method::POST, &uri, &headers), Err(Denial::OtherSite));
         assert!(check(Right::Read, Method::POST, "/api/search", other));
         assert!(check(Right::Delete, Method::GET, "/api/deletions", other));
         // HTTP/2 has the host in the address.

@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use sha2::{Digest as _, Sha256};
 
 /// What every token begins with, so that scanners for leaked secrets find it.
-const PREFIX: &str = "clew_";
+pub(crate) const PREFIX: &str = "clew_";
 
 /// What the text of a hash begins with.
 const ALGORITHM: &str = "sha256:";
@@ -88,7 +88,7 @@ impl Serialize for TokenHash {
 impl<'de> Deserialize<'de> for TokenHash {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         // Of any type: serde's own complaint about a wrong one would show the value.
-        let value = serde_yaml_ng::Value::deserialize(deserializer)?;
+        let value = serde_json::Value::deserialize(deserializer)?;
         let text = value.as_str().ok_or(NotAHash);
         text.and_then(TokenHash::parse).map_err(serde::de::Error::custom)
     }

@@ -9,6 +9,7 @@ use clew_access::{Credentials, Denial, Entry, Need, Right, Tenants, Token};
 use clew_model::UnixNanos;
 use http::{HeaderMap, HeaderValue};
 use proptest::prelude::*;
+use serde_json::{Value, json};
 
 const NOW: UnixNanos = UnixNanos::from_seconds(1_800_000_000);
 
@@ -21,10 +22,6 @@ fn entry(number: u8, rights: &[Right], tenants: &[&str]) -> Entry {
         tenants: tenants.iter().map(ToString::to_string).collect(),
         expires: None,
     }
-}
-
-fn file(entries: &[Entry]) -> String {
-    entries.iter().map(|entry| entry.to_yaml().unwrap()).collect()
 }
 
 fn with(name: &'static str, value: &str) -> HeaderMap {
@@ -44,7 +41,7 @@ fn basic(user: &str, password: &str) -> HeaderMap {
 
 #[test]
 fn a_token_works_as_bearer_and_as_password() {
-    let known = Credentials::parse(&file(&[entry(1, &[Right::Read], &[])]), false).unwrap();
+    let known = Credentials::new(&[entry(1, &[Right::Read], &[])], false).unwrap();
     let token = Token::from_random([1; 32]);
     let name = |headers: &HeaderMap| known.identify(headers, &[], NOW).map(|who| who.name.clone());
     assert_eq!(name(&bearer(1)), Ok("user-1".to_owned()));
@@ -63,6 +60,8 @@ fn a_token_works_as_bearer_and_as_password() {
     }
     let mut twice = bearer(1);
     twice.append("authorization", bearer(1)["authorization"].clone());
+    assert_eq!(name(&twice), Ok("user-1".to_owned()));
+    twice.append("authorization", bearer(2)["authorization"].clone());
     assert_eq!(name(&twice), Err(Denial::Malformed));
 }
 
@@ -71,13 +70,23 @@ fn tokens_expire_and_can_overlap() {
     let old =
         Entry { expires: Some("2027-01-15T08:00:00Z".to_owned()), ..entry(1, &[Right::Read], &[]) };
     let new = Entry { name: old.name.clone(), ..entry(2, &[Right::Read], &[]) };
-    let known = Credentials::parse(&file(&[old, new]), false).unwrap();
+    let known = Credentials::new(&[old, new], false).unwrap();
     assert_eq!(known.len(), 2);
     let before = UnixNanos(NOW.0 - 1);
     assert!(known.identify(&bearer(1), &[], before).is_ok());
     let expired = Denial::Expired { name: "user-1".to_owned() };
     assert_eq!(known.identify(&bearer(1), &[], NOW), Err(expired));
     assert!(known.identify(&bearer(2), &[], NOW).is_ok());
+    for (end, is_valid) in [
+        ("2027-01-15", false),
+        ("2027-01-16", true),
+        ("1900-01-01T00:00:00Z", false),
+        ("9999-12-31T23:59:59Z", true),
+    ] {
+        let entry = Entry { expires: Some(end.to_owned()), ..entry(1, &[Right::Read], &[]) };
+        let known = Credentials::new(&[entry], false).unwrap();
+        assert_eq!(known.identify(&bearer(1), &[], NOW).is_ok(), is_valid, "{end}");
+    }
 }
 
 #[test]
@@ -86,9 +95,9 @@ fn a_certificate_stands_for_a_token() {
         let listed = certificates.iter().zip(0..).map(|(certificate, number)| {
             let certificate = Some((*certificate).to_owned());
             let entry = entry(number, &[Right::Read], &[]);
-            Entry { hash: None, certificate, ..entry }.to_yaml().unwrap()
+            Entry { hash: None, certificate, ..entry }
         });
-        Credentials::parse(&listed.collect::<String>(), false)
+        Credentials::new(&listed.collect::<Vec<_>>(), false)
     };
     let file = known(&["DNS:Shop.internal", "URI:spiffe://x/Shop", "CN=shop"]).unwrap();
     assert!(file.have_certificates());
@@ -118,44 +127,50 @@ fn a_certificate_stands_for_a_token() {
 
 #[test]
 fn mistakes_in_the_file_are_named_without_secrets() {
-    let good = file(&[entry(1, &[Right::Read], &["a"])]);
-    let hash = entry(1, &[], &[]).hash.unwrap();
-    for (text, multitenancy, word) in [
-        (good.as_str(), false, "multitenancy_enabled is off"),
-        (&good.replace("tenants:\n  - a\n", ""), true, "no tenants"),
-        (&good.replace("- a\n", "- a/b\n"), true, "invalid tenant"),
-        (&good.replace("- read", "- reed"), true, "unknown variant `reed`"),
-        (&good.replace("rights:\n  - read\n", "rights: []\n"), true, "no rights"),
-        (&good.replace("user-1", "a:b"), true, "without colons"),
-        (&format!("{good}{good}"), true, "credential 2 (user-1): another entry has the same token"),
-        (&good.replace("tenants", "tenant"), true, "unknown field `tenant`"),
-        (
-            &format!("- {{name: x, hash: {hash}, rights: [read], expires: soon}}"),
-            false,
-            "2027-01-31T",
-        ),
-        ("clew_canary", false, "not a list"),
-        ("- clew_canary", false, "use name, hash"),
-        ("- {name: x, rights: [read], hash: clew_canary}", false, "clew token new"),
-        ("- {name: x, rights: [read], hash: 123454321}", false, "clew token new"),
-        ("- {name: x, rights: [read]}", false, "use either hash"),
-        (&good.replace("rights:", "certificate: CN=a\n  rights:"), true, "use either hash"),
-        ("[", false, "invalid YAML"),
+    let good = json!(entry(1, &[Right::Read], &["a"]));
+    let with = |key: &str, value: Value| {
+        let mut changed = good.clone();
+        changed[key] = value;
+        json!([changed])
+    };
+    for (document, multitenancy, word) in [
+        (json!([good]), false, "multitenancy_enabled is off"),
+        (with("tenants", json!(null)), true, "no tenants"),
+        (with("tenants", json!(["a/b"])), true, "invalid tenant"),
+        (with("tenants", json!({"a": "clew_canary"})), true, "use a list"),
+        (with("rights", json!(["reed"])), true, "unknown permission \"reed\""),
+        (with("rights", json!([])), true, "no rights"),
+        (with("name", json!("a:b")), true, "without colons"),
+        (json!([good, good]), true, "credential 2 (user-1): another entry has the same token"),
+        (with("tenant", json!(["a"])), true, "unknown field `tenant`"),
+        (with("expires", json!("soon")), true, "2027-01-31T"),
+        (json!("clew_canary"), false, "not a list"),
+        (json!(["clew_canary"]), false, "use name, hash"),
+        (with("hash", json!("clew_canary")), true, "clew token new"),
+        (with("hash", json!(123_454_321)), true, "clew token new"),
+        (with("hash", json!(null)), true, "use either hash"),
+        (with("certificate", json!("CN=a")), true, "use either hash"),
     ] {
-        let error = Credentials::parse(text, multitenancy).unwrap_err().to_string();
-        assert!(error.contains(word), "{text}: {error}");
+        let entries = Entry::parse_all(document.clone());
+        let known = entries.and_then(|entries| Credentials::new(&entries, multitenancy));
+        let error = known.unwrap_err().to_string();
+        assert!(error.contains(word), "{document}: {error}");
         assert!(!error.contains("canary") && !error.contains("123454321"), "{error}");
-    }
-    for nobody in ["", "# nobody yet\n", "[]", "\u{feff}"] {
-        assert!(Credentials::parse(nobody, true).unwrap().is_empty(), "{nobody:?}");
     }
 }
 
 #[test]
-fn all_tenants_are_a_star() {
-    let known = Credentials::parse(&file(&[entry(1, &[Right::Read], &["*"])]), true).unwrap();
+fn an_operator_without_tenants_is_one_of_all_tenants() {
+    let known = Credentials::new(&[entry(1, &[Right::Operate], &[])], true).unwrap();
     let who = known.identify(&bearer(1), &[], NOW).unwrap();
-    assert_eq!(who.tenants, Tenants::All);
+    assert_eq!(who.admit(Need::Right(Right::Operate), &mut with("x-scope-orgid", "b")), Ok(()));
+}
+
+#[test]
+fn all_tenants_are_a_star() {
+    let known = Credentials::new(&[entry(1, &[Right::Read], &["*"])], true).unwrap();
+    let who = known.identify(&bearer(1), &[], NOW).unwrap();
+    assert_eq!(who.permissions[&Right::Read], Tenants::All);
     let mut headers = with("x-scope-orgid", "a|b");
     assert_eq!(who.admit(Need::Right(Right::Read), &mut headers), Ok(()));
 }
@@ -163,7 +178,7 @@ fn all_tenants_are_a_star() {
 #[test]
 fn the_only_tenant_need_not_be_named() {
     let entries = [entry(1, &[Right::Read], &["a"]), entry(2, &[Right::Read], &["a", "b"])];
-    let known = Credentials::parse(&file(&entries), true).unwrap();
+    let known = Credentials::new(&entries, true).unwrap();
     for (number, expected) in [(1, Some("a")), (2, None)] {
         for mut headers in [HeaderMap::new(), with("x-scope-orgid", "")] {
             let who = known.identify(&bearer(number), &[], NOW).unwrap();
@@ -177,12 +192,12 @@ fn the_only_tenant_need_not_be_named() {
 proptest! {
     #[test]
     fn only_what_was_granted_is_allowed(
-        rights in prop::sample::subsequence(Right::ALL.to_vec(), 1..=4),
+        rights in prop::sample::subsequence(Right::ALL.to_vec(), 1..=5),
         own in prop::sample::subsequence(vec!["a", "b", "a.b"], 1..=3),
         asked in prop::sample::select(Right::ALL.to_vec()),
         named in prop::collection::vec(prop::collection::vec("[ab.]{0,3}", 1..3), 0..3),
     ) {
-        let known = Credentials::parse(&file(&[entry(1, &rights, &own)]), true).unwrap();
+        let known = Credentials::new(&[entry(1, &rights, &own)], true).unwrap();
         let who = known.identify(&bearer(1), &[], NOW).unwrap();
         let mut headers = HeaderMap::new();
         for ids in &named {
@@ -191,12 +206,14 @@ proptest! {
         let allowed = who.admit(Need::Right(asked), &mut headers).is_ok();
         let own: BTreeSet<&str> = own.into_iter().chain([""]).collect();
         let is_own = named.iter().flatten().all(|id| own.contains(id.as_str()));
-        prop_assert_eq!(allowed, rights.contains(&asked) && (is_own || asked == Right::Operate));
+        let is_included = asked == Right::Monitor && rights.contains(&Right::Operate);
+        let is_granted = rights.contains(&asked) || is_included;
+        prop_assert_eq!(allowed, is_granted && is_own);
+        prop_assert_eq!(who.admit(Need::Cluster(asked), &mut headers).is_ok(), is_granted);
     }
 
     #[test]
-    fn no_file_and_no_header_does_harm(text in ".{0,80}", header in "\\PC{0,40}") {
-        let _ = Credentials::parse(&text, true);
+    fn no_header_does_harm(header in "\\PC{0,40}") {
         if let Ok(value) = HeaderValue::from_str(&header) {
             let mut headers = HeaderMap::new();
             headers.insert("authorization", value);

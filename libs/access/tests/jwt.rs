@@ -7,7 +7,7 @@ use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use clew_access::{Denial, Issuer, JwtConfig, Keys, Right};
+use clew_access::{Credential, Denial, Issuer, JwtConfig, Keys, Right, Tenants};
 use clew_model::UnixNanos;
 use proptest::prelude::*;
 use serde_json::{Value, json};
@@ -62,7 +62,7 @@ fn tokens_are_for_clew_and_of_its_provider() {
     let header = json!({"alg": "ES256", "kid": "a"});
     let identify = |claims: &Value| issuer().identify(&sign(&pair, &header, claims), &keys, NOW);
     let who = identify(&claims(|_| ())).unwrap();
-    assert_eq!((who.name.as_str(), who.rights.contains(&Right::Read)), ("ada", true));
+    assert_eq!((who.name.as_str(), who.permissions.contains_key(&Right::Read)), ("ada", true));
     identify(&claims(|claims| claims["aud"] = json!(["other", "clew"]))).unwrap();
     for (claim, value, word) in [
         ("aud", json!("other"), "`aud`"),
@@ -127,9 +127,12 @@ fn keys_that_sign_nothing_are_left_out() {
         key[name] = value;
         Keys::parse(json!({"keys": [key, 7, {"kty": "new"}]}).to_string().as_bytes())
     };
+    assert_eq!(with("key_ops", json!(["verify", "encrypt"])).unwrap().len(), 1);
     assert_eq!(with("alg", json!("ES256")).unwrap().len(), 1);
     for (name, value) in [
         ("use", json!("enc")),
+        ("key_ops", json!(["encrypt", "wrapKey"])),
+        ("key_ops", json!(["deriveKey"])),
         ("alg", json!("ES384")),
         ("alg", json!("ECDH-ES")),
         ("crv", json!("P-521")),
@@ -146,6 +149,147 @@ fn keys_that_sign_nothing_are_left_out() {
     let keys = Keys::parse(json!({"keys": [nameless]}).to_string().as_bytes()).unwrap();
     let token = sign(&pair, &json!({"alg": "ES256"}), &claims(|_| ()));
     assert!(issuer().identify(&token, &keys, NOW).is_ok());
+}
+
+#[test]
+fn a_refusal_names_what_came_and_what_is_expected() {
+    // Without any keys: the cause is told even if another provider signed the token.
+    let refuse = |claims: Value| {
+        let token = sign(&pair(), &json!({"alg": "ES256", "kid": "other"}), &claims);
+        issuer().identify(&token, &Keys::default(), NOW).unwrap_err().to_string()
+    };
+    for (claims, came) in [
+        (json!({"iss": "https://id.example", "aud": "account"}), r#"`aud` "account""#),
+        (json!({"iss": "https://id.example", "client_id": "clew"}), "no `aud`"),
+        (
+            json!({"iss": "https://sts.example/", "aud": ["a"]}),
+            r#""https://sts.example/" and `aud` ["a"]"#,
+        ),
+        (json!({"iss": "a\nb".repeat(9_000), "aud": "x".repeat(9_000)}), r#""a\nba"#),
+    ] {
+        let error = refuse(claims);
+        for part in [came, r#"issuer "https://id.example""#, r#"["clew", "traces"]"#] {
+            assert!(error.contains(part) && error.len() < 1_000, "{error}");
+        }
+    }
+}
+
+#[test]
+fn logout_tokens_are_refused() {
+    let pair = pair();
+    let keys = Keys::parse(json!({"keys": [jwk(&pair, "a")]}).to_string().as_bytes()).unwrap();
+    let logout = json!({"http://schemas.openid.net/event/backchannel-logout": {}});
+    for (typ, claim, value, is_accepted) in [
+        ("JWT", "typ", json!("ID"), true),
+        ("at+jwt", "typ", json!("Bearer"), true),
+        ("JWT", "events", json!({"summit": "speaker"}), true),
+        ("JWT", "events", logout, false),
+        ("logout+jwt", "sid", json!("1"), false),
+        ("application/Logout+JWT", "sid", json!("1"), false),
+        ("secevent+jwt", "sid", json!("1"), false),
+        ("JWT", "typ", json!("Logout"), false),
+        ("JWT", "typ", json!("Refresh"), false),
+    ] {
+        let header = json!({"alg": "ES256", "kid": "a", "typ": typ});
+        let token = sign(&pair, &header, &claims(|claims| claims[claim] = value));
+        let result = issuer().identify(&token, &keys, NOW);
+        assert_eq!(result.is_ok(), is_accepted, "{typ}, {claim}: {result:?}");
+    }
+}
+
+/// The owner of a token with the claims `extra`, with multitenancy and these settings.
+fn sign_in(settings: &Value, extra: &Value) -> Credential {
+    let mut config = json!(JwtConfig::default());
+    let provider = json!({"issuer": "https://id.example", "audience": ["clew"]});
+    let merge = |all: &mut Value, more: &Value| {
+        all.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    };
+    merge(&mut config, &provider);
+    merge(&mut config, settings);
+    let issuer = Issuer::new(&serde_json::from_value(config).unwrap(), true).unwrap().unwrap();
+    let pair = pair();
+    let keys = Keys::parse(json!({"keys": [jwk(&pair, "a")]}).to_string().as_bytes()).unwrap();
+    let token = sign(&pair, &json!({"alg": "ES256"}), &claims(|claims| merge(claims, extra)));
+    issuer.identify(&token, &keys, NOW).unwrap()
+}
+
+/// Such as `read:a,b delete:a`.
+fn format_permissions(who: &Credential) -> String {
+    let permissions = who.permissions.iter().map(|(right, tenants)| {
+        let tenants = match tenants {
+            Tenants::All => vec!["*"],
+            Tenants::Only(ids) => ids.iter().map(|id| id.as_str()).collect(),
+        };
+        format!("{}:{}", right.as_str(), tenants.join(","))
+    });
+    permissions.collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn tenants_are_found_where_providers_put_them() {
+    for (claim, extra, expected, warning) in [
+        ("kubernetes.io.namespace", json!({"kubernetes.io": {"namespace": "shop"}}), "shop", None),
+        ("a.b.c.d.e", json!({"a.b.c": {}, "a": {"b.c": {"d.e": "shop"}}}), "shop", None),
+        (
+            "https://a.example/app.teams",
+            json!({"https://a.example/app": {"teams": ["a"]}}),
+            "a",
+            None,
+        ),
+        ("groups", json!({"groups": ["Domain Users", "/shop", "billing", null]}), "billing", None),
+        ("groups", json!({"groups": ["Domain Users"]}), "", None),
+        ("custom:tenants", json!({"custom:tenants": "a, b"}), "a,b", None),
+        ("org", json!({"org": 42}), "42", None),
+        ("org", json!({"org": {"id": "a"}}), "", None),
+        (
+            "groups",
+            json!({"_claim_names": {"groups": "src1"}}),
+            "",
+            Some("left the claim `groups` out"),
+        ),
+        ("groups", json!({"hasgroups": true}), "", Some("left the claim `groups` out")),
+        ("grops", json!({"groups": ["a"]}), "*", Some("no claim `grops`, so access.jwt.tenants")),
+        ("clew_tenants", json!({}), "*", None),
+    ] {
+        let settings = json!({"rights": ["read"], "tenants": ["*"], "tenants_claim": claim});
+        let who = sign_in(&settings, &extra);
+        assert_eq!(format_permissions(&who), format!("read:{expected}"), "{claim} in {extra}");
+        assert_eq!(who.warnings.len(), usize::from(warning.is_some()), "{:?}", who.warnings);
+        assert!(warning.is_none_or(|text| who.warnings[0].contains(text)), "{:?}", who.warnings);
+    }
+}
+
+#[test]
+fn groups_and_roles_are_mapped() {
+    let settings = json!({"mappings": [
+        "read when realm_access.roles = clew-read",
+        "read when roles = Traces.Read",
+        "read when permissions = read:traces",
+        "write when scope = traces/write",
+        "for shop when groups = /shop",
+        "read for * when groups = Domain Users",
+        "delete for billing when cognito:groups = Admins",
+        "write for shop when kubernetes.io.namespace = shop-eu",
+    ]});
+    for (extra, expected) in [
+        (json!({}), ""),
+        (json!({"realm_access": {"roles": ["x", "clew-read"]}, "groups": ["/shop"]}), "read:shop"),
+        (
+            json!({"roles": ["Traces.Read"], "clew_tenants": ["a"], "groups": "/shop"}),
+            "read:a,shop",
+        ),
+        (json!({"permissions": ["read:traces"]}), "read:"),
+        (json!({"scope": "openid traces/write", "groups": ["/shop"]}), "write:shop"),
+        (json!({"kubernetes.io": {"namespace": "shop-eu"}}), "write:shop"),
+        // The tenants of one mapping do not widen the permissions of another.
+        (json!({"groups": "Domain Users", "cognito:groups": ["Admins"]}), "read:* delete:billing"),
+        (json!({"groups": ["Domain Users"], "clew_rights": ["delete"]}), "read:* delete:"),
+        (json!({"groups": ["/shop"], "cognito:groups": ["Admins"]}), "delete:billing"),
+        // Similar values, and the right value in another claim.
+        (json!({"cognito:groups": "Former Admins", "roles": ["traces.read", "clew-read"]}), ""),
+    ] {
+        assert_eq!(format_permissions(&sign_in(&settings, &extra)), expected, "{extra}");
+    }
 }
 
 proptest! {

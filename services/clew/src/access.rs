@@ -1,6 +1,7 @@
 //! Access control of the public ports: one layer around each router, which lets a request pass or
 //! refuses it. Whether it may pass is decided in `clew_access`.
 
+mod audit;
 mod file;
 mod keys;
 mod refusal;
@@ -13,12 +14,11 @@ use std::time::Duration;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, Method, StatusCode, Uri};
+use axum::http::{HeaderMap, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use clew_access::{
-    Credential, Credentials, Denial, Issuer, Need, Right, Routes, check_site, json_web_token,
-    of_otlp,
+    Authenticator, Credential, Credentials, Denial, Issuer, Keys, Need, Routes, check_site, of_otlp,
 };
 use clew_node::config::ConfigError;
 use clew_node::http_server::ConnectionId;
@@ -34,9 +34,6 @@ use crate::outside::Fetch;
 
 /// How long the log is quiet after a refusal, for each reason. The metric counts all.
 const QUIET: Duration = Duration::from_secs(60);
-
-/// The longest query of a deletion that is logged, in characters.
-const LOGGED_MAX: usize = 2_000;
 
 /// What a public port serves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,8 +53,9 @@ struct Guard {
     routes: Routes,
     clock: Clock,
     refused: IntCounterVec,
-    /// When the log last named each reason.
-    logged: Mutex<HashMap<&'static str, Duration>>,
+    /// When the log last had each reason for a refusal, and each warning about a token. Both come
+    /// from the settings and the code, so their number is limited.
+    logged: Mutex<HashMap<String, Duration>>,
 }
 
 impl Access {
@@ -100,7 +98,7 @@ impl Access {
             );
         }
         let issuer = issuer.map(|issuer| {
-            Source::new(&config.access.jwt.keys, outside, deps).map(|source| (issuer, source))
+            Source::new(&config.access.jwt, outside, deps).map(|source| (issuer, source))
         });
         Ok(Access(Some(Arc::new(Guard {
             file,
@@ -175,13 +173,14 @@ impl Guard {
         }
         let names = head.extensions.get::<ClientNames>().cloned().unwrap_or_default();
         let who = self.identify(&head.headers, &names.0).await?;
+        for warning in who.warnings.iter().filter(|warning| self.should_log(warning)) {
+            tracing::warn!(who = who.name, "{warning}");
+        }
         let Some(need) = need else { return Ok(false) };
         let Parts { method, uri, headers, .. } = head;
         who.admit(need, headers)?;
         check_site(need, method, uri, headers)?;
-        if need == Need::Right(Right::Delete) {
-            log_deletion(&who, method, uri, headers);
-        }
+        audit::log_change(&who, need, head);
         Ok(true)
     }
 
@@ -191,18 +190,21 @@ impl Guard {
         headers: &HeaderMap,
         names: &[String],
     ) -> Result<Arc<Credential>, Denial> {
-        let now = self.clock.now_unix();
-        let token = self.issuer.as_ref().zip(json_web_token(headers));
-        let Some(((issuer, source), token)) = token else {
-            return self.known().identify(headers, names, now);
+        let (credentials, now) = (self.known(), self.clock.now_unix());
+        let Some((issuer, source)) = &self.issuer else {
+            return credentials.identify(headers, names, now);
         };
-        let mut found = issuer.identify(&token, &source.known(), now);
-        if found == Err(Denial::UnknownKey) {
-            let keys = source.refresh().await;
-            let keys = keys.map_err(|retry_after| Denial::Unreachable { retry_after })?;
-            found = issuer.identify(&token, &keys, now);
+        let authenticate = |keys: &Keys| {
+            Authenticator { credentials: &credentials, issuer, keys }
+                .authenticate(headers, names, now)
+        };
+        let found = authenticate(&source.known());
+        if found != Err(Denial::UnknownKey) {
+            return found;
         }
-        found.map(Arc::new)
+        let keys =
+            source.refresh().await.map_err(|retry_after| Denial::Unreachable { retry_after })?;
+        authenticate(&keys)
     }
 
     /// Who the file names.
@@ -212,23 +214,27 @@ impl Guard {
 
     /// Counts a refusal, and logs it now and then.
     fn note(&self, denial: &Denial, head: &Parts) {
-        let (reason, now) = (denial.reason(), self.clock.monotonic());
+        let reason = denial.reason();
         self.refused.with_label_values(&[reason]).inc();
-        let mut logged = self.logged.lock();
-        if logged.get(reason).is_none_or(|last| now.saturating_sub(*last) >= QUIET) {
-            logged.insert(reason, now);
-            let peer = head.extensions.get::<ConnectionId>().map(|id| id.0.to_string());
-            let (peer, path) = (peer.unwrap_or_default(), head.uri.path());
+        if self.should_log(reason) {
+            let (peer, path) = (peer_address(head), head.uri.path());
             tracing::warn!(peer, path, reason, "refused a request: {denial}");
         }
     }
+
+    /// Whether the log has been quiet about `topic` for long enough. If so, that time starts again.
+    fn should_log(&self, topic: &str) -> bool {
+        let (now, mut logged) = (self.clock.monotonic(), self.logged.lock());
+        let is_due = logged.get(topic).is_none_or(|last| now.saturating_sub(*last) >= QUIET);
+        if is_due {
+            logged.insert(topic.to_owned(), now);
+        }
+        is_due
+    }
 }
 
-fn log_deletion(who: &Credential, method: &Method, uri: &Uri, headers: &HeaderMap) {
-    let tenant = headers.get("x-scope-orgid").and_then(|tenant| tenant.to_str().ok());
-    let request: String = uri.to_string().chars().take(LOGGED_MAX).collect();
-    let (who, tenant) = (&who.name, tenant.unwrap_or_default());
-    tracing::info!(who, tenant, %method, request, "a deletion was requested");
+fn peer_address(head: &Parts) -> String {
+    head.extensions.get::<ConnectionId>().map(|id| id.0.to_string()).unwrap_or_default()
 }
 
 #[cfg(test)]

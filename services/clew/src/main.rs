@@ -36,7 +36,7 @@ const ACCESS_SETUPS: &str = "
 # Single sign-on, behind Grafana or an OIDC proxy:
 #   access:
 #     file: /etc/clew/access.yaml
-#     jwt: {issuer: https://login.example.com, keys: https://login.example.com/jwks, audience: [traces], rights: [read]}
+#     jwt: {issuer: https://login.example.com, audience: [traces], rights: [read]}
 #
 # Mutual TLS between everything:
 #   access: {file: /etc/clew/access.yaml}

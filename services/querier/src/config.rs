@@ -17,7 +17,8 @@ pub struct Config {
     pub multi_tenant_queries_enabled: bool,
     /// Maximum number of tenants in a query.
     pub tenants_per_query_max: usize,
-    /// Allow traces and tenants to be deleted over the API.
+    /// Allow traces and tenants to be deleted over the API, also by sampling rules that are set
+    /// there. Rules that are already stored stay in effect.
     pub deletions_enabled: bool,
     /// Return the traces that were found if a search cannot read a shard or a block. Otherwise the
     /// search fails and says what is missing. The request header `X-Clew-Allow-Partial` overrides

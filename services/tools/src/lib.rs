@@ -3,6 +3,7 @@
 //!
 //! Errors are messages for the user.
 
+pub mod access_file;
 pub mod blocks;
 pub mod catalog;
 pub mod cli;

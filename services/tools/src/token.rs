@@ -8,20 +8,21 @@ use clew_model::UnixNanos;
 use clew_model::time::format_rfc3339;
 use clew_node::{Clock, Rng};
 
+use crate::access_file::{format_entry, parse_entries};
 use crate::cli::{self, NewToken, TokenCommand};
 
 /// Runs `clew token` and returns what to print: the new token.
 pub fn run(token: cli::Token) -> Result<String, String> {
     let TokenCommand::New(new) = token.command;
     let (token, entry) = make(&new, &Rng::from_os(), Clock::system().now_unix());
-    let entry = entry.to_yaml().map_err(|error| error.to_string())?;
+    let entry = format_entry(&entry)?;
     match &new.file {
         Some(file) => {
             add(file, &entry).map_err(|error| format!("{}: {error}", file.display()))?;
         }
         None => {
             // What is wrong with it would only show when the file is used.
-            Entry::parse_all(&entry).map_err(|error| error.to_string())?;
+            parse_entries(entry.as_bytes())?;
             eprint!("add this to the file that access.file names:\n\n{entry}\n");
         }
     }
@@ -57,8 +58,8 @@ fn add(file: &Path, entry: &str) -> Result<(), String> {
         Err(error) => return Err(format!("cannot read it: {error}")),
     };
     let gap = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
-    let known = Entry::parse_all(&text).map_err(|error| error.to_string())?;
-    let after = Entry::parse_all(&format!("{text}{gap}{entry}"));
+    let known = parse_entries(text.as_bytes())?;
+    let after = parse_entries(format!("{text}{gap}{entry}").as_bytes());
     if after.map_or(0, |after| after.len()) != known.len() + 1 {
         return Err(format!("cannot extend a list that is written like this, add:\n\n{entry}"));
     }
@@ -90,11 +91,14 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("access.yaml");
         let (rng, now) = (Rng::seeded(1), UnixNanos::from_seconds(1_800_000_000));
-        let add = |name: &str| add(&path, &make(&new(name), &rng, now).1.to_yaml().unwrap());
+        let add = |name: &str| add(&path, &format_entry(&make(&new(name), &rng, now).1).unwrap());
         add("a").unwrap();
         add("b").unwrap();
         let text = std::fs::read_to_string(&path).unwrap();
-        assert_eq!(Credentials::parse(&text, false).unwrap().len(), 2);
+        assert_eq!(
+            Credentials::new(&parse_entries(text.as_bytes()).unwrap(), false).unwrap().len(),
+            2
+        );
         assert!(text.contains("expires: 2027-01-15T08:01:00Z"), "{text}");
         for odd in ["[]", "a: 1", "- {", "[{name: a, hash: 1}]"] {
             std::fs::write(&path, odd).unwrap();

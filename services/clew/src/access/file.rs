@@ -4,6 +4,7 @@ use clew_access::Credentials;
 use clew_node::Metrics;
 use clew_node::config::ConfigError;
 use clew_node::followed::Followed;
+use clew_tools::access_file::parse_entries;
 
 /// The credentials, as the file last had them.
 pub(super) type File = Followed<Credentials>;
@@ -15,8 +16,10 @@ pub(super) fn open(path: &str, multitenancy: bool, metrics: &Metrics) -> Result<
         "clew_access_file_failed",
         "Whether the changed file of credentials cannot be used, so that the old ones still count.",
     );
-    let parse =
-        move |text: &str| Credentials::parse(text, multitenancy).map_err(|error| error.to_string());
+    let parse = move |text: &str| {
+        Credentials::new(&parse_entries(text.as_bytes())?, multitenancy)
+            .map_err(|error| error.to_string())
+    };
     let file = Followed::open("access.file", path, failed, parse)?;
     if file.current().is_empty() {
         tracing::warn!(path, "nobody has access: `clew token new` adds credentials to the file");

@@ -1,4 +1,5 @@
-//! Where the keys of an identity provider come from: an address or a file.
+//! Where the keys of an identity provider come from: an address, a file, or the address in its
+//! discovery document.
 //!
 //! They are read at the start, now and then, and when a token needs one that is not known. While
 //! that fails, the last known ones still count.
@@ -7,7 +8,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_access::Keys;
+use clew_access::{JwtConfig, Keys, discovery_url, parse_jwks_uri};
 use clew_node::config::ConfigError;
 use clew_node::followed::read_small;
 use clew_node::{Clock, Deps, Stop};
@@ -43,6 +44,12 @@ pub(super) struct Source {
 enum Place {
     Address(Url, Arc<dyn Fetch>),
     File(String),
+    /// Read again each time, because the provider may move its keys.
+    Discovery {
+        issuer: String,
+        document: Url,
+        outside: Arc<dyn Fetch>,
+    },
 }
 
 struct Attempt {
@@ -51,23 +58,23 @@ struct Attempt {
 }
 
 impl Source {
-    /// The keys at `place`. Those at an address are not read yet.
+    /// The keys of the provider in `config`. Those at an address are not read yet.
     ///
     /// # Errors
     /// [`ConfigError`] if there can be none.
     pub(super) fn new(
-        place: &str,
+        config: &JwtConfig,
         outside: Arc<dyn Fetch>,
         deps: &Deps,
     ) -> Result<Source, ConfigError> {
         let wrong = |message: String| ConfigError::Key { key: KEY.to_owned(), message };
-        let place = Place::of(place, outside).map_err(wrong)?;
+        let place = Place::of(config, outside).map_err(wrong)?;
         let keys = match &place {
             Place::File(path) => {
                 let keys = read_small(path).and_then(|text| parsed(text.as_bytes()));
                 keys.map_err(|message| wrong(format!("{path}: {message}")))?
             }
-            Place::Address(..) => Keys::default(),
+            Place::Address(..) | Place::Discovery { .. } => Keys::default(),
         };
         let failed = deps.metrics.gauge(
             "clew_access_keys_failed",
@@ -87,7 +94,9 @@ impl Source {
             // What fails is logged, and tried again.
             let _ = self.refresh().await;
             let wait = match self.place {
-                Place::Address(..) if !self.known().is_empty() => ADDRESS_INTERVAL,
+                Place::Address(..) | Place::Discovery { .. } if !self.known().is_empty() => {
+                    ADDRESS_INTERVAL
+                }
                 _ => FILE_INTERVAL,
             };
             if stop.or(self.clock.sleep(wait)).await.is_none() {
@@ -124,13 +133,24 @@ impl Source {
     async fn read(&self) -> Result<(), String> {
         let text = match &self.place {
             Place::File(path) => read_small(path)?.into_bytes(),
-            Place::Address(address, outside) => {
-                let fetched = self.clock.timeout(RESPONSE_TIMEOUT, outside.get(address)).await;
-                fetched.unwrap_or_else(|| Err("it does not respond".to_owned()))?
+            Place::Address(address, outside) => self.fetch(outside.as_ref(), address).await?,
+            Place::Discovery { issuer, document, outside } => {
+                let metadata = self.fetch(outside.as_ref(), document).await?;
+                let jwks_uri = parse_jwks_uri(&metadata, issuer)?;
+                // Plain HTTP is for a provider on this machine only.
+                let address = parse_secure_url(&jwks_uri, is_loopback(document));
+                let address = address.map_err(|message| format!("jwks_uri {message}"))?;
+                let fetched = self.fetch(outside.as_ref(), &address).await;
+                fetched.map_err(|message| format!("jwks_uri {address}: {message}"))?
             }
         };
         *self.keys.write() = Arc::new(parsed(&text)?);
         Ok(())
+    }
+
+    async fn fetch(&self, outside: &dyn Fetch, address: &Url) -> Result<Vec<u8>, String> {
+        let fetched = self.clock.timeout(RESPONSE_TIMEOUT, outside.get(address)).await;
+        fetched.unwrap_or_else(|| Err("it does not respond".to_owned()))
     }
 }
 
@@ -139,28 +159,48 @@ fn parsed(text: &[u8]) -> Result<Keys, String> {
 }
 
 impl Place {
-    fn of(text: &str, outside: Arc<dyn Fetch>) -> Result<Place, String> {
-        if !text.contains("://") {
-            return Ok(Place::File(text.to_owned()));
+    fn of(config: &JwtConfig, outside: Arc<dyn Fetch>) -> Result<Place, String> {
+        let JwtConfig { issuer, keys, .. } = config;
+        if keys.is_empty() {
+            let document = parse_secure_url(&discovery_url(issuer), true).map_err(|message| {
+                format!(
+                    "empty, and they cannot be discovered at {message}. You can also name a file"
+                )
+            })?;
+            return Ok(Place::Discovery { issuer: issuer.clone(), document, outside });
         }
-        let url = Url::parse(text).map_err(|error| format!("{text:?}: {error}"))?;
-        let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
-        let is_here = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
-        match url.scheme() {
-            "https" => Ok(Place::Address(url, outside)),
-            "http" if is_here => Ok(Place::Address(url, outside)),
-            _ => Err(format!(
-                "{text:?}: use an https:// address or a file, because whoever can change the keys \
-                 has access"
-            )),
+        if !keys.contains("://") {
+            return Ok(Place::File(keys.clone()));
         }
+        let address = parse_secure_url(keys, true);
+        let address = address.map_err(|message| format!("{message}. You can also name a file"))?;
+        Ok(Place::Address(address, outside))
     }
+}
+
+/// Parses an address whose responses nobody on the network can change.
+fn parse_secure_url(text: &str, allow_loopback_http: bool) -> Result<Url, String> {
+    let url = Url::parse(text).map_err(|error| format!("{text:?}: {error}"))?;
+    match url.scheme() {
+        "https" => Ok(url),
+        "http" if allow_loopback_http && is_loopback(&url) => Ok(url),
+        _ => Err(format!(
+            "{text:?}: use an https:// address, because whoever can change the keys has access"
+        )),
+    }
+}
+
+fn is_loopback(url: &Url) -> bool {
+    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
+    host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }
 
 impl std::fmt::Display for Place {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Place::Address(address, _) => f.write_str(address.as_str()),
+            Place::Address(address, _) | Place::Discovery { document: address, .. } => {
+                f.write_str(address.as_str())
+            }
             Place::File(path) => f.write_str(path),
         }
     }

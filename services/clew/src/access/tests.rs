@@ -1,13 +1,14 @@
 //! Every route and call of the public ports, with no, wrong, expired, foreign and right
 //! credentials.
 
+mod discovery;
 mod sign_on;
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
 use axum::body::Body;
-use clew_access::{Entry, JwtConfig, Token};
+use clew_access::{Entry, JwtConfig, Right, Token};
 use clew_catalog::SharedTopology;
 use clew_node::rpc::{Channel, Dialer, Pool};
 use clew_storage::{Bucket, BucketConfig};
@@ -31,13 +32,12 @@ const NEEDS: &[(Need, Port, &[&str])] = &[
     (Need::Right(Right::Write), Port::Otlp, &["/", "/v1/traces", EXPORT]),
     (Need::Right(Right::Write), Port::Api, &["/v1/traces"]),
     (Need::Right(Right::Delete), Port::Api, &["/api/deletions", "/api/tenant"]),
+    (Need::Right(Right::Operate), Port::Api, &["/api/sampling", "/api/slos/{name}"]),
+    (Need::Cluster(Right::Operate), Port::Api, &["/flush"]),
     (
-        Need::Right(Right::Operate),
+        Need::Cluster(Right::Monitor),
         Port::Api,
         &[
-            "/api/sampling",
-            "/api/slos/{name}",
-            "/flush",
             "/metrics",
             "/status",
             "/status/cluster",
@@ -131,7 +131,7 @@ fn entry(number: u8, rights: &[Right], tenant: &str, expires: Option<&str>) -> S
         tenants: vec![tenant.to_owned()],
         expires: expires.map(str::to_owned),
     };
-    entry.to_yaml().unwrap()
+    clew_tools::access_file::format_entry(&entry).unwrap()
 }
 
 fn access(file: &Path, more: impl FnOnce(&mut Config)) -> Access {
@@ -172,8 +172,11 @@ async fn every_route_is_for_those_who_may() {
     std::fs::write(&keys, signer.keys()).unwrap();
     let [wrong, expired, foreign, lacking, right] = [9, 1, 2, 3, 4].map(bearer);
     for (need, port, paths) in NEEDS {
-        let Need::Right(wanted) = need else { continue };
-        let others: Vec<Right> = Right::ALL.into_iter().filter(|other| other != wanted).collect();
+        let (Need::Right(wanted) | Need::Cluster(wanted)) = need else { continue };
+        let includes = |other: &Right| {
+            other == wanted || (*other, *wanted) == (Right::Operate, Right::Monitor)
+        };
+        let others: Vec<Right> = Right::ALL.into_iter().filter(|other| !includes(other)).collect();
         let text = [
             entry(1, &Right::ALL, "*", Some("2020-01-01T00:00:00Z")),
             entry(2, &Right::ALL, "b", None),
@@ -191,7 +194,7 @@ async fn every_route_is_for_those_who_may() {
             signer.token(json!({"clew_rights": rights, "clew_tenants": ["a"], claim: value}))
         };
         // What is about the whole cluster is not limited to a tenant.
-        let of_foreign = if wanted.is_of_tenants() { 403 } else { 200 };
+        let of_foreign = if matches!(need, Need::Cluster(_)) { 200 } else { 403 };
         for (path, grpc) in paths.iter().flat_map(|path| [(path, false), (path, true)]) {
             for (token, expected) in [
                 (None, 401),

@@ -52,7 +52,7 @@ def test_helm_test_passes_on_one_process(single):
 
 def test_helm_test_passes_with_access_control(tmp_path):
     file = tmp_path / "access.yaml"
-    made = run_clew("token", "new", "chart", "--rights=write,read,operate", "--tenants=clew-probe", f"--file={file}")
+    made = run_clew("token", "new", "chart", "--rights=write,read", "--tenants=clew-probe", f"--file={file}")
     assert made.returncode == 0, made.stderr
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "clew-access"},
               "stringData": {"access.yaml": file.read_text(), "token": made.stdout}}

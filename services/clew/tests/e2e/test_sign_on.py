@@ -33,7 +33,9 @@ class Provider:
         class Handler(http.server.BaseHTTPRequestHandler):
             def do_GET(self):
                 provider.asked.append(self.path)
-                body = json.dumps({"keys": [provider.published()]}).encode()
+                documents = {"/keys": {"keys": [provider.published()]}, "/.well-known/openid-configuration": {
+                    "issuer": provider.url, "jwks_uri": f"{provider.url}/keys"}}
+                body = json.dumps(documents[self.path]).encode()
                 self.send_response(200 if provider.works else 503)
                 self.send_header("Content-Length", str(len(body)))
                 self.end_headers()

@@ -3,12 +3,14 @@
 
 use std::sync::Arc;
 
+use axum::Extension;
 use axum::body::Bytes as Body;
 use axum::extract::State;
 use axum::response::Response;
 use clew_catalog::TenantSampling;
 use clew_model::TenantId;
 use clew_node::config::{Bytes, HumanDuration};
+use clew_node::http_server::ConnectionId;
 use clew_query::SearchPlan;
 use clew_sampling::RuleSet;
 use http::{HeaderMap, Method, StatusCode};
@@ -33,10 +35,12 @@ struct Document {
 /// `PUT` sets the rules of a tenant, `GET` answers them, `DELETE` removes them.
 pub(crate) async fn sampling(
     State(api): State<Arc<Api>>,
+    connection: Option<Extension<ConnectionId>>,
     method: Method,
     headers: HeaderMap,
     body: Body,
 ) -> Response {
+    let peer = connection.map(|Extension(id)| id.0.to_string()).unwrap_or_default();
     guarded(&api, "sampling", &headers, async {
         let Ok([tenant]) = <[TenantId; 1]>::try_from(tenants_of(&headers, &api.config)?) else {
             return Err(ApiError::bad("sampling rules are for one tenant"));
@@ -46,8 +50,11 @@ pub(crate) async fn sampling(
             let document: Document =
                 document.map_err(|error| ApiError::bad(format!("invalid body: {error}")))?;
             let sampling = read(&document, api.config.trace_horizon)?;
+            if !sampling.ages.is_empty() {
+                check_deletions_enabled(&api, "these rules remove traces")?;
+            }
             api.root.set_sampling(&tenant, Some(sampling)).await?;
-            tracing::info!(%tenant, rules = document.rules.len(), "sampling rules were set by API");
+            tracing::info!(%tenant, peer, rules = document.rules.len(), "sampling rules were set by API");
             return json_of(&document);
         }
         if method != Method::GET && method != Method::DELETE {
@@ -58,12 +65,26 @@ pub(crate) async fn sampling(
             ApiError::new(StatusCode::NOT_FOUND, message)
         })?;
         if method == Method::DELETE {
+            // Only the compactors know what their settings would remove.
+            check_deletions_enabled(&api, "the rules in compactor.sampling would apply again")?;
             api.root.set_sampling(&tenant, None).await?;
-            tracing::info!(%tenant, "sampling rules were removed by API");
+            tracing::info!(%tenant, peer, "sampling rules were removed by API");
         }
         json_of(&Document { rules: known.rules, bytes_per_day: known.bytes_per_day.map(Bytes) })
     })
     .await
+}
+
+/// Refuses a change that can remove traces, unless this querier allows deletions.
+fn check_deletions_enabled(api: &Api, consequence: &str) -> Result<(), ApiError> {
+    if api.config.deletions_enabled {
+        return Ok(());
+    }
+    let message = format!(
+        "deletions are disabled (querier.deletions_enabled), and {consequence}. To keep all traces, \
+         PUT {{\"rules\": []}}"
+    );
+    Err(ApiError::new(StatusCode::FORBIDDEN, message))
 }
 
 /// What the catalog keeps of a document, if its rules can work.

@@ -124,7 +124,7 @@ pub(crate) enum TokenCommand {
 pub(crate) struct NewToken {
     /// Name of its owner, for the log; also the user name for basic authentication
     pub(crate) name: String,
-    /// Rights of the token: write, read, delete, operate
+    /// Permissions of the token: write, read, delete, operate, monitor
     #[arg(long, alias = "right", value_name = "RIGHTS", value_delimiter = ',', required = true)]
     pub(crate) rights: Vec<clew_access::Right>,
     /// Tenants that it gives access to, or '*' for all; needed when multitenancy is enabled

@@ -1,0 +1,60 @@
+//! Which of the credentials in a request counts, if there is an identity provider.
+
+use std::sync::Arc;
+
+use clew_model::UnixNanos;
+use http::{HeaderMap, HeaderName};
+
+use crate::credentials::{bearer_token, single_value};
+use crate::token::PREFIX;
+use crate::{Credential, Credentials, Denial, Issuer, Keys};
+
+/// Where Grafana puts the ID token of its user. `Authorization` then has the access token, which is
+/// usually meant for another service, or no JSON Web Token at all.
+const ID_TOKEN_HEADER: HeaderName = HeaderName::from_static("x-id-token");
+
+/// Everything that a caller can be known by.
+#[derive(Debug, Clone, Copy)]
+pub struct Authenticator<'a> {
+    /// From the access file.
+    pub credentials: &'a Credentials,
+    /// The identity provider.
+    pub issuer: &'a Issuer,
+    /// The keys of the identity provider.
+    pub keys: &'a Keys,
+}
+
+impl Authenticator<'_> {
+    /// Who sends a request. `Authorization` counts if it is valid, and otherwise `X-Id-Token`. The
+    /// names in the client's certificate count if the request has neither.
+    ///
+    /// # Errors
+    /// [`Denial::UnknownKey`] if newer keys may help. Otherwise, what is wrong with the last
+    /// credentials that were tried.
+    pub fn authenticate(
+        &self,
+        headers: &HeaderMap,
+        certificate_names: &[String],
+        now: UnixNanos,
+    ) -> Result<Arc<Credential>, Denial> {
+        let verify = |token: &str| self.issuer.identify(token, self.keys, now).map(Arc::new);
+        let id_token = single_value(headers, &ID_TOKEN_HEADER).filter(|token| !token.is_empty());
+        let names = if id_token.is_some() { &[] } else { certificate_names };
+        let bearer = bearer_token(headers);
+        let authorization = match &bearer {
+            // Tokens of Clew have no dots.
+            Some(token) if token.matches('.').count() == 2 => verify(token),
+            _ => self.credentials.identify(headers, names, now),
+        };
+        let is_foreign = bearer.is_some_and(|token| !token.starts_with(PREFIX));
+        match (authorization, id_token) {
+            (Err(first), Some(token)) => verify(token).map_err(|denial| match denial {
+                _ if first == Denial::UnknownKey => first,
+                Denial::Invalid { reason } => Denial::invalid(format!("X-Id-Token: {reason}")),
+                other => other,
+            }),
+            (Err(Denial::Unknown), None) if is_foreign => Err(Denial::OpaqueToken),
+            (result, _) => result,
+        }
+    }
+}

@@ -1,0 +1,41 @@
+//! The audit log: who asked to delete data, or to change the SLOs or sampling rules of a tenant.
+
+use axum::http::Uri;
+use axum::http::request::Parts;
+use clew_access::{Credential, Need, Right};
+
+use super::peer_address;
+
+/// The longest request that is logged, in characters.
+const REQUEST_CHARS_MAX: usize = 2_000;
+
+/// Other parameters are left out: the query of a deletion is often the personal datum itself.
+const LOGGED_PARAMETERS: [&str; 4] = ["traceID", "start", "end", "dryRun"];
+
+/// Logs an admitted request if it changes the data or the rules of a tenant.
+pub(super) fn log_change(who: &Credential, need: Need, head: &Parts) {
+    let what = match need {
+        Need::Right(Right::Delete) => "a deletion",
+        Need::Right(Right::Operate) => "a change",
+        _ => return,
+    };
+    let tenant = head.headers.get("x-scope-orgid").and_then(|tenant| tenant.to_str().ok());
+    tracing::info!(
+        who = who.name,
+        peer = peer_address(head),
+        tenant = tenant.unwrap_or_default(),
+        method = %head.method,
+        request = redact_uri(&head.uri),
+        "{what} was requested"
+    );
+}
+
+fn redact_uri(uri: &Uri) -> String {
+    let is_logged = |pair: &&str| {
+        LOGGED_PARAMETERS.contains(&pair.split_once('=').map_or(*pair, |(name, _)| name))
+    };
+    let pairs: Vec<&str> = uri.query().unwrap_or_default().split('&').filter(is_logged).collect();
+    let separator = if pairs.is_empty() { "" } else { "?" };
+    let request = format!("{}{separator}{}", uri.path(), pairs.join("&"));
+    request.chars().take(REQUEST_CHARS_MAX).collect()
+}
