@@ -278,6 +278,10 @@ def causes():
         alert("ClewRetentionHeld", "ticket", f"max by ({BY}) (clew_metastore_drops_held) > 0",
               "Clew: retention waits for a clock to be confirmed",
               "{{ $value }} blocks have expired according to a single clock, which may be wrong.", "1h"),
+        alert("ClewRetentionPaused", "ticket", f"max by ({BY}) (clew_metastore_retention_paused) > 0",
+              "Clew: retention and sampling are paused since a restore",
+              "The bucket grows until an operator has checked the settings of tenants and run "
+              "clew catalog resume.", "15m"),
         alert("ClewProbeWrong", "page",
               f'sum by ({BY}, check) (increase(clew_probe_checks_total{{outcome="wrong"}}[15m])) > 0',
               "Clew: a response is wrong",

@@ -411,6 +411,16 @@ groups:
       summary: 'Clew: retention waits for a clock to be confirmed'
       description: '{{ $value }} blocks have expired according to a single clock, which may be wrong.'
       runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewretentionheld
+  - alert: ClewRetentionPaused
+    expr: max by (cluster, namespace) (clew_metastore_retention_paused) > 0
+    for: 15m
+    labels:
+      severity: ticket
+    annotations:
+      summary: 'Clew: retention and sampling are paused since a restore'
+      description: The bucket grows until an operator has checked the settings of tenants and run clew
+        catalog resume.
+      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewretentionpaused
   - alert: ClewProbeWrong
     expr: sum by (cluster, namespace, check) (increase(clew_probe_checks_total{outcome="wrong"}[15m]))
       > 0

@@ -21,7 +21,7 @@ use crate::outcome::{
 };
 use crate::sampling::TenantSampling;
 use crate::shard::ShardLead;
-use crate::state::RecordSlo;
+use crate::state::{RecordSlo, ResumeRetention};
 
 /// The version of the command encoding that this release writes. It grows when an older release
 /// would misread every command. A new command, or a new field that changes what one does, leaves it
@@ -293,8 +293,21 @@ pub struct DeleteTraces {
     pub tenant: TenantId,
     /// Which, at most [`crate::DELETION_TRACES_MAX`].
     pub ids: Vec<TraceId>,
-    /// How they were chosen, for the record.
+    /// How they were chosen, for the record. It ends up in logs and backups, so it must not contain
+    /// the values that were searched for.
     pub query: String,
+    /// Identifies this attempt over its retries.
+    pub request: RequestId,
+}
+
+/// Deletes names from the rollups of all objects registered before. Repeating a request changes
+/// nothing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DeleteSeries {
+    pub tenant: TenantId,
+    /// Hashes of the names, at most [`crate::DELETION_NAMES_MAX`]. The names themselves would stay
+    /// in logs and backups.
+    pub name_hashes: Vec<u64>,
     /// Identifies this attempt over its retries.
     pub request: RequestId,
 }
@@ -398,6 +411,8 @@ pub enum Command {
     SetSlo(SetSlo),
     SetSampling(SetSampling),
     RecordSlo(RecordSlo),
+    ResumeRetention(ResumeRetention),
+    DeleteSeries(DeleteSeries),
 }
 
 impl Command {
@@ -433,6 +448,8 @@ impl Command {
             Command::SetSlo(_) => FeatureLevel::SLOS_ARE_SET,
             Command::RecordSlo(_) => FeatureLevel::SLOS_ARE_RECORDED,
             Command::SetSampling(_) => FeatureLevel::SAMPLING_IS_SET,
+            Command::ResumeRetention(_) => FeatureLevel::RETENTION_PAUSE,
+            Command::DeleteSeries(_) => FeatureLevel::SERIES_DELETION,
             Command::CommitJob(commit) if !commit.sampled.is_zero() => {
                 FeatureLevel::TRACES_ARE_SAMPLED
             }
@@ -494,4 +511,6 @@ requests! {
     SetSlo => (), Outcome::TenantSet => ();
     RecordSlo => (), Outcome::TenantSet => ();
     SetSampling => (), Outcome::TenantSet => ();
+    ResumeRetention => (), Outcome::RetentionResumed => ();
+    DeleteSeries => DeletionOutcome, Outcome::Deletion(outcome) => outcome;
 }

@@ -1,4 +1,4 @@
-//! Deletions: traces that nobody may see any more, and the record of what was deleted.
+//! Deletions: traces and series that nobody may see any more, and the record of what was deleted.
 
 use std::sync::Arc;
 
@@ -9,6 +9,9 @@ use crate::ident::{DeletionId, RequestId};
 /// The most traces that one deletion names.
 pub const DELETION_TRACES_MAX: usize = 100_000;
 
+/// The most names in one deletion of series.
+pub const DELETION_NAMES_MAX: usize = 100;
+
 /// The longest text of a query in the record of a deletion, in bytes.
 pub const DELETION_QUERY_BYTES_MAX: usize = 128 << 10;
 
@@ -18,6 +21,9 @@ pub enum DeletionScope {
     /// These traces, ascending, in every object that was registered earlier. Empty once everything
     /// is deleted.
     Traces(Arc<[TraceId]>),
+    /// The names with these hashes, ascending, in the rollups of every object that was registered
+    /// earlier. Empty once everything is deleted.
+    Series(Arc<[u64]>),
     /// Everything the tenant has.
     Tenant,
 }
@@ -36,9 +42,9 @@ pub struct Deletion {
     pub tenant: TenantId,
     /// Which.
     pub scope: DeletionScope,
-    /// How the traces were chosen, for people: a query, or nothing.
+    /// How the traces were chosen, for people: a query without its values, or nothing.
     pub query: String,
-    /// How many traces were named.
+    /// How many traces it was for, or how many names of series.
     pub named: u64,
     /// When it was asked for.
     pub at: UnixNanos,
@@ -60,7 +66,15 @@ impl Deletion {
     pub fn ids(&self) -> &[TraceId] {
         match &self.scope {
             DeletionScope::Traces(ids) => ids,
-            DeletionScope::Tenant => &[],
+            DeletionScope::Series(_) | DeletionScope::Tenant => &[],
+        }
+    }
+
+    /// The hashes of the names that it deletes from rollups, ascending.
+    pub fn name_hashes(&self) -> &[u64] {
+        match &self.scope {
+            DeletionScope::Series(hashes) => hashes,
+            DeletionScope::Traces(_) | DeletionScope::Tenant => &[],
         }
     }
 }

@@ -12,6 +12,7 @@
 //! | 2 | nodes that do not support the cluster's level are refused; [`crate::ForgetNode`], [`crate::Unpark`] |
 //! | 3 | [`crate::LiftQuarantine`], and damaged blocks in objects that compactions write anew |
 //! | 4 | one request for everything that a query asks of heads and blocks; objects that keep rollups alone; [`crate::HoldDuty`]; traces that are thinned out with age; [`crate::LimitTenant`]; [`crate::SetSlo`]; [`crate::RecordSlo`]; [`crate::SetSampling`]; flushes fill gaps |
+//! | 5 | [`crate::ResumeRetention`]; [`crate::DeleteSeries`]; the queries in the records of earlier deletions are erased |
 
 /// A feature level; they are counted from 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -42,6 +43,12 @@ impl FeatureLevel {
     pub const SAMPLING_IS_SET: FeatureLevel = FeatureLevel(4);
     /// A gap is cleared when its missing entries are flushed again.
     pub const FLUSHES_FILL_GAPS: FeatureLevel = FeatureLevel(4);
+    /// Members of the metastore honour a [`crate::RetentionPause`].
+    pub const RETENTION_PAUSE: FeatureLevel = FeatureLevel(5);
+    /// Series of rollups can be deleted by name.
+    pub const SERIES_DELETION: FeatureLevel = FeatureLevel(5);
+    /// No node records the values in the query of a deletion.
+    pub const MASKED_DELETION_QUERIES: FeatureLevel = FeatureLevel(5);
 }
 
 impl Default for FeatureLevel {
@@ -68,7 +75,7 @@ pub struct FeatureRange {
 impl FeatureRange {
     /// What this release supports.
     pub const OURS: FeatureRange =
-        FeatureRange { oldest: FeatureLevel::FIRST, newest: FeatureLevel::LEAVES_ARE_ASKED_ALIKE };
+        FeatureRange { oldest: FeatureLevel::FIRST, newest: FeatureLevel(5) };
 
     /// Whether a node with this range can be part of a cluster of that level.
     pub fn contains(&self, level: FeatureLevel) -> bool {

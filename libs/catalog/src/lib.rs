@@ -62,16 +62,19 @@ pub use clew_ring::{MapGeneration, MapShard, NodeId, ShardId, ShardMap};
 pub use clocks::{CLOCKS_APART_MAX, agreed_time};
 pub use command::{
     AbandonJob, AcceptGap, AddGeneration, BeginJob, COMMAND_BYTES_MAX, COMMAND_VERSION, ClaimLog,
-    Command, CommitFlush, CommitJob, ConfirmDeleted, CreateCluster, DeleteTraces, DropBlocks,
-    ForgetGaps, ForgetNode, HoldDuty, IssueReplicaId, LiftQuarantine, LimitTenant, NoteLead,
-    OpenShardLog, PlaceShard, QuarantineBlock, RaiseFeatureLevel, RegisterNode, RemoveTenant,
-    Removed, RenewJob, Request, SetNodeState, SetSampling, SetSlo, SetTenant, Striking, Unpark,
+    Command, CommitFlush, CommitJob, ConfirmDeleted, CreateCluster, DeleteSeries, DeleteTraces,
+    DropBlocks, ForgetGaps, ForgetNode, HoldDuty, IssueReplicaId, LiftQuarantine, LimitTenant,
+    NoteLead, OpenShardLog, PlaceShard, QuarantineBlock, RaiseFeatureLevel, RegisterNode,
+    RemoveTenant, Removed, RenewJob, Request, SetNodeState, SetSampling, SetSlo, SetTenant,
+    Striking, Unpark,
 };
 pub use compaction::{
     DeadObject, JOB_INPUTS_MAX, Job, JobSpec, LEASE_MAX, Retention, STRIKES_MAX,
     STRIKES_OF_FAILURE, STRIKES_OF_SILENCE, Strikes, TenantSettings, TenantTerms,
 };
-pub use deletion::{DELETION_QUERY_BYTES_MAX, DELETION_TRACES_MAX, Deletion, DeletionScope};
+pub use deletion::{
+    DELETION_NAMES_MAX, DELETION_QUERY_BYTES_MAX, DELETION_TRACES_MAX, Deletion, DeletionScope,
+};
 pub use duty::{DUTIES_MAX, DUTY_NAME_BYTES_MAX, DUTY_TIME_MAX, Duty};
 pub use error::DecodeError;
 pub use feature::{FeatureLevel, FeatureRange};
@@ -104,8 +107,8 @@ pub use sampling::TenantSampling;
 pub use shard::{ShardLead, ShardLog, ShardPlace, ShardView};
 pub use sound::Unsound;
 pub use state::{
-    Liveness, RecordSlo, SAMPLING_BYTES_MAX, SAMPLING_TENANTS_MAX, SLO_BYTES_MAX,
-    SLO_NAME_BYTES_MAX, SLO_RECORD_BYTES_MAX, SLOS_MAX, State, TENANT_SLOS_MAX,
+    Liveness, RecordSlo, ResumeRetention, RetentionPause, SAMPLING_BYTES_MAX, SAMPLING_TENANTS_MAX,
+    SLO_BYTES_MAX, SLO_NAME_BYTES_MAX, SLO_RECORD_BYTES_MAX, SLOS_MAX, State, TENANT_SLOS_MAX,
 };
 pub use timeline::{Ages, Timeline};
 pub use topology::{SharedTopology, Topology};

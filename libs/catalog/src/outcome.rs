@@ -314,6 +314,8 @@ pub enum Outcome {
     Lift(LiftOutcome),
     /// Of [`crate::HoldDuty`].
     Duty(DutyOutcome),
+    /// Retention and sampling run.
+    RetentionResumed,
     /// Of any command: nothing changed.
     Refused(CommandError),
 }

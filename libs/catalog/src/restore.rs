@@ -10,6 +10,9 @@
 //! ahead of everything that the lost catalog may have issued. The new catalog does not know where
 //! the logs of the shards are. Each shard waits ([`crate::ShardPlace::awaits`]) for the leader of
 //! its log, and stops if that log was purged beyond the watermark.
+//!
+//! The bucket does not show which settings have changed since the backup, so the restored catalog
+//! begins with a [`RetentionPause`].
 
 mod found;
 mod merges;
@@ -23,7 +26,7 @@ pub use self::report::{Report, ShardReport};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use clew_model::UnixNanos;
+use clew_model::{UnixNanos, planted};
 use clew_ring::{MapGeneration, ShardId};
 
 use self::merges::{Verdict, is_merged};
@@ -35,7 +38,7 @@ use crate::ident::{ClusterId, Incarnation, LogPoint, RequestId};
 use crate::key::ObjectKey;
 use crate::outcome::CommandError;
 use crate::shard::ShardLog;
-use crate::state::{Liveness, State};
+use crate::state::{Liveness, RetentionPause, State};
 
 /// How far revisions jump: more than any catalog uses between two backups.
 const REVISION_LEAP: u64 = 1 << 32;
@@ -164,7 +167,9 @@ impl<'a> Restoring<'a> {
             ObjectKey::Flush(_) => 0,
         };
         let jobs = self.listing.present.iter().map(job).max().unwrap_or(0);
-        state.revision = state.revision.max(jobs).saturating_add(REVISION_LEAP);
+        // A catalog refuses to back itself up while the bucket has a backup of a later revision.
+        let known = state.revision.max(jobs).max(self.listing.newest_backup);
+        state.revision = known.saturating_add(REVISION_LEAP);
         state.incarnation = state.incarnation.saturating_add(1);
         let replicas = state.replica_disks.last_key_value().map_or(0, |(replica, _)| replica.0);
         state.replica_floor = state.replica_floor.max(replicas).saturating_add(ID_LEAP);
@@ -345,6 +350,8 @@ impl<'a> Restoring<'a> {
         state.last_incarnation = state.last_incarnation.max(last).saturating_add(ID_LEAP);
         state.settle_deletions();
         state.add_gaps(self.gaps);
+        let pause = RetentionPause { revision: state.revision, since: self.at };
+        state.retention_pause = (!planted("bug::restore_without_pause")).then_some(pause);
         // Readers of the lost catalog take a new view.
         state.changes = ChangeLog::starting_after(state.revision);
         state.topology_revision = state.revision;

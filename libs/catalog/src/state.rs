@@ -11,12 +11,14 @@ mod gaps;
 mod limits;
 mod logs;
 mod members;
+mod pause;
 mod places;
 mod sampling;
 mod slo_records;
 mod slos;
 
 pub(crate) use logs::{index_object, remove_block};
+pub use pause::{ResumeRetention, RetentionPause};
 pub use sampling::{SAMPLING_BYTES_MAX, SAMPLING_TENANTS_MAX};
 pub(crate) use slo_records::SloRecord;
 pub use slo_records::{RecordSlo, SLO_RECORD_BYTES_MAX};
@@ -113,6 +115,10 @@ pub struct State {
     pub(crate) slo_records: BTreeMap<(TenantId, u64), SloRecord>,
     /// The sampling rules that tenants have of their own.
     pub(crate) sampling: BTreeMap<TenantId, OwnSampling>,
+    /// Set by a restore, and cleared by an operator.
+    pub(crate) retention_pause: Option<RetentionPause>,
+    /// When the last pause ended.
+    pub(crate) retention_resumed_at: Option<UnixNanos>,
     /// Derived: the job that holds an object.
     pub(crate) busy: BTreeMap<ObjectKey, JobId>,
     /// Derived: what queries of a tenant read, without its quarantined blocks.
@@ -121,6 +127,8 @@ pub struct State {
     pub(crate) changes: ChangeLog,
     /// Derived: the last revision that may have changed the topology.
     pub(crate) topology_revision: u64,
+    /// Derived: the last revision that may have changed what is set for a tenant.
+    pub(crate) settings_revision: u64,
 }
 
 impl State {
@@ -183,6 +191,8 @@ impl State {
             Command::SetSlo(command) => self.set_slo(command),
             Command::RecordSlo(command) => self.record_slo(command),
             Command::SetSampling(command) => self.set_sampling(command),
+            Command::ResumeRetention(_) => Ok(self.resume_retention()),
+            Command::DeleteSeries(command) => self.delete_series(command),
         };
         // A leader that was replaced without knowing it must not keep everyone busy who watches the
         // catalog.
@@ -197,6 +207,12 @@ impl State {
     /// The last revision that may have changed [`State::topology`].
     pub fn topology_revision(&self) -> u64 {
         self.topology_revision
+    }
+
+    /// The last revision that may have changed the retention, sampling rules, limits or SLOs of a
+    /// tenant.
+    pub fn settings_revision(&self) -> u64 {
+        self.settings_revision
     }
 
     /// Nodes, shards and who leads them, and the limits of tenants.
@@ -436,6 +452,12 @@ impl State {
             return None;
         }
         self.changes.since(revision)
+    }
+
+    fn note_setting(&mut self, has_changed: bool) {
+        if has_changed {
+            self.settings_revision = self.revision;
+        }
     }
 
     fn note(&mut self, kind: ChangeKind) {

@@ -146,8 +146,15 @@ impl View {
         ids
     }
 
+    /// The hashes of the names that must not be read from the rollups of `tenant` in an object of
+    /// this revision.
+    pub fn deleted_names(&self, tenant: &TenantId, revision: u64) -> Vec<u64> {
+        let concerning = self.deletions().filter(|d| d.tenant == *tenant && d.concerns(revision));
+        concerning.flat_map(|deletion| deletion.name_hashes()).copied().collect()
+    }
+
     /// The first deletion of `tenant` that affects an object of this revision. Objects with the
-    /// same one have the same deleted traces.
+    /// same one have the same deleted traces and names.
     pub fn first_deletion(&self, tenant: &TenantId, revision: u64) -> Option<DeletionId> {
         let later = self.deletions.range(DeletionId(revision.saturating_add(1))..);
         later.map(|(_, deletion)| deletion).find(|d| d.tenant == *tenant).map(|d| d.id)

@@ -277,6 +277,21 @@ fn since_level_4() -> Vec<(UnixNanos, Command)> {
     commands.into_iter().zip(0..).map(|(c, at)| (UnixNanos(start + at), c)).collect()
 }
 
+/// What there is since feature level 5.
+fn since_level_5() -> Vec<(UnixNanos, Command)> {
+    let commands = vec![
+        Command::RaiseFeatureLevel(RaiseFeatureLevel { to: FeatureLevel::SERIES_DELETION }),
+        Command::DeleteSeries(DeleteSeries {
+            tenant: TenantId::parse("anvil").unwrap(),
+            name_hashes: vec![u64::MAX, 0, 7],
+            request: RequestId([55; 16]),
+        }),
+        Command::ResumeRetention(ResumeRetention),
+    ];
+    let start = 1_700_000_500_000_000_000;
+    commands.into_iter().zip(0..).map(|(c, at)| (UnixNanos(start + at), c)).collect()
+}
+
 /// What history adds up to.
 fn state_after(history: &[(UnixNanos, Command)]) -> State {
     let mut state = State::new();
@@ -307,6 +322,7 @@ fn commands_are_written_as_ever() {
         ("commands-level-2.hex", since_level_2()),
         ("commands-level-3.hex", since_level_3()),
         ("commands-level-4.hex", since_level_4()),
+        ("commands-level-5.hex", since_level_5()),
     ] {
         written_as_ever(name, history);
     }
@@ -328,11 +344,13 @@ fn snapshots_of_each_level_open() {
     let level_2 = [history(), since_level_2()].concat();
     let level_3 = [level_2.clone(), since_level_3()].concat();
     let level_4 = [level_3.clone(), since_level_4()].concat();
+    let level_5 = [level_4.clone(), since_level_5()].concat();
     for (name, history) in [
         ("snapshot-v1.hex", history()),
         ("snapshot-level-2.hex", level_2),
         ("snapshot-level-3.hex", level_3),
         ("snapshot-level-4.hex", level_4),
+        ("snapshot-level-5.hex", level_5),
     ] {
         opens(name, &state_after(&history));
     }

@@ -213,7 +213,7 @@ impl World {
         Listing {
             present: self.bucket.keys().copied().collect(),
             found: found.map(|(_, stored)| stored.found.clone()).collect(),
-            unreadable: vec![],
+            ..Listing::default()
         }
     }
 

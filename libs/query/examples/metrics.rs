@@ -132,6 +132,7 @@ async fn put_block(
         shard: footer.origin.shard,
         flush: None,
         deleted: Arc::from([]),
+        deleted_names: clew_query::DeletedNames::default(),
     })
 }
 

@@ -62,7 +62,8 @@ pub use piece::judge_pieces;
 pub use plan::SearchPlan;
 pub use prune::Prune;
 pub use rollup::{
-    FoundSkeletons, OfIndex, RolledUp, RollupPlan, RollupSum, count_skeletons, count_trace,
+    DELETED_NAME, DeletedNames, FoundSkeletons, OfIndex, RolledUp, RollupPlan, RollupSum,
+    count_skeletons, count_trace,
 };
 pub use search::search_traces;
 pub use selection::{Candidate, Selected, Selection, TimeRange};

@@ -5,6 +5,7 @@
 //! from its [skeletons](count_skeletons) or else from its [spans](Engine::rollup_of). Only
 //! `clew_rollup` decides how a trace counts, whether its spans come from an index or are decoded.
 
+mod deleted_names;
 mod plan;
 mod rows;
 mod skeletons;
@@ -21,6 +22,7 @@ use clew_proto::query::v1::{Inspected, RollupResponse};
 use clew_rollup::{Rollup, SERIES_MAX, Wanted};
 use futures::stream::{self, StreamExt};
 
+pub use self::deleted_names::{DELETED_NAME, DeletedNames};
 pub use self::plan::RollupPlan;
 pub use self::rows::OfIndex;
 pub(crate) use self::rows::roll_up;

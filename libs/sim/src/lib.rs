@@ -27,6 +27,7 @@ mod node;
 mod noisy;
 mod planted;
 mod raft_link;
+mod restore;
 mod run;
 mod sampled;
 mod shrink;

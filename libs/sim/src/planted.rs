@@ -14,7 +14,7 @@ use crate::aimed::Aimed;
 pub const WITHIN: u64 = 12;
 
 /// Name and meaning of every planted defect.
-pub const PLANTED: [(&str, &str); 21] = [
+pub const PLANTED: [(&str, &str); 22] = [
     ("bug::ack_before_commit", "a batch is acknowledged before it is committed"),
     ("bug::log_not_synced", "an append to the log is not synced"),
     ("bug::vote_not_saved", "a vote is not saved"),
@@ -27,6 +27,7 @@ pub const PLANTED: [(&str, &str); 21] = [
     ("bug::read_without_index", "a read does not confirm leadership"),
     ("bug::commit_without_lease", "a compaction is committed after its lease was given to another"),
     ("bug::trust_own_clock", "retention goes by the clock of the metastore's leader"),
+    ("bug::restore_without_pause", "retention and sampling run at once after a restore"),
     ("bug::any_bucket", "whatever is where the bucket should be is written to"),
     ("bug::no_grace", "replaced objects are deleted at once"),
     ("bug::rollup_of_deleted", "the rollup of a block counts traces that were deleted since"),

@@ -26,6 +26,7 @@ use crate::ledger::Ledger;
 use crate::network::{Name, Network};
 use crate::node::{Node, Outside, outside_clock};
 use crate::planted::shown_by;
+use crate::restore::{RestoreScenario, has_restore};
 use crate::sampled::SAMPLED;
 use crate::slo::has_slo;
 
@@ -266,6 +267,10 @@ impl Scene {
         }
         if self.journal.is_clean() {
             self.check_the_end(options).await;
+        }
+        if self.journal.is_clean() && has_restore(options.seed, options.layout) {
+            let Scene { cluster, actors, metastore, .. } = &*self;
+            Box::pin(RestoreScenario { cluster, actors, metastore }.check()).await;
         }
         faults
     }

@@ -28,7 +28,7 @@ pub(crate) enum Command {
     Diagnose(Diagnose),
     /// Back up the catalog, or restore it after the metastore has lost most or all of its disks
     Catalog(Catalog),
-    /// Delete traces by ID or by a TraceQL query
+    /// Delete traces by ID or by a TraceQL query, or series of metrics by name
     Delete(Delete),
     /// List tenants, change their retention and limits, or delete all their data
     Tenant(Tenant),

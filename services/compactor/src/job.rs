@@ -139,7 +139,10 @@ impl Worker {
         if spec.inputs.iter().all(|input| input.level == spec.level) {
             for input in &spec.inputs {
                 let is_sampled = self.has_rules_for(spec, input);
-                if !is_sampled && !is_affected(&self.bucket, spec, input).await? {
+                if !is_sampled
+                    && !is_affected(&self.bucket, spec, input).await?
+                    && !self.has_deleted_names(spec, input).await?
+                {
                     kept.push(input.key);
                 }
             }

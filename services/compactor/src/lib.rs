@@ -12,6 +12,7 @@
 
 mod compactor;
 mod config;
+mod deleted_names;
 mod error;
 mod job;
 mod marks;

@@ -17,6 +17,7 @@ use clew_node::Deps;
 use clew_storage::Bucket;
 use futures::future::try_join_all;
 
+use crate::deleted_names::deleted_names;
 use crate::marks::{Elsewhere, LastRing};
 use crate::metrics::CompactorMetrics;
 use crate::pages::{InputBlock, StoredPage, damaged};
@@ -169,6 +170,8 @@ impl TenantMerge {
                         sampling.note(context.metrics);
                         let Sampling { rollups, removed, .. } = *sampling;
                         let (rollup, period) = rollups.finish();
+                        let names = deleted_names(spec, &self.tenant);
+                        let rollup = names.erase(rollup, context.config.replace_ids);
                         is_empty &= rollup.is_empty() && removed.is_empty();
                         writer.keep_removed(removed);
                         writer.keep_rollup(&rollup, period);

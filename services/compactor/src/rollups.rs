@@ -10,6 +10,7 @@ use clew_query::count_trace;
 use clew_rollup::{Counter, Rollup, SERIES_MAX, Wanted};
 
 use crate::CompactorError;
+use crate::deleted_names::deleted_names;
 use crate::merge::{Context, MadeBlock};
 use crate::output::Output;
 use crate::pages::{InputBlock, damaged};
@@ -48,7 +49,9 @@ pub(crate) async fn keep_rollups(
         lineage,
         heritage: context.heritage.clone(),
     };
-    let write = move || write_rollup(&sum, (period.start, period.end), meta);
+    let (names, replaces_ids) = (deleted_names(spec, &terms.tenant), context.config.replace_ids);
+    let write =
+        move || write_rollup(&names.erase(sum, replaces_ids), (period.start, period.end), meta);
     let piece = async { context.deps.tasks.compute(write).await };
     let bytes = context.throttle.paced(piece).await??;
     output.put(terms, MadeBlock { bytes, ids: None }).await

@@ -1,11 +1,12 @@
 //! Backups of the catalog in the bucket. The leader writes one regularly if something has changed,
-//! and at once after a deletion (which must not be undone), when a shard gets a new log, and when
-//! an operator asks for it.
+//! and at once after a deletion or a change to the settings of a tenant (which must not be undone),
+//! when a shard gets a new log, and when an operator asks for it.
 //!
 //! Every backup has its own name and is never overwritten. So an old leader cannot harm a newer
 //! backup, because its own has a lower revision. Only the leader deletes old backups, and only
 //! those that are older than its own catalog.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -74,6 +75,11 @@ pub(crate) async fn list(bucket: &Bucket) -> Result<Vec<(BackupKey, u64)>, Metas
     Ok(backups)
 }
 
+/// The revision of the newest backup in the bucket; 0 if there is none.
+pub(crate) async fn newest_revision(bucket: &Bucket) -> Result<u64, MetastoreError> {
+    Ok(list(bucket).await?.last().map_or(0, |(key, _)| key.revision))
+}
+
 impl Metastore {
     /// Keeps the newest backup new, as long as this member leads.
     pub(crate) async fn back_up_forever(&self) {
@@ -103,16 +109,16 @@ impl Metastore {
         let last = match known {
             Some(last) => last,
             None => {
-                let newest = list(&inner.bucket).await?.last().map_or(0, |(key, _)| key.revision);
+                let newest = newest_revision(&inner.bucket).await?;
                 let found = Last { revision: newest, incarnation: None, at: None };
                 *inner.backups.last.lock() = Some(found);
                 found
             }
         };
-        let (revision, deletion, incarnation) = inner.group.with_state(|machine| {
+        let (revision, requested, incarnation) = inner.group.with_state(|machine| {
             let state = &machine.state;
             let deletion = state.deletions().next_back().map_or(0, |deletion| deletion.id.0);
-            (state.revision(), deletion, state.last_incarnation())
+            (state.revision(), deletion.max(state.settings_revision()), state.last_incarnation())
         });
         if revision <= last.revision {
             self.note_backed_up(last.revision, revision);
@@ -120,8 +126,8 @@ impl Metastore {
         }
         let now = inner.deps.clock.monotonic();
         let is_old = last.at.is_none_or(|at| now.saturating_sub(at) >= inner.backups.interval);
-        // A restore would undo the deletion, or could bring back a log that was given up.
-        let is_urgent = deletion > last.revision || last.incarnation != Some(incarnation);
+        // A restore would undo the deletion or the setting, or could bring back a log that was given up.
+        let is_urgent = requested > last.revision || last.incarnation != Some(incarnation);
         if is_old || is_urgent {
             self.back_up().await?;
         }
@@ -144,7 +150,9 @@ impl Metastore {
         let state = inner.group.with_state(|machine| machine.state.clone());
         let (revision, at) = (state.revision(), inner.deps.clock.now_unix());
         let incarnation = Some(state.last_incarnation());
-        let newest = list(&inner.bucket).await?.last().map_or(0, |(key, _)| key.revision);
+        // Until an operator is content with a restore, any earlier backup may be the better one.
+        let oldest = state.retention_pause().map_or(0, |pause| pause.revision);
+        let newest = newest_revision(&inner.bucket).await?;
         if newest > revision {
             return Err(MetastoreError::HasCatalog(format!(
                 "the bucket has a backup of revision {newest}, and this catalog is at {revision}: it \
@@ -161,15 +169,15 @@ impl Metastore {
         inner.backups.timestamp.set(i64::try_from(at.as_seconds()).unwrap_or(i64::MAX));
         inner.backups.bytes.set(i64::try_from(bytes).unwrap_or(i64::MAX));
         tracing::info!(%key, bytes, "backed up the catalog");
-        self.prune_backups(revision).await;
+        self.prune_backups(oldest..=revision).await;
         Ok(BackupResponse { key: key.to_string(), revision, bytes })
     }
 
-    /// Deletes all but the newest backups up to `revision`.
-    async fn prune_backups(&self, revision: u64) {
+    /// Deletes all but the newest of the backups of these revisions.
+    async fn prune_backups(&self, revisions: RangeInclusive<u64>) {
         let pruned = async {
             let mut backups = list(&self.0.bucket).await?;
-            backups.retain(|(key, _)| key.revision <= revision);
+            backups.retain(|(key, _)| revisions.contains(&key.revision));
             let old = backups.len().saturating_sub(self.0.backups.kept);
             for (key, _) in backups.iter().take(old) {
                 self.0.bucket.delete(&key.to_string()).await?;

@@ -209,6 +209,8 @@ impl Metastore {
                     continue;
                 }
                 match state.liveness(&key) {
+                    // If the restore was a mistake, another one may need the object.
+                    Liveness::Dead if state.retention_pause().is_some() => {}
                     Liveness::Dead => answer.dead.push(name),
                     Liveness::Registered => answer.registered.push(name),
                     Liveness::MayRegister => {}
@@ -350,6 +352,7 @@ fn record(deletion: &Deletion) -> proto::DeletionRecord {
         tenant: deletion.tenant.to_string(),
         query: deletion.query.clone(),
         whole_tenant: deletion.scope == DeletionScope::Tenant,
+        series: matches!(deletion.scope, DeletionScope::Series(_)),
         named: deletion.named,
         at_unix_nanos: deletion.at.0,
         done_unix_nanos: deletion.done_at.map_or(0, |at| at.0),

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_catalog::{Command, NodeId, Roles, Topology, plan_places};
+use clew_catalog::{Command, NodeId, Roles, State, Topology, plan_places};
 use clew_node::Stop;
 
 use crate::MetastoreError;
@@ -48,6 +48,7 @@ impl Metastore {
                 () = self.back_up_forever() => {}
             }
             self.0.time.note_lost();
+            self.0.pause_gauge.clear();
         }
     }
 
@@ -57,6 +58,7 @@ impl Metastore {
         let revision = || inner.group.with_state(|machine| machine.state.topology_revision());
         let mut settled = None;
         loop {
+            inner.pause_gauge.report(self.inspect(State::retention_pause).is_some());
             let planned = revision();
             if let Err(error) = self.control_once(&mut settled).await {
                 tracing::debug!(%error, "cannot update the cluster now, trying again");

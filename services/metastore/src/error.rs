@@ -41,6 +41,12 @@ pub enum MetastoreError {
         /// The levels that this release supports.
         supported: clew_catalog::FeatureRange,
     },
+    /// A member of an older release wants to join while retention is paused.
+    #[error(
+        "retention is paused since the catalog was restored, and this release would ignore that: \
+         use a later release, or run `clew catalog resume`"
+    )]
+    RetentionPaused,
     /// Nothing answered in time.
     #[error("the metastore has no leader")]
     NoLeader,
@@ -101,6 +107,7 @@ impl MetastoreError {
             MetastoreError::OtherCluster(_)
             | MetastoreError::SameName { .. }
             | MetastoreError::PassedOver { .. }
+            | MetastoreError::RetentionPaused
             | MetastoreError::HasCatalog(_) => ErrorKind::Conflict,
             MetastoreError::Bucket(error) => error.kind(),
             MetastoreError::Unreadable { error, .. } => error.kind(),
@@ -125,6 +132,7 @@ impl MetastoreError {
             MetastoreError::OtherCluster(_) => "other_cluster",
             MetastoreError::SameName { .. } => "node_name_taken",
             MetastoreError::Release { .. } => OTHER_RELEASE,
+            MetastoreError::RetentionPaused => "retention_paused",
             MetastoreError::NoLeader => "metastore_no_leader",
             MetastoreError::Leader(_) => "metastore_leader",
             MetastoreError::NotLeader => "metastore_not_leader",

@@ -169,6 +169,12 @@ impl Metastore {
         if !supported.contains(level) {
             return Err(MetastoreError::Release { level, supported });
         }
+        // A restored catalog may be at a level that admits releases which would ignore the pause.
+        let is_paused =
+            self.0.group.with_state(|machine| machine.state.retention_pause().is_some());
+        if is_paused && supported.newest < clew_catalog::FeatureLevel::RETENTION_PAUSE {
+            return Err(MetastoreError::RetentionPaused);
+        }
         let members = group.members();
         if members.voters.contains_key(&replica) {
             return Ok(());

@@ -16,6 +16,7 @@ mod form;
 mod leader;
 mod levels;
 mod machine;
+mod pause;
 mod restore;
 mod service;
 mod status;

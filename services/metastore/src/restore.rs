@@ -117,7 +117,8 @@ impl Salvage {
             let bucket = self.bucket.clone();
             async move { (key, blocks::read(&bucket, key, &listed).await) }
         });
-        let mut listing = Listing { present, ..Listing::default() };
+        let newest_backup = backup::newest_revision(&self.bucket).await?;
+        let mut listing = Listing { present, newest_backup, ..Listing::default() };
         let mut reads = stream::iter(reads.collect::<Vec<_>>()).buffer_unordered(READS_AT_ONCE);
         while let Some((key, read)) = reads.next().await {
             match read {

@@ -37,6 +37,7 @@ use crate::beats::{Beats, SILENT_MAX, Seen};
 use crate::leader::{forwarded, is_forwarded};
 use crate::levels::{said, stated};
 use crate::machine::CatalogMachine;
+use crate::pause::PauseGauge;
 use crate::time::Time;
 use crate::{Config, MetastoreError};
 
@@ -99,6 +100,7 @@ pub(crate) struct Inner {
     pub(crate) restart: Stop,
     pub(crate) backups: Backups,
     pub(crate) time: Time,
+    pub(crate) pause_gauge: PauseGauge,
 }
 
 struct ServiceMetrics {
@@ -165,6 +167,7 @@ impl Config {
             stop: parts.stop,
             backups: Backups::new(self.backup_interval.0, self.backups_kept, &deps.metrics),
             time: Time::open(&parts.data_dir, deps.clock.monotonic(), &deps.metrics),
+            pause_gauge: PauseGauge::new(&deps.metrics),
             deps,
             metrics,
             bucket: parts.bucket,

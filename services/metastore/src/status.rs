@@ -40,6 +40,7 @@ impl Inner {
                 },
             }
         };
+        let pause = self.group.with_state(|machine| machine.state.retention_pause());
         let plan = self.level_plan(&topology);
         StatusResponse {
             feature_level: topology.feature_level.0,
@@ -52,6 +53,7 @@ impl Inner {
             nodes: topology.nodes.iter().map(node).collect(),
             shards: watermarks,
             clocks: Some(self.clock_status()),
+            retention_paused_unix_nanos: pause.map(|pause| pause.since.0),
         }
     }
 }

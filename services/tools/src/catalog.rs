@@ -5,7 +5,8 @@ use std::path::Path;
 
 use bytes::Bytes;
 use clew_catalog::{
-    AcceptGap, BACKUP_HEAD_BYTES, BackupKey, BackupSummary, ForgetGaps, GapOutcome, ShardId, View,
+    AcceptGap, BACKUP_HEAD_BYTES, BackupKey, BackupSummary, ForgetGaps, GapOutcome,
+    ResumeRetention, ShardId, View,
 };
 use clew_model::ErrorKind;
 use clew_model::time::format_rfc3339;
@@ -52,6 +53,7 @@ pub async fn run(catalog: Catalog, print: &mut dyn FnMut(&str)) -> Result<(), St
         CatalogCommand::Recover { restoring } => {
             restore(channel, Source::OwnDisk(true), restoring, print).await.map_err(at)?;
         }
+        CatalogCommand::Resume => print(resume(&channel).await.map_err(at)?),
         CatalogCommand::Gaps { json } => print(&gaps(&channel, json).await.map_err(at)?),
         CatalogCommand::Accept { shard } => {
             print(&accept(&channel, ShardId(shard)).await.map_err(at)?);
@@ -207,6 +209,14 @@ async fn restore(
     let message = "some data is missing, see above: --accept-gaps restores the rest, and queries \
                    report what is missing";
     Err(Problem::new(ErrorKind::Conflict, "gaps", message))
+}
+
+async fn resume(channel: &Channel) -> Result<&'static str, Problem> {
+    if ask(channel.clone()).await?.retention_paused_unix_nanos.is_none() {
+        return Ok("retention and sampling are not paused\n");
+    }
+    apply(channel, ResumeRetention).await?;
+    Ok("resumed retention and sampling\n")
 }
 
 /// The stopped shards: shard, incarnation, position in the catalog, and position that the log was

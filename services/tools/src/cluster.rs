@@ -10,7 +10,8 @@ use clew_catalog::{
     SharedTopology, Topology,
 };
 use clew_metastore_client::MetastoreClient;
-use clew_model::ErrorKind;
+use clew_model::time::format_rfc3339;
+use clew_model::{ErrorKind, UnixNanos};
 use clew_node::rpc::{Channel, MESSAGE_BYTES_MAX};
 use clew_node::tls::MutualConfig;
 use clew_node::{Clock, Problem, Rng};
@@ -351,6 +352,10 @@ pub fn json(topology: &Topology, account: &StatusResponse) -> Value {
             "held_by": account.held_by,
         },
         "clocks": clocks::json(account),
+        "retention": {
+            "paused": account.retention_paused_unix_nanos.is_some(),
+            "paused_since": paused_since(account),
+        },
         "generations": topology.generations.iter().map(|generation| json!({
             "generation": generation.map.generation(),
             "shards": generation.map.shards().len(),
@@ -385,6 +390,13 @@ pub(crate) fn text(topology: &Topology, account: &StatusResponse) -> String {
         account.voters.join(" ")
     );
     let _ = writeln!(out, "features   {}", feature_line(account));
+    if let Some(since) = paused_since(account) {
+        let _ = writeln!(
+            out,
+            "retention  paused with sampling since the catalog was restored at {since}: check the \
+             settings of tenants, and then run `clew catalog resume`"
+        );
+    }
     let _ = writeln!(out, "clocks     {}\n", clocks::line(account));
     let _ = writeln!(out, "{:<20} {:<22} {:<10} {:<9} health", "node", "address", "zone", "state");
     for info in &topology.nodes {
@@ -424,6 +436,10 @@ pub(crate) fn text(topology: &Topology, account: &StatusResponse) -> String {
         let _ = writeln!(out, "{shard:<6} {health:<10} {watermark:<10} {lag:<7} {replicas}");
     }
     out
+}
+
+fn paused_since(account: &StatusResponse) -> Option<String> {
+    account.retention_paused_unix_nanos.map(|nanos| format_rfc3339(UnixNanos(nanos)))
 }
 
 /// The feature level, and the nodes that keep it from rising.

@@ -1,8 +1,9 @@
-//! `clew delete`: has the query API delete traces, and shows the result.
+//! `clew delete`: has the query API delete traces or series, and shows the result.
 
 use clew_model::UnixNanos;
 use clew_model::time::format_rfc3339;
 use reqwest::Method;
+use reqwest::header::CONTENT_TYPE;
 use serde_json::Value;
 
 use crate::cli::{Api, Delete};
@@ -11,12 +12,18 @@ use crate::web;
 /// Maximum size of a response, in bytes.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
 
+/// How releases that read no form answer one.
+const FORM_IGNORED: &str = "use a query (q) or trace IDs (traceID)";
+
 /// Runs `clew delete` and returns what to print.
 pub async fn run(delete: Delete) -> Result<String, String> {
-    let Delete { api, trace_ids, query, start, end, dry_run, list } = delete;
+    let Delete { api, trace_ids, query, start, end, series, with_traces, dry_run, list } = delete;
     if list {
         let answer = ask(&api, Method::GET, "/api/deletions", &[]).await?;
         return Ok(listed(&answer));
+    }
+    if !series.is_empty() {
+        return delete_series(&api, series, with_traces, dry_run).await;
     }
     let by_id = !trace_ids.is_empty();
     let mut parameters: Vec<(&str, String)> =
@@ -25,7 +32,42 @@ pub async fn run(delete: Delete) -> Result<String, String> {
     parameters.extend(start.map(|start| ("start", start.to_string())));
     parameters.extend(end.map(|end| ("end", end.to_string())));
     parameters.push(("dryRun", dry_run.to_string()));
-    let answer = ask(&api, Method::POST, "/api/deletions", &parameters).await?;
+    let answer = post_deletion(&api, &parameters).await?;
+    let mut text = describe_traces(&answer, dry_run);
+    if by_id {
+        text.push_str(
+            "IDs are not looked up in advance: --list shows what was found and deleted\n",
+        );
+    }
+    Ok(text + &describe_deletions(&answer))
+}
+
+async fn delete_series(
+    api: &Api,
+    names: Vec<String>,
+    with_traces: bool,
+    dry_run: bool,
+) -> Result<String, String> {
+    let mut parameters: Vec<_> = names.into_iter().map(|name| ("series", name)).collect();
+    parameters.extend([("withTraces", with_traces.to_string()), ("dryRun", dry_run.to_string())]);
+    let answer = post_deletion(api, &parameters).await?;
+    let mut text = match (dry_run, answer["moreSeries"] == true) {
+        (true, true) => format!("would delete at least {} series\n", answer["series"]),
+        (true, false) => format!("would delete {} series\n", answer["series"]),
+        (false, _) => {
+            "deleted the series; what they counted is now under the name <deleted>\n".to_owned()
+        }
+    };
+    if answer["traces"] != 0 {
+        if !with_traces {
+            text.push_str("stored traces still have the name, so this needs --with-traces, which ");
+        }
+        text.push_str(&describe_traces(&answer, dry_run));
+    }
+    Ok(text + &describe_deletions(&answer))
+}
+
+fn describe_traces(answer: &Value, dry_run: bool) -> String {
     let traces = answer["traces"].as_u64().unwrap_or(0);
     let ids = answer["traceIDs"].as_array().cloned().unwrap_or_default();
     let plural = if traces == 1 { "" } else { "s" };
@@ -39,19 +81,16 @@ pub async fn run(delete: Delete) -> Result<String, String> {
         text.push_str(id);
         text.push('\n');
     }
-    if by_id {
-        text.push_str(
-            "IDs are not looked up in advance: --list shows what was found and deleted\n",
-        );
+    text
+}
+
+fn describe_deletions(answer: &Value) -> String {
+    let ids = answer["deletions"].as_array().into_iter().flatten();
+    let ids: Vec<String> = ids.map(ToString::to_string).collect();
+    match ids.is_empty() {
+        true => String::new(),
+        false => format!("deletion {}: --list shows its progress\n", ids.join(", ")),
     }
-    if !dry_run {
-        let names = answer["deletions"].as_array().cloned().unwrap_or_default();
-        let names: Vec<String> = names.iter().map(ToString::to_string).collect();
-        if !names.is_empty() {
-            text.push_str(&format!("deletion {}: --list shows its progress\n", names.join(", ")));
-        }
-    }
-    Ok(text)
 }
 
 fn listed(answer: &Value) -> String {
@@ -64,6 +103,7 @@ fn listed(answer: &Value) -> String {
         };
         let query = match deletion["wholeTenant"].as_bool() {
             Some(true) => "(the whole tenant)",
+            _ if deletion["seriesNames"].as_u64().is_some_and(|names| names > 0) => "(series)",
             _ => deletion["query"].as_str().unwrap_or_default(),
         };
         text.push_str(&format!(
@@ -79,6 +119,24 @@ fn listed(answer: &Value) -> String {
     text
 }
 
+/// Sends the parameters as a form, because proxies log URLs.
+async fn post_deletion(api: &Api, parameters: &[(&str, String)]) -> Result<Value, String> {
+    const PATH: &str = "/api/deletions";
+    let url = web::below(&web::url("--api", &api.url)?, PATH, &[]);
+    let mut encoded = url.clone();
+    encoded.query_pairs_mut().clear().extend_pairs(parameters);
+    let request = web::client(&api.caller.login)?
+        .post(url)
+        .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
+        .body(encoded.query().unwrap_or_default().to_owned());
+    match web::send(web::signed(request, &api.caller), ANSWER_BYTES_MAX).await {
+        Ok(answer) if answer.status == 400 && answer.text().contains(FORM_IGNORED) => {
+            ask(api, Method::POST, PATH, parameters).await
+        }
+        answer => read_answer(api, answer),
+    }
+}
+
 /// Sends one request to the API. Errors are for users.
 pub(crate) async fn ask(
     api: &Api,
@@ -89,7 +147,10 @@ pub(crate) async fn ask(
     let parameters: Vec<(&str, &str)> =
         parameters.iter().map(|(name, value)| (*name, value.as_str())).collect();
     let url = web::below(&web::url("--api", &api.url)?, path, &parameters);
-    let answer = web::ask(method, url, &api.caller, ANSWER_BYTES_MAX).await;
+    read_answer(api, web::ask(method, url, &api.caller, ANSWER_BYTES_MAX).await)
+}
+
+fn read_answer(api: &Api, answer: Result<web::Answer, String>) -> Result<Value, String> {
     let answer = answer.map_err(|error| format!("{}: {error}", api.url))?;
     if answer.status != 200 {
         return Err(format!("{}: {}", api.url, answer.refusal(&api.caller)));

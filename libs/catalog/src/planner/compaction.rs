@@ -136,6 +136,9 @@ impl State {
 
     /// What the retention of each tenant says must go now.
     pub fn plan_drops(&self, options: &CompactionOptions, now: impl Ages) -> Option<DropBlocks> {
+        if self.retention_pause.is_some() {
+            return None;
+        }
         let over = self.over_their_bytes(options);
         let mut drops = DropBlocks { objects: Vec::new(), blocks: Vec::new() };
         for object in self.objects.values() {

@@ -56,9 +56,13 @@ impl State {
         now: impl Ages,
     ) -> bool {
         let age = now.age(object.data_at);
+        // No job could keep the rollups of what expired during a pause.
+        let has_just_resumed = self.retention_resumed_at.is_some_and(|at| now.age(at) < PATIENCE);
         let is_in_time = |block: &TenantBlock| {
             let retention = self.settings(&block.tenant).retention(options.retention);
-            retention.age.is_some_and(|kept| age >= kept && age < kept.saturating_add(PATIENCE))
+            retention.age.is_some_and(|kept| {
+                age >= kept && (has_just_resumed || age < kept.saturating_add(PATIENCE))
+            })
         };
         self.feature_level >= FeatureLevel::ROLLUPS_STAY
             && options.rollups.is_some_and(|kept| age < kept)
@@ -75,7 +79,7 @@ impl State {
         options: &CompactionOptions,
         now: impl Ages,
     ) -> Option<PlannedJob> {
-        options.rollups?;
+        options.rollups.filter(|_| self.retention_pause.is_none())?;
         let window = nanos(options.window.max(Duration::from_secs(1)));
         let mut stretches: BTreeMap<(ShardId, u64), Stretch> = BTreeMap::new();
         for object in self.objects.values() {

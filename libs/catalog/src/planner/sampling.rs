@@ -28,7 +28,9 @@ impl State {
     }
 
     fn may_sample(&self, options: &CompactionOptions) -> bool {
-        self.feature_level >= FeatureLevel::TRACES_ARE_SAMPLED && !options.sampling.is_empty()
+        self.feature_level >= FeatureLevel::TRACES_ARE_SAMPLED
+            && !options.sampling.is_empty()
+            && self.retention_pause.is_none()
     }
 
     /// Whether traces of an object have reached an age at which some of them go.

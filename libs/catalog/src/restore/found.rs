@@ -38,6 +38,8 @@ pub struct Listing {
     pub found: Vec<FoundObject>,
     /// Those of them that cannot be read, with the reason.
     pub unreadable: Vec<(ObjectKey, String)>,
+    /// The revision of the newest backup; 0 if there is none.
+    pub newest_backup: u64,
 }
 
 /// The job that made an object, if one did.

@@ -98,6 +98,15 @@ impl fmt::Display for Report {
         if hidden > 0 {
             writeln!(f, "and {hidden} more gaps")?;
         }
-        Ok(())
+        let settings = match self.from {
+            Some(_) => "may have changed since the backup",
+            None => "are lost without a backup",
+        };
+        writeln!(
+            f,
+            "retention and sampling are paused after the restore, because the settings of tenants \
+             {settings}: check `clew tenant list` and GET /api/sampling, set again what is missing, \
+             and then run `clew catalog resume`"
+        )
     }
 }

@@ -8,8 +8,10 @@ use clew_model::TenantId;
 use super::State;
 use super::members::full;
 use crate::changes::ChangeKind;
-use crate::command::{DeleteTraces, RemoveTenant, Removed, SetTenant};
-use crate::deletion::{DELETION_QUERY_BYTES_MAX, DELETION_TRACES_MAX, Deletion, DeletionScope};
+use crate::command::{DeleteSeries, DeleteTraces, RemoveTenant, Removed, SetTenant};
+use crate::deletion::{
+    DELETION_NAMES_MAX, DELETION_QUERY_BYTES_MAX, DELETION_TRACES_MAX, Deletion, DeletionScope,
+};
 use crate::ident::{DeletionId, RequestId};
 use crate::key::ObjectKey;
 use crate::outcome::{CommandError, DeletionOutcome, Outcome};
@@ -41,6 +43,35 @@ impl State {
         ids.dedup();
         let scope = DeletionScope::Traces(ids.into());
         self.add_deletion(tenant, scope, query, request)
+    }
+
+    pub(super) fn delete_series(&mut self, command: DeleteSeries) -> Result<Outcome, CommandError> {
+        let DeleteSeries { tenant, mut name_hashes, request } = command;
+        if name_hashes.is_empty() || name_hashes.len() > DELETION_NAMES_MAX {
+            let reason = format!("a deletion of series must have 1 to {DELETION_NAMES_MAX} names");
+            return Err(CommandError::Invalid { reason });
+        }
+        if let Some(known) = self.known_deletion(&request) {
+            return Ok(Outcome::Deletion(DeletionOutcome::Accepted { deletion: known }));
+        }
+        name_hashes.sort_unstable();
+        name_hashes.dedup();
+        self.add_deletion(tenant, DeletionScope::Series(name_hashes.into()), String::new(), request)
+    }
+
+    /// Earlier releases recorded queries with their values, which are often the very data that was
+    /// to be deleted.
+    pub(super) fn erase_deletion_queries(&mut self) {
+        let mut pending = Vec::new();
+        for deletion in self.deletions.values_mut().filter(|known| !known.query.is_empty()) {
+            Arc::make_mut(deletion).query = String::new();
+            if deletion.done_at.is_none() {
+                pending.push(Arc::clone(deletion));
+            }
+        }
+        for deletion in pending {
+            self.note(ChangeKind::DeletionChanged(deletion));
+        }
     }
 
     pub(super) fn remove_tenant(&mut self, command: RemoveTenant) -> Result<Outcome, CommandError> {
@@ -91,6 +122,7 @@ impl State {
         let id = DeletionId(self.revision);
         let named = match &scope {
             DeletionScope::Traces(ids) => ids.len() as u64,
+            DeletionScope::Series(hashes) => hashes.len() as u64,
             DeletionScope::Tenant => 0,
         };
         let deletion = Deletion {
@@ -137,8 +169,10 @@ impl State {
             if let Some(shared) = self.deletions.get_mut(&id) {
                 let known = Arc::make_mut(shared);
                 known.done_at = Some(self.now);
-                if let DeletionScope::Traces(ids) = &mut known.scope {
-                    *ids = Arc::from([]);
+                match &mut known.scope {
+                    DeletionScope::Traces(ids) => *ids = Arc::from([]),
+                    DeletionScope::Series(hashes) => *hashes = Arc::from([]),
+                    DeletionScope::Tenant => {}
                 }
                 let known = Arc::clone(shared);
                 self.note(ChangeKind::DeletionChanged(known));
@@ -182,13 +216,15 @@ impl State {
     pub(super) fn set_tenant(&mut self, command: SetTenant) -> Result<Outcome, CommandError> {
         let SetTenant { tenant, settings } = command;
         if settings == crate::TenantSettings::default() {
-            self.settings.remove(&tenant);
+            let removed = self.settings.remove(&tenant);
+            self.note_setting(removed.is_some());
             return Ok(Outcome::TenantSet);
         }
         if self.settings.len() >= SETTINGS_MAX && !self.settings.contains_key(&tenant) {
             return Err(full("tenants with settings", SETTINGS_MAX as u64));
         }
-        self.settings.insert(tenant, settings);
+        let before = self.settings.insert(tenant, settings);
+        self.note_setting(before != Some(settings));
         Ok(Outcome::TenantSet)
     }
 }

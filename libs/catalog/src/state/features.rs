@@ -11,6 +11,11 @@ impl State {
     /// A refusal must leave the same state as in a release that does not know the command. So this
     /// check comes first.
     pub(super) fn check_level(&self, command: &Command) -> Result<(), CommandError> {
+        // A restore pauses retention at any level, so it has to be possible to resume at any level.
+        // The metastore admits no member that does not know the command during the pause.
+        if matches!(command, Command::ResumeRetention(_)) && self.retention_pause.is_some() {
+            return Ok(());
+        }
         let (needs, level) = (command.feature_level(), self.feature_level);
         if needs <= level { Ok(()) } else { Err(CommandError::NotYet { needs, level }) }
     }
@@ -31,6 +36,10 @@ impl State {
     }
 
     pub(super) fn raise_feature_level(&mut self, command: &RaiseFeatureLevel) -> Outcome {
+        let masked = FeatureLevel::MASKED_DELETION_QUERIES;
+        if self.feature_level < masked && command.to >= masked {
+            self.erase_deletion_queries();
+        }
         self.feature_level = self.feature_level.max(command.to);
         Outcome::FeatureLevel(self.feature_level)
     }

@@ -11,13 +11,15 @@ impl State {
         let LimitTenant { tenant, limits } = command;
         check(&limits)?;
         if limits == TenantLimits::default() {
-            self.limits.remove(&tenant);
+            let removed = self.limits.remove(&tenant);
+            self.note_setting(removed.is_some());
             return Ok(Outcome::TenantSet);
         }
         if self.limits.len() >= LIMITED_TENANTS_MAX && !self.limits.contains_key(&tenant) {
             return Err(full("tenants with limits", LIMITED_TENANTS_MAX as u64));
         }
-        self.limits.insert(tenant, limits);
+        let before = self.limits.insert(tenant, limits);
+        self.note_setting(before != Some(limits));
         Ok(Outcome::TenantSet)
     }
 }

@@ -21,7 +21,8 @@ impl State {
     pub(super) fn set_sampling(&mut self, command: SetSampling) -> Result<Outcome, CommandError> {
         let SetSampling { tenant, sampling } = command;
         let Some(sampling) = sampling else {
-            self.sampling.remove(&tenant);
+            let removed = self.sampling.remove(&tenant);
+            self.note_setting(removed.is_some());
             return Ok(Outcome::TenantSet);
         };
         let invalid = |reason: String| Err(CommandError::Invalid { reason });
@@ -38,6 +39,7 @@ impl State {
         // Rules that were there before are not for older traces once more.
         if self.sampling.get(&tenant).is_none_or(|own| own.sampling != sampling) {
             self.sampling.insert(tenant, OwnSampling { sampling, since: self.revision });
+            self.note_setting(true);
         }
         Ok(Outcome::TenantSet)
     }

@@ -35,7 +35,8 @@ impl State {
         }
         let key = (tenant, name);
         if document.is_empty() {
-            self.slos.remove(&key);
+            let removed = self.slos.remove(&key);
+            self.note_setting(removed.is_some());
             return Ok(Outcome::TenantSet);
         }
         if !self.slos.contains_key(&key) {
@@ -48,6 +49,7 @@ impl State {
                 }
             }
         }
+        self.note_setting(self.slos.get(&key) != Some(&document));
         self.slos.insert(key, document);
         Ok(Outcome::TenantSet)
     }

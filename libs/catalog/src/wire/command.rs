@@ -3,17 +3,18 @@
 use clew_model::UnixNanos;
 
 use super::with::{packed, unless_default};
-use super::{Fields, Result, Writer, decode, encode, get, messages, put};
+use super::{Fields, Message, Result, Writer, decode, encode, get, messages, put};
 use crate::command::{
     AbandonJob, AcceptGap, AddGeneration, BeginJob, COMMAND_BYTES_MAX, COMMAND_VERSION, ClaimLog,
-    Command, CommitFlush, CommitJob, ConfirmDeleted, CreateCluster, DeleteTraces, DropBlocks,
-    ForgetGaps, ForgetNode, HoldDuty, IssueReplicaId, LiftQuarantine, NoteLead, OpenShardLog,
-    PlaceShard, QuarantineBlock, RaiseFeatureLevel, RegisterNode, RemoveTenant, Removed, RenewJob,
-    SetNodeState, Striking, Unpark,
+    Command, CommitFlush, CommitJob, ConfirmDeleted, CreateCluster, DeleteSeries, DeleteTraces,
+    DropBlocks, ForgetGaps, ForgetNode, HoldDuty, IssueReplicaId, LiftQuarantine, NoteLead,
+    OpenShardLog, PlaceShard, QuarantineBlock, RaiseFeatureLevel, RegisterNode, RemoveTenant,
+    Removed, RenewJob, SetNodeState, Striking, Unpark,
 };
 use crate::error::DecodeError;
 use crate::feature::FeatureRange;
 use crate::outcome::CommandError;
+use crate::state::ResumeRetention;
 
 /// The field with the proposer's time.
 pub(super) const AT: u32 = 2;
@@ -70,6 +71,8 @@ commands! {
     38: SetSlo,
     39: SetSampling,
     40: RecordSlo,
+    41: ResumeRetention,
+    42: DeleteSeries,
 }
 
 messages! {
@@ -109,6 +112,15 @@ messages! {
     Unpark { 1: objects }
     LiftQuarantine { 1: object, 2: tenant }
     HoldDuty { 1: duty, 2: node, 3: time, 4: progress }
+    DeleteSeries { 1: tenant, 2: name_hashes, 3: request }
+}
+
+impl Message for ResumeRetention {
+    fn write(&self, _: &mut Writer) {}
+
+    fn read(_: Fields<'_>) -> Result<Self> {
+        Ok(ResumeRetention)
+    }
 }
 
 impl Command {

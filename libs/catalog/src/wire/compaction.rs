@@ -107,14 +107,22 @@ mod if_known {
     }
 }
 
-/// Two fields: whether the whole tenant is deleted, or else the traces in ascending order.
+/// Whether the whole tenant is deleted, or else the traces in ascending order. Series have a flag and
+/// a list of their own.
 mod scope {
     use super::*;
+
+    const IS_SERIES: u32 = 12;
+    const NAME_HASHES: u32 = 13;
 
     pub(super) fn put(out: &mut Writer, number: u32, scope: &DeletionScope) {
         match scope {
             DeletionScope::Tenant => super::put(out, number, &true),
             DeletionScope::Traces(ids) => super::put(out, number + 1, &ids.to_vec()),
+            DeletionScope::Series(hashes) => {
+                super::put(out, IS_SERIES, &true);
+                super::put(out, NAME_HASHES, &hashes.to_vec());
+            }
         }
     }
 
@@ -124,6 +132,11 @@ mod scope {
         if super::get(fields, number)? {
             ensure(ids.is_empty(), "deletion")?;
             return Ok(DeletionScope::Tenant);
+        }
+        if super::get(fields, IS_SERIES)? {
+            let hashes: Vec<u64> = super::get(fields, NAME_HASHES)?;
+            ensure(ids.is_empty() && hashes.is_sorted_by(|a, b| a < b), "deleted series")?;
+            return Ok(DeletionScope::Series(hashes.into()));
         }
         Ok(DeletionScope::Traces(ids.into()))
     }

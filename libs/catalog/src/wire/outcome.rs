@@ -95,6 +95,7 @@ outcomes! {
     201 => Lift(LiftOutcome::NotQuarantined);
     210 => Duty(DutyOutcome::Held { progress }), 2: progress;
     211 => Duty(DutyOutcome::Taken);
+    220 => RetentionResumed;
 }
 
 impl Outcome {
@@ -182,6 +183,7 @@ mod tests {
             Outcome::Lift(LiftOutcome::NotQuarantined),
             Outcome::Duty(DutyOutcome::Held { progress: 12 }),
             Outcome::Duty(DutyOutcome::Taken),
+            Outcome::RetentionResumed,
         ];
         for outcome in outcomes.into_iter().chain(refusals.map(Outcome::Refused)) {
             assert_eq!(Outcome::decode(&outcome.encode()), Ok(outcome));

@@ -18,7 +18,7 @@ use crate::ident::{LogPoint, ReplicaId, RequestId};
 use crate::key::ObjectKey;
 use crate::object::ObjectMeta;
 use crate::shard::{ShardLead, ShardLog, ShardView};
-use crate::state::State;
+use crate::state::{RetentionPause, State};
 
 const SNAPSHOT_VERSION: u32 = 1;
 
@@ -52,8 +52,11 @@ messages! {
         28: slos with slos,
         29: sampling with entries,
         30: slo_records with slo_record,
+        31: retention_pause,
+        32: retention_resumed_at,
         ..State::new(),
     }
+    RetentionPause { 1: revision, 2: since }
     Duty { 2: holder, 3: until, 4: progress }
     StoredLog {
         1: view,
@@ -104,6 +107,7 @@ impl Eq for State {}
 fn derive_the_rest(state: &mut State) {
     state.changes = ChangeLog::starting_after(state.revision);
     state.topology_revision = state.revision;
+    state.settings_revision = state.revision;
     state.replica_disks = state.replicas.values().map(|info| (info.replica, info.disk)).collect();
     for job in state.jobs.values() {
         state.busy.extend(job.inputs.iter().map(|key| (*key, job.job)));

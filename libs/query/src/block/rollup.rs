@@ -94,7 +94,7 @@ impl BlockSource {
             apart.indexed.iter().filter(is_undecided).map(|trace| trace.ordinal).collect();
         let decoded =
             if undecided.is_empty() { Vec::new() } else { self.fetch_traces(&undecided).await? };
-        let plan = plan.clone();
+        let (plan, deleted_names) = (plan.clone(), self.block.deleted_names.clone());
         // One piece of work, so that the rollup stays in the caches of the CPU.
         self.compute(move || {
             let damaged = BlockError::Corrupt { section: "rollup", reason: "it cannot be read" };
@@ -106,6 +106,8 @@ impl BlockSource {
                 apart.absorb(count_traces(&decoded, &alike)?);
                 rollup.subtract(&apart);
             }
+            // Only now, because traces are subtracted by their names.
+            let mut rollup = deleted_names.erase(rollup, plan.replaces_ids());
             if plan.replaces_ids() {
                 rollup.replace_ids();
             }

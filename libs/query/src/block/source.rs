@@ -25,6 +25,8 @@ pub struct BlockRef {
     /// Deleted traces that are still in the block, in ascending order. They are hidden from
     /// queries.
     pub deleted: Arc<[TraceId]>,
+    /// Deleted names that may still be in its rollup. They are hidden as well.
+    pub deleted_names: crate::DeletedNames,
 }
 
 impl BlockRef {

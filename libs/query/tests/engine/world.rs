@@ -401,5 +401,6 @@ pub async fn put_bytes(bucket: &Bucket, key: &str, block: &[u8]) -> BlockRef {
         shard: footer.origin.shard,
         flush: None,
         deleted: Arc::from([]),
+        deleted_names: clew_query::DeletedNames::default(),
     }
 }

@@ -16,7 +16,7 @@ fn shortcut(name: &str) -> &'static str {
         "rollup_of_deleted" => "--layout single --seconds 20",
         "skeletons_overlap" => "--layout single --seconds 20 --from 2",
         "slo_forgets" => "--layout single --seconds 20 --from 5",
-        "turns_in_order" => "--layout separate --seconds 5",
+        "restore_without_pause" | "turns_in_order" => "--layout separate --seconds 5",
         _ => "--layout separate",
     }
 }

@@ -26,7 +26,7 @@ fn promises_hold_with_combined_roles() {
     promises_hold(103, Layout::Combined);
 }
 
-/// This seed has an SLO, too.
+/// This seed has an SLO and a restore, too.
 #[test]
 fn promises_hold_with_separate_roles() {
     promises_hold(105, Layout::Separate);

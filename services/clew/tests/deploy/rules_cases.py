@@ -129,6 +129,7 @@ CASES = {
                                   2 * 86_400, 5 * 86_400, 120, port="rpc"),
     "ClewClockWrong": levels("clew_metastore_clock_offset_seconds", 1_728_000, 2),
     "ClewRetentionHeld": levels("clew_metastore_drops_held", 7, 0, 120),
+    "ClewRetentionPaused": levels("clew_metastore_retention_paused", 1, 0),
     "ClewProbeWrong": counted("clew_probe_checks_total", 40, check="trace", outcome="wrong"),
     "ClewProbeAbsent": ({s("up"): "1x300"},
                         {s("clew_probe_checks_total", check="trace", outcome="ok"): "1x300"}, 60),

@@ -1,12 +1,15 @@
-//! Endpoints that delete traces and tenants.
+//! Endpoints that delete traces, series and tenants.
 
 use std::sync::Arc;
 
 use axum::extract::State;
 use axum::response::Response;
+use bytes::Bytes;
+use clew_catalog::DELETION_NAMES_MAX;
 use clew_model::TenantId;
 use clew_proto::metastore::v1::DeletionRecord;
-use http::{HeaderMap, Method, StatusCode, Uri};
+use clew_query::DELETED_NAME;
+use http::{HeaderMap, Method, StatusCode, Uri, header};
 use serde_json::{Value, json};
 
 use super::Api;
@@ -16,16 +19,18 @@ use super::query_string::Parameters;
 use super::reply::json as json_body;
 use super::{params, tenant};
 use crate::ask::{DeletionAsk, SearchAsk};
+use crate::root::{Deleted, SeriesDeletionRequest};
 
 /// Maximum number of traces in a request.
 const IDS_MAX: usize = 1_000;
 
-/// `POST /api/deletions` deletes traces, and `GET` lists past deletions.
+/// `POST /api/deletions` deletes traces or series, and `GET` lists past deletions.
 pub(crate) async fn deletions(
     State(api): State<Arc<Api>>,
     method: Method,
     uri: Uri,
     headers: HeaderMap,
+    body: Bytes,
 ) -> Response {
     guarded(&api, "deletions", &headers, async {
         let tenant = only_tenant(&api, &headers)?;
@@ -35,20 +40,78 @@ pub(crate) async fn deletions(
             return Ok(json_body(json!({ "deletions": records }).to_string()));
         }
         allowed(&api, &method, Method::POST)?;
-        let parameters = Parameters::parse(uri.query().unwrap_or(""))?;
+        let parameters = read_parameters(&uri, &headers, &body)?;
+        if parameters.iter().any(|(name, _)| name == "series") {
+            return delete_series(&api, &tenant, &parameters).await;
+        }
         let ask = ask_of(&api, &parameters)?;
         let deleted = api.root.delete(&tenant, &ask).await?;
-        let ids: Vec<String> = deleted.ids.iter().map(ToString::to_string).collect();
-        let body = json!({
-            "dryRun": ask.dry_run,
-            "traces": deleted.traces,
-            "more": deleted.more,
-            "traceIDs": ids,
-            "deletions": deleted.deletions,
-        });
-        Ok(json_body(body.to_string()))
+        Ok(json_body(describe(&deleted, ask.dry_run).to_string()))
     })
     .await
+}
+
+async fn delete_series(
+    api: &Api,
+    tenant: &TenantId,
+    parameters: &Parameters,
+) -> Result<Response, ApiError> {
+    once_each(parameters, "series", &["withTraces", "dryRun"])?;
+    let names = parameters.iter().filter(|(name, _)| *name == "series");
+    let names: Vec<String> = names.map(|(_, value)| value.to_owned()).collect();
+    if names.len() > DELETION_NAMES_MAX {
+        return Err(ApiError::bad(format!(
+            "too many series: at most {DELETION_NAMES_MAX} names at a time"
+        )));
+    }
+    if names.iter().any(|name| name.is_empty() || name == DELETED_NAME) {
+        return Err(ApiError::bad(format!(
+            "invalid series: the name must not be empty or {DELETED_NAME}"
+        )));
+    }
+    let (with_traces, dry_run) =
+        (read_flag(parameters, "withTraces")?, read_flag(parameters, "dryRun")?);
+    let request = SeriesDeletionRequest { names, with_traces, dry_run };
+    let mut body = describe(&api.root.delete_series(tenant, &request).await?, dry_run);
+    if dry_run {
+        let series = api.root.count_series(tenant, &request.names).await?;
+        body["series"] = json!(series.count);
+        body["moreSeries"] = json!(series.is_lower_bound);
+    }
+    Ok(json_body(body.to_string()))
+}
+
+fn describe(deleted: &Deleted, dry_run: bool) -> Value {
+    let ids: Vec<String> = deleted.ids.iter().map(ToString::to_string).collect();
+    json!({
+        "dryRun": dry_run,
+        "traces": deleted.traces,
+        "more": deleted.more,
+        "traceIDs": ids,
+        "deletions": deleted.deletions,
+    })
+}
+
+/// The parameters of the URL and of a form. Proxies log URLs, so a form is the better place for what
+/// is to be forgotten.
+fn read_parameters(uri: &Uri, headers: &HeaderMap, body: &[u8]) -> Result<Parameters, ApiError> {
+    let content_type = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
+    let media_type = content_type.and_then(|value| value.split(';').next()).unwrap_or("");
+    let form = match media_type.trim().eq_ignore_ascii_case("application/x-www-form-urlencoded") {
+        true => str::from_utf8(body).map_err(|_| ApiError::bad("the form is not valid UTF-8"))?,
+        false => "",
+    };
+    Parameters::parse(&format!("{}&{form}", uri.query().unwrap_or("")))
+}
+
+fn read_flag(parameters: &Parameters, flag: &str) -> Result<bool, ApiError> {
+    match parameters.iter().find(|(name, _)| *name == flag) {
+        None | Some((_, "false")) => Ok(false),
+        // A parameter without a value counts as well. Whoever mentions a dry run must not lose
+        // data.
+        Some((_, "true" | "")) => Ok(true),
+        Some((_, other)) => Err(ApiError::bad(format!("invalid {flag}: {other}"))),
+    }
 }
 
 /// `DELETE /api/tenant` deletes all data of the request's tenant.
@@ -94,14 +157,8 @@ fn only_tenant(api: &Api, headers: &HeaderMap) -> Result<TenantId, ApiError> {
 }
 
 fn ask_of(api: &Api, parameters: &Parameters) -> Result<DeletionAsk, ApiError> {
-    once_each(parameters)?;
-    let dry_run = match parameters.iter().find(|(name, _)| *name == "dryRun") {
-        None | Some((_, "false")) => false,
-        // A parameter without a value counts as well. Whoever mentions a dry run must not lose
-        // data.
-        Some((_, "true" | "")) => true,
-        Some((_, other)) => return Err(ApiError::bad(format!("invalid dryRun: {other}"))),
-    };
+    once_each(parameters, "traceID", &["q", "start", "end", "dryRun"])?;
+    let dry_run = read_flag(parameters, "dryRun")?;
     let ids = parameters.iter().filter(|(name, _)| *name == "traceID").map(|(_, value)| value);
     let ids = ids.map(params::trace_id).collect::<Result<Vec<_>, _>>()?;
     if ids.iter().any(|id| id.0 == [0; 16]) {
@@ -109,7 +166,9 @@ fn ask_of(api: &Api, parameters: &Parameters) -> Result<DeletionAsk, ApiError> {
     }
     let query = parameters.get("q").map(str::to_owned);
     match (query, ids.is_empty()) {
-        (None, true) => Err(ApiError::bad("use a query (q) or trace IDs (traceID)")),
+        (None, true) => {
+            Err(ApiError::bad("use a query (q), trace IDs (traceID) or names of series (series)"))
+        }
         (Some(_), false) => {
             Err(ApiError::bad("use either a query (q) or trace IDs (traceID), not both"))
         }
@@ -134,11 +193,10 @@ fn ask_of(api: &Api, parameters: &Parameters) -> Result<DeletionAsk, ApiError> {
 }
 
 /// An unknown or repeated parameter may be a typo of one that limits the deletion.
-fn once_each(parameters: &Parameters) -> Result<(), ApiError> {
-    const KNOWN: [&str; 4] = ["q", "start", "end", "dryRun"];
+fn once_each(parameters: &Parameters, repeatable: &str, known: &[&str]) -> Result<(), ApiError> {
     let mut given = Vec::new();
-    for (name, _) in parameters.iter().filter(|(name, _)| *name != "traceID") {
-        if !KNOWN.contains(&name) {
+    for (name, _) in parameters.iter().filter(|(name, _)| *name != repeatable) {
+        if !known.contains(&name) {
             return Err(ApiError::bad(format!("unknown parameter: {name}")));
         }
         if given.contains(&name) {
@@ -154,7 +212,8 @@ fn record(record: &DeletionRecord) -> Value {
         "id": record.id,
         "query": record.query,
         "wholeTenant": record.whole_tenant,
-        "tracesNamed": record.named,
+        "tracesNamed": if record.series { 0 } else { record.named },
+        "seriesNames": if record.series { record.named } else { 0 },
         "requestedUnixNano": record.at_unix_nanos.to_string(),
         "done": record.done_unix_nanos > 0,
         "doneUnixNano": record.done_unix_nanos.to_string(),

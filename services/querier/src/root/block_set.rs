@@ -6,17 +6,18 @@ use std::sync::Arc;
 use clew_catalog::{OBJECT_BYTES_MAX, ObjectKey, TenantBlock};
 use clew_model::{ErrorKind, TenantId, TraceId, UnixNanos};
 use clew_node::Problem;
-use clew_proto::query::v1::block_set::Block;
+use clew_proto::query::v1::block_set::{Block, NameHashes};
 use clew_proto::query::v1::{BlockFailure, BlockSet};
-use clew_query::{decode_ids, encode_ids};
+use clew_query::{DeletedNames, decode_ids, encode_ids};
 
 use super::blocks::{Failure, problem_of};
 use super::snapshot::BlockRef;
 
 pub(super) fn encode(blocks: &[BlockRef]) -> BlockSet {
     let mut lists: Vec<&Arc<[TraceId]>> = Vec::new();
+    let mut names: Vec<&DeletedNames> = Vec::new();
     let mut set = BlockSet::default();
-    for BlockRef { object, block, deleted } in blocks {
+    for BlockRef { object, block, deleted, deleted_names } in blocks {
         // Most blocks share their list of deleted traces with others, or have none.
         let known = lists.iter().rposition(|list| Arc::ptr_eq(list, deleted));
         let deleted = match known {
@@ -25,6 +26,14 @@ pub(super) fn encode(blocks: &[BlockRef]) -> BlockSet {
             None => {
                 lists.push(deleted);
                 lists.len()
+            }
+        };
+        let deleted_names = match names.iter().rposition(|known| *known == deleted_names) {
+            _ if deleted_names.is_empty() => 0,
+            Some(at) => at + 1,
+            None => {
+                names.push(deleted_names);
+                names.len()
             }
         };
         set.blocks.push(Block {
@@ -38,9 +47,12 @@ pub(super) fn encode(blocks: &[BlockRef]) -> BlockSet {
             traces: block.traces,
             splits: block.splits,
             deleted: u32::try_from(deleted).unwrap_or(u32::MAX),
+            deleted_names: u32::try_from(deleted_names).unwrap_or(u32::MAX),
         });
     }
     set.deleted = lists.into_iter().map(|list| encode_ids(list.iter()).into()).collect();
+    let encode_names = |names: &DeletedNames| NameHashes { hashes: names.hashes().to_vec() };
+    set.deleted_names = names.into_iter().map(encode_names).collect();
     set
 }
 
@@ -49,7 +61,7 @@ pub(super) fn encode(blocks: &[BlockRef]) -> BlockSet {
 /// # Errors
 /// [`ErrorKind::Invalid`] if the message is malformed.
 pub(super) fn decode(tenant: &TenantId, set: Option<BlockSet>) -> Result<Vec<BlockRef>, Problem> {
-    let BlockSet { blocks, deleted } = set.ok_or_else(|| invalid("no blocks"))?;
+    let BlockSet { blocks, deleted, deleted_names } = set.ok_or_else(|| invalid("no blocks"))?;
     let mut lists: Vec<Arc<[TraceId]>> = vec![Arc::new([])];
     for list in deleted {
         let mut ids = decode_ids(&list).map_err(problem_of)?;
@@ -57,14 +69,17 @@ pub(super) fn decode(tenant: &TenantId, set: Option<BlockSet>) -> Result<Vec<Blo
         ids.sort_unstable();
         lists.push(ids.into());
     }
+    let mut names = vec![DeletedNames::default()];
+    names.extend(deleted_names.into_iter().map(|list| DeletedNames::from_iter(list.hashes)));
     let block_of = |block: Block| {
         let object = ObjectKey::parse(&block.object).map_err(|error| invalid(error.to_string()))?;
         let end = block.offset.checked_add(block.length);
         let fits = end.is_some_and(|end| end <= OBJECT_BYTES_MAX)
             && u64::from(block.tail_length) <= block.length;
         let list = usize::try_from(block.deleted).ok().and_then(|list| lists.get(list));
-        match list {
-            Some(list) if fits => Ok(BlockRef {
+        let names = usize::try_from(block.deleted_names).ok().and_then(|list| names.get(list));
+        match list.zip(names) {
+            Some((list, names)) if fits => Ok(BlockRef {
                 object,
                 block: TenantBlock {
                     tenant: tenant.clone(),
@@ -80,6 +95,7 @@ pub(super) fn decode(tenant: &TenantId, set: Option<BlockSet>) -> Result<Vec<Blo
                     ids: None,
                 },
                 deleted: Arc::clone(list),
+                deleted_names: names.clone(),
             }),
             _ => Err(invalid(format!("block {object} is out of bounds"))),
         }
@@ -131,6 +147,7 @@ mod tests {
                 ids: None,
             },
             deleted: Arc::clone(deleted),
+            deleted_names: (0..through % 3).collect(),
         }
     }
 
@@ -144,7 +161,10 @@ mod tests {
         assert_eq!(set.deleted.len(), 2, "each list travels once");
         let arrived = decode(&TenantId::single(), Some(set)).unwrap();
         let seen = |blocks: &[BlockRef]| -> Vec<_> {
-            blocks.iter().map(|b| (b.object, b.block.clone(), b.deleted.to_vec())).collect()
+            blocks
+                .iter()
+                .map(|b| (b.object, b.block.clone(), b.deleted.to_vec(), b.deleted_names.clone()))
+                .collect()
         };
         assert_eq!(seen(&arrived), seen(&sent));
     }
@@ -154,12 +174,13 @@ mod tests {
         let none: Arc<[TraceId]> = Arc::new([]);
         let good = encode(&[block(1, &none)]);
         type Change = fn(&mut BlockSet);
-        let changes: [Change; 6] = [
+        let changes: [Change; 7] = [
             |set| set.blocks[0].object = "flush/../x".to_owned(),
             |set| set.blocks[0].offset = u64::MAX,
             |set| set.blocks[0].length = u64::MAX - 1_000,
             |set| set.blocks[0].tail_length = u32::MAX,
             |set| set.blocks[0].deleted = 1,
+            |set| set.blocks[0].deleted_names = 2,
             |set| set.deleted.push(vec![1, 2, 3].into()),
         ];
         for change in changes {

@@ -157,6 +157,7 @@ fn place_of(block: &BlockRef) -> clew_query::BlockRef {
         shard: u64::from(block.object.shard().0),
         flush: block.object.flushed().map(|(incarnation, through)| (incarnation.0, through)),
         deleted: Arc::clone(&block.deleted),
+        deleted_names: block.deleted_names.clone(),
     }
 }
 

@@ -18,10 +18,10 @@ use super::{Answer, Root, SearchProgress};
 use crate::ask::{DeletionAsk, SearchAsk};
 
 /// Maximum number of traces that are found and deleted in one step.
-const STEP_TRACES: usize = 20_000;
+pub(super) const STEP_TRACES: usize = 20_000;
 
 /// Maximum number of IDs in a response.
-const SHOWN_IDS: usize = 100;
+pub(super) const SHOWN_IDS: usize = 100;
 
 /// The result of a deletion.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -63,7 +63,7 @@ impl Root {
             }
             if found > 0 {
                 self.flush_heads(tenant).await?;
-                let query = ask.search.as_ref().map(|s| s.query.clone()).unwrap_or_default();
+                let query = ask.search.as_ref().map(|s| mask_values(&s.query)).unwrap_or_default();
                 for part in ids.chunks(DELETION_TRACES_MAX) {
                     let request = DeleteTraces {
                         tenant: tenant.clone(),
@@ -105,7 +105,7 @@ impl Root {
     }
 
     /// The matching traces, up to the limit of one step.
-    async fn find_all(
+    pub(super) async fn find_all(
         &self,
         tenant: &TenantId,
         search: &SearchAsk,
@@ -140,7 +140,7 @@ impl Root {
         Ok(())
     }
 
-    async fn accept<R>(&self, request: R) -> Result<u64, Problem>
+    pub(super) async fn accept<R>(&self, request: R) -> Result<u64, Problem>
     where
         R: Request<Answer = DeletionOutcome>,
     {
@@ -149,7 +149,7 @@ impl Root {
         Ok(deletion.0)
     }
 
-    fn request_id(&self) -> RequestId {
+    pub(super) fn request_id(&self) -> RequestId {
         let mut id = [0; 16];
         id[..8].copy_from_slice(&self.rng.next_u64().to_be_bytes());
         id[8..].copy_from_slice(&self.rng.next_u64().to_be_bytes());
@@ -157,9 +157,53 @@ impl Root {
     }
 }
 
-fn complete(missing: &Missing) -> Result<(), Problem> {
+/// The query for the record of a deletion, with `?` for each string and number. These are often the
+/// very data that is to be deleted, and the catalog would keep them in its log and its backups.
+fn mask_values(query: &str) -> String {
+    // Printing drops comments, and puts all strings in double quotes.
+    let printed = clew_traceql::parse(query).map(|query| query.to_string()).unwrap_or_default();
+    let is_in_word = |character: &char| character.is_alphanumeric() || "._".contains(*character);
+    let (mut masked, mut rest) = (String::new(), printed.chars().peekable());
+    while let Some(character) = rest.next() {
+        if character == '"' {
+            while let Some(quoted) = rest.next().filter(|quoted| *quoted != '"') {
+                if quoted == '\\' {
+                    rest.next();
+                }
+            }
+            masked.push('?');
+        } else if character.is_ascii_digit() && !masked.ends_with(|last| is_in_word(&last)) {
+            while rest.next_if(is_in_word).is_some() {}
+            masked.push('?');
+        } else {
+            masked.push(character);
+        }
+    }
+    masked
+}
+
+pub(super) fn complete(missing: &Missing) -> Result<(), Problem> {
     match missing.message() {
         None => Ok(()),
         Some(message) => Err(Problem::new(ErrorKind::Unavailable, "not_all_readable", message)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_record_of_a_query_has_no_values() {
+        for (query, masked) in [
+            (r#"{ span.user.email = "jo@example.org" }"#, "{ span.user.email = ? }"),
+            (r#"{ name =~ `.*"jo\d"` } // for Jo"#, "{ name =~ ? }"),
+            (r#"{ name = "jo\\" /* Jo */ }"#, "{ name = ? }"),
+            ("{ span.ipv4.id = 8123 }", "{ span.ipv4.id = ? }"),
+            ("{ span.latitude > 48.137 }", "{ span.latitude > ? }"),
+            ("{ status = error }", "{ status = error }"),
+        ] {
+            assert_eq!(mask_values(query), masked);
+        }
     }
 }

@@ -10,6 +10,7 @@ use clew_catalog::{
 use clew_model::{TenantId, TraceId};
 use clew_node::Problem;
 use clew_proto::query::v1::Cut;
+use clew_query::DeletedNames;
 use futures::future::join_all;
 
 use super::Root;
@@ -21,6 +22,9 @@ use crate::ask::TimeRange;
 /// How many views a query may take if shards say that the view is too old.
 const VIEWS_MAX: usize = 3;
 
+/// The traces and names that were deleted after a block was written.
+type Tombstones = (Arc<[TraceId]>, DeletedNames);
+
 /// A block to read.
 #[derive(Debug, Clone)]
 pub(super) struct BlockRef {
@@ -30,6 +34,8 @@ pub(super) struct BlockRef {
     pub(super) block: TenantBlock,
     /// Traces that were deleted after the block was written, in ascending order.
     pub(super) deleted: Arc<[TraceId]>,
+    /// Names that were deleted from rollups since then.
+    pub(super) deleted_names: DeletedNames,
 }
 
 /// A consistent cut through the data of one tenant.
@@ -124,17 +130,18 @@ impl Snapshot {
     ) {
         // A map by key, because a view that was taken during a flush may already contain its
         // objects.
-        let mut blocks: BTreeMap<ObjectKey, (TenantBlock, Arc<[TraceId]>)> = BTreeMap::new();
+        let mut blocks: BTreeMap<ObjectKey, (TenantBlock, Tombstones)> = BTreeMap::new();
         // Many blocks can share a list, because a deletion applies to all blocks that are older
         // than it.
-        let mut deleted: BTreeMap<Option<DeletionId>, Arc<[TraceId]>> = BTreeMap::new();
+        let mut deleted: BTreeMap<Option<DeletionId>, Tombstones> = BTreeMap::new();
         let known = view.blocks(&self.tenant).filter(|(object, _)| is_asked(object.shard()));
         for (object, block) in known {
             let first = view.first_deletion(&self.tenant, object.revision);
-            let list = deleted
-                .entry(first)
-                .or_insert_with(|| view.deleted(&self.tenant, object.revision).into());
-            blocks.insert(object.key, (block.clone(), Arc::clone(list)));
+            let lists = deleted.entry(first).or_insert_with(|| {
+                let names = view.deleted_names(&self.tenant, object.revision);
+                (view.deleted(&self.tenant, object.revision).into(), names.into_iter().collect())
+            });
+            blocks.insert(object.key, (block.clone(), lists.clone()));
         }
         for object in newer {
             if let Some(block) = object.block(&self.tenant)
@@ -143,10 +150,15 @@ impl Snapshot {
             {
                 // No deletion in the view applies to objects that were flushed after the view was
                 // taken.
-                blocks.insert(object.key, (block.clone(), Arc::from([])));
+                blocks.insert(object.key, (block.clone(), Tombstones::default()));
             }
         }
-        let block_of = |(object, (block, deleted))| BlockRef { object, block, deleted };
+        let block_of = |(object, (block, (deleted, deleted_names)))| BlockRef {
+            object,
+            block,
+            deleted,
+            deleted_names,
+        };
         let blocks = blocks.into_iter().map(block_of);
         (self.rollups, self.blocks) = blocks.partition(|block| block.block.spans == 0);
         let newest = |block: &BlockRef| (std::cmp::Reverse(block.block.max_time), block.object);

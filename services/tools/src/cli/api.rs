@@ -106,11 +106,18 @@ pub struct Delete {
     /// With --query: only traces that start at or before this Unix time in seconds
     #[arg(long, value_name = "SECONDS", requires = "query")]
     pub(crate) end: Option<u64>,
+    /// Delete the series of metrics that have this name of a span, service or server, also where
+    /// the traces are gone; repeat for several
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["trace_ids", "query", "start", "end"])]
+    pub(crate) series: Vec<String>,
+    /// With --series: also delete the stored traces that have the name
+    #[arg(long, requires = "series", conflicts_with_all = ["trace_ids", "query"])]
+    pub(crate) with_traces: bool,
     /// Show what would be deleted, without deleting it
     #[arg(long)]
     pub(crate) dry_run: bool,
     /// List deletions and their results
-    #[arg(long, conflicts_with_all = ["trace_ids", "query", "dry_run"])]
+    #[arg(long, conflicts_with_all = ["trace_ids", "query", "series", "dry_run"])]
     pub(crate) list: bool,
 }
 

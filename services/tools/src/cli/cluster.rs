@@ -128,6 +128,9 @@ pub(crate) enum CatalogCommand {
         #[command(flatten)]
         restoring: Restoring,
     },
+    /// Resume retention and sampling, which every restore pauses. First check the retention and the
+    /// sampling rules of all tenants: what they do not keep is then removed
+    Resume,
     /// List lost data, and shards that are stopped because the catalog lacks entries that their log
     /// no longer has
     Gaps {

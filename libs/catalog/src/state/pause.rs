@@ -1,0 +1,37 @@
+//! The pause of retention and sampling after a restore.
+//!
+//! A restored catalog may lack the latest retention and sampling rules of a tenant, and the
+//! defaults would remove what those were meant to keep. So nothing is removed by age or by size
+//! until an operator has checked the settings. Deletions that somebody requested continue.
+
+use clew_model::UnixNanos;
+
+use super::State;
+use crate::outcome::Outcome;
+
+/// Since when retention and sampling are paused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RetentionPause {
+    /// The first revision of the restored catalog.
+    pub revision: u64,
+    /// When the catalog was restored.
+    pub since: UnixNanos,
+}
+
+/// Ends a [`RetentionPause`]. Repeating it changes nothing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ResumeRetention;
+
+impl State {
+    /// The pause that the last restore began, until an operator ends it.
+    pub fn retention_pause(&self) -> Option<RetentionPause> {
+        self.retention_pause
+    }
+
+    pub(super) fn resume_retention(&mut self) -> Outcome {
+        if self.retention_pause.take().is_some() {
+            self.retention_resumed_at = Some(self.now);
+        }
+        Outcome::RetentionResumed
+    }
+}

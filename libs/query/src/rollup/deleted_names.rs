@@ -1,0 +1,179 @@
+//! Names that an operator has deleted from rollups. Their series are renamed instead of dropped, so
+//! that totals stay right.
+
+use std::sync::Arc;
+
+use clew_rollup::{Class, Rollup, Series, Service, TEXT_BYTES_MAX, without_ids};
+
+/// What takes the place of a deleted name.
+pub const DELETED_NAME: &str = "<deleted>";
+
+/// The catalog stores hashes with this seed, so it can never change.
+const SEED: u64 = 0;
+
+/// Names of spans, services, namespaces and servers, known only by their hashes. Cheap to clone.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct DeletedNames(Arc<[u64]>);
+
+impl FromIterator<u64> for DeletedNames {
+    fn from_iter<I: IntoIterator<Item = u64>>(hashes: I) -> DeletedNames {
+        let mut hashes = Vec::from_iter(hashes);
+        hashes.sort_unstable();
+        hashes.dedup();
+        DeletedNames(hashes.into())
+    }
+}
+
+impl DeletedNames {
+    /// As much of a name as rollups keep.
+    pub fn truncate_name(name: &str) -> &str {
+        (0..=TEXT_BYTES_MAX).rev().find_map(|end| name.get(..end)).unwrap_or_default()
+    }
+
+    /// The hash by which a name is known.
+    pub fn hash_name(name: &str) -> u64 {
+        clew_ring::hash::hash(SEED, DeletedNames::truncate_name(name).as_bytes())
+    }
+
+    /// The hashes, ascending.
+    pub fn hashes(&self) -> &[u64] {
+        &self.0
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Whether a series has one of the names. With `replaces_ids`, users see the names of
+    /// operations without their IDs, so these count in both forms.
+    pub fn matches(&self, series: &Series, replaces_ids: bool) -> bool {
+        self.rename(series, replaces_ids) != *series
+    }
+
+    /// The rollup with [`DELETED_NAME`] in the place of the names. Series that become equal are
+    /// added up.
+    pub fn erase(&self, rollup: Rollup, replaces_ids: bool) -> Rollup {
+        if self.is_empty() {
+            return rollup;
+        }
+        let renamed = rollup.series().iter().map(|series| self.rename(series, replaces_ids));
+        let renamed: Vec<Series> = renamed.collect();
+        if renamed == rollup.series() {
+            return rollup;
+        }
+        let mut erased = Rollup::default();
+        if rollup.is_without_ids() {
+            erased.replace_ids();
+        }
+        for (minute, cells) in rollup.indexed() {
+            for (at, figures) in cells {
+                erased.figures(minute, &renamed[at]).absorb(figures);
+            }
+        }
+        erased
+    }
+
+    fn contains(&self, name: &str) -> bool {
+        self.0.binary_search(&DeletedNames::hash_name(name)).is_ok()
+    }
+
+    fn rename(&self, series: &Series, replaces_ids: bool) -> Series {
+        let text = |name: &Arc<str>| match self.contains(name) {
+            true => Arc::from(DELETED_NAME),
+            false => Arc::clone(name),
+        };
+        let operation = |name: &Arc<str>| match replaces_ids && self.contains(&without_ids(name)) {
+            true => Arc::from(DELETED_NAME),
+            false => text(name),
+        };
+        let service =
+            |of: &Service| Service { name: text(&of.name), namespace: text(&of.namespace) };
+        let class =
+            |of: &Class| Class { service: text(&of.service), operation: operation(&of.operation) };
+        match series {
+            Series::Operation { service: of, name, kind, status } => Series::Operation {
+                service: service(of),
+                name: operation(name),
+                kind: *kind,
+                status: *status,
+            },
+            Series::Call { client, server, connection, side } => Series::Call {
+                client: service(client),
+                server: service(server),
+                connection: *connection,
+                side: *side,
+            },
+            Series::Request(of) => Series::Request(class(of)),
+            Series::Own { class: of, service: visited, operation: name } => Series::Own {
+                class: class(of),
+                service: service(visited),
+                operation: operation(name),
+            },
+            Series::Gap { class: of, client, server, operation: name } => Series::Gap {
+                class: class(of),
+                client: service(client),
+                server: service(server),
+                operation: operation(name),
+            },
+            Series::Other(family) => Series::Other(*family),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clew_rollup::{Connection, Family, Side};
+
+    use super::*;
+
+    /// A series of each family, with `name` wherever a name can stand.
+    fn rollup_of(names: &[&str]) -> Rollup {
+        let mut rollup = Rollup::default();
+        for name in names {
+            let name: Arc<str> = Arc::from(*name);
+            let service = || Service { name: name.clone(), namespace: name.clone() };
+            let class = || Class { service: name.clone(), operation: name.clone() };
+            let (connection, side) = (Connection::Database, Side::Client);
+            for series in [
+                Series::Operation { service: service(), name: name.clone(), kind: 2, status: 0 },
+                Series::Call { client: service(), server: service(), connection, side },
+                Series::Request(class()),
+                Series::Own { class: class(), service: service(), operation: name.clone() },
+                Series::Gap {
+                    class: class(),
+                    client: service(),
+                    server: service(),
+                    operation: name.clone(),
+                },
+            ] {
+                rollup.figures(7, &series).count(1_000, true, 10);
+            }
+        }
+        rollup
+    }
+
+    fn deleted(names: &[&str]) -> DeletedNames {
+        names.iter().map(|name| DeletedNames::hash_name(name)).collect()
+    }
+
+    #[test]
+    fn names_leave_the_stored_rollup_and_their_figures_stay() {
+        let rollup = rollup_of(&["jo@example.org", "kim@example.org", "shop"]);
+        let erased = deleted(&["kim@example.org", "jo@example.org"]).erase(rollup, false);
+        assert_eq!(erased, rollup_of(&[DELETED_NAME, DELETED_NAME, "shop"]));
+        assert_eq!(Family::ALL.map(|family| erased.count(family)), [3; 5]);
+        assert!(!erased.encode(&[1]).contains(&b'@'));
+    }
+
+    #[test]
+    fn a_name_is_found_in_the_form_in_which_users_see_it() {
+        let request =
+            |name: &str| Series::Request(Class { service: "shop".into(), operation: name.into() });
+        let starred = deleted(&["GET /jo/*"]);
+        assert!(starred.matches(&request("GET /jo/8123"), true));
+        assert!(!starred.matches(&request("GET /jo/8123"), false));
+        let long = format!("x{}", "é".repeat(200));
+        assert!(deleted(&[&long]).matches(&request(&long[..255]), false));
+        assert!(!deleted(&[&long]).matches(&request(&long[..253]), false));
+    }
+}

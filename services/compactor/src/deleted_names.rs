@@ -1,0 +1,56 @@
+//! Carries out deletions of series.
+//!
+//! Only rollups that outlive spans need this: those of blocks from which traces were removed with
+//! age, and those that are all that is left of a block. Any other rollup is counted from the spans
+//! of its block, and a deletion of series is refused as long as spans have the name.
+
+use clew_catalog::{JobSpec, ObjectMeta};
+use clew_model::TenantId;
+use clew_query::DeletedNames;
+use clew_rollup::{Families, Rollup, Wanted};
+
+use crate::CompactorError;
+use crate::compactor::Worker;
+use crate::pages::{InputBlock, damaged};
+
+/// Every series, with as few figures as possible.
+const SERIES: Wanted = Wanted { step: 24 * 60, histograms: Families::NONE, ..Wanted::ALL };
+
+/// The names that a job has to erase from the rollups of a tenant.
+pub(crate) fn deleted_names(spec: &JobSpec, tenant: &TenantId) -> DeletedNames {
+    let own = spec.deletions.iter().filter(|deletion| deletion.tenant == *tenant);
+    own.flat_map(|deletion| deletion.name_hashes()).copied().collect()
+}
+
+impl Worker {
+    /// Whether an input has to be rewritten, because one of its rollups has a deleted name.
+    pub(crate) async fn has_deleted_names(
+        &self,
+        spec: &JobSpec,
+        input: &ObjectMeta,
+    ) -> Result<bool, CompactorError> {
+        for place in &input.tenants {
+            let names = deleted_names(spec, &place.tenant);
+            if names.is_empty() {
+                continue;
+            }
+            let opened = InputBlock::open(&self.bucket, input.key, place.clone()).await?;
+            if place.spans > 0 && !opened.is_thinned() {
+                continue;
+            }
+            let Some(stored) = opened.rollup(&self.bucket).await? else { continue };
+            let replaces_ids = self.config.replace_ids;
+            let search = move || {
+                let rollup = Rollup::decode(&stored, &SERIES)?;
+                let found =
+                    rollup.series().iter().any(|series| names.matches(series, replaces_ids));
+                Ok::<_, clew_rollup::Damaged>(found)
+            };
+            let found = self.throttle.paced(self.deps.tasks.compute(search)).await?;
+            if found.map_err(|error| damaged(input.key, &error.to_string()))? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
