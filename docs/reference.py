@@ -22,6 +22,7 @@ FIELD = re.compile(r"((?:^ *///[^\n]*\n)*)((?:^ *#\[[^\n]*\]\n)*)^ *pub(?:\(crat
                    re.MULTILINE)
 
 KINDS = {"Bytes": "size", "AutoBytes": "size or auto", "HumanDuration": "duration", "bool": "true or false", "String": "text",
+         "Option<HumanDuration>": "duration",
          "Secret": "secret", "Vec<String>": "list of texts", "f64": "number"}
 
 HEAD = """# Configuration

@@ -1,6 +1,7 @@
 //! The live generations of the shard map.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use clew_model::UnixNanos;
 use clew_ring::{MapGeneration, ShardMap};
@@ -12,6 +13,11 @@ pub struct Generation {
     pub map: Arc<MapGeneration>,
     /// When it was created.
     pub created_at: UnixNanos,
+}
+
+impl Generation {
+    /// How long writers may keep using a generation after the next one was created.
+    pub const SWITCH_MAX: Duration = Duration::from_secs(600);
 }
 
 /// The shard map of these generations; empty for an impossible list, which decoding refuses.

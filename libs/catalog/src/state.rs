@@ -330,8 +330,8 @@ impl State {
     }
 
     /// The objects with spans of `shard` whose latest flush was registered at a time that
-    /// `is_recent`, oldest first; at most the latest `max`. Only flushes of the open log and
-    /// objects that they were merged into.
+    /// `is_recent`, oldest first; at most the latest `max`. These are flushes of the logs up to
+    /// `incarnation`, and objects that they were merged into.
     pub fn recent_flushes(
         &self,
         shard: ShardId,
@@ -339,10 +339,10 @@ impl State {
         is_recent: impl Fn(UnixNanos) -> bool,
         max: usize,
     ) -> Vec<Arc<ObjectMeta>> {
-        let first = ObjectKey::flush(shard, incarnation, 0, 0);
+        let first = ObjectKey::flush(shard, Incarnation(0), 0, 0);
         let last = ObjectKey::flush(shard, incarnation, u64::MAX, u64::MAX);
-        let latest = self.objects.range(first..=last).rev().map(|(_, object)| object);
-        let flushed = latest.take_while(|object| is_recent(object.data_at));
+        let flushed = self.objects.range(first..=last).map(|(_, object)| object);
+        let flushed = flushed.filter(|object| is_recent(object.data_at));
         let (low, high) = (JobId(0), JobId(u64::MAX));
         let (low, high) =
             (ObjectKey::compacted(shard, low, 0), ObjectKey::compacted(shard, high, u64::MAX));

@@ -279,6 +279,10 @@ fn flushes_list_exactly_what_covers_a_difference() {
     assert_eq!(flushes(40, 50), None);
     assert_eq!(flushes(40, 10), None);
     assert_eq!(flushes(u64::MAX, 0), None);
+    // The leader of a later log needs the filters of these flushes, too.
+    let listed =
+        catalog.read(|state| state.recent_flushes(ShardId(2), Incarnation(2), |_| true, 9));
+    assert_eq!(listed.len(), 3);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! The clients of the cluster: writers that send again what was not acknowledged, readers by ID,
 //! searchers, and clients that delete traces. Each compares the responses with the ledger.
 
-mod writer;
+pub(crate) mod writer;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -112,6 +112,7 @@ impl Chaos {
             67..69 => self.slow_disk().await,
             69..73 => self.lose_a_disk().await,
             73..80 => Box::pin(self.change()).await,
+            80 => self.outage().await,
             _ => Box::pin(self.aim()).await,
         }
     }

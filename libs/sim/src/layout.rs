@@ -104,6 +104,7 @@ pub(crate) fn settings(layout: Layout, shards: u32, heartbeat: HumanDuration) ->
     };
     Config {
         multitenancy_enabled: true,
+        trace_horizon: Some(HumanDuration(crate::outage::HORIZON)),
         metastore,
         ingester,
         querier,

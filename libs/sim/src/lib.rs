@@ -25,6 +25,7 @@ mod ledger;
 mod network;
 mod node;
 mod noisy;
+mod outage;
 mod planted;
 mod raft_link;
 mod restore;

@@ -14,7 +14,7 @@ use crate::aimed::Aimed;
 pub const WITHIN: u64 = 12;
 
 /// Name and meaning of every planted defect.
-pub const PLANTED: [(&str, &str); 22] = [
+pub const PLANTED: [(&str, &str); 25] = [
     ("bug::ack_before_commit", "a batch is acknowledged before it is committed"),
     ("bug::log_not_synced", "an append to the log is not synced"),
     ("bug::vote_not_saved", "a vote is not saved"),
@@ -24,6 +24,8 @@ pub const PLANTED: [(&str, &str); 22] = [
     ("bug::members_of_now", "a shard's snapshot has the members of now"),
     ("bug::disk_keeps_id", "an emptied disk keeps its replica id"),
     ("bug::unknown_is_new", "a trace is not split while the filters are not loaded"),
+    ("bug::horizon_from_now", "a new leader only knows the flushes within the horizon from now"),
+    ("bug::late_is_new", "spans that arrive after the horizon are not looked for in older blocks"),
     ("bug::read_without_index", "a read does not confirm leadership"),
     ("bug::commit_without_lease", "a compaction is committed after its lease was given to another"),
     ("bug::trust_own_clock", "retention goes by the clock of the metastore's leader"),
@@ -34,6 +36,7 @@ pub const PLANTED: [(&str, &str); 22] = [
     ("bug::skeletons_overlap", "rollups count a span in each place that has it"),
     ("bug::slo_forgets", "an SLO only counts the spans that are still stored"),
     ("bug::sample_parts", "a rule judges the parts of a trace one by one"),
+    ("bug::parts_within_horizon", "a rule only judges the parts within the trace horizon together"),
     ("bug::forget_removed", "spans that come after the rest of their trace are judged alone"),
     ("bug::uploads_in_queue", "bodies on their way keep others waiting"),
     ("bug::turns_in_order", "queries have their turns in the order in which they came"),

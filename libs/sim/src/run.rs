@@ -316,6 +316,7 @@ impl Scene {
                 self.actors.crowd(querier).await;
             }
         }
+        Box::pin(self.actors.check_long_outage(&self.cluster)).await;
     }
 
     /// What is deleted counts no more, though its blocks still have it.

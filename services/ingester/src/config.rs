@@ -27,7 +27,7 @@ pub struct Config {
     pub append_timeout: HumanDuration,
     /// How long a read may wait for spans that were acknowledged just before.
     pub read_timeout: HumanDuration,
-    /// Parts of a trace that arrive further apart than this may be searched like separate traces.
+    /// Deprecated name of `trace_horizon`. It applies if that is not set.
     pub trace_horizon: HumanDuration,
     /// How long clients are told to wait before they retry when `head_bytes_max` is reached.
     pub retry_after: HumanDuration,

@@ -72,6 +72,7 @@ impl Shard {
     async fn flush(&self, segment: &Arc<Segment>) -> Result<Option<Ended>, IngesterError> {
         let Some(mut through) = segment.last_entry() else { return Ok(None) };
         crash_point("flush::sealed");
+        self.mark_late_traces(segment).await;
         let built = match self.timed("build", self.build(segment.clone())).await {
             Ok(built) => built,
             Err(error) => return self.not_built(segment, error).await,
@@ -223,36 +224,6 @@ impl Shard {
             tracing::warn!(shard = self.shard.0, %error, "cannot load the filters of recent flushes");
         }
         loaded.is_ok()
-    }
-
-    /// Reads the filters of the flushes within the trace horizon from the bucket.
-    async fn load_recent(&self, watermark: u64) -> Result<(), IngesterError> {
-        let (horizon, seen) = (self.recent.horizon(), self.deps.clock.monotonic());
-        let objects = self.metastore.flushes(self.shard, self.incarnation, horizon).await?;
-        let mut flushes = Vec::new();
-        // What flushes were compacted into holds their traces, too.
-        for object in objects.into_iter().filter(|object| object.through.index <= watermark) {
-            let object = Arc::new(object);
-            let filters = self.load_filters(&object).await?;
-            flushes.push(RecentFlush { object, filters, seen });
-        }
-        self.recent.load(flushes);
-        Ok(())
-    }
-
-    async fn load_filters(
-        &self,
-        object: &ObjectMeta,
-    ) -> Result<BTreeMap<TenantId, TraceFilter>, IngesterError> {
-        let name = object.key.to_string();
-        let mut filters = BTreeMap::new();
-        for block in &object.tenants {
-            let end = block.offset + block.length;
-            let tail = end - u64::from(block.tail_length)..end;
-            let opened = Block::open(&self.bucket.get_range(&name, tail).await?)?;
-            filters.insert(block.tenant.clone(), TraceFilter::clone(opened.filter()));
-        }
-        Ok(filters)
     }
 }
 

@@ -9,12 +9,14 @@
 mod segment;
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_model::{TenantId, TraceId};
+use clew_block::SpanTable;
+use clew_model::{Period, TenantId, TraceId, UnixNanos};
 use clew_proto::shard::v1::{Batch, LogEntry};
 use clew_raft::{CommittedEntry, LogId};
 use parking_lot::{Mutex, RwLock};
@@ -24,6 +26,7 @@ use zstd::bulk::Decompressor;
 
 pub(crate) use self::segment::{Segment, TenantTable};
 use crate::IngesterError;
+use crate::late::LateSpanDetector;
 use crate::metrics::ShardMetrics;
 use crate::split::RecentFlushes;
 
@@ -97,6 +100,10 @@ pub(crate) struct Intake {
     pub(crate) recent: Arc<RecentFlushes>,
     /// The time on the monotonic clock.
     pub(crate) now: Duration,
+    /// The time on the wall clock, which the timestamps of spans are compared with.
+    pub(crate) now_unix: UnixNanos,
+    /// Until when spans may have gone to other shards than they do now.
+    pub(crate) resharded_until: Option<UnixNanos>,
     /// Where spans are counted.
     pub(crate) metrics: ShardMetrics,
 }
@@ -202,7 +209,7 @@ impl Head {
                             hash_seed: self.hash_seed,
                             active: &active,
                             older: &older,
-                            recent: &intake.recent,
+                            intake,
                         };
                         let taken = take_batch(&into, &batch, unpack);
                         note(taken, log_id, &intake.metrics);
@@ -320,7 +327,8 @@ pub fn read_entry(data: &Bytes) -> (u64, u64) {
     let recent = Arc::new(RecentFlushes::new(Duration::ZERO));
     let log_id = LogId { term: 1, replica: clew_raft::ReplicaId(1), index: 1 };
     let entry = CommittedEntry { log_id, data: Some(data.clone()) };
-    let intake = Intake { recent, now: Duration::ZERO, metrics: metrics.clone() };
+    let (now, now_unix) = (Duration::ZERO, UnixNanos(0));
+    let intake = Intake { recent, now, now_unix, resharded_until: None, metrics: metrics.clone() };
     head.consume(head.reset(0), vec![entry], &intake, |_| false);
     (metrics.consumed_spans.get(), metrics.damaged_batches.get())
 }
@@ -341,13 +349,14 @@ struct Destination<'a> {
     hash_seed: u64,
     active: &'a Segment,
     older: &'a [Arc<Segment>],
-    recent: &'a RecentFlushes,
+    intake: &'a Intake,
 }
 
 /// What became of one batch.
 struct Taken {
     spans: u64,
     split: u64,
+    late: u64,
     rejected: u32,
 }
 
@@ -371,19 +380,42 @@ fn take_batch(
     let table = into.active.tenant_or_new(&tenant, into.hash_seed);
     let mut spans = table.table.write();
     let pushed = spans.push(&Bytes::from(raw))?;
+    let Intake { recent, now_unix, resharded_until, .. } = into.intake;
     let mut split = 0;
     for trace in pushed.new_traces {
         let Some(id) = spans.trace_id(trace) else { continue };
-        if batch.fallback || lies_elsewhere(&tenant, &id, into.older, into.recent) {
+        if batch.fallback || lies_elsewhere(&tenant, &id, into.older, recent) {
             spans.mark_split(trace);
             split += 1;
         }
     }
+    // After the filters, so that a flush that stops being recent in between is seen at least once.
+    let detector = LateSpanDetector::new(recent, &tenant, *now_unix, *resharded_until);
+    let late = detector.map_or(0, |detector| {
+        let late = late_traces(&spans, pushed.rows.clone(), &detector);
+        late.map(|id| u64::from(table.add_late_trace(id))).sum()
+    });
     Ok(Taken {
         spans: u64::from(pushed.rows.end - pushed.rows.start),
         split,
+        late,
         rejected: pushed.rejected,
     })
+}
+
+/// The traces of the late spans among `rows`, unless they are marked as split.
+fn late_traces(
+    spans: &SpanTable,
+    rows: Range<u32>,
+    detector: &LateSpanDetector,
+) -> impl Iterator<Item = TraceId> {
+    let is_late = |row: &u32| {
+        spans
+            .row_start_end(*row)
+            .is_some_and(|(start, end)| detector.is_late(Period { start, end }))
+    };
+    let traces = rows.filter(is_late).filter_map(|row| spans.trace_of_row(row));
+    traces.filter(|trace| !spans.is_split(*trace)).filter_map(|trace| spans.trace_id(trace))
 }
 
 /// Whether the trace may have spans in a sealed segment or an earlier flush.
@@ -404,6 +436,7 @@ fn note(taken: Result<Taken, IngesterError>, log_id: LogId, metrics: &ShardMetri
         Ok(taken) => {
             metrics.consumed_spans.inc_by(taken.spans);
             metrics.split_traces.inc_by(taken.split);
+            metrics.late_traces.inc_by(taken.late);
             if taken.rejected > 0 {
                 damaged(log_id, &format!("{} damaged spans", taken.rejected), metrics);
             }

@@ -305,6 +305,7 @@ impl Hosting {
             metastore: self.metastore.clone(),
             budget: self.budget.clone(),
             metrics: self.metrics.clone(),
+            topology: self.topology.clone(),
         });
         let stop = Stop::new();
         let (done, appended) = oneshot::channel();

@@ -24,6 +24,7 @@ mod error;
 mod flush;
 mod head;
 mod hosting;
+mod late;
 mod lead;
 mod metrics;
 mod read;

@@ -30,6 +30,8 @@ pub(crate) struct ShardMetrics {
     pub(crate) consumed_spans: IntCounter,
     pub(crate) damaged_batches: IntCounter,
     pub(crate) split_traces: IntCounter,
+    pub(crate) late_traces: IntCounter,
+    pub(crate) late_filter_reads: IntCounter,
     pub(crate) flushes: IntCounter,
     pub(crate) flush_failures: IntCounterVec,
     pub(crate) flush_seconds: HistogramVec,
@@ -141,6 +143,14 @@ impl ShardMetrics {
                 "clew_ingester_split_traces_total",
                 "Parts of traces that are marked because other blocks may have spans of the same \
                  trace.",
+            ),
+            late_traces: metrics.counter(
+                "clew_ingester_late_traces_total",
+                "Parts of traces whose timestamps are near those of blocks beyond the trace horizon.",
+            ),
+            late_filter_reads: metrics.counter(
+                "clew_ingester_late_filter_reads_total",
+                "Trace ID filters that flushes read from the bucket to check late traces.",
             ),
             flushes: metrics.counter(
                 "clew_ingester_flushes_total",

@@ -10,13 +10,13 @@ use clew_proto::shard::v1::{Behind, TooOld};
 use clew_query::{SpanSource, TableSource};
 
 use crate::IngesterError;
-use crate::head::Slice;
+use crate::head::{Slice, TenantTable};
 use crate::shard::Shard;
 
 /// What a leaf call finds where it looks.
 pub(crate) enum Place {
-    /// The tenant's tables, ready to be searched.
-    Sources(Vec<Arc<dyn SpanSource>>),
+    /// The tenant's tables, each with the number of rows that count.
+    Tables(Vec<(Arc<TenantTable>, u32)>),
     /// The entries have been flushed: these objects hold them.
     Behind(Behind),
     /// The entries have been flushed, and the view of the caller is too old to be corrected.
@@ -48,15 +48,7 @@ impl Shard {
         match self.head.slice(tenant, cut.watermark, cut.upto) {
             // It was rebuilt in between.
             Slice::Behind => Err(IngesterError::TimedOut("the head to catch up")),
-            Slice::Tables(tables) => {
-                let name = format!("head of shard {}", self.shard.0);
-                let source = |(table, rows): (Arc<crate::head::TenantTable>, u32)| {
-                    let tasks = self.deps.tasks.clone();
-                    let source = TableSource::active(&name, table.table.clone(), rows, tasks);
-                    Arc::new(source) as Arc<dyn SpanSource>
-                };
-                Ok(Place::Sources(tables.into_iter().map(source).collect()))
-            }
+            Slice::Tables(tables) => Ok(Place::Tables(tables)),
             Slice::FlushedThrough(through) => Ok(self.behind(cut.watermark, through)),
             Slice::Misaligned => {
                 self.rebuild();
@@ -65,8 +57,19 @@ impl Shard {
         }
     }
 
+    /// The tables, ready to be searched.
+    pub(crate) fn sources(&self, tables: &[(Arc<TenantTable>, u32)]) -> Vec<Arc<dyn SpanSource>> {
+        let name = format!("head of shard {}", self.shard.0);
+        let source = |(table, rows): &(Arc<TenantTable>, u32)| {
+            let tasks = self.deps.tasks.clone();
+            let source = TableSource::active(&name, table.table.clone(), *rows, tasks);
+            Arc::new(source) as Arc<dyn SpanSource>
+        };
+        tables.iter().map(source).collect()
+    }
+
     fn behind(&self, watermark: u64, through: u64) -> Place {
-        match self.recent.covering(watermark, through) {
+        match self.recent.covering(self.incarnation, watermark, through) {
             Some(objects) => Place::Behind(Behind {
                 watermark: through,
                 objects: objects.iter().map(|object| Bytes::from(object.encode())).collect(),

@@ -73,11 +73,6 @@ impl ShardServer {
         self.0.shards.get(shard).ok_or(IngesterError::UnknownShard(shard))
     }
 
-    async fn place(&self, tenant: &str, cut: Option<&Cut>) -> Result<Place, IngesterError> {
-        let cut = cut.ok_or_else(|| missing("cut"))?;
-        self.shard(cut.shard)?.place(&tenant_of(tenant)?, cut).await
-    }
-
     async fn observed<T, F>(&self, method: &'static str, work: F) -> Result<Response<T>, Status>
     where
         F: Future<Output = Result<T, IngesterError>>,
@@ -112,8 +107,11 @@ impl ShardServer {
         let method = question.as_ref().map_or("ask", name_of);
         let answered = self.observed(method, async {
             let question = question.ok_or_else(|| missing("question"))?;
-            Ok(match self.place(tenant, cut.as_ref()).await? {
-                Place::Sources(sources) => {
+            let cut = cut.ok_or_else(|| missing("cut"))?;
+            let shard = self.shard(cut.shard)?;
+            Ok(match shard.place(&tenant_of(tenant)?, &cut).await? {
+                Place::Tables(tables) => {
+                    let sources = shard.sources(&tables);
                     let part = async { whole(self.0.engine.answer(&sources, question).await?) };
                     self.read(tenant, part).await?
                 }
@@ -222,8 +220,13 @@ impl ShardService for ShardServer {
                 stretch: shard.stretch(),
             };
             let answer = match shard.place(&tenant, &cut).await? {
-                Place::Sources(sources) => {
-                    let split_ids = whole(self.0.engine.split_ids(&sources).await)?;
+                Place::Tables(tables) => {
+                    let sources = shard.sources(&tables);
+                    let mut split_ids = whole(self.0.engine.split_ids(&sources).await)?;
+                    // Until their flush has checked them, late traces count as split.
+                    split_ids.extend(tables.iter().flat_map(|(table, _)| table.late_traces()));
+                    split_ids.sort();
+                    split_ids.dedup();
                     let split_ids = Bytes::from(encode_ids(&split_ids));
                     let stretch = cut.stretch;
                     cut_response::Answer::Taken(cut_response::Taken { upto, split_ids, stretch })

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use clew_catalog::{Incarnation, LogPoint};
+use clew_catalog::{Incarnation, LogPoint, SharedTopology};
 use clew_metastore_client::MetastoreClient;
 use clew_node::{Deps, Phase, Stop};
 use clew_proto::shard::v1::Batch;
@@ -58,6 +58,7 @@ pub(crate) struct ShardParts {
     pub(crate) metastore: MetastoreClient,
     pub(crate) budget: Arc<HeadMemory>,
     pub(crate) metrics: IngesterMetrics,
+    pub(crate) topology: watch::Receiver<SharedTopology>,
 }
 
 /// One shard hosted here.
@@ -72,6 +73,7 @@ pub(crate) struct Shard {
     pub(crate) head: Arc<Head>,
     pub(crate) recent: Arc<RecentFlushes>,
     pub(crate) metrics: IngesterMetrics,
+    pub(crate) topology: watch::Receiver<SharedTopology>,
     budget: Arc<HeadMemory>,
     queue: AppendQueue,
     /// Whether this node leads and the head stands at the catalog's watermark or beyond.
@@ -131,6 +133,7 @@ impl Shard {
             bucket,
             metastore,
             metrics,
+            topology: parts.topology,
             budget,
             queue,
             gauges,
@@ -388,6 +391,8 @@ impl Shard {
             let intake = Intake {
                 recent: self.recent.clone(),
                 now: self.deps.clock.monotonic(),
+                now_unix: self.deps.clock.now_unix(),
+                resharded_until: self.resharded_until(),
                 metrics: self.metrics.shard.clone(),
             };
             let is_full = move |active: &Segment| is_full(active, &limits);

@@ -2,16 +2,23 @@
 //!
 //! A fragment is marked as split if the filter of a flush within the trace horizon contains its ID,
 //! or if this is unknown because the filters are not loaded yet. A needless mark costs some work,
-//! while a missing one is a bug, so unknown counts as a hit.
+//! while a missing one is a bug, so unknown counts as a hit. Of older blocks, only the times of
+//! their spans are kept, which tell [late traces](crate::late).
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_block::TraceFilter;
-use clew_catalog::ObjectMeta;
-use clew_model::{TenantId, TraceId, planted};
+use clew_block::{Block, TraceFilter};
+use clew_catalog::{Incarnation, ObjectKey, ObjectMeta, TenantBlock};
+use clew_model::{Period, TenantId, TraceId, UnixNanos, planted};
 use parking_lot::RwLock;
+
+use crate::IngesterError;
+use crate::shard::Shard;
+
+/// The most objects of a shard that the metastore lists, in every release.
+const LISTED_MAX: usize = 4_096;
 
 /// One registered flush, or what several were compacted into, with the filters of its blocks.
 #[derive(Debug, Clone)]
@@ -22,7 +29,7 @@ pub(crate) struct RecentFlush {
     pub(crate) seen: Duration,
 }
 
-/// The flushes of one shard within the trace horizon, oldest first.
+/// The flushes of one shard within the trace horizon of its latest one.
 #[derive(Debug)]
 pub(crate) struct RecentFlushes {
     state: RwLock<State>,
@@ -31,9 +38,44 @@ pub(crate) struct RecentFlushes {
 
 #[derive(Debug, Default)]
 struct State {
-    flushes: VecDeque<RecentFlush>,
+    /// Oldest first, each with the time at which it was seen.
+    flushes: VecDeque<(Arc<ObjectMeta>, Duration)>,
+    tenants: BTreeMap<TenantId, TenantFilters>,
+    /// Spans up to this time may be in blocks that the metastore did not list.
+    unlisted_until: Option<UnixNanos>,
     /// Whether the filters of the flushes before this leader's own are here.
     complete: bool,
+}
+
+#[derive(Debug, Default)]
+struct TenantFilters {
+    filters: Vec<(ObjectKey, TraceFilter)>,
+    /// Covers the spans of the blocks whose filters are not here.
+    older_spans: Option<Period>,
+}
+
+impl State {
+    fn contains(&self, key: ObjectKey) -> bool {
+        self.flushes.iter().any(|(object, _)| object.key == key)
+    }
+
+    fn add_filters(&mut self, key: ObjectKey, filters: BTreeMap<TenantId, TraceFilter>) {
+        for (tenant, filter) in filters {
+            self.tenants.entry(tenant).or_default().filters.push((key, filter));
+        }
+    }
+
+    /// Keeps only the times of an object's spans.
+    fn retire(&mut self, object: &ObjectMeta) {
+        for block in &object.tenants {
+            let tenant = self.tenants.entry(block.tenant.clone()).or_default();
+            tenant.filters.retain(|(key, _)| *key != object.key);
+            if block.spans > 0 {
+                let spans = Period { start: block.min_time.0, end: block.max_time.0 };
+                tenant.older_spans = Some(tenant.older_spans.into_iter().fold(spans, covering));
+            }
+        }
+    }
 }
 
 impl RecentFlushes {
@@ -46,26 +88,35 @@ impl RecentFlushes {
         *self.state.write() = State::default();
     }
 
-    /// Adds the flushes found in the catalog; from now on a miss is a miss.
-    pub(crate) fn load(&self, earlier: Vec<RecentFlush>) {
+    /// Adds the objects found in the catalog; from now on a miss is a miss.
+    pub(crate) fn load(
+        &self,
+        recent: Vec<RecentFlush>,
+        older: &[ObjectMeta],
+        unlisted_until: Option<UnixNanos>,
+    ) {
         let mut state = self.state.write();
-        for flush in earlier.into_iter().rev() {
-            let key = flush.object.key;
-            if state.flushes.iter().all(|known| known.object.key != key) {
-                state.flushes.push_front(flush);
+        older.iter().for_each(|object| state.retire(object));
+        for RecentFlush { object, filters, seen } in recent.into_iter().rev() {
+            if !state.contains(object.key) {
+                state.add_filters(object.key, filters);
+                state.flushes.push_front((object, seen));
             }
         }
+        state.unlisted_until = unlisted_until;
         state.complete = true;
     }
 
-    /// Adds a flush of this leader and drops those that left the horizon.
+    /// Adds a flush of this leader and drops the filters that are no longer recent.
     pub(crate) fn push(&self, flush: RecentFlush) {
-        let now = flush.seen;
+        let RecentFlush { object, filters, seen: now } = flush;
         let mut state = self.state.write();
-        state.flushes.push_back(flush);
-        let is_past = |old: &RecentFlush| now.saturating_sub(old.seen) > self.horizon;
-        while state.flushes.front().is_some_and(is_past) {
+        state.add_filters(object.key, filters);
+        state.flushes.push_back((object, now));
+        let is_past = |(_, seen): &&(_, Duration)| now.saturating_sub(*seen) > self.retention();
+        while let Some((object, _)) = state.flushes.front().filter(is_past).cloned() {
             state.flushes.pop_front();
+            state.retire(&object);
         }
     }
 
@@ -74,24 +125,49 @@ impl RecentFlushes {
         self.horizon
     }
 
-    /// Whether an earlier flush may hold spans of the trace.
+    /// How long ago a span may have started for the recent filters to cover its whole horizon.
+    pub(crate) fn tolerance(&self) -> Duration {
+        self.horizon / 6
+    }
+
+    /// How long filters are kept.
+    fn retention(&self) -> Duration {
+        self.horizon.saturating_add(self.tolerance())
+    }
+
+    /// Whether the filters of the object are here.
+    pub(crate) fn contains(&self, key: ObjectKey) -> bool {
+        self.state.read().contains(key)
+    }
+
+    /// Whether a recent flush may hold spans of the trace.
     pub(crate) fn may_hold(&self, tenant: &TenantId, trace: &TraceId) -> bool {
         let state = self.state.read();
+        let mut filters = state.tenants.get(tenant).into_iter().flat_map(|known| &known.filters);
         (!state.complete && !planted("bug::unknown_is_new"))
-            || state
-                .flushes
-                .iter()
-                .any(|flush| flush.filters.get(tenant).is_some_and(|filter| filter.contains(trace)))
+            || filters.any(|(_, filter)| filter.contains(trace))
+    }
+
+    /// A period that covers the tenant's spans in all blocks whose filters are not here.
+    pub(crate) fn older_spans(&self, tenant: &TenantId) -> Option<Period> {
+        let state = self.state.read();
+        let listed = state.tenants.get(tenant).and_then(|known| known.older_spans);
+        let unlisted = state.unlisted_until.map(|until| Period { start: 0, end: until.0 });
+        listed.into_iter().chain(unlisted).reduce(covering)
     }
 
     /// The objects that cover the log from `after` to `through`, if all of them are known.
-    pub(crate) fn covering(&self, after: u64, through: u64) -> Option<Vec<Arc<ObjectMeta>>> {
+    pub(crate) fn covering(
+        &self,
+        incarnation: Incarnation,
+        after: u64,
+        through: u64,
+    ) -> Option<Vec<Arc<ObjectMeta>>> {
         let state = self.state.read();
         let mut border = after;
         let mut objects = Vec::new();
-        for flush in &state.flushes {
-            let object = &flush.object;
-            if object.level > 0 {
+        for (object, _) in &state.flushes {
+            if object.incarnation() != Some(incarnation) {
                 continue;
             }
             if object.through.index <= after || object.through.index > through {
@@ -107,15 +183,94 @@ impl RecentFlushes {
     }
 }
 
+impl Shard {
+    /// Reads the filters of recent flushes from the bucket.
+    ///
+    /// Recent is counted back from the latest flush, which is where the replay of the log begins.
+    /// The entries after it may be older than the horizon, if no node was running.
+    pub(crate) async fn load_recent(&self, watermark: u64) -> Result<(), IngesterError> {
+        let (retention, seen) = (self.recent.retention(), self.deps.clock.monotonic());
+        // The timestamps of the catalog can jump, so the metastore is asked for real ages as well.
+        let young = self.metastore.flushes(self.shard, self.incarnation, retention).await?;
+        let mut objects = match planted("bug::horizon_from_now") {
+            true => young.clone(),
+            false => self.list_objects().await?,
+        };
+        let young: BTreeSet<ObjectKey> = young.iter().map(|object| object.key).collect();
+        let latest = objects.iter().map(|object| object.data_at).max().unwrap_or_default();
+        let unlisted_until = unlisted_until(&objects);
+        let is_own = |object: &ObjectMeta| {
+            object.incarnation() == Some(self.incarnation) && object.through.index > watermark
+        };
+        objects.retain(|object| !is_own(object) && !object.keeps_rollups());
+        let (recent, older): (Vec<_>, Vec<_>) = objects.into_iter().partition(|object| {
+            young.contains(&object.key) || latest.since(object.data_at) <= retention
+        });
+        let mut flushes = Vec::new();
+        for object in recent {
+            let mut filters = BTreeMap::new();
+            for block in &object.tenants {
+                filters.insert(block.tenant.clone(), self.read_filter(object.key, block).await?);
+            }
+            flushes.push(RecentFlush { object: Arc::new(object), filters, seen });
+        }
+        self.recent.load(flushes, &older, unlisted_until);
+        Ok(())
+    }
+
+    /// The objects of the shard, flushed or merged, oldest first. See [`unlisted_until`].
+    pub(crate) async fn list_objects(&self) -> Result<Vec<ObjectMeta>, IngesterError> {
+        Ok(self.metastore.flushes(self.shard, self.incarnation, Duration::MAX).await?)
+    }
+
+    pub(crate) async fn read_filter(
+        &self,
+        key: ObjectKey,
+        block: &TenantBlock,
+    ) -> Result<TraceFilter, IngesterError> {
+        let end = block.offset + block.length;
+        let tail = end - u64::from(block.tail_length)..end;
+        let opened = Block::open(&self.bucket.get_range(&key.to_string(), tail).await?)?;
+        Ok(TraceFilter::clone(opened.filter()))
+    }
+}
+
+/// If the list of a shard's objects may lack the oldest ones: until when those were flushed.
+pub(crate) fn unlisted_until(objects: &[ObjectMeta]) -> Option<UnixNanos> {
+    objects.first().filter(|_| objects.len() >= LISTED_MAX).map(|oldest| oldest.data_at)
+}
+
+/// The shortest period that contains both. Unlike in [`Period::covering`], a start of zero counts.
+pub(crate) fn covering(one: Period, other: Period) -> Period {
+    Period { start: one.start.min(other.start), end: one.end.max(other.end) }
+}
+
 #[cfg(test)]
-mod tests {
-    use clew_catalog::{Incarnation, LogPoint, ObjectKey};
-    use clew_model::UnixNanos;
+pub(crate) mod tests {
+    use clew_catalog::LogPoint;
     use clew_ring::ShardId;
 
     use super::*;
 
-    fn flush(from: u64, through: u64, at_seconds: u64, ids: &[TraceId]) -> RecentFlush {
+    pub(crate) fn minutes(start: u64, end: u64) -> Period {
+        Period { start: start * 60_000_000_000, end: end * 60_000_000_000 }
+    }
+
+    /// A flush whose spans lie between the minutes `from` and `through`.
+    pub(crate) fn flush(from: u64, through: u64, at_seconds: u64, ids: &[TraceId]) -> RecentFlush {
+        let Period { start, end } = minutes(from, through);
+        let block = TenantBlock {
+            tenant: TenantId::single(),
+            offset: 0,
+            length: 1,
+            tail_length: 1,
+            min_time: UnixNanos(start),
+            max_time: UnixNanos(end),
+            spans: 1,
+            traces: 1,
+            splits: 0,
+            ids: None,
+        };
         let object = ObjectMeta {
             key: ObjectKey::flush(ShardId(0), Incarnation(1), through, 0),
             size: 1,
@@ -125,7 +280,7 @@ mod tests {
             created_at: UnixNanos(0),
             data_at: UnixNanos(0),
             revision: 0,
-            tenants: Vec::new(),
+            tenants: vec![block],
         };
         let filter = TraceFilter::build(ids);
         RecentFlush {
@@ -140,7 +295,7 @@ mod tests {
         let recent = RecentFlushes::new(Duration::from_secs(60));
         let (seen, unseen) = (TraceId([1; 16]), TraceId([2; 16]));
         assert!(recent.may_hold(&TenantId::single(), &unseen));
-        recent.load(vec![flush(0, 5, 1, &[seen])]);
+        recent.load(vec![flush(0, 5, 1, &[seen])], &[], None);
         assert!(recent.may_hold(&TenantId::single(), &seen));
         assert!(!recent.may_hold(&TenantId::single(), &unseen));
         assert!(!recent.may_hold(&TenantId::parse("other").unwrap(), &seen));
@@ -154,7 +309,7 @@ mod tests {
             numbers.map(|number| TraceId(u128::from(number).to_be_bytes())).collect()
         };
         let recent = RecentFlushes::new(Duration::from_secs(3600));
-        recent.load(Vec::new());
+        recent.load(Vec::new(), &[], None);
         for at in 0..360 {
             recent.push(flush(at, at + 1, at * 10, &ids(at * 100..(at + 1) * 100)));
         }
@@ -164,24 +319,39 @@ mod tests {
     }
 
     #[test]
-    fn flushes_leave_with_the_horizon() {
-        let recent = RecentFlushes::new(Duration::from_secs(60));
-        recent.load(Vec::new());
+    fn only_the_times_of_old_flushes_stay() {
+        let (recent, tenant) = (RecentFlushes::new(Duration::from_secs(60)), TenantId::single());
+        recent.load(Vec::new(), &[], None);
         let old = TraceId([1; 16]);
         recent.push(flush(0, 5, 10, &[old]));
-        recent.push(flush(5, 9, 70, &[]));
-        assert!(recent.may_hold(&TenantId::single(), &old));
-        recent.push(flush(9, 12, 71, &[]));
-        assert!(!recent.may_hold(&TenantId::single(), &old));
+        recent.push(flush(5, 9, 80, &[]));
+        assert!(recent.may_hold(&tenant, &old));
+        assert_eq!(recent.older_spans(&tenant), None);
+        recent.push(flush(9, 12, 81, &[]));
+        assert!(!recent.may_hold(&tenant, &old));
+        assert_eq!(recent.older_spans(&tenant), Some(minutes(0, 5)));
+        recent.push(flush(12, 13, 151, &[]));
+        assert_eq!(recent.older_spans(&tenant), Some(minutes(0, 9)));
+        assert_eq!(recent.older_spans(&TenantId::parse("other").unwrap()), None);
+    }
+
+    #[test]
+    fn a_full_list_may_lack_older_spans_of_any_tenant() {
+        let object = ObjectMeta::clone(&flush(0, 5, 0, &[]).object);
+        let objects = vec![ObjectMeta { data_at: UnixNanos(7), ..object }; LISTED_MAX];
+        assert_eq!(unlisted_until(&objects[1..]), None);
+        let recent = RecentFlushes::new(Duration::from_secs(60));
+        recent.load(Vec::new(), &[], unlisted_until(&objects));
+        assert_eq!(recent.older_spans(&TenantId::single()), Some(Period { start: 0, end: 7 }));
     }
 
     #[test]
     fn a_difference_is_covered_whole_or_not_at_all() {
         let recent = RecentFlushes::new(Duration::from_secs(3600));
-        recent.load(vec![flush(4, 9, 1, &[])]);
+        recent.load(vec![flush(4, 9, 1, &[])], &[], None);
         recent.push(flush(9, 12, 2, &[]));
         let borders = |after, through| {
-            let objects = recent.covering(after, through)?;
+            let objects = recent.covering(Incarnation(1), after, through)?;
             Some(objects.iter().map(|object| object.through.index).collect::<Vec<_>>())
         };
         assert_eq!(borders(4, 12), Some(vec![9, 12]));
@@ -189,5 +359,6 @@ mod tests {
         assert_eq!(borders(12, 12), Some(vec![]));
         assert_eq!(borders(0, 12), None, "the first flush is not known any more");
         assert_eq!(borders(5, 12), None, "no flush border");
+        assert_eq!(recent.covering(Incarnation(2), 4, 12), None, "flushes of an earlier log");
     }
 }

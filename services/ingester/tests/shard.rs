@@ -18,6 +18,7 @@ use clew_catalog::{
 use clew_ingester::{Config, Ingester, Parts};
 use clew_model::wire::{put_bytes_field, put_fixed64_field};
 use clew_model::{TenantId, Trace, UnixNanos};
+use clew_node::config::HumanDuration;
 use clew_node::rpc::Channel;
 use clew_node::{Deps, Problem, Stop};
 use clew_proto::metastore::v1::metastore_service_server::{
@@ -37,8 +38,9 @@ use tokio::sync::watch;
 use tonic::{Request, Response, Status};
 
 /// The catalog without raft behind the metastore's service. Shards are placed as soon as they can.
+/// The duration is added to the age of every object.
 #[derive(Clone)]
-struct FakeMetastore(Arc<Mutex<State>>, watch::Sender<SharedTopology>);
+struct FakeMetastore(Arc<Mutex<State>>, watch::Sender<SharedTopology>, Duration);
 
 impl FakeMetastore {
     fn apply_next(&self, command: &[u8]) -> (u64, Outcome) {
@@ -76,7 +78,8 @@ impl MetastoreService for FakeMetastore {
         let flushes = request.into_inner().flushes_of.map(|wanted| {
             let (shard, incarnation) = (ShardId(wanted.shard), Incarnation(wanted.incarnation));
             let since = UnixNanos(wanted.since_unix_nanos);
-            let objects = state.recent_flushes(shard, incarnation, |at| at >= since, 1_000);
+            let is_recent = |at: UnixNanos| at >= since && at.since(since) >= self.2;
+            let objects = state.recent_flushes(shard, incarnation, is_recent, 1_000);
             objects.iter().map(|object| Bytes::from(object.encode())).collect()
         });
         Ok(Response::new(ViewResponse {
@@ -127,7 +130,7 @@ async fn start(dir: &Path, metastore: FakeMetastore, config: Config) -> Running 
 }
 
 fn new_catalog() -> FakeMetastore {
-    let metastore = FakeMetastore(Arc::default(), watch::Sender::default());
+    let metastore = FakeMetastore(Arc::default(), watch::Sender::default(), Duration::ZERO);
     let create = CreateCluster { cluster: ClusterId([1; 16]), shard_count: 1 };
     let command = create.into_command().encode(UnixNanos(1));
     metastore.apply_next(&command);
@@ -170,6 +173,18 @@ impl Running {
         let incarnation = self.watermark().0;
         let request = CutRequest { tenant: tenant.to_owned(), shard: 0, incarnation, watermark };
         self.client.cut(request).await.unwrap().into_inner().answer.unwrap()
+    }
+
+    /// The traces that the head reports as split.
+    async fn split_in_head(&mut self, tenant: &str) -> Vec<u8> {
+        let cut = self.cut(tenant, self.watermark().1).await;
+        let cut_response::Answer::Taken(taken) = cut else { panic!("{cut:?}") };
+        taken.split_ids.iter().step_by(16).copied().collect()
+    }
+
+    /// How many traces the latest flush has marked as split.
+    fn split_in_latest_flush(&self) -> u64 {
+        self.metastore.0.lock().objects().last().unwrap().tenants[0].splits
     }
 
     /// Every (trace, span) the head has of the tenant beyond `watermark`.
@@ -388,6 +403,60 @@ async fn a_restart_reads_the_log_back_from_the_watermark() {
     again.flush().await;
     assert_eq!(again.blocks("a").await, [(1, 1), (1, 2), (2, 1)]);
     again.end().await;
+}
+
+#[tokio::test]
+async fn after_a_long_outage_the_horizon_counts_from_the_last_flush() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut metastore = new_catalog();
+    let mut first = start(dir.path(), metastore.clone(), Config::default()).await;
+    first.append("a", &[(1, 1)]).await;
+    first.flush().await;
+    first.end().await;
+    metastore.2 = Duration::from_secs(5 * 3_600);
+    let mut again = start(dir.path(), metastore, Config::default()).await;
+    // A flush waits until the filters are loaded.
+    again.append("a", &[(2, 1)]).await;
+    again.flush().await;
+    again.append("a", &[(1, 2), (5, 1)]).await;
+    assert_eq!(again.split_in_head("a").await, [1]);
+    again.end().await;
+}
+
+/// An ingester that has flushed the traces 1 and 2, and only has the filter of the second.
+async fn beyond_the_horizon(dir: &Path) -> Running {
+    let config = Config { trace_horizon: HumanDuration(Duration::ZERO), ..Config::default() };
+    let mut running = start(dir, new_catalog(), config).await;
+    for trace in [1, 2] {
+        running.append("a", &[(trace, 1)]).await;
+        running.flush().await;
+    }
+    running
+}
+
+#[tokio::test]
+async fn late_traces_count_as_split_until_their_flush_has_checked_them() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut running = beyond_the_horizon(dir.path()).await;
+    running.append("a", &[(1, 1), (7, 1)]).await;
+    running.append("b", &[(1, 1)]).await;
+    assert_eq!(running.split_in_head("a").await, [1, 7]);
+    assert!(running.split_in_head("b").await.is_empty(), "it has no older blocks");
+    running.flush().await;
+    assert_eq!(running.split_in_latest_flush(), 1);
+    running.end().await;
+}
+
+#[tokio::test]
+async fn late_traces_that_cannot_be_checked_are_marked() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut running = beyond_the_horizon(dir.path()).await;
+    let oldest = running.metastore.0.lock().objects().next().unwrap().key.to_string();
+    std::fs::remove_file(dir.path().join("bucket").join(oldest)).unwrap();
+    running.append("a", &[(1, 1), (7, 1)]).await;
+    running.flush().await;
+    assert_eq!(running.split_in_latest_flush(), 2);
+    running.end().await;
 }
 
 #[tokio::test]

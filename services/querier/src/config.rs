@@ -57,7 +57,8 @@ pub struct Config {
     pub disk_cache: DiskCacheConfig,
     /// Memory for the trace ID filters of blocks. They take about one byte per trace in the bucket.
     pub filter_cache_bytes: Bytes,
-    /// Parts of a trace that are further apart than this may be searched like separate traces.
+    /// Deprecated name of `trace_horizon`. It applies if neither that nor `ingester.trace_horizon`
+    /// is set.
     pub trace_horizon: HumanDuration,
     /// Metrics from spans for another system.
     pub remote_write: RemoteWriteConfig,

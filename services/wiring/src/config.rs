@@ -63,6 +63,9 @@ pub struct Config {
     /// Memory for the data of all queries that this process runs. `auto` is a quarter of the memory
     /// that the process may use: the limit of its container, or the memory of the machine.
     pub read_memory_max: AutoBytes,
+    /// The longest gap between the parts of a trace. Parts that are further apart may be searched
+    /// like separate traces. Use the same value on all nodes.
+    pub trace_horizon: Option<HumanDuration>,
     pub node: NodeConfig,
     pub rpc: RpcConfig,
     pub server: ServerConfig,
@@ -164,6 +167,7 @@ impl Default for Config {
             shutdown_delay: HumanDuration::seconds(0),
             multitenancy_enabled: false,
             read_memory_max: AutoBytes::Auto,
+            trace_horizon: None,
             node: NodeConfig {
                 name: String::new(),
                 zone: String::new(),
@@ -325,7 +329,7 @@ impl Config {
     }
 
     /// A trace is judged as a whole, so all its parts have to be in blocks by then.
-    fn check_sampling(&self) -> Result<(), ConfigError> {
+    pub(crate) fn check_sampling(&self) -> Result<(), ConfigError> {
         let rules = self.compactor.rules().unwrap_or_default();
         let has_budget = self.compactor.sampling.bytes_per_day.0 > 0;
         let checked = rules.check(self.ingester.trace_horizon.0, has_budget);

@@ -7,6 +7,7 @@
 mod beat;
 mod config;
 mod error;
+mod horizon;
 mod inside;
 mod ownership;
 mod roles;

@@ -17,9 +17,6 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-/// How long writers may keep using a generation of the shard map after the next one was created.
-const SWITCH_MAX: Duration = Duration::from_secs(600);
-
 /// The leaders of the shards, as far as this process knows.
 pub struct ClusterRouter {
     topology: watch::Receiver<SharedTopology>,
@@ -129,7 +126,7 @@ impl clew_distributor::Router for ClusterRouter {
         }
         let now = self.clock.monotonic();
         let first_used = *self.first_used.lock().entry(generation).or_insert(now);
-        now.saturating_sub(first_used) < self.horizon + SWITCH_MAX
+        now.saturating_sub(first_used) < self.horizon + Generation::SWITCH_MAX
     }
 
     fn rates(&self, tenant: &TenantId) -> clew_distributor::TenantRates {

@@ -73,7 +73,12 @@ pub struct Server {
 ///
 /// # Errors
 /// The members of the metastore cannot be resolved.
-pub async fn build(config: Config, deps: Deps, mut platform: Platform) -> Result<Server, Error> {
+pub async fn build(
+    mut config: Config,
+    deps: Deps,
+    mut platform: Platform,
+) -> Result<Server, Error> {
+    config.resolve_trace_horizon();
     let topology = watch::Sender::new(SharedTopology::default());
     let members = config.metastore_members().await?;
     let ownership = ownership(&config, &members, &deps, &platform.bucket, topology.subscribe());

@@ -1,5 +1,6 @@
 //! Clients that send parts of traces, and repeat what was not acknowledged.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,7 +13,10 @@ use crate::ledger::{Deletion, Fate, SPANS, Trace, TraceIndex};
 use crate::sampled::SAMPLED;
 
 /// Without faults, a span is in a block after this time.
-const FLUSHED: Duration = Duration::from_secs(16);
+pub(crate) const FLUSHED: Duration = Duration::from_secs(16);
+
+/// After how many milliseconds a sender's queue repeats a trace: longer than the trace horizon.
+const LATE_RETRY: (u64, u64) = (40_000, 120_000);
 
 /// How often a writer sends the same bytes before it gives up.
 const ATTEMPTS: u64 = 6;
@@ -30,16 +34,16 @@ impl Actors {
     pub(crate) async fn write(self, tenant: usize, pause_max: u64, stop: Stop) {
         let clock = self.client.clock.clone();
         let mut number = self.rng.below(1_000) * 1_000_000;
-        let mut open: Vec<(Duration, TraceIndex)> = Vec::new();
+        let mut open: Vec<(Duration, TraceIndex, Range<usize>)> = Vec::new();
         while stop.or(clock.sleep(self.pause(20, pause_max))).await.is_some() {
             number += 1;
             let now = clock.monotonic();
             let mut pieces = Vec::new();
-            // The second halves whose time has come, beside the first half of a new trace or two.
-            open.retain(|(at, trace)| {
+            // The halves and retries that are due, beside the first half of a new trace or two.
+            open.retain(|(at, trace, spans)| {
                 let is_due = *at <= now;
                 if is_due {
-                    pieces.extend([(*trace, 2), (*trace, 3)]);
+                    pieces.extend(spans.clone().map(|span| (*trace, span)));
                 }
                 !is_due
             });
@@ -47,11 +51,14 @@ impl Actors {
                 let trace = self.new_trace(tenant);
                 if self.rng.below(4) == 0 {
                     pieces.extend((0..SPANS).map(|span| (trace, span)));
+                    if tenant != SAMPLED && self.rng.below(2) == 0 {
+                        open.push((now + self.millis(LATE_RETRY.0, LATE_RETRY.1), trace, 0..SPANS));
+                    }
                 } else {
                     pieces.extend([(trace, 0), (trace, 1)]);
                     // Some second halves come very late.
                     if tenant != SAMPLED || self.rng.below(2) == 0 {
-                        open.push((now + self.millis(500, 45_000), trace));
+                        open.push((now + self.millis(500, 45_000), trace, 2..SPANS));
                     }
                 }
             }
@@ -61,7 +68,7 @@ impl Actors {
                 return;
             }
             for (trace, span) in &batch.pieces {
-                if *span + 1 == SPANS {
+                if *span + 1 == SPANS && open.iter().all(|(_, other, _)| other != trace) {
                     self.ledger.ended(*trace, clock.now_unix().0);
                 }
             }
@@ -96,7 +103,19 @@ impl Actors {
         self.count_one(self.ledger.group_of(trace), Count::Promql, self.pick(&self.queriers)).await;
     }
 
-    fn new_trace(&self, tenant: usize) -> TraceIndex {
+    /// Sends some spans of each of the traces, which belong to `tenant`, in one request.
+    pub(crate) async fn send_spans(
+        &self,
+        tenant: usize,
+        traces: &[TraceIndex],
+        spans: Range<usize>,
+    ) {
+        let of_trace = |trace: &TraceIndex| std::iter::repeat(*trace).zip(spans.clone());
+        let pieces: Vec<_> = traces.iter().flat_map(of_trace).collect();
+        self.send(&Batch { number: 0, tenant, body: self.encode(&pieces), pieces }).await;
+    }
+
+    pub(crate) fn new_trace(&self, tenant: usize) -> TraceIndex {
         let id = u128::from(self.rng.next_u64()) << 64 | u128::from(self.rng.next_u64());
         self.ledger.add(Trace {
             id,

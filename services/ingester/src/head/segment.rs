@@ -1,6 +1,6 @@
 //! A stretch of the log in memory: one indexed table per tenant, and what its flush needs to know.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,6 +31,8 @@ pub(crate) struct TenantTable {
     pub(crate) table: Arc<RwLock<SpanTable>>,
     /// (log index, rows up to and including that entry), in order.
     borders: RwLock<Vec<(u64, u32)>>,
+    /// Its [late traces](crate::late). Never locked before `table`.
+    late: RwLock<BTreeSet<TraceId>>,
 }
 
 impl Segment {
@@ -57,6 +59,7 @@ impl Segment {
             Arc::new(TenantTable {
                 table: Arc::new(RwLock::new(SpanTable::new(hash_seed))),
                 borders: RwLock::default(),
+                late: RwLock::default(),
             })
         });
         table.clone()
@@ -97,11 +100,30 @@ impl Segment {
 
     pub(crate) fn memory_bytes(&self) -> usize {
         let tenants = self.tenants.read();
-        tenants.values().map(|table| table.table.read().memory_bytes()).sum()
+        tenants.values().map(|table| table.memory_bytes()).sum()
     }
 }
 
 impl TenantTable {
+    fn memory_bytes(&self) -> usize {
+        // The nodes of a B-tree are at least half full.
+        let late = self.late.read().len() * 2 * size_of::<TraceId>();
+        self.table.read().memory_bytes() + late
+    }
+
+    /// Returns whether the trace was not late before.
+    pub(super) fn add_late_trace(&self, id: TraceId) -> bool {
+        self.late.write().insert(id)
+    }
+
+    pub(crate) fn has_late_traces(&self) -> bool {
+        !self.late.read().is_empty()
+    }
+
+    pub(crate) fn late_traces(&self) -> Vec<TraceId> {
+        self.late.read().iter().copied().collect()
+    }
+
     fn close_entry(&self, index: u64) {
         let rows = self.table.read().row_count();
         let mut borders = self.borders.write();

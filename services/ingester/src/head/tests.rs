@@ -53,11 +53,17 @@ struct Fixture {
 impl Fixture {
     fn new() -> Fixture {
         let recent = RecentFlushes::new(Duration::from_secs(3600));
-        recent.load(Vec::new());
+        recent.load(Vec::new(), &[], None);
         let metrics = IngesterMetrics::new(&Metrics::new()).shard;
         let head = Head::new(Arc::new(HeadMemory::new(1 << 30)), 7);
         let stretch = head.reset(0);
-        let intake = Intake { recent: Arc::new(recent), now: Duration::ZERO, metrics };
+        let intake = Intake {
+            recent: Arc::new(recent),
+            now: Duration::ZERO,
+            now_unix: UnixNanos(0),
+            resharded_until: None,
+            metrics,
+        };
         Fixture { head, stretch, intake }
     }
 

@@ -82,6 +82,7 @@ impl Options {
                 *setting = value;
             }
         }
+        warnings.extend(config.resolve_trace_horizon());
         config.check()?;
         warnings.extend(config.telemetry.warning());
         Ok(Loaded { config, warnings })
