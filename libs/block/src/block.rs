@@ -253,14 +253,6 @@ impl Block {
         Ok(table)
     }
 
-    /// The ids of all traces from the bytes of the section of the trace table, ascending.
-    ///
-    /// # Errors
-    /// [`BlockError::Corrupt`].
-    pub fn trace_ids(&self, section: &Bytes) -> Result<Vec<TraceId>, BlockError> {
-        TraceTable::ids(&self.verified(SectionKind::Traces, section)?)
-    }
-
     /// Opens the index for lookups from the bytes of its sections.
     ///
     /// # Errors

@@ -33,6 +33,11 @@ impl RemovedTraces {
         self.hashes.is_empty()
     }
 
+    /// How many there are.
+    pub fn len(&self) -> usize {
+        self.hashes.len()
+    }
+
     /// Adds a trace.
     pub fn add(&mut self, id: &TraceId) {
         self.hashes.push(hash_of(id));

@@ -133,9 +133,14 @@ pub struct JobSpec {
     pub neighbours: Option<Vec<Arc<ObjectMeta>>>,
     /// How old the youngest spans are, if rules may remove traces of that age; else zero.
     pub age: Duration,
-    /// Other objects with spans of the traces that rules judge, of this shard and of others.
-    /// Nothing if that is not known; then no trace goes.
+    /// Other objects that may have parts of the traces that rules judge, or may have had some, of
+    /// this shard and of others. Nothing if that is not known; then no trace goes.
     pub around: Option<Vec<Arc<ObjectMeta>>>,
+    /// The objects in `around` from which jobs that began earlier may be removing traces, ascending.
+    pub contended: Vec<ObjectKey>,
+    /// The watermark of the shard, if it has not been flushed since a rule began to apply to the
+    /// inputs. Its head may then have parts of their traces that arrived in time.
+    pub stale_watermark: Option<u64>,
 }
 
 /// What a job has to know of a tenant.
@@ -147,6 +152,11 @@ pub struct TenantTerms {
     pub class: Duration,
     /// Its sampling rules, if they were set by API.
     pub sampling: Option<TenantSampling>,
-    /// About how many bytes of its spans arrive in a day. Zero if no rules remove any.
-    pub daily_bytes: u64,
+    /// The objects in [`JobSpec::around`] that are yet to be sampled for the age that the inputs
+    /// have reached, ascending. They will lose the rest of the traces that this job removes. Nothing
+    /// if there may be compactors that do not do that.
+    pub pending: Option<Vec<ObjectKey>>,
+    /// How many shards have its spans from the same day as the inputs. They share its budget. Zero
+    /// if no rule applies.
+    pub shards: u32,
 }

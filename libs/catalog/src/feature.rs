@@ -33,6 +33,8 @@ impl FeatureLevel {
     pub const DUTIES_ARE_HELD: FeatureLevel = FeatureLevel(4);
     /// Compactions thin out traces with age.
     pub const TRACES_ARE_SAMPLED: FeatureLevel = FeatureLevel(4);
+    /// Every compactor removes the rest of a trace of which another job has removed a part.
+    pub const SAMPLING_ACROSS_BLOCKS: FeatureLevel = FeatureLevel(5);
     /// Tenants have limits of their own.
     pub const TENANTS_ARE_LIMITED: FeatureLevel = FeatureLevel(4);
     /// SLOs can be set by API.

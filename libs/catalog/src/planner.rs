@@ -11,6 +11,7 @@
 //!   replica has died.
 //! - Leaders are spread evenly, and do not move as long as they are.
 
+mod around;
 mod compaction;
 mod levels;
 mod options;

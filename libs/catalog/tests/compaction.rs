@@ -610,7 +610,7 @@ fn merged_objects_are_sampled_once_for_each_age() {
     assert_eq!(plan(&world, 100), None, "there may be nodes that cannot do that");
     world.apply(RaiseFeatureLevel { to: FeatureLevel::TRACES_ARE_SAMPLED });
     assert_eq!((plan(&world, 1), plan(&world, 3)), (None, Some(vec![merged.key])));
-    // Parts of its traces may be in a flush of the same shard, but in no other shard.
+    // Parts of its traces may be in flushes of any shard.
     world.flush(0, 7);
     world.flush(1, 7);
     let later = world.state.objects().find(|o| o.level == 0 && o.shard().0 == 0).unwrap().key;
@@ -622,7 +622,8 @@ fn merged_objects_are_sampled_once_for_each_age() {
     assert_eq!(JobSpec::decode(&spec.encode()).unwrap(), spec);
     assert!(spec.age > hours(9) && spec.age < hours(11), "{:?}", spec.age);
     let around: Vec<ObjectKey> = spec.around.iter().flatten().map(|object| object.key).collect();
-    assert_eq!(around, [later]);
+    assert!(around.len() == 2 && around.contains(&later), "{around:?}");
+    assert!(spec.tenants.iter().all(|terms| terms.pending.is_none()), "old nodes would not follow");
     let kept = vec![merged.key];
     let commit = CommitJob { job, outputs: vec![], kept, removed: vec![], sampled: spec.age };
     assert_eq!(world.apply(commit), JobOutcome::Committed);
@@ -642,4 +643,41 @@ fn merged_objects_are_sampled_once_for_each_age() {
     let set = |sampling| SetSampling { tenant: tenant(0), sampling: Some(sampling) };
     world.apply(set(sampling));
     assert!(plan(&world, 11).is_some());
+}
+
+#[test]
+fn a_sampling_job_knows_which_other_objects_follow_its_decisions() {
+    const HOUR: u64 = 3_600 * SECOND;
+    let common = vec![Duration::from_nanos(6 * HOUR)];
+    let sampling = SamplingAges { common, ..SamplingAges::default() };
+    let options = CompactionOptions { sampling, retention: Retention::default(), ..options() };
+    let mut world = World::new();
+    world.apply(RaiseFeatureLevel { to: FeatureLevel::SAMPLING_ACROSS_BLOCKS });
+    // The first is too long ago. The others are further apart than the horizon.
+    for hours in [30, 2, 2, 7] {
+        world.flush(0, 1);
+        world.time += hours * HOUR;
+    }
+    let keys: Vec<ObjectKey> = world.state.objects().map(|object| object.key).collect();
+    let begin = |world: &mut World, at: u8| {
+        let (inputs, request) = (vec![keys[usize::from(at)]], RequestId([at + 7; 16]));
+        let (worker, expires_at) = ("w".to_owned(), UnixNanos(world.time + 30 * SECOND));
+        let begin = BeginJob { inputs, level: 1, worker, request, expires_at };
+        let JobOutcome::Begun { job } = world.apply(begin) else { panic!("it does not begin") };
+        let spec = world.state.job_spec(job, &options, UnixNanos(world.time)).unwrap();
+        assert_eq!(JobSpec::decode(&spec.encode()).unwrap(), spec);
+        spec
+    };
+    let first = begin(&mut world, 1);
+    assert_eq!(first.tenants[0].pending.as_deref(), Some(&keys[2..]));
+    assert_eq!((first.contended.len(), first.stale_watermark), (0, Some(4)));
+    assert_eq!(world.state.plan_job(&options, UnixNanos(world.time)), None, "one job at a time");
+    assert_eq!(begin(&mut world, 2).contended, [keys[1]]);
+    let (job, kept) = (first.job, vec![keys[1]]);
+    world.apply(CommitJob { job, outputs: vec![], kept, removed: vec![], sampled: first.age });
+    world.flush(0, 1);
+    let last = begin(&mut world, 3);
+    let pending = last.tenants[0].pending.clone().unwrap();
+    assert!(pending.contains(&keys[2]) && !pending.contains(&keys[1]), "{pending:?}");
+    assert_eq!(last.stale_watermark, None);
 }

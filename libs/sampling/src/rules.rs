@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clew_model::TenantId;
 
+use crate::order::{RuleWarning, check_order};
 use crate::rule::{Rule, RuleError, age_text};
 use crate::share::Share;
 
@@ -14,7 +15,11 @@ pub const RULES_MAX: usize = 1_000;
 /// See the [module](self).
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct RuleSet {
+    /// In the order in which they apply.
     rules: Vec<Arc<Rule>>,
+    /// The first so many rules have no tenant, but apply to tenants with rules of their own, too.
+    shared: usize,
+    warnings: Vec<RuleWarning>,
 }
 
 /// The rules of a tenant, in order.
@@ -22,7 +27,8 @@ pub struct RuleSet {
 pub struct Rules(Vec<Arc<Rule>>);
 
 impl RuleSet {
-    /// Reads rules, one from each text.
+    /// Reads rules, one from each text. A `keep all` that could have no effect where it stands is
+    /// moved to the front, with a [warning](RuleSet::warnings).
     ///
     /// # Errors
     /// [`RuleError`] for the first text that is not a rule, and for a rule that never applies.
@@ -32,7 +38,23 @@ impl RuleSet {
         }
         let rules = texts.iter().map(|text| Rule::parse(text.as_ref()).map(Arc::new));
         let rules: Vec<Arc<Rule>> = rules.collect::<Result<_, _>>()?;
+        let (mut shared, mut exceptions, mut others) = (Vec::new(), Vec::new(), Vec::new());
+        let mut warnings = Vec::new();
         for (at, rule) in rules.iter().enumerate() {
+            let warning = check_order(&rules, at);
+            let front = match warning {
+                Some(RuleWarning::WithoutTenant { .. }) => Some(&mut shared),
+                Some(RuleWarning::Misplaced { .. }) => Some(&mut exceptions),
+                Some(RuleWarning::Redundant { .. }) | None => None,
+            };
+            warnings.extend(warning);
+            if let Some(front) = front {
+                // It cannot bring back what was removed at a lower age.
+                let mut exception = Rule::clone(rule);
+                exception.after = Duration::ZERO;
+                front.push(Arc::new(exception));
+                continue;
+            }
             let hides = |earlier: &&Arc<Rule>| {
                 earlier.tenant == rule.tenant
                     && earlier.after <= rule.after
@@ -42,14 +64,23 @@ impl RuleSet {
                 let (rule, earlier) = (rule.text().to_owned(), earlier.text().to_owned());
                 return Err(RuleError::Hidden { rule, earlier });
             }
+            others.push(Arc::clone(rule));
         }
-        Ok(RuleSet { rules })
+        Ok(RuleSet { shared: shared.len(), rules: [shared, exceptions, others].concat(), warnings })
+    }
+
+    /// What the author of the rules should know about them.
+    pub fn warnings(&self) -> &[RuleWarning] {
+        &self.warnings
     }
 
     /// The rules that name the tenant or, if there are none, those that name nobody.
     pub fn of(&self, tenant: &TenantId) -> Rules {
-        let named = self.naming(Some(tenant));
-        if named.0.is_empty() { self.naming(None) } else { named }
+        let Rules(named) = self.naming(Some(tenant));
+        if named.is_empty() {
+            return self.naming(None);
+        }
+        Rules(self.rules.iter().take(self.shared).cloned().chain(named).collect())
     }
 
     /// The rules that name this tenant, or nobody.
@@ -88,7 +119,7 @@ impl RuleSet {
         }
     }
 
-    /// All rules, in order.
+    /// All rules, in the order in which they apply.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<Rule>> {
         self.rules.iter()
     }
@@ -103,6 +134,11 @@ impl Rules {
     /// The rules.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<Rule>> {
         self.0.iter()
+    }
+
+    /// The rule with that number.
+    pub fn get(&self, number: usize) -> Option<&Rule> {
+        self.0.get(number).map(Arc::as_ref)
     }
 
     /// The ages at which traces are removed, ascending.

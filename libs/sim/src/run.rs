@@ -259,9 +259,13 @@ impl Scene {
         // Clients go on for a while in a cluster that is well.
         self.steps(Duration::from_secs(20), |_| false).await;
         stop.stop();
+        let continued = self.actors.find_open_traces();
         self.actors.send_late().await;
         self.steps(HEAL, |_| false).await;
         clients.kill().await;
+        if self.journal.is_clean() {
+            self.actors.check_sampled_traces(&continued).await;
+        }
         if let Some(panic) = clients.panicked() {
             self.journal.violation("harness", format_args!("a client panicked: {panic}"));
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use clew_catalog::{JobSpec, SharedTopology};
 use clew_model::ErrorKind;
-use clew_node::rpc::Channel;
+use clew_node::rpc::{Channel, Pool};
 use clew_node::{Deps, Problem, Stop};
 use clew_proto::metastore::v1::LeaseRequest;
 use clew_ring::NodeId;
@@ -12,7 +12,7 @@ use clew_storage::Bucket;
 use futures::future::join_all;
 use tokio::sync::watch;
 
-use crate::marks::LastRing;
+use crate::marks::RingCache;
 use crate::metastore::Metastore;
 use crate::metrics::CompactorMetrics;
 use crate::sampling::{Settings, SplitLists};
@@ -23,6 +23,8 @@ use crate::{CompactorError, Config};
 pub struct Parts {
     /// The metastore, whoever leads it.
     pub metastore: Channel,
+    /// Connections to the leaders of shards.
+    pub pool: Pool,
     /// Where the blocks are.
     pub bucket: Bucket,
     /// This node's name.
@@ -42,10 +44,11 @@ pub(crate) struct Worker {
     pub(crate) deps: Deps,
     pub(crate) bucket: Bucket,
     pub(crate) metastore: Metastore,
+    pub(crate) pool: Pool,
     pub(crate) topology: watch::Receiver<SharedTopology>,
     pub(crate) throttle: Throttle,
     pub(crate) metrics: CompactorMetrics,
-    pub(crate) rings: LastRing,
+    pub(crate) rings: RingCache,
     pub(crate) rules: Settings,
     pub(crate) splits: SplitLists,
     node: NodeId,
@@ -63,16 +66,17 @@ impl Config {
         let bytes_per_day = self.sampling.bytes_per_day.0;
         let rules =
             Settings { rules: self.rules().map_err(CompactorError::Config)?, bytes_per_day };
-        let Parts { metastore, bucket, node, topology } = parts;
+        let Parts { metastore, pool, bucket, node, topology } = parts;
         let worker = Worker {
             metastore: Metastore::new(metastore, deps.clock.clone()),
             throttle: Throttle::new(deps.clock.clone(), self.cpu_share),
             metrics: CompactorMetrics::new(&deps.metrics),
             config: self,
             deps,
+            pool,
             bucket,
             topology,
-            rings: LastRing::default(),
+            rings: RingCache::default(),
             rules,
             splits: SplitLists::default(),
             node,

@@ -87,6 +87,9 @@ pub struct SamplingConfig {
     /// Number of traces that each shard keeps per hour and kind of request, even if the rules keep
     /// a smaller share. A kind has the same root service, root operation and outcome.
     pub traces_per_hour_min: usize,
+    /// Maximum number of kinds of requests per service and hour for which `traces_per_hour_min`
+    /// keeps more than the rules. Limits what stays if span names contain IDs.
+    pub rare_kinds_max: usize,
 }
 
 const HOUR: u64 = 3_600;
@@ -129,7 +132,12 @@ impl Default for Config {
 
 impl Default for SamplingConfig {
     fn default() -> Self {
-        SamplingConfig { rules: Vec::new(), bytes_per_day: Bytes(0), traces_per_hour_min: 1 }
+        SamplingConfig {
+            rules: Vec::new(),
+            bytes_per_day: Bytes(0),
+            traces_per_hour_min: 1,
+            rare_kinds_max: 256,
+        }
     }
 }
 
@@ -160,6 +168,9 @@ impl Config {
         if self.sampling.traces_per_hour_min > 1_000 {
             let given = self.sampling.traces_per_hour_min.to_string();
             return wrong("sampling.traces_per_hour_min", given, "0 to 1000");
+        }
+        if self.sampling.rare_kinds_max == 0 {
+            return wrong("sampling.rare_kinds_max", 0.to_string(), "1 or more");
         }
         if let Err(reason) = self.rules() {
             return Some(format!("compactor.sampling.rules: {reason}"));
@@ -200,6 +211,13 @@ impl Config {
                 .map_err(|error| format!("invalid rule {:?}: {error}", rule.text()))?;
         }
         Ok(rules)
+    }
+
+    /// What the author of the settings should know about them, naming the key.
+    pub fn warnings(&self) -> Vec<String> {
+        let rules = self.rules().unwrap_or_default();
+        let warnings = rules.warnings().iter();
+        warnings.map(|warning| format!("compactor.sampling.rules: {warning}")).collect()
     }
 
     /// What the metastore plans by.

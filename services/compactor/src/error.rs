@@ -37,6 +37,12 @@ pub enum CompactorError {
     /// Another compactor has the job now, or an input is gone.
     #[error("another compactor has taken over the job, or an input is gone")]
     Superseded,
+    /// Another job may be deciding about traces of this one, which has to know the result.
+    #[error("another job is sampling parts of the same traces")]
+    Contended,
+    /// Spans were flushed for the job after it was planned, so it has to be planned again.
+    #[error("the shard was flushed after the job was planned")]
+    Outdated,
     /// The process ends.
     #[error("the process is stopping")]
     Stopping,
@@ -54,6 +60,7 @@ impl CompactorError {
             CompactorError::Block(error) => error.kind(),
             CompactorError::Task(_) => ErrorKind::Internal,
             CompactorError::Superseded => ErrorKind::Fenced,
+            CompactorError::Contended | CompactorError::Outdated => ErrorKind::Conflict,
             CompactorError::Stopping => ErrorKind::Cancelled,
         }
     }

@@ -50,6 +50,15 @@ impl Worker {
             done = Box::pin(self.merge_and_commit(&spec)) => done,
         };
         self.metrics.running.dec();
+        if let Err(reason @ (CompactorError::Contended | CompactorError::Outdated)) = &done {
+            tracing::debug!(job = %spec.job, %reason, "a compaction is postponed");
+            let is_contended = matches!(reason, CompactorError::Contended);
+            if is_contended {
+                self.rest(&spec, failures, stop).await;
+            }
+            self.give_up(&spec, reason).await;
+            return is_contended;
+        }
         let taken = self.deps.clock.monotonic().saturating_sub(started);
         self.metrics.job_seconds.observe(taken.as_secs_f64());
         let outcome = match &done {
@@ -97,6 +106,7 @@ impl Worker {
 
     async fn merge_and_commit(&self, spec: &JobSpec) -> Result<(), CompactorError> {
         crash_point("compact::leased");
+        self.flush_head(spec).await?;
         let topology = self.topology.borrow().clone();
         let Made { outputs, kept, removed } = self.make(spec, &topology).await?;
         let (objects, bytes) = (outputs.len(), outputs.iter().map(|o| o.size).sum::<u64>());
@@ -230,7 +240,7 @@ impl Worker {
                 tracing::info!(job = %spec.job, "a compaction was discarded: {error}");
                 return;
             }
-            CompactorError::Stopping => {}
+            CompactorError::Stopping | CompactorError::Contended | CompactorError::Outdated => {}
             CompactorError::Input { object, .. } => {
                 tracing::warn!(job = %spec.job, %object, %error, "cannot merge a block");
                 let (object, reason) = (*object, error.to_string());
@@ -294,7 +304,7 @@ async fn merge_tenant(
     }
     let elsewhere = Elsewhere::look(context.bucket, context.rings, spec, topology, tenant);
     let elsewhere = elsewhere.await;
-    let sampling = Box::pin(Sampling::prepare(context, spec, tenant, &opened)).await?;
+    let sampling = Box::pin(Sampling::prepare(context, spec, topology, terms, &opened)).await?;
     let mut merge = TenantMerge::new(context, spec, terms, opened, elsewhere, sampling)?;
     while let Some(block) = Box::pin(merge.next(context, spec, removed)).await? {
         output.put(terms, block).await?;

@@ -5,6 +5,7 @@
 //! (otherwise there may be fragments in the home shard), and no other block of the shard from about
 //! the same time contains the trace. If anything is unknown, the mark stays.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use clew_block::TraceFilter;
@@ -16,17 +17,23 @@ use parking_lot::Mutex;
 
 use crate::pages::InputBlock;
 
-/// The ring of the latest map. Computing it takes a while, and there are many jobs.
+/// The rings of the latest maps. Computing one takes a while, and there are many jobs.
 #[derive(Default)]
-pub(crate) struct LastRing(Mutex<Option<Ring>>);
+pub(crate) struct RingCache(Mutex<VecDeque<Ring>>);
 
-impl LastRing {
-    fn of(&self, map: &Arc<MapGeneration>) -> Ring {
-        let mut last = self.0.lock();
-        match last.as_ref().filter(|ring| ring.map() == &**map) {
-            Some(ring) => ring.clone(),
-            None => last.insert(Ring::new(Arc::clone(map))).clone(),
+/// The most rings that are kept.
+const RINGS_MAX: usize = 8;
+
+impl RingCache {
+    pub(crate) fn of(&self, map: &Arc<MapGeneration>) -> Ring {
+        let mut rings = self.0.lock();
+        if let Some(ring) = rings.iter().find(|ring| ring.map() == &**map) {
+            return ring.clone();
         }
+        let ring = Ring::new(Arc::clone(map));
+        rings.push_front(ring.clone());
+        rings.truncate(RINGS_MAX);
+        ring
     }
 }
 
@@ -46,7 +53,7 @@ impl Elsewhere {
     /// Reads the filters of the blocks around those of a job, if the job has marked traces.
     pub(crate) async fn look(
         bucket: &Bucket,
-        rings: &LastRing,
+        rings: &RingCache,
         spec: &JobSpec,
         topology: &SharedTopology,
         tenant: &TenantId,

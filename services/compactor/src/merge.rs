@@ -18,7 +18,7 @@ use clew_storage::Bucket;
 use futures::future::try_join_all;
 
 use crate::deleted_names::deleted_names;
-use crate::marks::{Elsewhere, LastRing};
+use crate::marks::{Elsewhere, RingCache};
 use crate::metrics::CompactorMetrics;
 use crate::pages::{InputBlock, StoredPage, damaged};
 use crate::sampling::{Sampling, Settings, SplitLists};
@@ -32,7 +32,7 @@ pub(crate) struct Context<'a> {
     pub(crate) bucket: &'a Bucket,
     pub(crate) throttle: &'a Throttle,
     pub(crate) metrics: &'a CompactorMetrics,
-    pub(crate) rings: &'a LastRing,
+    pub(crate) rings: &'a RingCache,
     pub(crate) rules: &'a Settings,
     pub(crate) splits: &'a SplitLists,
     /// What the blocks of the job say about where they come from.

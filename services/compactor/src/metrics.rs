@@ -84,8 +84,8 @@ impl CompactorMetrics {
             ),
             waiting_traces: metrics.counter(
                 "clew_compactor_waiting_traces_total",
-                "Traces that sampling rules could not judge yet, because parts of them are in other \
-                 blocks.",
+                "Traces that sampling rules could not judge, because their parts in other blocks could \
+                 not have been removed with them.",
             ),
             dropped_blocks: metrics.counter(
                 "clew_compactor_expired_blocks_total",

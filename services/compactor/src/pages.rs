@@ -6,7 +6,6 @@ use std::ops::Range;
 use bytes::Bytes;
 use clew_block::{Block, BlockError, Identity, RemovedTraces, SectionKind, TraceTable};
 use clew_catalog::{ObjectKey, TenantBlock};
-use clew_model::TraceId;
 use clew_storage::{Bucket, Error as BucketError};
 
 use crate::CompactorError;
@@ -65,22 +64,10 @@ impl InputBlock {
 
     /// The table of its traces.
     pub(crate) async fn trace_table(&self, bucket: &Bucket) -> Result<TraceTable, CompactorError> {
-        let section = self.traces_section(bucket).await?;
-        let table = self.block.trace_table(&section);
-        table.map_err(|error| damaged(self.object, &error.to_string()))
-    }
-
-    /// The IDs of its traces, ascending.
-    pub(crate) async fn trace_ids(&self, bucket: &Bucket) -> Result<Vec<TraceId>, CompactorError> {
-        let section = self.traces_section(bucket).await?;
-        let ids = self.block.trace_ids(&section);
-        ids.map_err(|error| damaged(self.object, &error.to_string()))
-    }
-
-    async fn traces_section(&self, bucket: &Bucket) -> Result<Bytes, CompactorError> {
         let range = self.block.footer().section_range(SectionKind::Traces);
         let range = range.map_err(|error| damaged(self.object, &error.to_string()))?;
-        self.section(bucket, range).await
+        let table = self.block.trace_table(&self.section(bucket, range).await?);
+        table.map_err(|error| damaged(self.object, &error.to_string()))
     }
 
     async fn section(&self, bucket: &Bucket, range: Range<u64>) -> Result<Bytes, CompactorError> {

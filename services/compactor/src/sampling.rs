@@ -1,49 +1,56 @@
 //! Thins out the traces of a tenant while its blocks are merged.
 //!
-//! A trace goes or stays as a whole. If parts of it may be in other blocks, it stays until a merge
-//! has joined them. What stays knows how many traces it stands for, and rollups still have those
-//! that went. The merged block names those, too, so that spans that come later go after them.
+//! A trace goes or stays as a whole. The first job that applies a rule to one of its parts decides
+//! for all of them, after looking at the parts in other blocks. The merged block names the traces
+//! that went, and the jobs that hold the other parts follow that. What stays knows how many traces it
+//! stands for, and rollups still have those that went.
+//!
+//! All decisions are made before the merge begins.
 
-mod elsewhere;
+mod budget;
+mod decisions;
+mod fetch;
+mod head;
 mod judge;
-mod late;
+mod neighbours;
+mod other_shards;
 mod rollups;
 mod rules;
+mod traces;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use clew_block::{BlockError, Merged, RemovedTraces, TraceTable};
-use clew_catalog::JobSpec;
-use clew_model::{TenantId, Trace, TraceId};
-use clew_sampling::{Class, Draw, Share};
+use clew_block::{BlockError, Merged, RemovedTraces};
+use clew_catalog::{JobSpec, SharedTopology, TenantTerms};
+use clew_model::Trace;
+use clew_sampling::Rules;
 
-pub(crate) use self::elsewhere::SplitLists;
+use self::decisions::{Decision, Outcome, decide};
 pub use self::judge::{Fate, Trial};
-use self::judge::{Judge, Verdict};
-use self::late::Late;
+pub(crate) use self::other_shards::SplitLists;
 use self::rollups::Rollups;
 pub(crate) use self::rules::Settings;
 use self::rules::Terms;
+use self::traces::read_traces;
 use crate::CompactorError;
 use crate::merge::Context;
 use crate::metrics::CompactorMetrics;
 use crate::pages::InputBlock;
 
-/// What metrics show in the place of a rule for spans that came after the rest of their trace had
+/// What metrics show in the place of a rule for spans that went because the rest of their trace had
 /// gone.
 const LATE: &str = "late spans";
 
 /// How the traces of a tenant are thinned out in a job.
 pub(crate) struct Sampling {
-    /// Nothing if no trace goes now.
-    judge: Option<Judge>,
-    /// What is known of the traces of each input, ascending.
-    known: Vec<Vec<Known>>,
+    rules: Rules,
+    /// For each trace of the inputs, ascending by ID.
+    decisions: Vec<Decision>,
+    /// Traces that are marked as split stay, because their other parts would not follow them.
+    keeps_split_traces: bool,
     pub(crate) rollups: Rollups,
     /// The traces that went, now and earlier.
     pub(crate) removed: RemovedTraces,
-    /// Traces of the inputs of which the rest went earlier.
-    late: BTreeSet<TraceId>,
     /// What became of the traces of each rule, by its text.
     counts: BTreeMap<String, Counts>,
     waiting: u64,
@@ -51,12 +58,17 @@ pub(crate) struct Sampling {
     bytes_per_span: f64,
 }
 
-/// What the table of an input tells of a trace.
-struct Known {
-    id: TraceId,
-    weight: f32,
-    class: Option<Class>,
-    verdict: Verdict,
+/// The part of a job that concerns one tenant whose rules apply.
+struct TenantJob<'a> {
+    context: &'a Context<'a>,
+    spec: &'a JobSpec,
+    topology: &'a SharedTopology,
+    terms: &'a TenantTerms,
+    rules: &'a Rules,
+    bytes_per_day: u64,
+    inputs: &'a [InputBlock],
+    /// The traces that were removed from the inputs.
+    removed: &'a RemovedTraces,
 }
 
 #[derive(Default)]
@@ -76,100 +88,78 @@ impl Sampling {
     pub(crate) async fn prepare(
         context: &Context<'_>,
         spec: &JobSpec,
-        tenant: &TenantId,
+        topology: &SharedTopology,
+        terms: &TenantTerms,
         inputs: &[InputBlock],
     ) -> Result<Option<Box<Sampling>>, CompactorError> {
-        let Terms { rules, bytes_per_day, daily_bytes } = context.rules.of(spec, tenant);
-        let first = rules.ages().first().copied().filter(|first| *first <= spec.age);
-        let is_due = !spec.age.is_zero() && first.is_some();
+        let Terms { rules, bytes_per_day } = context.rules.of(spec, &terms.tenant);
+        let is_due = rules.ages().first().is_some_and(|first| *first <= spec.age);
         if !is_due && !inputs.iter().any(InputBlock::is_thinned) {
             return Ok(None);
         }
-        let mut judge = None;
-        if is_due {
-            let least = context.config.sampling.traces_per_hour_min;
-            let elsewhere = elsewhere::ids(context, spec, tenant).await?;
-            judge = elsewhere.map(|ids| Judge::new(rules, spec.age, least, ids));
-            if judge.is_none() {
-                tracing::warn!(job = %spec.job, %tenant, "no traces are removed: it is not known \
-                    which of them have parts in other blocks");
-            }
-        }
-        let mut known = Vec::with_capacity(inputs.len());
         let (mut rollups, mut removed) = (Rollups::default(), RemovedTraces::default());
-        let mut late = Late::new(context, first.filter(|_| is_due));
         for input in inputs {
-            let table = input.trace_table(context.bucket).await?;
-            let read = move || {
-                late.add(&table);
-                let known = known_of(&table, judge.as_mut());
-                (judge, late, known)
-            };
-            let piece = async { context.deps.tasks.compute(read).await };
-            let read;
-            (judge, late, read) = context.throttle.paced(piece).await?;
-            known.push(read);
             rollups.add(input.rollup(context.bucket).await?, input)?;
             removed.absorb(&input.removed(context.bucket).await?);
         }
-        if let Some(judge) = &mut judge {
-            judge.settle(bytes_per_day, daily_bytes);
+        let traces = read_traces(context, spec, inputs).await?;
+        let mut decisions = traces.iter().map(Decision::unjudged).collect();
+        if is_due {
+            let (rules, removed) = (&rules, &removed);
+            let job =
+                TenantJob { context, spec, topology, terms, rules, bytes_per_day, inputs, removed };
+            match Box::pin(decide(&job, traces)).await? {
+                Some(decided) => decisions = decided,
+                None => tracing::warn!(job = %spec.job, tenant = %terms.tenant, "no traces are \
+                    removed: it is not known which of them have parts in other blocks"),
+            }
         }
-        let late = late.follow(context, spec, tenant, &removed).await?;
         let sum = |of: fn(&InputBlock) -> u64| inputs.iter().map(of).sum::<u64>();
         #[allow(clippy::cast_precision_loss, reason = "an estimate")]
         let bytes_per_span =
             sum(|input| input.place.length) as f64 / sum(|input| input.place.spans).max(1) as f64;
-        let (counts, waiting) = (BTreeMap::new(), 0);
-        let sampling =
-            Sampling { judge, known, rollups, removed, late, counts, waiting, bytes_per_span };
-        Ok(Some(Box::new(sampling)))
+        Ok(Some(Box::new(Sampling {
+            rules,
+            decisions,
+            keeps_split_traces: terms.pending.is_none(),
+            rollups,
+            removed,
+            counts: BTreeMap::new(),
+            waiting: 0,
+            bytes_per_span,
+        })))
     }
 
     /// How many traces this one stands for from now on; nothing if it goes. `split` tells whether
-    /// parts of it may be elsewhere.
+    /// it stays marked as split.
     pub(crate) fn judge(
         &mut self,
         merged: &Merged,
         split: bool,
     ) -> Result<Option<f32>, BlockError> {
         self.rollups.count(merged)?;
-        let inputs = merged.pieces.iter().map(|(input, _)| *input).chain(merged.only_input());
-        let found: Vec<&Known> = inputs.filter_map(|input| self.find(input, &merged.id)).collect();
-        let weight = found.iter().map(|known| known.weight).fold(1.0, f32::max);
-        if self.late.contains(&merged.id) {
-            count(&mut self.counts, LATE, merged.spans, false);
-            return Ok(None);
-        }
-        let Some(judge) = &self.judge else { return Ok(Some(weight)) };
-        if judge.has_to_wait(&merged.id, split) {
-            self.waiting += 1;
-            return Ok(Some(weight));
-        }
-        let (verdict, class) = match found.as_slice() {
-            [only] if only.verdict != Verdict::Unknown => (only.verdict, only.class),
-            _ => judge.decoded(&merged.trace()?),
+        let found = self.decisions.binary_search_by_key(&merged.id, |decision| decision.id);
+        let Some(decision) = found.ok().and_then(|at| self.decisions.get(at)) else {
+            return Ok(Some(1.0));
         };
-        let Verdict::Rule(rule) = verdict else { return Ok(Some(weight)) };
-        let share = match (judge.share(rule), class) {
-            (Share::NONE, _) => Share::NONE,
-            (share, Some(class)) => share.max(judge.classes.share(class)),
-            (share, None) => share,
+        let has_to_wait = split && self.keeps_split_traces;
+        let (rule, weight) = match decision.outcome {
+            Outcome::Unjudged => return Ok(Some(decision.weight)),
+            Outcome::Judged { rule, weight } if !has_to_wait => {
+                let rule = rule.and_then(|number| self.rules.get(number.into()));
+                (rule.map_or("", |rule| rule.text()), weight)
+            }
+            Outcome::Judged { .. } | Outcome::Waiting => {
+                self.waiting += 1;
+                return Ok(Some(decision.weight));
+            }
+            Outcome::RemovedElsewhere => (LATE, None),
         };
-        let draw = Draw::of(&merged.id);
-        let stays = share.has(draw);
-        let text = rule.and_then(|at| judge.rules.iter().nth(at)).map_or("", |rule| rule.text());
-        let weight = weight.max(share.weight(draw));
-        count(&mut self.counts, text, merged.spans, stays);
-        if !stays {
+        count(&mut self.counts, rule, merged.spans, weight.is_some());
+        if weight.is_none() {
             self.removed.add(&merged.id);
         }
-        Ok(stays.then_some(weight))
-    }
-
-    fn find(&self, input: usize, id: &TraceId) -> Option<&Known> {
-        let known = self.known.get(input)?;
-        known.get(known.binary_search_by(|known| known.id.cmp(id)).ok()?)
+        Ok(weight)
     }
 
     /// Takes a deleted trace out, as far as an input has it.
@@ -207,13 +197,10 @@ fn count(counts: &mut BTreeMap<String, Counts>, rule: &str, spans: usize, stays:
     }
 }
 
-fn known_of(table: &TraceTable, mut judge: Option<&mut Judge>) -> Vec<Known> {
-    let known = table.entries().map(|entry| {
-        let (verdict, class) = match &mut judge {
-            Some(judge) => judge.read(entry),
-            None => (Verdict::Unknown, None),
-        };
-        Known { id: entry.id(), weight: entry.weight(), class, verdict }
-    });
-    known.collect()
+/// Does a piece of work outside of the async threads, within the job's share of the CPU.
+async fn compute<T: Send + 'static>(
+    context: &Context<'_>,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, CompactorError> {
+    Ok(context.throttle.paced(context.deps.tasks.compute(work)).await?)
 }

@@ -231,6 +231,7 @@ impl Server {
         }
         let parts = clew_compactor::Parts {
             metastore: metastore.clone(),
+            pool: platform.pool.clone(),
             bucket: platform.bucket.clone(),
             node: node_id(config)?,
             topology: self.topology.subscribe(),

@@ -118,13 +118,17 @@ impl State {
             .filter(|known| known.done_at.is_none() && now.age(known.at) >= options.deletion_delay)
             .map(Arc::as_ref)
             .collect();
+        // Neighbours share traces, so a second job would have to wait for the first anyway.
+        let sampling: BTreeSet<ShardId> =
+            self.sampling_jobs(options, now).map(|job| job.shard).collect();
         let is_due = |object: &&&ObjectMeta| {
             let concerns = |deletion: &&Deletion| {
                 deletion.concerns(object.revision) && object.block(&deletion.tenant).is_some()
             };
             due.iter().any(concerns)
                 || object.dead_bytes() > 0 && now.age(object.data_at) >= options.deletion_delay
-                || self.is_due_for_sampling(object, options, now)
+                || !sampling.contains(&object.shard())
+                    && self.is_due_for_sampling(object, options, now)
         };
         groups.iter().find_map(|(group, objects)| {
             let dirty: Vec<&ObjectMeta> = objects.iter().filter(is_due).copied().collect();
@@ -214,16 +218,19 @@ impl State {
                     deletion.concerns(object.revision) && object.block(&deletion.tenant).is_some()
                 })
         };
+        let age = self.sampling_age(&inputs, options, now);
+        let around = self.around(&inputs, options, age, now);
+        let others = around.as_deref().unwrap_or_default();
         let terms = |tenant: &&TenantId| {
-            let age = self.settings(tenant).retention(options.retention).age;
+            let retention = self.settings(tenant).retention(options.retention).age;
             TenantTerms {
                 tenant: (*tenant).clone(),
-                class: age.unwrap_or_default(),
+                class: retention.unwrap_or_default(),
                 sampling: self.sampling.get(*tenant).map(|own| own.sampling.clone()),
-                daily_bytes: self.daily_bytes(tenant, options, now),
+                pending: self.pending_objects(tenant, others, options, age),
+                shards: self.count_shards(tenant, options, age, now),
             }
         };
-        let age = self.sampling_age(&inputs, options, now);
         Some(JobSpec {
             job: job.job,
             shard: job.shard,
@@ -232,7 +239,9 @@ impl State {
             deletions: self.deletions.values().filter(concerns).cloned().collect(),
             tenants: tenants.iter().map(terms).collect(),
             neighbours: self.neighbours(job.shard, &inputs, options),
-            around: self.around(&inputs, options, age),
+            contended: self.contended_objects(job.job, others, options, now),
+            stale_watermark: self.stale_watermark(&inputs, options, age, now),
+            around,
             age,
             inputs,
         })
@@ -328,6 +337,6 @@ fn first_fitting(objects: &[&ObjectMeta], options: &CompactionOptions) -> Vec<Ob
 }
 
 /// Whether the last sign of life of a job's worker is older than a lease.
-fn is_silent(job: &Job, options: &CompactionOptions, now: impl Ages) -> bool {
+pub(super) fn is_silent(job: &Job, options: &CompactionOptions, now: impl Ages) -> bool {
     now.age(before(job.expires_at, options.lease)) > options.lease
 }

@@ -54,6 +54,11 @@ impl SamplingAges {
         self.own.get(tenant).unwrap_or(&self.common)
     }
 
+    /// The highest of a tenant's ages that is not above `age`.
+    pub(super) fn reached(&self, tenant: &TenantId, age: Duration) -> Option<Duration> {
+        self.of(tenant).iter().copied().rfind(|step| *step <= age)
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.common.is_empty() && self.own.values().all(Vec::is_empty)
     }

@@ -1,22 +1,22 @@
-//! Thinning out traces with age: which objects are due, and where else their traces may have parts.
+//! Thinning out traces with age: which objects are due, and what keeps jobs that judge parts of the
+//! same trace from deciding differently.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use clew_model::{TenantId, UnixNanos};
 
-use super::options::{CompactionOptions, SamplingAges, after, before, nanos};
+use super::around::DAY;
+use super::compaction::is_silent;
+use super::options::{CompactionOptions, SamplingAges, nanos};
+use crate::compaction::Job;
 use crate::feature::FeatureLevel;
+use crate::ident::JobId;
 use crate::key::ObjectKey;
 use crate::object::{ObjectMeta, TenantBlock};
 use crate::state::State;
 use crate::timeline::Ages;
-
-/// The most objects in which a job looks for other parts of its traces.
-const AROUND_MAX: usize = 4_096;
-
-const DAY: Duration = Duration::from_secs(86_400);
 
 impl State {
     /// When traces are removed: by settings, and by the rules that were set by API in their place.
@@ -48,37 +48,24 @@ impl State {
         if object.level == 0 && !is_closed(object, options, now) {
             return false;
         }
-        let (age, done) = (now.age(object.data_at), self.sampled.get(&object.key));
+        let age = now.age(object.data_at);
         let is_due = |block: &TenantBlock| {
-            let own = self.sampling.get(&block.tenant);
-            // New rules are for older traces, too.
-            let done = done.filter(|_| own.is_none_or(|own| own.since <= object.revision));
-            let done = done.copied().unwrap_or_default();
-            let mut ages = options.sampling.of(&block.tenant).iter();
-            block.spans > 0 && ages.any(|step| done < *step && *step <= age)
+            let step = options.sampling.reached(&block.tenant, age);
+            block.spans > 0
+                && step.is_some_and(|step| self.sampled_age(object, &block.tenant) < step)
         };
         object.tenants.iter().any(|block| is_due(block) && !self.has_damage(&block.tenant))
     }
 
-    /// About how many bytes of a tenant arrive in a day: as many as in the last one, or in the time
-    /// before rules remove some.
-    pub(super) fn daily_bytes(
-        &self,
-        tenant: &TenantId,
-        options: &CompactionOptions,
-        now: impl Ages,
-    ) -> u64 {
-        let Some(first) = options.sampling.of(tenant).first() else { return 0 };
-        let span = (*first).clamp(Duration::from_secs(1), DAY);
-        let objects = self.by_tenant.get(tenant).into_iter().flat_map(|objects| objects.values());
-        let recent = objects.filter(|o| !o.keeps_rollups() && now.age(o.data_at) < span);
-        let bytes = recent.filter_map(|object| object.block(tenant)).map(|block| block.length);
-        let of_a_day = bytes.map(u128::from).sum::<u128>() * DAY.as_nanos() / span.as_nanos();
-        u64::try_from(of_a_day).unwrap_or(u64::MAX)
+    /// The age for which the tenant's rules were last applied to an object; zero if they never were.
+    fn sampled_age(&self, object: &ObjectMeta, tenant: &TenantId) -> Duration {
+        // New rules are for older traces, too.
+        let is_current = self.sampling.get(tenant).is_none_or(|own| own.since <= object.revision);
+        self.sampled.get(&object.key).copied().filter(|_| is_current).unwrap_or_default()
     }
 
     /// Nobody knows which traces have parts in a damaged block.
-    fn has_damage(&self, tenant: &TenantId) -> bool {
+    pub(super) fn has_damage(&self, tenant: &TenantId) -> bool {
         let mut damaged = self.quarantined.range((tenant.clone(), ObjectKey::LOWEST)..);
         damaged.next().is_some_and(|((whose, _), _)| whose == tenant)
     }
@@ -94,57 +81,84 @@ impl State {
         ages.min().filter(|_| self.may_sample(options)).unwrap_or_default()
     }
 
-    /// The other objects that may have parts of the traces that a job judges, each with the blocks
-    /// in question; nothing if that cannot be known. Parts in other shards are marked as split. For
-    /// spans that came late also the objects from which the rest of their traces may have been
-    /// removed, unless there are too many.
-    pub(super) fn around(
+    /// The running jobs that may remove traces.
+    pub(super) fn sampling_jobs<'a>(
+        &'a self,
+        options: &'a CompactionOptions,
+        now: impl Ages + 'a,
+    ) -> impl Iterator<Item = &'a Job> {
+        self.jobs.values().filter(move |job| {
+            let inputs = || job.inputs.iter().filter_map(|key| self.objects.get(key));
+            let age = inputs().map(|input| now.age(input.data_at)).min().unwrap_or_default();
+            let has_rules =
+                |block: &TenantBlock| options.sampling.reached(&block.tenant, age).is_some();
+            !is_silent(job, options, now)
+                && inputs().flat_map(|input| &input.tenants).any(has_rules)
+        })
+    }
+
+    /// See [`crate::JobSpec::contended`].
+    pub(super) fn contended_objects(
+        &self,
+        job: JobId,
+        around: &[Arc<ObjectMeta>],
+        options: &CompactionOptions,
+        now: impl Ages,
+    ) -> Vec<ObjectKey> {
+        let earlier = self.sampling_jobs(options, now).filter(|other| other.job < job);
+        let taken: BTreeSet<&ObjectKey> = earlier.flat_map(|other| &other.inputs).collect();
+        around.iter().map(|object| object.key).filter(|key| taken.contains(key)).collect()
+    }
+
+    /// See [`crate::TenantTerms::pending`].
+    pub(super) fn pending_objects(
+        &self,
+        tenant: &TenantId,
+        around: &[Arc<ObjectMeta>],
+        options: &CompactionOptions,
+        age: Duration,
+    ) -> Option<Vec<ObjectKey>> {
+        if self.feature_level < FeatureLevel::SAMPLING_ACROSS_BLOCKS {
+            return None;
+        }
+        let step = options.sampling.reached(tenant, age)?;
+        let is_pending = |object: &&Arc<ObjectMeta>| {
+            object.block(tenant).is_some() && self.sampled_age(object, tenant) < step
+        };
+        Some(around.iter().filter(is_pending).map(|object| object.key).collect())
+    }
+
+    /// See [`crate::TenantTerms::shards`].
+    pub(super) fn count_shards(
+        &self,
+        tenant: &TenantId,
+        options: &CompactionOptions,
+        age: Duration,
+        now: impl Ages,
+    ) -> u32 {
+        if options.sampling.reached(tenant, age).is_none() {
+            return 0;
+        }
+        let objects = self.by_tenant.get(tenant).into_iter().flat_map(|objects| objects.values());
+        let of_the_day = objects.filter(|object| now.age(object.data_at).abs_diff(age) <= DAY);
+        let shards: BTreeSet<_> = of_the_day.map(|object| object.shard()).collect();
+        u32::try_from(shards.len()).unwrap_or(u32::MAX)
+    }
+
+    /// See [`crate::JobSpec::stale_watermark`].
+    pub(super) fn stale_watermark(
         &self,
         inputs: &[Arc<ObjectMeta>],
         options: &CompactionOptions,
         age: Duration,
-    ) -> Option<Vec<Arc<ObjectMeta>>> {
+        now: impl Ages,
+    ) -> Option<u64> {
         let shard = inputs.first()?.shard();
-        let mut reach = BTreeMap::new();
-        for (object, block) in inputs.iter().flat_map(|o| o.tenants.iter().map(move |b| (o, b))) {
-            let first = options.sampling.of(&block.tenant).first().filter(|first| **first <= age);
-            if let Some(first) = first {
-                let low = before(block.min_time, options.horizon);
-                let high = after(block.max_time, options.horizon);
-                // Clocks may be off by a part of that age, or altogether.
-                let is_late = after(block.min_time, *first / 2) <= object.data_at
-                    || block.max_time > object.data_at;
-                let known = reach.entry(&block.tenant).or_insert((low, high, is_late));
-                *known = (known.0.min(low), known.1.max(high), known.2 | is_late);
-            }
-        }
-        let mut found: BTreeMap<ObjectKey, ObjectMeta> = BTreeMap::new();
-        let mut thinned: Vec<(&Arc<ObjectMeta>, &TenantBlock)> = Vec::new();
-        for (tenant, (low, high, is_late)) in reach {
-            if self.has_damage(tenant) {
-                return None;
-            }
-            for object in self.by_tenant.get(tenant).into_iter().flat_map(|o| o.values()) {
-                let Some(block) = object.block(tenant) else { continue };
-                let is_near = block.min_time <= high && block.max_time >= low;
-                let has_parts = block.splits > 0 || object.shard() == shard && block.spans > 0;
-                if !is_near || inputs.iter().any(|input| input.key == object.key) {
-                    continue;
-                }
-                if has_parts {
-                    add(&mut found, object, block);
-                } else if is_late && self.sampled.contains_key(&object.key) {
-                    thinned.push((object, block));
-                }
-            }
-            if found.len() > AROUND_MAX {
-                return None;
-            }
-        }
-        if found.len() + thinned.len() <= AROUND_MAX {
-            thinned.into_iter().for_each(|(object, block)| add(&mut found, object, block));
-        }
-        Some(found.into_values().map(Arc::new).collect())
+        let blocks = inputs.iter().flat_map(|input| &input.tenants);
+        let step = blocks.filter_map(|block| options.sampling.reached(&block.tenant, age)).max()?;
+        let mut of_shard = self.objects.values().filter(|object| object.shard() == shard);
+        let is_fresh = of_shard.any(|object| now.age(object.data_at) <= age.saturating_sub(step));
+        self.shards.get(&shard).filter(|_| !is_fresh).map(|log| log.watermark.index)
     }
 }
 
@@ -153,10 +167,4 @@ fn is_closed(object: &ObjectMeta, options: &CompactionOptions, now: impl Ages) -
     let window = options.window.max(Duration::from_secs(1));
     let begins = UnixNanos(object.data_at.0 / nanos(window) * nanos(window));
     now.age(begins) >= window.saturating_add(options.settle)
-}
-
-/// Adds an object with the block in question.
-fn add(found: &mut BTreeMap<ObjectKey, ObjectMeta>, object: &ObjectMeta, block: &TenantBlock) {
-    let none = || ObjectMeta { tenants: Vec::new(), ..object.clone() };
-    found.entry(object.key).or_insert_with(none).tenants.push(block.clone());
 }

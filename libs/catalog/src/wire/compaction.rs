@@ -26,8 +26,11 @@ messages! {
         9: neighbours with if_known,
         11: age,
         12: around with if_known,
+        14: contended,
+        15: stale_watermark,
     }
-    TenantTerms { 1: tenant, 3: class, 4: sampling, 5: daily_bytes }
+    // Field 5 has another meaning in earlier releases.
+    TenantTerms { 1: tenant, 3: class, 4: sampling, 6: pending with if_known, 8: shards }
     DeadObject { 1: object, 2: at }
     Strikes { 2: count, 3: reason, 4: at }
     Deletion {

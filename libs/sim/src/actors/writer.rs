@@ -132,7 +132,7 @@ impl Actors {
     fn encode(&self, pieces: &[(TraceIndex, usize)]) -> Bytes {
         let span = |(index, at): &(TraceIndex, usize)| {
             let trace = self.ledger.trace(*index);
-            let start = trace.began_unix_nanos + 1_000_000 * *at as u64;
+            let start = trace.half_began_unix_nanos(*at) + 1_000_000 * *at as u64;
             let name = NAMES[*at];
             let mut span = json!({
                 "traceId": trace.hex(),

@@ -18,8 +18,6 @@ pub(crate) struct Settings {
 pub(crate) struct Terms {
     pub(crate) rules: Rules,
     pub(crate) bytes_per_day: u64,
-    /// How many bytes arrive in a day.
-    pub(crate) daily_bytes: u64,
 }
 
 impl Settings {
@@ -27,16 +25,15 @@ impl Settings {
     /// nothing.
     pub(crate) fn of(&self, spec: &JobSpec, tenant: &TenantId) -> Terms {
         let terms = spec.tenants.iter().find(|terms| terms.tenant == *tenant);
-        let daily_bytes = terms.map_or(0, |terms| terms.daily_bytes);
         let Some(own) = terms.and_then(|terms| terms.sampling.as_ref()) else {
             let (rules, bytes_per_day) = (self.rules.of(tenant), self.bytes_per_day);
-            return Terms { rules, bytes_per_day, daily_bytes };
+            return Terms { rules, bytes_per_day };
         };
         let rules = RuleSet::parse(&own.rules).unwrap_or_else(|error| {
             tracing::warn!(%tenant, %error, "cannot read sampling rules, so no traces are removed");
             RuleSet::default()
         });
         let bytes_per_day = own.bytes_per_day.unwrap_or_default();
-        Terms { rules: rules.naming(None), bytes_per_day, daily_bytes }
+        Terms { rules: rules.naming(None), bytes_per_day }
     }
 }

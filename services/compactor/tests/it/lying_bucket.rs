@@ -15,7 +15,7 @@ use clew_compactor::{Config, Parts};
 use clew_model::wire::{put_bytes_field, put_fixed64_field, put_varint_field};
 use clew_model::{TenantId, UnixNanos};
 use clew_node::config::HumanDuration;
-use clew_node::rpc::Channel;
+use clew_node::rpc::{Channel, Pool};
 use clew_node::{Clock, Deps, Rng, Stop};
 use clew_proto::metastore::v1 as proto;
 use clew_proto::metastore::v1::compaction_service_server::{
@@ -390,6 +390,7 @@ impl World {
         let config = Config { orphan_interval, cpu_share: 1.0, ..config };
         let parts = Parts {
             metastore: Channel::local(routes.routes()),
+            pool: Pool::over(Arc::new(|addr| panic!("there is no leader at {addr}"))),
             bucket: self.lying.clone(),
             node: NodeId::parse("compactor-0").unwrap(),
             topology: watch::Sender::new(SharedTopology::default()).subscribe(),

@@ -13,6 +13,7 @@ use clew_model::{TenantId, TraceId, UnixNanos};
 use clew_node::Rng;
 use clew_node::config::HumanDuration;
 use clew_rollup::{Rollup, Series, Wanted};
+use clew_sampling::{Draw, Share};
 
 use crate::lying_bucket::{World, message, options};
 
@@ -144,10 +145,12 @@ async fn flush<'a>(world: &mut World, spans: impl IntoIterator<Item = (&'a Trace
     world.flush_data(&Bytes::from(message(|out| put_bytes_field(out, 1, &resource)))).await;
 }
 
-async fn whole_or_gone(seed: u64) {
+/// With `is_merged`, jobs join most parts of traces. Otherwise, each flush stays a block of its own.
+async fn whole_or_gone(seed: u64, level: FeatureLevel, is_merged: bool) {
     let sampling = SamplingAges { common: vec![6 * HOUR, 24 * HOUR], ..SamplingAges::default() };
-    let mut world = World::with(CompactionOptions { sampling, ..options() });
-    world.metastore.propose(RaiseFeatureLevel { to: FeatureLevel::TRACES_ARE_SAMPLED });
+    let input_bytes_max = if is_merged { options().input_bytes_max } else { 1 };
+    let mut world = World::with(CompactionOptions { sampling, input_bytes_max, ..options() });
+    world.metastore.propose(RaiseFeatureLevel { to: level });
     let rng = Rng::seeded(seed);
     let id =
         || TraceId((u128::from(rng.next_u64()) << 64 | u128::from(rng.next_u64())).to_be_bytes());
@@ -166,6 +169,7 @@ async fn whole_or_gone(seed: u64) {
     });
     let rules = RULES.map(str::to_owned).to_vec();
     let stop = world.start(Config {
+        jobs_max: 3,
         poll_interval: HumanDuration::millis(2),
         sampling: SamplingConfig { rules, traces_per_hour_min: 0, ..SamplingConfig::default() },
         ..Config::default()
@@ -173,13 +177,19 @@ async fn whole_or_gone(seed: u64) {
     let all: u64 = traces.values().map(|spans| spans.len() as u64).sum();
     let expected = all - traces[&deleted].len() as u64;
     let mut left = TRACES;
-    for hours in [0, 7, 25] {
+    for (hours, percent) in [(0, 100.0), (7, 40.0), (25, 10.0)] {
+        let share = Share::percent(percent).unwrap();
         let ahead = u64::try_from((hours * HOUR).as_nanos()).unwrap();
         world.metastore.ahead.store(ahead, Ordering::Relaxed);
         world.settle().await;
         let found = find(&world).await;
         assert_eq!(found.counted, expected, "seed {seed}: rollups after {hours} hours");
         for (id, spans) in traces.iter().filter(|(id, _)| **id != deleted) {
+            if level >= FeatureLevel::SAMPLING_ACROSS_BLOCKS {
+                let weight = if is_kept(spans) { 1.0 } else { share.weight(Draw::of(id)) };
+                let expected = (is_kept(spans) || share.has(Draw::of(id))).then_some(weight);
+                assert_eq!(found.weights.get(id).copied(), expected, "seed {seed}: {id}, {hours}h");
+            }
             let Some(there) = found.spans.get(id) else {
                 assert!(hours > 0 && !is_kept(spans), "seed {seed}: {id} went after {hours} hours");
                 continue;
@@ -216,7 +226,14 @@ async fn whole_or_gone(seed: u64) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_trace_stays_whole_or_goes_whole() {
     for seed in 0..6 {
-        whole_or_gone(seed).await;
+        whole_or_gone(seed, FeatureLevel::SAMPLING_ACROSS_BLOCKS, seed % 2 == 0).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_trace_is_torn_during_an_upgrade() {
+    for seed in 0..2 {
+        whole_or_gone(seed, FeatureLevel::TRACES_ARE_SAMPLED, seed % 2 == 0).await;
     }
 }
 

@@ -30,6 +30,18 @@ struct Document {
     rules: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     bytes_per_day: Option<Bytes>,
+    /// Ignored in requests, so that a response can be edited and sent back.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
+}
+
+impl Document {
+    /// The response that shows these rules.
+    fn new(rules: Vec<String>, bytes_per_day: Option<Bytes>) -> Document {
+        let parsed = RuleSet::parse(&rules).unwrap_or_default();
+        let warnings = parsed.warnings().iter().map(ToString::to_string).collect();
+        Document { rules, bytes_per_day, warnings }
+    }
 }
 
 /// `PUT` sets the rules of a tenant, `GET` answers them, `DELETE` removes them.
@@ -47,8 +59,9 @@ pub(crate) async fn sampling(
         };
         if method == Method::PUT {
             let document = serde_json::from_value(document_in(&body, "the rules are")?);
-            let document: Document =
+            let Document { rules, bytes_per_day, .. } =
                 document.map_err(|error| ApiError::bad(format!("invalid body: {error}")))?;
+            let document = Document::new(rules, bytes_per_day);
             let sampling = read(&document, api.config.trace_horizon)?;
             if !sampling.ages.is_empty() {
                 check_deletions_enabled(&api, "these rules remove traces")?;
@@ -70,7 +83,7 @@ pub(crate) async fn sampling(
             api.root.set_sampling(&tenant, None).await?;
             tracing::info!(%tenant, peer, "sampling rules were removed by API");
         }
-        json_of(&Document { rules: known.rules, bytes_per_day: known.bytes_per_day.map(Bytes) })
+        json_of(&Document::new(known.rules, known.bytes_per_day.map(Bytes)))
     })
     .await
 }

@@ -72,12 +72,14 @@ pub async fn run(sampling: Sampling) -> Result<String, String> {
     let general = config.compactor.rules()?;
     let (bucket, metastore) = of_settings(config, member)?;
     let rules = match rules {
-        Some(rules) => rules.of(&tenant),
-        None => match set_by_api(&metastore, &tenant).await? {
-            Some(rules) => rules.naming(None),
-            None => general.of(&tenant),
-        },
+        Some(rules) => Some(rules),
+        None => set_by_api(&metastore, &tenant).await?,
     };
+    // Those about the settings were printed when these were read.
+    for warning in rules.iter().flat_map(RuleSet::warnings) {
+        eprintln!("clew: warning: {warning}");
+    }
+    let rules = rules.unwrap_or(general).of(&tenant);
     let view = view(&metastore, Some(tenant.as_str())).await?;
     let mut objects = every_block(&view);
     objects.sort_by_key(|(_, object)| std::cmp::Reverse(object.data_at));

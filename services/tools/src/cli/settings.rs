@@ -85,6 +85,7 @@ impl Options {
         warnings.extend(config.resolve_trace_horizon());
         config.check()?;
         warnings.extend(config.telemetry.warning());
+        warnings.extend(config.compactor.warnings());
         Ok(Loaded { config, warnings })
     }
 }

@@ -1,0 +1,67 @@
+//! Reads the spans of some traces from a block, without going through all of its pages.
+
+use std::ops::Range;
+
+use clew_block::BlockError;
+use clew_model::{Trace, TraceId};
+
+use super::compute;
+use crate::CompactorError;
+use crate::merge::Context;
+use crate::pages::{InputBlock, damaged, of_input};
+
+/// Pages that are read with one call.
+const PAGES_AT_ONCE: usize = 16;
+
+/// For more traces of a page than this, it is cheaper to decode all of them.
+const LOOKUPS_MAX: usize = 8;
+
+/// What a block has of the traces with these IDs, which ascend. A large trace comes in several parts.
+pub(super) async fn fetch_parts(
+    context: &Context<'_>,
+    input: &InputBlock,
+    ids: &[TraceId],
+) -> Result<Vec<Trace>, CompactorError> {
+    let directory = input.block.pages();
+    let mut wanted: Vec<(usize, Vec<TraceId>)> = Vec::new();
+    for id in ids.iter().filter(|id| input.place.may_hold(id) && input.block.filter().contains(id))
+    {
+        for page in directory.pages_of(id) {
+            match wanted.last_mut() {
+                Some((last, ids)) if *last == page => ids.push(*id),
+                _ => wanted.push((page, vec![*id])),
+            }
+        }
+    }
+    let offset = input.place.offset;
+    let in_object =
+        |at: &Range<u64>| offset.saturating_add(at.start)..offset.saturating_add(at.end);
+    let mut parts = Vec::new();
+    for pages in wanted.chunks(PAGES_AT_ONCE) {
+        let entries = pages.iter().filter_map(|(page, _)| directory.entries().get(*page));
+        let ranges: Vec<Range<u64>> = entries
+            .flat_map(|entry| [in_object(&entry.bytes), in_object(&entry.columns)])
+            .collect();
+        let stored = context.bucket.get_ranges(&input.object.to_string(), &ranges).await;
+        let stored = stored.map_err(|error| of_input(input.object, error))?;
+        let (block, pages) = (input.block.clone(), pages.to_vec());
+        let decode = move || {
+            let mut parts = Vec::new();
+            for ((page, ids), [packed, columns]) in pages.iter().zip(stored.as_chunks::<2>().0) {
+                let page = block.page(*page, packed, columns)?;
+                if ids.len() > LOOKUPS_MAX {
+                    let all = page.all_traces(block.records())?.into_iter();
+                    parts.extend(all.filter(|part| ids.binary_search(&part.id).is_ok()));
+                    continue;
+                }
+                for id in ids {
+                    parts.extend(block.trace(id, [&page])?);
+                }
+            }
+            Ok::<_, BlockError>(parts)
+        };
+        let decoded = compute(context, decode).await?;
+        parts.extend(decoded.map_err(|error| damaged(input.object, &error.to_string()))?);
+    }
+    Ok(parts)
+}
