@@ -172,6 +172,12 @@ SIM = CARGO_TARGET_DIR=$(CACHE)/target-sim \
 sim: system ## Simulate a cluster with many seeds (SEEDS=50), or show one run (SEED=7)
 	$(SIM) $(if $(filter command,$(firstword $(origin SEED))),--seed $(SEED),--seeds $(SEEDS) --jobs $(JOBS)) $(ARGS)
 
+FUZZ_SECONDS ?= 20
+
+.PHONY: fuzz
+fuzz: system ## Fuzz every parser for a while (FUZZ_SECONDS=20), or some of them (ARGS="yaml promql")
+	fuzz/run $(CACHE)/target-fuzz $(FUZZ_SECONDS) $(ARGS)
+
 .PHONY: verify
 verify: system ## Check format, lints, layering and licences, without changing anything
 	cargo fmt --all --check

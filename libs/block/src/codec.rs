@@ -167,6 +167,8 @@ pub(crate) struct Compressor(Option<zstd::bulk::Compressor<'static>>);
 impl Compressor {
     /// Compresses `raw` into one frame.
     pub(crate) fn compress(&mut self, raw: &[u8], level: i32) -> Result<Vec<u8>, BlockError> {
+        // At its lowest level, zstd stores the bytes as they are, so a fuzzer can change them.
+        let level = if cfg!(fuzzing) { *zstd::compression_level_range().start() } else { level };
         let failed = BlockError::engine("compression");
         let mut context = match self.0.take() {
             Some(context) => context,
@@ -244,7 +246,8 @@ impl Decompressor {
 
 /// Fails unless the CRC-32C of `bytes` is `expected`.
 pub(crate) fn verify(section: &'static str, bytes: &[u8], expected: u32) -> Result<(), BlockError> {
-    if crc32c::crc32c(bytes) == expected {
+    // A fuzzer cannot guess checksums, and has to reach the decoders behind them.
+    if cfg!(fuzzing) || crc32c::crc32c(bytes) == expected {
         Ok(())
     } else {
         Err(BlockError::corrupt(section, "checksum mismatch"))

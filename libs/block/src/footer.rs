@@ -294,7 +294,8 @@ impl Footer {
             return Err(BlockError::TailTooShort { needed });
         };
         let checked = &tail[start..before.len() + 8];
-        if crc32c::crc32c_append(crc32c::crc32c(checked), &tail_length.to_le_bytes()) != crc {
+        let actual = crc32c::crc32c_append(crc32c::crc32c(checked), &tail_length.to_le_bytes());
+        if actual != crc && !cfg!(fuzzing) {
             return Err(reader.corrupt("checksum mismatch"));
         }
         if version != FORMAT_VERSION {

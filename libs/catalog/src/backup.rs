@@ -142,7 +142,7 @@ impl Backup {
     pub fn decode(bytes: &[u8]) -> Result<Backup, DecodeError> {
         let (summary, encoded) = split(bytes)?;
         let is_whole = encoded.len() as u64 == summary.state_bytes
-            && hash::hash(STATE_SEED, encoded) == summary.state_hash;
+            && (cfg!(fuzzing) || hash::hash(STATE_SEED, encoded) == summary.state_hash);
         if !is_whole {
             return Err(DecodeError::Inconsistent { what: "backup" });
         }
@@ -171,7 +171,7 @@ fn split(bytes: &[u8]) -> Result<(BackupSummary, &[u8]), DecodeError> {
     let (expected, rest) = rest.split_first_chunk::<8>().ok_or(DecodeError::Malformed)?;
     let length = usize::try_from(u32::from_le_bytes(*length)).unwrap_or(usize::MAX);
     let (summary, rest) = rest.split_at_checked(length).ok_or(DecodeError::Malformed)?;
-    if hash::hash(SUMMARY_SEED, summary) != u64::from_le_bytes(*expected) {
+    if hash::hash(SUMMARY_SEED, summary) != u64::from_le_bytes(*expected) && !cfg!(fuzzing) {
         return Err(DecodeError::Inconsistent { what: "backup summary" });
     }
     Ok((wire::decode(BACKUP_VERSION, summary, BackupSummary::read)?, rest))

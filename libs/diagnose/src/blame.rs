@@ -1,7 +1,7 @@
 //! Finds the service that got slower: first the places where requests spend more time than before,
 //! then the service with most of the evidence.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clew_rollup::Service;
 
@@ -238,19 +238,36 @@ pub(crate) fn suspects<'a>(
 /// all calls to a service are slow, none of its callers is to blame. If both explain the same, it
 /// is the called service.
 fn explains_more(clear: &[(&Place, f64)], suspects: &[Suspect]) -> Option<usize> {
-    let added = |is_meant: &dyn Fn(&Place) -> bool| -> f64 {
-        clear.iter().filter(|(place, _)| is_meant(place)).map(|(_, ms)| ms).sum()
-    };
+    /// The time that was added at the places of a service.
+    #[derive(Default)]
+    struct Added {
+        all: f64,
+        /// At places that also concern the first suspect.
+        shared: f64,
+        /// In calls from the first suspect to the service.
+        called: f64,
+    }
     let first = &suspects.first()?.service;
-    let by_first = added(&|place| place.concerns(first));
+    let mut by_service = BTreeMap::<&Service, Added>::new();
+    for (place, ms) in clear {
+        let caller = place.caller.as_ref().filter(|caller| **caller != place.service);
+        for service in std::iter::once(&place.service).chain(caller) {
+            let added = by_service.entry(service).or_default();
+            added.all += ms;
+            if place.concerns(first) {
+                added.shared += ms;
+            }
+            if place.service == *service && place.caller.as_ref() == Some(first) {
+                added.called += ms;
+            }
+        }
+    }
+    let none = Added::default();
+    let by_first = by_service.get(first).unwrap_or(&none).all;
     let is_better = |other: &Suspect| {
-        let service = &other.service;
-        let shared = added(&|place| place.concerns(first) && place.concerns(service));
-        let called =
-            added(&|place| place.service == *service && place.caller.as_ref() == Some(first));
+        let Added { all, shared, called } = *by_service.get(&other.service).unwrap_or(&none);
         shared >= NEARLY_ALL * by_first
-            && (called >= NEARLY_ALL * by_first
-                || NEARLY_ALL * added(&|place| place.concerns(service)) > by_first)
+            && (called >= NEARLY_ALL * by_first || NEARLY_ALL * all > by_first)
     };
     suspects.iter().skip(1).position(is_better).map(|at| at + 1)
 }

@@ -1,5 +1,7 @@
 //! Finds out what made requests slower.
 
+use std::collections::BTreeMap;
+
 use crate::answer::{Cause, Found, Kind, Unit};
 use crate::blame::{Grown, Suspect, grown, mean_ms, suspects};
 use crate::sums::Summand;
@@ -87,6 +89,8 @@ fn slow_services(table: &Table<'_>, grown: &[Grown], needed: f64) -> Vec<Suspect
         return Vec::new();
     };
     let mut named = vec![first.clone()];
+    // The evidence that the named services do not explain. It only changes when one is added.
+    let mut unexplained = None;
     for suspect in &all[1..] {
         if named.len() == CAUSES_MAX {
             break;
@@ -95,12 +99,15 @@ fn slow_services(table: &Table<'_>, grown: &[Grown], needed: f64) -> Vec<Suspect
             let place = &table.places[grown.place as usize];
             !named.iter().any(|named| place.concerns(&named.service))
         };
-        let beside = suspects(table, grown.iter().filter(is_open));
-        let beside = beside.iter().find(|other| other.service == suspect.service);
-        if beside.is_some_and(|beside| beside.evidence >= OTHERS.0)
+        let evidence = unexplained.get_or_insert_with(|| {
+            let others = suspects(table, grown.iter().filter(is_open)).into_iter();
+            BTreeMap::from_iter(others.map(|other| (other.service, other.evidence)))
+        });
+        if evidence.get(&suspect.service).is_some_and(|evidence| *evidence >= OTHERS.0)
             || suspect.evidence >= OTHERS.1 * first.evidence
         {
             named.push(suspect.clone());
+            unexplained = None;
         }
     }
     named

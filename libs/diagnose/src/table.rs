@@ -113,6 +113,7 @@ pub(crate) struct Cell<'a> {
 pub(crate) struct Table<'a> {
     pub(crate) classes: Vec<Class>,
     pub(crate) places: Vec<Place>,
+    /// Sorted.
     pub(crate) services: Vec<Service>,
     /// One for each place.
     pub(crate) ends: Vec<Ends>,
@@ -211,7 +212,7 @@ impl<'a> Table<'a> {
     }
 
     pub(crate) fn number_of(&self, service: &Service) -> Option<u32> {
-        let at = self.services.iter().position(|known| known == service)?;
+        let at = self.services.binary_search(service).ok()?;
         u32::try_from(at).ok()
     }
 }

@@ -90,6 +90,9 @@ pub enum ModelError {
         /// Column in that line, counted from 1; 0 when unknown.
         column: usize,
     },
+    /// The request parses, but is something else than OTLP traces.
+    #[error("the request has no OTLP spans: {0}")]
+    OtherFormat(String),
     /// The request has more bytes than allowed.
     #[error("the request is too large: {bytes} bytes, the limit is {bytes_max}")]
     TooLarge {
@@ -110,9 +113,10 @@ impl ModelError {
     /// What the caller should do about it.
     pub const fn kind(&self) -> ErrorKind {
         match self {
-            ModelError::Request(_) | ModelError::Json { .. } | ModelError::TooLarge { .. } => {
-                ErrorKind::Invalid
-            }
+            ModelError::Request(_)
+            | ModelError::Json { .. }
+            | ModelError::OtherFormat(_)
+            | ModelError::TooLarge { .. } => ErrorKind::Invalid,
             ModelError::Damaged(_) | ModelError::DamagedId => ErrorKind::Corrupt,
         }
     }

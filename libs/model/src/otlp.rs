@@ -10,10 +10,14 @@ pub mod to_protobuf;
 pub mod view;
 
 pub(crate) mod envelope;
+mod ignored;
 mod schema;
 
-pub use json::{json_copy_len, json_to_protobuf};
-pub use request::{RejectReason, Rejections, Scan, ScanLimits, mend_text, regroup, scan};
+pub use ignored::IgnoredFields;
+pub use json::{json_copy_len, json_to_protobuf, transcode_json};
+pub use request::{
+    RejectReason, Rejections, Scan, ScanLimits, mend_text, regroup, scan, unwrap_trace_response,
+};
 pub use sampled::{sender_weight, weight_of_state, whole_weight};
 pub use to_json::{
     IdStyle, any_value_to_json, write_resource_spans_json, write_resource_spans_json_as,

@@ -14,6 +14,9 @@ mod hints;
 
 use serde_json::{Map, Number, Value};
 
+/// The memory that the values of a file may take with their aliases resolved.
+const FILE_BYTES_MAX: usize = 64 << 20;
+
 /// Why a text is not understood.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: {message}")]
@@ -98,7 +101,15 @@ impl Node {
 /// # Errors
 /// [`YamlError`] names the line.
 pub fn read(bytes: &[u8]) -> Result<Document, YamlError> {
-    let mut documents = read_all(bytes)?;
+    read_limited(bytes, FILE_BYTES_MAX)
+}
+
+/// Like [`read`], for the body of a request: its values may take about `bytes_max` bytes of memory.
+///
+/// # Errors
+/// [`YamlError`] names the line.
+pub fn read_limited(bytes: &[u8], bytes_max: usize) -> Result<Document, YamlError> {
+    let mut documents = build::documents(&encoding::decode(bytes)?, bytes_max)?;
     documents.retain(|document| document.root.content != Content::Null);
     if let Some(second) = documents.get(1) {
         let message = "a second document begins here: put everything into one, without `---`";
@@ -112,7 +123,7 @@ pub fn read(bytes: &[u8]) -> Result<Document, YamlError> {
 /// # Errors
 /// [`YamlError`] names the line.
 pub fn read_all(bytes: &[u8]) -> Result<Vec<Document>, YamlError> {
-    build::documents(&encoding::decode(bytes)?)
+    build::documents(&encoding::decode(bytes)?, FILE_BYTES_MAX)
 }
 
 impl Document {

@@ -6,7 +6,9 @@
 //! hidden.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
+use clew_model::trace::ResourceRecord;
 use clew_model::wire::WireError;
 use clew_model::{SpanId, Trace};
 
@@ -80,7 +82,7 @@ impl Outline {
             span_count: trace.spans.len(),
             ..Outline::default()
         };
-        let mut writer = Writer { limit, services: Names::default(), names: Names::default() };
+        let mut writer = Writer { limit, ..Writer::default() };
         for (span, parent, hidden) in forest.rows(&tops, limit) {
             writer.add(&mut outline, &view, span, parent, hidden)?;
         }
@@ -110,8 +112,11 @@ impl Names {
     }
 }
 
+#[derive(Default)]
 struct Writer {
     limit: usize,
+    /// The service of each resource, which is read once: it may have thousands of attributes.
+    service_of: HashMap<*const ResourceRecord, u32>,
     services: Names,
     names: Names,
 }
@@ -129,12 +134,14 @@ impl Writer {
         let (span, period) = (values.span(), values.period());
         let row = u32::try_from(outline.id.len()).unwrap_or(NONE);
         let since = |time: u64| time.saturating_sub(outline.start);
-        let service = view.trace().spans[at].resource.service_name().unwrap_or_default();
+        let resource = &view.trace().spans[at].resource;
+        let read = || self.services.number(resource.service_name().unwrap_or_default());
+        let service = *self.service_of.entry(Arc::as_ptr(resource)).or_insert_with(read);
         outline.place.push(at);
         outline.id.push(span.span().unwrap_or(SpanId([0; 8])));
         outline.parent.push(parent);
         outline.hidden.push(hidden);
-        outline.service.push(self.services.number(service));
+        outline.service.push(service);
         outline.name.push(self.names.number(span.name));
         outline.kind.push(span.kind);
         outline.status.push(span.status_code);

@@ -141,7 +141,7 @@ pub(crate) fn unframe<M: Message + Default>(
     if version != FRAME_VERSION {
         return Err(Error::corrupt(what, format!("unknown version {version}")));
     }
-    if crc32c::crc32c(&record) != crc {
+    if crc32c::crc32c(&record) != crc && !cfg!(fuzzing) {
         return Err(Error::corrupt(what, "checksum mismatch"));
     }
     M::decode(record).map_err(|error| Error::corrupt(what, error))

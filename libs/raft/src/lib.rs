@@ -22,6 +22,8 @@
 mod codec;
 mod ending;
 mod error;
+#[cfg(feature = "test-support")]
+pub mod fuzz;
 mod group;
 mod handover;
 mod host;

@@ -109,7 +109,7 @@ impl ShardState {
         Some(Snapshot { meta, snapshot: Box::new(Cursor::new(state.encode())) })
     }
 
-    fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         codec::frame(&ShardStateMsg {
             applied: self.applied.map(codec::log_id_to_msg),
             watermark: self.watermark.map(codec::log_id_to_msg),
@@ -117,7 +117,7 @@ impl ShardState {
         })
     }
 
-    fn decode(bytes: Bytes) -> Result<ShardState, Error> {
+    pub(crate) fn decode(bytes: Bytes) -> Result<ShardState, Error> {
         let msg: ShardStateMsg = codec::unframe("shard state", bytes)?;
         let memberships = msg.memberships.into_iter().map(codec::stored_membership_from_msg);
         let state = ShardState {

@@ -4,12 +4,13 @@
 //! - `drop`, `hash` and `cut` are about attributes of some name, wherever they are: in resources,
 //!   scopes, spans, events, links, and inside other attributes. The first rule with a matching name
 //!   decides.
-//! - `mask` is about parts of texts: of all attributes, and also of names and status messages.
+//! - `mask` is about parts of texts, and looks at every text that OTLP has.
 //!
 //! It comes before the request is checked, so damaged parts stay as they are: they are rejected
 //! later.
 
 mod mask;
+mod presets;
 mod rewrite;
 mod rule;
 mod rules;

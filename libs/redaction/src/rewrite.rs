@@ -8,6 +8,7 @@ use clew_model::id::to_hex;
 use clew_model::otlp::request::VALUE_DEPTH_MAX;
 use clew_model::wire::{Field, Reader, Value, begin_message, end_message, put_bytes_field};
 
+use crate::presets::{find_credential_start, is_credential_header};
 use crate::rule::Action;
 use crate::rules::Rules;
 
@@ -26,7 +27,8 @@ const CUT: &str = "…";
 /// Bytes of a hash that are kept: enough to tell values apart.
 const HASH_BYTES: usize = 8;
 
-/// The field of an attribute that has its value.
+/// The fields of an attribute.
+const KEY: u32 = 1;
 const VALUE: u32 = 2;
 
 /// A request without what the rules remove.
@@ -75,6 +77,7 @@ enum Message {
     Request,
     ResourceSpans,
     Resource,
+    EntityRef,
     ScopeSpans,
     Scope,
     Span,
@@ -88,7 +91,17 @@ enum Part {
     Message(Message),
     Attribute,
     Text,
+    TraceState,
     Other,
+}
+
+/// What the name of an attribute means for the texts in its value.
+#[derive(Debug, Clone, Copy, Default)]
+struct TextOptions {
+    /// Only so many characters stay.
+    length: Option<usize>,
+    /// The text is a header with a credential, whatever it looks like.
+    is_credential: bool,
 }
 
 impl Message {
@@ -96,6 +109,7 @@ impl Message {
         match (self, number) {
             (Message::Request, 1) => Part::Message(Message::ResourceSpans),
             (Message::ResourceSpans, 1) => Part::Message(Message::Resource),
+            (Message::Resource, 3) => Part::Message(Message::EntityRef),
             // Old senders have them in field 1000.
             (Message::ResourceSpans, 2 | 1_000) => Part::Message(Message::ScopeSpans),
             (Message::ScopeSpans, 1) => Part::Message(Message::Scope),
@@ -107,7 +121,12 @@ impl Message {
             | (Message::Scope | Message::Event, 3)
             | (Message::Span, 9)
             | (Message::Link, 4) => Part::Attribute,
-            (Message::Span, 5) | (Message::Event | Message::Status, 2) => Part::Text,
+            (Message::ResourceSpans | Message::ScopeSpans, 3)
+            | (Message::EntityRef, 1..=4)
+            | (Message::Scope, 1 | 2)
+            | (Message::Span, 5)
+            | (Message::Event | Message::Status, 2) => Part::Text,
+            (Message::Span | Message::Link, 3) => Part::TraceState,
             _ => Part::Other,
         }
     }
@@ -130,7 +149,8 @@ impl Rewriter<'_> {
                     end_message(out, start);
                 }
                 Part::Attribute => self.attribute(number, content, DEPTH_MAX, out),
-                Part::Text => self.text(number, content, None, out),
+                Part::Text => self.text(number, content, TextOptions::default(), out),
+                Part::TraceState => self.trace_state(number, content, out),
                 Part::Other => return false,
             }
             true
@@ -138,44 +158,51 @@ impl Rewriter<'_> {
     }
 
     fn attribute(&mut self, number: u32, raw: &[u8], depth_left: u32, out: &mut Vec<u8>) {
-        let action = self.rules.action(&name_of(raw));
+        let name = name_of(raw);
+        let action = self.rules.action(&name);
         if action == Some(Action::Drop) {
             self.counts.dropped += 1;
             return;
         }
         let start = begin_message(out, number);
         let hashed = if action == Some(Action::Hash) { shown(raw) } else { None };
-        match hashed {
-            Some(shown) => {
-                copy(raw, out, |number, _, _| number == VALUE);
-                self.hash(&shown, out);
+        let length = match action {
+            Some(Action::Cut(length)) => Some(length),
+            _ => None,
+        };
+        let hides_headers = self.rules.masks.iter().any(|mask| mask.hides_headers);
+        let is_credential = hides_headers && is_credential_header(&name);
+        copy(raw, out, |number, content, out| {
+            match number {
+                KEY => self.text(number, content, TextOptions::default(), out),
+                VALUE if hashed.is_some() => {}
+                VALUE => {
+                    let start = begin_message(out, number);
+                    self.value(content, TextOptions { length, is_credential }, depth_left, out);
+                    end_message(out, start);
+                }
+                _ => return false,
             }
-            None => {
-                let length = match action {
-                    Some(Action::Cut(length)) => Some(length),
-                    _ => None,
-                };
-                copy(raw, out, |number, content, out| {
-                    if number == VALUE {
-                        let start = begin_message(out, number);
-                        self.value(content, length, depth_left, out);
-                        end_message(out, start);
-                    }
-                    number == VALUE
-                });
-            }
+            true
+        });
+        if let Some(shown) = hashed {
+            self.hash(&shown, out);
         }
         end_message(out, start);
     }
 
-    /// Writes an attribute value (`AnyValue`), of whose texts only so many characters stay.
-    fn value(&mut self, raw: &[u8], length: Option<usize>, depth_left: u32, out: &mut Vec<u8>) {
+    /// Writes an attribute value (`AnyValue`).
+    fn value(&mut self, raw: &[u8], options: TextOptions, depth_left: u32, out: &mut Vec<u8>) {
         let Some(depth_left) = depth_left.checked_sub(1) else {
             return out.extend_from_slice(raw);
         };
         copy(raw, out, |number, content, out| {
             match number {
-                1 => self.text(number, content, length, out),
+                1 => self.text(number, content, options, out),
+                // Bytes that are a text, as the headers of messages often are.
+                7 if std::str::from_utf8(content).is_ok() => {
+                    self.text(number, content, TextOptions { length: None, ..options }, out);
+                }
                 // A list, and attributes inside this one.
                 5 | 6 => {
                     let start = begin_message(out, number);
@@ -183,7 +210,7 @@ impl Rewriter<'_> {
                         match (number, inner) {
                             (5, 1) => {
                                 let start = begin_message(out, inner);
-                                self.value(content, length, depth_left, out);
+                                self.value(content, options, depth_left, out);
                                 end_message(out, start);
                             }
                             (6, 1) => self.attribute(inner, content, depth_left, out),
@@ -208,12 +235,39 @@ impl Rewriter<'_> {
         self.counts.hashed += 1;
     }
 
-    fn text(&mut self, number: u32, raw: &[u8], length: Option<usize>, out: &mut Vec<u8>) {
-        // What is not UTF-8 is mended later in the same way.
-        let text = String::from_utf8_lossy(raw);
+    /// Masks each member of a W3C trace state by itself, so that the list stays one.
+    fn trace_state(&mut self, number: u32, raw: &[u8], out: &mut Vec<u8>) {
+        let (text, masked_before) = (String::from_utf8_lossy(raw), self.counts.masked);
+        let mut masked = String::with_capacity(text.len());
+        for member in text.split(',') {
+            self.find_secrets(member);
+            if self.places.is_empty() || is_sampling_state(member) {
+                masked.push_str(member);
+            } else {
+                masked.push_str(&self.mask(member));
+            }
+            masked.push(',');
+        }
+        masked.pop();
+        let is_changed = self.counts.masked > masked_before;
+        put_bytes_field(out, number, if is_changed { masked.as_bytes() } else { raw });
+    }
+
+    fn find_secrets(&mut self, text: &str) {
         self.places.clear();
         for mask in &self.rules.masks {
-            mask.find(&text, &mut self.places);
+            mask.find(text, &mut self.places);
+        }
+    }
+
+    fn text(&mut self, number: u32, raw: &[u8], options: TextOptions, out: &mut Vec<u8>) {
+        let TextOptions { length, is_credential } = options;
+        // What is not UTF-8 is mended later in the same way.
+        let text = String::from_utf8_lossy(raw);
+        self.find_secrets(&text);
+        if is_credential {
+            let credential = find_credential_start(&text)..text.len();
+            self.places.extend((!credential.is_empty()).then_some(credential));
         }
         let masked = if self.places.is_empty() { text } else { Cow::Owned(self.mask(&text)) };
         let end = length.and_then(|length| masked.char_indices().nth(length));
@@ -244,6 +298,16 @@ impl Rewriter<'_> {
     }
 }
 
+/// Whether a member of a trace state only has OpenTelemetry's sampling numbers. Metrics depend on
+/// them, and they can look like a card number.
+fn is_sampling_state(member: &str) -> bool {
+    let is_number = |pair: &str| {
+        matches!(pair.split_once(':'), Some(("th" | "rv", digits))
+            if digits.len() <= 14 && digits.bytes().all(|digit| digit.is_ascii_hexdigit()))
+    };
+    member.trim().strip_prefix("ot=").is_some_and(|pairs| pairs.split(';').all(is_number))
+}
+
 /// Copies a message, except for the fields that `change` has written in another way.
 fn copy(raw: &[u8], out: &mut Vec<u8>, mut change: impl FnMut(u32, &[u8], &mut Vec<u8>) -> bool) {
     let mut reader = Reader::new(raw);
@@ -265,7 +329,7 @@ fn copy(raw: &[u8], out: &mut Vec<u8>, mut change: impl FnMut(u32, &[u8], &mut V
 
 /// The name of an attribute: as everywhere, the last one if there are several.
 fn name_of(raw: &[u8]) -> Cow<'_, str> {
-    let names = Reader::new(raw).flatten().filter(|field| field.number == 1);
+    let names = Reader::new(raw).flatten().filter(|field| field.number == KEY);
     names
         .filter_map(|field| field.bytes().ok())
         .last()

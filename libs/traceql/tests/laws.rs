@@ -3,7 +3,7 @@
 use clew_traceql::{Filter, parse, parse_unchecked, prefilter, tag_filter};
 use proptest::prelude::*;
 
-#[path = "laws/entry.rs"]
+#[path = "../../../fuzz/src/traceql.rs"]
 mod entry;
 #[path = "laws/naive.rs"]
 mod naive;

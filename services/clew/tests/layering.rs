@@ -42,7 +42,7 @@ const LAYERS: [&[&str]; 9] = [
         "clew-querier",
     ],
     &["clew-wiring"],
-    &["clew-sim", "clew-tools"],
+    &["clew-fuzz", "clew-sim", "clew-tools"],
     &["clew"],
 ];
 

@@ -12,14 +12,14 @@ use crate::refusal::{Refusal, shorten};
 /// The longest message about rejected spans, in bytes: it quotes from the request.
 const MESSAGE_BYTES_MAX: usize = 4_096;
 
-/// The protobuf answer to a request that was taken. Without rejected spans it is empty: a
-/// `partial_success` would be a warning.
+/// The protobuf answer to a request that was taken. A `partial_success` without rejected spans is a
+/// warning, so it is left out if there is nothing to say.
 pub(crate) fn success_protobuf(outcome: &PushOutcome) -> Vec<u8> {
     let mut out = Vec::new();
-    if !outcome.rejected.is_empty() {
+    if let Some(message) = message(outcome) {
         let mut partial = Vec::new();
         put_varint_field(&mut partial, 1, outcome.rejected.total());
-        put_bytes_field(&mut partial, 2, message(outcome).as_bytes());
+        put_bytes_field(&mut partial, 2, message.as_bytes());
         put_bytes_field(&mut out, 1, &partial);
     }
     out
@@ -27,15 +27,15 @@ pub(crate) fn success_protobuf(outcome: &PushOutcome) -> Vec<u8> {
 
 /// The JSON answer to a request that was taken.
 pub(crate) fn success_json(outcome: &PushOutcome) -> Value {
-    if outcome.rejected.is_empty() {
-        return json!({});
-    }
+    let Some(message) = message(outcome) else { return json!({}) };
     let rejected = outcome.rejected.total().to_string();
-    json!({ "partialSuccess": { "rejectedSpans": rejected, "errorMessage": message(outcome) } })
+    json!({ "partialSuccess": { "rejectedSpans": rejected, "errorMessage": message } })
 }
 
-fn message(outcome: &PushOutcome) -> String {
-    shorten(outcome.rejected.message(), MESSAGE_BYTES_MAX)
+fn message(outcome: &PushOutcome) -> Option<String> {
+    let rejected = (!outcome.rejected.is_empty()).then(|| outcome.rejected.message());
+    let parts: Vec<String> = rejected.into_iter().chain(outcome.ignored.warning()).collect();
+    (!parts.is_empty()).then(|| shorten(parts.join("; "), MESSAGE_BYTES_MAX))
 }
 
 /// The `google.rpc.Status` of a refusal; with a `RetryInfo` if it can be sent again.

@@ -119,6 +119,14 @@ impl Coding {
     }
 }
 
+/// Refuses what follows the end of a compressed stream, since the decompressor would drop it.
+fn check_trailing(rest: &[u8]) -> std::io::Result<()> {
+    if rest.iter().all(|byte| *byte == 0 || byte.is_ascii_whitespace()) {
+        return Ok(());
+    }
+    Err(std::io::Error::other("more data follows its end: send one stream per request"))
+}
+
 fn zstd_reader(raw: &[u8]) -> std::io::Result<impl Read> {
     let mut reader = zstd::stream::read::Decoder::with_buffer(raw)?;
     reader.window_log_max(zstd_window::LOG_MAX)?;

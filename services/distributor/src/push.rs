@@ -7,7 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use clew_model::otlp::request::ScannedSpan;
 use clew_model::otlp::{
-    RejectReason, Rejections, Scan, ScanLimits, json_copy_len, json_to_protobuf, mend_text, scan,
+    IgnoredFields, RejectReason, Rejections, Scan, ScanLimits, json_copy_len, mend_text, scan,
+    transcode_json, unwrap_trace_response,
 };
 use clew_model::{TenantId, UnixNanos};
 use clew_node::{Deps, Phase};
@@ -37,6 +38,8 @@ pub struct PushOutcome {
     pub accepted: u64,
     /// Spans that can never be stored, by reason.
     pub rejected: Rejections,
+    /// Unknown fields that may have had spans.
+    pub ignored: IgnoredFields,
 }
 
 impl PushOutcome {
@@ -149,8 +152,8 @@ impl Ingest {
         let Incoming { tenant, raw, coding, format, mut hold, .. } = incoming;
         let received = self.deps.clock.now_unix();
         let body = coding.decode(raw, self.scan_limits.request_bytes_max, &mut hold)?;
-        let body = match format {
-            Format::Protobuf => body,
+        let (body, mut ignored) = match format {
+            Format::Protobuf => (unwrap_trace_response(body), IgnoredFields::default()),
             Format::Json => self.rewrite_json(&body, &mut hold)?,
         };
         let (rates, received_bytes) = (self.router.rates(&tenant), body.len() as u64);
@@ -162,9 +165,11 @@ impl Ingest {
             Some(rules) => self.redact(&tenant, rules, body, &mut hold)?,
         };
         let mut scan = self.scan(body, &mut hold)?;
+        ignored.merge(std::mem::take(&mut scan.ignored));
         let outcome = PushOutcome {
             accepted: scan.spans.len() as u64,
             rejected: std::mem::take(&mut scan.rejected),
+            ignored,
         };
         self.limit_spans(&tenant, rates, received_bytes, &outcome)?;
         self.count(&tenant, received_bytes, &scan, &outcome);
@@ -175,13 +180,17 @@ impl Ingest {
         Ok(Prepared { outcome, delivery })
     }
 
-    fn rewrite_json(&self, json: &Bytes, hold: &mut Hold) -> Result<Bytes, Refusal> {
+    fn rewrite_json(
+        &self,
+        json: &Bytes,
+        hold: &mut Hold,
+    ) -> Result<(Bytes, IgnoredFields), Refusal> {
         // Protobuf is shorter than the JSON of the same data.
         let needed = json.len() + json_copy_len(json, &self.scan_limits);
         hold.grow(needed)?;
-        let protobuf = json_to_protobuf(json, &self.scan_limits)?;
+        let (protobuf, ignored) = transcode_json(json, &self.scan_limits)?;
         hold.shrink((json.len() + needed).saturating_sub(protobuf.len()));
-        Ok(protobuf.into())
+        Ok((protobuf.into(), ignored))
     }
 
     /// Removes what must not be stored.
@@ -247,6 +256,9 @@ impl Ingest {
         for (reason, spans, example) in outcome.rejected.iter() {
             self.metrics.rejected(&metrics, reason.as_str(), spans);
             tracing::debug!(%tenant, %reason, spans, example, "rejected spans");
+        }
+        if let Some(warning) = outcome.ignored.warning() {
+            tracing::debug!(%tenant, warning, "ignored fields");
         }
     }
 

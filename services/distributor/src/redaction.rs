@@ -7,6 +7,7 @@ use clew_node::followed::Followed;
 use clew_node::yaml::{self, Content};
 use clew_node::{Clock, Metrics, Stop};
 use clew_redaction::RuleSet;
+use parking_lot::Mutex;
 
 use crate::config::{BuildError, RedactionConfig};
 
@@ -32,12 +33,8 @@ impl Redaction {
             "Whether the changed file of redaction rules cannot be used, so that the old ones still count.",
         );
         let settings = config.clone();
-        let parse = move |text: &str| {
-            let mut rules = settings.rules.clone();
-            rules.extend(rules_in(text)?);
-            let all = RuleSet::parse(&rules, settings.hash_key.reveal());
-            all.map_err(|error| error.to_string())
-        };
+        let in_effect = Mutex::new(Vec::new());
+        let parse = move |text: &str| reload(&settings, text, &mut in_effect.lock());
         let file = Followed::open("distributor.redaction.file", &config.file, failed, parse);
         Ok(Redaction::File(file.map_err(|error| BuildError::File(error.to_string()))?))
     }
@@ -57,18 +54,61 @@ impl Redaction {
     }
 }
 
-/// The texts in a YAML list.
-fn rules_in(text: &str) -> Result<Vec<String>, String> {
+/// All rules, if the file has this text. `in_effect` has the rules of the file so far, and is
+/// updated.
+fn reload(
+    settings: &RedactionConfig,
+    text: &str,
+    in_effect: &mut Vec<String>,
+) -> Result<RuleSet, String> {
+    let rules = match rules_in(text)? {
+        Some(rules) => rules,
+        // A file looks like this while it is rewritten, or after its disk has run full.
+        None if !in_effect.is_empty() => {
+            return Err("the file is empty: write `[]` to remove all of its rules".to_owned());
+        }
+        None => {
+            tracing::warn!(path = settings.file, "the file of redaction rules is empty");
+            Vec::new()
+        }
+    };
+    let all = RuleSet::parse(&[&settings.rules[..], &rules].concat(), settings.hash_key.reveal());
+    let all = all.map_err(|error| error.to_string())?;
+    // A file that was cut between two rules is valid, so only the log can show what happened.
+    let removed = removed_rules(in_effect, &rules);
+    if !removed.is_empty() {
+        tracing::warn!(
+            path = settings.file,
+            ?removed,
+            "redaction rules were removed from the file"
+        );
+    }
+    *in_effect = rules;
+    Ok(all)
+}
+
+/// The rules that are gone, without their regular expressions, which may spell out a secret.
+fn removed_rules(before: &[String], now: &[String]) -> Vec<String> {
+    let removed = before.iter().filter(|rule| !now.contains(rule));
+    let for_log = |rule: &String| match rule.split_once('/') {
+        Some((verb, _)) if verb.trim() == "mask" => "mask /…/".to_owned(),
+        _ => rule.clone(),
+    };
+    removed.map(for_log).collect()
+}
+
+/// The texts in a YAML list, or `None` if there are only blanks and comments.
+fn rules_in(text: &str) -> Result<Option<Vec<String>>, String> {
     let items = match yaml::read(text.as_bytes()).map_err(|error| error.to_string())?.root.content {
         Content::List(items) => items,
-        Content::Null => Vec::new(),
+        Content::Null => return Ok(None),
         _ => return Err("not a list of rules, such as `- mask tokens`".to_owned()),
     };
     let rules = items.into_iter().map(|item| match item.content {
         Content::Text(rule) => Ok(rule),
         _ => Err(format!("line {}: not a rule: put it in quotes", item.line)),
     });
-    rules.collect()
+    rules.collect::<Result<_, _>>().map(Some)
 }
 
 #[cfg(test)]
@@ -76,10 +116,18 @@ mod tests {
     use super::*;
 
     #[test]
+    fn removed_rules_are_named_without_their_expressions() {
+        let before =
+            ["mask tokens", "drop a/b", "mask /jo@example.org/", "drop c"].map(String::from);
+        assert_eq!(removed_rules(&before, &before[..1]), ["drop a/b", "mask /…/", "drop c"]);
+    }
+
+    #[test]
     fn rules_are_a_list_of_texts() {
-        let rules = rules_in("# ours\n- mask tokens\n- 'drop a: b'\n").unwrap();
+        let rules = rules_in("# ours\n- mask tokens\n- 'drop a: b'\n").unwrap().unwrap();
         assert_eq!(rules, ["mask tokens", "drop a: b"]);
-        assert_eq!(rules_in("# none\n"), Ok(Vec::new()));
+        assert_eq!(rules_in("# none\n"), Ok(None));
+        assert_eq!(rules_in("[]"), Ok(Some(Vec::new())));
         for (wrong, word) in [
             ("mask tokens", "not a list"),
             ("- mask tokens\n- drop a: b", "line 2"),

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
 
-#[path = "../fuzz/entry.rs"]
+#[path = "../../../fuzz/src/ingester.rs"]
 mod entry;
 
 use bytes::Bytes;

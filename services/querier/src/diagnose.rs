@@ -13,6 +13,7 @@ use clew_node::reads::Hold;
 use clew_rollup::{Family, Minute, Rollup};
 
 use self::evidence::Evidence;
+use self::sample::TraceSampler;
 use crate::http::{Api, ApiError};
 use crate::root::{Answer, Missing};
 
@@ -59,7 +60,8 @@ pub(crate) async fn answer(
     ask: &DiagnoseAsk,
 ) -> Result<Answer<Shown>, ApiError> {
     let mut missing = Missing::default();
-    let reading = Reading { api, tenants, ask };
+    let sampler = |query| TraceSampler::new(api, tenants, query, all_minutes(ask));
+    let mut reading = Reading { api, tenants, ask, sampler: ask.query.as_deref().map(sampler) };
     let mut holds = Vec::new();
     let rollup = reading.all(&mut holds, &mut missing).await?;
     let question = Question {
@@ -84,11 +86,17 @@ struct Reading<'a> {
     api: &'a Api,
     tenants: &'a [TenantId],
     ask: &'a DiagnoseAsk,
+    /// Replaces the stored rollups if the request has a filter.
+    sampler: Option<TraceSampler<'a>>,
 }
 
 impl Reading<'_> {
     /// The minutes of the fault, and those to compare with.
-    async fn all(&self, holds: &mut Vec<Hold>, missing: &mut Missing) -> Result<Rollup, ApiError> {
+    async fn all(
+        &mut self,
+        holds: &mut Vec<Hold>,
+        missing: &mut Missing,
+    ) -> Result<Rollup, ApiError> {
         let window = &self.ask.window;
         let mut rollup = self.minutes(window.clone(), holds, missing).await?;
         if let Some(baseline) = &self.ask.baseline {
@@ -110,20 +118,29 @@ impl Reading<'_> {
     }
 
     async fn minutes(
-        &self,
+        &mut self,
         minutes: Range<Minute>,
         holds: &mut Vec<Hold>,
         missing: &mut Missing,
     ) -> Result<Rollup, ApiError> {
-        let Reading { api, tenants, ask } = self;
-        if let Some(query) = &ask.query {
-            return sample::rollup(api, tenants, query, minutes, missing).await;
+        let Reading { api, tenants, ask, sampler } = self;
+        if let Some(sampler) = sampler {
+            return sampler.sample(minutes, missing).await;
         }
         let wanted = wanted(minutes, ask.service.is_some());
         let answer = api.root.rollups(tenants, &wanted).await?;
         missing.merge(answer.missing);
         holds.push(answer.value.hold);
         Ok(answer.value.rollup)
+    }
+}
+
+/// A range that covers the window and every baseline that may be read.
+fn all_minutes(ask: &DiagnoseAsk) -> Range<Minute> {
+    let Range { start, end } = ask.window;
+    match &ask.baseline {
+        Some(baseline) => start.min(baseline.start)..end.max(baseline.end),
+        None => start.saturating_sub(LONG_BASELINES[1])..end,
     }
 }
 

@@ -11,6 +11,7 @@
 
 mod encoding;
 mod number;
+mod request;
 mod text;
 
 use std::fmt::{self, Formatter};
@@ -18,9 +19,11 @@ use std::fmt::{self, Formatter};
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
 use self::number::NumberSeed;
-use self::text::{BytesSeed, KeySeed, TextForm};
+use self::request::{Format, RequestSeed};
+use self::text::{BytesSeed, Key, KeySeed, TextForm};
+use super::IgnoredFields;
 use super::request::ScanLimits;
-use super::schema::{FieldDef, FieldKind, MessageDef, TRACES_DATA};
+use super::schema::{FieldDef, FieldKind, MessageDef, RESOURCE_SPANS, SCOPE_SPANS, SPAN};
 use crate::ModelError;
 use crate::wire::{begin_message, end_message, put_bytes_field};
 
@@ -30,25 +33,48 @@ pub use self::encoding::json_copy_len;
 const MESSAGE_BYTES_MAX: usize = 300;
 
 /// Rewrites an OTLP/JSON `ExportTraceServiceRequest` as protobuf bytes. Checking the spans is left
-/// to [`super::request::scan`].
+/// to [`super::request::scan`]. Also returns the unknown fields that may have had spans.
 ///
 /// # Errors
 /// [`ModelError::TooLarge`]; [`ModelError::Json`] with line and column when the body is not JSON or
-/// a known field has a value of another type.
-pub fn json_to_protobuf(body: &[u8], limits: &ScanLimits) -> Result<Vec<u8>, ModelError> {
+/// a known field has a value of another type; [`ModelError::OtherFormat`] for a well-known format
+/// that is not OTLP traces.
+pub fn transcode_json(
+    body: &[u8],
+    limits: &ScanLimits,
+) -> Result<(Vec<u8>, IgnoredFields), ModelError> {
     if body.len() > limits.request_bytes_max {
         let bytes_max = limits.request_bytes_max;
         return Err(ModelError::TooLarge { bytes: body.len(), bytes_max });
     }
     let body = encoding::as_utf8(body, limits)?;
     // Protobuf is shorter than the JSON of the same data.
-    let mut out = Vec::with_capacity(body.len() / 2);
+    let mut out = Output { bytes: Vec::with_capacity(body.len() / 2), ..Output::default() };
     let mut parser = serde_json::Deserializer::from_slice(&body);
-    MessageSeed { def: &TRACES_DATA, null_is_empty: false, out: &mut out }
-        .deserialize(&mut parser)
-        .and_then(|()| parser.end())
+    let format = parser
+        .deserialize_any(RequestSeed { out: &mut out })
+        .and_then(|format| parser.end().map(|()| format))
         .map_err(|error| json_error(&error))?;
-    Ok(out)
+    match format {
+        Format::Other(advice) => Err(ModelError::OtherFormat(advice.to_owned())),
+        Format::Otlp | Format::Unknown => Ok((out.bytes, out.ignored)),
+    }
+}
+
+/// Only the protobuf of [`transcode_json`].
+///
+/// # Errors
+/// Those of [`transcode_json`].
+pub fn json_to_protobuf(body: &[u8], limits: &ScanLimits) -> Result<Vec<u8>, ModelError> {
+    transcode_json(body, limits).map(|(protobuf, _)| protobuf)
+}
+
+#[derive(Default)]
+struct Output {
+    bytes: Vec<u8>,
+    /// Number of spans in `bytes`.
+    spans: u64,
+    ignored: IgnoredFields,
 }
 
 fn json_error(error: &serde_json::Error) -> ModelError {
@@ -70,9 +96,7 @@ fn json_error(error: &serde_json::Error) -> ModelError {
 /// Appends the content of one message.
 struct MessageSeed<'o> {
     def: &'static MessageDef,
-    /// `null` stands for a message that was not sent, but a request is an object.
-    null_is_empty: bool,
-    out: &'o mut Vec<u8>,
+    out: &'o mut Output,
 }
 
 impl<'de> DeserializeSeed<'de> for MessageSeed<'_> {
@@ -90,28 +114,31 @@ impl<'de> Visitor<'de> for MessageSeed<'_> {
         write!(f, "an object ({})", self.def.name)
     }
 
-    fn visit_unit<E: serde::de::Error>(self) -> Result<(), E> {
-        if self.null_is_empty {
-            return Ok(());
-        }
-        Err(E::invalid_type(serde::de::Unexpected::Unit, &self))
-    }
-
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
-        while let Some(field) = map.next_key_seed(KeySeed { def: self.def })? {
-            match field {
-                None => {
+        let is = |def: &MessageDef| std::ptr::eq(self.def, def);
+        let (spans_before, mut unknown) = (self.out.spans, None);
+        self.out.spans += u64::from(is(&SPAN));
+        while let Some(key) = map.next_key_seed(KeySeed { def: self.def })? {
+            match key {
+                Key::Unknown(name) => {
                     map.next_value::<IgnoredAny>()?;
+                    unknown = unknown.or(Some(name));
                 }
-                Some(field) if field.repeated => {
+                Key::Known(field) if field.repeated => {
                     map.next_value_seed(RepeatedSeed { field, out: self.out })?;
                 }
-                Some(field) => {
+                Key::Known(field) => {
                     let presence =
                         if self.def.any_value { Presence::Explicit } else { Presence::NonZero };
                     map.next_value_seed(ValueSeed { field, presence, out: self.out })?;
                 }
             }
+        }
+        if let Some(name) = unknown
+            && (is(&RESOURCE_SPANS) || is(&SCOPE_SPANS))
+            && self.out.spans == spans_before
+        {
+            self.out.ignored.add(self.def.name, format_args!("{name:?}"));
         }
         Ok(())
     }
@@ -120,7 +147,7 @@ impl<'de> Visitor<'de> for MessageSeed<'_> {
 /// Appends every element of a repeated field.
 struct RepeatedSeed<'o> {
     field: &'static FieldDef,
-    out: &'o mut Vec<u8>,
+    out: &'o mut Output,
 }
 
 impl<'de> DeserializeSeed<'de> for RepeatedSeed<'_> {
@@ -168,7 +195,7 @@ enum Presence {
 struct ValueSeed<'o> {
     field: &'static FieldDef,
     presence: Presence,
-    out: &'o mut Vec<u8>,
+    out: &'o mut Output,
 }
 
 impl<'de> DeserializeSeed<'de> for ValueSeed<'_> {
@@ -182,7 +209,10 @@ impl<'de> DeserializeSeed<'de> for ValueSeed<'_> {
             FieldKind::Bytes => TextForm::Base64,
             FieldKind::TraceId => TextForm::Id { bytes: 16 },
             FieldKind::SpanId => TextForm::Id { bytes: 8 },
-            _ => return NumberSeed { field, presence, out }.deserialize(deserializer),
+            _ => {
+                return NumberSeed { field, presence, out: &mut out.bytes }
+                    .deserialize(deserializer);
+            }
         };
         let content = BytesSeed { field, form }.deserialize(deserializer)?;
         let written = match &content {
@@ -190,7 +220,7 @@ impl<'de> DeserializeSeed<'de> for ValueSeed<'_> {
             None => presence == Presence::Element,
         };
         if written {
-            put_bytes_field(out, field.number, content.as_deref().unwrap_or_default());
+            put_bytes_field(&mut out.bytes, field.number, content.as_deref().unwrap_or_default());
         }
         Ok(())
     }
@@ -201,24 +231,24 @@ fn put_message<'de, D: Deserializer<'de>>(
     field: &'static FieldDef,
     def: &'static MessageDef,
     presence: Presence,
-    out: &mut Vec<u8>,
+    out: &mut Output,
     deserializer: D,
 ) -> Result<(), D::Error> {
-    let field_start = out.len();
-    let start = begin_message(out, field.number);
+    let field_start = out.bytes.len();
+    let start = begin_message(&mut out.bytes, field.number);
     let sent = OptionalMessage { def, out }.deserialize(deserializer)?;
     if !sent && presence != Presence::Element {
-        out.truncate(field_start);
+        out.bytes.truncate(field_start);
         return Ok(());
     }
-    end_message(out, start);
+    end_message(&mut out.bytes, start);
     Ok(())
 }
 
 /// A message that may be null. Yields whether it was there.
 struct OptionalMessage<'o> {
     def: &'static MessageDef,
-    out: &'o mut Vec<u8>,
+    out: &'o mut Output,
 }
 
 impl<'de> DeserializeSeed<'de> for OptionalMessage<'_> {
@@ -245,8 +275,7 @@ impl<'de> Visitor<'de> for OptionalMessage<'_> {
     }
 
     fn visit_some<D: Deserializer<'de>>(self, deserializer: D) -> Result<bool, D::Error> {
-        MessageSeed { def: self.def, null_is_empty: true, out: self.out }
-            .deserialize(deserializer)?;
+        MessageSeed { def: self.def, out: self.out }.deserialize(deserializer)?;
         Ok(true)
     }
 }

@@ -21,10 +21,11 @@ use self::check::{Defect, check_description, check_span};
 pub use self::mend::mend_text;
 pub use self::regroup::regroup;
 pub use self::rejection::{RejectReason, Rejections};
+use super::IgnoredFields;
 use super::envelope::{CHILDREN, Envelope};
 use super::schema::{self, MessageDef};
 use super::view::messages;
-use crate::wire::WireError;
+use crate::wire::{Reader, WireError};
 use crate::{ModelError, TraceId};
 
 /// The deepest nesting of attribute values that any limit may allow. Readers of stored spans
@@ -118,6 +119,8 @@ pub struct Scan {
     pub spans: Vec<ScannedSpan>,
     /// What was not accepted.
     pub rejected: Rejections,
+    /// Unknown fields that may have had spans.
+    pub ignored: IgnoredFields,
 }
 
 impl Scan {
@@ -131,7 +134,8 @@ impl Scan {
 ///
 /// # Errors
 /// [`ModelError::TooLarge`], or [`ModelError::Request`] when the messages around the spans do not
-/// parse. Bad spans are no error; see [`Scan::rejected`].
+/// parse; [`ModelError::OtherFormat`] when there are no spans and the rest is not OTLP either. Bad
+/// spans are no error; see [`Scan::rejected`].
 pub fn scan(body: &Bytes, limits: &ScanLimits) -> Result<Scan, ModelError> {
     // Positions are kept as 32 bits.
     let bytes_max = limits.request_bytes_max.min(u32::MAX as usize);
@@ -146,12 +150,43 @@ pub fn scan(body: &Bytes, limits: &ScanLimits) -> Result<Scan, ModelError> {
             scopes: Vec::new(),
             spans: Vec::new(),
             rejected: Rejections::default(),
+            ignored: IgnoredFields::default(),
         },
+        spans_seen: 0,
+        malformed: None,
     };
     for resource_spans in messages(body, RESOURCE_SPANS) {
         resource_spans.and_then(|raw| walk.resource_spans(raw)).map_err(ModelError::Request)?;
     }
+    if walk.spans_seen == 0 {
+        if let Some(defect) = walk.malformed {
+            return Err(ModelError::OtherFormat(defect.to_string()));
+        }
+        walk.note_unknown_fields(body, &schema::TRACES_DATA);
+    }
     Ok(walk.scan)
+}
+
+/// The request inside a `TraceByIDResponse` of the Tempo API, which has it as its first field.
+/// Any other body is returned as it is.
+///
+/// The two cannot be confused: in the place of a response's spans, a request has a number.
+pub fn unwrap_trace_response(body: Bytes) -> Bytes {
+    fn first(raw: &[u8], number: u32) -> Option<&[u8]> {
+        messages(raw, number).next()?.ok()
+    }
+    let has_spans = |resource_spans: &[u8]| {
+        let mut scopes = messages(resource_spans, CHILDREN).flatten();
+        scopes.any(|scope| first(scope, CHILDREN).is_some())
+    };
+    let trace = first(&body, RESOURCE_SPANS)
+        .filter(|trace| first(trace, CHILDREN).is_none())
+        .filter(|trace| messages(trace, RESOURCE_SPANS).flatten().any(has_spans))
+        .filter(|_| messages(&body, RESOURCE_SPANS).count() == 1);
+    match trace {
+        Some(trace) => body.slice_ref(trace),
+        None => body,
+    }
 }
 
 /// An envelope with what is wrong about it and where it was filed. It is filed with its first
@@ -165,36 +200,54 @@ struct Described {
 struct Walk<'l> {
     limits: &'l ScanLimits,
     scan: Scan,
+    /// Accepted and rejected spans.
+    spans_seen: u64,
+    /// Why the first resource or scope that does not parse is none.
+    malformed: Option<Defect>,
 }
 
 impl Walk<'_> {
-    fn describe(&self, raw: &[u8], def: &'static MessageDef) -> Result<Described, WireError> {
+    /// Notes the unknown fields of a message that has no spans.
+    fn note_unknown_fields(&mut self, raw: &[u8], def: &'static MessageDef) {
+        let mut fields = Reader::new(raw).flatten();
+        if let Some(field) = fields.find(|field| def.field(field.number).is_none()) {
+            self.scan.ignored.add(def.name, format_args!("field {}", field.number));
+        }
+    }
+
+    fn describe(&mut self, raw: &[u8], def: &'static MessageDef) -> Result<Described, WireError> {
         let envelope = Envelope::read(&self.scan.body, raw)?;
         let defect =
             check_description(&envelope.message, &envelope.schema_url, def, self.limits).err();
+        let malformed = defect.filter(|defect| defect.reason() == RejectReason::Malformed);
+        self.malformed = self.malformed.or(malformed);
         Ok(Described { envelope, defect, filed: None })
     }
 
     fn resource_spans(&mut self, raw: &[u8]) -> Result<(), WireError> {
         let mut resource = self.describe(raw, &schema::RESOURCE)?;
-        let mut has_scopes = false;
+        let seen_before = self.spans_seen;
         for scope_spans in messages(raw, CHILDREN) {
             self.scope_spans(scope_spans?, &mut resource)?;
-            has_scopes = true;
         }
         // Some senders of the time between write both, with the same spans.
-        if resource.envelope.has_old_children && !has_scopes {
+        if resource.envelope.has_old_children && self.spans_seen == seen_before {
             for scope_spans in messages(raw, schema::INSTRUMENTATION_LIBRARY_SPANS) {
                 self.scope_spans(scope_spans?, &mut resource)?;
             }
+        }
+        if self.spans_seen == seen_before {
+            self.note_unknown_fields(raw, &schema::RESOURCE_SPANS);
         }
         Ok(())
     }
 
     fn scope_spans(&mut self, raw: &[u8], resource: &mut Described) -> Result<(), WireError> {
         let mut scope = self.describe(raw, &schema::SCOPE)?;
+        let seen_before = self.spans_seen;
         for span in messages(raw, CHILDREN) {
             let span = span?;
+            self.spans_seen += 1;
             let checked = match resource.defect.or(scope.defect) {
                 Some(defect) => Err(defect),
                 None => check_span(span, self.limits),
@@ -203,6 +256,9 @@ impl Walk<'_> {
                 Ok(trace_id) => self.accept(trace_id, span, resource, &mut scope),
                 Err(defect) => self.scan.rejected.add(defect.reason(), &defect),
             }
+        }
+        if self.spans_seen == seen_before {
+            self.note_unknown_fields(raw, &schema::SCOPE_SPANS);
         }
         Ok(())
     }

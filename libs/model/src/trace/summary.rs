@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use rustc_hash::FxHashMap;
+
 use super::{ResourceRecord, Trace};
 use crate::otlp::view::{AnyValueView, SpanView, resource_attributes, status};
 use crate::time::Period;
@@ -135,23 +137,15 @@ impl ResourceRecord {
     }
 }
 
-/// Reads the name of a resource once for a run of spans that share it.
+/// Reads the name of a resource once for all spans that share it. The spans of several resources
+/// may take turns, and a resource may have thousands of attributes.
 #[derive(Default)]
-struct ServiceNames {
-    last: Option<(*const ResourceRecord, Arc<str>)>,
-}
+struct ServiceNames(FxHashMap<*const ResourceRecord, Arc<str>>);
 
 impl ServiceNames {
     fn of(&mut self, resource: &Arc<ResourceRecord>) -> Arc<str> {
-        let address = Arc::as_ptr(resource);
-        match &self.last {
-            Some((known, name)) if *known == address => Arc::clone(name),
-            _ => {
-                let name: Arc<str> = Arc::from(resource.service_name().unwrap_or_default());
-                self.last = Some((address, Arc::clone(&name)));
-                name
-            }
-        }
+        let read = || Arc::from(resource.service_name().unwrap_or_default());
+        Arc::clone(self.0.entry(Arc::as_ptr(resource)).or_insert_with(read))
     }
 }
 

@@ -1,6 +1,6 @@
 //! Hostile bytes: whatever comes in, nothing panics, and what is accepted can be read.
 
-#[path = "../../fuzz/entry.rs"]
+#[path = "../../../../fuzz/src/otlp.rs"]
 mod entry;
 
 use proptest::prelude::*;

@@ -7,17 +7,15 @@ use libyaml_safer::{Event, EventData, Parser, STR_TAG, ScalarStyle};
 use super::encoding::REPLACEMENT;
 use super::{Content, Document, Node, Repeated, YamlError, hints};
 
-/// Values nested deeper are refused.
+/// Values nested deeper are refused, also through aliases: everything that reads them recurses.
 const DEPTH_MAX: usize = 64;
-
-/// How large a document may get with its aliases resolved: a few lines can stand for billions of
-/// values.
-const BYTES_MAX: usize = 64 << 20;
 
 /// The memory of a value in addition to its text, roughly.
 const NODE_BYTES: usize = 64;
 
-pub(super) fn documents(text: &str) -> Result<Vec<Document>, YamlError> {
+/// `bytes_max` limits the memory of all values with their aliases resolved: a few lines can stand
+/// for billions of values.
+pub(super) fn documents(text: &str, bytes_max: usize) -> Result<Vec<Document>, YamlError> {
     let mut parser = Parser::new();
     parser.set_input(text.as_bytes());
     let mut builder = Builder {
@@ -25,7 +23,7 @@ pub(super) fn documents(text: &str) -> Result<Vec<Document>, YamlError> {
         parser,
         anchors: HashMap::new(),
         repeated: Vec::new(),
-        bytes_left: BYTES_MAX,
+        bytes_left: bytes_max,
     };
     let mut documents = Vec::new();
     loop {
@@ -47,7 +45,7 @@ struct Builder<'a> {
     text: &'a str,
     parser: Parser<&'a [u8]>,
     /// What aliases stand for, and how large that is.
-    anchors: HashMap<String, (Node, usize)>,
+    anchors: HashMap<String, (Node, Size)>,
     repeated: Vec<Repeated>,
     bytes_left: usize,
 }
@@ -59,11 +57,9 @@ impl Builder<'_> {
 
     fn node(&mut self, event: Event, depth: usize) -> Result<Node, YamlError> {
         let line = hints::line_of(&event.start_mark);
-        let before = self.bytes_left;
-        self.take(NODE_BYTES, line)?;
-        if depth > DEPTH_MAX {
-            return Err(YamlError::new(line, format!("nested more than {DEPTH_MAX} levels deep")));
-        }
+        // A `%TAG` directive makes a long tag of a short one, just as an alias does.
+        self.take(NODE_BYTES + tag_len(&event.data), line)?;
+        check_depth(depth, line)?;
         let (content, anchor) = match event.data {
             EventData::Scalar { anchor, tag, value, style, .. } => {
                 self.take(value.len(), line)?;
@@ -88,32 +84,34 @@ impl Builder<'_> {
                 is_text(tag.as_deref(), line)?;
                 (Content::Map(self.mapping(depth)?), anchor)
             }
-            EventData::Alias { anchor } => return self.alias(&anchor, line),
+            EventData::Alias { anchor } => return self.alias(&anchor, depth, line),
             _ => (Content::Null, None),
         };
         let node = Node { line, content };
         if let Some(anchor) = anchor {
-            self.anchors.insert(anchor, (node.clone(), before - self.bytes_left));
+            // The copy counts, too: with nested anchors, there is one for each level.
+            let size = Size::of(&node);
+            self.take(size.bytes, line)?;
+            self.anchors.insert(anchor, (node.clone(), size));
         }
         Ok(node)
     }
 
     fn take(&mut self, bytes: usize, line: usize) -> Result<(), YamlError> {
-        let left = self.bytes_left.checked_sub(bytes);
-        self.bytes_left = left.ok_or_else(|| YamlError::new(line, "the document is too large"))?;
+        self.bytes_left = self.bytes_left.checked_sub(bytes).ok_or_else(|| too_large(line))?;
         Ok(())
     }
 
-    fn alias(&mut self, anchor: &str, line: usize) -> Result<Node, YamlError> {
-        let Some((node, bytes)) = self.anchors.get(anchor) else {
+    fn alias(&mut self, anchor: &str, depth: usize, line: usize) -> Result<Node, YamlError> {
+        let Some((node, size)) = self.anchors.get(anchor) else {
             return Err(YamlError::new(
                 line,
                 format!("`*{anchor}` has no value `&{anchor}` before it"),
             ));
         };
-        let (node, bytes) = (Node { line, ..node.clone() }, *bytes);
-        self.take(bytes, line)?;
-        Ok(node)
+        check_depth(depth + size.height, line)?;
+        self.bytes_left = self.bytes_left.checked_sub(size.bytes).ok_or_else(|| too_large(line))?;
+        Ok(Node { line, content: node.content.clone() })
     }
 
     fn mapping(&mut self, depth: usize) -> Result<Vec<(String, Node)>, YamlError> {
@@ -146,6 +144,53 @@ impl Builder<'_> {
             entries.put_if_absent(key, value);
         }
         Ok(entries.all)
+    }
+}
+
+/// What a copy of a value costs.
+#[derive(Clone, Copy)]
+struct Size {
+    bytes: usize,
+    /// Levels of values inside it.
+    height: usize,
+}
+
+impl Size {
+    fn of(node: &Node) -> Size {
+        let empty = Size { bytes: NODE_BYTES, height: 0 };
+        match &node.content {
+            Content::Null => empty,
+            Content::Text(text) => Size { bytes: NODE_BYTES + text.len(), ..empty },
+            Content::List(items) => items.iter().fold(empty, |size, item| size.add_child("", item)),
+            Content::Map(entries) => {
+                entries.iter().fold(empty, |size, (key, value)| size.add_child(key, value))
+            }
+        }
+    }
+
+    fn add_child(self, key: &str, child: &Node) -> Size {
+        let Size { bytes, height } = Size::of(child);
+        Size { bytes: self.bytes + key.len() + bytes, height: self.height.max(height + 1) }
+    }
+}
+
+fn check_depth(depth: usize, line: usize) -> Result<(), YamlError> {
+    if depth > DEPTH_MAX {
+        return Err(YamlError::new(line, format!("nested more than {DEPTH_MAX} levels deep")));
+    }
+    Ok(())
+}
+
+fn too_large(line: usize) -> YamlError {
+    YamlError::new(line, "the document is too large with its aliases resolved")
+}
+
+fn tag_len(event: &EventData) -> usize {
+    match event {
+        EventData::Scalar { tag, .. }
+        | EventData::SequenceStart { tag, .. }
+        | EventData::MappingStart { tag, .. } => tag.as_ref().map_or(0, String::len),
+        _ => 0,
     }
 }
 
@@ -201,7 +246,8 @@ fn sources(value: Node) -> Result<Vec<(String, Node)>, YamlError> {
         Content::List(items)
             if items.iter().all(|item| matches!(item.content, Content::Map(_))) =>
         {
-            Ok(items.into_iter().map(sources).collect::<Result<Vec<_>, _>>()?.concat())
+            let all = items.into_iter().map(sources).collect::<Result<Vec<_>, _>>()?;
+            Ok(all.into_iter().flatten().collect())
         }
         _ => Err(YamlError::new(line, "`<<` takes a mapping or a list of mappings")),
     }

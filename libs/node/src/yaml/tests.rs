@@ -117,6 +117,42 @@ fn a_small_text_cannot_fill_the_memory() {
 }
 
 #[test]
+fn aliases_count_towards_the_depth() {
+    for (open, close) in [("[", "]"), ("{k: ", "}")] {
+        let nest = |levels: usize, inner: &str| open.repeat(levels) + inner + &close.repeat(levels);
+        let two = |outer| format!("a: &a {}\nb: {}\n", nest(40, "x"), nest(outer, "*a"));
+        assert_eq!(value(&two(23))["b"], value(&nest(63, "x")));
+        assert_eq!(error(&two(24)), "line 2: nested more than 64 levels deep");
+        let link = |at: usize| format!("a{at}: &a{at} {}\n", nest(60, &format!("*a{}", at - 1)));
+        let chain = "a0: &a0 x\n".to_owned() + &(1..180).map(link).collect::<String>();
+        assert_eq!(error(&chain), "line 3: nested more than 64 levels deep");
+    }
+    let merge = |at: usize| format!("a{at}: &a{at} {{k: {{<<: *a{}}}}}\n", at - 1);
+    let merges = "a0: &a0 {}\n".to_owned() + &(1..500).map(merge).collect::<String>();
+    assert!(error(&merges).contains("levels deep"));
+}
+
+#[test]
+fn every_copy_counts_towards_the_size() {
+    let long = "x".repeat(10_000);
+    let fits = |text: String| match read_limited(text.as_bytes(), 100_000) {
+        Ok(_) => true,
+        Err(error) => {
+            assert!(error.message.contains("too large"), "{error}");
+            false
+        }
+    };
+    let aliases = |count| format!("[&a {long}{}]", ", *a".repeat(count));
+    let keys = |count| format!("[&a {{? {long} : 1}}{}]", ", {<<: *a}".repeat(count));
+    let anchors = |count| "&a [".repeat(count) + &long + &"]".repeat(count);
+    let tags = |count| format!("%TAG !t! tag:yaml.org,{long}\n---\n[{}]", "!t!a x,".repeat(count));
+    let shapes: [&dyn Fn(usize) -> String; 4] = [&aliases, &keys, &anchors, &tags];
+    for shape in shapes {
+        assert!(fits(shape(3)) && !fits(shape(30)));
+    }
+}
+
+#[test]
 fn words_and_numbers_have_many_spellings() {
     for (text, expected) in
         [("Yes", Some(true)), ("off", Some(false)), ("TRUE", Some(true)), ("maybe", None)]

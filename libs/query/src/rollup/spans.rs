@@ -1,6 +1,7 @@
 //! Computes rollups from decoded traces: those for which an index is not sufficient, and those with
 //! spans in several places.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clew_model::Trace;
@@ -19,16 +20,13 @@ use crate::view::{SpanRef, TraceView, span_values};
 pub fn count_trace(trace: &Trace, counter: &mut Counter) -> Result<(), WireError> {
     let view = TraceView::new(trace)?;
     let mut spans = Vec::with_capacity(trace.spans.len());
-    let mut last = None;
+    // Each resource is read once: it may have thousands of attributes.
+    let mut services = BTreeMap::new();
     for (at, record) in trace.spans.iter().enumerate() {
         let Some(values) = span_values(&view, at) else { continue };
-        let (service, resource) = match last {
-            Some((service, resource)) if Arc::ptr_eq(resource, &record.resource) => {
-                (service, resource)
-            }
-            _ => (counter.service_of_resource(&record.resource.bytes), &record.resource),
-        };
-        last = Some((service, resource));
+        let service = *services
+            .entry(Arc::as_ptr(&record.resource))
+            .or_insert_with(|| counter.service_of_resource(&record.resource.bytes));
         let (span, period) = (values.span(), values.period());
         let mut span = Span {
             service,

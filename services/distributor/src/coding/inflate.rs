@@ -34,6 +34,9 @@ impl Read for Inflate<'_> {
             let written = since(self.inner.total_out(), written);
             self.rest = &self.rest[since(self.inner.total_in(), read)..];
             self.ended = status == Status::StreamEnd;
+            if self.ended {
+                super::check_trailing(self.rest)?;
+            }
             if written > 0 {
                 return Ok(written);
             }

@@ -25,7 +25,10 @@ pub(super) fn check_end(raw: &[u8]) -> Result<()> {
         // The highest bit marks a block that is stored as it is.
         let size = u32::from_le_bytes(*size) & 0x7fff_ffff;
         if size == 0 {
-            return Ok(());
+            let content_checksum = if has(0x04) { 4 } else { 0 };
+            return super::check_trailing(
+                frame.get(at + content_checksum..).ok_or_else(truncated)?,
+            );
         }
         let size = usize::try_from(size).unwrap_or(usize::MAX);
         at = at.saturating_add(size).saturating_add(if block_checksums { 4 } else { 0 });

@@ -5,6 +5,7 @@
 
 mod cluster;
 mod faults;
+mod formats;
 mod grpc;
 mod hostile;
 mod http;

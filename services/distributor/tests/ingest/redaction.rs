@@ -35,9 +35,13 @@ async fn rules_in_a_file_change_while_spans_arrive() {
     assert_eq!(after("- drop password").await, [false, false]);
     assert_eq!(after("- drop nothing").await, [true, false]);
     assert_eq!(after("- drop password").await, [false, false]);
-    // What is wrong changes nothing.
-    assert_eq!(after("- munch password").await, [false, false]);
-    assert_eq!(cluster.metric("clew_distributor_redaction_file_failed"), Some(1.0));
+    // A file that is wrong or truncated changes nothing.
+    for wrong in ["", "# our rules\n", "- ", "- munch password"] {
+        assert_eq!(after(wrong).await, [false, false], "{wrong:?}");
+        assert_eq!(cluster.metric("clew_distributor_redaction_file_failed"), Some(1.0));
+    }
+    assert_eq!(after("[]").await, [true, false]);
+    assert_eq!(cluster.metric("clew_distributor_redaction_file_failed"), Some(0.0));
 }
 
 #[tokio::test]

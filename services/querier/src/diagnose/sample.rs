@@ -1,9 +1,11 @@
 //! Computes the rollup of requests that match a filter. Rollups have no attributes, so this counts
 //! a sample of whole traces from each part of the time range.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
-use clew_model::{TenantId, Trace, TraceId, UnixNanos};
+use clew_model::{TenantId, TraceId, UnixNanos};
+use clew_proto::tempopb::TraceSearchMetadata;
 use clew_query::{RolledUp, RollupPlan};
 use clew_rollup::{MINUTE_NANOS, Minute, Rollup, Wanted};
 use futures::future::try_join_all;
@@ -18,60 +20,135 @@ const PARTS_MAX: u32 = 12;
 /// Number of traces per part.
 const TRACES: u32 = 30;
 
+/// Once the traces of a part have this many spans, no more of them are read.
+const SPANS_ENOUGH: u64 = 30_000;
+
 /// Number of traces that are read concurrently.
 const READS: usize = 8;
 
-/// Counts a sample of matching traces from each part of `minutes`.
-pub(super) async fn rollup(
-    api: &Api,
-    tenants: &[TenantId],
-    query: &str,
-    minutes: Range<Minute>,
-    missing: &mut Missing,
-) -> Result<Rollup, ApiError> {
-    let size = u32::try_from(minutes.len()).unwrap_or(u32::MAX).div_ceil(PARTS_MAX).max(1);
-    let mut traces = Vec::new();
-    for from in minutes.clone().step_by(size as usize) {
-        let to = from.saturating_add(size).min(minutes.end);
-        let nanos = |minute: Minute| u64::from(minute) * MINUTE_NANOS;
-        let range = TimeRange { start: UnixNanos(nanos(from) + 1), end: UnixNanos(nanos(to)) };
-        traces.extend(find(api, tenants, query, range, missing).await?);
-    }
-    let plan = RollupPlan::new(Wanted { minutes, ..Wanted::ALL });
-    let mut sum = RolledUp::default();
-    for part in api.root.roll_up_traces(traces, &plan, missing).await? {
-        sum.absorb(part);
-    }
-    Ok(sum.rollup)
+/// How far from its known time the spans of a trace are looked for.
+const MARGIN_NANOS: u64 = 60 * MINUTE_NANOS;
+
+/// Samples the traces of one diagnosis. A long trace is found in every part that it overlaps, but
+/// is read and counted only once, with all of its minutes.
+pub(super) struct TraceSampler<'a> {
+    api: &'a Api,
+    tenants: &'a [TenantId],
+    query: &'a str,
+    plan: RollupPlan,
+    counted: BTreeSet<TraceId>,
 }
 
-async fn find(
-    api: &Api,
-    tenants: &[TenantId],
-    query: &str,
-    range: TimeRange,
-    missing: &mut Missing,
-) -> Result<Vec<Trace>, ApiError> {
-    let ask = SearchAsk {
-        query: query.to_owned(),
-        range: Some(range),
-        limit: TRACES,
-        spans_per_spanset: 1,
-        ..SearchAsk::default()
-    };
-    let found = api.root.search(tenants, &ask, &SearchProgress::default()).await?;
-    missing.merge(found.missing);
-    let found = found.value.response.traces;
-    let ids = found.iter().filter_map(|trace| TraceId::parse_padded(&trace.trace_id).ok());
-    let ids: Vec<TraceId> = ids.collect();
-    let near = range.widened(60 * MINUTE_NANOS);
-    let mut traces = Vec::new();
-    for ids in ids.chunks(READS) {
-        let read = ids.iter().map(|id| api.root.trace(tenants, *id, Some(near), None));
-        for answer in try_join_all(read).await? {
+impl<'a> TraceSampler<'a> {
+    /// `minutes` covers all ranges that may be sampled.
+    pub(super) fn new(
+        api: &'a Api,
+        tenants: &'a [TenantId],
+        query: &'a str,
+        minutes: Range<Minute>,
+    ) -> TraceSampler<'a> {
+        let plan = RollupPlan::new(Wanted { minutes, ..Wanted::ALL });
+        TraceSampler { api, tenants, query, plan, counted: BTreeSet::new() }
+    }
+
+    /// Counts a sample of new matching traces from each part of `minutes`.
+    pub(super) async fn sample(
+        &mut self,
+        minutes: Range<Minute>,
+        missing: &mut Missing,
+    ) -> Result<Rollup, ApiError> {
+        let size = u32::try_from(minutes.len()).unwrap_or(u32::MAX).div_ceil(PARTS_MAX).max(1);
+        let mut sum = RolledUp::default();
+        for from in minutes.clone().step_by(size as usize) {
+            let to = from.saturating_add(size).min(minutes.end);
+            let nanos = |minute: Minute| u64::from(minute) * MINUTE_NANOS;
+            let range = TimeRange { start: UnixNanos(nanos(from) + 1), end: UnixNanos(nanos(to)) };
+            let found = self.search(range, missing).await?;
+            for batch in select_traces(&found, range, &mut self.counted).chunks(READS) {
+                self.count(batch, &mut sum, missing).await?;
+            }
+        }
+        Ok(sum.rollup)
+    }
+
+    async fn search(
+        &self,
+        range: TimeRange,
+        missing: &mut Missing,
+    ) -> Result<Vec<TraceSearchMetadata>, ApiError> {
+        let ask = SearchAsk {
+            query: self.query.to_owned(),
+            range: Some(range),
+            limit: TRACES,
+            spans_per_spanset: 1,
+            ..SearchAsk::default()
+        };
+        let found = self.api.root.search(self.tenants, &ask, &SearchProgress::default()).await?;
+        missing.merge(found.missing);
+        Ok(found.value.response.traces)
+    }
+
+    /// Reads traces and counts them while their memory is still reserved.
+    async fn count(
+        &self,
+        batch: &[(TraceId, TimeRange)],
+        sum: &mut RolledUp,
+        missing: &mut Missing,
+    ) -> Result<(), ApiError> {
+        let root = &self.api.root;
+        let reads = batch.iter().map(|(id, near)| root.trace(self.tenants, *id, Some(*near), None));
+        let (mut traces, mut holds) = (Vec::new(), Vec::new());
+        for answer in try_join_all(reads).await? {
             missing.merge(answer.missing);
             traces.extend(answer.value.trace);
+            holds.extend(answer.value.holds);
+        }
+        for part in root.roll_up_traces(traces, &self.plan, missing).await? {
+            sum.absorb(part);
+        }
+        Ok(())
+    }
+}
+
+/// The traces to read of those that were found in `range`, each with the time to look in.
+fn select_traces(
+    found: &[TraceSearchMetadata],
+    range: TimeRange,
+    counted: &mut BTreeSet<TraceId>,
+) -> Vec<(TraceId, TimeRange)> {
+    let (mut selected, mut spans) = (Vec::new(), 0);
+    for trace in found {
+        let Ok(id) = TraceId::parse_padded(&trace.trace_id) else { continue };
+        if spans < SPANS_ENOUGH && counted.insert(id) {
+            spans += trace.service_stats.values().map(|of| u64::from(of.span_count)).sum::<u64>();
+            let start = trace.start_time_unix_nano;
+            let end = start.saturating_add(u64::from(trace.duration_ms) * 1_000_000);
+            let (start, end) = (range.start.min(UnixNanos(start)), range.end.max(UnixNanos(end)));
+            selected.push((id, TimeRange { start, end }.widened(MARGIN_NANOS)));
         }
     }
-    Ok(traces)
+    selected
+}
+
+#[cfg(test)]
+mod tests {
+    use clew_proto::tempopb::ServiceStats;
+
+    use super::*;
+
+    #[test]
+    fn a_trace_is_selected_once_and_large_ones_end_the_sample() {
+        let trace = |id: u8, span_count| TraceSearchMetadata {
+            trace_id: format!("{id:x}"),
+            service_stats: [("a".to_owned(), ServiceStats { span_count, error_count: 0 })].into(),
+            ..TraceSearchMetadata::default()
+        };
+        let found = [trace(1, 10), trace(2, 300_000), trace(3, 10), trace(4, 10)];
+        let mut counted = BTreeSet::new();
+        let mut select = || {
+            let selected = select_traces(&found, TimeRange::ALL, &mut counted);
+            Vec::from_iter(selected.into_iter().map(|(id, _)| id.0[15]))
+        };
+        assert_eq!([select(), select(), select()], [vec![1, 2], vec![3, 4], vec![]]);
+    }
 }

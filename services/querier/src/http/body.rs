@@ -9,6 +9,9 @@ use super::error::ApiError;
 /// Maximum size of a request. Less of it is stored, without comments and spaces.
 const BODY_BYTES_MAX: usize = 64 << 10;
 
+/// Maximum memory of its values. Only aliases can make a body of that size need more.
+const VALUE_BYTES_MAX: usize = 64 * BODY_BYTES_MAX;
+
 /// Parses the body as YAML or JSON with a single document. `what` begins the error for one that is
 /// too large, such as `the SLO is`.
 pub(crate) fn document_in(body: &[u8], what: &str) -> Result<Value, ApiError> {
@@ -20,6 +23,7 @@ pub(crate) fn document_in(body: &[u8], what: &str) -> Result<Value, ApiError> {
     if let Ok(value) = serde_json::from_slice(body) {
         return Ok(value);
     }
-    let read = yaml::read(body).map_err(|error| ApiError::bad(format!("invalid body: {error}")))?;
+    let read = yaml::read_limited(body, VALUE_BYTES_MAX);
+    let read = read.map_err(|error| ApiError::bad(format!("invalid body: {error}")))?;
     Ok(read.root.to_json())
 }

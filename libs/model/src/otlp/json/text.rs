@@ -16,13 +16,23 @@ const CONFIG: GeneralPurposeConfig = GeneralPurposeConfig::new()
 const BASE64: GeneralPurpose = GeneralPurpose::new(&STANDARD, CONFIG);
 const BASE64_URL: GeneralPurpose = GeneralPurpose::new(&URL_SAFE, CONFIG);
 
-/// The name of a field; yields nothing for a name the message does not have.
+/// The longest name of an unknown field that is kept, in bytes.
+const NAME_BYTES_MAX: usize = 64;
+
+/// A key of a JSON object.
+pub(super) enum Key {
+    Known(&'static FieldDef),
+    /// The beginning of a name that the message does not have.
+    Unknown(String),
+}
+
+/// The name of a field.
 pub(super) struct KeySeed {
     pub(super) def: &'static MessageDef,
 }
 
 impl<'de> DeserializeSeed<'de> for KeySeed {
-    type Value = Option<&'static FieldDef>;
+    type Value = Key;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
         deserializer.deserialize_bytes(self)
@@ -30,18 +40,20 @@ impl<'de> DeserializeSeed<'de> for KeySeed {
 }
 
 impl Visitor<'_> for KeySeed {
-    type Value = Option<&'static FieldDef>;
+    type Value = Key;
 
     fn expecting(&self, f: &mut Formatter<'_>) -> fmt::Result {
         f.write_str("a field name")
     }
 
     fn visit_str<E: Error>(self, name: &str) -> Result<Self::Value, E> {
-        Ok(self.def.named(name))
+        self.visit_bytes(name.as_bytes())
     }
 
     fn visit_bytes<E: Error>(self, name: &[u8]) -> Result<Self::Value, E> {
-        Ok(std::str::from_utf8(name).ok().and_then(|name| self.def.named(name)))
+        let field = std::str::from_utf8(name).ok().and_then(|name| self.def.named(name));
+        let unknown = || String::from_utf8_lossy(&name[..name.len().min(NAME_BYTES_MAX)]);
+        Ok(field.map_or_else(|| Key::Unknown(unknown().into_owned()), Key::Known))
     }
 }
 

@@ -1,17 +1,13 @@
-//! What the fuzz targets do with their input. The property tests include this file too, so that it
-//! is compiled and run without a fuzzer.
-
-#![allow(clippy::unwrap_used, reason = "a law that does not hold must end the run")]
+//! OTLP requests in JSON and protobuf. The property tests of `clew-model` include this file, too.
 
 use bytes::Bytes;
 use clew_model::otlp::{
     AnyValueView, IdStyle, ScanLimits, SpanView, json_to_protobuf, regroup, scan,
-    write_resource_spans_json_as,
+    unwrap_trace_response, write_resource_spans_json_as,
 };
 use clew_model::{Trace, TraceId};
 
 /// Any bytes as OTLP/JSON: what is read can be scanned.
-#[allow(dead_code, reason = "each target uses one of the two")]
 pub(crate) fn otlp_json(data: &[u8]) {
     if let Ok(protobuf) = json_to_protobuf(data, &ScanLimits::default()) {
         // Known fields were written with their own types, so the framing holds.
@@ -21,9 +17,8 @@ pub(crate) fn otlp_json(data: &[u8]) {
 }
 
 /// Any bytes as a protobuf request: what the scan accepts, everything behind it can read.
-#[allow(dead_code, reason = "each target uses one of the two")]
 pub(crate) fn otlp_scan(data: &[u8]) {
-    let body = Bytes::copy_from_slice(data);
+    let body = unwrap_trace_response(Bytes::copy_from_slice(data));
     let _ = Trace::decode(&body);
     let Ok(scanned) = scan(&body, &ScanLimits::default()) else { return };
     for span in &scanned.spans {

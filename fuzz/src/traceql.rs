@@ -1,4 +1,4 @@
-//! What the fuzzer runs on every text; the laws run it too, so that it cannot rot.
+//! TraceQL queries. The property tests of `clew-traceql` include this file, too.
 
 use clew_traceql::ast::{Body, SpansetExpr, Stage};
 use clew_traceql::{

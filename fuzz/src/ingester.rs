@@ -1,4 +1,4 @@
-//! What the fuzz target and the tests run.
+//! Entries of a shard's log. The property tests of `clew-ingester` include this file, too.
 
 /// Reads `data` as a log entry.
 pub(crate) fn log_entry(data: &[u8]) {

@@ -1,0 +1,20 @@
+//! Runs the target that `FUZZ_TARGET` names under libFuzzer. `fuzz/run` builds and starts it.
+
+#![cfg_attr(fuzzing, no_main)]
+
+#[cfg(fuzzing)]
+static TARGET: std::sync::LazyLock<&clew_fuzz::Target> = std::sync::LazyLock::new(clew_fuzz::start);
+
+#[cfg(fuzzing)]
+libfuzzer_sys::fuzz_target!(
+    init: {
+        std::sync::LazyLock::force(&TARGET);
+    },
+    |data: &[u8]| (TARGET.check)(data)
+);
+
+#[cfg(not(fuzzing))]
+fn main() -> std::process::ExitCode {
+    eprintln!("this build has no fuzzer: use `make fuzz`");
+    std::process::ExitCode::FAILURE
+}

@@ -1,0 +1,135 @@
+//! The outermost object of a body: a request, a response that wraps one, or another format.
+
+use std::fmt::{self, Formatter};
+
+use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
+
+use super::text::{Key, KeySeed};
+use super::{Output, RepeatedSeed};
+use crate::otlp::schema::TRACES_DATA;
+
+/// The fields in which query APIs return OTLP: version 2 of Tempo's, and version 3 of Jaeger's.
+const WRAPPERS: [&str; 2] = ["trace", "result"];
+
+/// Fields by which other formats are recognised, each with what to do instead.
+const OTHER_FORMATS: [(&str, &str); 5] = [
+    ("data", "it looks like Jaeger's JSON: convert it to OTLP"),
+    ("traces", "it looks like the result of a search: send the traces themselves"),
+    ("resourceLogs", "it has logs, and this server only stores traces"),
+    ("resourceMetrics", "it has metrics, and this server only stores traces"),
+    ("resourceProfiles", "it has profiles, and this server only stores traces"),
+];
+
+/// What an object turned out to be.
+#[derive(Clone, Copy)]
+pub(super) enum Format {
+    /// It has `resourceSpans`, even if they are empty.
+    Otlp,
+    /// Another format, with advice for the sender.
+    Other(&'static str),
+    /// It is empty, or only has unknown fields.
+    Unknown,
+}
+
+/// Appends the content of a request.
+pub(super) struct RequestSeed<'o> {
+    pub(super) out: &'o mut Output,
+}
+
+impl<'de> Visitor<'de> for RequestSeed<'_> {
+    type Value = Format;
+
+    fn expecting(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        f.write_str("an object with resourceSpans")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Format, A::Error> {
+        let RequestSeed { out } = self;
+        let (spans_before, mut is_otlp) = (out.spans, false);
+        let (mut unknown, mut other) = (None, None);
+        while let Some(key) = map.next_key_seed(KeySeed { def: &TRACES_DATA })? {
+            match key {
+                Key::Known(field) => {
+                    map.next_value_seed(RepeatedSeed { field, out })?;
+                    is_otlp = true;
+                }
+                Key::Unknown(name) if WRAPPERS.contains(&&*name) => {
+                    match map.next_value_seed(WrappedSeed { out })? {
+                        Format::Otlp => is_otlp = true,
+                        _ => unknown = unknown.or(Some(name)),
+                    }
+                }
+                Key::Unknown(name) => {
+                    map.next_value::<IgnoredAny>()?;
+                    match OTHER_FORMATS.iter().find(|(field, _)| *field == name) {
+                        Some(format) => other = other.or(Some(format)),
+                        None => unknown = unknown.or(Some(name)),
+                    }
+                }
+            }
+        }
+        let unknown = unknown.as_deref().filter(|_| out.spans == spans_before);
+        // These hold data, so they deserve a warning even next to spans.
+        if let Some(name) = other.map(|(name, _)| *name).or(unknown) {
+            out.ignored.add(TRACES_DATA.name, format_args!("{name:?}"));
+        }
+        Ok(match other {
+            _ if is_otlp => Format::Otlp,
+            Some((_, advice)) => Format::Other(advice),
+            None => Format::Unknown,
+        })
+    }
+}
+
+/// The value of a wrapping field. If it is not an object, it is ignored like any unknown field.
+struct WrappedSeed<'o> {
+    out: &'o mut Output,
+}
+
+impl<'de> DeserializeSeed<'de> for WrappedSeed<'_> {
+    type Value = Format;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Format, D::Error> {
+        deserializer.deserialize_any(self)
+    }
+}
+
+impl<'de> Visitor<'de> for WrappedSeed<'_> {
+    type Value = Format;
+
+    fn expecting(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        f.write_str("any value")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Format, A::Error> {
+        RequestSeed { out: self.out }.visit_map(map)
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, elements: A) -> Result<Format, A::Error> {
+        IgnoredAny.visit_seq(elements).map(|_| Format::Unknown)
+    }
+
+    fn visit_unit<E: Error>(self) -> Result<Format, E> {
+        Ok(Format::Unknown)
+    }
+
+    fn visit_bool<E: Error>(self, _: bool) -> Result<Format, E> {
+        Ok(Format::Unknown)
+    }
+
+    fn visit_i64<E: Error>(self, _: i64) -> Result<Format, E> {
+        Ok(Format::Unknown)
+    }
+
+    fn visit_u64<E: Error>(self, _: u64) -> Result<Format, E> {
+        Ok(Format::Unknown)
+    }
+
+    fn visit_f64<E: Error>(self, _: f64) -> Result<Format, E> {
+        Ok(Format::Unknown)
+    }
+
+    fn visit_str<E: Error>(self, _: &str) -> Result<Format, E> {
+        Ok(Format::Unknown)
+    }
+}

@@ -1,0 +1,113 @@
+//! What `mask tokens`, `mask url-passwords` and `mask card-numbers` look for.
+//!
+//! The expressions use ASCII classes (`-u`): secrets are ASCII, and Unicode word boundaries make the
+//! regex engine many times slower. Where a text is ambiguous, too much is masked rather than too
+//! little.
+
+mod connection_string;
+mod url;
+
+use crate::mask::Matcher::{self, Always, Checked, Followed};
+
+/// Expressions, each with what to do about its matches.
+pub(crate) type Patterns = &'static [(&'static str, Matcher)];
+
+/// Texts that look like credentials.
+pub(crate) const TOKENS: Patterns = &[
+    // The value of an `Authorization` header, alone and within a longer text. Some schemes are also
+    // ordinary words, as in `Token expired`.
+    (r"(?i)^\s*bearer\s+(\S+)\s*$", Always),
+    (r"(?i)^\s*(?:token|api-?key|ssws|splunk|ntlm)\s+(\S+)\s*$", Checked(is_not_a_word)),
+    (r"(?i-u)\b(?:bearer|negotiate)\s+([\w.~+/=-]{16,})", Always),
+    (r"(?i-u)\b(?:token|api-?key|ssws|ntlm)\s+([\w.~+/=:-]{16,})", Checked(is_not_a_word)),
+    // Words do not have capitals or digits after their first letter, as Base64 has.
+    (r"(?-u)\b(?i:basic)\s+([A-Za-z0-9+/][a-z+/]*[A-Z0-9][A-Za-z0-9+/]{5,}=*)", Always),
+    // Headers with their names, also in JSON: schemes with parameters, other schemes, and none.
+    (
+        r#"(?ix-u) authorization \\?["']? \s* [:=] [\s\[\\"']*
+            (?: (?:digest|oauth|hawk|signature|aws4-[\w-]+) \x20+ ((?u:[^\r\n])+)
+              | (?:[a-z-]{2,20} \x20+)? ((?:\w+=["'])? (?u:[^\s\\"'])+) )"#,
+        Always,
+    ),
+    (
+        r#"(?ix-u) (?: api[-_]?key | (?:access|refresh|auth|private|security)[-_]token )
+            \\?["']? \s* : [\s\[\\"']* ((?u:[^\s\\"',])+)"#,
+        Always,
+    ),
+    // JSON web tokens.
+    (r"(?-u)\beyJ[\w-]{5,}\.[\w-]{5,}\.[\w-]*", Always),
+    // Tokens that can be told by how they begin.
+    (
+        r"(?x-u)\b(?: gh[opsur]_\w{20,} | github_pat_\w{20,} | glpat-[\w-]{20,} | npm_\w{30,}
+            | xox[a-z]-[\w-]{10,} | (?:AKIA|ASIA)[A-Z0-9]{16} | AIza[\w-]{35}
+            | [rs]k_(?:live|test)_\w{16,} | clew_[\w-]{40,} )",
+        Always,
+    ),
+    // Parameters of URLs, of command lines and of log lines.
+    (
+        r#"(?ix-u) (?: ^ | [?&;,\#\s] ) -{0,2}
+            (?: (?:(?:access|refresh|id|auth|private|api)[-_]?)?token | api[-_]?key | sig
+              | (?:x-amz-)?signature | x-amz-security-token )
+            = ((?u:[^&;\#\s])+)"#,
+        Always,
+    ),
+    (url::SCHEME_END, Followed(url::find_token)),
+];
+
+/// Passwords in URLs and in connection strings.
+pub(crate) const URL_PASSWORDS: Patterns = &[
+    (url::SCHEME_END, Followed(url::find_password)),
+    (url::SCHEME_END, Followed(url::find_token)),
+    (connection_string::PASSWORD_KEY, Followed(connection_string::find_password)),
+    // The MySQL driver of Go, and the JDBC driver of Oracle.
+    (r"(?-u)\w:((?u:\S)+)@(?:tcp|unix)\(", Always),
+    (r"(?i-u)jdbc:oracle:\w+:[\w$#]+/((?u:\S)+)@", Always),
+];
+
+/// Numbers with as many digits as payment cards have, together or in groups.
+pub(crate) const CARD_NUMBERS: Patterns = &[(
+    r"(?-u)\b(?:[2-6][0-9]{12,18}|[2-6][0-9]{3}(?:[ -][0-9]{4}){3}|3[0-9]{3}[ -][0-9]{6}[ -][0-9]{5})\b",
+    Checked(is_card_number),
+)];
+
+/// How the names of attributes end that hold a header with a credential. `_` also stands for `-`.
+const CREDENTIAL_HEADERS: [&str; 5] =
+    ["authorization", "api_key", "apikey", "auth_token", "private_token"];
+
+/// Whether the name of an attribute says that its value is a credential.
+pub(crate) fn is_credential_header(name: &str) -> bool {
+    let normalise = |byte: u8| if byte == b'-' { b'_' } else { byte.to_ascii_lowercase() };
+    CREDENTIAL_HEADERS
+        .iter()
+        .any(|end| name.bytes().rev().take(end.len()).map(normalise).eq(end.bytes().rev()))
+}
+
+/// Where the credential begins in the value of such a header: after its scheme, if it has one.
+pub(crate) fn find_credential_start(value: &str) -> usize {
+    let is_scheme = |word: &str| {
+        word.len() <= 20 && word.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'-')
+    };
+    value.split_once(' ').filter(|(word, _)| is_scheme(word)).map_or(0, |(word, _)| word.len() + 1)
+}
+
+/// Whether a text is more than a word, or words joined by punctuation.
+fn is_not_a_word(text: &str) -> bool {
+    let is_word = |word: &str| {
+        let mut letters = word.chars();
+        word.len() < 16
+            && letters.next().is_none_or(char::is_alphabetic)
+            && letters.all(char::is_lowercase)
+    };
+    !text.split(['_', '-', '.', ':', '/', '!']).all(is_word)
+}
+
+/// Whether the check digit is right (ISO/IEC 7812-1, annex B).
+fn is_card_number(text: &str) -> bool {
+    let digits = text.bytes().rev().filter(u8::is_ascii_digit).map(|digit| u32::from(digit - b'0'));
+    let sum: u32 = digits
+        .zip([1, 2].into_iter().cycle())
+        .map(|(digit, weight)| digit * weight)
+        .map(|product| product / 10 + product % 10)
+        .sum();
+    sum.is_multiple_of(10)
+}
