@@ -70,6 +70,8 @@ const API: &[(&str, Need)] = &[
     ("/prometheus/api/v1/label/{name}/values", READ),
     ("/prometheus/api/v1/metadata", READ),
     ("/prometheus/api/v1/rules", READ),
+    ("/prometheus/api/v1/alerts", READ),
+    ("/prometheus/api/v1/format_query", READ),
     ("/prometheus/api/v1/status/buildinfo", READ),
     // gRPC.
     ("/tempopb.StreamingQuerier/{*method}", READ),

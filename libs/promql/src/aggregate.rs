@@ -1,11 +1,21 @@
-//! Aggregations: combine the series of a group into one, or select its highest or lowest ones.
+//! Aggregations: combine the series of a group into one, or select some of them.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
+use crate::budget::QueryBudget;
+use crate::error::Error;
 use crate::labels::{Labels, NAME};
-use crate::plan::Grouping;
+use crate::plan::{Grouping, Ranking};
 use crate::reduce::Reduce;
-use crate::row::Row;
+use crate::row::{Row, RowBuilder, format_value};
+use crate::sort::{compare_values, sort_by_value};
+
+/// The work for each value that is sorted.
+const SORT_WORK: usize = 10;
+
+/// The work for each value that is turned into a label.
+const FORMAT_WORK: usize = 200;
 
 impl Grouping {
     fn labels(&self, labels: &Labels) -> Labels {
@@ -17,12 +27,17 @@ impl Grouping {
         }
     }
 
-    fn groups(&self, rows: Vec<Row>) -> BTreeMap<Labels, Vec<Row>> {
+    fn groups(
+        &self,
+        rows: Vec<Row>,
+        budget: &mut QueryBudget,
+    ) -> Result<BTreeMap<Labels, Vec<Row>>, Error> {
+        budget.allocate(rows.iter().map(|row| Row::bytes_for(&row.labels, 0)).sum())?;
         let mut groups: BTreeMap<Labels, Vec<Row>> = BTreeMap::new();
         for row in rows {
             groups.entry(self.labels(&row.labels)).or_default().push(row);
         }
-        groups
+        Ok(groups)
     }
 }
 
@@ -32,65 +47,92 @@ pub(crate) fn aggregate(
     parameters: &[f64],
     rows: Vec<Row>,
     grouping: &Grouping,
-) -> Vec<Row> {
+    budget: &mut QueryBudget,
+) -> Result<Vec<Row>, Error> {
+    budget.spend(rows.len() * parameters.len() * reduce.work())?;
     let mut here = Vec::new();
-    let groups = grouping.groups(rows).into_iter().map(|(labels, rows)| {
-        let values = parameters.iter().enumerate().map(|(at, parameter)| {
+    let groups = grouping.groups(rows, budget)?.into_iter().map(|(labels, mut rows)| {
+        // The result takes the place of the first series.
+        for (at, parameter) in parameters.iter().enumerate() {
             here.clear();
             here.extend(rows.iter().filter_map(|row| row.values[at]));
-            (!here.is_empty()).then(|| reduce.of(&mut here, *parameter))
-        });
-        Row { labels, values: values.collect() }
+            rows[0].values[at] = (!here.is_empty()).then(|| reduce.of(&mut here, *parameter));
+        }
+        Row { labels, values: rows.swap_remove(0).values }
     });
-    groups.collect()
+    Ok(groups.collect())
 }
 
-/// Selects the `counts` highest or lowest series of each group at each time. If there is only one
-/// time, they are sorted by value.
+/// Keeps some series of each group at each time. If there is only one time, the highest or lowest
+/// ones are sorted by value.
 pub(crate) fn ranked(
-    highest: bool,
-    counts: &[f64],
+    ranking: Ranking,
+    parameters: &[f64],
     rows: Vec<Row>,
     grouping: &Grouping,
-) -> Vec<Row> {
+    budget: &mut QueryBudget,
+) -> Result<Vec<Row>, Error> {
+    budget.spend(rows.len() * parameters.len() * SORT_WORK)?;
+    let descending = match ranking {
+        Ranking::Top => Some(true),
+        Ranking::Bottom => Some(false),
+        Ranking::Limit => None,
+        Ranking::LimitRatio => return Ok(sample_by_ratio(parameters, rows)),
+    };
     let mut kept = Vec::new();
-    for rows in grouping.groups(rows).into_values() {
-        let nothing = |row: &Row| Row { values: vec![None; counts.len()], ..row.clone() };
-        let mut best: Vec<Row> = rows.iter().map(nothing).collect();
-        for (at, count) in counts.iter().enumerate() {
-            let order = in_order(highest, &rows, at);
+    for mut rows in grouping.groups(rows, budget)?.into_values() {
+        for (at, count) in parameters.iter().enumerate() {
+            let present = |(position, row): (usize, &Row)| Some((position, row.values[at]?));
+            let mut order: Vec<(usize, f64)> =
+                rows.iter().enumerate().filter_map(present).collect();
+            if let Some(descending) = descending {
+                order.sort_by(|(_, a), (_, b)| compare_values(descending, *a, *b));
+            }
             // A count that is NaN or less than 1 selects nothing.
-            #[allow(
-                clippy::cast_possible_truncation,
-                clippy::cast_sign_loss,
-                reason = "it saturates"
-            )]
-            for row in order.into_iter().take(*count as usize) {
-                best[row].values[at] = rows[row].values[at];
+            #[allow(clippy::cast_possible_truncation, reason = "it saturates")]
+            for (position, _) in order.into_iter().skip(*count as usize) {
+                rows[position].values[at] = None;
             }
         }
-        if counts.len() == 1 {
-            best = sorted(highest, best);
+        if let (Some(descending), [_]) = (descending, parameters) {
+            sort_by_value(descending, &mut rows);
         }
-        kept.extend(best.into_iter().filter(Row::is_there));
+        kept.extend(rows.into_iter().filter(Row::is_there));
     }
-    kept
+    Ok(kept)
 }
 
-/// Sorts rows by their first values.
-pub(crate) fn sorted(descending: bool, rows: Vec<Row>) -> Vec<Row> {
-    let order = in_order(descending, &rows, 0);
-    let mut rows: Vec<Option<Row>> = rows.into_iter().map(Some).collect();
-    order.into_iter().filter_map(|row| rows[row].take()).collect()
-}
-
-/// The indices of rows with a value at a time, sorted by value. NaN comes last in both directions.
-fn in_order(descending: bool, rows: &[Row], at: usize) -> Vec<usize> {
-    let there = |(row, values): (usize, &Row)| Some((row, (*values.values.get(at)?)?));
-    let mut order: Vec<(usize, f64)> = rows.iter().enumerate().filter_map(there).collect();
-    order.sort_by(|(_, a), (_, b)| {
-        let by_value = if descending { b.total_cmp(a) } else { a.total_cmp(b) };
-        a.is_nan().cmp(&b.is_nan()).then(by_value)
+/// Keeps about this share of the series, always the same ones. A negative ratio `r` keeps those
+/// that `1 + r` does not.
+fn sample_by_ratio(ratios: &[f64], rows: Vec<Row>) -> Vec<Row> {
+    let rows = rows.into_iter().map(|row| {
+        let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(&row.labels);
+        let point = (hash >> 11) as f64 / (1u64 << 53) as f64;
+        let is_kept = |ratio: f64| if ratio >= 0.0 { point < ratio } else { point >= 1.0 + ratio };
+        row.filter_map(|at, value| is_kept(ratios[at]).then_some(value))
     });
-    order.into_iter().map(|(row, _)| row).collect()
+    rows.filter(Row::is_there).collect()
+}
+
+/// Counts the series of each group that have the same value, which becomes the label `label`.
+pub(crate) fn count_values(
+    label: &str,
+    rows: &[Row],
+    grouping: &Grouping,
+    mut results: RowBuilder,
+    budget: &mut QueryBudget,
+) -> Result<Vec<Row>, Error> {
+    let is_left_out =
+        matches!(grouping, Grouping::Without(names) if names.iter().any(|name| name == label));
+    for row in rows {
+        let group = grouping.labels(&row.labels);
+        for (at, value) in row.values.iter().enumerate() {
+            let Some(value) = value else { continue };
+            budget.spend(FORMAT_WORK + group.bytes())?;
+            let text = if is_left_out { String::new() } else { format_value(*value) };
+            let position = results.row(group.with(label.to_owned().into(), text.into()), budget)?;
+            *results.value_mut(position, at).get_or_insert(0.0) += 1.0;
+        }
+    }
+    Ok(results.finish())
 }

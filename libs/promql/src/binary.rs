@@ -2,14 +2,18 @@
 
 use std::collections::HashMap;
 
+use crate::budget::QueryBudget;
 use crate::error::Error;
 use crate::labels::{Labels, NAME};
+use crate::math;
 use crate::plan::{Arithmetic, Comparison, Group, Matching, Operator, SetOperator};
-use crate::row::{Row, Value, nameless};
+use crate::row::{Row, RowBuilder, Value, distinct, nameless};
 
-/// For each set of labels and each time, the index and the value of the only series with these
-/// labels.
-type Only = HashMap<Labels, Vec<Option<(usize, f64)>>>;
+/// For each set of labels and each time, the index of the only series with these labels.
+type Only = HashMap<Labels, Vec<Option<u32>>>;
+
+/// For each set of labels and each time, whether there is a series with these labels.
+type Presence = HashMap<Labels, Vec<bool>>;
 
 /// Applies an operator to two values. `None` if a filter removes the value; otherwise a filter
 /// returns `kept`.
@@ -33,6 +37,8 @@ impl Arithmetic {
             Arithmetic::Remainder => left % right,
             Arithmetic::Power => left.powf(right),
             Arithmetic::Atan2 => left.atan2(right),
+            Arithmetic::Min => math::min(left, right),
+            Arithmetic::Max => math::max(left, right),
         }
     }
 }
@@ -57,6 +63,8 @@ pub(crate) fn binary(
     left: Value,
     right: Value,
     matching: &Matching,
+    results: RowBuilder,
+    budget: &mut QueryBudget,
 ) -> Result<Value, Error> {
     let rows = match (left, right) {
         (Value::Scalar(left), Value::Scalar(right)) => {
@@ -72,22 +80,18 @@ pub(crate) fn binary(
         }
         (Value::Vector(left), Value::Vector(right)) => {
             return Ok(Value::Vector(match operator {
-                Operator::Set(operator) => set(operator, left, right, matching),
-                _ => joined(operator, left, right, matching)?,
+                Operator::Set(operator) => set(operator, left, right, matching, budget)?,
+                _ => joined(operator, left, right, matching, results, budget)?,
             }));
         }
+        _ => return Err(Error::Syntax("expected numbers or instant vectors".to_owned())),
     };
     let rows = if matches!(operator, Operator::Filter(_)) { rows } else { nameless(rows)? };
     Ok(Value::Vector(rows))
 }
 
 fn each(rows: Vec<Row>, change: impl Fn(usize, f64) -> Option<f64>) -> Vec<Row> {
-    let changed = rows.into_iter().map(|row| {
-        let values = row.values.into_iter().enumerate();
-        let values = values.map(|(at, value)| change(at, value?)).collect();
-        Row { labels: row.labels, values }
-    });
-    changed.filter(Row::is_there).collect()
+    rows.into_iter().map(|row| row.filter_map(&change)).filter(Row::is_there).collect()
 }
 
 impl Matching {
@@ -97,32 +101,64 @@ impl Matching {
         labels.kept(|name| if self.on { named(name) } else { name != NAME && !named(name) })
     }
 
-    /// For each key, whether any of `rows` has a value at each time.
-    fn presence(&self, rows: &[Row]) -> HashMap<Labels, Vec<bool>> {
-        let mut keys: HashMap<Labels, Vec<bool>> = HashMap::new();
+    fn presence(&self, rows: &[Row], budget: &mut QueryBudget) -> Result<Presence, Error> {
+        budget.allocate(table_bytes::<bool>(rows))?;
+        let mut keys = Presence::new();
         for row in rows {
             let there = keys.entry(self.key(&row.labels));
             let there = there.or_insert_with(|| vec![false; row.values.len()]);
             there.iter_mut().zip(&row.values).for_each(|(there, value)| *there |= value.is_some());
         }
-        keys
+        Ok(keys)
     }
 
-    /// For each key, the only one of `rows` with a value at each time, and that value.
-    fn only(&self, rows: &[Row]) -> Result<Only, Error> {
+    /// For each key, the only one of `rows` with a value at each time. As in Prometheus, there may
+    /// be several at times when `others` has no value at all.
+    fn only(&self, rows: &[Row], others: &[Row], budget: &mut QueryBudget) -> Result<Only, Error> {
+        budget.allocate(table_bytes::<Option<u32>>(rows))?;
+        let mut is_needed = vec![false; others.first().map_or(0, |row| row.values.len())];
+        for row in others {
+            is_needed.iter_mut().zip(&row.values).for_each(|(any, value)| *any |= value.is_some());
+        }
         let mut keys = Only::new();
-        for (index, row) in rows.iter().enumerate() {
+        for (index, row) in (0..).zip(rows) {
             let only = keys.entry(self.key(&row.labels));
             let only = only.or_insert_with(|| vec![None; row.values.len()]);
-            for (only, value) in only.iter_mut().zip(&row.values) {
-                let Some(value) = value else { continue };
-                if only.replace((index, *value)).is_some() {
+            for ((only, value), is_needed) in only.iter_mut().zip(&row.values).zip(&is_needed) {
+                if *is_needed && value.is_some() && only.replace(index).is_some() {
                     return Err(several(&row.labels));
                 }
             }
         }
         Ok(keys)
     }
+
+    /// Series with the value `fill` wherever `others` has a key that `rows` lacks.
+    fn missing(
+        &self,
+        rows: &[Row],
+        others: &[Row],
+        fill: Option<f64>,
+        budget: &mut QueryBudget,
+    ) -> Result<Vec<Row>, Error> {
+        let Some(fill) = fill else { return Ok(Vec::new()) };
+        let (present, mut missing) = (self.presence(rows, budget)?, Vec::new());
+        for (labels, needed) in self.presence(others, budget)? {
+            budget.allocate(Row::bytes_for(&labels, needed.len()))?;
+            let present = present.get(&labels);
+            let is_missing = |at: usize| needed[at] && present.is_none_or(|present| !present[at]);
+            let values = (0..needed.len()).map(|at| is_missing(at).then_some(fill)).collect();
+            missing.push(Row { labels, values });
+        }
+        missing.sort_unstable_by(|a, b| a.labels.cmp(&b.labels));
+        Ok(missing)
+    }
+}
+
+/// The most memory of a table with a `T` for each key of `rows` and each time.
+fn table_bytes<T>(rows: &[Row]) -> usize {
+    let bytes = |row: &Row| Row::bytes_for(&row.labels, 0) + row.values.len() * size_of::<T>();
+    rows.iter().map(bytes).sum()
 }
 
 fn several(labels: &Labels) -> Error {
@@ -132,25 +168,25 @@ fn several(labels: &Labels) -> Error {
     ))
 }
 
-fn set(operator: SetOperator, left: Vec<Row>, right: Vec<Row>, matching: &Matching) -> Vec<Row> {
-    match operator {
-        SetOperator::And => filtered(left, &matching.presence(&right), true, matching),
-        SetOperator::Unless => filtered(left, &matching.presence(&right), false, matching),
-        SetOperator::Or => {
-            let more = filtered(right, &matching.presence(&left), false, matching);
-            merged(left, more)
-        }
+fn set(
+    operator: SetOperator,
+    mut left: Vec<Row>,
+    right: Vec<Row>,
+    matching: &Matching,
+    budget: &mut QueryBudget,
+) -> Result<Vec<Row>, Error> {
+    if operator == SetOperator::Or {
+        let more = filtered(right, &matching.presence(&left, budget)?, false, matching);
+        left.extend(more);
+        return distinct(left);
     }
+    let others = matching.presence(&right, budget)?;
+    Ok(filtered(left, &others, operator == SetOperator::And, matching))
 }
 
 /// Keeps the values of `rows` at times when there are others with the same key, or when there are
 /// none.
-fn filtered(
-    rows: Vec<Row>,
-    others: &HashMap<Labels, Vec<bool>>,
-    with_others: bool,
-    matching: &Matching,
-) -> Vec<Row> {
+fn filtered(rows: Vec<Row>, others: &Presence, with_others: bool, matching: &Matching) -> Vec<Row> {
     let rows = rows.into_iter().map(|mut row| {
         let others = others.get(&matching.key(&row.labels));
         for (at, value) in row.values.iter_mut().enumerate() {
@@ -161,86 +197,57 @@ fn filtered(
     rows.filter(Row::is_there).collect()
 }
 
-/// Merges rows. Those with the same labels never have a value at the same time.
-fn merged(mut rows: Vec<Row>, more: Vec<Row>) -> Vec<Row> {
-    let known: HashMap<Labels, usize> =
-        rows.iter().enumerate().map(|(at, row)| (row.labels.clone(), at)).collect();
-    for row in more {
-        match known.get(&row.labels) {
-            Some(at) => {
-                let values = rows[*at].values.iter_mut().zip(row.values);
-                values.for_each(|(known, new)| *known = known.or(new));
-            }
-            None => rows.push(row),
-        }
-    }
-    rows
-}
-
 /// Arithmetic and comparisons between matching series.
 fn joined(
     operator: Operator,
-    left: Vec<Row>,
-    right: Vec<Row>,
+    mut left: Vec<Row>,
+    mut right: Vec<Row>,
     matching: &Matching,
+    mut results: RowBuilder,
+    budget: &mut QueryBudget,
 ) -> Result<Vec<Row>, Error> {
+    let missing_left = matching.missing(&left, &right, matching.fill_left, budget)?;
+    right.extend(matching.missing(&right, &left, matching.fill_right, budget)?);
+    left.extend(missing_left);
     let many_left = matching.group.as_ref().is_none_or(|group| group.left);
     let (many, one) = if many_left { (left, right) } else { (right, left) };
-    let ones = matching.only(&one)?;
-    let mut results = Results::default();
-    let mut matched: HashMap<Labels, Vec<bool>> = HashMap::new();
-    for row in &many {
+    let ones = matching.only(&one, &many, budget)?;
+    budget.allocate(table_bytes::<bool>(&one))?;
+    let mut matched = Presence::new();
+    for row in many {
         let key = matching.key(&row.labels);
         let Some(ones) = ones.get(&key) else { continue };
         let matched = matched.entry(key).or_insert_with(|| vec![false; row.values.len()]);
         // Reuse the labels for as long as the same series match.
         let mut place = None;
         for (at, value) in row.values.iter().enumerate() {
-            let (Some(value), Some((other, counterpart))) = (*value, ones[at]) else { continue };
+            let (Some(value), Some(other)) = (*value, ones[at]) else { continue };
+            let Row { labels: other_labels, values: other_values } = &one[other as usize];
+            let Some(counterpart) = other_values[at] else { continue };
             let (left, right) = if many_left { (value, counterpart) } else { (counterpart, value) };
             let Some(result) = apply(operator, left, right, left) else { continue };
             if std::mem::replace(&mut matched[at], true) && matching.group.is_none() {
                 return Err(several(&row.labels));
             }
+            let labels = || result_labels(operator, matching, &row.labels, other_labels);
             let index = match place {
                 Some((known, index)) if known == other => index,
                 _ => {
-                    let labels = result_labels(operator, matching, &row.labels, &one[other].labels);
-                    results.row(labels, row.values.len())
+                    budget.spend(row.labels.bytes())?;
+                    results.row(labels(), budget)?
                 }
             };
             place = Some((other, index));
-            results.set(index, at, result)?;
+            if results.value_mut(index, at).replace(result).is_some() {
+                return Err(Error::Ambiguous(format!(
+                    "several results have the labels {}: match by more labels",
+                    labels()
+                )));
+            }
         }
+        budget.release(row.bytes());
     }
-    Ok(results.rows)
-}
-
-/// Series that are built value by value.
-#[derive(Default)]
-struct Results {
-    rows: Vec<Row>,
-    known: HashMap<Labels, usize>,
-}
-
-impl Results {
-    fn row(&mut self, labels: Labels, times: usize) -> usize {
-        *self.known.entry(labels).or_insert_with_key(|labels| {
-            self.rows.push(Row { labels: labels.clone(), values: vec![None; times] });
-            self.rows.len() - 1
-        })
-    }
-
-    fn set(&mut self, row: usize, at: usize, value: f64) -> Result<(), Error> {
-        let row = &mut self.rows[row];
-        match row.values[at].replace(value) {
-            None => Ok(()),
-            Some(_) => Err(Error::Ambiguous(format!(
-                "several results have the labels {}: match by more labels",
-                row.labels
-            ))),
-        }
-    }
+    Ok(results.finish())
 }
 
 fn result_labels(operator: Operator, matching: &Matching, many: &Labels, one: &Labels) -> Labels {

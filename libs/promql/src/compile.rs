@@ -1,20 +1,22 @@
 //! Compiles the parser's syntax tree to a plan. Anything unsupported is reported here by name.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use promql_parser::parser::token::{self, TokenType};
+use promql_parser::parser::value::ValueType;
 use promql_parser::parser::{
-    AggregateExpr, BinModifier, BinaryExpr, Call, Expr, LabelModifier, Offset, SubqueryExpr,
+    AggregateExpr, AtModifier, BinModifier, BinaryExpr, Expr, LabelModifier, Offset, SubqueryExpr,
     VectorMatchCardinality, VectorSelector,
 };
 
+use crate::call::label_name;
 use crate::error::Error;
 use crate::grid::Grid;
 use crate::guard;
-use crate::labels::Labels;
+use crate::pattern::RegexCompiler;
 use crate::plan::{
-    Arithmetic, Comparison, Group, Grouping, MINUTE, Matching, Math, Node, Operator, Plan, Samples,
-    Selection, SetOperator, Window,
+    Arithmetic, Comparison, Group, Grouping, MINUTE, Matching, Node, Operator, Plan, Ranking, Root,
+    Samples, Selection, SetOperator, Window,
 };
 use crate::reduce::Reduce;
 use crate::selector::Selector;
@@ -25,169 +27,128 @@ const DEPTH_MAX: usize = 100;
 /// Maximum number of times at which an expression is evaluated.
 const TIMES_MAX: usize = 100_000;
 
+/// Approximate memory of a plan for each of its expressions.
+const NODE_BYTES: usize = 512;
+
 pub(crate) fn plan(query: &str, grid: Grid) -> Result<Plan, Error> {
-    let expr = guard::parse(query)?;
-    let mut compiler = Compiler { selections: Vec::new(), depth: 0 };
-    let root = compiler.node(expr, grid)?;
-    Ok(Plan { grid, root, selections: compiler.selections })
+    let expr = unwrapped(guard::parse(query)?);
+    let (selections, regexes) = (Vec::new(), RegexCompiler::default());
+    let mut compiler = Compiler { grid, regexes, selections, depth: 0, nodes: 0 };
+    let root = match (expr.value_type(), expr) {
+        (ValueType::Matrix | ValueType::String, _) if !grid.is_instant() => {
+            let message = "a range query must return a number or an instant vector: use a \
+                           function such as rate(), or an instant query";
+            return Err(Error::Syntax(message.to_owned()));
+        }
+        (_, Expr::StringLiteral(text)) => Root::String(text.val),
+        (ValueType::Matrix, range) => {
+            let (node, samples) = compiler.range(range, Window::Total, grid)?;
+            Root::Range(node, samples.grid)
+        }
+        (_, expr) => Root::Instant(compiler.node(expr, grid)?),
+    };
+    let bytes = 2 * (query.len() + compiler.nodes * NODE_BYTES) + compiler.regexes.bytes();
+    Ok(Plan { grid, root, selections: compiler.selections, bytes })
 }
 
-struct Compiler {
+pub(crate) struct Compiler {
+    /// The times of the whole query.
+    pub(crate) grid: Grid,
+    pub(crate) regexes: RegexCompiler,
     selections: Vec<Selection>,
     depth: usize,
-}
-
-/// What a function over time aggregates.
-struct Over {
-    of: Node,
-    samples: Samples,
+    nodes: usize,
 }
 
 impl Compiler {
     /// Compiles an expression that is evaluated at the times of `grid`.
-    fn node(&mut self, expr: Expr, grid: Grid) -> Result<Node, Error> {
-        self.depth += 1;
+    pub(crate) fn node(&mut self, expr: Expr, grid: Grid) -> Result<Node, Error> {
+        (self.depth, self.nodes) = (self.depth + 1, self.nodes + 1);
         if self.depth > DEPTH_MAX {
             let hint = "split it into several queries";
             return Err(Error::TooLarge { what: "nested expressions", max: DEPTH_MAX, hint });
         }
         let node = match expr {
-            Expr::NumberLiteral(number) => Node::Number(number.val),
-            Expr::Paren(inner) => self.node(*inner.expr, grid)?,
-            Expr::Unary(inner) => Node::Negative(self.boxed(*inner.expr, grid)?),
-            Expr::VectorSelector(selector) => self.selected(selector, grid, Window::Total)?,
-            Expr::Aggregate(aggregate) => self.aggregate(aggregate, grid)?,
-            Expr::Binary(binary) => self.binary(binary, grid)?,
-            Expr::Call(call) => self.call(call, grid)?,
-            Expr::StringLiteral(_) => return Err(Error::unsupported("a string as an expression")),
-            Expr::MatrixSelector(_) | Expr::Subquery(_) => {
-                return Err(Error::unsupported("a range without a function such as rate()"));
+            Expr::NumberLiteral(number) => Ok(Node::Number(number.val)),
+            Expr::Paren(inner) => self.node(*inner.expr, grid),
+            Expr::Unary(inner) => self
+                .node(*inner.expr, grid)
+                .map(|node| Node::arithmetic(Arithmetic::Multiply, Node::Number(-1.0), node)),
+            Expr::VectorSelector(selector) => self.instant_selector(&selector, grid),
+            Expr::Aggregate(aggregate) => self.aggregate(aggregate, grid),
+            Expr::Binary(binary) => self.binary(binary, grid),
+            Expr::Call(call) => self.call(call, grid),
+            Expr::StringLiteral(_) | Expr::MatrixSelector(_) | Expr::Subquery(_) => {
+                Err(Error::Syntax("expected a number or an instant vector".to_owned()))
             }
-            Expr::Extension(_) => return Err(Error::unsupported("this expression")),
+            Expr::Extension(_) => Err(Error::unsupported("this expression")),
         };
         self.depth -= 1;
-        Ok(node)
+        node
     }
 
-    fn boxed(&mut self, expr: Expr, grid: Grid) -> Result<Box<Node>, Error> {
+    pub(crate) fn boxed(&mut self, expr: Expr, grid: Grid) -> Result<Box<Node>, Error> {
         self.node(expr, grid).map(Box::new)
     }
 
-    /// An optional parameter.
-    fn parameter(
-        &mut self,
-        expr: Option<Expr>,
-        default: f64,
-        grid: Grid,
-    ) -> Result<Box<Node>, Error> {
-        match expr {
-            Some(expr) => self.boxed(expr, grid),
-            None => Ok(Box::new(Node::Number(default))),
-        }
+    fn instant_selector(&mut self, selector: &VectorSelector, grid: Grid) -> Result<Node, Error> {
+        let times = self.modified(grid, selector.at.as_ref(), selector.offset.as_ref())?;
+        let selector = self.selector(selector)?;
+        Ok(self.select(selector, times, Window::Total))
     }
 
-    fn selected(
-        &mut self,
-        selector: VectorSelector,
+    pub(crate) fn selector(&mut self, selector: &VectorSelector) -> Result<Selector, Error> {
+        Selector::compile(selector, &mut self.regexes)
+    }
+
+    /// Series that a query selects several times are read once.
+    pub(crate) fn select(&mut self, selector: Selector, grid: Grid, window: Window) -> Node {
+        let selection = Selection { selector, grid, window };
+        let known = self.selections.iter().position(|known| *known == selection);
+        Node::Selected(known.unwrap_or_else(|| {
+            self.selections.push(selection);
+            self.selections.len() - 1
+        }))
+    }
+
+    /// The times at which series are read for the times of `grid`, given `@` and `offset`.
+    pub(crate) fn modified(
+        &self,
         grid: Grid,
+        at: Option<&AtModifier>,
+        by: Option<&Offset>,
+    ) -> Result<Grid, Error> {
+        let grid = match at {
+            None => grid,
+            Some(AtModifier::Start) => grid.pinned(self.grid.first()),
+            Some(AtModifier::End) => grid.pinned(self.grid.last()),
+            Some(AtModifier::At(time)) => grid.pinned(timestamp(*time)?),
+        };
+        Ok(grid.earlier(offset(by)?))
+    }
+
+    /// Compiles a range: the values of an expression at the steps of a subquery, or those of series
+    /// at the end of each minute.
+    pub(crate) fn range(
+        &mut self,
+        range: Expr,
         window: Window,
-    ) -> Result<Node, Error> {
-        if selector.at.is_some() {
-            return Err(Error::unsupported("the modifier @"));
-        }
-        let grid = grid.earlier(offset(selector.offset.as_ref())?);
-        self.selections.push(Selection { selector: Selector::of(selector), grid, window });
-        Ok(Node::Selected(self.selections.len() - 1))
-    }
-
-    fn call(&mut self, call: Call, grid: Grid) -> Result<Node, Error> {
-        let name = call.func.name;
-        let mut arguments = call.args.args.into_iter().map(|argument| *argument);
-        let (first, second) = (arguments.next(), arguments.next());
-        let Some(first) = first else {
-            return match name {
-                "time" => Ok(Node::Time),
-                _ => Err(Error::unsupported(format_args!("{name}()"))),
-            };
-        };
-        if let Some(reduce) = name.strip_suffix("_over_time").and_then(Reduce::named) {
-            let (of, parameter) = match second {
-                Some(of) => (of, Some(first)),
-                None => (first, None),
-            };
-            let parameter = self.parameter(parameter, 0.0, grid)?;
-            let Over { of, samples } = self.over(of, grid)?;
-            return Ok(Node::OverTime { reduce, parameter, of: Box::new(of), samples });
-        }
-        let math = |function| (function, 0.0);
-        let (function, default) = match name {
-            "rate" | "increase" => return self.rise(name, first, grid),
-            "vector" => return Ok(Node::ToVector(self.boxed(first, grid)?)),
-            "scalar" => return Ok(Node::ToScalar(self.boxed(first, grid)?)),
-            "sort" | "sort_desc" => {
-                let descending = name == "sort_desc";
-                return Ok(Node::Sorted { descending, of: self.boxed(first, grid)? });
-            }
-            "absent" => {
-                let labels = certain(&first);
-                return Ok(Node::Absent { labels, of: self.boxed(first, grid)? });
-            }
-            "histogram_quantile" => {
-                let quantile = self.boxed(first, grid)?;
-                let of = self.parameter(second, f64::NAN, grid)?;
-                return Ok(Node::HistogramQuantile { quantile, of });
-            }
-            "abs" => math(Math::Absolute),
-            "ceil" => math(Math::Ceiling),
-            "floor" => math(Math::Floor),
-            "round" => (Math::Round, 1.0),
-            "clamp_min" => math(Math::AtLeast),
-            "clamp_max" => math(Math::AtMost),
-            _ => return Err(Error::unsupported(format_args!("{name}()"))),
-        };
-        let (of, parameter) = (self.boxed(first, grid)?, self.parameter(second, default, grid)?);
-        Ok(Node::Math { function, of, parameter })
-    }
-
-    /// `rate` and `increase`.
-    fn rise(&mut self, name: &str, of: Expr, grid: Grid) -> Result<Node, Error> {
-        match unwrapped(of) {
+        grid: Grid,
+    ) -> Result<(Node, Samples), Error> {
+        match range {
             Expr::MatrixSelector(matrix) => {
-                let range = millis(matrix.range)?;
-                let window = if name == "rate" { Window::Rate(range) } else { Window::Rise(range) };
-                self.selected(matrix.vs, grid, window)
+                let ends = self.modified(grid, matrix.vs.at.as_ref(), matrix.vs.offset.as_ref())?;
+                let samples = samples(ends, millis(matrix.range)?, MINUTE)?;
+                let selector = self.selector(&matrix.vs)?;
+                Ok((self.select(selector, samples.grid, window), samples))
             }
-            _ => Err(Error::unsupported(format_args!("{name}() of a subquery"))),
+            Expr::Subquery(SubqueryExpr { expr, offset, at, range, step }) => {
+                let ends = self.modified(grid, at.as_ref(), offset.as_ref())?;
+                let samples = samples(ends, millis(range)?, step.map_or(Ok(MINUTE), millis)?)?;
+                Ok((self.node(*expr, samples.grid)?, samples))
+            }
+            _ => Err(Error::Syntax("a range such as [5m] is needed".to_owned())),
         }
-    }
-
-    /// Compiles the argument of a function over time: the values of an expression, or those of
-    /// series at the end of each minute.
-    fn over(&mut self, of: Expr, grid: Grid) -> Result<Over, Error> {
-        let (inner, range, step, moved) = match unwrapped(of) {
-            Expr::MatrixSelector(mut matrix) => {
-                let moved = offset(matrix.vs.offset.take().as_ref())?;
-                (Expr::VectorSelector(matrix.vs), matrix.range, MINUTE, moved)
-            }
-            Expr::Subquery(SubqueryExpr { expr, offset: by, at: None, range, step }) => {
-                let step = step.map_or(Ok(MINUTE), millis)?;
-                (*expr, range, step, offset(by.as_ref())?)
-            }
-            Expr::Subquery(_) => return Err(Error::unsupported("the modifier @")),
-            _ => return Err(Error::Syntax("a range such as [5m] is needed".to_owned())),
-        };
-        let range = millis(range)?;
-        let (first, last) = (grid.first().saturating_sub(moved), grid.last().saturating_sub(moved));
-        let samples = Grid::aligned(first.saturating_sub(range), last, step);
-        // If the range contains no sample time, any time outside of it will do, because the result
-        // is empty.
-        let samples = samples.unwrap_or(Grid::instant(first.saturating_sub(range)));
-        if samples.count() > TIMES_MAX {
-            let hint = "use a longer step, or a shorter range";
-            return Err(Error::TooLarge { what: "steps in a range", max: TIMES_MAX, hint });
-        }
-        let of = self.node(inner, samples)?;
-        Ok(Over { of, samples: Samples { grid: samples, range, offset: moved } })
     }
 
     fn aggregate(&mut self, aggregate: AggregateExpr, grid: Grid) -> Result<Node, Error> {
@@ -197,27 +158,55 @@ impl Compiler {
             Some(LabelModifier::Include(labels)) => Grouping::By(labels.labels),
             Some(LabelModifier::Exclude(labels)) => Grouping::Without(labels.labels),
         };
-        let name = op.to_string();
-        let (is_ranked, reduce) = (matches!(&*name, "topk" | "bottomk"), Reduce::named(&name));
-        if !is_ranked && reduce.is_none() {
-            return Err(Error::unsupported(format_args!("{name}()")));
-        }
-        let parameter = self.parameter(param.map(|param| *param), 0.0, grid)?;
         let of = self.boxed(*expr, grid)?;
-        Ok(match reduce {
-            Some(reduce) => Node::Aggregate { reduce, parameter, of, grouping },
-            None => Node::Ranked { highest: name == "topk", count: parameter, of, grouping },
-        })
+        let parameter = match param.map(|param| unwrapped(*param)) {
+            Some(Expr::StringLiteral(label)) if op.id() == token::T_COUNT_VALUES => {
+                return Ok(Node::CountValues { label: label_name(&label.val)?, of, grouping });
+            }
+            Some(parameter) => self.boxed(parameter, grid)?,
+            None => Box::new(Node::Number(0.0)),
+        };
+        let ranking = match op.id() {
+            token::T_TOPK => Ranking::Top,
+            token::T_BOTTOMK => Ranking::Bottom,
+            token::T_LIMITK => Ranking::Limit,
+            token::T_LIMIT_RATIO => Ranking::LimitRatio,
+            _ => {
+                let reduce = Reduce::named(&op.to_string());
+                let reduce = reduce.ok_or_else(|| Error::unsupported(format_args!("{op}()")))?;
+                return Ok(Node::Aggregate { reduce, parameter, of, grouping });
+            }
+        };
+        Ok(Node::Ranked { ranking, parameter, of, grouping })
     }
 
     fn binary(&mut self, binary: BinaryExpr, grid: Grid) -> Result<Node, Error> {
         let BinaryExpr { op, lhs, rhs, modifier } = binary;
         let modifier = modifier.unwrap_or_default();
         let operator = operator(op, modifier.return_bool)?;
-        let matching = matching(modifier)?;
+        let matching = Box::new(matching(modifier));
+        let is_join = !matches!(operator, Operator::Set(_))
+            && [&lhs, &rhs].iter().all(|side| side.value_type() == ValueType::Vector);
+        if !is_join && matching.fill_left.or(matching.fill_right).is_some() {
+            let message = "fill is only allowed in arithmetic and comparisons of two vectors";
+            return Err(Error::Syntax(message.to_owned()));
+        }
         let (left, right) = (self.boxed(*lhs, grid)?, self.boxed(*rhs, grid)?);
         Ok(Node::Binary { operator, left, right, matching })
     }
+}
+
+/// The multiples of `step` in the ranges that end at `ends`.
+fn samples(ends: Grid, range: i64, step: i64) -> Result<Samples, Error> {
+    let (start, end) = (ends.first().saturating_sub(range), ends.last());
+    if ends.count() == 0 {
+        return Ok(Samples { grid: Grid::EMPTY, range, ends });
+    }
+    if end.abs_diff(start) / step.unsigned_abs() > TIMES_MAX as u64 {
+        let hint = "use a longer step, or a shorter range";
+        return Err(Error::TooLarge { what: "steps in a range", max: TIMES_MAX, hint });
+    }
+    Ok(Samples { grid: Grid::aligned(start, end, step).unwrap_or(Grid::EMPTY), range, ends })
 }
 
 fn operator(op: TokenType, truth: bool) -> Result<Operator, Error> {
@@ -246,10 +235,7 @@ fn operator(op: TokenType, truth: bool) -> Result<Operator, Error> {
     })
 }
 
-fn matching(modifier: BinModifier) -> Result<Matching, Error> {
-    if modifier.fill_values.lhs.is_some() || modifier.fill_values.rhs.is_some() {
-        return Err(Error::unsupported("the modifier fill"));
-    }
+fn matching(modifier: BinModifier) -> Matching {
     let (on, labels) = match modifier.matching {
         None => (false, Vec::new()),
         Some(LabelModifier::Include(labels)) => (true, labels.labels),
@@ -264,27 +250,28 @@ fn matching(modifier: BinModifier) -> Result<Matching, Error> {
             Some(Group { left: false, labels: labels.labels })
         }
     };
-    Ok(Matching { on, labels, group })
+    let (fill_left, fill_right) = (modifier.fill_values.lhs, modifier.fill_values.rhs);
+    Matching { on, labels, group, fill_left, fill_right }
 }
 
 /// Removes parentheses around an expression.
-fn unwrapped(mut expr: Expr) -> Expr {
+pub(crate) fn unwrapped(mut expr: Expr) -> Expr {
     while let Expr::Paren(inner) = expr {
         expr = *inner.expr;
     }
     expr
 }
 
-/// Labels that every series of the expression has.
-fn certain(expr: &Expr) -> Labels {
-    match expr {
-        Expr::Paren(inner) => certain(&inner.expr),
-        Expr::VectorSelector(selector) => Selector::of(selector.clone()).certain(),
-        _ => Labels::default(),
-    }
+/// Milliseconds since 1970.
+fn timestamp(time: SystemTime) -> Result<i64, Error> {
+    let millis = match time.duration_since(SystemTime::UNIX_EPOCH) {
+        Ok(after) => i64::try_from(after.as_millis()),
+        Err(before) => i64::try_from(before.duration().as_millis()).map(|millis| -millis),
+    };
+    millis.map_err(|_| Error::Syntax("the time after @ is out of range".to_owned()))
 }
 
-fn millis(duration: Duration) -> Result<i64, Error> {
+pub(crate) fn millis(duration: Duration) -> Result<i64, Error> {
     match i64::try_from(duration.as_millis()) {
         Ok(millis) if millis > 0 => Ok(millis),
         _ => Err(Error::Syntax(
@@ -315,17 +302,9 @@ mod tests {
     #[test]
     fn what_is_not_supported_is_named() {
         for (query, name) in [
-            ("label_replace(a, \"b\", \"$1\", \"c\", \"(.*)\")", "label_replace()"),
-            ("predict_linear(a[5m], 60)", "predict_linear()"),
-            ("irate(a[5m])", "irate()"),
-            ("count_values(\"x\", a)", "count_values()"),
-            ("a @ 5", "the modifier @"),
-            ("max_over_time(a[5m] @ end())", "the modifier @"),
-            ("rate(a[5m:1m])", "rate() of a subquery"),
-            ("a + fill(0) b", "the modifier fill"),
-            ("a[5m]", "a range without a function such as rate()"),
-            ("\"x\"", "a string as an expression"),
-            ("pi()", "pi()"),
+            ("info(a)", "info()"),
+            ("start_timestamp(a)", "start_timestamp()"),
+            ("integral(a[5m])", "integral()"),
         ] {
             assert_eq!(refused(query), format!("{name} is not supported"), "{query}");
         }

@@ -22,6 +22,15 @@ pub enum Error {
     /// Several series have the same labels where these must be unique.
     #[error("{0}")]
     Ambiguous(String),
+    /// A function cannot work with one of its arguments.
+    #[error("{0}")]
+    InvalidArgument(String),
+    /// The step can be run again once the [budget](crate::QueryBudget) has this much in total.
+    #[error("the query needs {bytes} bytes of memory, which are not reserved")]
+    MemoryNotReserved { bytes: usize },
+    /// Nobody waits for the result any longer.
+    #[error("the query was cancelled")]
+    Cancelled,
 }
 
 impl Error {

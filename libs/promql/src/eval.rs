@@ -1,114 +1,162 @@
 //! Evaluates a plan once its series have been read.
 
-use crate::aggregate::{aggregate, ranked, sorted};
+use crate::aggregate::{aggregate, count_values, ranked};
 use crate::binary::binary;
+use crate::budget::QueryBudget;
 use crate::error::Error;
 use crate::grid::Grid;
-use crate::histogram;
+use crate::histogram::Histograms;
 use crate::labels::Labels;
-use crate::plan::{Math, Node, Plan, Samples};
-use crate::reduce::Reduce;
-use crate::row::{Row, Value, nameless};
+use crate::plan::{Node, Plan, Root};
+use crate::reading::check_values;
+use crate::row::{Parameters, Row, RowBuilder, Value, distinct, nameless};
+use crate::sort::{sort_by_labels, sort_by_value};
 
-/// Maximum number of values that a function over time may look at, counted once per range that
-/// contains them. This takes seconds.
-const LOOKED_AT_MAX: usize = 500_000_000;
+/// Provides the series that a plan selects.
+pub(crate) trait SeriesSource {
+    fn select(&self, selection: usize, budget: &mut QueryBudget) -> Result<Vec<Row>, Error>;
+}
 
-/// `selected` has the series of each selection of the plan.
-pub(crate) fn evaluate(plan: &Plan, selected: Vec<Vec<Row>>) -> Result<Value, Error> {
-    let value = Evaluation { selected }.value(&plan.root, &plan.grid)?;
-    Ok(match value {
-        Value::Vector(rows) => Value::Vector(rows.into_iter().filter(Row::is_there).collect()),
-        scalar @ Value::Scalar(_) => scalar,
+pub(crate) fn evaluate(
+    plan: &Plan,
+    source: &dyn SeriesSource,
+    values_max: usize,
+    budget: &mut QueryBudget,
+) -> Result<Value, Error> {
+    let mut evaluation = Evaluation { source, values_max, budget };
+    let finish = |mut rows: Vec<Row>, is_over_time: bool| {
+        rows.retain(Row::is_there);
+        if is_over_time {
+            rows.sort_unstable_by(|a, b| a.labels.cmp(&b.labels));
+        }
+        rows
+    };
+    Ok(match &plan.root {
+        Root::String(text) => Value::String(text.clone()),
+        Root::Range(node, grid) => Value::Matrix(finish(evaluation.rows(node, grid)?, true), *grid),
+        Root::Instant(node) => match evaluation.value(node, &plan.grid)? {
+            Value::Vector(rows) => Value::Vector(finish(rows, !plan.grid.is_instant())),
+            scalar => scalar,
+        },
     })
 }
 
-struct Evaluation {
-    /// Each is taken by the only expression that reads it.
-    selected: Vec<Vec<Row>>,
+struct Evaluation<'a> {
+    source: &'a dyn SeriesSource,
+    values_max: usize,
+    budget: &'a mut QueryBudget,
 }
 
-impl Evaluation {
+impl Evaluation<'_> {
+    /// Evaluates an expression. Of the memory that this takes, only the result stays allocated.
     fn value(&mut self, node: &Node, grid: &Grid) -> Result<Value, Error> {
-        Ok(Value::Vector(match node {
+        let before = self.budget.used_bytes();
+        // Enough for a result that is a number or a single series.
+        self.budget.allocate(grid.count() * size_of::<Option<f64>>())?;
+        let value = self.compute(node, grid)?;
+        let bytes = value.bytes();
+        self.budget.release_to(before);
+        self.budget.allocate(bytes)?;
+        // This covers the one pass that the expression above makes over the result.
+        self.budget.spend(bytes / 4)?;
+        Ok(value)
+    }
+
+    fn compute(&mut self, node: &Node, grid: &Grid) -> Result<Value, Error> {
+        let rows = match node {
             Node::Number(number) => return Ok(Value::Scalar(vec![*number; grid.count()])),
-            Node::Time => {
-                let seconds = grid.times().map(|time| time as f64 / 1_000.0);
-                return Ok(Value::Scalar(seconds.collect()));
-            }
+            Node::Time => return Ok(Value::Scalar(grid.seconds())),
             Node::ToScalar(of) => return Ok(Value::Scalar(only(&self.rows(of, grid)?, grid))),
-            Node::Negative(of) => return self.negative(of, grid),
             Node::Binary { operator, left, right, matching } => {
                 let (left, right) = (self.value(left, grid)?, self.value(right, grid)?);
-                return binary(*operator, left, right, matching);
+                let results = RowBuilder::new(grid.count(), self.values_max);
+                return binary(*operator, left, right, matching, results, self.budget);
             }
-            Node::Selected(index) => std::mem::take(&mut self.selected[*index]),
+            Node::Selected(selection) => self.source.select(*selection, self.budget),
+            Node::WithoutName(of) => nameless(self.rows(of, grid)?),
+            Node::Union(nodes) => {
+                let mut rows = Vec::new();
+                for node in nodes {
+                    rows.extend(self.rows(node, grid)?);
+                }
+                distinct(rows)
+            }
             Node::ToVector(of) => {
                 let values = self.numbers(of, grid)?.into_iter().map(Some).collect();
-                vec![Row { labels: Labels::default(), values }]
+                Ok(vec![Row { labels: Labels::default(), values }])
             }
-            Node::Math { function, of, parameter } => {
-                let (rows, by) = (self.rows(of, grid)?, self.numbers(parameter, grid)?);
-                let change = |at: usize, value: f64| function.of(value, by[at]);
-                nameless(rows.into_iter().map(|row| row.map(change)).collect())?
+            Node::Timestamp { of, times } => {
+                let (rows, seconds) = (self.rows(of, grid)?, times.seconds());
+                let timestamps = |row: Row| row.filter_map(|at, _| Some(seconds[at]));
+                nameless(rows.into_iter().map(timestamps).collect())
             }
-            Node::OverTime { reduce, parameter, of, samples } => {
-                let parameters = self.numbers(parameter, grid)?;
+            Node::Math { function, parameters, of } => {
+                let (parameters, rows) = (self.parameters(parameters, grid)?, self.rows(of, grid)?);
+                let apply = |at: usize, value: f64| function.apply(value, parameters.at(at));
+                nameless(rows.into_iter().map(|row| row.filter_map(apply)).collect())
+            }
+            Node::OverTime { function, parameters, of, samples } => {
+                let parameters = self.parameters(parameters, grid)?;
                 let rows = self.rows(of, &samples.grid)?;
-                over_time(*reduce, &parameters, rows, samples, grid)?
+                check_values(rows.len() * grid.count(), self.values_max)?;
+                let rows = function.evaluate(&parameters, rows, samples, grid, self.budget)?;
+                if function.keeps_name() { Ok(rows) } else { nameless(rows) }
             }
             Node::Aggregate { reduce, parameter, of, grouping } => {
-                let parameters = self.numbers(parameter, grid)?;
-                aggregate(*reduce, &parameters, self.rows(of, grid)?, grouping)
+                let (parameters, rows) = (self.numbers(parameter, grid)?, self.rows(of, grid)?);
+                aggregate(*reduce, &parameters, rows, grouping, self.budget)
             }
-            Node::Ranked { highest, count, of, grouping } => {
-                let counts = self.numbers(count, grid)?;
-                ranked(*highest, &counts, self.rows(of, grid)?, grouping)
+            Node::Ranked { ranking, parameter, of, grouping } => {
+                let (parameters, rows) = (self.numbers(parameter, grid)?, self.rows(of, grid)?);
+                ranked(*ranking, &parameters, rows, grouping, self.budget)
             }
-            Node::Sorted { descending, of } => match grid.count() {
-                1 => sorted(*descending, self.rows(of, grid)?),
-                // Results over time are not sorted.
-                _ => self.rows(of, grid)?,
-            },
-            Node::HistogramQuantile { quantile, of } => {
-                let quantiles = self.numbers(quantile, grid)?;
-                histogram::quantiles(&quantiles, self.rows(of, grid)?)
+            Node::CountValues { label, of, grouping } => {
+                let results = RowBuilder::new(grid.count(), self.values_max);
+                count_values(label, &self.rows(of, grid)?, grouping, results, self.budget)
+            }
+            Node::Sorted { descending, labels, of } => {
+                let mut rows = self.rows(of, grid)?;
+                match labels {
+                    Some(labels) => sort_by_labels(*descending, labels, &mut rows),
+                    None => sort_by_value(*descending, &mut rows),
+                }
+                Ok(rows)
+            }
+            Node::Histogram { function, parameters, of } => {
+                let (parameters, rows) = (self.parameters(parameters, grid)?, self.rows(of, grid)?);
+                let histograms = Histograms::new(rows, self.budget)?;
+                histograms.evaluate(function, &parameters, grid, self.values_max, self.budget)
+            }
+            Node::Relabel { target, rule, of } => {
+                rule.apply(target, self.rows(of, grid)?, self.budget)
             }
             Node::Absent { labels, of } => {
                 let rows = self.rows(of, grid)?;
                 let is_absent = |at: usize| rows.iter().all(|row| row.values[at].is_none());
                 let values = (0..grid.count()).map(|at| is_absent(at).then_some(1.0));
-                vec![Row { labels: labels.clone(), values: values.collect() }]
+                Ok(vec![Row { labels: labels.clone(), values: values.collect() }])
             }
-        }))
+        };
+        rows.map(Value::Vector)
     }
 
     fn rows(&mut self, node: &Node, grid: &Grid) -> Result<Vec<Row>, Error> {
         match self.value(node, grid)? {
             Value::Vector(rows) => Ok(rows),
-            Value::Scalar(_) => {
-                Err(Error::Syntax("expected series, but found a number".to_owned()))
-            }
+            _ => Err(Error::Syntax("expected series, but found a number".to_owned())),
         }
     }
 
     fn numbers(&mut self, node: &Node, grid: &Grid) -> Result<Vec<f64>, Error> {
         match self.value(node, grid)? {
             Value::Scalar(numbers) => Ok(numbers),
-            Value::Vector(_) => {
-                Err(Error::Syntax("expected a number, but found series".to_owned()))
-            }
+            _ => Err(Error::Syntax("expected a number, but found series".to_owned())),
         }
     }
 
-    fn negative(&mut self, of: &Node, grid: &Grid) -> Result<Value, Error> {
-        Ok(match self.value(of, grid)? {
-            Value::Scalar(numbers) => Value::Scalar(numbers.into_iter().map(|n| -n).collect()),
-            Value::Vector(rows) => {
-                let rows = rows.into_iter().map(|row| row.map(|_, value| -value));
-                Value::Vector(nameless(rows.collect())?)
-            }
-        })
+    fn parameters(&mut self, nodes: &[Node], grid: &Grid) -> Result<Parameters, Error> {
+        let numbers = nodes.iter().map(|node| self.numbers(node, grid));
+        numbers.collect::<Result<_, _>>().map(Parameters)
     }
 }
 
@@ -122,53 +170,4 @@ fn only(rows: &[Row], grid: &Grid) -> Vec<f64> {
         }
     };
     (0..grid.count()).map(at).collect()
-}
-
-impl Math {
-    fn of(self, value: f64, parameter: f64) -> f64 {
-        match self {
-            Math::Absolute => value.abs(),
-            Math::Ceiling => value.ceil(),
-            Math::Floor => value.floor(),
-            Math::Round => (value / parameter + 0.5).floor() * parameter,
-            // If the limit is NaN, so is the result.
-            Math::AtLeast if parameter.is_nan() || value < parameter => parameter,
-            Math::AtMost if parameter.is_nan() || value > parameter => parameter,
-            Math::AtLeast | Math::AtMost => value,
-        }
-    }
-}
-
-/// Aggregates the samples before each time of `grid`.
-fn over_time(
-    reduce: Reduce,
-    parameters: &[f64],
-    rows: Vec<Row>,
-    samples: &Samples,
-    grid: &Grid,
-) -> Result<Vec<Row>, Error> {
-    let sampled: Vec<i64> = samples.grid.times().collect();
-    let index = |time: i64| sampled.partition_point(|sample| *sample <= time);
-    let windows = grid.times().map(|time| {
-        let until = time.saturating_sub(samples.offset);
-        index(until.saturating_sub(samples.range))..index(until)
-    });
-    let windows: Vec<_> = windows.collect();
-    let looked_at = windows.iter().map(ExactSizeIterator::len).sum::<usize>();
-    if looked_at.saturating_mul(rows.len()) > LOOKED_AT_MAX {
-        let hint = "use a longer step, a shorter range or fewer series";
-        return Err(Error::TooLarge { what: "values in ranges", max: LOOKED_AT_MAX, hint });
-    }
-    let mut here = Vec::new();
-    let rows = rows.into_iter().map(|row| {
-        let values = windows.iter().zip(parameters).map(|(window, parameter)| {
-            here.clear();
-            here.extend(row.values[window.clone()].iter().flatten());
-            (!here.is_empty()).then(|| reduce.of(&mut here, *parameter))
-        });
-        Row { labels: row.labels, values: values.collect() }
-    });
-    let rows = rows.collect();
-    // The last value keeps its meaning, so it keeps its name.
-    if reduce == Reduce::Last { Ok(rows) } else { nameless(rows) }
 }

@@ -9,8 +9,19 @@ pub struct Grid {
 }
 
 impl Grid {
+    pub(crate) const EMPTY: Grid = Grid { start: 0, step: 0, count: 0 };
+
     pub const fn instant(time: i64) -> Grid {
-        Grid { start: time, step: 1, count: 1 }
+        Grid { start: time, step: 0, count: 1 }
+    }
+
+    /// Whether these are the times of an instant query. A range query may have only one step, too.
+    pub const fn is_instant(&self) -> bool {
+        self.step == 0
+    }
+
+    pub(crate) const fn step(&self) -> i64 {
+        self.step
     }
 
     /// Every `step` from `start` up to and including `end`. `None` if that is empty.
@@ -18,7 +29,7 @@ impl Grid {
         if step <= 0 || end < start {
             return None;
         }
-        let count = end.checked_sub(start)? / step + 1;
+        let count = (end.checked_sub(start)? / step).checked_add(1)?;
         Some(Grid { start, step, count: usize::try_from(count).ok()? })
     }
 
@@ -41,6 +52,11 @@ impl Grid {
         })
     }
 
+    /// The times in seconds since 1970.
+    pub(crate) fn seconds(&self) -> Vec<f64> {
+        self.times().map(|time| time as f64 / 1_000.0).collect()
+    }
+
     pub const fn first(&self) -> i64 {
         self.start
     }
@@ -48,6 +64,11 @@ impl Grid {
     pub fn last(&self) -> i64 {
         let steps = i64::try_from(self.count.saturating_sub(1)).unwrap_or(i64::MAX);
         self.start.saturating_add(steps.saturating_mul(self.step))
+    }
+
+    /// As many times, but all of them are `time`.
+    pub(crate) const fn pinned(&self, time: i64) -> Grid {
+        Grid { start: time, step: 0, count: self.count }
     }
 
     /// The same times, moved back by `by`.

@@ -2,12 +2,14 @@
 //! nested trees overflow the stack.
 
 use std::borrow::Cow;
+use std::sync::Once;
 
-use promql_parser::parser::{self, Expr};
+use promql_parser::parser::value::ValueType;
+use promql_parser::parser::{self, Expr, Function};
 use promql_parser::util::{escape_string, unquote_string};
-use regex::RegexBuilder;
 
 use crate::error::Error;
+use crate::pattern::RegexCompiler;
 
 /// Maximum number of tokens in a query.
 const TOKENS_MAX: usize = 2_000;
@@ -15,16 +17,26 @@ const TOKENS_MAX: usize = 2_000;
 /// Maximum number of regular expressions in a query.
 const PATTERNS_MAX: usize = 32;
 
-/// Maximum size of a compiled regular expression in memory.
-const PATTERN_BYTES_MAX: usize = 1 << 20;
-
 /// Maximum length of a duration in characters. Longer ones exceed the range of timestamps.
 const DURATION_CHARS_MAX: usize = 12;
 
 /// Parses a query.
 pub(crate) fn parse(text: &str) -> Result<Expr, Error> {
-    check(text)?;
-    parser::parse(&with_quotes(text)).map_err(Error::Syntax)
+    let text = with_quotes(text);
+    check(&text)?;
+    register_holt_winters();
+    parser::parse(&text).map_err(Error::Syntax)
+}
+
+/// Teaches the parser the name that `double_exponential_smoothing` has in Prometheus 2.
+fn register_holt_winters() {
+    static REGISTERED: Once = Once::new();
+    REGISTERED.call_once(|| {
+        let arguments = vec![ValueType::Matrix, ValueType::Scalar, ValueType::Scalar];
+        let function = Function::new("holt_winters", arguments, 0, ValueType::Vector, false);
+        // This only fails if the parser already knows the name.
+        let _ = parser::register_extra_functions(vec![function]);
+    });
 }
 
 /// Replaces backticks with quotes and escapes, because the parser processes escapes in backticks
@@ -48,7 +60,7 @@ fn with_quotes(text: &str) -> Cow<'_, str> {
 
 fn check(text: &str) -> Result<(), Error> {
     let (mut rest, mut tokens, mut patterns) = (text, 0, 0);
-    let mut in_range = false;
+    let (mut in_range, mut regexes) = (false, RegexCompiler::default());
     // The previous two tokens, the later one first.
     let mut before = ("", "");
     while let Some((token, after)) = next_token(rest) {
@@ -64,7 +76,7 @@ fn check(text: &str) -> Result<(), Error> {
         }
         if before == ("~", "=") || before == ("~", "!") {
             patterns += 1;
-            check_pattern(token, patterns)?;
+            check_pattern(token, patterns, &mut regexes)?;
         }
         in_range = token == "[" || in_range && token != "]";
         before = (token, before.0);
@@ -96,22 +108,13 @@ fn check_duration(token: &str) -> Result<(), Error> {
     }
 }
 
-fn check_pattern(token: &str, count: usize) -> Result<(), Error> {
+/// The parser compiles each expression with a limit that is too generous for all of them.
+fn check_pattern(token: &str, count: usize, regexes: &mut RegexCompiler) -> Result<(), Error> {
     if count > PATTERNS_MAX {
         let hint = "combine them with |";
         return Err(Error::TooLarge { what: "regular expressions", max: PATTERNS_MAX, hint });
     }
-    let pattern = unquote_string(token).unwrap_or_default();
-    match RegexBuilder::new(&pattern).size_limit(PATTERN_BYTES_MAX).build() {
-        Err(regex::Error::CompiledTooBig(_)) => Err(Error::TooLarge {
-            what: "bytes in a compiled regular expression",
-            max: PATTERN_BYTES_MAX,
-            hint: "use a simpler one",
-        }),
-        // The parser reports other errors. It also accepts some expressions that only Go's library
-        // supports.
-        _ => Ok(()),
-    }
+    regexes.compile(&unquote_string(token).unwrap_or_default()).map(drop)
 }
 
 /// The next token, and the text after it.
@@ -169,6 +172,12 @@ mod tests {
         assert!(matches!(parse(&deep), Err(Error::TooLarge { .. })));
         assert!(matches!(parse(&format!("1{}", "+1".repeat(50_000))), Err(Error::TooLarge { .. })));
         assert!(matches!(parse("a{b=~\"(\\\\w{100}){100}\"}"), Err(Error::TooLarge { .. })));
+        // The same in forms that the parser rewrites first.
+        for text in ["a{b=~`(\\w{10}){10}`}", "a{b=~\"(\\\\w{10}){10}{id}\"}"] {
+            assert!(matches!(parse(text), Err(Error::TooLarge { .. })), "{text}");
+        }
+        let large = ["b=~`\\w{12}`"; 9].join(",");
+        assert!(matches!(parse(&format!("a{{{large}}}")), Err(Error::TooLarge { .. })));
         let many = vec!["b=~\"x\""; 33].join(",");
         assert!(matches!(parse(&format!("a{{{many}}}")), Err(Error::TooLarge { .. })));
     }

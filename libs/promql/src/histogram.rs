@@ -1,34 +1,103 @@
-//! Quantiles of histograms with explicit buckets, calculated like in Prometheus.
+//! Quantiles and fractions of histograms with explicit buckets, calculated like in Prometheus.
 
 use std::collections::BTreeMap;
 
-use crate::labels::{Labels, NAME};
-use crate::row::Row;
+use crate::budget::QueryBudget;
+use crate::error::Error;
+use crate::grid::Grid;
+use crate::labels::Labels;
+use crate::reading::check_values;
+use crate::row::{Parameters, Row, nameless};
 
 /// The label with the upper bound of a bucket.
-const BOUND: &str = "le";
+pub(crate) const BOUND: &str = "le";
 
-/// Upper bounds, each with the cumulative count at each time.
+/// The work for each bucket at each time.
+const BUCKET_WORK: usize = 8;
+
+#[derive(Debug, Clone)]
+pub(crate) enum HistogramFunction {
+    Quantile,
+    /// The share of observations between two bounds.
+    Fraction,
+    /// Several quantiles, each with its value of `label`.
+    Quantiles {
+        label: String,
+        quantiles: Vec<(f64, String)>,
+    },
+}
+
+/// Upper bounds in ascending order, each with the cumulative count at each time.
 type Buckets = Vec<(f64, Vec<Option<f64>>)>;
 
-/// The quantile of each group of buckets at each time.
-pub(crate) fn quantiles(quantiles: &[f64], rows: Vec<Row>) -> Vec<Row> {
-    let mut histograms: BTreeMap<Labels, Buckets> = BTreeMap::new();
-    for row in rows {
-        // A series without a bound is not a bucket.
-        let Ok(bound) = row.labels.get(BOUND).parse::<f64>() else { continue };
-        let labels = row.labels.kept(|name| name != BOUND && name != NAME);
-        histograms.entry(labels).or_default().push((bound, row.values));
+/// Upper bounds in ascending order, each with the cumulative count at one time.
+type Counts = [(f64, f64)];
+
+/// Buckets, grouped by their other labels.
+pub(crate) struct Histograms(BTreeMap<Labels, Buckets>);
+
+impl Histograms {
+    pub(crate) fn new(rows: Vec<Row>, budget: &mut QueryBudget) -> Result<Histograms, Error> {
+        budget.allocate(rows.len() * 2 * size_of::<Row>())?;
+        let mut histograms: BTreeMap<Labels, Buckets> = BTreeMap::new();
+        for row in rows {
+            // A series without a bound is not a bucket.
+            let Ok(bound) = row.labels.get(BOUND).parse::<f64>() else { continue };
+            let labels = row.labels.kept(|name| name != BOUND);
+            histograms.entry(labels).or_default().push((bound, row.values));
+        }
+        histograms.values_mut().for_each(|buckets| buckets.sort_by(|a, b| a.0.total_cmp(&b.0)));
+        Ok(Histograms(histograms))
     }
-    let rows = histograms.into_iter().map(|(labels, mut buckets)| {
-        buckets.sort_by(|a, b| a.0.total_cmp(&b.0));
-        let at = |(at, quantile): (usize, &f64)| {
-            let here = buckets.iter().filter_map(|(bound, values)| Some((*bound, values[at]?)));
-            quantile_of(*quantile, &rising(here.collect()))
-        };
-        Row { labels, values: quantiles.iter().enumerate().map(at).collect() }
+
+    pub(crate) fn evaluate(
+        &self,
+        function: &HistogramFunction,
+        parameters: &Parameters,
+        grid: &Grid,
+        values_max: usize,
+        budget: &mut QueryBudget,
+    ) -> Result<Vec<Row>, Error> {
+        let mut rows = Vec::new();
+        for (labels, buckets) in &self.0 {
+            let mut add = |labels: Labels, value: &dyn Fn(usize, &Counts) -> Option<f64>| {
+                check_values((rows.len() + 1) * grid.count(), values_max)?;
+                budget.allocate(Row::bytes_for(&labels, grid.count()))?;
+                budget.spend(buckets.len() * grid.count() * BUCKET_WORK)?;
+                let values = (0..grid.count()).map(|at| value(at, &counts_at(buckets, at)));
+                rows.push(Row { labels, values: values.collect() });
+                Ok::<(), Error>(())
+            };
+            match function {
+                HistogramFunction::Quantile => {
+                    add(labels.clone(), &|at, counts| quantile_of(parameters.at(at)[0]?, counts))?;
+                }
+                HistogramFunction::Fraction => add(labels.clone(), &|at, counts| {
+                    let [lower, upper] = parameters.at(at);
+                    fraction_of(lower?, upper?, counts)
+                })?,
+                HistogramFunction::Quantiles { label, quantiles } => {
+                    for (quantile, text) in quantiles {
+                        let labels = labels.with(label.clone().into(), text.as_str().into());
+                        add(labels, &|_, counts| quantile_of(*quantile, counts))?;
+                    }
+                }
+            }
+        }
+        nameless(rows)
+    }
+}
+
+/// The bounds and counts at one time. Bounds such as `1` and `1.0` are the same bucket.
+fn counts_at(buckets: &Buckets, at: usize) -> Vec<(f64, f64)> {
+    let present = buckets.iter().filter_map(|(bound, values)| Some((*bound, values[at]?)));
+    let mut counts: Vec<(f64, f64)> = present.collect();
+    counts.dedup_by(|next, kept| {
+        let is_same = next.0 == kept.0;
+        kept.1 += if is_same { next.1 } else { 0.0 };
+        is_same
     });
-    rows.collect()
+    rising(counts)
 }
 
 /// Counts with a smaller relative difference are equal, because sums of fractions are not exact.
@@ -36,7 +105,7 @@ const SAME: f64 = 1e-12;
 
 /// Makes the counts of the buckets monotonic.
 fn rising(mut buckets: Vec<(f64, f64)>) -> Vec<(f64, f64)> {
-    let mut below: f64 = 0.0;
+    let mut below = f64::NEG_INFINITY;
     for (_, count) in &mut buckets {
         if *count < below || *count - below < SAME * *count {
             *count = below;
@@ -49,12 +118,15 @@ fn rising(mut buckets: Vec<(f64, f64)>) -> Vec<(f64, f64)> {
 /// `buckets` has upper bounds in ascending order, with cumulative counts.
 fn quantile_of(quantile: f64, buckets: &[(f64, f64)]) -> Option<f64> {
     let (last, rest) = buckets.split_last()?;
-    // Without the `+Inf` bucket, the total is unknown.
-    if rest.is_empty() || last.0 != f64::INFINITY || last.1 == 0.0 || quantile.is_nan() {
+    if quantile.is_nan() {
         return Some(f64::NAN);
     }
     if !(0.0..=1.0).contains(&quantile) {
         return Some(f64::INFINITY.copysign(quantile));
+    }
+    // Without the `+Inf` bucket, the total is unknown.
+    if rest.is_empty() || last.0 != f64::INFINITY || last.1 == 0.0 {
+        return Some(f64::NAN);
     }
     let rank = quantile * last.1;
     let at = rest.iter().position(|(_, count)| *count >= rank);
@@ -65,10 +137,26 @@ fn quantile_of(quantile: f64, buckets: &[(f64, f64)]) -> Option<f64> {
         None if end <= 0.0 => return Some(end),
         None => (0.0, 0.0),
     };
-    match count - below {
-        0.0 => Some(start),
-        here => Some(start + (end - start) * ((rank - below) / here)),
+    Some(start + (end - start) * ((rank - below) / (count - below)))
+}
+
+/// The share of observations between two values. They count as evenly distributed in a bucket.
+fn fraction_of(lower: f64, upper: f64, buckets: &[(f64, f64)]) -> Option<f64> {
+    let (last_bound, total) = *buckets.last()?;
+    if last_bound != f64::INFINITY || total == 0.0 || lower.is_nan() || upper.is_nan() {
+        return Some(f64::NAN);
     }
+    let rank = |value: f64| {
+        let Some(at) = buckets.iter().position(|(bound, _)| value < *bound) else { return total };
+        let (end, count) = buckets[at];
+        let (start, below) = match at.checked_sub(1) {
+            Some(before) => buckets[before],
+            None if end <= 0.0 => return if value == f64::NEG_INFINITY { 0.0 } else { count },
+            None => (0.0, 0.0),
+        };
+        below + (count - below) * ((value - start) / (end - start)).max(0.0)
+    };
+    Some(if lower >= upper { 0.0 } else { (rank(upper) - rank(lower)) / total })
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ impl Labels {
     pub fn new(pairs: impl IntoIterator<Item = (Cow<'static, str>, Arc<str>)>) -> Labels {
         let mut pairs: Vec<_> = pairs.into_iter().filter(|(_, value)| !value.is_empty()).collect();
         pairs.sort_unstable();
+        pairs.shrink_to_fit();
         Labels(pairs)
     }
 
@@ -29,9 +30,21 @@ impl Labels {
         self.0.iter().map(|(name, value)| (name.as_ref(), value))
     }
 
+    /// Approximate size in memory. Texts count in full, although they are often shared.
+    pub fn bytes(&self) -> usize {
+        let pairs = self.0.iter().map(|(name, value)| Labels::pair_bytes(name, value.len()));
+        size_of::<Labels>() + pairs.sum::<usize>()
+    }
+
+    pub(crate) const fn pair_bytes(name: &str, value_bytes: usize) -> usize {
+        size_of::<(Cow<'static, str>, Arc<str>)>() + name.len() + value_bytes
+    }
+
     /// The labels whose names meet a condition.
     pub(crate) fn kept(&self, keep: impl Fn(&str) -> bool) -> Labels {
-        Labels(self.0.iter().filter(|(name, _)| keep(name)).cloned().collect())
+        let mut pairs = Vec::with_capacity(self.0.len());
+        pairs.extend(self.0.iter().filter(|(name, _)| keep(name)).cloned());
+        Labels(pairs)
     }
 
     /// The labels without the name of the metric.

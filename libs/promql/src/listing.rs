@@ -4,11 +4,20 @@ use std::collections::{BTreeSet, HashSet};
 
 use clew_rollup::{Rollup, Series, Wanted};
 
-use crate::labels::Labels;
-use crate::metric::{families_of, labels_of, metrics_of};
-use crate::objective::Objective;
+use crate::budget::QueryBudget;
+use crate::error::Error;
+use crate::labels::{Labels, NAME};
+use crate::metric::{Metric, all_metrics, families_of, metrics_of};
+use crate::objective::{Objective, selects};
+use crate::reading::CACHED_SERIES_BYTES;
 use crate::selector::Selector;
 use crate::wanted;
+
+/// Maximum number of series in rollups that are remembered, so as not to list them again.
+const SEEN_MAX: usize = 100_000;
+
+/// Approximate memory of a listed name or value besides its text, here and in the response.
+const TEXT_BYTES: usize = 96;
 
 /// What to list.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,10 +30,14 @@ pub enum Listed {
     Values(String),
 }
 
+/// Every method that takes a budget may fail with [`Error::MemoryNotReserved`], and can then be
+/// called again.
 #[derive(Debug)]
 pub struct Listing {
     listed: Listed,
     selectors: Vec<Selector>,
+    /// The metrics to list, each with the positions of the selectors that name it.
+    metrics: Vec<(&'static Metric, Vec<usize>)>,
     seen: HashSet<Series>,
     series: BTreeSet<Labels>,
     texts: BTreeSet<String>,
@@ -35,60 +48,108 @@ impl Listing {
     /// Lists up to `max` entries of the series that match any of `selectors`, or of all series if
     /// there are none.
     pub fn new(listed: Listed, selectors: Vec<Selector>, max: usize) -> Listing {
-        let (series, texts) = (BTreeSet::new(), BTreeSet::new());
-        Listing { listed, selectors, seen: HashSet::new(), series, texts, max }
+        let is_listed = |metric: &Metric| match &listed {
+            // Under an alias, all series would be listed twice.
+            Listed::Series => !metric.is_alias(),
+            Listed::Names => true,
+            Listed::Values(label) => {
+                !metric.is_alias() || label == NAME || metric.has_own_label(label)
+            }
+        };
+        let metrics = all_metrics().filter_map(|metric| {
+            let named_by = |position: &usize| metric.is_named_by(&selectors[*position]);
+            let named_by: Vec<usize> = (0..selectors.len()).filter(named_by).collect();
+            let is_meant =
+                if selectors.is_empty() { is_listed(metric) } else { !named_by.is_empty() };
+            is_meant.then_some((metric, named_by))
+        });
+        let (metrics, series, texts) = (metrics.collect(), BTreeSet::new(), BTreeSet::new());
+        Listing { listed, selectors, metrics, seen: HashSet::new(), series, texts, max }
     }
 
     /// The rollups needed for a list from `start` to `end`, in milliseconds since 1970.
     pub fn wanted(&self, start: i64, end: i64, now: i64) -> Vec<Wanted> {
-        let is_meant = |name: &str| {
-            self.selectors.is_empty() || self.selectors.iter().any(|selector| selector.names(name))
-        };
+        let is_meant = |name: &str| self.metrics.iter().any(|(metric, _)| metric.name == name);
         wanted::between(&[start, end], now, families_of(is_meant))
     }
 
     /// Adds the series of a rollup.
-    pub fn add(&mut self, rollup: &Rollup) {
+    ///
+    /// # Errors
+    /// [`Error::TooLarge`] if it takes too much work.
+    pub fn add(&mut self, rollup: &Rollup, budget: &mut QueryBudget) -> Result<(), Error> {
         for series in rollup.series() {
             if self.is_full() {
-                return;
+                return Ok(());
             }
             if !self.seen.contains(series) {
+                for labels in self.select(series, budget)? {
+                    self.add_labels(labels, budget)?;
+                }
+                budget.allocate(CACHED_SERIES_BYTES)?;
                 self.seen.insert(series.clone());
-                self.add_series(series);
             }
         }
+        if self.seen.len() >= SEEN_MAX {
+            budget.release(std::mem::take(&mut self.seen).len() * CACHED_SERIES_BYTES);
+        }
+        Ok(())
     }
 
-    fn add_series(&mut self, series: &Series) {
-        let labels = labels_of(series);
-        for metric in metrics_of(series) {
-            metric.series(&labels).into_iter().for_each(|(labels, _)| self.add_labels(labels));
+    /// The listed series that a series of a rollup contributes to.
+    fn select(&self, series: &Series, budget: &mut QueryBudget) -> Result<Vec<Labels>, Error> {
+        let mut selected = Vec::new();
+        for (metric, named_by) in &self.metrics {
+            if !metrics_of(series).iter().any(|own| own.name == metric.name) {
+                continue;
+            }
+            if self.selectors.is_empty() {
+                budget.check_cancelled()?;
+                selected.extend(metric.series(series));
+            }
+            for selector in named_by {
+                selected.extend(metric.select(series, &self.selectors[*selector], budget)?);
+            }
         }
+        Ok(selected.into_iter().map(|(labels, _)| labels).collect())
     }
 
     /// Adds the series of an SLO.
-    pub fn add_objective(&mut self, objective: &Objective) {
-        objective.series().for_each(|labels| self.add_labels(labels));
+    ///
+    /// # Errors
+    /// [`Error::MemoryNotReserved`].
+    pub fn add_objective(
+        &mut self,
+        objective: &Objective,
+        budget: &mut QueryBudget,
+    ) -> Result<(), Error> {
+        for (labels, _) in objective.series() {
+            let is_meant = self.selectors.is_empty()
+                || self.selectors.iter().any(|selector| selects(selector, &labels));
+            if is_meant {
+                self.add_labels(labels, budget)?;
+            }
+        }
+        Ok(())
     }
 
-    fn add_labels(&mut self, labels: Labels) {
-        let is_meant = self.selectors.is_empty()
-            || self.selectors.iter().any(|selector| selector.matches(&labels));
-        if !is_meant {
-            return;
-        }
-        match &self.listed {
-            Listed::Series => {
-                self.series.insert(labels);
+    fn add_labels(&mut self, labels: Labels, budget: &mut QueryBudget) -> Result<(), Error> {
+        let mut add_text = |text: &str| {
+            if !text.is_empty() && !self.texts.contains(text) {
+                budget.allocate(TEXT_BYTES + 2 * text.len())?;
+                self.texts.insert(text.to_owned());
             }
-            Listed::Names => self.texts.extend(labels.iter().map(|(name, _)| name.to_owned())),
-            Listed::Values(name) => match labels.get(name) {
-                "" => {}
-                value => {
-                    self.texts.insert(value.to_owned());
-                }
-            },
+            Ok(())
+        };
+        match &self.listed {
+            Listed::Names => labels.iter().try_for_each(|(name, _)| add_text(name)),
+            Listed::Values(name) => add_text(labels.get(name)),
+            Listed::Series if self.series.contains(&labels) => Ok(()),
+            Listed::Series => {
+                budget.allocate(labels.bytes())?;
+                self.series.insert(labels);
+                Ok(())
+            }
         }
     }
 
@@ -98,8 +159,8 @@ impl Listing {
     }
 
     /// The sorted series, if these were requested.
-    pub fn series(&self) -> impl Iterator<Item = &Labels> {
-        self.series.iter()
+    pub fn into_series(self) -> impl Iterator<Item = Labels> {
+        self.series.into_iter()
     }
 
     /// The sorted names or values, if these were requested.

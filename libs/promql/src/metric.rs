@@ -1,20 +1,49 @@
 //! The names and labels under which rollups are available. They are those of Tempo's metrics
-//! generator, which Grafana's service map and dashboards query.
+//! generator, which Grafana's service map and dashboards query. Some metrics also have the
+//! names of the span metrics connector of the OpenTelemetry Collector.
 
 use std::borrow::Cow;
 use std::sync::Arc;
 
 use clew_rollup::{Connection, Durations, Families, Family, Figures, Series, Service, Side};
 
+use crate::budget::QueryBudget;
+use crate::error::Error;
+use crate::histogram::BOUND;
 use crate::labels::{Labels, NAME};
+use crate::selector::Selector;
 
 const SECOND: f64 = 1e9;
+const MILLISECOND: f64 = 1e6;
+
+/// What the names of the connector's metrics start with.
+pub const CONNECTOR_PREFIX: &str = "traces_span_metrics_";
+
+/// The connector's label for the service.
+const SERVICE_NAME: &str = "service_name";
+
+/// The work of building the labels of a series.
+const LABELS_WORK: usize = 100;
 
 /// Upper bounds of a histogram's buckets in nanoseconds, without `+Inf`.
 type Bounds = &'static [u64];
 
 const LATENCY: Bounds = &doubling::<14>(2_000_000);
 const CALL: Bounds = &doubling::<8>(100_000_000);
+
+/// The connector's default.
+const DURATION: Bounds = &from_millis([
+    2, 4, 6, 8, 10, 50, 100, 200, 400, 800, 1_000, 1_400, 2_000, 5_000, 10_000, 15_000,
+]);
+
+const fn from_millis<const N: usize>(mut bounds: [u64; N]) -> [u64; N] {
+    let mut at = 0;
+    while at < N {
+        bounds[at] *= 1_000_000;
+        at += 1;
+    }
+    bounds
+}
 
 const fn doubling<const N: usize>(first: u64) -> [u64; N] {
     let mut bounds = [first; N];
@@ -31,12 +60,12 @@ const fn doubling<const N: usize>(first: u64) -> [u64; N] {
 pub struct Metadata {
     /// The name. For histograms, this is without `_bucket`, `_sum` and `_count`.
     pub name: &'static str,
-    /// `counter` or `histogram`.
+    /// `counter`, `gauge` or `histogram`.
     pub kind: &'static str,
     pub help: &'static str,
 }
 
-pub const METADATA: [Metadata; 7] = [
+pub const METADATA: [Metadata; 10] = [
     Metadata { name: "traces_spanmetrics_calls_total", kind: "counter", help: "Spans." },
     Metadata {
         name: "traces_spanmetrics_size_total",
@@ -68,6 +97,17 @@ pub const METADATA: [Metadata; 7] = [
         kind: "histogram",
         help: "Durations of calls in seconds, measured by the caller.",
     },
+    Metadata {
+        name: "traces_service_graph_connection_info",
+        kind: "gauge",
+        help: "1 while one service calls another.",
+    },
+    Metadata { name: "traces_span_metrics_calls_total", kind: "counter", help: "Spans." },
+    Metadata {
+        name: "traces_span_metrics_duration_milliseconds",
+        kind: "histogram",
+        help: "Durations of spans in milliseconds.",
+    },
 ];
 
 /// What a series counts.
@@ -77,6 +117,7 @@ pub(crate) enum Quantity {
     Errors,
     Bytes,
     Seconds,
+    Milliseconds,
     /// Half of the count, for figures that contain every call once per side.
     HalfCount,
     HalfErrors,
@@ -90,20 +131,29 @@ pub(crate) enum Quantity {
 pub(crate) struct Metric {
     pub(crate) name: &'static str,
     counts: Counts,
+    /// The metric that counts the same. A selector that matches both, such as `{service="shop"}`,
+    /// only gets that one, so that nothing counts twice.
+    alias_of: Option<&'static str>,
 }
 
 #[derive(Debug, Clone, Copy)]
 enum Counts {
     One(Quantity),
     Buckets(Bounds),
+    /// A gauge that is 1 while anything is counted.
+    Presence,
 }
 
 const fn one(name: &'static str, quantity: Quantity) -> Metric {
-    Metric { name, counts: Counts::One(quantity) }
+    Metric { name, counts: Counts::One(quantity), alias_of: None }
 }
 
 const fn buckets(name: &'static str, bounds: Bounds) -> Metric {
-    Metric { name, counts: Counts::Buckets(bounds) }
+    Metric { name, counts: Counts::Buckets(bounds), alias_of: None }
+}
+
+const fn alias(name: &'static str, counts: Counts, of: &'static str) -> Metric {
+    Metric { name, counts, alias_of: Some(of) }
 }
 
 const OPERATION: &[Metric] = &[
@@ -112,6 +162,26 @@ const OPERATION: &[Metric] = &[
     one("traces_spanmetrics_latency_sum", Quantity::Seconds),
     one("traces_spanmetrics_latency_count", Quantity::Count),
     buckets("traces_spanmetrics_latency_bucket", LATENCY),
+    alias(
+        "traces_span_metrics_calls_total",
+        Counts::One(Quantity::Count),
+        "traces_spanmetrics_calls_total",
+    ),
+    alias(
+        "traces_span_metrics_duration_milliseconds_sum",
+        Counts::One(Quantity::Milliseconds),
+        "traces_spanmetrics_latency_sum",
+    ),
+    alias(
+        "traces_span_metrics_duration_milliseconds_count",
+        Counts::One(Quantity::Count),
+        "traces_spanmetrics_latency_count",
+    ),
+    alias(
+        "traces_span_metrics_duration_milliseconds_bucket",
+        Counts::Buckets(DURATION),
+        "traces_spanmetrics_latency_bucket",
+    ),
 ];
 
 /// Metrics from the server side of calls.
@@ -121,6 +191,11 @@ const SERVED: &[Metric] = &[
     one("traces_service_graph_request_server_seconds_sum", Quantity::Seconds),
     one("traces_service_graph_request_server_seconds_count", Quantity::Count),
     buckets("traces_service_graph_request_server_seconds_bucket", CALL),
+    alias(
+        "traces_service_graph_connection_info",
+        Counts::Presence,
+        "traces_service_graph_request_total",
+    ),
 ];
 
 /// Metrics from the client side of calls.
@@ -148,6 +223,11 @@ pub(crate) const fn metrics_of(series: &Series) -> &'static [Metric] {
     }
 }
 
+/// Every metric once.
+pub(crate) fn all_metrics() -> impl Iterator<Item = &'static Metric> {
+    [OPERATION, SERVED, CALLED].into_iter().flatten()
+}
+
 /// The families of series that are needed for the metrics selected by `is_meant`.
 pub(crate) fn families_of(is_meant: impl Fn(&str) -> bool) -> Families {
     let any = |metrics: &[&[Metric]]| metrics.concat().iter().any(|metric| is_meant(metric.name));
@@ -158,18 +238,21 @@ pub(crate) fn families_of(is_meant: impl Fn(&str) -> bool) -> Families {
 
 /// Whether any of the meant metrics has buckets.
 pub(crate) fn has_buckets(is_meant: impl Fn(&str) -> bool) -> bool {
-    let mut all = [OPERATION, SERVED, CALLED].into_iter().flatten();
-    all.any(|metric| matches!(metric.counts, Counts::Buckets(_)) && is_meant(metric.name))
+    all_metrics().any(|metric| matches!(metric.counts, Counts::Buckets(_)) && is_meant(metric.name))
 }
 
 /// The labels for a series of a rollup, without the metric's name.
-pub(crate) fn labels_of(series: &Series) -> Labels {
+fn labels_of(series: &Series, is_connector: bool) -> Labels {
+    let (service_label, overflow_label) = match is_connector {
+        true => (SERVICE_NAME, "otel_metric_overflow"),
+        false => ("service", "metric_overflow"),
+    };
     let named = |service: &Service, name: &'static str, namespace: &'static str| {
         [(name, Arc::clone(&service.name)), (namespace, Arc::clone(&service.namespace))]
     };
     let pairs: Vec<(&'static str, Arc<str>)> = match series {
         Series::Operation { service, name, kind, status } => {
-            let mut pairs = Vec::from(named(service, "service", "service_namespace"));
+            let mut pairs = Vec::from(named(service, service_label, "service_namespace"));
             pairs.push(("span_name", Arc::clone(name)));
             pairs.push(("span_kind", Arc::from(kind_name(*kind))));
             pairs.push(("status_code", Arc::from(status_name(*status))));
@@ -181,25 +264,72 @@ pub(crate) fn labels_of(series: &Series) -> Labels {
             pairs.push(("connection_type", Arc::from(connection_name(*connection))));
             pairs
         }
-        // As in Tempo.
-        Series::Other(_) => vec![("metric_overflow", Arc::from("true"))],
+        Series::Other(_) => vec![(overflow_label, Arc::from("true"))],
         Series::Request(_) | Series::Own { .. } | Series::Gap { .. } => Vec::new(),
     };
     Labels::new(pairs.into_iter().map(|(name, value)| (Cow::Borrowed(name), value)))
 }
 
 impl Metric {
+    pub(crate) const fn is_gauge(&self) -> bool {
+        matches!(self.counts, Counts::Presence)
+    }
+
+    pub(crate) const fn is_alias(&self) -> bool {
+        self.alias_of.is_some()
+    }
+
+    fn is_of_connector(&self) -> bool {
+        self.name.starts_with(CONNECTOR_PREFIX)
+    }
+
+    /// Whether only metrics of its kind have this label.
+    pub(crate) fn has_own_label(&self, label: &str) -> bool {
+        self.is_of_connector() && label == SERVICE_NAME
+    }
+
+    /// Whether a selector asks for this metric, if its labels match.
+    pub(crate) fn is_named_by(&self, selector: &Selector) -> bool {
+        let is_singled_out = || match self.is_of_connector() {
+            true => selector.mentions("span_metrics") || selector.requires(SERVICE_NAME),
+            false => selector.mentions("connection_info"),
+        };
+        selector.names(self.name)
+            && self.alias_of.is_none_or(|original| !selector.names(original) || is_singled_out())
+    }
+
+    /// Those of [`Metric::series`] that match a selector.
+    pub(crate) fn select(
+        &self,
+        series: &Series,
+        selector: &Selector,
+        budget: &mut QueryBudget,
+    ) -> Result<Vec<(Labels, Quantity)>, Error> {
+        let work = LABELS_WORK + selector.match_work();
+        budget.spend(work)?;
+        // Most series are rejected here, before the labels of all their buckets are built.
+        if !selector.may_match(&labels_of(series, self.is_of_connector()), &[NAME, BOUND]) {
+            return Ok(Vec::new());
+        }
+        let mut all = self.series(series);
+        budget.spend(all.len() * work)?;
+        all.retain(|(labels, _)| selector.matches(labels));
+        Ok(all)
+    }
+
     /// The series of this metric that a series of a rollup contributes to, and what each counts.
-    pub(crate) fn series(&self, labels: &Labels) -> Vec<(Labels, Quantity)> {
-        let named = labels.with(NAME.into(), self.name.into());
+    pub(crate) fn series(&self, series: &Series) -> Vec<(Labels, Quantity)> {
+        let named = labels_of(series, self.is_of_connector()).with(NAME.into(), self.name.into());
         let bounds = match self.counts {
             Counts::One(quantity) => return vec![(named, quantity)],
+            Counts::Presence => return vec![(named, Quantity::Count)],
             Counts::Buckets(bounds) => bounds,
         };
+        let unit = if self.is_of_connector() { MILLISECOND } else { SECOND };
         let of_bound = |at: usize| {
-            let bound = bounds.get(at).map(|nanos| (*nanos as f64 / SECOND).to_string());
+            let bound = bounds.get(at).map(|nanos| (*nanos as f64 / unit).to_string());
             let bound = bound.unwrap_or_else(|| "+Inf".to_owned());
-            (named.with("le".into(), bound.into()), Quantity::UpTo(bounds, at))
+            (named.with(BOUND.into(), bound.into()), Quantity::UpTo(bounds, at))
         };
         (0..=bounds.len()).map(of_bound).collect()
     }
@@ -253,6 +383,7 @@ impl<'a> Measured<'a> {
             Quantity::HalfCount => figures.count as f64 / 2.0,
             Quantity::HalfErrors => figures.errors as f64 / 2.0,
             Quantity::Seconds => figures.nanos as f64 / SECOND,
+            Quantity::Milliseconds => figures.nanos as f64 / MILLISECOND,
             Quantity::UpTo(bounds, at) => {
                 if self.histogram.as_ref().is_none_or(|(known, _)| *known != bounds) {
                     self.histogram = Some((bounds, up_to(&figures.durations, bounds)));
@@ -266,8 +397,22 @@ impl<'a> Measured<'a> {
 /// The series that are exposed for a series of a rollup, with the values of the counters after
 /// these figures.
 pub fn exposed(series: &Series, figures: &Figures) -> Vec<(Labels, f64)> {
-    let (labels, mut measured) = (labels_of(series), Measured::new(figures));
-    let all = metrics_of(series).iter().flat_map(|metric| metric.series(&labels));
+    measure(series, figures, |metric| !metric.is_alias())
+}
+
+/// The series of [`exposed`], and also those with the names of the span metrics connector.
+pub fn exposed_with_connector_names(series: &Series, figures: &Figures) -> Vec<(Labels, f64)> {
+    measure(series, figures, |metric| !metric.is_alias() || metric.is_of_connector())
+}
+
+fn measure(
+    series: &Series,
+    figures: &Figures,
+    is_wanted: fn(&Metric) -> bool,
+) -> Vec<(Labels, f64)> {
+    let mut measured = Measured::new(figures);
+    let metrics = metrics_of(series).iter().filter(|metric| is_wanted(metric));
+    let all = metrics.flat_map(|metric| metric.series(series));
     all.map(|(labels, quantity)| (labels, measured.get(quantity))).collect()
 }
 
@@ -297,8 +442,7 @@ mod tests {
     }
 
     fn shown(series: &Series) -> Vec<String> {
-        let labels = labels_of(series);
-        let all = metrics_of(series).iter().flat_map(|metric| metric.series(&labels));
+        let all = exposed(series, &Figures::default()).into_iter();
         all.map(|(labels, _)| labels.to_string()).collect()
     }
 
@@ -319,6 +463,20 @@ mod tests {
         assert_eq!(shown[4], format!("{bucket}\"0.002\", {rest}"));
         assert_eq!(shown[17], format!("{bucket}\"16.384\", {rest}"));
         assert_eq!(shown[18], format!("{bucket}\"+Inf\", {rest}"));
+    }
+
+    #[test]
+    fn the_names_of_the_connector_are_exposed_on_request() {
+        let (service, mut figures) = (service("shop", ""), Figures::default());
+        let series = Series::Operation { service, name: "GET /".into(), kind: 2, status: 0 };
+        figures.count(30_000_000, false, 0);
+        let all = exposed_with_connector_names(&series, &figures);
+        let (tempo, connector) = all.split_at(4 + 15);
+        assert_eq!((tempo, connector.len()), (exposed(&series, &figures).as_slice(), 3 + 17));
+        assert!(connector.iter().all(|(labels, _)| labels.get(SERVICE_NAME) == "shop"));
+        let values: Vec<_> = connector.iter().map(|(labels, n)| (labels.get(BOUND), *n)).collect();
+        assert_eq!(values[..3], [("", 1.0), ("", 30.0), ("", 1.0)]);
+        assert_eq!(values[7..9], [("10", 0.0), ("50", 1.0)]);
     }
 
     #[test]
@@ -357,7 +515,7 @@ mod tests {
 
     #[test]
     fn every_metric_has_metadata() {
-        for metric in OPERATION.iter().chain(SERVED).chain(CALLED) {
+        for metric in all_metrics() {
             let base = ["_bucket", "_sum", "_count"]
                 .iter()
                 .find_map(|end| metric.name.strip_suffix(end))

@@ -8,11 +8,17 @@ use std::sync::Arc;
 
 use clew_rollup::{Figures, Series};
 
-use crate::grid::Grid;
 use crate::labels::{Labels, NAME};
-use crate::plan::{MINUTE, Selection, Window};
-use crate::reading::Selected;
-use crate::row::Row;
+use crate::selector::Selector;
+
+/// The metric that is 1 while an alert fires.
+const ALERTS: &str = "ALERTS";
+
+const CONSTANTS: [&str; 4] =
+    ["slo:objective:ratio", "slo:error_budget:ratio", "slo:time_period:days", "sloth_slo_info"];
+
+/// Sums of fractions are not exact. Within this margin, a value counts as equal to a threshold.
+const TOLERANCE: f64 = 1e-9;
 
 /// Decides which requests count, and which of them are good.
 pub trait Indicator: Send + Sync + Debug {
@@ -32,6 +38,25 @@ pub struct Objective {
     /// The window of the SLO, in minutes.
     pub minutes: u32,
     pub source: Source,
+    pub alert_rules: Vec<AlertRule>,
+}
+
+/// An alert that fires while any of its conditions holds.
+#[derive(Debug, Clone)]
+pub struct AlertRule {
+    /// All labels of the alert, including `alertname`.
+    pub labels: Labels,
+    pub conditions: Vec<BurnRateCondition>,
+}
+
+/// Holds if the error budget burns more than `factor` times too fast in both windows.
+#[derive(Debug, Clone, Copy)]
+pub struct BurnRateCondition {
+    pub long_minutes: u32,
+    pub short_minutes: u32,
+    pub factor: f64,
+    /// The least number of requests in the long window.
+    pub requests_min: u64,
 }
 
 /// Where the requests of an SLO come from.
@@ -42,15 +67,18 @@ pub enum Source {
     Record(u64),
 }
 
-/// The value of a series.
+/// The value of a series. Windows are in minutes.
 #[derive(Debug, Clone, Copy, PartialEq)]
-enum Measure {
+pub(crate) enum Measure {
+    Constant(f64),
     /// The share of bad requests.
-    ErrorRatio,
+    ErrorRatio(u32),
     /// How many times too fast the error budget is being spent.
-    BurnRate,
+    BurnRate(u32),
     /// The share of the error budget that is left.
-    BudgetLeft,
+    BudgetLeft(u32),
+    /// 1 while the alert rule at this position fires.
+    Alert(usize),
 }
 
 /// A series that depends on requests.
@@ -58,10 +86,14 @@ struct Ratio {
     name: &'static str,
     /// The value of `sloth_window`, and the minutes. If not set, it is the window of the SLO.
     window: Option<(&'static str, u32)>,
-    measure: Measure,
+    measure: fn(u32) -> Measure,
 }
 
-const fn ratio(name: &'static str, window: Option<(&'static str, u32)>, measure: Measure) -> Ratio {
+const fn ratio(
+    name: &'static str,
+    window: Option<(&'static str, u32)>,
+    measure: fn(u32) -> Measure,
+) -> Ratio {
     Ratio { name, window, measure }
 }
 
@@ -93,143 +125,93 @@ impl Objective {
         Labels::new(pairs.map(|(name, value)| ((*name).into(), Arc::from(*value))))
     }
 
-    /// The series that do not depend on requests.
-    fn constants(&self) -> [(Labels, f64); 4] {
-        let objective = format!("{:.10}", self.target * 100.0);
-        let objective = objective.trim_end_matches('0').trim_end_matches('.');
-        let about =
-            [("sloth_mode", "clew"), ("sloth_objective", objective), ("sloth_spec", "clew")];
-        [
-            (self.labels("slo:objective:ratio", &[]), self.target),
-            (self.labels("slo:error_budget:ratio", &[]), 1.0 - self.target),
-            (self.labels("slo:time_period:days", &[]), f64::from(self.minutes) / 1_440.0),
-            (self.labels("sloth_slo_info", &about), 1.0),
-        ]
+    /// All its series.
+    pub(crate) fn series(&self) -> Vec<(Labels, Measure)> {
+        let percent = format!("{:.10}", self.target * 100.0);
+        let percent = percent.trim_end_matches('0').trim_end_matches('.');
+        let about = [("sloth_mode", "clew"), ("sloth_objective", percent), ("sloth_spec", "clew")];
+        let [objective, budget, days, info] = CONSTANTS;
+        let constants = [
+            (self.labels(objective, &[]), self.target),
+            (self.labels(budget, &[]), 1.0 - self.target),
+            (self.labels(days, &[]), f64::from(self.minutes) / 1_440.0),
+            (self.labels(info, &about), 1.0),
+        ];
+        let constants = constants.map(|(labels, value)| (labels, Measure::Constant(value)));
+        let ratios = RATIOS.iter().map(|Ratio { name, window, measure }| {
+            let (label, minutes) = window.unwrap_or(("", self.minutes));
+            (self.labels(name, &[("sloth_window", label)]), measure(minutes))
+        });
+        let alerts = self.alert_rules.iter().enumerate().map(|(position, rule)| {
+            let labels = rule.labels.with(NAME.into(), ALERTS.into());
+            (labels.with("alertstate".into(), "firing".into()), Measure::Alert(position))
+        });
+        constants.into_iter().chain(ratios).chain(alerts).collect()
     }
 
-    /// The series that depend on requests, with their windows.
-    fn ratios(&self) -> impl Iterator<Item = (Labels, u32, Measure)> {
-        RATIOS.iter().map(|Ratio { name, window, measure }| match window {
-            Some((label, minutes)) => {
-                (self.labels(name, &[("sloth_window", label)]), *minutes, *measure)
-            }
-            None => (self.labels(name, &[]), self.minutes, *measure),
-        })
-    }
-
-    /// The labels of all series.
-    pub(crate) fn series(&self) -> impl Iterator<Item = Labels> {
-        let constants = self.constants().into_iter().map(|(labels, _)| labels);
-        constants.chain(self.ratios().map(|(labels, _, _)| labels))
-    }
-
-    fn value(&self, measure: Measure, good: f64, total: f64) -> f64 {
-        let ratio = (1.0 - good / total).clamp(0.0, 1.0);
-        let burn_rate = ratio / (1.0 - self.target);
+    /// The windows whose requests a value depends on.
+    pub(crate) fn windows(&self, measure: Measure) -> Vec<u32> {
         match measure {
-            Measure::ErrorRatio => ratio,
-            Measure::BurnRate => burn_rate,
-            Measure::BudgetLeft => 1.0 - burn_rate,
+            Measure::Constant(_) => Vec::new(),
+            Measure::ErrorRatio(minutes)
+            | Measure::BurnRate(minutes)
+            | Measure::BudgetLeft(minutes) => vec![minutes],
+            Measure::Alert(rule) => {
+                let conditions = self.alert_rules[rule].conditions.iter();
+                conditions.flat_map(|one| [one.long_minutes, one.short_minutes]).collect()
+            }
+        }
+    }
+
+    /// `requests` returns the good requests and all requests in one of the
+    /// [windows](Objective::windows). Without any requests, there is no ratio.
+    pub(crate) fn value(
+        &self,
+        measure: Measure,
+        requests: impl Fn(u32) -> (f64, f64),
+    ) -> Option<f64> {
+        let error_ratio = |minutes: u32| {
+            let (good, total) = requests(minutes);
+            (total > 0.0).then(|| (1.0 - good / total).clamp(0.0, 1.0))
+        };
+        let burn_rate = |minutes: u32| Some(error_ratio(minutes)? / (1.0 - self.target));
+        let holds = |condition: &BurnRateCondition| {
+            let BurnRateCondition { long_minutes, short_minutes, factor, requests_min } =
+                *condition;
+            let burns = |minutes| burn_rate(minutes).is_some_and(|rate| rate > factor + TOLERANCE);
+            requests(long_minutes).1 * (1.0 + TOLERANCE) >= requests_min as f64
+                && burns(long_minutes)
+                && burns(short_minutes)
+        };
+        match measure {
+            Measure::Constant(value) => Some(value),
+            Measure::ErrorRatio(minutes) => error_ratio(minutes),
+            Measure::BurnRate(minutes) => burn_rate(minutes),
+            Measure::BudgetLeft(minutes) => Some(1.0 - burn_rate(minutes)?),
+            Measure::Alert(rule) => {
+                self.alert_rules[rule].conditions.iter().any(holds).then_some(1.0)
+            }
         }
     }
 }
 
-/// An SLO with series that a query reads.
-#[derive(Debug)]
-pub(crate) struct Watched {
-    pub(crate) objective: Objective,
-    pub(crate) counted: Vec<Counted>,
-    constants: Vec<(usize, Row)>,
+/// Whether a selector can match any series of an SLO by its name.
+pub(crate) fn names_slo_series(selector: &Selector) -> bool {
+    let mut names = CONSTANTS.into_iter().chain(RATIOS.iter().map(|ratio| ratio.name));
+    selector.names(ALERTS) || names.any(|name| selector.names(name))
 }
 
-/// Good requests and all requests in a window before each time of a selection.
-#[derive(Debug)]
-pub(crate) struct Counted {
-    selection: usize,
-    grid: Grid,
-    window: Window,
-    pub(crate) selected: Selected,
-    series: Vec<(Labels, Measure)>,
-}
-
-impl Watched {
-    /// The series of an SLO that `selections` read, or `None` if they do not read any.
-    pub(crate) fn new(objective: Objective, selections: &[Selection]) -> Option<Watched> {
-        let (mut counted, mut constants) = (Vec::<Counted>::new(), Vec::new());
-        let gauges = selections.iter().enumerate().filter(|(_, one)| one.window == Window::Total);
-        for (at, Selection { selector, grid, .. }) in gauges {
-            for (labels, value) in objective.constants() {
-                if selector.matches(&labels) {
-                    constants.push((at, Row { labels, values: vec![Some(value); grid.count()] }));
-                }
-            }
-            for (labels, minutes, measure) in objective.ratios() {
-                if !selector.matches(&labels) {
-                    continue;
-                }
-                let window = Window::Rise(i64::from(minutes) * MINUTE);
-                let is_same =
-                    |known: &&mut Counted| known.selection == at && known.window == window;
-                match counted.iter_mut().find(is_same) {
-                    Some(known) => known.series.push((labels, measure)),
-                    None => {
-                        let selected = Selected::pair(grid, window);
-                        let series = vec![(labels, measure)];
-                        counted.push(Counted {
-                            selection: at,
-                            grid: *grid,
-                            window,
-                            selected,
-                            series,
-                        });
-                    }
-                }
-            }
-        }
-        let is_meant = !counted.is_empty() || !constants.is_empty();
-        is_meant.then_some(Watched { objective, counted, constants })
-    }
-
-    /// How to count it in rollups, if they can answer it.
-    pub(crate) fn indicator(&self) -> Option<&dyn Indicator> {
-        match &self.objective.source {
-            Source::Rollups(indicator) => Some(&**indicator),
-            Source::Record(_) => None,
-        }
-    }
-
-    /// Whether it needs the requests in this record.
-    pub(crate) fn reads_record(&self, key: u64) -> bool {
-        !self.counted.is_empty()
-            && matches!(self.objective.source, Source::Record(own) if own == key)
-    }
-
-    /// Adds good requests and all requests between two times.
-    pub(crate) fn add(&mut self, (good, total): (u64, u64), start: i64, end: i64) {
-        if total > 0 {
-            let pair = (good as f64, total as f64);
-            self.counted.iter_mut().for_each(|one| one.selected.add_pair(pair, start, end));
-        }
-    }
-
-    /// Its series, each with the index of the selection that reads it.
-    pub(crate) fn finish(self) -> Vec<(usize, Row)> {
-        let Watched { objective, counted, constants: mut rows } = self;
-        for Counted { selection, grid, window, selected, series } in counted {
-            let [good, total] = selected.pair_of_values(&grid, window);
-            for (labels, measure) in series {
-                let value = |(good, total): (&Option<f64>, &Option<f64>)| {
-                    let total = total.filter(|total| *total > 0.0)?;
-                    Some(objective.value(measure, good.unwrap_or(0.0), total))
-                };
-                let row = Row { labels, values: good.iter().zip(&total).map(value).collect() };
-                if row.is_there() {
-                    rows.push((selection, row));
-                }
-            }
-        }
-        rows
-    }
+/// Whether a selector asks for a series of an SLO. Alerts have the label `service`, but
+/// `{service="shop"}` asks for metrics from spans, and must not read days of requests.
+pub(crate) fn selects(selector: &Selector, labels: &Labels) -> bool {
+    let is_singled_out = || {
+        !selector.names("traces_spanmetrics_calls_total")
+            || selector.mentions(ALERTS)
+            || labels
+                .iter()
+                .any(|(name, _)| ![NAME, "service"].contains(&name) && selector.requires(name))
+    };
+    selector.matches(labels) && (labels.get(NAME) != ALERTS || is_singled_out())
 }
 
 #[cfg(test)]
@@ -237,7 +219,8 @@ mod tests {
     use clew_rollup::{Rollup, Service};
 
     use super::*;
-    use crate::{Limits, Plan, Reading, Value};
+    use crate::plan::MINUTE;
+    use crate::{Grid, Limits, Plan, QueryBudget, Reading, Value};
 
     /// Counts all spans. Those without an error are good.
     #[derive(Debug)]
@@ -269,14 +252,30 @@ mod tests {
             target: 0.8,
             minutes: 1_440,
             source: Source::Rollups(Arc::new(Spans)),
+            // The burn rate is 0.5, and there are 1,000 requests.
+            alert_rules: [("fires", 0.4, 1_000), ("slow", 0.5, 0), ("few", 0.4, 1_001)]
+                .map(|(name, factor, requests_min)| AlertRule {
+                    labels: Labels::new([
+                        ("alertname".into(), name.into()),
+                        ("service".into(), "shop".into()),
+                    ]),
+                    conditions: vec![BurnRateCondition {
+                        long_minutes: 60,
+                        short_minutes: 5,
+                        factor,
+                        requests_min,
+                    }],
+                })
+                .into(),
         };
         let limits = Limits { series_max: 100, values_max: 1_000 };
         let plan = Plan::new(query, Grid::instant(now)).unwrap();
-        let mut reading = Reading::new(plan, now, limits).with_objectives([objective]).unwrap();
+        let budget = &mut QueryBudget::new(usize::MAX);
+        let mut reading = Reading::new(&plan, &[objective], now, limits, budget).unwrap();
         let is_read = |minute| reading.wanted().iter().any(|part| part.minutes.contains(&minute));
         assert!(!query.contains("\"shop\"") || is_read(1_009));
-        reading.add(&rollup, 1).unwrap();
-        let Value::Vector(rows) = reading.finish().unwrap() else { panic!("no vector") };
+        reading.add(&rollup, 1, budget).unwrap();
+        let Value::Vector(rows) = reading.finish(budget).unwrap() else { panic!("no vector") };
         rows.iter().map(|row| (row.labels.to_string(), row.values[0].unwrap())).collect()
     }
 
@@ -296,5 +295,22 @@ mod tests {
         let info = values("sloth_slo_info");
         assert!(info[0].0.contains("sloth_objective=\"80\""), "{info:?}");
         assert_eq!(values("{__name__=~\"slo:.+|sloth_slo_info\"}").len(), 15);
+    }
+
+    #[test]
+    fn alerts_fire_while_both_windows_burn() {
+        let labels = "{__name__=\"ALERTS\", alertname=\"fires\", alertstate=\"firing\", \
+                      service=\"shop\"}";
+        assert_eq!(values("ALERTS"), [(labels.to_owned(), 1.0)]);
+        assert_eq!(values("{alertname=~\".+\"}").len(), 1);
+        // There are too few requests before, and the short window is empty five minutes later.
+        assert_eq!(values("count_over_time(ALERTS[30m] offset -10m)")[0].1, 5.0);
+        assert!(values("{service=\"shop\"}").iter().all(|(labels, _)| !labels.contains(ALERTS)));
+    }
+
+    #[test]
+    fn the_change_of_a_gauge_is_computed_from_its_samples() {
+        assert_eq!(values("delta(slo:objective:ratio[5m])")[0].1, 0.0);
+        assert!(values("idelta(slo:period_error_budget_remaining:ratio[5m])")[0].1.abs() < 1e-9);
     }
 }

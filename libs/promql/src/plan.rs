@@ -3,8 +3,12 @@
 use crate::compile;
 use crate::error::Error;
 use crate::grid::Grid;
+use crate::histogram::HistogramFunction;
 use crate::labels::Labels;
+use crate::math::MathFunction;
+use crate::over_time::RangeFunction;
 use crate::reduce::Reduce;
+use crate::relabel::RelabelRule;
 use crate::selector::Selector;
 
 pub(crate) const MINUTE: i64 = 60_000;
@@ -12,11 +16,23 @@ pub(crate) const MINUTE: i64 = 60_000;
 /// A series exists at a time if anything was counted in it within this many milliseconds before.
 pub(crate) const ALIVE: i64 = 15 * MINUTE;
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone)]
 pub struct Plan {
     pub(crate) grid: Grid,
-    pub(crate) root: Node,
+    pub(crate) root: Root,
+    /// All distinct.
     pub(crate) selections: Vec<Selection>,
+    /// Approximate size in memory.
+    pub(crate) bytes: usize,
+}
+
+/// The outermost expression. Only here can there be a range or a string without a function.
+#[derive(Debug, Clone)]
+pub(crate) enum Root {
+    Instant(Node),
+    /// An expression, and the times at which it is sampled.
+    Range(Node, Grid),
+    String(String),
 }
 
 /// Series that an expression reads.
@@ -28,47 +44,59 @@ pub(crate) struct Selection {
     pub(crate) window: Window,
 }
 
-/// What is read from a counter.
+/// What is read from a series.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Window {
-    /// The counter itself, counted from [`ALIVE`] before the first time.
+    /// The value itself. Counters start [`ALIVE`] before the first time at which the query reads
+    /// any of them in this way.
     Total,
-    /// The increase over this many milliseconds.
+    /// The value of gauges. Counters are left out.
+    Gauge,
+    /// The increase of counters over this many milliseconds.
     Rise(i64),
     /// The same per second.
     Rate(i64),
 }
 
 impl Window {
-    /// How far back a window reads.
-    pub(crate) fn reach(self) -> i64 {
+    /// Whether it applies to a gauge, or to a counter.
+    pub(crate) const fn reads(self, is_gauge: bool) -> bool {
         match self {
-            Window::Total => ALIVE,
-            Window::Rise(range) | Window::Rate(range) => range.max(ALIVE),
+            Window::Total => true,
+            Window::Gauge => is_gauge,
+            Window::Rise(_) | Window::Rate(_) => !is_gauge,
         }
     }
 }
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone)]
 pub(crate) enum Node {
     Number(f64),
     /// The time of evaluation in seconds.
     Time,
     /// One of the plan's selections.
     Selected(usize),
+    /// The series without the name of their metric.
+    WithoutName(Box<Node>),
+    /// The series of all of these.
+    Union(Vec<Node>),
     /// A series without labels, from a number.
     ToVector(Box<Node>),
     /// The value of the only series.
     ToScalar(Box<Node>),
-    Negative(Box<Node>),
-    Math {
-        function: Math,
+    /// Replaces each value by the time at which it was read.
+    Timestamp {
         of: Box<Node>,
-        parameter: Box<Node>,
+        times: Grid,
+    },
+    Math {
+        function: MathFunction,
+        parameters: Vec<Node>,
+        of: Box<Node>,
     },
     OverTime {
-        reduce: Reduce,
-        parameter: Box<Node>,
+        function: RangeFunction,
+        parameters: Vec<Node>,
         of: Box<Node>,
         samples: Samples,
     },
@@ -78,19 +106,32 @@ pub(crate) enum Node {
         of: Box<Node>,
         grouping: Grouping,
     },
-    /// The highest or lowest series of each group.
+    /// Some series of each group.
     Ranked {
-        highest: bool,
-        count: Box<Node>,
+        ranking: Ranking,
+        parameter: Box<Node>,
         of: Box<Node>,
         grouping: Grouping,
     },
+    CountValues {
+        label: String,
+        of: Box<Node>,
+        grouping: Grouping,
+    },
+    /// Sorts by these labels, or else by value.
     Sorted {
         descending: bool,
+        labels: Option<Vec<String>>,
         of: Box<Node>,
     },
-    HistogramQuantile {
-        quantile: Box<Node>,
+    Histogram {
+        function: HistogramFunction,
+        parameters: Vec<Node>,
+        of: Box<Node>,
+    },
+    Relabel {
+        target: String,
+        rule: RelabelRule,
         of: Box<Node>,
     },
     Absent {
@@ -101,20 +142,24 @@ pub(crate) enum Node {
         operator: Operator,
         left: Box<Node>,
         right: Box<Node>,
-        matching: Matching,
+        matching: Box<Matching>,
     },
 }
 
-/// Functions of one value. Some have a parameter.
+impl Node {
+    pub(crate) fn arithmetic(arithmetic: Arithmetic, left: Node, right: Node) -> Node {
+        let (operator, matching) = (Operator::Arithmetic(arithmetic), Box::default());
+        Node::Binary { operator, left: Box::new(left), right: Box::new(right), matching }
+    }
+}
+
+/// `topk`, `bottomk`, `limitk` and `limit_ratio`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Math {
-    Absolute,
-    Ceiling,
-    Floor,
-    /// Rounds to the nearest multiple of the parameter.
-    Round,
-    AtLeast,
-    AtMost,
+pub(crate) enum Ranking {
+    Top,
+    Bottom,
+    Limit,
+    LimitRatio,
 }
 
 /// Values over time.
@@ -122,10 +167,10 @@ pub(crate) enum Math {
 pub(crate) struct Samples {
     /// The times of the samples.
     pub(crate) grid: Grid,
-    /// Length of the range before each time, in milliseconds.
+    /// Length of each range, in milliseconds.
     pub(crate) range: i64,
-    /// How much earlier the range is, in milliseconds.
-    pub(crate) offset: i64,
+    /// The end of the range for each time of evaluation.
+    pub(crate) ends: Grid,
 }
 
 /// Which labels an aggregation keeps.
@@ -154,6 +199,8 @@ pub(crate) enum Arithmetic {
     Remainder,
     Power,
     Atan2,
+    Min,
+    Max,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -174,12 +221,15 @@ pub(crate) enum SetOperator {
 }
 
 /// How series of both sides are matched.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub(crate) struct Matching {
     /// Whether to compare only these labels (`on`), or all others (`ignoring`).
     pub(crate) on: bool,
     pub(crate) labels: Vec<String>,
     pub(crate) group: Option<Group>,
+    /// The value of a series that is missing on the left side.
+    pub(crate) fill_left: Option<f64>,
+    pub(crate) fill_right: Option<f64>,
 }
 
 /// Many series on one side match one on the other.

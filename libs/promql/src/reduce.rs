@@ -12,6 +12,9 @@ pub(crate) enum Reduce {
     Deviation,
     Variance,
     Quantile,
+    /// The median distance from the median.
+    MedianDeviation,
+    First,
     Last,
 }
 
@@ -29,17 +32,27 @@ impl Reduce {
             "stddev" => Reduce::Deviation,
             "stdvar" => Reduce::Variance,
             "quantile" => Reduce::Quantile,
+            "mad" => Reduce::MedianDeviation,
+            "first" => Reduce::First,
             "last" => Reduce::Last,
             _ => return None,
         })
+    }
+
+    /// The work for each value.
+    pub(crate) const fn work(self) -> usize {
+        match self {
+            Reduce::Quantile | Reduce::MedianDeviation => 16,
+            _ => 4,
+        }
     }
 
     /// Reduces `values`, which must not be empty. `quantile` is only used by [`Reduce::Quantile`].
     pub(crate) fn of(self, values: &mut [f64], quantile: f64) -> f64 {
         let count = values.len() as f64;
         match self {
-            Reduce::Sum => values.iter().sum(),
-            Reduce::Average => values.iter().sum::<f64>() / count,
+            Reduce::Sum => compensated_sum(values.iter().copied()),
+            Reduce::Average => mean(values),
             // NaN loses against every number, as in Prometheus.
             Reduce::Lowest => values.iter().copied().fold(f64::NAN, f64::min),
             Reduce::Highest => values.iter().copied().fold(f64::NAN, f64::max),
@@ -48,15 +61,42 @@ impl Reduce {
             Reduce::Deviation => variance(values).sqrt(),
             Reduce::Variance => variance(values),
             Reduce::Quantile => quantile_of(values, quantile),
+            Reduce::MedianDeviation => {
+                let median = quantile_of(values, 0.5);
+                values.iter_mut().for_each(|value| *value = (*value - median).abs());
+                quantile_of(values, 0.5)
+            }
+            Reduce::First => values.first().copied().unwrap_or(f64::NAN),
             Reduce::Last => values.last().copied().unwrap_or(f64::NAN),
         }
     }
 }
 
-fn variance(values: &[f64]) -> f64 {
+/// Neumaier's summation, in which small values are not lost next to large ones.
+pub(crate) fn compensated_sum(values: impl Iterator<Item = f64>) -> f64 {
+    let (mut sum, mut lost) = (0.0f64, 0.0);
+    for value in values {
+        let next = sum + value;
+        lost += if sum.abs() >= value.abs() { (sum - next) + value } else { (value - next) + sum };
+        sum = next;
+    }
+    if sum.is_finite() { sum + lost } else { sum }
+}
+
+fn mean(values: &[f64]) -> f64 {
     let count = values.len() as f64;
-    let mean = values.iter().sum::<f64>() / count;
-    values.iter().map(|value| (value - mean).powi(2)).sum::<f64>() / count
+    match compensated_sum(values.iter().copied()) {
+        sum if sum.is_finite() => sum / count,
+        // The sum may overflow although the mean does not.
+        _ => compensated_sum(values.iter().map(|value| value / count)),
+    }
+}
+
+fn variance(values: &[f64]) -> f64 {
+    // Relative to one of the values, equal values have no variance despite rounding.
+    let (count, shifted) = (values.len() as f64, || values.iter().map(|value| value - values[0]));
+    let mean = shifted().sum::<f64>() / count;
+    shifted().map(|value| (value - mean).powi(2)).sum::<f64>() / count
 }
 
 /// Interpolates between the two values next to the rank.
@@ -67,7 +107,8 @@ fn quantile_of(values: &mut [f64], quantile: f64) -> f64 {
     if !(0.0..=1.0).contains(&quantile) {
         return f64::INFINITY.copysign(quantile);
     }
-    values.sort_unstable_by(f64::total_cmp);
+    // NaN comes first, whatever its sign.
+    values.sort_unstable_by(|a, b| b.is_nan().cmp(&a.is_nan()).then(a.total_cmp(b)));
     let rank = quantile * (values.len() - 1) as f64;
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it is an index")]
     let below = rank.floor() as usize;

@@ -1,9 +1,13 @@
 //! The result of an expression.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 
+use crate::budget::QueryBudget;
 use crate::error::Error;
+use crate::grid::Grid;
 use crate::labels::Labels;
+use crate::reading::check_values;
 
 /// A series, with its value at each time if it has one.
 #[derive(Debug, Clone, PartialEq)]
@@ -19,36 +23,126 @@ pub enum Value {
     Scalar(Vec<f64>),
     /// Series with distinct labels. Each has a value at some time.
     Vector(Vec<Row>),
+    /// The result of an instant query such as `a[5m]`, with the times of its samples.
+    Matrix(Vec<Row>, Grid),
+    /// The result of an instant query that is a string.
+    String(String),
+}
+
+impl Value {
+    /// Approximate size in memory.
+    pub fn bytes(&self) -> usize {
+        match self {
+            Value::Scalar(numbers) => size_of_val(numbers.as_slice()),
+            Value::Vector(rows) | Value::Matrix(rows, _) => rows.iter().map(Row::bytes).sum(),
+            Value::String(text) => text.len(),
+        }
+    }
 }
 
 impl Row {
-    /// Changes all values. `change` gets the index of the time.
-    pub(crate) fn map(self, change: impl Fn(usize, f64) -> f64) -> Row {
-        let values = self.values.into_iter().enumerate();
-        let values = values.map(|(at, value)| value.map(|value| change(at, value))).collect();
-        Row { labels: self.labels, values }
+    /// Changes or removes values in place. `change` gets the index of the time.
+    pub(crate) fn filter_map(mut self, change: impl Fn(usize, f64) -> Option<f64>) -> Row {
+        for (at, value) in self.values.iter_mut().enumerate() {
+            *value = value.and_then(|value| change(at, value));
+        }
+        self
     }
 
     /// Whether the series has any value.
     pub(crate) fn is_there(&self) -> bool {
         self.values.iter().any(Option::is_some)
     }
+
+    pub(crate) fn bytes(&self) -> usize {
+        Row::bytes_for(&self.labels, self.values.len())
+    }
+
+    /// Approximate memory of a row with this many times.
+    pub(crate) fn bytes_for(labels: &Labels, times: usize) -> usize {
+        2 * size_of::<Row>() + labels.bytes() + times * size_of::<Option<f64>>()
+    }
+}
+
+/// A value as text, without an exponent.
+pub fn format_value(value: f64) -> String {
+    match value {
+        f64::INFINITY => "+Inf".to_owned(),
+        f64::NEG_INFINITY => "-Inf".to_owned(),
+        _ => value.to_string(),
+    }
+}
+
+/// The arguments of a function that are numbers, each with a value for every time.
+pub(crate) struct Parameters(pub(crate) Vec<Vec<f64>>);
+
+impl Parameters {
+    /// The first two at a time.
+    pub(crate) fn at(&self, at: usize) -> [Option<f64>; 2] {
+        [0, 1].map(|position| self.0.get(position).map(|values| values[at]))
+    }
+}
+
+/// Builds series value by value, when their number is not known in advance.
+pub(crate) struct RowBuilder {
+    times: usize,
+    values_max: usize,
+    rows: Vec<Row>,
+    positions: HashMap<Labels, usize>,
+}
+
+impl RowBuilder {
+    pub(crate) fn new(times: usize, values_max: usize) -> RowBuilder {
+        RowBuilder { times, values_max, rows: Vec::new(), positions: HashMap::new() }
+    }
+
+    /// The position of the series with these labels, which is created if it is new.
+    pub(crate) fn row(&mut self, labels: Labels, budget: &mut QueryBudget) -> Result<usize, Error> {
+        match self.positions.entry(labels) {
+            Entry::Occupied(entry) => Ok(*entry.get()),
+            Entry::Vacant(entry) => {
+                check_values((self.rows.len() + 1) * self.times, self.values_max)?;
+                budget.allocate(Row::bytes_for(entry.key(), self.times) + entry.key().bytes())?;
+                self.rows.push(Row { labels: entry.key().clone(), values: vec![None; self.times] });
+                Ok(*entry.insert(self.rows.len() - 1))
+            }
+        }
+    }
+
+    pub(crate) fn value_mut(&mut self, row: usize, at: usize) -> &mut Option<f64> {
+        &mut self.rows[row].values[at]
+    }
+
+    pub(crate) fn finish(self) -> Vec<Row> {
+        self.rows
+    }
 }
 
 /// Removes the metric's name from rows whose values have changed their meaning.
-pub(crate) fn nameless(rows: Vec<Row>) -> Result<Vec<Row>, Error> {
-    let rows = rows.into_iter().map(|row| Row { labels: row.labels.nameless(), ..row });
-    distinct(rows.collect())
+pub(crate) fn nameless(mut rows: Vec<Row>) -> Result<Vec<Row>, Error> {
+    rows.iter_mut().for_each(|row| row.labels = row.labels.nameless());
+    distinct(rows)
 }
 
-/// Checks that no two rows have the same labels.
-pub(crate) fn distinct(rows: Vec<Row>) -> Result<Vec<Row>, Error> {
-    let mut seen = HashSet::with_capacity(rows.len());
-    match rows.iter().find(|row| !seen.insert(&row.labels)) {
-        None => Ok(rows),
-        Some(row) => Err(Error::Ambiguous(format!(
-            "several series have the labels {}: select one metric by its name",
-            row.labels
-        ))),
+/// Removes empty rows, and merges those with the same labels. These must not have values at the
+/// same time.
+pub(crate) fn distinct(mut rows: Vec<Row>) -> Result<Vec<Row>, Error> {
+    let mut positions = HashMap::with_capacity(rows.len());
+    let labels = rows.iter().map(|row| &row.labels).enumerate();
+    let firsts: Vec<usize> =
+        labels.map(|(position, labels)| *positions.entry(labels).or_insert(position)).collect();
+    for (position, first) in firsts.into_iter().enumerate().filter(|(own, first)| own != first) {
+        let values = std::mem::take(&mut rows[position].values);
+        let Row { labels, values: merged } = &mut rows[first];
+        for (known, value) in merged.iter_mut().zip(values) {
+            if value.is_some_and(|value| known.replace(value).is_some()) {
+                return Err(Error::Ambiguous(format!(
+                    "several series have the labels {labels}: select one metric by its name, and \
+                     keep the labels that tell its series apart"
+                )));
+            }
+        }
     }
+    rows.retain(Row::is_there);
+    Ok(rows)
 }

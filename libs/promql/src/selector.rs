@@ -1,11 +1,12 @@
 //! Series selectors.
 
-use promql_parser::label::{MatchOp, Matcher};
+use promql_parser::label::{MatchOp, Matcher, Matchers};
 use promql_parser::parser::{Expr, VectorSelector};
 
 use crate::error::Error;
 use crate::guard;
 use crate::labels::{Labels, NAME};
+use crate::pattern::RegexCompiler;
 
 /// A name and conditions on labels, such as `calls_total{service="shop"}`.
 #[derive(Debug, Clone, PartialEq)]
@@ -13,6 +14,8 @@ pub struct Selector {
     name: Option<String>,
     /// A series matches if it meets all conditions of any of these.
     alternatives: Vec<Vec<Matcher>>,
+    /// Approximate size in memory.
+    bytes: usize,
 }
 
 /// A condition on a label.
@@ -61,19 +64,64 @@ impl Selector {
             Expr::VectorSelector(selector)
                 if selector.offset.is_none() && selector.at.is_none() =>
             {
-                Ok(Selector::of(selector))
+                Selector::compile(&selector, &mut RegexCompiler::default())
             }
             _ => Err(Error::Syntax("expected a series selector such as {service=\"a\"}".into())),
         }
     }
 
-    pub(crate) fn of(selector: VectorSelector) -> Selector {
+    pub(crate) fn compile(
+        selector: &VectorSelector,
+        regexes: &mut RegexCompiler,
+    ) -> Result<Selector, Error> {
         let VectorSelector { name, matchers, .. } = selector;
-        let alternatives = match matchers.or_matchers.is_empty() {
-            true => vec![matchers.matchers],
-            false => matchers.or_matchers,
+        let mut alternatives = match matchers.or_matchers.is_empty() {
+            true => vec![matchers.matchers.clone()],
+            false => matchers.or_matchers.clone(),
         };
-        Selector { name, alternatives }
+        let (mut bytes, compiled_before) = (0, regexes.bytes());
+        for Matcher { op, name, value } in alternatives.iter_mut().flatten() {
+            bytes += size_of::<Matcher>() + name.len() + value.len();
+            if let MatchOp::Re(regex) | MatchOp::NotRe(regex) = op {
+                *regex = regexes.compile(value)?;
+            }
+        }
+        bytes += regexes.bytes() - compiled_before;
+        Ok(Selector { name: name.clone(), alternatives, bytes })
+    }
+
+    /// Approximate size in memory.
+    pub const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// The work of matching one series.
+    pub(crate) fn match_work(&self) -> usize {
+        10 * self.alternatives.iter().map(Vec::len).sum::<usize>()
+    }
+
+    /// Whether a condition on the name of the metric contains this text.
+    pub(crate) fn mentions(&self, text: &str) -> bool {
+        let mut matchers = self.alternatives.iter().flatten();
+        matchers.any(|matcher| {
+            matcher.name == NAME
+                && matches!(matcher.op, MatchOp::Equal | MatchOp::Re(_))
+                && matcher.value.contains(text)
+        })
+    }
+
+    /// Whether it has a condition that only series with this label can meet.
+    pub(crate) fn requires(&self, label: &str) -> bool {
+        let mut matchers = self.alternatives.iter().flatten();
+        matchers.any(|matcher| matcher.name == label && !matcher.is_match(""))
+    }
+
+    /// Whether a series with these labels can match, whatever the values of `unknown` are.
+    pub(crate) fn may_match(&self, labels: &Labels, unknown: &[&str]) -> bool {
+        self.alternatives.iter().any(|matchers| {
+            let mut known = matchers.iter().filter(|matcher| !unknown.contains(&&*matcher.name));
+            known.all(|matcher| matcher.is_match(labels.get(&matcher.name)))
+        })
     }
 
     /// The name of the metric, if the selector has one.
@@ -95,22 +143,20 @@ impl Selector {
 
     pub fn matches(&self, labels: &Labels) -> bool {
         self.name.as_ref().is_none_or(|wanted| wanted == labels.get(NAME))
-            && self.alternatives.iter().any(|matchers| {
-                matchers.iter().all(|matcher| matcher.is_match(labels.get(&matcher.name)))
-            })
+            && self.may_match(labels, &[])
     }
+}
 
-    /// Labels that every matching series has, except for its name.
-    pub(crate) fn certain(&self) -> Labels {
-        let [matchers] = self.alternatives.as_slice() else { return Labels::default() };
-        let once = |matcher: &&Matcher| {
-            matcher.name != NAME
-                && matcher.op == MatchOp::Equal
-                && matchers.iter().filter(|other| other.name == matcher.name).count() == 1
-        };
-        let pair = |matcher: &Matcher| (matcher.name.clone().into(), matcher.value.as_str().into());
-        Labels::new(matchers.iter().filter(once).map(pair))
-    }
+/// Labels that every matching series has, except for its name.
+pub(crate) fn certain_labels(Matchers { matchers, or_matchers }: &Matchers) -> Labels {
+    let once = |matcher: &&Matcher| {
+        or_matchers.is_empty()
+            && matcher.name != NAME
+            && matcher.op == MatchOp::Equal
+            && matchers.iter().filter(|other| other.name == matcher.name).count() == 1
+    };
+    let pair = |matcher: &Matcher| (matcher.name.clone().into(), matcher.value.as_str().into());
+    Labels::new(matchers.iter().filter(once).map(pair))
 }
 
 #[cfg(test)]
@@ -143,6 +189,8 @@ mod tests {
             assert!(selector.names("calls") || !expected, "{text}");
         }
         assert!(!Selector::parse("{__name__=\"a\",service=\"b\"}").unwrap().names("c"));
+        let statement = series(&[("span_name", "SELECT *\nFROM {table}")]);
+        assert!(Selector::parse("{span_name=~\"SELECT.+{table}\"}").unwrap().matches(&statement));
     }
 
     #[test]

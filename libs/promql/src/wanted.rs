@@ -10,14 +10,14 @@ use crate::plan::MINUTE;
 /// Rollups are available in steps of this many minutes.
 const STEPS: [u32; 3] = [24 * 60, 60, 1];
 
-/// If there are more parts than this, minutes are read instead.
+/// If there are more parts than this, the short ones are read together, as minutes.
 const PARTS_MAX: usize = 32;
 
 /// Maximum number of steps of each series that are in memory at a time.
 const STEPS_AT_ONCE: u32 = 6 * 60;
 
 /// The rollups needed to know what happened between any two of `edges`, which are in milliseconds
-/// since 1970 and in ascending order. Nothing after `now` is read.
+/// since 1970. Nothing after `now` is read.
 pub fn between(edges: &[i64], now: i64, families: Families) -> Vec<Wanted> {
     // Clients whose clocks are slightly ahead may have sent spans for the next minutes.
     let latest = minute(now).saturating_add(2);
@@ -33,9 +33,16 @@ pub fn between(edges: &[i64], now: i64, families: Families) -> Vec<Wanted> {
     for pair in marks.windows(2) {
         divide(pair[0]..pair[1], &STEPS, &mut parts);
     }
-    if let (true, Some(first), Some(last)) = (parts.len() > PARTS_MAX, marks.first(), marks.last())
-    {
-        parts = vec![(*first..*last, 1)];
+    if parts.len() > PARTS_MAX {
+        for (minutes, step) in &mut parts {
+            if minutes.end - minutes.start < STEPS_AT_ONCE {
+                *step = 1;
+            }
+        }
+        parts.dedup_by(|(next, next_step), (minutes, step)| {
+            minutes.end = if step == next_step { next.end } else { minutes.end };
+            step == next_step
+        });
     }
     if families == Families::of(&[]) {
         return Vec::new();
@@ -95,6 +102,15 @@ mod tests {
         let edges: Vec<i64> = (0..22).map(|at| at * 120 + 30).collect();
         let minutes: Vec<_> = (0..7).map(|at| (30 + at * 360..30 + (at + 1) * 360, 1)).collect();
         assert_eq!(parts(&edges, 9999), minutes);
+    }
+
+    #[test]
+    fn the_time_between_two_distant_ranges_is_not_read_as_minutes() {
+        let edges = [0, 14_400].map(|start| (0..11).map(move |at| start + at * 120 + 30));
+        let parts = parts(&edges.into_iter().flatten().collect::<Vec<_>>(), 99_999);
+        assert!(parts.contains(&(1_440..14_400, 1_440)), "{parts:?}");
+        assert!(parts.windows(2).all(|pair| pair[0].0.end == pair[1].0.start), "{parts:?}");
+        assert_eq!((parts[0].0.start, parts[parts.len() - 1].0.end), (30, 15_630));
     }
 
     #[test]

@@ -6,7 +6,9 @@
     reason = "a test that meets the unexpected has failed"
 )]
 
-use clew_promql::{Error, Grid, Limits, Listed, Listing, Plan, Reading, Selector, Value};
+use clew_promql::{
+    Error, Grid, Limits, Listed, Listing, Plan, QueryBudget, Reading, Selector, Value,
+};
 use clew_rollup::{Connection, Rollup, Series, Service, Side};
 
 const MINUTE: i64 = 60_000;
@@ -48,9 +50,10 @@ fn shop() -> Rollup {
 }
 
 fn evaluate(query: &str, grid: Grid, now: i64) -> Result<Value, Error> {
-    let mut reading = Reading::new(Plan::new(query, grid)?, now, LIMITS);
-    reading.add(&shop(), 1)?;
-    reading.finish()
+    let budget = &mut QueryBudget::new(usize::MAX);
+    let mut reading = Reading::new(&Plan::new(query, grid)?, &[], now, LIMITS, budget)?;
+    reading.add(&shop(), 1, budget)?;
+    reading.finish(budget)
 }
 
 /// Rounds off the errors of summed fractions.
@@ -68,6 +71,7 @@ fn at(minute: i64, query: &str) -> String {
                 .map(|row| format!("{} {}", row.labels, rounded(row.values[0].unwrap())));
             shown.collect::<Vec<_>>().join("\n")
         }
+        Ok(other) => format!("{other:?}"),
         Err(error) => error.to_string(),
     }
 }
@@ -132,7 +136,7 @@ fn rates_are_exact_at_the_edges() {
     let half = Grid::instant(31 * MINUTE + MINUTE / 2);
     let value = |query: &str, now| match evaluate(query, half, now).unwrap() {
         Value::Vector(rows) => rows[0].values[0].unwrap(),
-        Value::Scalar(_) => panic!(),
+        other => panic!("{other:?}"),
     };
     let increase = format!("increase({calls}[1m])");
     assert_eq!(value(&increase, 60 * MINUTE), 30.0);
@@ -225,8 +229,9 @@ fn what_cannot_be_answered_says_why() {
 fn limits_are_kept() {
     let read = |query: &str, limits| {
         let grid = Grid::range(0, 60 * MINUTE, MINUTE).unwrap();
-        let mut reading = Reading::new(Plan::new(query, grid).unwrap(), 60 * MINUTE, limits);
-        reading.add(&shop(), 1).map(|()| reading.bytes())
+        let (plan, budget) = (Plan::new(query, grid)?, &mut QueryBudget::new(usize::MAX));
+        let mut reading = Reading::new(&plan, &[], 60 * MINUTE, limits, budget)?;
+        reading.add(&shop(), 1, budget).map(|()| budget.used_bytes())
     };
     let histogram = "rate(traces_spanmetrics_latency_bucket{span_name=\"GET /\"}[1m])";
     assert!(read(histogram, Limits { series_max: 2, ..LIMITS }).unwrap() > 0);
@@ -241,12 +246,12 @@ fn series_are_listed() {
     let list = |listed, selectors: &[&str], max| {
         let selectors = selectors.iter().map(|text| Selector::parse(text).unwrap());
         let mut listing = Listing::new(listed, selectors.collect(), max);
-        listing.add(&shop());
+        listing.add(&shop(), &mut QueryBudget::new(usize::MAX)).unwrap();
         listing
     };
     let selectors = ["traces_spanmetrics_calls_total", "{client=\"web\", le=\"+Inf\"}"];
     let series = list(Listed::Series, &selectors, 100);
-    assert_eq!((series.series().count(), series.is_full()), (5, false));
+    assert_eq!((series.is_full(), series.into_series().count()), (false, 5));
     assert!(list(Listed::Series, &[], 3).is_full());
     let texts = |listed| {
         let listing = list(listed, &selectors, 100);
@@ -256,4 +261,60 @@ fn series_are_listed() {
     let expected =
         ["__name__", "client", "le", "server", "service", "span_kind", "span_name", "status_code"];
     assert_eq!(texts(Listed::Names), expected);
+}
+
+#[test]
+fn all_counters_of_a_query_start_at_the_same_time() {
+    let calls = "traces_spanmetrics_calls_total{service=\"shop\",span_name=\"GET /\"}";
+    for (query, expected) in [
+        ("sum($) - sum($ offset 3m)", "{} 180"),
+        ("sum($ offset 1m) - sum($ offset 40m)", "{} 2340"),
+        ("sum($) - sum($ @ 1800)", "{} 1800"),
+        ("sum($) - sum(min_over_time($[10m]))", "{} 540"),
+        ("max_over_time((sum($) - sum($ offset 2m))[10m:1m])", "{} 120"),
+    ] {
+        assert_eq!(at(60, &query.replace('$', calls)), expected, "{query}");
+    }
+    assert_eq!(over(40, 42, &format!("sum({calls}) - sum({calls} offset 3m)")), [Some(180.0); 3]);
+}
+
+#[test]
+fn other_names_answer_only_queries_that_name_them() {
+    for (query, expected) in [
+        (
+            "sum by (service_name) (increase(traces_span_metrics_calls_total[1m]))",
+            "{service_name=\"shop\"} 66\n{service_name=\"stock\"} 30",
+        ),
+        (
+            "sum(increase(traces_span_metrics_duration_milliseconds_sum{service_name='stock'}[1m]))",
+            "{} 300",
+        ),
+        (
+            "histogram_quantile(0.5, sum by (le) (rate(traces_span_metrics_duration_milliseconds_bucket\
+             {span_name='GET /cart'}[5m])))",
+            "{} 3500",
+        ),
+        ("count({__name__=~'.*traces_span_metrics_calls_total'})", "{} 4"),
+        ("count({__name__=~'.*calls_total'})", "{} 4"),
+        ("count({__name__=~'.*calls_total', service_name='stock'})", "{} 1"),
+        ("count({__name__=~'traces_(spanmetrics|span_metrics)_calls_total'})", "{} 8"),
+        ("count({span_name='GET /', le='+Inf'})", "{} 2"),
+        ("traces_span_metrics_calls_total{service='shop'}", ""),
+        (
+            "label_join(traces_service_graph_connection_info{cluster=~'.*'}, 'id', '->', 'client', 'server')",
+            "{__name__=\"traces_service_graph_connection_info\", client=\"web\", id=\"web->shop\", \
+             server=\"shop\"} 1",
+        ),
+        ("count({client='web', le=''})", "{} 4"),
+    ] {
+        assert_eq!(at(60, query), expected, "{query}");
+    }
+    let values = |label: &str| {
+        let mut listing = Listing::new(Listed::Values(label.to_owned()), Vec::new(), 100);
+        listing.add(&shop(), &mut QueryBudget::new(usize::MAX)).unwrap();
+        listing.texts().map(str::to_owned).collect::<Vec<_>>()
+    };
+    assert_eq!(values("service_name"), ["shop", "stock"]);
+    assert!(values("__name__").iter().any(|name| name == "traces_span_metrics_calls_total"));
+    assert!(values("le").iter().all(|bound| bound != "15000"));
 }

@@ -33,10 +33,10 @@ pub const WINDOWS: [Window; 8] = [
 
 /// The long and the short window of an alert by their places in [`WINDOWS`], and how fast both have
 /// to burn.
-type Rule = (usize, usize, f64);
+pub type Rule = (usize, usize, f64);
 
-const PAGE: [Rule; 2] = [(2, 0, 14.4), (4, 1, 6.0)];
-const TICKET: [Rule; 2] = [(5, 3, 3.0), (6, 4, 1.0)];
+pub const PAGE: [Rule; 2] = [(2, 0, 14.4), (4, 1, 6.0)];
+pub const TICKET: [Rule; 2] = [(5, 3, 3.0), (6, 4, 1.0)];
 
 /// Burn rates are rounded to fractions of this size.
 const PRECISION: f64 = 1e9;

@@ -15,7 +15,7 @@ mod openslo;
 mod record;
 mod selection;
 
-pub use self::burn::{Burning, State, WINDOWS, Window};
+pub use self::burn::{Burning, PAGE, Rule, State, TICKET, WINDOWS, Window};
 pub use self::definition::Slo;
 pub use self::document::{read, read_one};
 pub use self::error::Error;

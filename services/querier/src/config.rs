@@ -95,6 +95,9 @@ pub struct RemoteWriteConfig {
     /// With `multitenancy_enabled`: the tenants whose metrics are sent. The header `X-Scope-OrgID`
     /// names the tenant.
     pub tenants: Vec<String>,
+    /// Also send span metrics under the names of the span metrics connector of the OpenTelemetry
+    /// Collector, such as `traces_span_metrics_calls_total`.
+    pub connector_names: bool,
 }
 
 /// Local disk for sections of blocks, below the cache in memory.

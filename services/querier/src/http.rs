@@ -40,7 +40,7 @@ pub(crate) use self::error::ApiError;
 pub(crate) use self::gate::{Gate, admitted};
 pub(crate) use self::metrics::{from_instant, from_range};
 pub(crate) use self::params::{from_search, from_tag_names, from_tag_values};
-pub(crate) use self::prometheus::{SpanExample, evaluated, examples_of_spans};
+pub(crate) use self::prometheus::{SpanExample, alert_rules, evaluated, examples_of_spans};
 pub(crate) use self::tenant::tenants_of;
 use crate::Config;
 use crate::limits::Limits;

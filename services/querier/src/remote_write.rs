@@ -252,6 +252,7 @@ impl Sender {
         let slos = Box::pin(slos).await?;
         // Nothing may fail from here on, because the first sample of a counter is only created
         // once.
+        turn.counters.connector_names = self.api.config.remote_write.connector_names;
         let mut series = turn.counters.count(turn.next, &read.rollup);
         examples::add(&self.api, tenants, turn.next, &mut series).await;
         let series = series.into_iter().map(|(_, series)| series);

@@ -114,6 +114,7 @@ impl Api {
             name: slo.name.clone(),
             target: slo.target,
             minutes: slo.minutes(),
+            alert_rules: crate::http::alert_rules(slo),
             source: match slo.needs_spans() {
                 true => Source::Record(slo.key()),
                 false => Source::Rollups(Arc::new(OfSlo(slo.clone()))),

@@ -65,6 +65,8 @@ const NEEDS: &[(Need, Port, &[&str])] = &[
             "/api/v2/traces/diff",
             "/api/v2/traces/{id}",
             "/api/v2/traces/{id}/outline",
+            "/prometheus/api/v1/alerts",
+            "/prometheus/api/v1/format_query",
             "/prometheus/api/v1/label/{name}/values",
             "/prometheus/api/v1/labels",
             "/prometheus/api/v1/metadata",

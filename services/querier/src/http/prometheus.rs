@@ -1,7 +1,9 @@
 //! The HTTP API of Prometheus over rollups, for Grafana's data source. Requests use GET, or POST
 //! with a form. Errors are JSON, and partial responses have warnings.
 
+mod alerts;
 mod ask;
+mod budgeted;
 mod exemplars;
 mod reply;
 
@@ -12,14 +14,18 @@ use axum::extract::{Path, Request, State};
 use axum::response::Response;
 use axum::routing::any;
 use clew_model::TenantId;
-use clew_node::Problem;
 use clew_node::reads::{self, Hold};
-use clew_promql::{Grid, Limits, Listed, Listing, METADATA, Plan, Reading, Value};
+use clew_promql::{
+    Grid, Limits, Listed, Listing, METADATA, Plan, QueryBudget, Reading, Selector, Value,
+    format_query,
+};
 use clew_rollup::Wanted;
 use serde::Serialize;
 use serde_json::json;
 
+pub(crate) use self::alerts::alert_rules;
 use self::ask::Asked;
+use self::budgeted::{Budgeted, reserve};
 pub(crate) use self::exemplars::{SpanExample, examples_of_spans};
 use self::reply::{Data, Said, failure};
 use super::Api;
@@ -32,6 +38,9 @@ use crate::root::Missing;
 /// The version of Prometheus whose API this implements. Grafana uses it to decide how to request
 /// label values.
 const PROMETHEUS_API_VERSION: &str = "2.24.0";
+
+/// A query that ends at most this long ago asks for the present.
+const PRESENT_MILLIS: i64 = 1_000;
 
 /// Maximum number of series, names or values in a list.
 const LISTED_MAX: usize = 100_000;
@@ -46,6 +55,8 @@ enum Call {
     Values(String),
     Metadata,
     Rules,
+    Alerts,
+    FormatQuery,
     BuildInfo,
 }
 
@@ -60,6 +71,8 @@ impl Call {
             Call::Values(_) => "prometheus_label_values",
             Call::Metadata => "prometheus_metadata",
             Call::Rules => "prometheus_rules",
+            Call::Alerts => "prometheus_alerts",
+            Call::FormatQuery => "prometheus_format_query",
             Call::BuildInfo => "prometheus_buildinfo",
         }
     }
@@ -75,6 +88,8 @@ pub(super) fn routes() -> Router<Arc<Api>> {
         ("labels", Call::Labels),
         ("metadata", Call::Metadata),
         ("rules", Call::Rules),
+        ("alerts", Call::Alerts),
+        ("format_query", Call::FormatQuery),
         ("status/buildinfo", Call::BuildInfo),
     ];
     let values = |State(api): State<Arc<Api>>, Path(name): Path<String>, request: Request| async move {
@@ -106,8 +121,8 @@ async fn respond(api: &Arc<Api>, call: Call, request: Request) -> Response {
 
 async fn answer(api: &Api, call: &Call, asked: &Asked) -> Result<Said, ApiError> {
     match call {
-        Call::Query => evaluate(api, asked, asked.instant(api.now())?, true).await,
-        Call::QueryRange => evaluate(api, asked, asked.steps()?, false).await,
+        Call::Query => evaluate(api, asked, asked.instant(api.now())?).await,
+        Call::QueryRange => evaluate(api, asked, asked.steps()?).await,
         Call::Exemplars => exemplars::answer(api, asked).await,
         Call::Series if asked.selectors()?.is_empty() => {
             Err(ApiError::bad("invalid match[]: expected at least one selector"))
@@ -117,6 +132,12 @@ async fn answer(api: &Api, call: &Call, asked: &Asked) -> Result<Said, ApiError>
         Call::Values(name) => list(api, asked, Listed::Values(name.clone())).await,
         Call::Metadata => Ok(Said::complete(metadata(asked)?)),
         Call::Rules => Ok(Said::complete(json!({"groups": []}))),
+        Call::Alerts => alerts::list_alerts(api, &asked.tenants).await,
+        Call::FormatQuery => {
+            let query = asked.query()?.to_owned();
+            let formatted = api.root.compute(move || format_query(&query)).await?;
+            Ok(Said::complete(formatted.map_err(fault_of)?.into()))
+        }
         Call::BuildInfo => Ok(Said::complete(json!({
             "version": PROMETHEUS_API_VERSION,
             "revision": api.version.revision,
@@ -137,17 +158,12 @@ impl Api {
 }
 
 /// Evaluates a query at the times of `grid`.
-async fn evaluate(
-    api: &Api,
-    asked: &Asked,
-    grid: Grid,
-    is_instant: bool,
-) -> Result<Said, ApiError> {
+async fn evaluate(api: &Api, asked: &Asked, grid: Grid) -> Result<Said, ApiError> {
     let query = asked.query()?.to_owned();
     let check = |wanted: &[Wanted]| asked.check_range(wanted);
     let Evaluated { value, missing, hold } =
         evaluated(api, &asked.tenants, &asked.limits, query, grid, check).await?;
-    let data = Data::Value { value, grid, is_instant };
+    let data = Data::Value { value, grid };
     Ok(Said { data, missing, warnings: Vec::new(), hold })
 }
 
@@ -171,28 +187,39 @@ pub(crate) async fn evaluated(
         series_max: usize::try_from(limits.series_max).unwrap_or(usize::MAX),
         values_max: limits.samples_max,
     };
+    // A query for the present has to count all of the current minute, although some time has passed.
     let now = api.now();
+    let now = if (now - PRESENT_MILLIS..now).contains(&grid.last()) { grid.last() } else { now };
     let objectives = api.objectives(tenants).await;
-    let plan = move || {
-        let plan = Plan::new(&query, grid)?;
-        Reading::new(plan, now, limits).with_objectives(objectives)
+    let plan = compile(api, query, grid).await?;
+    let start = move |(): &mut (), budget: &mut QueryBudget| {
+        let reading = Reading::new(&plan, &objectives, now, limits, budget)?;
+        Ok((reading.wanted(), reading))
     };
-    let mut reading = api.root.compute(plan).await?.map_err(fault_of)?;
-    let (mut missing, mut hold) = (Missing::default(), reads::hold());
-    let wanted = reading.wanted();
+    let (budgeted, (wanted, reading)) = Budgeted::new(()).run(api, start).await?;
     check(&wanted)?;
-    reading = api.add_records(tenants, reading, &mut missing).await?;
+    let mut missing = Missing::default();
+    let mut reading = budgeted.with_state(api.add_records(tenants, reading, &mut missing).await?);
     for wanted in wanted {
         let part = api.root.rollups(tenants, &wanted).await?;
         missing.merge(part.missing);
-        let (rollup, read) = (part.value.rollup, part.value.hold);
-        let add = move || reading.add(&rollup, wanted.step).map(|()| reading);
-        reading = api.root.compute(add).await?.map_err(fault_of)?;
-        drop(read);
-        hold.set(reading.bytes()).await.map_err(Problem::from)?;
+        let read = part.value;
+        let add = move |reading: &mut Reading, budget: &mut QueryBudget| {
+            // The closure owns the reservation of the rollup, too.
+            let read = &read;
+            reading.add(&read.rollup, wanted.step, budget)
+        };
+        (reading, ()) = reading.run(api, add).await?;
     }
-    let value = api.root.compute(move || reading.finish()).await?.map_err(fault_of)?;
+    let (reading, value) = reading.run(api, |reading, budget| reading.finish(budget)).await?;
+    let (reading, mut hold) = reading.into_parts();
+    drop(reading);
+    hold.shrink(value.bytes() as u64);
     Ok(Evaluated { value, missing, hold })
+}
+
+async fn compile(api: &Api, query: String, grid: Grid) -> Result<Plan, ApiError> {
+    api.root.compute(move || Plan::new(&query, grid)).await?.map_err(fault_of)
 }
 
 fn fault_of(error: clew_promql::Error) -> ApiError {
@@ -210,34 +237,49 @@ fn fault_of(error: clew_promql::Error) -> ApiError {
 /// Lists the series in the requested range.
 async fn list(api: &Api, asked: &Asked, listed: Listed) -> Result<Said, ApiError> {
     let max = asked.limit()?.unwrap_or(LISTED_MAX).min(LISTED_MAX);
+    let (selectors, _reservation) = compile_selectors(api, asked).await?;
     // Ask for one more to know whether the list is complete.
-    let mut listing = Listing::new(listed.clone(), asked.selectors()?, max + 1);
-    for objective in api.objectives(&asked.tenants).await {
-        listing.add_objective(&objective);
-    }
+    let listing = Budgeted::new(Listing::new(listed.clone(), selectors, max + 1));
+    let objectives = api.objectives(&asked.tenants).await;
+    let add_objectives = move |listing: &mut Listing, budget: &mut QueryBudget| {
+        objectives.iter().try_for_each(|objective| listing.add_objective(objective, budget))
+    };
+    let (mut listing, ()) = listing.run(api, add_objectives).await?;
     let (start, end) = asked.range(api.now())?;
-    let wanted = listing.wanted(start, end, api.now());
+    let wanted = listing.state.wanted(start, end, api.now());
     asked.check_range(&wanted)?;
     let mut missing = Missing::default();
     for wanted in wanted {
         let part = api.root.rollups(&asked.tenants, &wanted).await?;
         missing.merge(part.missing);
-        let (rollup, read) = (part.value.rollup, part.value.hold);
-        let add = move || {
-            listing.add(&rollup);
-            listing
+        let read = part.value;
+        let add = move |listing: &mut Listing, budget: &mut QueryBudget| {
+            // The closure owns the reservation of the rollup, too.
+            let read = &read;
+            listing.add(&read.rollup, budget)
         };
-        listing = api.root.compute(add).await?;
-        drop(read);
+        (listing, ()) = listing.run(api, add).await?;
     }
+    let (listing, hold) = listing.into_parts();
     let is_cut = listing.is_full();
     let warnings =
         if is_cut { vec!["results truncated due to limit".to_owned()] } else { Vec::new() };
     let data = match listed {
-        Listed::Series => Data::Series(listing.series().take(max).cloned().collect()),
+        Listed::Series => Data::Series(listing.into_series().take(max).collect()),
         _ => Data::Json(listing.texts().take(max).collect()),
     };
-    Ok(Said { data, missing, warnings, hold: reads::hold() })
+    Ok(Said { data, missing, warnings, hold })
+}
+
+/// The selectors of a request for a list, and the memory reserved for them.
+async fn compile_selectors(api: &Api, asked: &Asked) -> Result<(Vec<Selector>, Hold), ApiError> {
+    let (mut selectors, mut reservation) = (Vec::new(), reads::hold());
+    for text in asked.selectors()? {
+        let text = text.to_owned();
+        selectors.push(api.root.compute(move || Selector::parse(&text)).await?.map_err(fault_of)?);
+        reserve(&mut reservation, selectors.iter().map(Selector::bytes).sum()).await?;
+    }
+    Ok((selectors, reservation))
 }
 
 /// Descriptions of all metrics.

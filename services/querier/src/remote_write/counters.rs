@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use clew_promql::{Labels, exposed};
+use clew_promql::{Labels, exposed, exposed_with_connector_names};
 use clew_rollup::{Figures, Minute, Rollup, Series};
 
 use super::message::{STALE, Sample, TimeSeries, labels_of};
@@ -19,6 +19,7 @@ const MINUTE: i64 = 60_000;
 /// What was counted since this sender started.
 #[derive(Debug, Default)]
 pub(super) struct Counters {
+    pub(super) connector_names: bool,
     /// The sum of all minutes that are no longer read.
     before: HashMap<Series, Figures>,
     /// The figures of each recent minute when it was last counted.
@@ -42,6 +43,7 @@ impl Counters {
             }
         }
         let ended = self.forget(minute);
+        let exposed = if self.connector_names { exposed_with_connector_names } else { exposed };
         let mut totals: HashMap<&Series, Figures> = HashMap::new();
         for (series, figures) in self.recent.values().flatten() {
             let before = || self.before.get(series).cloned().unwrap_or_default();

@@ -133,7 +133,7 @@ async fn errors_are_as_prometheus_has_them() {
     cluster.append(0, &requests());
     for (path, pairs, status, kind, part) in [
         ("query", vec![("query", "foo(")], 400, "bad_data", "invalid PromQL query"),
-        ("query", vec![("query", "pi()")], 400, "bad_data", "pi() is not supported"),
+        ("query", vec![("query", "info(a)")], 400, "bad_data", "info() is not supported"),
         ("query", vec![], 400, "bad_data", "invalid query"),
         ("query_range", vec![("query", "1")], 400, "bad_data", "missing parameter: start"),
         ("series", vec![], 400, "bad_data", "invalid match[]"),

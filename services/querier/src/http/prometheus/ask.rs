@@ -3,7 +3,7 @@
 use axum::extract::Request;
 use clew_model::TenantId;
 use clew_node::config::HumanDuration;
-use clew_promql::{Grid, Selector};
+use clew_promql::Grid;
 use clew_rollup::Wanted;
 use http::{Method, StatusCode, header};
 
@@ -11,7 +11,6 @@ use super::super::error::ApiError;
 use super::super::query_string::Parameters;
 use super::super::tenant::tenants_of;
 use super::super::time_params::{self, time};
-use super::fault_of;
 use crate::Config;
 use crate::config::QueryConfig;
 use crate::limits::Limit;
@@ -131,7 +130,7 @@ impl Asked {
     }
 
     /// The selectors of a request for a list.
-    pub(super) fn selectors(&self) -> Result<Vec<Selector>, ApiError> {
+    pub(super) fn selectors(&self) -> Result<Vec<&str>, ApiError> {
         let given =
             self.parameters.iter().filter(|(name, text)| *name == "match[]" && !text.is_empty());
         let texts: Vec<&str> = given.map(|(_, text)| text).collect();
@@ -140,11 +139,8 @@ impl Asked {
                 "invalid match[]: more than {SELECTORS_MAX} selectors"
             )));
         }
-        let read = |text: &str| {
-            self.check_length(text)?;
-            Selector::parse(text).map_err(fault_of)
-        };
-        texts.into_iter().map(read).collect()
+        texts.iter().try_for_each(|text| self.check_length(text))?;
+        Ok(texts)
     }
 
     /// Maximum length of the list, or `None` for all.

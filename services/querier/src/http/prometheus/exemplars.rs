@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use clew_model::TenantId;
-use clew_promql::{Condition, Grid, Plan, Selector};
+use clew_promql::{CONNECTOR_PREFIX, Condition, Grid, Selector};
 use clew_rollup::{MINUTE_NANOS, Minute, pattern_of};
 use clew_traceql::Static;
 use clew_traceql::series::{Exemplar, Series};
@@ -13,13 +13,17 @@ use serde_json::{Value, json};
 use super::super::metrics::MetricsRequest;
 use super::super::{Api, ApiError};
 use super::ask::Asked;
-use super::fault_of;
+use super::budgeted::reserve;
+use super::compile;
 use super::reply::Said;
 use crate::root::{Missing, SeriesProgress};
 
 /// Only metrics with this prefix have exemplars.
 const OF_SPANS: &str = "traces_spanmetrics_";
 const OF_CALLS: &str = "traces_service_graph_request_";
+
+/// Approximate memory of an exemplar or of the labels of a series, as a JSON value and as text.
+const EXEMPLAR_BYTES: usize = 2 << 10;
 
 const SERVICE: &str = "resource.service.name";
 
@@ -41,7 +45,8 @@ const CODES: [(&str, &str); 3] =
 /// The exemplars of every series that a query reads.
 pub(super) async fn answer(api: &Api, asked: &Asked) -> Result<Said, ApiError> {
     let (start, end) = asked.range(api.now())?;
-    let plan = Plan::new(asked.query()?, Grid::instant(0)).map_err(fault_of)?;
+    let plan = compile(api, asked.query()?.to_owned(), Grid::instant(0)).await?;
+    let (mut hold, mut entries) = (clew_node::reads::hold(), 0);
     let (mut found, mut missing) = (Vec::new(), Missing::default());
     let mut queries: Vec<(String, BTreeMap<&str, String>)> =
         plan.selectors().filter_map(traceql).collect();
@@ -58,10 +63,13 @@ pub(super) async fn answer(api: &Api, asked: &Asked) -> Result<Said, ApiError> {
         let nobody = SeriesProgress::default();
         let answer = api.root.metrics(&asked.tenants, &ask, &nobody).await?;
         missing.merge(answer.missing);
+        let with_exemplars = answer.value.series.iter().filter(|one| !one.exemplars.is_empty());
+        entries += with_exemplars.map(|series| 1 + series.exemplars.len()).sum::<usize>();
+        reserve(&mut hold, entries * EXEMPLAR_BYTES).await?;
         found.extend(answer.value.series.iter().filter_map(|series| shown(series, &labels)));
     }
     let said = Said::complete(Value::Array(found));
-    Ok(Said { missing, ..said })
+    Ok(Said { missing, hold, ..said })
 }
 
 /// An example span of an operation.
@@ -113,8 +121,10 @@ fn nanos(millis: i64) -> u64 {
 /// selector. `None` if the selector cannot match any series.
 fn traceql(selector: &Selector) -> Option<(String, BTreeMap<&str, String>)> {
     let conditions: Vec<Condition<'_>> = selector.conditions()?.collect();
+    let is_connector = selector.metric()?.starts_with(CONNECTOR_PREFIX);
+    let service_label = if is_connector { "service_name" } else { "service" };
     let (is_of, by) = match selector.metric()? {
-        name if name.starts_with(OF_SPANS) => (OF_SPANS, OPERATION),
+        name if name.starts_with(OF_SPANS) || is_connector => (OF_SPANS, OPERATION),
         name if name.starts_with(OF_CALLS) => (OF_CALLS, SERVICE),
         _ => return None,
     };
@@ -124,9 +134,8 @@ fn traceql(selector: &Selector) -> Option<(String, BTreeMap<&str, String>)> {
         let label = condition.label();
         match (is_of, label) {
             (_, "le" | "__name__") => continue,
-            (OF_SPANS, "service") | (OF_CALLS, "server") => {
-                of_span.push(text(SERVICE, condition));
-            }
+            (OF_SPANS, _) if label == service_label => of_span.push(text(SERVICE, condition)),
+            (OF_CALLS, "server") => of_span.push(text(SERVICE, condition)),
             (OF_SPANS, "service_namespace") | (OF_CALLS, "server_service_namespace") => {
                 of_span.push(text("resource.service.namespace", condition));
             }
@@ -190,7 +199,13 @@ fn shown(series: &Series, known: &BTreeMap<&str, String>) -> Option<Value> {
     }
     let mut labels = known.clone();
     labels.extend(labels_of(series, known["__name__"].starts_with(OF_CALLS)));
-    let exemplars: Vec<Value> = series.exemplars.iter().map(exemplar).collect();
+    let is_connector = known["__name__"].starts_with(CONNECTOR_PREFIX);
+    if is_connector && let Some(service) = labels.remove("service") {
+        labels.insert("service_name", service);
+    }
+    // The connector measures durations in milliseconds.
+    let scale = if is_connector { 1_000.0 } else { 1.0 };
+    let exemplars: Vec<Value> = series.exemplars.iter().map(|one| exemplar(one, scale)).collect();
     Some(json!({"seriesLabels": labels, "exemplars": exemplars}))
 }
 
@@ -223,11 +238,11 @@ fn label(exemplar: &Exemplar, name: &str) -> String {
     found.map(|(_, value)| value.text().to_string()).unwrap_or_default()
 }
 
-fn exemplar(exemplar: &Exemplar) -> Value {
+fn exemplar(exemplar: &Exemplar, scale: f64) -> Value {
     let seconds = (exemplar.start / 1_000_000) as f64 / 1_000.0;
     json!({
         "labels": {"trace_id": label(exemplar, "trace:id"), "span_id": label(exemplar, "span:id")},
-        "value": exemplar.value.to_string(),
+        "value": (exemplar.value * scale).to_string(),
         "timestamp": seconds,
     })
 }

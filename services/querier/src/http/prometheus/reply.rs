@@ -2,7 +2,7 @@
 
 use axum::response::{IntoResponse, Response};
 use clew_node::reads::{self, Hold};
-use clew_promql::{Grid, Labels, Row, Value};
+use clew_promql::{Grid, Labels, Row, Value, format_value};
 use http::StatusCode;
 use serde::ser::SerializeSeq;
 use serde::{Serialize, Serializer};
@@ -14,9 +14,6 @@ use crate::root::Missing;
 /// Approximate size of a value with its time as JSON.
 const VALUE_BYTES: u64 = 40;
 
-/// Approximate size of a series' labels as JSON.
-const LABELS_BYTES: u64 = 512;
-
 pub(super) struct Said {
     pub(super) data: Data,
     pub(super) missing: Missing,
@@ -27,7 +24,7 @@ pub(super) struct Said {
 
 /// The field `data` of a response.
 pub(super) enum Data {
-    Value { value: Value, grid: Grid, is_instant: bool },
+    Value { value: Value, grid: Grid },
     Series(Vec<Labels>),
     Json(serde_json::Value),
 }
@@ -55,11 +52,12 @@ impl Data {
     fn bytes(&self) -> u64 {
         match self {
             Data::Value { value: Value::Scalar(values), .. } => values.len() as u64 * VALUE_BYTES,
-            Data::Value { value: Value::Vector(rows), .. } => {
-                rows.iter().map(|row| row.values.len() as u64 * VALUE_BYTES + LABELS_BYTES).sum()
+            Data::Value { value: Value::Vector(rows) | Value::Matrix(rows, _), .. } => {
+                let values = |row: &Row| row.values.iter().flatten().count() as u64;
+                rows.iter().map(|row| values(row) * VALUE_BYTES + row.labels.bytes() as u64).sum()
             }
-            Data::Series(series) => series.len() as u64 * LABELS_BYTES,
-            Data::Json(_) => 0,
+            Data::Series(series) => series.iter().map(|labels| labels.bytes() as u64).sum(),
+            Data::Value { value: Value::String(_), .. } | Data::Json(_) => 0,
         }
     }
 }
@@ -117,12 +115,15 @@ impl Serialize for Seconds {
     }
 }
 
-/// A value as text.
+/// A value as text. Very large and very small ones have an exponent, as in `1e+21` and `1e-07`.
 fn shown(value: f64) -> String {
-    match value {
-        f64::INFINITY => "+Inf".to_owned(),
-        f64::NEG_INFINITY => "-Inf".to_owned(),
-        _ => value.to_string(),
+    if !value.is_normal() && !value.is_subnormal() || (1e-6..1e21).contains(&value.abs()) {
+        return format_value(value);
+    }
+    let text = format!("{value:e}");
+    match text.split_once('e').map(|(digits, exponent)| (digits, exponent.parse::<i32>())) {
+        Some((digits, Ok(exponent))) => format!("{digits}e{exponent:+03}"),
+        _ => text,
     }
 }
 
@@ -174,12 +175,16 @@ impl Serialize for Data {
         match self {
             Data::Json(value) => value.serialize(serializer),
             Data::Series(series) => serializer.collect_seq(series.iter().map(Object)),
-            Data::Value { value: Value::Scalar(values), grid, is_instant: true } => {
+            Data::Value { value: Value::Scalar(values), grid } if grid.is_instant() => {
                 let value = values.first().copied().unwrap_or(f64::NAN);
                 let result = (Seconds(grid.first()), shown(value));
                 Evaluated { result_type: "scalar", result }.serialize(serializer)
             }
-            Data::Value { value: Value::Vector(rows), grid, is_instant: true } => {
+            Data::Value { value: Value::String(text), grid } => {
+                let result = (Seconds(grid.first()), text);
+                Evaluated { result_type: "string", result }.serialize(serializer)
+            }
+            Data::Value { value: Value::Vector(rows), grid } if grid.is_instant() => {
                 let of_row = |row: &'_ Row| row.values.first().copied().flatten();
                 let result = rows.iter().filter_map(|row| {
                     let value = (Seconds(grid.first()), shown(of_row(row)?));
@@ -188,13 +193,14 @@ impl Serialize for Data {
                 let result: Vec<_> = result.collect();
                 Evaluated { result_type: "vector", result }.serialize(serializer)
             }
-            Data::Value { value: Value::Scalar(values), grid, .. } => {
+            Data::Value { value: Value::Scalar(values), grid } => {
                 let values: Vec<Option<f64>> = values.iter().copied().map(Some).collect();
                 let metric = Labels::default();
                 let only = OfMatrix { metric: Object(&metric), values: Values(grid, &values) };
                 Evaluated { result_type: "matrix", result: [only] }.serialize(serializer)
             }
-            Data::Value { value: Value::Vector(rows), grid, .. } => {
+            Data::Value { value: Value::Vector(rows), grid }
+            | Data::Value { value: Value::Matrix(rows, grid), .. } => {
                 let result = rows.iter().map(|row| OfMatrix {
                     metric: Object(&row.labels),
                     values: Values(grid, &row.values),
@@ -216,24 +222,24 @@ mod tests {
     fn values_are_written_as_prometheus_does() {
         let labels = Labels::new([("a".into(), "\"b\"".into())]);
         let rows = || vec![Row { labels: labels.clone(), values: vec![Some(f64::INFINITY), None] }];
-        let written = |value, grid, is_instant| {
-            serde_json::to_value(Data::Value { value, grid, is_instant }).unwrap()
-        };
+        let written = |value, grid| serde_json::to_value(Data::Value { value, grid }).unwrap();
+        let texts = [1e21, -1.5e-7, 1e-6, 0.0, 1e300].map(shown);
+        assert_eq!(texts, ["1e+21", "-1.5e-07", "0.000001", "0", "1e+300"]);
         assert_eq!(
-            written(Value::Vector(rows()), Grid::instant(1_500), true),
+            written(Value::Vector(rows()), Grid::instant(1_500)),
             json!({"resultType": "vector", "result": [{"metric": {"a": "\"b\""}, "value": [1.5, "+Inf"]}]})
         );
         let grid = Grid::range(1_000, 2_000, 1_000).unwrap();
         assert_eq!(
-            written(Value::Vector(rows()), grid, false),
+            written(Value::Vector(rows()), grid),
             json!({"resultType": "matrix", "result": [{"metric": {"a": "\"b\""}, "values": [[1, "+Inf"]]}]})
         );
         assert_eq!(
-            written(Value::Scalar(vec![f64::NAN, 0.1]), grid, false),
+            written(Value::Scalar(vec![f64::NAN, 0.1]), grid),
             json!({"resultType": "matrix", "result": [{"metric": {}, "values": [[1, "NaN"], [2, "0.1"]]}]})
         );
         assert_eq!(
-            written(Value::Scalar(vec![2.0]), Grid::instant(5_000), true),
+            written(Value::Scalar(vec![2.0]), Grid::instant(5_000)),
             json!({"resultType": "scalar", "result": [5, "2"]})
         );
     }

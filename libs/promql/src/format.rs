@@ -1,0 +1,17 @@
+//! Formats queries as `/api/v1/format_query` of Prometheus does.
+
+use crate::error::Error;
+use crate::grid::Grid;
+use crate::{compile, guard};
+
+/// The query in its standard form, without comments. Long expressions take several lines.
+///
+/// # Errors
+/// [`Error`] if the query is invalid, or too large to be evaluated.
+pub fn format_query(query: &str) -> Result<String, Error> {
+    // The printer is recursive, and measures each level anew. So the limit on depth applies.
+    compile::plan(query, Grid::EMPTY)?;
+    let formatted = guard::parse(query)?.prettify();
+    // The printer leaves out an empty `ignoring ()`, even where `group_left` needs it.
+    Ok(if guard::parse(&formatted).is_ok() { formatted } else { query.trim().to_owned() })
+}

@@ -1,0 +1,69 @@
+//! Compiles the regular expressions of a query, within a limit on their total size.
+
+use promql_parser::label::{MatchOp, Matcher};
+use promql_parser::parser::token::T_EQL_REGEX;
+use regex::{Regex, RegexBuilder};
+
+use crate::error::Error;
+
+/// The library does not tell the size of an expression, only whether it fits a limit. So these
+/// limits are tried in turn.
+const SIZES: [usize; 4] = [16 << 10, 64 << 10, 256 << 10, 1 << 20];
+
+/// Maximum size of all expressions of a query.
+const TOTAL_BYTES_MAX: usize = 8 << 20;
+
+/// An expression also has a program for searching backwards, and caches for both directions.
+const OVERHEAD_FACTOR: usize = 4;
+
+#[derive(Debug, Default)]
+pub(crate) struct RegexCompiler {
+    compiled_bytes: usize,
+}
+
+impl RegexCompiler {
+    /// Compiles an expression that must match a whole value. As in Prometheus 3, `.` also matches
+    /// a line break.
+    pub(crate) fn compile(&mut self, pattern: &str) -> Result<Regex, Error> {
+        let anchored = format!("^(?:{pattern})$");
+        if let Some(regex) = self.compile_anchored(&anchored)? {
+            return Ok(regex);
+        }
+        // Go accepts braces that are no repetition, as in `/user/{id}`. The parser escapes them.
+        let regex = match Matcher::new_matcher(T_EQL_REGEX, String::new(), pattern.to_owned()) {
+            Ok(Matcher { op: MatchOp::Re(escaped), .. }) => {
+                self.compile_anchored(escaped.as_str())?
+            }
+            _ => None,
+        };
+        regex.ok_or_else(|| {
+            let shown: String = pattern.chars().take(100).collect();
+            Error::Syntax(format!("invalid regular expression {shown:?}"))
+        })
+    }
+
+    /// `None` if the syntax is invalid.
+    fn compile_anchored(&mut self, pattern: &str) -> Result<Option<Regex>, Error> {
+        let too_large = |what, max| Error::TooLarge { what, max, hint: "use simpler ones" };
+        for size in SIZES {
+            if self.compiled_bytes + size > TOTAL_BYTES_MAX {
+                return Err(too_large("bytes of compiled regular expressions", TOTAL_BYTES_MAX));
+            }
+            let mut builder = RegexBuilder::new(pattern);
+            match builder.dot_matches_new_line(true).size_limit(size).dfa_size_limit(size).build() {
+                Ok(regex) => {
+                    self.compiled_bytes += size;
+                    return Ok(Some(regex));
+                }
+                Err(regex::Error::CompiledTooBig(_)) => {}
+                Err(_) => return Ok(None),
+            }
+        }
+        Err(too_large("bytes in a compiled regular expression", SIZES[SIZES.len() - 1]))
+    }
+
+    /// The most memory that the compiled expressions use.
+    pub(crate) const fn bytes(&self) -> usize {
+        self.compiled_bytes * OVERHEAD_FACTOR
+    }
+}

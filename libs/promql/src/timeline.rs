@@ -1,0 +1,108 @@
+//! Counters that know their value only at the times that a query needs.
+
+use std::ops::Range;
+
+use crate::grid::Grid;
+
+/// Distinct times in milliseconds, in ascending order. There is a cell between any two of them.
+#[derive(Debug, Default)]
+pub(crate) struct Timeline {
+    edges: Vec<i64>,
+}
+
+/// The cells that a period overlaps, each with the share of the period that lies in it.
+pub(crate) type Shares = Vec<(usize, f64)>;
+
+impl Timeline {
+    /// The most memory for each edge, here and in what is derived from it: the shares of a period,
+    /// the running totals of two counters, and the list of rollups to read.
+    const EDGE_BYTES: usize = 48;
+
+    /// The edges are `origin`, and each time of `grid` less each of `lookbacks`.
+    pub(crate) fn new(grid: &Grid, lookbacks: &[i64], origin: Option<i64>) -> Timeline {
+        let mut edges = Vec::with_capacity(grid.count() * lookbacks.len() + 1);
+        edges.extend(origin);
+        edges.extend(lookbacks.iter().flat_map(|lookback| grid.earlier(*lookback).times()));
+        // The stable sort merges the ascending runs in linear time.
+        edges.sort();
+        edges.dedup();
+        edges.shrink_to_fit();
+        Timeline { edges }
+    }
+
+    /// The most memory that [`Timeline::new`] needs.
+    pub(crate) const fn bytes_to_build(grid: &Grid, lookbacks: &[i64]) -> usize {
+        (grid.count() * lookbacks.len() + 1) * 2 * size_of::<i64>()
+    }
+
+    pub(crate) const fn bytes(&self) -> usize {
+        self.edges.len() * Timeline::EDGE_BYTES
+    }
+
+    pub(crate) fn edges(&self) -> &[i64] {
+        &self.edges
+    }
+
+    /// The position of a time that is an edge.
+    pub(crate) fn position(&self, time: i64) -> usize {
+        self.edges.partition_point(|edge| *edge < time)
+    }
+
+    pub(crate) fn shares(&self, Range { start, end }: Range<i64>) -> Shares {
+        let mut next = self.edges.partition_point(|edge| *edge <= start).max(1);
+        let mut shares = Vec::new();
+        while next < self.edges.len() && self.edges[next - 1] < end {
+            let inside = self.edges[next].min(end) - self.edges[next - 1].max(start);
+            shares.push((next - 1, inside as f64 / (end - start) as f64));
+            next += 1;
+        }
+        shares
+    }
+}
+
+/// The increase of a counter in each cell of a timeline.
+#[derive(Debug)]
+pub(crate) struct Counter {
+    increases: Vec<f64>,
+    /// Whether anything was counted, even if it was zero.
+    is_active: Vec<bool>,
+}
+
+impl Counter {
+    pub(crate) fn new(timeline: &Timeline) -> Counter {
+        let cells = timeline.edges.len().saturating_sub(1);
+        Counter { increases: vec![0.0; cells], is_active: vec![false; cells] }
+    }
+
+    pub(crate) const fn bytes(timeline: &Timeline) -> usize {
+        size_of::<Counter>() + timeline.edges.len() * (size_of::<f64>() + size_of::<bool>())
+    }
+
+    /// Divides `value` among cells by their shares.
+    pub(crate) fn add(&mut self, shares: &[(usize, f64)], value: f64) {
+        for (cell, share) in shares {
+            self.increases[*cell] += value * share;
+            self.is_active[*cell] = true;
+        }
+    }
+
+    /// The value at each edge, counted from the first.
+    pub(crate) fn totals(&self) -> Vec<f64> {
+        let totals = self.increases.iter().scan(0.0, |total, increase| {
+            *total += increase;
+            Some(*total)
+        });
+        let mut all = Vec::with_capacity(self.increases.len() + 1);
+        all.extend([0.0].into_iter().chain(totals));
+        all
+    }
+
+    /// For each edge, the position of the end of the last active cell before it, or 0.
+    pub(crate) fn last_active(&self) -> Vec<usize> {
+        let mut ends = vec![0; self.is_active.len() + 1];
+        for (cell, is_active) in self.is_active.iter().enumerate() {
+            ends[cell + 1] = if *is_active { cell + 1 } else { ends[cell] };
+        }
+        ends
+    }
+}
