@@ -23,7 +23,8 @@ FIELD = re.compile(r"((?:^ *///[^\n]*\n)*)((?:^ *#\[[^\n]*\]\n)*)^ *pub(?:\(crat
 
 KINDS = {"Bytes": "size", "AutoBytes": "size or auto", "HumanDuration": "duration", "bool": "true or false", "String": "text",
          "Option<HumanDuration>": "duration",
-         "Secret": "secret", "Vec<String>": "list of texts", "f64": "number"}
+         "Secret": "secret", "Vec<String>": "list of texts", "f64": "number",
+         "BTreeMap<String, String>": "map", "BTreeMap<String, Secret>": "map of secrets"}
 
 HEAD = """# Configuration
 
@@ -45,6 +46,7 @@ key twice, the last one counts and Clew warns about it.
 | duration | `250ms`, `90s`, `1m30s`, `2h`, `30 days` |
 | size | `64MiB`, `1Gi`, `500kB`, `1000` (bytes) |
 | list | in YAML as usual; in a variable or with `--set`, separated by commas: `a:9095,b:9095` |
+| map | in YAML as usual; in a variable or with `--set`: `a=1,b=2`, or `--set KEY.a=1`. Each place adds to the entries of earlier ones |
 | true or false | `true`, `yes`, `on`, and their opposites |
 
 A single node in production needs `data_dir` only. A cluster also needs `metastore.members`, `bucket.url`, and a name
@@ -105,7 +107,7 @@ def documented():
 
 def leaves(tree, prefix=""):
     for key, value in tree.items():
-        if isinstance(value, dict):
+        if isinstance(value, dict) and value:
             yield from leaves(value, f"{prefix}{key}.")
         else:
             yield f"{prefix}{key}", value
@@ -128,6 +130,8 @@ def page(binary):
         if isinstance(default, list):
             kind = "list"
             default = "[" + ", ".join(map(str, default)) + "]"
+        if default == {}:
+            default = ""
         shown = {True: "true", False: "false"}.get(default, default) if isinstance(default, bool) else default
         shown = f"`{shown}`" if shown != "" else "empty"
         cell = told.replace("|", "\\|")

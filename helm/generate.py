@@ -69,6 +69,8 @@ SETTINGS_BY_TYPE = {
     "size or auto": {"type": ["string", "integer"], "minimum": 0, "pattern":
                      "^ *([0-9._]+ *(k|M|G|T|(?i:k|[kmgt]i|[kmgt]i?b|b|bytes?))?|auto) *$"},
     "list": {"type": ["array", "string"], "items": {"type": ["string", "number"]}},
+    "map": {"type": ["object", "array", "string"]},
+    "map of secrets": {"type": ["object", "array", "string"]},
     "text": {"type": ["string", "number", "boolean"]},
     "secret": {"type": ["string", "number", "boolean"]},
 }

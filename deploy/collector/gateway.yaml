@@ -1,5 +1,5 @@
-# Collectors between agents and Clew. They set the tenant, and compute the metrics for the service graph
-# and for panels of rate, errors and duration. CLEW_OTLP_ENDPOINT is host:4317, CLEW_TENANT the tenant.
+# Collectors between agents and Clew. CLEW_OTLP_ENDPOINT is host:4317, CLEW_TENANT the tenant.
+# Clew makes span metrics and the service graph itself: keep the connectors only for further dimensions.
 extensions:
   health_check: {endpoint: "0.0.0.0:13133"}
   # Keeps the queue over a restart. Mount a volume that the user of the collector (10001 in its images) can

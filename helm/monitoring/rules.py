@@ -138,6 +138,13 @@ def burn(name, record, objective, _, seen):
     ]
 
 
+def failing(metric, results, *labels):
+    """Whether a counter had one of these results lately. The window is shorter than the wait of its alerts,
+    so that a single failure does not fire them."""
+    by = ", ".join((BY, *labels))
+    return f'sum by ({by}) (increase({metric}{{result=~"{results}"}}[5m])) > 0'
+
+
 def causes():
     bucket = "clew:bucket_errors:ratio_rate5m > 0.1"
     backup = f"max by ({BY}) (clew_metastore_backup_timestamp_seconds)"
@@ -262,6 +269,24 @@ def causes():
               "Clew: senders lose invalid spans",
               "{{ $value | humanizePercentage }} of the spans are invalid and rejected for "
               "good.", "30m"),
+        alert("ClewRemoteWriteFailing", "ticket",
+              failing("clew_querier_remote_write_requests_total", "failed|refused", "result"),
+              "Clew: remote write fails",
+              "Requests to the receiver keep ending as {{ $labels.result }}. Failed ones are sent again; "
+              "the samples of refused ones are lost.", "15m"),
+        alert("ClewRemoteWriteBehind", "ticket",
+              f"max by ({BY}) (clew_querier_remote_write_lag_seconds) > 600",
+              "Clew: remote write is behind",
+              "The receiver lacks the metrics of the last {{ $value | humanizeDuration }}.", "15m"),
+        alert("ClewSloEvaluationFailing", "page", failing("clew_querier_slo_evaluations_total", "failed"),
+              "Clew: the SLOs of services are not monitored",
+              "Clew cannot evaluate them, or no Alertmanager accepts their alerts.", "15m"),
+        alert("ClewAlertmanagerFailing", "ticket", failing("clew_querier_alertmanager_requests_total", "failed"),
+              "Clew: an Alertmanager does not accept alerts",
+              "The log of the querier names it, with the reason.", "15m"),
+        alert("ClewSloFileInvalid", "ticket", f"max by ({BY}) (clew_querier_slo_errors) > 0",
+              "Clew: some SLOs cannot be read",
+              "Their files have {{ $value }} errors, which GET /api/slos lists.", "15m"),
         alert("ClewFileHandles", "ticket", "process_open_fds{job=\"clew\"} / process_max_fds > 0.8",
               "Clew: a process is about to run out of file descriptors",
               "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of them.", "10m"),

@@ -373,6 +373,55 @@ groups:
       summary: 'Clew: senders lose invalid spans'
       description: '{{ $value | humanizePercentage }} of the spans are invalid and rejected for good.'
       runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewspansrejected
+  - alert: ClewRemoteWriteFailing
+    expr: sum by (cluster, namespace, result) (increase(clew_querier_remote_write_requests_total{result=~"failed|refused"}[5m]))
+      > 0
+    for: 15m
+    labels:
+      severity: ticket
+    annotations:
+      summary: 'Clew: remote write fails'
+      description: Requests to the receiver keep ending as {{ $labels.result }}. Failed ones are sent
+        again; the samples of refused ones are lost.
+      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewremotewritefailing
+  - alert: ClewRemoteWriteBehind
+    expr: max by (cluster, namespace) (clew_querier_remote_write_lag_seconds) > 600
+    for: 15m
+    labels:
+      severity: ticket
+    annotations:
+      summary: 'Clew: remote write is behind'
+      description: The receiver lacks the metrics of the last {{ $value | humanizeDuration }}.
+      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewremotewritebehind
+  - alert: ClewSloEvaluationFailing
+    expr: sum by (cluster, namespace) (increase(clew_querier_slo_evaluations_total{result=~"failed"}[5m]))
+      > 0
+    for: 15m
+    labels:
+      severity: page
+    annotations:
+      summary: 'Clew: the SLOs of services are not monitored'
+      description: Clew cannot evaluate them, or no Alertmanager accepts their alerts.
+      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewsloevaluationfailing
+  - alert: ClewAlertmanagerFailing
+    expr: sum by (cluster, namespace) (increase(clew_querier_alertmanager_requests_total{result=~"failed"}[5m]))
+      > 0
+    for: 15m
+    labels:
+      severity: ticket
+    annotations:
+      summary: 'Clew: an Alertmanager does not accept alerts'
+      description: The log of the querier names it, with the reason.
+      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewalertmanagerfailing
+  - alert: ClewSloFileInvalid
+    expr: max by (cluster, namespace) (clew_querier_slo_errors) > 0
+    for: 15m
+    labels:
+      severity: ticket
+    annotations:
+      summary: 'Clew: some SLOs cannot be read'
+      description: Their files have {{ $value }} errors, which GET /api/slos lists.
+      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewslofileinvalid
   - alert: ClewFileHandles
     expr: process_open_fds{job="clew"} / process_max_fds > 0.8
     for: 10m

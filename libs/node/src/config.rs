@@ -6,6 +6,7 @@
 
 mod auto;
 mod layers;
+mod maps;
 mod secret;
 mod units;
 

@@ -28,6 +28,8 @@ pub struct Slo {
     pub window: Duration,
     /// A window with fewer requests does not alert.
     pub requests_min: u64,
+    /// Where it was not read as it is written, for people.
+    pub notes: Vec<String>,
 }
 
 impl Slo {

@@ -1,52 +1,26 @@
-//! Reads SLOs from documents: Clew's own `slos`, or OpenSLO.
+//! Reads an SLO in Clew's own format, and the values that it shares with OpenSLO.
 
 use std::time::Duration;
 
+use clew_model::time::parse_duration;
 use serde_json::{Map, Value};
 
 use crate::definition::Slo;
 use crate::error::Error;
 use crate::history::MINUTES_MAX;
-use crate::openslo;
 use crate::selection::{Selection, good_of, of_service};
-
-/// SLOs of all documents together.
-const SLOS_MAX: usize = 1_000;
+use crate::target::{TargetUnit, parse_target};
 
 /// With fewer requests in the long window there is no alert, unless the SLO says otherwise.
 pub(crate) const REQUESTS_MIN: u64 = 100;
 
 /// The window of an SLO that names none.
-const WINDOW: Duration = Duration::from_secs(30 * 86_400);
+pub(crate) const WINDOW: Duration = Duration::from_secs(30 * 86_400);
 
-/// The SLOs in `documents`, each the value of a YAML document.
-///
-/// # Errors
-/// [`Error`] for the first part that cannot be used.
-pub fn read(documents: &[Value]) -> Result<Vec<Slo>, Error> {
-    let mut slos = Vec::new();
-    for (at, document) in documents.iter().enumerate().filter(|(_, document)| !document.is_null()) {
-        let place =
-            if documents.len() == 1 { String::new() } else { format!("document {}: ", at + 1) };
-        let object = Object::of(document, format!("{place}the document"))?;
-        match object.fields.contains_key("apiVersion") {
-            true => slos.extend(openslo::read(&object, documents, &place)?),
-            false => own(&object, &place, &mut slos)?,
-        }
-    }
-    if slos.len() > SLOS_MAX {
-        return Err(Error::new("slos", format!("there are more than {SLOS_MAX}")));
-    }
-    let key = |slo: &Slo| (slo.tenant.clone(), slo.service.clone(), slo.name.clone());
-    let mut seen = std::collections::HashSet::new();
-    match slos.iter().find(|slo| !seen.insert(key(slo))) {
-        None => Ok(slos),
-        Some(slo) => {
-            let message = format!("the service {:?} has several SLOs with this name", slo.service);
-            Err(Error::new(slo.name.clone(), message))
-        }
-    }
-}
+pub(crate) const WINDOW_MAX: Duration = Duration::from_secs(MINUTES_MAX as u64 * 60);
+
+/// The days of a month and of a quarter, by their letters in OpenSLO.
+const CALENDAR_UNITS: [(char, u32); 2] = [('M', 30), ('Q', 90)];
 
 /// Reads a single SLO, which is called `name` whether the document says so or not. The document
 /// that comes back does.
@@ -64,13 +38,13 @@ pub fn read_one(name: &str, document: &Value) -> Result<(Slo, Value), Error> {
     }
     let document = Value::Object(fields);
     let object = Object::of(&document, String::new())?;
-    object.only(&KEYS)?;
+    object.only(&SLO_KEYS)?;
     let slo = object.slo(None)?;
     Ok((slo, document))
 }
 
 /// The keys of an SLO; in files there is also `tenant`.
-const KEYS: [&str; 10] = [
+pub(crate) const SLO_KEYS: [&str; 10] = [
     "name",
     "description",
     "service",
@@ -82,28 +56,6 @@ const KEYS: [&str; 10] = [
     "window",
     "requests_min",
 ];
-
-fn own(document: &Object<'_>, place: &str, slos: &mut Vec<Slo>) -> Result<(), Error> {
-    document.only(&["tenant", "slos"])?;
-    let tenant = document.text("tenant")?;
-    let list = document.fields.get("slos").and_then(Value::as_array);
-    let list = list.ok_or_else(|| Error::new(format!("{place}slos"), "use a list"))?;
-    for (at, value) in list.iter().enumerate() {
-        let slo = Object::of(value, format!("{place}slos[{at}]"))?;
-        slo.only(&[["tenant"].as_slice(), &KEYS].concat())?;
-        let tenant = slo.text("tenant")?.or_else(|| tenant.clone());
-        slos.push(slo.slo(tenant)?);
-    }
-    Ok(())
-}
-
-/// A target in percent as a share.
-pub(crate) fn share(percent: f64, place: &str) -> Result<f64, Error> {
-    match percent > 0.0 && percent < 100.0 {
-        true => Ok(percent / 100.0),
-        false => Err(Error::new(place, "use a percentage above 0 and below 100, such as 99.9")),
-    }
-}
 
 pub(crate) fn checked_window(window: Duration, place: &str) -> Result<Duration, Error> {
     let minutes = window.as_secs() / 60;
@@ -128,7 +80,7 @@ impl<'a> Object<'a> {
     }
 
     /// The SLO that it describes.
-    fn slo(&self, tenant: Option<String>) -> Result<Slo, Error> {
+    pub(crate) fn slo(&self, tenant: Option<String>) -> Result<Slo, Error> {
         let name = self.needed("name")?;
         let service = self.text("service")?;
         let filter = match (self.text("filter")?, &service) {
@@ -142,22 +94,24 @@ impl<'a> Object<'a> {
         let total = Selection::parse(&filter).map_err(|error| self.error("filter", error))?;
         let limit = self.duration("faster_than")?;
         let good = good_of(&total, limit).map_err(|error| self.error("filter", error))?;
-        let window = self.duration("window")?.unwrap_or(WINDOW);
+        let window = self.window("window")?.unwrap_or(WINDOW);
+        let (target, note) = self.target("target", TargetUnit::PercentOrRatio)?;
         Ok(Slo {
             service: service.unwrap_or_else(|| name.clone()),
             description: self.text("description")?.unwrap_or_default(),
             tenant,
             total,
             good,
-            target: share(self.number("target")?, &self.place("target"))?,
+            target,
             window: checked_window(window, &self.place("window"))?,
             requests_min: match self.text("requests_min")? {
                 None => REQUESTS_MIN,
-                Some(text) => text.parse().map_err(|_| {
+                Some(text) => text.trim().replace('_', "").parse().map_err(|_| {
                     self.error("requests_min", "use a whole number that is not negative")
                 })?,
             },
             name,
+            notes: note.into_iter().collect(),
         })
     }
 
@@ -177,11 +131,16 @@ impl<'a> Object<'a> {
         Error::new(self.place(key), message)
     }
 
-    fn only(&self, known: &[&str]) -> Result<(), Error> {
+    pub(crate) fn only(&self, known: &[&str]) -> Result<(), Error> {
         match self.fields.keys().find(|key| !known.contains(&key.as_str())) {
             None => Ok(()),
             Some(key) => Err(self.error(key, format!("unknown key; use {}", known.join(", ")))),
         }
+    }
+
+    /// Whether a key has a value.
+    pub(crate) fn has(&self, key: &str) -> bool {
+        self.fields.get(key).is_some_and(|value| !value.is_null())
     }
 
     /// A scalar as text.
@@ -199,34 +158,36 @@ impl<'a> Object<'a> {
         text.ok_or_else(|| self.error(key, "missing"))
     }
 
-    pub(crate) fn number(&self, key: &str) -> Result<f64, Error> {
-        let text = self.needed(key)?;
-        let number = text.trim().trim_end_matches('%').parse::<f64>();
-        number.map_err(|_| self.error(key, format!("invalid number {text:?}")))
+    /// A target as a ratio, and a note if it was not read as it is written.
+    pub(crate) fn target(
+        &self,
+        key: &str,
+        unit: TargetUnit,
+    ) -> Result<(f64, Option<String>), Error> {
+        parse_target(&self.needed(key)?, unit).map_err(|message| self.error(key, message))
     }
 
-    pub(crate) fn duration(&self, key: &str) -> Result<Option<Duration>, Error> {
-        let Some(text) = self.text(key)? else { return Ok(None) };
-        let duration = parse_duration(text.trim());
-        let message = || format!("invalid duration {text:?}: use a form such as 250ms, 1h or 30d");
-        duration.map(Some).ok_or_else(|| self.error(key, message()))
+    fn duration(&self, key: &str) -> Result<Option<Duration>, Error> {
+        let duration = self.text(key)?.map(|text| parse_duration(&text)).transpose();
+        duration.map_err(|error| self.error(key, error.to_string()))
     }
-}
 
-/// A number with one unit.
-pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
-    let end = text.find(|c: char| !c.is_ascii_digit() && c != '.')?;
-    let (number, unit) = text.split_at(end);
-    let seconds = match unit {
-        "ms" => 0.001,
-        "s" => 1.0,
-        "m" => 60.0,
-        "h" => 3_600.0,
-        "d" => 86_400.0,
-        "w" => 604_800.0,
-        _ => return None,
-    };
-    Duration::try_from_secs_f64(number.parse::<f64>().ok()? * seconds).ok()
+    /// A duration, which may also be in months or quarters.
+    pub(crate) fn window(&self, key: &str) -> Result<Option<Duration>, Error> {
+        let text = self.text(key)?.unwrap_or_default();
+        let days = CALENDAR_UNITS.iter().find_map(|(unit, days)| {
+            text.trim()
+                .strip_suffix(*unit)?
+                .trim()
+                .parse::<f64>()
+                .ok()
+                .map(|n| n * f64::from(*days))
+        });
+        match days.and_then(|days| Duration::try_from_secs_f64(days * 86_400.0).ok()) {
+            Some(window) => Ok(Some(window)),
+            None => self.duration(key),
+        }
+    }
 }
 
 #[cfg(test)]
@@ -234,12 +195,13 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::read;
 
     #[test]
     fn own_documents_are_read() {
         let document = json!({"tenant": "a", "slos": [
             {"name": "checkout", "service": "shop", "operation": "POST /order", "faster_than": "500ms",
-             "target": "99.5", "window": "28d"},
+             "target": "99.5", "window": "27d 24h"},
             {"name": "all", "filter": "{ kind = server }", "target": 99, "requests_min": "5"},
         ]});
         let slos = read(&[document]).unwrap();
@@ -267,11 +229,11 @@ mod tests {
         ] {
             let mut slo = good.clone();
             slo[key] = value;
-            let error = read(&[json!({"slos": [slo]})]).unwrap_err().to_string();
+            let error = read(&[json!({"slos": [slo]})]).unwrap_err();
             assert!(error.contains(part), "{error}");
         }
         let twice = json!({"slos": [good, good]});
-        assert!(read(&[twice]).unwrap_err().to_string().contains("several SLOs"));
+        assert!(read(&[twice]).unwrap_err().contains("several SLOs"));
         assert!(read(&[json!([])]).is_err());
         assert_eq!(read(&[Value::Null]).unwrap(), []);
     }

@@ -1,159 +1,271 @@
-//! OpenSLO v1: `SLO` documents whose indicator is a `ratioMetric` of type `clew`, inside or as an
-//! `SLI` of its own.
+//! OpenSLO v1: `SLO` documents whose indicator is a `ratioMetric` of type `clew`. The `SLI` and
+//! `DataSource` documents that they refer to may be in any file.
+
+use std::collections::HashMap;
+use std::time::Duration;
 
 use serde_json::Value;
 
 use crate::definition::Slo;
-use crate::document::{Object, REQUESTS_MIN, checked_window, parse_duration, share};
+use crate::document::{Object, REQUESTS_MIN, WINDOW, WINDOW_MAX, checked_window};
 use crate::error::Error;
+use crate::files::objects_in;
 use crate::selection::Selection;
+use crate::target::{TargetUnit, percent_of};
 
 const VERSION: &str = "openslo/v1";
 
-/// The SLOs of one document; those of other kinds are for other tools, or are referred to.
-pub(crate) fn read(document: &Object<'_>, all: &[Value], place: &str) -> Result<Vec<Slo>, Error> {
-    if document.needed("apiVersion")? != VERSION {
-        return Err(document.error("apiVersion", format!("use {VERSION}")));
+/// The other kinds of the specification, which are referred to or are meant for other tools.
+const OTHER_KINDS: [&str; 6] =
+    ["SLI", "DataSource", "Service", "AlertPolicy", "AlertCondition", "AlertNotificationTarget"];
+
+/// Why a document gives no SLO.
+pub(crate) enum Rejection {
+    Invalid(Error),
+    /// It may be valid, but is not for Clew.
+    Unsupported(Error),
+}
+
+impl From<Error> for Rejection {
+    fn from(error: Error) -> Rejection {
+        Rejection::Invalid(error)
     }
-    if document.needed("kind")? != "SLO" {
-        return Ok(Vec::new());
+}
+
+/// The documents of all files by kind and name, each with the number of its file.
+pub(crate) struct Definitions<'a>(HashMap<(String, String), Vec<(usize, &'a Value)>>);
+
+impl<'a> Definitions<'a> {
+    pub(crate) fn new(files: &'a [Vec<Value>]) -> Definitions<'a> {
+        let mut all: HashMap<_, Vec<_>> = HashMap::new();
+        for (file, documents) in files.iter().enumerate() {
+            for document in objects_in(documents) {
+                let name = document["metadata"]["name"].as_str();
+                if let Some((kind, name)) = document["kind"].as_str().zip(name) {
+                    all.entry((kind.to_owned(), name.to_owned()))
+                        .or_default()
+                        .push((file, document));
+                }
+            }
+        }
+        Definitions(all)
+    }
+
+    /// The `spec` of the document that the value of `key` names. One in the same file is preferred.
+    fn resolve(
+        &self,
+        from: &Object<'_>,
+        key: &str,
+        kind: &str,
+        file: usize,
+    ) -> Result<Object<'a>, Error> {
+        let name = from.needed(key)?;
+        let all = self.0.get(&(kind.to_owned(), name.clone())).map_or(&[][..], Vec::as_slice);
+        let local = all.iter().find(|(of, _)| *of == file);
+        let Some((_, found)) = local.or(all.first()) else {
+            return Err(from.error(key, format!("there is no {kind} {name:?} in any file")));
+        };
+        if local.is_none() && all.iter().any(|(_, other)| other["spec"] != found["spec"]) {
+            return Err(
+                from.error(key, format!("other files define the {kind} {name:?} differently"))
+            );
+        }
+        Object::of(&found["spec"], format!("{kind} {name}: spec"))
+    }
+}
+
+/// The tenant in the metadata of a document. A label may be a list.
+pub(crate) fn tenant_of(document: &Value) -> Option<String> {
+    let metadata = &document["metadata"];
+    let label = match &metadata["labels"]["tenant"] {
+        Value::Array(list) if list.len() == 1 => &list[0],
+        label => label,
+    };
+    metadata["annotations"]["clew/tenant"].as_str().or(label.as_str()).map(str::to_owned)
+}
+
+/// The SLOs of one document in the file with the number `file`.
+pub(crate) fn read(
+    value: &Value,
+    definitions: &Definitions<'_>,
+    file: usize,
+) -> Result<Vec<Slo>, Rejection> {
+    let document = Object::of(value, String::new())?;
+    if !document.needed("apiVersion")?.eq_ignore_ascii_case(VERSION) {
+        return Err(unsupported(&document, "apiVersion", &format!("Clew reads only {VERSION}")));
+    }
+    match document.needed("kind")?.as_str() {
+        kind if kind.eq_ignore_ascii_case("SLO") => {}
+        kind if OTHER_KINDS.contains(&kind) => return Ok(Vec::new()),
+        _ => return Err(unsupported(&document, "kind", "not a kind of OpenSLO")),
+    }
+    let spec = document.object("spec")?;
+    let indicator_in = |object: &Object<'_>| Indicator::read(object, definitions, file);
+    // This comes first, so that SLOs for other tools are skipped whatever else they contain.
+    let shared = indicator_in(&spec)?;
+    let method = spec.text("budgetingMethod")?;
+    if let Some(method) = method.filter(|method| !method.eq_ignore_ascii_case("Occurrences")) {
+        let message = format!("{method} is not supported; use Occurrences");
+        return Err(unsupported(&spec, "budgetingMethod", &message));
     }
     let name = document.object("metadata")?.needed("name")?;
-    let spec = document.object("spec")?;
-    if let Some(method) = spec.text("budgetingMethod")?.filter(|method| method != "Occurrences") {
-        return Err(
-            spec.error("budgetingMethod", format!("{method} is not supported; use Occurrences"))
-        );
+    let objectives = list(&spec, "objectives");
+    if objectives.is_empty() {
+        return Err(spec.error("objectives", "use a list with at least one entry").into());
     }
-    let (total, good) = indicator(&spec, all, place)?;
-    let objectives = list(&spec, "objectives")?;
     let mut slos = Vec::new();
     for (at, objective) in objectives.iter().enumerate() {
         let objective = Object::of(objective, spec.place(&format!("objectives[{at}]")))?;
-        let percent = match objective.text("targetPercent")? {
-            Some(_) => objective.number("targetPercent")?,
-            None => objective.number("target")? * 100.0,
+        let own = indicator_in(&objective)?;
+        let (window, mut notes) = window(&spec)?;
+        if own.is_some() && objectives.len() > 1 {
+            notes.push("the objectives of a composite SLO are evaluated one by one".to_owned());
+        }
+        let indicator = own.or_else(|| shared.clone());
+        let Indicator { total, good, tenant } =
+            indicator.ok_or_else(|| spec.error("indicator", "missing"))?;
+        let (target, note) = match objective.text("targetPercent")? {
+            Some(_) => objective.target("targetPercent", TargetUnit::Percent)?,
+            None => objective.target("target", TargetUnit::RatioOrPercent)?,
         };
-        // Several objectives on one indicator need names of their own.
-        let own = objective.text("displayName")?.filter(|_| objectives.len() > 1);
+        notes.extend(note);
+        let suffix = objective.text("displayName")?.filter(|_| objectives.len() > 1);
         slos.push(Slo {
-            name: own.map_or_else(|| name.clone(), |own| format!("{name}-{own}")),
+            name: suffix.map_or_else(|| name.clone(), |suffix| format!("{name}-{suffix}")),
             service: spec.needed("service")?,
             description: spec.text("description")?.unwrap_or_default(),
-            tenant: None,
-            total: total.clone(),
-            good: good.clone(),
-            target: share(percent, &objective.place("target"))?,
-            window: window(&spec)?,
+            tenant: tenant_of(value).or(tenant),
+            total,
+            good,
+            target,
+            window,
             requests_min: REQUESTS_MIN,
+            notes,
         });
     }
+    // The target comes before the position, because it stays if the objectives are reordered.
+    disambiguate(&mut slos, |_, slo| percent_of(slo.target).to_string());
+    disambiguate(&mut slos, |at, _| (at + 1).to_string());
     Ok(slos)
 }
 
-fn list<'a>(object: &Object<'a>, key: &str) -> Result<&'a [Value], Error> {
-    let found = object.fields.get(key).and_then(Value::as_array).filter(|list| !list.is_empty());
-    found.map(Vec::as_slice).ok_or_else(|| object.error(key, "use a list with at least one entry"))
+/// Appends a suffix to the names that several SLOs have.
+fn disambiguate(slos: &mut [Slo], suffix: impl Fn(usize, &Slo) -> String) {
+    let mut counts: HashMap<String, usize> = HashMap::new();
+    slos.iter().for_each(|slo| *counts.entry(slo.name.clone()).or_default() += 1);
+    for (at, slo) in slos.iter_mut().enumerate().filter(|(_, slo)| counts[&slo.name] > 1) {
+        slo.name = format!("{}-{}", slo.name, suffix(at, slo));
+    }
 }
 
-fn window(spec: &Object<'_>) -> Result<std::time::Duration, Error> {
-    let place = spec.place("timeWindow[0]");
-    let window = Object::of(&list(spec, "timeWindow")?[0], place)?;
-    if window.text("isRolling")?.as_deref() == Some("false")
-        || window.fields.contains_key("calendar")
-    {
-        return Err(window.error("isRolling", "only rolling windows are supported"));
+fn unsupported(object: &Object<'_>, key: &str, message: &str) -> Rejection {
+    Rejection::Unsupported(object.error(key, message))
+}
+
+/// The entries under a key. A single one may lack its dash.
+fn list<'a>(object: &Object<'a>, key: &str) -> &'a [Value] {
+    match object.fields.get(key) {
+        None | Some(Value::Null) => &[],
+        Some(Value::Array(list)) => list,
+        Some(single) => std::slice::from_ref(single),
     }
-    let text = window.needed("duration")?;
-    // OpenSLO writes months as M.
-    let duration = match text.strip_suffix('M') {
-        Some(months) => parse_duration(&format!("{months}d")).map(|duration| duration * 30),
-        None => parse_duration(&text),
+}
+
+/// The rolling window that comes closest, and how it differs from what was asked for. Alerts do not
+/// depend on it.
+fn window(spec: &Object<'_>) -> Result<(Duration, Vec<String>), Error> {
+    let Some(window) = list(spec, "timeWindow").first() else { return Ok((WINDOW, Vec::new())) };
+    let window = Object::of(window, spec.place("timeWindow[0]"))?;
+    let duration = window.window("duration")?.ok_or_else(|| window.error("duration", "missing"))?;
+    let mut notes = Vec::new();
+    let is_calendar = match window.text("isRolling")? {
+        Some(text) => ["false", "no", "off"].contains(&text.to_lowercase().as_str()),
+        None => window.has("calendar"),
     };
-    let duration = duration.ok_or_else(|| window.error("duration", "use a form like 28d"))?;
-    checked_window(duration, &window.place("duration"))
+    if is_calendar {
+        let note = "the calendar window is evaluated as a rolling one, so the error budget does \
+                    not start anew with each period";
+        notes.push(note.to_owned());
+    }
+    if duration > WINDOW_MAX {
+        let text = window.needed("duration")?;
+        notes.push(format!("the window of {text} is shortened to 90 days, the longest possible"));
+    }
+    Ok((checked_window(duration.min(WINDOW_MAX), &window.place("duration"))?, notes))
 }
 
 /// What counts, and what of it is good.
-fn indicator(
-    spec: &Object<'_>,
-    all: &[Value],
-    place: &str,
-) -> Result<(Selection, Selection), Error> {
-    let sli = match spec.text("indicatorRef")? {
-        None => spec.object("indicator")?.object("spec")?,
-        Some(name) => {
-            let is_it = |document: &&Value| {
-                document["kind"] == "SLI" && document["metadata"]["name"] == name.as_str()
-            };
-            let missing =
-                || spec.error("indicatorRef", format!("there is no SLI {name:?} in the file"));
-            let found = all.iter().find(is_it).ok_or_else(missing)?;
-            Object::of(found, format!("{place}SLI {name}"))?.object("spec")?
-        }
-    };
-    let ratio = sli.object("ratioMetric")?;
-    let total = query(&ratio, "total")?;
-    if ratio.fields.contains_key("good") {
-        return Ok((total, query(&ratio, "good")?));
-    }
-    let bad = query(&ratio, "bad")?;
-    let good = format!("{{ ({}) && !({}) }}", total.inner(), bad.inner());
-    let good = Selection::parse(&good).map_err(|error| ratio.error("bad", error))?;
-    Ok((total, good))
+#[derive(Clone)]
+struct Indicator {
+    total: Selection,
+    good: Selection,
+    /// The tenant of its data source.
+    tenant: Option<String>,
 }
 
-fn query(ratio: &Object<'_>, key: &str) -> Result<Selection, Error> {
+impl Indicator {
+    /// The indicator that an SLO or an objective contains or refers to, if any.
+    fn read(
+        owner: &Object<'_>,
+        definitions: &Definitions<'_>,
+        file: usize,
+    ) -> Result<Option<Indicator>, Rejection> {
+        let sli = match (owner.has("indicatorRef"), owner.has("indicator")) {
+            (true, _) => definitions.resolve(owner, "indicatorRef", "SLI", file)?,
+            (false, true) => owner.object("indicator")?.object("spec")?,
+            (false, false) => return Ok(None),
+        };
+        if sli.has("thresholdMetric") && !sli.has("ratioMetric") {
+            let message = "not supported; use a ratioMetric of type clew, with a good query such as \
+                           { duration < 500ms }";
+            return Err(unsupported(&sli, "thresholdMetric", message));
+        }
+        let ratio = sli.object("ratioMetric")?;
+        if ratio.has("raw") && !ratio.has("total") {
+            return Err(unsupported(&ratio, "raw", "not supported; use total, and good or bad"));
+        }
+        let (total, tenant) = read_query(&ratio, "total", definitions, file)?;
+        let key = if ratio.has("bad") && !ratio.has("good") { "bad" } else { "good" };
+        let (mut good, other_tenant) = read_query(&ratio, key, definitions, file)?;
+        if tenant.is_some() && other_tenant.is_some() && tenant != other_tenant {
+            return Err(ratio.error(key, "use the same tenant as for total").into());
+        }
+        if key == "bad" {
+            let filter = format!("{{ ({}) && !({}) }}", total.inner(), good.inner());
+            good = Selection::parse(&filter).map_err(|error| ratio.error(key, error))?;
+        }
+        Ok(Some(Indicator { total, good, tenant: tenant.or(other_tenant) }))
+    }
+}
+
+/// The filter of a metric, and the tenant of its source.
+fn read_query(
+    ratio: &Object<'_>,
+    key: &str,
+    definitions: &Definitions<'_>,
+    file: usize,
+) -> Result<(Selection, Option<String>), Rejection> {
     let source = ratio.object(key)?.object("metricSource")?;
-    if source.text("type")?.as_deref().map(str::to_lowercase).as_deref() != Some("clew") {
-        return Err(source.error("type", "only metrics of type clew are supported"));
+    let data_source = || definitions.resolve(&source, "metricSourceRef", "DataSource", file);
+    // With a type of its own, a source does not depend on the document that it refers to.
+    let (kind, data_source) = match source.text("type")? {
+        Some(kind) => (kind, data_source().ok()),
+        None if source.has("metricSourceRef") => {
+            let data_source = data_source()?;
+            (data_source.needed("type")?, Some(data_source))
+        }
+        None => return Err(source.error("type", "use clew, or give a metricSourceRef").into()),
+    };
+    if !kind.trim().eq_ignore_ascii_case("clew") {
+        let message = format!("Clew evaluates only metrics of type clew, not {kind}");
+        return Err(unsupported(&source, "type", &message));
     }
     let spec = source.object("spec")?;
-    Selection::parse(&spec.needed("query")?).map_err(|error| spec.error("query", error))
+    let connection = data_source.and_then(|found| found.object("connectionDetails").ok());
+    let tenant = connection.map(|details| details.text("tenant")).transpose()?.flatten();
+    let filter = Selection::parse(&spec.needed("query")?);
+    Ok((filter.map_err(|error| spec.error("query", error))?, spec.text("tenant")?.or(tenant)))
 }
 
 #[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    fn source(query: &str) -> Value {
-        json!({"metricSource": {"type": "clew", "spec": {"query": query}}})
-    }
-
-    fn slo(indicator: Value) -> Value {
-        let mut spec = json!({
-            "service": "shop", "budgetingMethod": "Occurrences",
-            "timeWindow": [{"duration": "28d", "isRolling": true}], "objectives": [{"target": 0.99}],
-        });
-        spec.as_object_mut().unwrap().extend(indicator.as_object().unwrap().clone());
-        json!({"apiVersion": "openslo/v1", "kind": "SLO", "metadata": {"name": "orders"}, "spec": spec})
-    }
-
-    #[test]
-    fn ratio_metrics_are_read_as_they_are() {
-        let total = "{ resource.service.name = \"shop\" && kind = server }";
-        let ratio = json!({"total": source(total), "bad": source("{ status = error }")});
-        let inside = slo(json!({"indicator": {"spec": {"ratioMetric": ratio}}}));
-        let found = crate::read(&[inside]).unwrap();
-        assert_eq!((found[0].name.as_str(), found[0].target), ("orders", 0.99));
-        assert!(found[0].good.text().contains("status = error"));
-        let by_name = slo(json!({"indicatorRef": "errors"}));
-        let sli = json!({"apiVersion": "openslo/v1", "kind": "SLI", "metadata": {"name": "errors"},
-                         "spec": {"ratioMetric": ratio}});
-        assert_eq!(crate::read(&[by_name.clone(), sli]).unwrap(), found);
-        assert!(crate::read(&[by_name]).unwrap_err().to_string().contains("there is no SLI"));
-    }
-
-    #[test]
-    fn what_is_not_supported_is_named() {
-        let other = json!({"metricSource": {"type": "prometheus", "spec": {"query": "up"}}});
-        let ratio = json!({"total": other, "good": other});
-        let error = crate::read(&[slo(json!({"indicator": {"spec": {"ratioMetric": ratio}}}))]);
-        assert!(error.unwrap_err().to_string().contains("of type clew"));
-        let mut slices = slo(json!({"indicatorRef": "x"}));
-        slices["spec"]["budgetingMethod"] = json!("Timeslices");
-        assert!(crate::read(&[slices]).unwrap_err().to_string().contains("Timeslices"));
-    }
-}
+mod tests;

@@ -172,7 +172,7 @@ fn this_machine(
         bucket: Bucket::open(&config.bucket(), deps).map_err(clew_wiring::Error::from)?,
         log: config.has_log().then(|| open_log(data_dir, deps)).transpose()?,
         disk: Some(data_dir.to_owned()),
-        outside: Some(Arc::new(Web::default())),
+        outside: Some(Arc::new(Web::new(&deps.clock))),
         stages,
     })
 }

@@ -1,5 +1,8 @@
 //! The querier's settings: data only, with limits for everything a client can ask for.
 
+mod receivers;
+
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clew_model::{ErrorKind, TenantId};
@@ -79,6 +82,10 @@ pub struct SloConfig {
     /// URLs of Alertmanager, such as `http://alertmanager:9093`. List every member of a cluster.
     /// Empty: no alerts.
     pub alertmanagers: Vec<String>,
+    /// HTTP headers of requests to Alertmanager, such as `Authorization` and `X-Scope-OrgID`.
+    pub alertmanager_headers: BTreeMap<String, Secret>,
+    /// Labels that are added to every alert, such as `cluster: eu-1`.
+    pub external_labels: BTreeMap<String, String>,
     /// The URL of Clew's web UI, for links in alerts.
     pub ui_url: String,
 }
@@ -92,6 +99,18 @@ pub struct RemoteWriteConfig {
     pub url: String,
     /// The header `Authorization` of these requests, such as `Bearer ...`.
     pub authorization: Secret,
+    /// Further HTTP headers of these requests, such as `X-Scope-OrgID` for Mimir.
+    pub headers: BTreeMap<String, Secret>,
+    /// Labels that are added to every series, such as `cluster: eu-1`. Clusters that write to the
+    /// same receiver need different ones.
+    pub external_labels: BTreeMap<String, String>,
+    /// The name of a label for the tenant, for receivers that ignore `X-Scope-OrgID`, such as
+    /// Prometheus. Empty: none.
+    pub tenant_label: String,
+    /// Memory for the series that are sent, in equal shares for the tenants. Further series are
+    /// added up with the label `metric_overflow`. `auto` is a quarter of `read_memory_max`, in
+    /// addition to it.
+    pub memory_max: AutoBytes,
     /// With `multitenancy_enabled`: the tenants whose metrics are sent. The header `X-Scope-OrgID`
     /// names the tenant.
     pub tenants: Vec<String>,
@@ -265,7 +284,12 @@ impl Config {
             (
                 "slo.alertmanagers",
                 self.slo.alertmanagers.iter().all(|url| is_address(url)),
-                self.slo.alertmanagers.join(","),
+                self.slo
+                    .alertmanagers
+                    .iter()
+                    .map(|url| hide_password(url))
+                    .collect::<Vec<_>>()
+                    .join(","),
                 "http:// or https:// URLs",
             ),
             (
@@ -349,7 +373,7 @@ impl Config {
         ];
         match checks.into_iter().find(|(_, fits, _, _)| !fits) {
             Some((key, _, value, allowed)) => Err(BuildError::Setting { key, value, allowed }),
-            None => Ok(()),
+            None => self.validate_receivers(),
         }
     }
 }

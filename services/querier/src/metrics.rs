@@ -20,6 +20,12 @@ pub(crate) struct QuerierMetrics {
     /// By outcome.
     pub(crate) remote_write: IntCounterVec,
     pub(crate) remote_write_lag: IntGauge,
+    pub(crate) remote_write_memory: IntGauge,
+    /// By tenant.
+    pub(crate) remote_write_overflow: IntCounterVec,
+    /// By outcome.
+    pub(crate) alertmanager_requests: IntCounterVec,
+    pub(crate) slo_errors: IntGauge,
     /// By outcome.
     pub(crate) slo_evaluations: IntCounterVec,
     /// By outcome.
@@ -70,13 +76,35 @@ impl QuerierMetrics {
         for result in ["stored", "failed"] {
             slo_records.with_label_values(&[result]).inc_by(0);
         }
+        let alertmanager_requests = metrics.counters(
+            "clew_querier_alertmanager_requests_total",
+            "Requests that send alerts to an Alertmanager, by outcome: sent or failed.",
+            &["result"],
+        );
+        for result in ["sent", "failed"] {
+            alertmanager_requests.with_label_values(&[result]).inc_by(0);
+        }
         QuerierMetrics {
+            alertmanager_requests,
+            slo_errors: metrics.gauge(
+                "clew_querier_slo_errors",
+                "Errors in the files of SLOs. GET /api/slos and the log name them.",
+            ),
+            remote_write_memory: metrics.gauge(
+                "clew_querier_remote_write_memory_bytes",
+                "Memory for the series that this querier sends by remote write.",
+            ),
+            remote_write_overflow: metrics.counters(
+                "clew_querier_remote_write_overflow_total",
+                "Minutes in which remote write had no memory for some series, by tenant.",
+                &["tenant"],
+            ),
             slo_records,
             slo_evaluations,
             remote_write,
             remote_write_lag: metrics.gauge(
                 "clew_querier_remote_write_lag_seconds",
-                "Delay of the last minute that was sent by remote write, in seconds.",
+                "How long the next minute of remote write is overdue, in seconds.",
             ),
             requests: metrics.counters(
                 "clew_querier_requests_total",

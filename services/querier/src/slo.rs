@@ -1,9 +1,11 @@
 //! Service level objectives. They come from files or the API, and are computed from rollups or
 //! [records] when requested. One querier at a time monitors them and sends alerts to Alertmanager.
 
+mod alert_states;
 mod alerts;
 mod files;
 mod known;
+mod notifier;
 mod recorder;
 mod records;
 
@@ -62,8 +64,10 @@ pub(crate) struct Standing {
 pub(crate) struct Standings {
     pub(crate) slos: Vec<Standing>,
     pub(crate) missing: Missing,
-    /// Why some SLOs can no longer be read.
-    pub(crate) problem: Option<String>,
+    /// Why some SLOs cannot be read.
+    pub(crate) errors: Vec<String>,
+    /// What was skipped, or not read as it is written.
+    pub(crate) warnings: Vec<String>,
 }
 
 impl Api {
@@ -72,8 +76,13 @@ impl Api {
     /// # Errors
     /// [`Problem`] if nothing can be read.
     pub(crate) async fn standings(&self, tenants: &[TenantId]) -> Result<Standings, Problem> {
-        let Known { slos, problem, .. } = self.known_slos().await;
-        let mut standings = Standings { slos: Vec::new(), missing: Missing::default(), problem };
+        let Known { slos, errors, warnings, .. } = self.known_slos().await;
+        let mut standings = Standings {
+            slos: Vec::new(),
+            missing: Missing::default(),
+            errors: self.messages_for(tenants, &errors),
+            warnings: self.messages_for(tenants, &warnings),
+        };
         for tenant in tenants {
             let own: Vec<Slo> =
                 slos.iter().filter(|slo| self.is_of(slo, tenant)).cloned().collect();

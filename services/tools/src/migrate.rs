@@ -4,6 +4,7 @@
 //! did not become one. Secrets are not copied; the report names the variables for them.
 
 mod bucket;
+mod generator;
 mod listen;
 mod rules;
 mod source;
@@ -69,10 +70,11 @@ fn migrate(bytes: &[u8]) -> Result<Migrated, String> {
     let Source { tempo, found_in } = source::find(bytes)?;
     let place = bucket::place(&tempo);
     let listeners = listen::listeners(&tempo);
-    let mut settings = [place.settings, listeners.settings].concat();
-    let made = [place.fates, listeners.fates].concat();
-    let mut entries = Vec::new();
     let mut leaves = leaves(&tempo);
+    let generator = generator::convert(&tempo, &leaves);
+    let mut settings = [place.settings, listeners.settings, generator.settings].concat();
+    let made = [place.fates, listeners.fates, generator.fates].concat();
+    let mut entries = Vec::new();
     // Limits in `overrides` take precedence in Tempo, wherever they stand.
     leaves.sort_by_key(|(path, _)| path.starts_with("overrides."));
     for (path, value) in leaves {

@@ -6,9 +6,10 @@ use serde_json::Value;
 use super::Bytes;
 
 /// A size, or `auto` for one that is worked out from the memory of the process.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum AutoBytes {
     /// Worked out.
+    #[default]
     Auto,
     /// Given.
     Bytes(u64),

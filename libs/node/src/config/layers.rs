@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value};
 
 use super::ConfigError;
+use super::maps::{is_map, parse_entries};
 use crate::yaml::{self, Content, Node};
 
 /// How alike two keys have to be for one to be suggested, from 0 to 1.
@@ -52,6 +53,7 @@ impl Layers {
         from: &str,
     ) -> Result<(), ConfigError> {
         let is_yaml = match lookup(&self.defaults, &fold(key)) {
+            Some(default) if is_map(default) => text.trim_start().starts_with(['{', '[']),
             Some(Value::Object(_)) => true,
             Some(Value::Array(_)) => text.trim_start().starts_with('['),
             _ => text.trim_start().starts_with(['"', '\'']),
@@ -69,6 +71,10 @@ impl Layers {
         node: &Node,
         origin: &dyn Fn(usize) -> String,
     ) -> Result<(), ConfigError> {
+        if let Some((map, name)) = self.split_entry(key) {
+            let content = Content::Map(vec![(name.trim().to_owned(), node.clone())]);
+            return self.add(map, &Node { line: node.line, content }, origin);
+        }
         let key = fold(key);
         self.origins.insert(key.clone(), origin(node.line));
         let Some(default) = lookup(&self.defaults, &key) else {
@@ -78,6 +84,11 @@ impl Layers {
         let value = match (default, &node.content) {
             // What is named and left empty keeps its default.
             (_, Content::Null) => return Ok(()),
+            // A layer adds to the entries of earlier ones, so that secrets can come from elsewhere.
+            (default, content) if is_map(default) => parse_entries(content).map(|entries| {
+                let known = lookup(&self.tree, &key).and_then(Value::as_object).cloned();
+                Value::Object(known.into_iter().flatten().chain(entries).collect())
+            }),
             (Value::Object(_), Content::Map(entries)) => {
                 for (name, value) in entries {
                     let below = if key.is_empty() { name.clone() } else { format!("{key}.{name}") };
@@ -91,6 +102,12 @@ impl Layers {
         let value = value.map_err(|message| self.error(&key, &message))?;
         put(&mut self.tree, &key, value);
         Ok(())
+    }
+
+    /// The map and the name, if the key is that of an entry, such as `headers.X-Scope-OrgID`.
+    fn split_entry<'a>(&self, key: &'a str) -> Option<(&'a str, &'a str)> {
+        let mut splits = key.match_indices('.').map(|(at, _)| (&key[..at], &key[at + 1..]));
+        splits.find(|(map, _)| lookup(&self.defaults, &fold(map)).is_some_and(is_map))
     }
 
     fn unknown(&self, key: &str) -> String {

@@ -40,6 +40,12 @@ def counted(name, minutes=60, **more):
     return {s(name, **more): "0x30 0+10x200"}, {s(name, **more): "0x300"}, minutes
 
 
+def failing(name, bad, good):
+    """Failures that go on, and a short burst of them among successes."""
+    return ({s(name, result=bad): "0x30 0+1x200"},
+            {s(name, result=bad): "0x56 12x200", s(name, result=good): "0+1x300"}, 60)
+
+
 INGEST = burning(s("clew_distributor_requests_refused_total", reason="no_leader"),
                  s("clew_distributor_requests_total", code="200"))
 QUERY = burning(s("clew_querier_requests_total", code="500"),
@@ -122,6 +128,11 @@ CASES = {
          s("clew_distributor_spans_received_total"): "0+1000x300"},
         {s("clew_distributor_spans_rejected_total", reason="bad_id"): "0+1x300",
          s("clew_distributor_spans_received_total"): "0+1000x300"}, 120),
+    "ClewRemoteWriteFailing": failing("clew_querier_remote_write_requests_total", "refused", "sent"),
+    "ClewRemoteWriteBehind": levels("clew_querier_remote_write_lag_seconds", 900, 20),
+    "ClewSloEvaluationFailing": failing("clew_querier_slo_evaluations_total", "failed", "done"),
+    "ClewAlertmanagerFailing": failing("clew_querier_alertmanager_requests_total", "failed", "sent"),
+    "ClewSloFileInvalid": levels("clew_querier_slo_errors", 1, 0),
     "ClewFileHandles": ({s("process_open_fds"): "90x300", s("process_max_fds"): "100x300"},
                         {s("process_open_fds"): "9x300", s("process_max_fds"): "100x300"},
                         60),

@@ -1,6 +1,7 @@
 """An SLO whose budget burns, told to a real Alertmanager."""
 
 import contextlib
+import datetime
 import http.server
 import json
 import shutil
@@ -13,6 +14,7 @@ import pytest
 from cluster import wait_until
 from harness import clean_env, free_ports
 from harness import http as call
+from proxy import Proxy
 
 ALERTMANAGER = shutil.which("prometheus-alertmanager") or shutil.which("alertmanager")
 pytestmark = pytest.mark.skipif(
@@ -70,7 +72,7 @@ def alertmanager(pager, tmp_path):
         process.wait(30)
 
 
-def send(server, first, count, status, seconds_ago=0):
+def send(server, first, count, status, seconds_ago=0, tenant="single-tenant"):
     """So many requests; gives the ids of their traces."""
     start = time.time_ns() - int(seconds_ago * 1e9)
     ids = [f"{number:032x}" for number in range(first, first + count)]
@@ -78,7 +80,8 @@ def send(server, first, count, status, seconds_ago=0):
               "startTimeUnixNano": str(start), "endTimeUnixNano": str(start + 1_000_000)} for id in ids]
     resource = {"attributes": [{"key": "service.name", "value": {"stringValue": "shop"}}]}
     body = {"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": spans}]}]}
-    answer = call("POST", server.otlp_http, json.dumps(body).encode(), {"content-type": "application/json"})
+    answer = call("POST", server.otlp_http, json.dumps(body).encode(),
+                  {"content-type": "application/json", "X-Scope-OrgID": tenant})
     assert answer.status == 200, answer
     return ids
 
@@ -111,3 +114,37 @@ def test_a_fault_reaches_the_pager_and_so_does_its_end(start, alertmanager, page
     for batch in range(10):
         send(server, 200_000 + batch * 1_000, 1_000, OK)
     wait_until(lambda: told("resolved"), "the end of the page")
+
+
+def test_alerts_have_their_times_and_headers_and_a_refusal_is_logged(start, alertmanager, pager, tmp_path):
+    alerts, _ = pager
+    slos = tmp_path / "slos.yaml"
+    slos.write_text(f"tenant: team-a\n{SLOS}")
+    with Proxy(alertmanager) as proxy, Proxy(alertmanager, [(401, {}, b"unknown: canary-token")] * 50) as locked:
+        began = int(time.time())
+        server = start(f"querier.slo.path={slos}", f"querier.slo.alertmanagers={locked.url},{proxy.url}",
+                       "querier.slo.alertmanager_headers={Authorization: Bearer canary-token}",
+                       "querier.slo.external_labels=cluster=eu,severity=none", "multitenancy_enabled=true")
+        send(server, 1, 200, ERROR, tenant="team-a")
+
+        def pages(status):
+            return [alert for alert in alerts if alert["status"] == status and alert["labels"]["severity"] == "page"]
+
+        def seconds(text):
+            return datetime.datetime.fromisoformat(text).timestamp()
+
+        firing = wait_until(lambda: pages("firing"), "the page")[0]
+        assert began <= seconds(firing["startsAt"]) <= time.time()
+        assert (firing["labels"]["cluster"], firing["labels"]["tenant"]) == ("eu", "team-a")
+        # The tenant has no SLO left, and its alerts still end.
+        slos.write_text("slos: []")
+        resolved = wait_until(lambda: pages("resolved"), "the end of the page")[0]
+        assert resolved["startsAt"] == firing["startsAt"] and resolved["annotations"]["summary"]
+        assert seconds(resolved["startsAt"]) < seconds(resolved["endsAt"]) <= time.time()
+        _, headers, body = proxy.requests[-1]
+        wait_until(lambda: [request[2] for request in proxy.requests].count(body) > 1, "the same end again")
+    assert (headers["Authorization"], headers["X-Scope-OrgID"]) == ("Bearer canary-token", "team-a")
+    [line] = [line for line in server.log_text().splitlines() if "cannot send alerts" in line]
+    assert "401" in line and locked.url in line
+    assert "canary-token" not in server.log_text() + server.get("/status/config").text
+    assert server.metric('clew_querier_alertmanager_requests_total{result="failed"}') >= 2

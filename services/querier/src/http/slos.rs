@@ -30,8 +30,11 @@ pub(crate) async fn slos(State(api): State<Arc<Api>>, headers: HeaderMap) -> Res
             answer["status"] = json!("PARTIAL");
             answer["message"] = json!(message);
         }
-        if let Some(problem) = standings.problem {
-            answer["problem"] = json!(problem);
+        if !standings.errors.is_empty() {
+            answer["problem"] = json!(standings.errors.join("; "));
+        }
+        if !standings.warnings.is_empty() {
+            answer["warnings"] = json!(standings.warnings);
         }
         api.count_missing(&standings.missing);
         Ok(marked(json_of(&answer)?, &standings.missing))
@@ -53,7 +56,7 @@ pub(crate) async fn slo(
         };
         let document = match method {
             Method::PUT => {
-                let (slo, document) = clew_slo::read_one(&name, &document_in(&body, "the SLO is")?)
+                let (slo, mut document) = clew_slo::read_one(&name, &document_in(&body, "the SLO is")?)
                     .map_err(|error| ApiError::bad(error.to_string()))?;
                 if api.is_in_files(&tenant, &slo).await {
                     let Slo { service, name, .. } = slo;
@@ -65,6 +68,9 @@ pub(crate) async fn slo(
                 }
                 api.set_slo(&tenant, &name, Some(&document)).await?;
                 tracing::info!(%tenant, name, "SLO set by API");
+                if !slo.notes.is_empty() {
+                    document["warnings"] = json!(slo.notes);
+                }
                 document
             }
             Method::GET | Method::DELETE => {
@@ -118,7 +124,11 @@ fn shown(Standing { slo, state, since, record }: &Standing) -> Value {
     if let Some(record) = record {
         shown["recordedSince"] = json!(seconds(record.began()));
         shown["backfilling"] = json!(record.is_backfilling());
-        shown["note"] = json!(note(slo, record));
+    }
+    let of_record = record.as_ref().and_then(|record| note(slo, record));
+    let notes: Vec<String> = slo.notes.iter().cloned().chain(of_record).collect();
+    if record.is_some() || !notes.is_empty() {
+        shown["note"] = json!((!notes.is_empty()).then(|| notes.join("; ")));
     }
     shown
 }

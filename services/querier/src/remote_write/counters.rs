@@ -1,156 +1,273 @@
-//! Computes counters that never decrease from rollups that may still change.
+//! Computes counters that never decrease from rollups that may still change, in bounded memory.
+//!
+//! For each minute, the rollups of the last hour are read again. A series remembers only their sum,
+//! so its size does not depend on its traffic. What that sum has gained since was counted late.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::cmp::Reverse;
+use std::collections::HashMap;
+use std::ops::Range;
 
-use clew_promql::{Labels, exposed, exposed_with_connector_names};
-use clew_rollup::{Figures, Minute, Rollup, Series};
-
-use super::message::{STALE, Sample, TimeSeries, labels_of};
+use clew_promql::Labels;
+use clew_rollup::{Family, Figures, Minute, Rollup, Series, Side};
 
 /// Number of recent minutes for which spans may still arrive.
-pub(super) const RECENT: Minute = 60;
+const RECENT: Minute = 60;
 
-/// A new counter has a first sample of zero this many milliseconds after the start of its first
-/// minute.
-const SOON: i64 = 1;
+/// A series has this many lists of values at most: two in its [`Counter`], and three in its
+/// [`Observation`], whose place is then taken by its [`CounterUpdate`].
+const LISTS: usize = 5;
 
-const MINUTE: i64 = 60_000;
+/// Sums that differ by less than this share were only added up in another order.
+const ROUNDING: f64 = 1e-13;
 
-/// What was counted since this sender started.
-#[derive(Debug, Default)]
+/// Gives the Prometheus series that a series of a rollup is sent as, with their values for some
+/// figures. The series must not depend on the figures, and the values must add up as those do.
+pub(super) type Exposition = fn(&Series, &Figures) -> Vec<(Labels, f64)>;
+
+/// The values of the Prometheus series that a series of a rollup is exposed as.
+type Values = Box<[f64]>;
+
+/// The counters of a tenant.
+#[derive(Debug)]
 pub(super) struct Counters {
-    pub(super) connector_names: bool,
-    /// The sum of all minutes that are no longer read.
-    before: HashMap<Series, Figures>,
-    /// The figures of each recent minute when it was last counted.
-    recent: BTreeMap<Minute, HashMap<Series, Figures>>,
-    /// Series for which the receiver has samples.
-    begun: HashSet<Series>,
+    expose: Exposition,
+    series: HashMap<Series, Counter>,
+    bytes: usize,
+    bytes_max: usize,
+    /// Whether the last hour was read completely once, so that late spans can be recognised.
+    has_baseline: bool,
+    /// The first minute in which no series was turned away for lack of memory.
+    overflow_end: Minute,
+}
+
+#[derive(Debug)]
+struct Counter {
+    total: Values,
+    /// The sum of the minutes that will be read again.
+    recent: Values,
+    /// Earlier minutes of this series count as overflow.
+    since: Minute,
+    /// Whether the receiver has its initial zero.
+    is_started: bool,
+}
+
+/// What the rollups say about the hour that ends with a minute. Dropping it changes no counter.
+#[derive(Debug)]
+pub(super) struct Tally {
+    minute: Minute,
+    series: HashMap<Series, Observation>,
+    /// Memory for series that have no counter yet.
+    new_bytes: usize,
+    /// Whether series were turned away.
+    pub(super) has_overflow: bool,
+}
+
+#[derive(Debug)]
+struct Observation {
+    since: Minute,
+    /// The oldest minute, which will not be read again; those in between; and the newest one.
+    parts: [Values; 3],
+}
+
+/// What the receiver has to know about a series at the end of a minute.
+#[derive(Debug)]
+pub(super) struct CounterUpdate {
+    pub(super) series: Series,
+    /// `None` if the series has ended.
+    pub(super) total: Option<Values>,
+    /// Whether it starts from zero in this minute.
+    pub(super) is_new: bool,
+}
+
+impl Tally {
+    pub(super) fn new(minute: Minute) -> Tally {
+        Tally { minute, series: HashMap::new(), new_bytes: 0, has_overflow: false }
+    }
+
+    /// The minutes that have to be observed, each of them once.
+    pub(super) fn minutes(&self) -> Range<Minute> {
+        (self.minute + 1).saturating_sub(RECENT)..self.minute + 1
+    }
+
+    /// The index of a minute in [`Observation::parts`].
+    fn part_of(&self, minute: Minute) -> usize {
+        match minute {
+            _ if minute == self.minute => 2,
+            _ if minute == self.minutes().start => 0,
+            _ => 1,
+        }
+    }
+
+    /// Adds figures to a series, by part.
+    fn add(&mut self, expose: Exposition, series: &Series, since: Minute, figures: &[Figures; 3]) {
+        for (part, figures) in figures.iter().enumerate().filter(|(_, part)| part.count > 0) {
+            let values = expose(series, figures);
+            let parts = || std::array::from_fn(|_| zeros(values.len()));
+            let entry = self.series.entry(series.clone());
+            let sums = &mut entry.or_insert_with(|| Observation { since, parts: parts() }).parts;
+            sums[part].iter_mut().zip(&values).for_each(|(sum, (_, value))| *sum += value);
+        }
+    }
 }
 
 impl Counters {
-    /// The counters at the end of `minute`. `rollup` has the current figures of this minute and the
-    /// recent ones before it.
-    pub(super) fn count(&mut self, minute: Minute, rollup: &Rollup) -> Vec<(Labels, TimeSeries)> {
-        for (minute, all) in rollup.minutes() {
-            let known = self.recent.entry(minute).or_default();
-            for (series, figures) in all {
-                // A minute with less than before had traces deleted. What was sent is not taken
-                // back.
-                if known.get(series).is_none_or(|known| known.count <= figures.count) {
-                    known.insert(series.clone(), figures.clone());
-                }
-            }
-        }
-        let ended = self.forget(minute);
-        let exposed = if self.connector_names { exposed_with_connector_names } else { exposed };
-        let mut totals: HashMap<&Series, Figures> = HashMap::new();
-        for (series, figures) in self.recent.values().flatten() {
-            let before = || self.before.get(series).cloned().unwrap_or_default();
-            totals.entry(series).or_insert_with(before).absorb(figures);
-        }
-        let time = (i64::from(minute) + 1) * MINUTE;
-        let mut all = Vec::new();
-        for (series, figures) in &totals {
-            let is_new = !self.begun.contains(*series);
-            let first = is_new.then_some(Sample { value: 0.0, timestamp: time - MINUTE + SOON });
-            for (labels, value) in exposed(series, figures) {
-                let samples = first.into_iter().chain([Sample { value, timestamp: time }]);
-                all.push(timeseries(labels, samples.collect()));
-            }
-        }
-        let begun = totals.into_keys().cloned().collect::<Vec<_>>();
-        self.begun.extend(begun);
-        for series in ended {
-            let last = Sample { value: STALE, timestamp: time };
-            let labels =
-                exposed(&series, &Figures::default()).into_iter().map(|(labels, _)| labels);
-            all.extend(labels.map(|labels| timeseries(labels, vec![last])));
-        }
-        all.sort_by(|a, b| a.0.cmp(&b.0));
-        all
+    pub(super) fn new(expose: Exposition, bytes_max: usize) -> Counters {
+        let series = HashMap::new();
+        Counters { expose, series, bytes: 0, bytes_max, has_baseline: false, overflow_end: 0 }
     }
 
-    /// Adds up minutes that are no longer recent. Returns series that had no calls since then and
-    /// have ended.
-    fn forget(&mut self, minute: Minute) -> Vec<Series> {
-        let first = (minute + 1).saturating_sub(RECENT);
-        let kept = self.recent.split_off(&first);
-        for (series, figures) in std::mem::replace(&mut self.recent, kept).into_values().flatten() {
-            self.before.entry(series).or_default().absorb(&figures);
+    /// The most memory that the present series need while a minute is read and sent.
+    pub(super) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Lets all counters start from zero with the next minute.
+    pub(super) fn reset(&mut self) {
+        for counter in self.series.values_mut() {
+            counter.total.fill(0.0);
+            counter.is_started = false;
         }
-        let is_alive = |series: &Series| self.recent.values().any(|all| all.contains_key(series));
-        let ended: Vec<Series> =
-            self.begun.iter().filter(|series| !is_alive(series)).cloned().collect();
-        for series in &ended {
-            self.begun.remove(series);
-            self.before.remove(series);
+    }
+
+    /// Adds a rollup with some of the [minutes](Tally::minutes). New series are admitted while
+    /// there is memory, the busiest first. The others count in the overflow series.
+    pub(super) fn observe(&self, tally: &mut Tally, rollup: &Rollup) {
+        let all = rollup.series();
+        let mut cells: Vec<Vec<(Minute, &Figures)>> = vec![Vec::new(); all.len()];
+        for (minute, of_minute) in rollup.indexed() {
+            of_minute.for_each(|(at, figures)| cells[at].push((minute, figures)));
         }
-        ended
+        let mut by_traffic: Vec<_> = all.iter().zip(cells).collect();
+        by_traffic.sort_by_cached_key(|(_, cells)| {
+            Reverse(cells.iter().map(|(_, figures)| figures.count).fold(0, u64::saturating_add))
+        });
+        let mut overflow: HashMap<Family, [Figures; 3]> = HashMap::new();
+        for (series, cells) in by_traffic {
+            let last = cells.last().map_or(0, |(minute, _)| *minute);
+            let since = self.admit(tally, series, last);
+            let mut own: [Figures; 3] = Default::default();
+            for (minute, figures) in cells {
+                let part = tally.part_of(minute);
+                if since.is_some_and(|since| since <= minute) {
+                    own[part].absorb(figures);
+                    continue;
+                }
+                // The overflow series of calls expects each call twice, and only one of its sides
+                // may have been admitted.
+                let (family, times) = match series {
+                    Series::Call { side: Side::Server, .. } => (Family::Calls, 2),
+                    Series::Call { side: Side::Client, .. } => (Family::Calls, 0),
+                    _ => (Family::Operations, 1),
+                };
+                let sum = &mut overflow.entry(family).or_default()[part];
+                (0..times).for_each(|_| sum.absorb(figures));
+            }
+            tally.add(self.expose, series, since.unwrap_or(0), &own);
+        }
+        for (family, figures) in overflow {
+            tally.add(self.expose, &Series::Other(family), 0, &figures);
+        }
+    }
+
+    /// The minute from which a series counts by itself, or `None` if it does not. `last` is its
+    /// last minute with spans.
+    fn admit(&self, tally: &mut Tally, series: &Series, last: Minute) -> Option<Minute> {
+        let counted = self.series.get(series).map(|counter| counter.since);
+        if let Some(since) = counted.or_else(|| Some(tally.series.get(series)?.since)) {
+            return Some(since);
+        }
+        if matches!(series, Series::Other(_)) {
+            return Some(0);
+        }
+        if last < self.overflow_end {
+            return None;
+        }
+        let free = self.bytes_max.saturating_sub(self.bytes + tally.new_bytes);
+        // Once one series is turned away, all others are, without the cost of finding their size.
+        let bytes =
+            (!tally.has_overflow).then(|| bytes_of(series, labels_of(self.expose, series).len()));
+        let Some(bytes) = bytes.filter(|bytes| *bytes <= free) else {
+            tally.has_overflow = true;
+            return None;
+        };
+        tally.new_bytes += bytes;
+        Some(self.overflow_end)
+    }
+
+    /// Advances the counters to the end of the tally's minute, and returns them in an order that is
+    /// the same for all senders. `is_complete` says whether all spans could be read.
+    pub(super) fn advance(&mut self, tally: Tally, is_complete: bool) -> Vec<CounterUpdate> {
+        let Tally { minute, series: observed, has_overflow, .. } = tally;
+        let mut updates = Vec::new();
+        self.series.retain(|series, counter| {
+            if observed.contains_key(series) {
+                return true;
+            }
+            let total = (!is_complete).then(|| counter.total.clone());
+            let is_new = !is_complete && !std::mem::replace(&mut counter.is_started, true);
+            updates.push(CounterUpdate { series: series.clone(), total, is_new });
+            !is_complete
+        });
+        for (series, Observation { since, parts }) in observed {
+            let [oldest, middle, newest] = parts;
+            let counter = self.series.entry(series.clone()).or_insert_with(|| {
+                let (total, recent) = (zeros(newest.len()), zeros(newest.len()));
+                Counter { total, recent, since, is_started: false }
+            });
+            let values = counter.total.iter_mut().zip(&mut counter.recent);
+            for (at, (total, recent)) in values.enumerate() {
+                let gained = oldest[at] + middle[at] - *recent;
+                // A loss means that traces were deleted. What was sent is not taken back.
+                let is_late = self.has_baseline && gained > *recent * ROUNDING;
+                *total += newest[at] + if is_late { gained } else { 0.0 };
+                // Spans that could not be read were counted before, and must not look late when
+                // they are back.
+                let unread = if is_complete { 0.0 } else { (-gained).max(0.0) };
+                *recent = middle[at] + newest[at] + unread;
+            }
+            let is_new = !std::mem::replace(&mut counter.is_started, true);
+            updates.push(CounterUpdate { series, total: Some(counter.total.clone()), is_new });
+        }
+        self.series.shrink_to_fit();
+        let sizes = self.series.iter().map(|(series, known)| bytes_of(series, known.total.len()));
+        self.bytes = sizes.sum();
+        self.has_baseline |= is_complete;
+        if has_overflow {
+            self.overflow_end = minute + 1;
+        }
+        updates.sort_unstable_by(|a, b| a.series.cmp(&b.series));
+        updates
     }
 }
 
-fn timeseries(labels: Labels, samples: Vec<Sample>) -> (Labels, TimeSeries) {
-    let series = TimeSeries { labels: labels_of(&labels), samples, exemplars: Vec::new() };
-    (labels, series)
+fn zeros(count: usize) -> Values {
+    vec![0.0; count].into()
+}
+
+/// The Prometheus series that a series of a rollup is exposed as, in the order of their values.
+pub(super) fn labels_of(expose: Exposition, series: &Series) -> Vec<Labels> {
+    expose(series, &Figures::default()).into_iter().map(|(labels, _)| labels).collect()
+}
+
+/// The size of the names in a series.
+pub(super) fn name_bytes(series: &Series) -> usize {
+    match series {
+        Series::Operation { service, name, .. } => {
+            service.name.len() + service.namespace.len() + name.len()
+        }
+        Series::Call { client, server, .. } => {
+            [client, server].iter().map(|side| side.name.len() + side.namespace.len()).sum()
+        }
+        _ => 0,
+    }
+}
+
+/// The most memory that a series with this many values needs. Hash maps may be half empty, and a
+/// counter and its observation each keep their own names.
+fn bytes_of(series: &Series, values: usize) -> usize {
+    let entries = size_of::<(Series, Counter)>() + size_of::<(Series, Observation)>();
+    2 * (entries + name_bytes(series)) + LISTS * values * size_of::<f64>()
 }
 
 #[cfg(test)]
-mod tests {
-    use clew_rollup::Service;
-
-    use super::*;
-
-    fn calls(service: &str) -> Series {
-        let service = Service { name: service.into(), namespace: "".into() };
-        Series::Operation { service, name: "x".into(), kind: 2, status: 0 }
-    }
-
-    fn rollup(counts: &[(Minute, &str, u64)]) -> Rollup {
-        let mut rollup = Rollup::default();
-        for (minute, service, count) in counts {
-            let figures = rollup.figures(*minute, &calls(service));
-            (0..*count).for_each(|_| figures.count(1, false, 0));
-        }
-        rollup
-    }
-
-    /// The samples of the number of calls to a service.
-    fn samples(series: &[(Labels, TimeSeries)], service: &str) -> Vec<(f64, i64)> {
-        let is_it = |labels: &Labels| {
-            labels.get("__name__") == "traces_spanmetrics_calls_total"
-                && labels.get("service") == service
-        };
-        let found = series.iter().find(|(labels, _)| is_it(labels));
-        let samples = found.map(|(_, series)| series.samples.clone()).unwrap_or_default();
-        samples.iter().map(|sample| (sample.value, sample.timestamp)).collect()
-    }
-
-    #[test]
-    fn counters_begin_at_zero_and_only_rise() {
-        let mut counters = Counters::default();
-        let first = counters.count(100, &rollup(&[(100, "a", 3)]));
-        assert_eq!(samples(&first, "a"), [(0.0, 100 * MINUTE + 1), (3.0, 101 * MINUTE)]);
-        // Two more arrive late, and another service begins.
-        let next = counters.count(101, &rollup(&[(100, "a", 5), (101, "a", 1), (101, "b", 1)]));
-        assert_eq!(samples(&next, "a"), [(6.0, 102 * MINUTE)]);
-        assert_eq!(samples(&next, "b"), [(0.0, 101 * MINUTE + 1), (1.0, 102 * MINUTE)]);
-        // Some are deleted.
-        let next = counters.count(102, &rollup(&[(100, "a", 1)]));
-        assert_eq!(samples(&next, "a"), [(6.0, 103 * MINUTE)]);
-    }
-
-    #[test]
-    fn series_end_an_hour_after_their_last_span() {
-        let mut counters = Counters::default();
-        counters.count(100, &rollup(&[(100, "a", 3), (100, "b", 1)]));
-        counters.count(130, &rollup(&[(130, "a", 1)]));
-        let next = counters.count(160, &Rollup::default());
-        assert_eq!(samples(&next, "a"), [(4.0, 161 * MINUTE)]);
-        let ended = samples(&next, "b");
-        assert_eq!((ended.len(), ended[0].0.to_bits()), (1, STALE.to_bits()));
-        assert_eq!(samples(&counters.count(161, &Rollup::default()), "b"), []);
-        let again = counters.count(162, &rollup(&[(162, "b", 1)]));
-        assert_eq!(samples(&again, "b"), [(0.0, 162 * MINUTE + 1), (1.0, 163 * MINUTE)]);
-    }
-}
+mod tests;

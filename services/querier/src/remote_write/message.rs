@@ -1,6 +1,8 @@
 //! The format of Prometheus remote write 1.0: a protobuf message, compressed as one block of
 //! Snappy.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use clew_promql::Labels;
 use prost::Message;
@@ -52,18 +54,22 @@ pub(super) struct Exemplar {
     pub(super) timestamp: i64,
 }
 
-/// Labels as a message, sorted by name.
-pub(super) fn labels_of(labels: &Labels) -> Vec<Label> {
-    let label = |(name, value): (&str, &std::sync::Arc<str>)| Label {
-        name: name.to_owned(),
-        value: value.to_string(),
-    };
-    labels.iter().map(label).collect()
+/// Labels as a message, sorted by name. As in Prometheus, an external label does not replace one
+/// that the series has.
+pub(super) fn labels_of(labels: &Labels, external: &BTreeMap<String, String>) -> Vec<Label> {
+    let external = external.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+    let external =
+        external.filter(|(name, value)| !value.is_empty() && labels.get(name).is_empty());
+    let pairs = labels.iter().map(|(name, value)| (name, &**value)).chain(external);
+    let label = |(name, value): (&str, &str)| Label { name: name.into(), value: value.into() };
+    let mut labels: Vec<Label> = pairs.map(label).collect();
+    labels.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+    labels
 }
 
 /// The body of the request that sends `timeseries`.
-pub(super) fn body(timeseries: &[TimeSeries]) -> Bytes {
-    let message = WriteRequest { timeseries: timeseries.to_vec() }.encode_to_vec();
+pub(super) fn body(timeseries: Vec<TimeSeries>) -> Bytes {
+    let message = WriteRequest { timeseries }.encode_to_vec();
     // This only fails for messages of more than 4 GiB.
     Bytes::from(snap::raw::Encoder::new().compress_vec(&message).unwrap_or_default())
 }
@@ -76,8 +82,11 @@ mod tests {
     fn requests_are_written_as_the_specification_has_them() {
         let labels = Labels::new([("__name__".into(), "a".into()), ("b".into(), "c".into())]);
         let samples = vec![Sample { value: 1.5, timestamp: 2 }];
-        let series = TimeSeries { labels: labels_of(&labels), samples, exemplars: Vec::new() };
-        let message = snap::raw::Decoder::new().decompress_vec(&body(&[series])).unwrap();
+        let external = [("a", "d"), ("b", "hidden"), ("empty", "")];
+        let external = external.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+        let series =
+            TimeSeries { labels: labels_of(&labels, &external), samples, exemplars: Vec::new() };
+        let message = snap::raw::Decoder::new().decompress_vec(&body(vec![series])).unwrap();
         let length = |bytes: &[u8]| u8::try_from(bytes.len()).unwrap();
         let label = |name: &str, value: &str| {
             let (n, v) = (length(name.as_bytes()), length(value.as_bytes()));
@@ -85,7 +94,7 @@ mod tests {
             [&[0x0a, length(&pair)], pair.as_slice()].concat()
         };
         let sample = [&[0x12, 11, 0x09], 1.5f64.to_le_bytes().as_slice(), &[0x10, 2]].concat();
-        let series = [label("__name__", "a"), label("b", "c"), sample].concat();
+        let series = [label("__name__", "a"), label("a", "d"), label("b", "c"), sample].concat();
         assert_eq!(message, [&[0x0a, length(&series)], series.as_slice()].concat());
         assert!(STALE.is_nan());
     }

@@ -1,4 +1,4 @@
-//! The series of a minute that the receiver does not have yet.
+//! Divides the series of a minute into requests, and tracks which ones the receiver still lacks.
 //!
 //! A sender that died may have delivered some of them. Prometheus rejects a whole request if it
 //! already has one of its series. All senders use the same order, so the delivered series come
@@ -6,14 +6,13 @@
 
 use std::ops::Range;
 
-use super::message::TimeSeries;
-
-/// Maximum number of series in a request.
-const SERIES_MAX: usize = 2_000;
+/// The approximate size of a request in memory, which is about 2,000 time series.
+const REQUEST_BYTES: usize = 1_000_000;
 
 #[derive(Debug)]
 pub(super) struct Outbox {
-    series: Vec<TimeSeries>,
+    /// The size of each series in a request.
+    sizes: Vec<usize>,
     /// Where the next full request starts.
     next: usize,
     /// Series of a rejected request that the receiver may still lack.
@@ -23,20 +22,26 @@ pub(super) struct Outbox {
 }
 
 impl Outbox {
-    pub(super) const fn new(series: Vec<TimeSeries>) -> Outbox {
-        Outbox { series, next: 0, doubtful: 0..0, overlaps: false }
+    pub(super) const fn new(sizes: Vec<usize>) -> Outbox {
+        Outbox { sizes, next: 0, doubtful: 0..0, overlaps: false }
     }
 
-    /// The series of the next request, or `None` if the minute is done.
-    pub(super) fn request(&self) -> Option<&[TimeSeries]> {
-        self.series.get(self.range()).filter(|series| !series.is_empty())
+    /// The positions of the series in the next request, or `None` if the minute is done.
+    pub(super) fn request(&self) -> Option<Range<usize>> {
+        Some(self.range()).filter(|range| !range.is_empty())
     }
 
     fn range(&self) -> Range<usize> {
-        match self.doubtful.is_empty() {
-            true => self.next..self.series.len().min(self.next + SERIES_MAX),
-            false => self.doubtful.start + self.doubtful.len() / 2..self.doubtful.end,
+        if !self.doubtful.is_empty() {
+            return self.doubtful.start + self.doubtful.len() / 2..self.doubtful.end;
         }
+        let mut bytes = 0;
+        let fitting = self.sizes.iter().skip(self.next).take_while(|size| {
+            let has_room = bytes < REQUEST_BYTES;
+            bytes += **size;
+            has_room
+        });
+        self.next..self.next + fitting.count()
     }
 
     /// The request needs no further attempt.
@@ -60,26 +65,20 @@ impl Outbox {
 
 #[cfg(test)]
 mod tests {
-    use super::super::message::Sample;
     use super::*;
 
     #[test]
     fn the_rest_of_a_minute_arrives_wherever_the_last_sender_stopped() {
-        let series = |timestamp| {
-            let samples = vec![Sample { value: 0.0, timestamp }];
-            TimeSeries { samples, ..TimeSeries::default() }
-        };
         for delivered in [0, 1, 777, 1_999, 2_000, 2_001, 4_499, 4_500] {
-            let mut outbox = Outbox::new((0..4_500).map(series).collect());
+            let mut outbox = Outbox::new(vec![500; 4_500]);
             let (mut accepted, mut requests) = (Vec::new(), 0);
             while let Some(request) = outbox.request() {
-                assert!(request.len() <= SERIES_MAX);
+                assert!(request.len() <= 2_000);
                 requests += 1;
-                let numbers = request.iter().map(|series| series.samples[0].timestamp);
-                if numbers.clone().any(|number| number < delivered) {
+                if request.start < delivered {
                     outbox.known();
                 } else {
-                    accepted.extend(numbers);
+                    accepted.extend(request);
                     outbox.done();
                 }
             }

@@ -1,18 +1,19 @@
 //! Monitors the SLOs, and tells Alertmanager which ones need attention. Alertmanager groups,
 //! silences and forwards the alerts.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_model::{ErrorKind, TenantId, UnixNanos};
+use clew_model::{TenantId, UnixNanos};
 use clew_node::{Problem, Stop};
 use clew_slo::{Slo, WINDOWS};
-use http::{HeaderMap, HeaderValue, header};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
+use super::alert_states::{AlertLabels, AlertStates};
+use super::notifier::{Notification, Notifier};
 use super::{Standing, Standings};
 use crate::ask::{SearchAsk, TimeRange};
 use crate::http::Api;
@@ -28,12 +29,6 @@ const HELD_FOR: Duration = Duration::from_secs(45);
 /// How often SLOs are evaluated.
 const WATCHED_EVERY: Duration = Duration::from_secs(20);
 
-/// Alertmanager resolves an alert that was not repeated for this long.
-const ENDS_AFTER: Duration = Duration::from_secs(300);
-
-/// How long Alertmanager may take to respond.
-const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
-
 /// Number of traces in an alert.
 const TRACES: usize = 5;
 
@@ -43,27 +38,21 @@ const CANDIDATES: u32 = 200;
 /// How far back to search for traces, and the window of the diagnosis.
 const FAULT: Duration = Duration::from_secs(1_800);
 
-/// Identifies an alert: tenant, service, name and severity.
-type Key = (String, String, String, &'static str);
-
 /// Evaluates the SLOs until `stop`, if there is an Alertmanager.
 pub(crate) async fn watch(api: &Arc<Api>, outside: Option<Arc<dyn Outside>>, stop: &Stop) {
     let is_on = !api.config.slo.alertmanagers.is_empty();
     let Some(outside) = outside.filter(|_| is_on) else { return };
-    let mut alerts = Alerts { api: Arc::clone(api), outside, told: BTreeSet::new() };
+    let notifier = Notifier::new(api, outside);
+    let mut alerts = Alerts { api: Arc::clone(api), notifier, states: BTreeMap::new() };
     while !stop.is_stopped() {
         match api.root.hold_duty(DUTY, HELD_FOR, 0).await {
             Ok(Some(_)) => {
-                let evaluated = alerts.evaluate().await;
-                let result = if evaluated.is_ok() { "done" } else { "failed" };
+                let result = if alerts.evaluate().await { "done" } else { "failed" };
                 api.metrics.slo_evaluations.with_label_values(&[result]).inc();
-                if let Err(problem) = evaluated {
-                    tracing::warn!(reason = %problem.message, "cannot evaluate the SLOs");
-                }
             }
             // Another querier has the duty. It repeats the alerts that still apply, and the others
             // end by themselves.
-            Ok(None) => alerts.told.clear(),
+            Ok(None) => alerts.states.clear(),
             Err(problem) => {
                 tracing::info!(reason = %problem.message, "cannot determine which querier evaluates the SLOs");
             }
@@ -78,84 +67,80 @@ pub(crate) async fn watch(api: &Arc<Api>, outside: Option<Arc<dyn Outside>>, sto
 
 struct Alerts {
     api: Arc<Api>,
-    outside: Arc<dyn Outside>,
-    /// The alerts that Alertmanager has.
-    told: BTreeSet<Key>,
+    notifier: Notifier,
+    states: BTreeMap<TenantId, AlertStates>,
 }
 
 impl Alerts {
-    /// Tells Alertmanager which alerts apply and which ones have ended. A tenant that cannot be
-    /// evaluated keeps its alerts, and does not hold back those of others.
-    async fn evaluate(&mut self) -> Result<(), Problem> {
-        let (mut burning, mut alerts, mut result) = (BTreeSet::new(), Vec::new(), Ok(()));
-        for tenant in self.api.tenants_with_slos().await {
-            match self.burning(&tenant).await {
-                Ok(found) => {
-                    for (key, annotations) in found {
-                        alerts.push(self.alert(&key, Some(annotations)));
-                        burning.insert(key);
-                    }
+    /// Tells Alertmanager which alerts fire and which ones have ended, and returns whether all of
+    /// that worked. A tenant that cannot be evaluated keeps its alerts, and does not hold back
+    /// those of others.
+    async fn evaluate(&mut self) -> bool {
+        let mut is_complete = true;
+        let mut tenants = self.api.tenants_with_slos().await;
+        // The alerts of a tenant whose last SLO was removed have to be resolved.
+        tenants.extend(self.states.keys().cloned());
+        tenants.sort();
+        tenants.dedup();
+        for tenant in tenants {
+            match self.firing(&tenant).await {
+                Ok(firing) => {
+                    let now = self.api.deps.clock.now_unix();
+                    self.states.entry(tenant).or_default().update(firing, now);
                 }
                 Err(problem) => {
-                    burning
-                        .extend(self.told.iter().filter(|key| key.0 == tenant.as_str()).cloned());
-                    result = Err(problem);
+                    tracing::warn!(%tenant, reason = %problem.message, "cannot evaluate the SLOs");
+                    is_complete = false;
                 }
             }
         }
-        alerts.extend(self.told.difference(&burning).map(|key| self.alert(key, None)));
-        if !alerts.is_empty() {
-            self.tell(&Value::Array(alerts)).await?;
-        }
-        self.told = burning;
-        result
+        self.states.retain(|_, states| !states.is_empty());
+        let now = self.api.deps.clock.now_unix();
+        let notification = |(tenant, states): (&TenantId, &AlertStates)| {
+            (tenant.clone(), Bytes::from(states.to_json(now).to_string()))
+        };
+        let notifications: Vec<Notification> = self.states.iter().map(notification).collect();
+        self.notifier.send(&notifications).await && is_complete
     }
 
-    /// The alerts of a tenant that apply, with their annotations.
-    async fn burning(&self, tenant: &TenantId) -> Result<Vec<(Key, Value)>, Problem> {
+    /// The alerts of a tenant that fire, with their annotations.
+    async fn firing(&self, tenant: &TenantId) -> Result<BTreeMap<AlertLabels, Value>, Problem> {
         let standings = self.api.standings(std::slice::from_ref(tenant));
         let Standings { slos, missing, .. } =
             Box::pin(self.api.deps.reads.root(tenant.as_str(), standings)).await?;
         if let Some(missing) = missing.message() {
             tracing::info!(%tenant, missing, "evaluated the SLOs without some of the spans");
         }
-        let mut found = Vec::new();
+        let mut firing = BTreeMap::new();
         for standing in &slos {
-            let (burns, Slo { service, name, .. }) = (standing.state.burning, &standing.slo);
-            for (severity, applies) in [("page", burns.page), ("ticket", burns.ticket)] {
-                if applies {
-                    let key = (tenant.to_string(), service.clone(), name.clone(), severity);
-                    found.push((key, self.annotations(tenant, standing).await));
+            let burning = standing.state.burning;
+            if !burning.page && !burning.ticket {
+                continue;
+            }
+            let annotations = self.annotations(tenant, standing).await;
+            for (severity, fires) in [("page", burning.page), ("ticket", burning.ticket)] {
+                if fires {
+                    firing
+                        .insert(self.labels(tenant, &standing.slo, severity), annotations.clone());
                 }
             }
         }
-        Ok(found)
+        Ok(firing)
     }
 
-    /// An alert with its annotations or, if there are none, the end of the alert.
-    fn alert(&self, key: &Key, annotations: Option<Value>) -> Value {
-        let (tenant, service, name, severity) = key;
-        let now = self.api.deps.clock.now_unix();
-        let ends_after = if annotations.is_some() { ENDS_AFTER } else { Duration::ZERO };
-        let mut alert = json!({
-            "labels": {
-                "alertname": "SLOErrorBudgetBurn",
-                "severity": severity,
-                "service": service,
-                "slo": name,
-            },
-            "endsAt": rfc3339(now, ends_after),
-        });
-        if self.api.config.multitenancy_enabled {
-            alert["labels"]["tenant"] = json!(tenant);
-        }
-        if let Some(annotations) = annotations {
-            if let Some(link) = annotations.get("diagnosis") {
-                alert["generatorURL"] = link.clone();
-            }
-            alert["annotations"] = annotations;
-        }
-        alert
+    /// As in Prometheus, an external label does not replace one that the alert has.
+    fn labels(&self, tenant: &TenantId, slo: &Slo, severity: &str) -> AlertLabels {
+        let own = [
+            ("alertname", "SLOErrorBudgetBurn"),
+            ("severity", severity),
+            ("service", slo.service.as_str()),
+            ("slo", slo.name.as_str()),
+        ];
+        let tenant = self.api.config.multitenancy_enabled.then_some(("tenant", tenant.as_str()));
+        let own = own.into_iter().chain(tenant);
+        let mut labels = self.api.config.slo.external_labels.clone();
+        labels.extend(own.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        labels
     }
 
     /// Information for humans.
@@ -212,39 +197,8 @@ impl Alerts {
         traces.sort_by_key(|trace| std::cmp::Reverse(trace.duration_ms));
         traces.into_iter().take(TRACES).map(|trace| trace.trace_id).collect()
     }
-
-    /// Sends alerts to every member of an Alertmanager cluster, as it requires.
-    async fn tell(&self, alerts: &Value) -> Result<(), Problem> {
-        let body = Bytes::from(alerts.to_string());
-        let mut headers = HeaderMap::new();
-        headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
-        let mut failed = Vec::new();
-        let receivers = &self.api.config.slo.alertmanagers;
-        for address in receivers {
-            let url = format!("{}/api/v2/alerts", address.trim_end_matches('/'));
-            let post = self.outside.post(&url, headers.clone(), body.clone());
-            match self.api.deps.clock.timeout(ANSWERED_WITHIN, post).await {
-                Some(Ok(posted)) if posted.status.is_success() => {}
-                Some(Ok(posted)) => failed.push(format!("{}: {}", posted.status, posted.text)),
-                Some(Err(error)) => failed.push(error),
-                None => failed.push("no response".to_owned()),
-            }
-        }
-        if failed.len() < receivers.len() {
-            return Ok(());
-        }
-        let message = format!("no Alertmanager accepted the alerts: {}", failed.join("; "));
-        Err(Problem::new(ErrorKind::Unavailable, "alertmanager", message))
-    }
 }
 
 fn encoded(text: &str) -> String {
     utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
-}
-
-/// A time `later` than now.
-fn rfc3339(now: UnixNanos, later: Duration) -> String {
-    let seconds = now.as_seconds().saturating_add(later.as_secs());
-    let seconds = i64::try_from(seconds).unwrap_or(i64::MAX);
-    prost_types::Timestamp { seconds, nanos: 0 }.to_string()
 }

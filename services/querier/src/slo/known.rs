@@ -1,16 +1,17 @@
 //! Collects all SLOs: those in files, and those that were set by API. If both have one with the
 //! same service and name, the one in the file counts.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use clew_model::TenantId;
 use clew_node::Problem;
 use clew_proto::metastore::v1::StoredSlo;
-use clew_slo::Slo;
+use clew_slo::{Diagnostic, Slo};
 use serde_json::Value;
 
-use super::files::read_files;
+use super::files::SloFiles;
 use crate::http::Api;
 
 /// How often the SLOs are read.
@@ -19,13 +20,18 @@ const READ_EVERY: Duration = Duration::from_secs(5);
 /// How long the metastore may take to respond. After that, the last known SLOs are used.
 pub(super) const ANSWERED_WITHIN: Duration = Duration::from_secs(2);
 
+/// Maximum number of errors, and of warnings, in a response and in the log at a time.
+const MESSAGES_MAX: usize = 50;
+
 /// The SLOs when they were last read.
 #[derive(Debug, Default, Clone)]
 pub(super) struct Known {
     pub(super) slos: Arc<[Slo]>,
-    /// Why some SLOs can no longer be read.
-    pub(super) problem: Option<String>,
-    in_files: Arc<[Slo]>,
+    /// Why some SLOs cannot be read.
+    pub(super) errors: Arc<BTreeSet<Diagnostic>>,
+    /// What was skipped, or not read as it is written.
+    pub(super) warnings: Arc<BTreeSet<Diagnostic>>,
+    in_files: Arc<SloFiles>,
     stored: Arc<[Slo]>,
     /// When they were read, on the monotonic clock.
     read_at: Option<Duration>,
@@ -41,26 +47,29 @@ impl Api {
         if known.read_at.is_some_and(|read_at| now.saturating_sub(read_at) < READ_EVERY) {
             return known;
         }
-        let (in_files, stored) = futures::join!(self.slos_in_files(), self.slos_set_by_api());
-        let mut problems = Vec::new();
+        let in_files = self.slos_in_files(Arc::clone(&known.in_files));
+        let (in_files, stored) = futures::join!(in_files, self.slos_set_by_api());
+        let mut failures = Vec::new();
         match in_files {
-            Ok(slos) => known.in_files = slos.into(),
-            Err(problem) => problems.push(problem),
+            Ok(files) => known.in_files = Arc::new(files),
+            Err(failure) => failures.push(failure),
         }
         match stored {
             Ok(slos) => known.stored = slos.into(),
-            Err(problem) => problems.push(format!("SLOs that were set by API: {problem}")),
+            Err(failure) => failures.push(format!("SLOs that were set by API: {failure}")),
         }
-        let is_free = |slo: &&Slo| !known.in_files.iter().any(|other| self.is_same(other, slo));
-        let set = known.stored.iter().filter(is_free);
-        known.slos = known.in_files.iter().chain(set).cloned().collect();
-        let problem = (!problems.is_empty()).then(|| problems.join("; "));
-        if let Some(reason) =
-            problem.as_ref().filter(|reason| known.problem.as_ref() != Some(reason))
-        {
-            tracing::warn!(reason, "cannot read the SLOs, keeping the last ones");
-        }
-        (known.problem, known.read_at) = (problem, Some(now));
+        let files = Arc::clone(&known.in_files);
+        let is_free = |slo: &&Slo| !files.slos().any(|other| self.is_same(other, slo));
+        known.slos = files.slos().chain(known.stored.iter().filter(is_free)).cloned().collect();
+        let failures = failures.into_iter().map(|message| Diagnostic { tenant: None, message });
+        let errors = files.errors.iter().cloned().chain(failures).collect();
+        let notes = known.slos.iter().flat_map(notes_of);
+        let warnings = files.warnings.iter().cloned().chain(notes).collect();
+        log_new(&known.errors, &errors, "cannot read an SLO, keeping its last version if any");
+        log_new(&known.warnings, &warnings, "an SLO is not used as it is written");
+        self.metrics.slo_errors.set(i64::try_from(files.errors.len()).unwrap_or(i64::MAX));
+        (known.errors, known.warnings) = (Arc::new(errors), Arc::new(warnings));
+        known.read_at = Some(now);
         let mut last = self.slos.known.lock();
         if last.changes != known.changes {
             // An SLO was set since they were read.
@@ -70,13 +79,30 @@ impl Api {
         known
     }
 
-    async fn slos_in_files(&self) -> Result<Vec<Slo>, String> {
-        let path = self.config.slo.path.clone();
+    async fn slos_in_files(&self, last: Arc<SloFiles>) -> Result<SloFiles, String> {
+        let (path, multitenancy) = (self.config.slo.path.clone(), self.config.multitenancy_enabled);
         if path.is_empty() {
-            return Ok(Vec::new());
+            return Ok(SloFiles::default());
         }
-        let read = self.deps.tasks.compute(move || read_files(path.as_ref())).await;
-        read.unwrap_or_else(|error| Err(error.to_string()))
+        let read = self.deps.tasks.compute(move || last.reload(path.as_ref(), multitenancy)).await;
+        read.map_err(|error| error.to_string())
+    }
+
+    /// The messages that `tenants` may see.
+    pub(super) fn messages_for(
+        &self,
+        tenants: &[TenantId],
+        diagnostics: &BTreeSet<Diagnostic>,
+    ) -> Vec<String> {
+        let is_own = |name: &String| tenants.iter().any(|tenant| tenant.as_str() == name);
+        let mut visible = diagnostics.iter().filter(|diagnostic| {
+            !self.config.multitenancy_enabled || diagnostic.tenant.as_ref().is_none_or(is_own)
+        });
+        let first = visible.by_ref().take(MESSAGES_MAX);
+        let mut messages: Vec<String> = first.map(|one| one.message.clone()).collect();
+        let more = visible.count();
+        messages.extend((more > 0).then(|| format!("and {more} more")));
+        messages
     }
 
     async fn slos_set_by_api(&self) -> Result<Vec<Slo>, String> {
@@ -133,12 +159,25 @@ impl Api {
     pub(crate) async fn is_in_files(&self, tenant: &TenantId, slo: &Slo) -> bool {
         let tenant = self.config.multitenancy_enabled.then(|| tenant.to_string());
         let slo = Slo { tenant, ..slo.clone() };
-        self.known_slos().await.in_files.iter().any(|known| self.is_same(known, &slo))
+        self.known_slos().await.in_files.slos().any(|known| self.is_same(known, &slo))
     }
 
     fn is_same(&self, one: &Slo, other: &Slo) -> bool {
         let is_of_same_tenant = !self.config.multitenancy_enabled || one.tenant == other.tenant;
         is_of_same_tenant && (&one.service, &one.name) == (&other.service, &other.name)
+    }
+}
+
+fn notes_of(slo: &Slo) -> impl Iterator<Item = Diagnostic> {
+    slo.notes.iter().map(|note| Diagnostic {
+        tenant: slo.tenant.clone(),
+        message: format!("SLO {:?} of the service {:?}: {note}", slo.name, slo.service),
+    })
+}
+
+fn log_new(before: &BTreeSet<Diagnostic>, now: &BTreeSet<Diagnostic>, summary: &str) {
+    for Diagnostic { tenant, message } in now.difference(before).take(MESSAGES_MAX) {
+        tracing::warn!(tenant, reason = message, "{summary}");
     }
 }
 

@@ -38,8 +38,12 @@ const NO_CACHE: &str = "queriers cache in their own memory (querier.cache_bytes)
 const NO_QUEUE: &str = "ingesters replicate the log themselves, there is no queue";
 const BLOCKS: &str = "there is one block format, which indexes every attribute";
 const OWN_FLUSH: &str = "see ingester.flush";
-const LATER_METRICS: &str = "Clew does not generate metrics from spans: use the collector's \
-                             spanmetrics and servicegraph connectors";
+const OWN_METRICS: &str = "Clew always makes span metrics and the service graph, and serves them at \
+                           /prometheus/api/v1";
+const FIXED_METRICS: &str = "Clew's metrics from spans have fixed labels and buckets: use TraceQL \
+                             metrics for other attributes";
+const ACTIVE_SERIES: &str = "series are limited by size (querier.remote_write.memory_max)";
+const NO_WAL: &str = "remote write needs no log of its own: it reads the stored metrics";
 const RECEIVER: &str = "Clew accepts OTLP only: put a collector with this receiver in front";
 const COMPACTION: &str = "see compactor in the output of `clew config`";
 const TRANSPORT: &str = "these limits are fixed";
@@ -115,8 +119,24 @@ const RULES: &[(&str, Rule)] = &[
     ("ingest", Rule::Left(NO_QUEUE)),
     ("partition_ring", Rule::Left(NO_RING)),
     ("memberlist", Rule::Left(NO_GOSSIP)),
-    ("metrics_generator_client", Rule::Left(LATER_METRICS)),
-    ("metrics_generator", Rule::Left(LATER_METRICS)),
+    ("metrics_generator_client", Rule::Left(OWN_METRICS)),
+    ("metrics_generator.ring", Rule::Left(NO_RING)),
+    ("metrics_generator.processor.local_blocks", Rule::Left("TraceQL metrics always work")),
+    ("metrics_generator.processor", Rule::Left(FIXED_METRICS)),
+    (
+        "metrics_generator.registry.inject_tenant_id_as",
+        set("querier.remote_write.tenant_label", text, ""),
+    ),
+    ("metrics_generator.registry.collection_interval", Rule::Left("metrics are sent every minute")),
+    (
+        "metrics_generator.storage.remote_write_add_org_id_header",
+        Rule::Left(
+            "with multitenancy, X-Scope-OrgID names the tenant unless \
+             querier.remote_write.headers sets it",
+        ),
+    ),
+    ("metrics_generator.storage", Rule::Left(NO_WAL)),
+    ("metrics_generator", Rule::Left(OWN_METRICS)),
     ("query_frontend.search.default_result_limit", set("querier.query.default_limit", count, "")),
     ("query_frontend.search.max_result_limit", set("querier.query.limit_max", count, "")),
     ("query_frontend.search.max_duration", set("querier.query.search_range_max", duration, "")),
@@ -210,7 +230,9 @@ const RULES: &[(&str, Rule)] = &[
         set("compactor.retention.age", override_of_duration, RETENTION),
     ),
     ("overrides.defaults.compaction", Rule::Left(COMPACTION)),
-    ("overrides.defaults.metrics_generator", Rule::Left(LATER_METRICS)),
+    ("overrides.defaults.metrics_generator.max_active_series", Rule::Left(ACTIVE_SERIES)),
+    ("overrides.defaults.metrics_generator.processor", Rule::Left(FIXED_METRICS)),
+    ("overrides.defaults.metrics_generator", Rule::Left(OWN_METRICS)),
     ("overrides.defaults.storage", Rule::Left(BLOCKS)),
     ("overrides.ingestion_rate_limit_bytes", set("distributor.tenant_rate_bytes", rate, RATE)),
     ("overrides.ingestion_burst_size_bytes", set("distributor.tenant_burst_bytes", rate, RATE)),
@@ -224,7 +246,9 @@ const RULES: &[(&str, Rule)] = &[
         set("querier.query.search_range_max", override_of_duration, ""),
     ),
     ("overrides.block_retention", set("compactor.retention.age", override_of_duration, RETENTION)),
-    ("overrides.metrics_generator", Rule::Left(LATER_METRICS)),
+    ("overrides.metrics_generator_max_active_series", Rule::Left(ACTIVE_SERIES)),
+    ("overrides.metrics_generator_processor", Rule::Left(FIXED_METRICS)),
+    ("overrides.metrics_generator", Rule::Left(OWN_METRICS)),
     ("overrides.per_tenant_override", Rule::Left(PER_TENANT)),
     ("overrides.user_configurable_overrides", Rule::Left(PER_TENANT)),
     ("overrides", Rule::Left("Clew has no such limit")),

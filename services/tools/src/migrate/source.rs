@@ -40,6 +40,8 @@ const DISTRIBUTED: &[(&str, &str)] = &[
     ("ingester.config", "ingester"),
     ("querier.config", "querier"),
     ("queryFrontend.config", "query_frontend"),
+    ("metricsGenerator.config", "metrics_generator"),
+    ("metricsGenerator.enabled", "metrics_generator.enabled"),
     ("storage.trace", "storage.trace"),
     ("global_overrides", "overrides"),
     ("tempo.structuredConfig", ""),

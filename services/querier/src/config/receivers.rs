@@ -1,0 +1,78 @@
+//! Checks the headers and labels for remote write and Alertmanager.
+
+use super::{BuildError, Config};
+use crate::outside::{TENANT_HEADER, parse_headers, sensitive_value};
+
+const HEADERS: &str = "HTTP headers such as {X-Scope-OrgID: team-a}";
+const LABELS: &str = "label names of letters, digits and _, other than le and those that begin \
+                      with a digit or __";
+
+impl Config {
+    pub(super) fn validate_receivers(&self) -> Result<(), BuildError> {
+        let invalid = |key, value, allowed| BuildError::Setting { key, value, allowed };
+        let (remote, slo) = (&self.remote_write, &self.slo);
+        parse_headers(&slo.alertmanager_headers)
+            .map_err(|header| invalid("slo.alertmanager_headers", header, HEADERS))?;
+        let headers = parse_headers(&remote.headers)
+            .map_err(|header| invalid("remote_write.headers", header, HEADERS))?;
+        let authorization = sensitive_value(&remote.authorization);
+        if authorization.is_none_or(|own| !own.is_empty() && headers.contains_key("authorization"))
+        {
+            let allowed = "one line of text, and no Authorization in remote_write.headers with it";
+            return Err(invalid("remote_write.authorization", "<secret>".to_owned(), allowed));
+        }
+        let tenant_label = Some(&remote.tenant_label).filter(|name| !name.is_empty());
+        let mut labels = (slo.external_labels.keys().map(|name| ("slo.external_labels", name)))
+            .chain(remote.external_labels.keys().map(|name| ("remote_write.external_labels", name)))
+            .chain(tenant_label.map(|name| ("remote_write.tenant_label", name)));
+        if let Some((key, name)) = labels.find(|(_, name)| !is_label_name(name)) {
+            return Err(invalid(key, format!("{name:?}"), LABELS));
+        }
+        let has_several_tenants = self.multitenancy_enabled && remote.tenants.len() > 1;
+        if has_several_tenants && headers.contains_key(TENANT_HEADER) && tenant_label.is_none() {
+            let allowed = "a label such as tenant, because X-Scope-OrgID in remote_write.headers \
+                           sends the series of all tenants to the same place";
+            return Err(invalid("remote_write.tenant_label", "\"\"".to_owned(), allowed));
+        }
+        Ok(())
+    }
+}
+
+/// Whether every Prometheus accepts the name, and it is free for users.
+fn is_label_name(name: &str) -> bool {
+    name.starts_with(|first: char| !first.is_ascii_digit())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
+        && !name.starts_with("__")
+        && name != "le"
+}
+
+#[cfg(test)]
+mod tests {
+    use clew_node::config::load;
+
+    use super::*;
+
+    #[test]
+    fn invalid_headers_and_labels_are_refused_without_showing_secrets() {
+        for (settings, part) in [
+            (["remote_write.headers=Bearer canary=="].as_slice(), "an invalid name"),
+            (&["slo.alertmanager_headers={X-Key: \"canary\\nb\"}"], "X-Key (control"),
+            (&["remote_write.headers.Content-Type=canary"], "sets this header itself"),
+            (&["remote_write.headers=X-Key=canary,x-key=canary"], "set twice"),
+            (
+                &["remote_write.headers.Authorization=canary", "remote_write.authorization=canary"],
+                "remote_write.authorization",
+            ),
+            (&["remote_write.external_labels.k8s-cluster=a"], "\"k8s-cluster\""),
+            (&["slo.external_labels.__name__=a"], "slo.external_labels"),
+            (&["remote_write.headers.X-Scope-OrgID=a", "remote_write.tenants=a,b"], "tenant_label"),
+            (&["slo.alertmanagers=htp://user:canary@host"], "slo.alertmanagers"),
+        ] {
+            let settings: Vec<String> = settings.iter().map(|text| (*text).to_owned()).collect();
+            let config: Config = load(None, Vec::new(), &settings).unwrap().config;
+            let error = Config { multitenancy_enabled: true, ..config }.validate().unwrap_err();
+            let error = error.to_string();
+            assert!(error.contains(part) && !error.contains("canary"), "{error}");
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! Remembers when alerts started and ended, and writes them for Alertmanager's API.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use clew_model::UnixNanos;
+use serde_json::{Value, json};
+
+/// Alertmanager resolves an alert that was not repeated for this long.
+const ENDS_AFTER: Duration = Duration::from_secs(300);
+
+/// Alertmanager keeps no alerts over a restart, so its API asks clients to repeat resolved ones for
+/// this long.
+const RESOLVED_RETENTION: Duration = Duration::from_secs(300);
+
+/// The labels of an alert, which identify it.
+pub(super) type AlertLabels = BTreeMap<String, String>;
+
+/// The alerts of a tenant that are firing or were resolved lately.
+#[derive(Debug, Default)]
+pub(super) struct AlertStates(BTreeMap<AlertLabels, AlertState>);
+
+#[derive(Debug)]
+struct AlertState {
+    starts_at: UnixNanos,
+    resolved_at: Option<UnixNanos>,
+    annotations: Value,
+}
+
+impl AlertStates {
+    /// Takes the result of an evaluation: the alerts that fire, with their annotations. All others
+    /// are resolved.
+    pub(super) fn update(&mut self, firing: BTreeMap<AlertLabels, Value>, now: UnixNanos) {
+        self.0.retain(|labels, state| {
+            if firing.contains_key(labels) {
+                // One that fires again after its end is a new alert.
+                return state.resolved_at.is_none();
+            }
+            // Alertmanager rejects an end before the start, as after a clock was set back.
+            let resolved_at = *state.resolved_at.get_or_insert(now.max(state.starts_at));
+            now.since(resolved_at) <= RESOLVED_RETENTION
+        });
+        for (labels, annotations) in firing {
+            let starts_at = self.0.get(&labels).map_or(now, |state| state.starts_at);
+            self.0.insert(labels, AlertState { starts_at, resolved_at: None, annotations });
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The body for `POST /api/v2/alerts`.
+    pub(super) fn to_json(&self, now: UnixNanos) -> Value {
+        let alert = |(labels, state): (&AlertLabels, &AlertState)| {
+            let expiry = now.max(state.starts_at).as_seconds() + ENDS_AFTER.as_secs();
+            let mut alert = json!({
+                "labels": labels,
+                "annotations": state.annotations,
+                "startsAt": rfc3339(state.starts_at.as_seconds()),
+                "endsAt": rfc3339(state.resolved_at.map_or(expiry, UnixNanos::as_seconds)),
+            });
+            if let Some(link) = state.annotations.get("diagnosis") {
+                alert["generatorURL"] = link.clone();
+            }
+            alert
+        };
+        self.0.iter().map(alert).collect()
+    }
+}
+
+fn rfc3339(seconds: u64) -> String {
+    let seconds = i64::try_from(seconds).unwrap_or(i64::MAX);
+    prost_types::Timestamp { seconds, nanos: 0 }.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn alerts_keep_their_times_and_their_end_is_repeated_for_five_minutes() {
+        let mut states = AlertStates::default();
+        for (minute, is_firing, expected) in [
+            (1, true, Some((1, 6))),
+            (2, true, Some((1, 7))),
+            (3, false, Some((1, 3))),
+            (4, true, Some((4, 9))),
+            (6, false, Some((4, 6))),
+            (11, false, Some((4, 6))),
+            (12, false, None),
+        ] {
+            let now = UnixNanos::from_seconds(minute * 60);
+            let labels = AlertLabels::from([("slo".to_owned(), "a".to_owned())]);
+            let firing = is_firing.then(|| (labels, json!({"summary": "b"})));
+            states.update(firing.into_iter().collect(), now);
+            let time = |minute: u32| format!("1970-01-01T00:{minute:02}:00Z");
+            let expected = expected.map(|(start, end)| {
+                json!({"labels": {"slo": "a"}, "annotations": {"summary": "b"},
+                       "startsAt": time(start), "endsAt": time(end)})
+            });
+            assert_eq!(states.to_json(now), expected.into_iter().collect::<Value>(), "{minute}");
+        }
+    }
+}

@@ -1,0 +1,203 @@
+//! Remote write of Tempo's metrics generator: its receiver, headers and external labels.
+
+use clew_node::config::hide_password;
+use clew_node::yaml;
+use serde_json::{Value, json};
+
+use super::Fate;
+
+const URL: &str = "querier.remote_write.url";
+const HEADERS: &str = "querier.remote_write.headers";
+const LABELS: &str = "querier.remote_write.external_labels";
+
+/// The maps of Tempo whose entries become those of a setting.
+const MAPS: [(&str, &str); 3] = [
+    ("metrics_generator.registry.external_labels.", LABELS),
+    ("overrides.defaults.metrics_generator.remote_write_headers.", HEADERS),
+    ("overrides.metrics_generator_remote_write_headers.", HEADERS),
+];
+
+/// A header with one of these in its name or value is taken for a secret.
+const SECRET_WORDS: [&str; 12] = [
+    "auth",
+    "basic ",
+    "bearer ",
+    "cookie",
+    "credential",
+    "jwt",
+    "key",
+    "pass",
+    "secret",
+    "session",
+    "sign",
+    "token",
+];
+
+/// The settings of remote write, and what became of the keys that they were made from.
+#[derive(Default)]
+pub(super) struct RemoteWrite {
+    pub(super) settings: Vec<(String, Value)>,
+    pub(super) fates: Vec<(String, Fate)>,
+}
+
+/// Converts the keys among `leaves` that belong to remote write.
+pub(super) fn convert(tempo: &Value, leaves: &[(String, Value)]) -> RemoteWrite {
+    let mut converted = RemoteWrite::default();
+    let has_receivers = tempo["metrics_generator"]["storage"]["remote_write"][0].is_object();
+    for (path, value) in leaves {
+        let entry = MAPS.iter().find_map(|(map, key)| Some((*key, path.strip_prefix(map)?)));
+        let fate = match (path.as_str(), entry) {
+            (_, Some((key, name))) => match converted.add_entry(key, name, value) {
+                Ok(key) => Fate::Set { key, note: String::new() },
+                Err(reason) => Fate::Left(reason),
+            },
+            ("metrics_generator.storage.remote_write", _) => converted.add_receiver(tempo, value),
+            // The chart `tempo` has this shorthand.
+            ("metrics_generator.remoteWriteUrl", _) if !has_receivers => {
+                converted.add_receiver(tempo, &json!([{"url": value}]))
+            }
+            _ => continue,
+        };
+        converted.fates.push((path.clone(), fate));
+    }
+    converted
+}
+
+impl RemoteWrite {
+    /// Adds an entry to the map `key`, and returns its own key or why it was not added.
+    fn add_entry(&mut self, key: &str, name: &str, value: &Value) -> Result<String, String> {
+        let text = value.as_str().unwrap_or_default();
+        let variable = format!("CLEW_{}", key.replace('.', "_").to_uppercase());
+        let lowercase = format!("{name} {text}").to_lowercase();
+        if key == HEADERS && SECRET_WORDS.iter().any(|word| lowercase.contains(word)) {
+            return Err(format!("secrets are not copied: add {name}=VALUE to {variable}"));
+        }
+        if text.contains("${") || text.contains("{{") {
+            return Err(format!(
+                "Clew does not replace variables in its file: add {name}={text} to {variable}"
+            ));
+        }
+        let key = format!("{key}.{name}");
+        self.settings.push((key.clone(), text.into()));
+        Ok(key)
+    }
+
+    /// Converts the first of a list of receivers in the format of Prometheus.
+    fn add_receiver(&mut self, tempo: &Value, receivers: &Value) -> Fate {
+        let is = |value: &Value| value.as_str().and_then(yaml::as_bool);
+        // Only the values of charts have this key.
+        if is(&tempo["metrics_generator"]["enabled"]) == Some(false) {
+            return Fate::Left("the metrics generator is not enabled".to_owned());
+        }
+        let Some((receiver, url)) = receivers[0].as_object().zip(receivers[0]["url"].as_str())
+        else {
+            return Fate::Left("there is no receiver with a url".to_owned());
+        };
+        let mut notes = Vec::new();
+        for (key, value) in receiver {
+            match key.as_str() {
+                "url" | "name" | "send_exemplars" => {}
+                "headers" => {
+                    for (name, value) in value.as_object().into_iter().flatten() {
+                        notes.extend(self.add_entry(HEADERS, name, value).err());
+                    }
+                }
+                "basic_auth" | "authorization" | "bearer_token" | "bearer_token_file" => {
+                    notes.push(format!(
+                        "{key}: secrets are not copied: set CLEW_QUERIER_REMOTE_WRITE_AUTHORIZATION \
+                         to the value of the header, such as Basic ... or Bearer ..."
+                    ));
+                }
+                _ => notes.push(format!("{key} has no counterpart")),
+            }
+        }
+        if !receivers[1].is_null() {
+            notes.push("Clew writes to one receiver, so the others are left out".to_owned());
+        }
+        let shown = hide_password(url);
+        let obstacle = if is(&tempo["multitenancy_enabled"]) == Some(true) {
+            Some(format!(
+                "list the tenants in querier.remote_write.tenants, and set {URL} to {shown}"
+            ))
+        } else if shown != url {
+            Some(format!("secrets are not copied: set CLEW_QUERIER_REMOTE_WRITE_URL to {shown}"))
+        } else {
+            None
+        };
+        if let Some(obstacle) = obstacle {
+            notes.insert(0, obstacle);
+            return Fate::Left(notes.join("; "));
+        }
+        self.settings.push((URL.to_owned(), url.into()));
+        Fate::Set { key: URL.to_owned(), note: notes.join("; ") }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{Migrated, migrate};
+    use super::*;
+
+    const GENERATOR: &str = "
+metrics_generator:
+  registry:
+    external_labels: {source: tempo, cluster: '${CLUSTER}', not-valid: a}
+    inject_tenant_id_as: tenant
+  storage:
+    remote_write:
+      - url: http://mimir/api/v1/push
+        headers: {X-Scope-OrgID: ops, X-Api-Key: canary}
+        basic_auth: {username: a, password: canary}
+        write_relabel_configs: []
+      - url: http://other/api/v1/write
+overrides: {defaults: {metrics_generator: {remote_write_headers: {X-Team: shop}}}}
+";
+
+    fn converted(text: &str) -> (Value, String) {
+        let Migrated { yaml, report } = migrate(text.as_bytes()).unwrap();
+        assert!(!yaml.contains("canary") && !report.contains("canary"), "{yaml}{report}");
+        (serde_yaml_ng::from_str(&yaml).unwrap(), report)
+    }
+
+    #[test]
+    fn remote_write_is_carried_over_without_its_secrets() {
+        let (yaml, report) = converted(GENERATOR);
+        let expected = json!({
+            "url": "http://mimir/api/v1/push", "tenant_label": "tenant",
+            "headers": {"X-Scope-OrgID": "ops", "X-Team": "shop"},
+            "external_labels": {"source": "tempo"},
+        });
+        assert_eq!(yaml["querier"]["remote_write"], expected);
+        for part in [
+            "add X-Api-Key=VALUE to CLEW_QUERIER_REMOTE_WRITE_HEADERS",
+            "set CLEW_QUERIER_REMOTE_WRITE_AUTHORIZATION",
+            "add cluster=${CLUSTER} to CLEW_QUERIER_REMOTE_WRITE_EXTERNAL_LABELS",
+            "invalid value \"not-valid\"",
+            "write_relabel_configs has no counterpart",
+            "the others are left out",
+        ] {
+            assert!(report.contains(part), "{part}\n{report}");
+        }
+    }
+
+    #[test]
+    fn a_url_that_cannot_be_used_as_it_is_goes_into_the_report() {
+        let (yaml, report) = converted(&format!("multitenancy_enabled: true{GENERATOR}"));
+        assert_eq!(yaml["multitenancy_enabled"], true);
+        assert!(report.contains("list the tenants in querier.remote_write.tenants"), "{report}");
+        let (yaml, report) = converted(&GENERATOR.replace("//mimir", "//a:canary@mimir"));
+        assert_eq!(yaml["querier"]["remote_write"]["url"], Value::Null);
+        assert!(report.contains("set CLEW_QUERIER_REMOTE_WRITE_URL"), "{report}");
+    }
+
+    #[test]
+    fn the_values_of_both_charts_have_a_receiver_if_the_generator_is_enabled() {
+        for values in [
+            "tempo: {retention: 1h, metricsGenerator: {enabled: true, remoteWriteUrl: 'http://p'}}",
+            "metricsGenerator: {enabled: true, config: {storage: {remote_write: [url: 'http://p']}}}",
+        ] {
+            assert_eq!(converted(values).0["querier"]["remote_write"]["url"], "http://p");
+            assert_eq!(converted(&values.replace("true", "false")).0["querier"], Value::Null);
+        }
+    }
+}
