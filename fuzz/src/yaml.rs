@@ -8,7 +8,7 @@ pub(crate) fn check(data: &[u8]) {
     let Ok(documents) = yaml::read_all(data) else { return };
     documents.iter().for_each(|document| check_node(&document.root, 0));
     let values = Vec::from_iter(documents.iter().map(|document| document.root.to_json()));
-    let _ = clew_slo::read(&values);
+    let _ = clew_slo::read_files(std::slice::from_ref(&values), true);
     if let Some(first) = values.first() {
         let _ = clew_slo::read_one("name", first);
     }

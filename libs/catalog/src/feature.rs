@@ -12,7 +12,7 @@
 //! | 2 | nodes that do not support the cluster's level are refused; [`crate::ForgetNode`], [`crate::Unpark`] |
 //! | 3 | [`crate::LiftQuarantine`], and damaged blocks in objects that compactions write anew |
 //! | 4 | one request for everything that a query asks of heads and blocks; objects that keep rollups alone; [`crate::HoldDuty`]; traces that are thinned out with age; [`crate::LimitTenant`]; [`crate::SetSlo`]; [`crate::RecordSlo`]; [`crate::SetSampling`]; flushes fill gaps |
-//! | 5 | [`crate::ResumeRetention`]; [`crate::DeleteSeries`]; the queries in the records of earlier deletions are erased |
+//! | 5 | sampling judges traces with parts in several blocks; [`crate::ResumeRetention`]; [`crate::DeleteSeries`]; the queries in the records of earlier deletions are erased |
 
 /// A feature level; they are counted from 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

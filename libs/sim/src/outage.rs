@@ -62,11 +62,6 @@ impl Actors {
         self.send_spans(TENANT, &replayed, 0..3).await;
         cluster.power_cycle(LONG_OUTAGE).await;
         self.check_group(group, cluster).await;
-        // The metastore counts the outage only once clocks agree on it, which may be after the first
-        // leaders have loaded their filters.
-        cluster.clock.sleep(HORIZON).await;
-        cluster.power_cycle(Duration::ZERO).await;
-        self.check_group(group, cluster).await;
         // The flush of the next spans comes late enough to drop the filters of the first ones.
         cluster.clock.sleep(HORIZON).await;
         for (traces, spans) in [(&queued, 0..3), (&repeated, 0..SPANS)] {

@@ -192,10 +192,10 @@ impl Shard {
         let (retention, seen) = (self.recent.retention(), self.deps.clock.monotonic());
         // The timestamps of the catalog can jump, so the metastore is asked for real ages as well.
         let young = self.metastore.flushes(self.shard, self.incarnation, retention).await?;
-        let mut objects = match planted("bug::horizon_from_now") {
-            true => young.clone(),
-            false => self.list_objects().await?,
-        };
+        let mut objects = self.list_objects().await?;
+        if planted("bug::horizon_from_now") {
+            objects.retain(|object| self.deps.clock.now_unix().since(object.data_at) <= retention);
+        }
         let young: BTreeSet<ObjectKey> = young.iter().map(|object| object.key).collect();
         let latest = objects.iter().map(|object| object.data_at).max().unwrap_or_default();
         let unlisted_until = unlisted_until(&objects);

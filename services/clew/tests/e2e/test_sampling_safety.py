@@ -5,8 +5,9 @@ import json
 import string
 import time
 
-import ledger as books
 import pytest
+
+import ledger as books
 from harness import http, run_clew
 from ledger import Ledger
 from test_compaction import blocks, wait_for

@@ -38,7 +38,10 @@ pub(super) struct MetricsSource {
 
 impl MetricsSource {
     pub(super) fn new(api: &Arc<Api>, tenant: &TenantId, bytes_max: usize) -> MetricsSource {
-        let expose: Exposition = clew_promql::exposed;
+        let expose: Exposition = match api.config.remote_write.connector_names {
+            true => clew_promql::exposed_with_connector_names,
+            false => clew_promql::exposed,
+        };
         MetricsSource {
             expose,
             api: Arc::clone(api),
