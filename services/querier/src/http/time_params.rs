@@ -13,12 +13,14 @@ pub(super) fn time(parameters: &Parameters, name: &str) -> Result<Option<u64>, A
 }
 
 /// Like [`time`], but refuses a number that has too many digits for seconds and too few for
-/// nanoseconds of this century. Such a typo would make a deletion begin in 1970.
+/// nanoseconds of this century. Such a typo would make a deletion begin in 1970. Like Tempo, it
+/// also refuses times whose seconds do not fit into 32 bits.
 pub(super) fn plausible_time(parameters: &Parameters, name: &str) -> Result<Option<u64>, ApiError> {
     const YEAR_2001: u64 = 1_000_000_000_000_000_000;
+    const YEAR_2106: u64 = (1 << 32) * 1_000_000_000;
     let is_long_number = |text: &str| text.len() > 10 && text.bytes().all(|b| b.is_ascii_digit());
     match (parameters.get(name).map(str::trim), time(parameters, name)?) {
-        (Some(text), Some(nanos)) if is_long_number(text) && nanos < YEAR_2001 => {
+        (Some(text), Some(nanos)) if nanos >= YEAR_2106 || is_long_number(text) && nanos < YEAR_2001 => {
             Err(invalid(name, text, TimestampError::ADVICE))
         }
         (_, time) => Ok(time),

@@ -1,3 +1,5 @@
+//! Tests of the counters that remote write sends.
+
 use clew_promql::exposed;
 use clew_rollup::{Connection, Service};
 use proptest::prelude::*;
