@@ -159,10 +159,14 @@ mod tests {
     #[test]
     fn names_leave_the_stored_rollup_and_their_figures_stay() {
         let rollup = rollup_of(&["jo@example.org", "kim@example.org", "shop"]);
+        let stores_an_address = |rollup: &Rollup| {
+            String::from_utf8_lossy(&rollup.encode(&[1])).contains("@example.org")
+        };
+        assert!(stores_an_address(&rollup));
         let erased = deleted(&["kim@example.org", "jo@example.org"]).erase(rollup, false);
         assert_eq!(erased, rollup_of(&[DELETED_NAME, DELETED_NAME, "shop"]));
         assert_eq!(Family::ALL.map(|family| erased.count(family)), [3; 5]);
-        assert!(!erased.encode(&[1]).contains(&b'@'));
+        assert!(!stores_an_address(&erased));
     }
 
     #[test]

@@ -20,7 +20,9 @@ pub(super) fn plausible_time(parameters: &Parameters, name: &str) -> Result<Opti
     const YEAR_2106: u64 = (1 << 32) * 1_000_000_000;
     let is_long_number = |text: &str| text.len() > 10 && text.bytes().all(|b| b.is_ascii_digit());
     match (parameters.get(name).map(str::trim), time(parameters, name)?) {
-        (Some(text), Some(nanos)) if nanos >= YEAR_2106 || is_long_number(text) && nanos < YEAR_2001 => {
+        (Some(text), Some(nanos))
+            if nanos >= YEAR_2106 || is_long_number(text) && nanos < YEAR_2001 =>
+        {
             Err(invalid(name, text, TimestampError::ADVICE))
         }
         (_, time) => Ok(time),
