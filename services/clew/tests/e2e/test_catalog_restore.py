@@ -360,11 +360,15 @@ def test_one_process_that_lost_its_disk_is_restored(clew):
     def restored():
         return run_clew("catalog", "restore", "--addr", server.rpc_addr).returncode == 0
     wait_until(restored, "a restore")
+
+    def status():
+        return run_clew("cluster", "status", "--json", "--addr", server.rpc_addr)
+    # The metastore starts on the restored catalog only after the command has returned.
+    wait_until(lambda: status().returncode == 0, "the metastore")
     # Its logs are gone with the disk, and nothing was in them that is not in the bucket.
     begun = [wait_until(lambda s=shard: run_clew(
         "cluster", "recover", str(s), "--addr", server.rpc_addr).returncode == 0, "a new log")
-        for shard in range(len(json.loads(run_clew(
-            "cluster", "status", "--json", "--addr", server.rpc_addr).stdout)["shards"]))]
+        for shard in range(len(json.loads(status().stdout)["shards"]))]
     assert begun
     server.wait_ready(60)
     ledger.connect()

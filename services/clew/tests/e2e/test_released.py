@@ -11,8 +11,9 @@ import yaml
 
 from answers import differences
 from counts import count_differences
-from harness import THOROUGH, run_clew
+from harness import THOROUGH, http, run_clew
 from ledger import Ledger
+from test_compaction import wait_for
 
 RELEASES = pathlib.Path(__file__).resolve().parents[1] / "releases"
 NAMES = sorted(path.name for path in RELEASES.iterdir() if path.is_dir())
@@ -78,7 +79,8 @@ def test_the_data_of_a_cluster_opens_whole(clew, release, tmp_path):
         node.wait_ready(120)
     for number, node in enumerate(nodes):
         check(release, "cluster", node, first=number, every=len(nodes))
-    nodes[0].flush()
+    # A flush answers 503 while a shard elects a leader, as it may on a busy machine.
+    wait_for(lambda: http("POST", nodes[0].url + "/flush", timeout=120).status in (200, 204), "a flush")
     check(release, "cluster", nodes[-1], every=10)
 
 
