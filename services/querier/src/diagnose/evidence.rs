@@ -356,7 +356,7 @@ impl Evidence<'_> {
 }
 
 /// From the beginning of one minute to that of another.
-fn time_range(from: Minute, to: Minute) -> TimeRange {
+pub(super) fn time_range(from: Minute, to: Minute) -> TimeRange {
     let nanos = |minute: Minute| u64::from(minute) * MINUTE_NANOS;
     TimeRange { start: UnixNanos(nanos(from) + 1), end: UnixNanos(nanos(to)) }
 }

@@ -10,6 +10,7 @@ use clew_query::{RolledUp, RollupPlan};
 use clew_rollup::{MINUTE_NANOS, Minute, Rollup, Wanted};
 use futures::future::try_join_all;
 
+use super::evidence::time_range;
 use crate::ask::{SearchAsk, TimeRange};
 use crate::http::{Api, ApiError};
 use crate::root::{Missing, SearchProgress};
@@ -58,12 +59,18 @@ impl<'a> TraceSampler<'a> {
         missing: &mut Missing,
     ) -> Result<Rollup, ApiError> {
         let size = u32::try_from(minutes.len()).unwrap_or(u32::MAX).div_ceil(PARTS_MAX).max(1);
+        // Every search evaluates the split traces near its range again, however large they are. So
+        // if there are few traces, one search finds them for all parts.
+        let limit = TRACES * PARTS_MAX;
+        let all = self.search(time_range(minutes.start, minutes.end), limit, missing).await?;
+        let is_complete = all.len() < limit as usize;
         let mut sum = RolledUp::default();
         for from in minutes.clone().step_by(size as usize) {
-            let to = from.saturating_add(size).min(minutes.end);
-            let nanos = |minute: Minute| u64::from(minute) * MINUTE_NANOS;
-            let range = TimeRange { start: UnixNanos(nanos(from) + 1), end: UnixNanos(nanos(to)) };
-            let found = self.search(range, missing).await?;
+            let range = time_range(from, from.saturating_add(size).min(minutes.end));
+            let found = match is_complete {
+                true => newest_in(&all, range),
+                false => self.search(range, TRACES, missing).await?,
+            };
             for batch in select_traces(&found, range, &mut self.counted).chunks(READS) {
                 self.count(batch, &mut sum, missing).await?;
             }
@@ -74,12 +81,13 @@ impl<'a> TraceSampler<'a> {
     async fn search(
         &self,
         range: TimeRange,
+        limit: u32,
         missing: &mut Missing,
     ) -> Result<Vec<TraceSearchMetadata>, ApiError> {
         let ask = SearchAsk {
             query: self.query.to_owned(),
             range: Some(range),
-            limit: TRACES,
+            limit,
             spans_per_spanset: 1,
             ..SearchAsk::default()
         };
@@ -110,6 +118,20 @@ impl<'a> TraceSampler<'a> {
     }
 }
 
+fn trace_extent(trace: &TraceSearchMetadata) -> (UnixNanos, UnixNanos) {
+    let start = trace.start_time_unix_nano;
+    (UnixNanos(start), UnixNanos(start.saturating_add(u64::from(trace.duration_ms) * 1_000_000)))
+}
+
+/// What a search in `range` would find among `all`, which are sorted newest first.
+fn newest_in(all: &[TraceSearchMetadata], range: TimeRange) -> Vec<TraceSearchMetadata> {
+    let overlaps = |trace: &&TraceSearchMetadata| {
+        let (start, end) = trace_extent(trace);
+        range.overlaps(start, end)
+    };
+    all.iter().filter(overlaps).take(TRACES as usize).cloned().collect()
+}
+
 /// The traces to read of those that were found in `range`, each with the time to look in.
 fn select_traces(
     found: &[TraceSearchMetadata],
@@ -121,9 +143,8 @@ fn select_traces(
         let Ok(id) = TraceId::parse_padded(&trace.trace_id) else { continue };
         if spans < SPANS_ENOUGH && counted.insert(id) {
             spans += trace.service_stats.values().map(|of| u64::from(of.span_count)).sum::<u64>();
-            let start = trace.start_time_unix_nano;
-            let end = start.saturating_add(u64::from(trace.duration_ms) * 1_000_000);
-            let (start, end) = (range.start.min(UnixNanos(start)), range.end.max(UnixNanos(end)));
+            let (start, end) = trace_extent(trace);
+            let (start, end) = (range.start.min(start), range.end.max(end));
             selected.push((id, TimeRange { start, end }.widened(MARGIN_NANOS)));
         }
     }
@@ -135,6 +156,19 @@ mod tests {
     use clew_proto::tempopb::ServiceStats;
 
     use super::*;
+
+    #[test]
+    fn a_part_gets_the_newest_traces_that_overlap_it() {
+        let trace = |second: u64| TraceSearchMetadata {
+            start_time_unix_nano: second * 1_000_000_000,
+            duration_ms: 1_500,
+            ..TraceSearchMetadata::default()
+        };
+        let all = [200, 121, 120, 59, 58].map(trace);
+        assert_eq!(newest_in(&all, time_range(1, 2)), [120, 59].map(trace));
+        let many = Vec::from_iter((61..=120).rev().map(trace));
+        assert_eq!(newest_in(&many, time_range(1, 2)), many[..TRACES as usize]);
+    }
 
     #[test]
     fn a_trace_is_selected_once_and_large_ones_end_the_sample() {
