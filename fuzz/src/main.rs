@@ -8,6 +8,8 @@ static TARGET: std::sync::LazyLock<&clew_fuzz::Target> = std::sync::LazyLock::ne
 #[cfg(fuzzing)]
 libfuzzer_sys::fuzz_target!(
     init: {
+        // libFuzzer's hook would abort even for panics that Clew contains. Others still end the run.
+        drop(std::panic::take_hook());
         std::sync::LazyLock::force(&TARGET);
     },
     |data: &[u8]| (TARGET.check)(data)

@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub(crate) use self::input::{Input, folded, unfolded};
-use self::names::{put_names, read_series};
+use self::names::{has_duplicates, put_names, read_series};
 use self::part::{Columns, Part, room_for};
 use crate::cells::Cells;
 use crate::keys::{Key, Keys, Shape};
@@ -176,6 +176,9 @@ impl Header {
         }
         let without_ids = input.byte()? != 0;
         let names = (0..input.count()?).map(|_| input.text()).collect::<Result<Vec<_>, _>>()?;
+        if !names.is_sorted_by(|a, b| a < b) && has_duplicates(&names) {
+            return Err(Damaged("duplicate string"));
+        }
         Ok(Header { without_ids, keys: read_series(input, names.len())?, names })
     }
 }

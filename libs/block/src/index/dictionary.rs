@@ -7,6 +7,7 @@
 use std::collections::VecDeque;
 use std::io;
 use std::ops::{Bound, ControlFlow, Range};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
@@ -70,7 +71,7 @@ impl Dictionary {
         check_frame(&section)?;
         let bytes = section.len();
         let handle: Arc<dyn FileHandle> = Arc::new(Shared(section.slice(..bytes - KIND.len())));
-        let terms = tantivy_sstable::Dictionary::open(FileSlice::new(handle))
+        let terms = contain_panic(|| tantivy_sstable::Dictionary::open(FileSlice::new(handle)))?
             .map_err(|_| BlockError::corrupt(SECTION, "it cannot be opened"))?;
         Ok(Dictionary { terms, bytes, recent: Mutex::default() })
     }
@@ -85,7 +86,7 @@ impl Dictionary {
         if let Some((_, rows)) = recent().iter().find(|(known, _)| known == term) {
             return Ok(rows.clone());
         }
-        let rows = self.terms.get(term).map_err(damaged)?;
+        let rows = contain_panic(|| self.terms.get(term))?.map_err(damaged)?;
         let mut recent = recent();
         recent.truncate(RECENT_MAX - 1);
         recent.push_front((term.to_vec(), rows.clone()));
@@ -110,14 +111,22 @@ impl Dictionary {
             Bound::Excluded(high) => range.lt(high),
             Bound::Unbounded => range,
         };
-        let mut terms = range.into_stream().map_err(damaged)?;
-        while terms.advance() {
-            if visit(terms.key(), terms.value())?.is_break() {
+        let mut terms = contain_panic(|| range.into_stream())?.map_err(damaged)?;
+        while contain_panic(|| terms.advance())? {
+            let (term, rows) = contain_panic(|| (terms.key(), terms.value()))?;
+            if visit(term, rows)?.is_break() {
                 break;
             }
         }
         Ok(())
     }
+}
+
+/// The table trusts its bytes, and panics if they are malformed although their checksum is right.
+/// That is damage to one block, and must not fail the whole query.
+fn contain_panic<T>(read: impl FnOnce() -> T) -> Result<T, BlockError> {
+    catch_unwind(AssertUnwindSafe(read))
+        .map_err(|_| BlockError::corrupt(SECTION, "it is malformed"))
 }
 
 fn damaged(_: io::Error) -> BlockError {
@@ -250,6 +259,19 @@ impl ValueWriter for TermRowsWriter {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_malformed_block_of_terms_is_damage() {
+        let mut writer = DictionaryWriter::new();
+        writer.put(b"term", &TermRows { count: 1, postings: 0..1 }).unwrap();
+        let mut bytes = writer.finish().unwrap();
+        // After the length and the compression of the block come its values: now an endless number.
+        bytes[5..15].fill(0);
+        let dictionary = Dictionary::open(bytes.into()).unwrap();
+        let visit = &mut |_: &[u8], _: &TermRows| Ok(ControlFlow::Continue(()));
+        let visited = dictionary.visit(&Bound::Unbounded, &Bound::Unbounded, visit);
+        assert!(matches!(visited, Err(BlockError::Corrupt { .. })), "{visited:?}");
+    }
 
     #[test]
     fn repeated_lookups_have_the_same_result() {

@@ -1,6 +1,7 @@
 //! From the parser's events to values.
 
 use std::collections::HashMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use libyaml_safer::{Event, EventData, Parser, STR_TAG, ScalarStyle};
 
@@ -21,6 +22,7 @@ pub(super) fn documents(text: &str, bytes_max: usize) -> Result<Vec<Document>, Y
     let mut builder = Builder {
         text,
         parser,
+        line: 1,
         anchors: HashMap::new(),
         repeated: Vec::new(),
         bytes_left: bytes_max,
@@ -44,6 +46,8 @@ pub(super) fn documents(text: &str, bytes_max: usize) -> Result<Vec<Document>, Y
 struct Builder<'a> {
     text: &'a str,
     parser: Parser<&'a [u8]>,
+    /// The line of the last event.
+    line: usize,
     /// What aliases stand for, and how large that is.
     anchors: HashMap<String, (Node, Size)>,
     repeated: Vec<Repeated>,
@@ -52,7 +56,16 @@ struct Builder<'a> {
 
 impl Builder<'_> {
     fn next(&mut self) -> Result<Event, YamlError> {
-        self.parser.parse().map_err(|error| hints::explain(self.text, &error))
+        // The parser panics on some tags, such as that in `[!a, b]`.
+        let parsed = catch_unwind(AssertUnwindSafe(|| self.parser.parse())).map_err(|_| {
+            YamlError::new(
+                self.line,
+                "cannot read what follows: put quotes around a value with `!`",
+            )
+        })?;
+        let event = parsed.map_err(|error| hints::explain(self.text, &error))?;
+        self.line = hints::line_of(&event.start_mark);
+        Ok(event)
     }
 
     fn node(&mut self, event: Event, depth: usize) -> Result<Node, YamlError> {

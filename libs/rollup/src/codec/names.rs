@@ -1,6 +1,9 @@
 //! The names of series. Series are sorted, so each is written as the difference to the previous
 //! one.
 
+use std::collections::HashSet;
+use std::hash::Hash;
+
 use clew_model::wire::put_varint;
 
 use super::{Damaged, Input};
@@ -72,8 +75,10 @@ fn fields_of(key: &Key, names: &[u64]) -> (Fields, usize) {
 pub(super) fn read_series(input: &mut Input<'_>, strings: usize) -> Result<Vec<Key>, Damaged> {
     let count = input.count()?;
     let (mut keys, mut fields, mut length) = (Vec::with_capacity(count), Fields::default(), 0);
+    let mut is_sorted = true;
     for _ in 0..count {
         let same = usize::try_from(input.number()?).unwrap_or(usize::MAX);
+        let before = fields;
         if same == 0 {
             fields[0] = input.number()?;
         } else if same >= length {
@@ -83,6 +88,7 @@ pub(super) fn read_series(input: &mut Input<'_>, strings: usize) -> Result<Vec<K
         for field in &mut fields[same.max(1)..length] {
             *field = input.number()?;
         }
+        is_sorted &= keys.is_empty() || fields[same] > before[same];
         let mut highest = 0;
         keys.push(Key::from_fn(shape_of(&fields)?, |at| {
             highest = highest.max(fields[at + 1].saturating_add(1));
@@ -92,7 +98,15 @@ pub(super) fn read_series(input: &mut Input<'_>, strings: usize) -> Result<Vec<K
             return Err(Damaged("it refers to a missing string"));
         }
     }
+    if !is_sorted && has_duplicates(&keys) {
+        return Err(Damaged("duplicate series"));
+    }
     Ok(keys)
+}
+
+/// Only needed for lists that are not in ascending order.
+pub(super) fn has_duplicates<T: Eq + Hash>(items: &[T]) -> bool {
+    HashSet::<&T>::from_iter(items).len() < items.len()
 }
 
 /// Number of fields of a series, including the first.
@@ -114,6 +128,7 @@ fn shape_of(fields: &Fields) -> Result<Shape, Damaged> {
         [0, _, _, _, kind, status, ..] => {
             Shape::Operation { kind: byte(kind)?, status: byte(status)? }
         }
+        [1, .., (2..), _] => return Err(Damaged("unknown side of a call")),
         [1, .., connection, side, _] => Shape::Call {
             connection: Connection::numbered(connection)
                 .ok_or(Damaged("unknown kind of connection"))?,
