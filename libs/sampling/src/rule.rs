@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clew_model::TenantId;
+use clew_model::time::parse_duration;
 use clew_traceql::ast::Body;
 use clew_traceql::{Query, parse};
 
@@ -101,7 +102,7 @@ fn read(text: &str) -> Result<Rule, String> {
         Some(at) => (&text[..at], Some(text[at + " when ".len()..].trim())),
         None => (text, None),
     };
-    let mut words = head.split_whitespace();
+    let mut words = head.split_whitespace().peekable();
     let (share, is_budgeted) = match (words.next(), words.next()) {
         (Some("keep"), Some("some")) => (Share::ALL, true),
         (Some("keep"), Some(share)) => (share_of(share)?, false),
@@ -111,7 +112,17 @@ fn read(text: &str) -> Result<Rule, String> {
     while let Some(word) = words.next() {
         let value = words.next().ok_or_else(|| format!("something is missing after `{word}`"))?;
         match word {
-            "after" if after.is_none() => after = Some(age_of(value)?),
+            "after" if after.is_none() => {
+                // An age can have several words, as in `1 day 12 hours`.
+                let mut age = value.to_owned();
+                while let Some(more) = words.next_if(|word| {
+                    let is_unit = age.ends_with(|c: char| c.is_ascii_digit()) && *word != "for";
+                    is_unit || word.starts_with(|c: char| c.is_ascii_digit())
+                }) {
+                    age.extend([" ", more]);
+                }
+                after = Some(age_of(&age)?);
+            }
             "for" if tenant.is_none() => {
                 tenant = Some(TenantId::parse(value).map_err(|error| error.to_string())?);
             }
@@ -148,31 +159,12 @@ fn query_of(text: &str) -> Result<Query, String> {
     }
 }
 
-/// An age such as `90m`, `6h` or `1d12h`.
+/// An age in whole seconds, such as `90m`, `1d12h` or `30 days`.
 fn age_of(text: &str) -> Result<Duration, String> {
-    let invalid = || format!("invalid age `{text}`: use a form like `90m`, `6h` or `3d`");
-    let (mut seconds, mut number) = (0u64, String::new());
-    for letter in text.chars() {
-        if letter.is_ascii_digit() {
-            number.push(letter);
-            continue;
-        }
-        let unit = match letter {
-            's' => 1,
-            'm' => 60,
-            'h' => 3_600,
-            'd' => 86_400,
-            'w' => 604_800,
-            _ => return Err(invalid()),
-        };
-        let count: u64 = std::mem::take(&mut number).parse().map_err(|_| invalid())?;
-        let more = count.checked_mul(unit).ok_or_else(invalid)?;
-        seconds = seconds.checked_add(more).ok_or_else(invalid)?;
-    }
-    if seconds == 0 || !number.is_empty() || seconds > AGE_MAX {
-        return Err(invalid());
-    }
-    Ok(Duration::from_secs(seconds))
+    let is_valid =
+        |age: &Duration| (1..=AGE_MAX).contains(&age.as_secs()) && age.subsec_nanos() == 0;
+    let age = parse_duration(text).ok().filter(is_valid);
+    age.ok_or_else(|| format!("invalid age `{text}`: use a form like `90m`, `6h` or `3d`"))
 }
 
 /// An age as [`Rule::parse`] reads it.
@@ -211,6 +203,16 @@ mod tests {
         assert_eq!(age_text(rule.after), "90m");
         let rule = Rule::parse("keep all when {status=error}").unwrap();
         assert_eq!((rule.share, rule.after, rule.removes()), (Share::ALL, Duration::ZERO, false));
+    }
+
+    #[test]
+    fn ages_are_written_like_all_durations() {
+        for (age, hours) in [("2.5d", 60), ("30 days", 720), ("1 day 12 hours", 36), ("1d 1h", 25)]
+        {
+            let rule = Rule::parse(&format!("keep none after {age} for shop")).unwrap();
+            assert_eq!(rule.after, Duration::from_secs(hours * 3_600), "{age}");
+            assert_eq!(rule.tenant, Some(TenantId::parse("shop").unwrap()));
+        }
     }
 
     #[test]

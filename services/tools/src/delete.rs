@@ -29,8 +29,8 @@ pub async fn run(delete: Delete) -> Result<String, String> {
     let mut parameters: Vec<(&str, String)> =
         trace_ids.into_iter().map(|id| ("traceID", id)).collect();
     parameters.extend(query.map(|query| ("q", query)));
-    parameters.extend(start.map(|start| ("start", start.to_string())));
-    parameters.extend(end.map(|end| ("end", end.to_string())));
+    parameters.extend(start.map(|start| ("start", start)));
+    parameters.extend(end.map(|end| ("end", end)));
     parameters.push(("dryRun", dry_run.to_string()));
     let answer = post_deletion(&api, &parameters).await?;
     let mut text = describe_traces(&answer, dry_run);

@@ -100,12 +100,12 @@ pub struct Delete {
     /// Delete all traces that match this TraceQL query
     #[arg(long, value_name = "QUERY")]
     pub(crate) query: Option<String>,
-    /// With --query: only traces that end at or after this Unix time in seconds
-    #[arg(long, value_name = "SECONDS", requires = "query")]
-    pub(crate) start: Option<u64>,
-    /// With --query: only traces that start at or before this Unix time in seconds
-    #[arg(long, value_name = "SECONDS", requires = "query")]
-    pub(crate) end: Option<u64>,
+    /// With --query: only traces that end at or after this time, in Unix seconds or RFC 3339
+    #[arg(long, value_name = "TIME", requires = "query")]
+    pub(crate) start: Option<String>,
+    /// With --query: only traces that start at or before this time
+    #[arg(long, value_name = "TIME", requires = "query")]
+    pub(crate) end: Option<String>,
     /// Delete the series of metrics that have this name of a span, service or server, also where
     /// the traces are gone; repeat for several
     #[arg(long, value_name = "NAME", conflicts_with_all = ["trace_ids", "query", "start", "end"])]
