@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use clew_model::time::{TimestampError, parse_timestamp};
 use clew_node::config::Secret;
 
 use super::{CERTIFICATE_VARIABLE, TOKEN_VARIABLE, duration};
@@ -101,10 +102,10 @@ pub struct Delete {
     #[arg(long, value_name = "QUERY")]
     pub(crate) query: Option<String>,
     /// With --query: only traces that end at or after this time, in Unix seconds or RFC 3339
-    #[arg(long, value_name = "TIME", requires = "query")]
+    #[arg(long, value_name = "TIME", requires = "query", value_parser = timestamp)]
     pub(crate) start: Option<String>,
     /// With --query: only traces that start at or before this time
-    #[arg(long, value_name = "TIME", requires = "query")]
+    #[arg(long, value_name = "TIME", requires = "query", value_parser = timestamp)]
     pub(crate) end: Option<String>,
     /// Delete the series of metrics that have this name of a span, service or server, also where
     /// the traces are gone; repeat for several
@@ -162,4 +163,10 @@ pub struct Health {
     pub(crate) url: String,
     #[command(flatten)]
     pub(crate) login: Login,
+}
+
+/// Checked here, because the API takes an empty time as none: an unset shell variable would widen a
+/// deletion.
+fn timestamp(text: &str) -> Result<String, TimestampError> {
+    parse_timestamp(text).map(|_| text.to_owned())
 }
