@@ -1,4 +1,4 @@
-"""Generates docs/configuration.md: keys and defaults from `clew config`, descriptions from the doc
+"""Generates docs/reference/configuration.md: keys and defaults from `clew config`, descriptions from the doc
 comments of the settings' types.
 
     python docs/reference.py BINARY          writes it
@@ -14,7 +14,7 @@ import sys
 import yaml
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
-PAGE = ROOT / "docs" / "configuration.md"
+PAGE = ROOT / "docs" / "reference" / "configuration.md"
 
 STRUCT = re.compile(r"((?:^ *///[^\n]*\n)*)(?:^#\[[^\n]*\]\n)*^pub(?:\(crate\))? struct (\w+) \{\n(.*?)^\}",
                     re.DOTALL | re.MULTILINE)
@@ -50,7 +50,7 @@ key twice, the last one counts and Clew warns about it.
 | true or false | `true`, `yes`, `on`, and their opposites |
 
 A single node in production needs `data_dir` only. A cluster also needs `metastore.members`, `bucket.url`, and a name
-and address for each node ([operations](operations.md)).
+and address for each node ([operations](../operations/cluster.md)).
 """
 
 
@@ -144,7 +144,7 @@ def main():
     text = page(binary)
     if "--check" in sys.argv:
         if not PAGE.exists() or PAGE.read_text() != text:
-            raise SystemExit(f"docs/configuration.md is out of date: run python docs/reference.py {binary}")
+            raise SystemExit(f"docs/reference/configuration.md is out of date: run python docs/reference.py {binary}")
     else:
         PAGE.write_text(text)
 

@@ -1,6 +1,6 @@
 """Generates `values.schema.json` and the README of the chart from values.yaml.
 
-The schema of `config` comes from the reference of all settings, docs/configuration.md.
+The schema of `config` comes from the reference of all settings, docs/reference/configuration.md.
 
     python helm/generate.py          writes both files
     python helm/generate.py --check  fails if they are out of date
@@ -17,7 +17,7 @@ import sys
 import yaml
 
 CHART = pathlib.Path(__file__).resolve().parent / "clew"
-SETTINGS = CHART.parents[1] / "docs" / "configuration.md"
+SETTINGS = CHART.parents[1] / "docs" / "reference" / "configuration.md"
 
 QUANTITY = {"type": "string", "pattern": "^$|^[0-9]+(\\.[0-9]+)?(m|k|Ki|M|Mi|G|Gi|T|Ti)?$"}
 AMOUNT = {"anyOf": [QUANTITY, {"type": "number", "exclusiveMinimum": 0}]}
@@ -270,7 +270,7 @@ def leaves(value, path=()):
 
 HEAD = """# The Helm chart
 
-One chart installs Clew as one process or as a cluster. [docs/kubernetes.md](../../docs/kubernetes.md)
+One chart installs Clew as one process or as a cluster. [docs/operations/kubernetes.md](../../docs/operations/kubernetes.md)
 is the guide, from the image to upgrades. This page lists every value; `python helm/generate.py`
 generates it from `values.yaml`.
 
@@ -293,7 +293,7 @@ error says what to do instead.
 ## Presets
 
 A preset handles the given rate of spans (of about 570 bytes each) with half of its CPU
-([sizing](../../docs/sizing.md)). You can override every part of it.
+([sizing](../../docs/operations/sizing.md)). You can override every part of it.
 
 """
 

@@ -2,11 +2,11 @@
 # that would lose data or never start; the error says what to do instead.
 
 # -- `single`: one process with every role. `distributed`: a cluster with a workload per role.
-# docs/kubernetes.md says how to turn a running release from one into the other.
+# docs/operations/kubernetes.md says how to turn a running release from one into the other.
 mode: single
 
 # -- Default replicas, resources, disks and shards: `small` for up to 20,000 spans/s, `medium` for
-# up to 100,000, `large` for up to 500,000 (docs/sizing.md).
+# up to 100,000, `large` for up to 500,000 (docs/operations/sizing.md).
 preset: small
 
 # -- Replaces the chart's name in the names of all objects. Cannot be changed later.
@@ -54,7 +54,7 @@ image:
   # -- The registry that you pushed the image to. Leave it empty for an image that you loaded into
   # the nodes, for instance with `kind load`. `global.imageRegistry` takes precedence.
   registry: ""
-  # -- No registry publishes the image yet: build it first (docs/kubernetes.md).
+  # -- No registry publishes the image yet: build it first (docs/operations/kubernetes.md).
   repository: clew
   # -- Empty for the chart's `appVersion`.
   tag: ""
@@ -62,17 +62,17 @@ image:
   digest: ""
   pullPolicy: IfNotPresent
 
-# -- Settings of Clew, as in docs/configuration.md. They override what the chart sets, except for
+# -- Settings of Clew, as in docs/reference/configuration.md. They override what the chart sets, except for
 # addresses, roles, members and secrets.
 config: {}
 # -- Where the chart stores `clew.yaml`: `ConfigMap` or `Secret`.
 configStorageType: ConfigMap
 
-# -- SLOs of your services, as in docs/metrics.md. With `multitenancy`, each needs a `tenant`. Clew applies
+# -- SLOs of your services, as in docs/guides/metrics.md. With `multitenancy`, each needs a `tenant`. Clew applies
 # changes without a restart.
 slos: []
 
-# -- Rules that remove secrets from spans, such as `mask tokens` (docs/security.md). Clew applies changes without
+# -- Rules that remove secrets from spans, such as `mask tokens` (docs/operations/security.md). Clew applies changes without
 # a restart.
 redaction: []
 
@@ -83,7 +83,7 @@ multitenancy: false
 bucket:
   # -- `s3://bucket/prefix`, `gs://bucket/prefix`, `az://container/prefix`, or a folder that all
   # pods share. Empty for the local disk (`mode: single` only). To change it later, copy the
-  # objects first (docs/kubernetes.md).
+  # objects first (docs/operations/kubernetes.md).
   url: ""
   # -- The address of an S3-compatible store, or a private address of the provider, as
   # `https://host:port`.
@@ -124,7 +124,7 @@ rpc:
       # -- The secret that holds a client and server certificate for `serverName` and its
       # authority, in the form of cert-manager. The authority must not sign certificates for anyone
       # else. Empty for plain text. A running cluster has to stop for this change
-      # (docs/kubernetes.md).
+      # (docs/operations/kubernetes.md).
       name: ""
       # -- The secret's key for the authority.
       caKey: ca.crt
@@ -133,7 +133,7 @@ rpc:
       # -- The secret's key for the private key.
       keyKey: tls.key
 
-# Ports 3200, 4317 and 4318 (docs/kubernetes.md).
+# Ports 3200, 4317 and 4318 (docs/operations/kubernetes.md).
 server:
   tls:
     existingSecret:
@@ -161,7 +161,7 @@ server:
       # -- The secret's key for both in one file, as cert-manager's format `CombinedPEM` has them.
       combinedKey: tls-combined.pem
 
-# Who may send spans, query and delete (docs/security.md).
+# Who may send spans, query and delete (docs/operations/security.md).
 access:
   existingSecret:
     # -- The secret that holds the credentials. Empty: anybody who reaches the pods may send spans, query
@@ -209,7 +209,7 @@ single:
   # -- Always 1. For more replicas use `mode: distributed`.
   replicas: 1
   # -- With `mode: distributed`: keep the pod of a release that ran as one process, as a member of
-  # the cluster, until its data has moved (docs/kubernetes.md).
+  # the cluster, until its data has moved (docs/operations/kubernetes.md).
   keep: false
   # -- Requests and limits. Empty for those of the preset.
   resources: {}
@@ -323,13 +323,13 @@ ingester:
   # -- At least 3, counted over all zones. Empty for that of the preset.
   replicas: null
   # -- Makes a StatefulSet per zone, such as `[eu-1a, eu-1b, eu-1c]`: at least three, and
-  # `replicas` must be a multiple of their number. Empty for one StatefulSet. docs/kubernetes.md
+  # `replicas` must be a multiple of their number. Empty for one StatefulSet. docs/operations/kubernetes.md
   # says how a running release changes from one to the other.
   zones: []
   # -- The node label that holds the zone.
   zoneLabel: topology.kubernetes.io/zone
   # -- With `zones`: the zones whose pods this upgrade replaces. The pods of other zones stay as
-  # they are, because Kubernetes would restart all zones at the same time (docs/kubernetes.md).
+  # they are, because Kubernetes would restart all zones at the same time (docs/operations/kubernetes.md).
   rollZones: []
   scaleIn:
     # -- Run a hook that moves the data off pods before an upgrade or rollback removes them.

@@ -3,7 +3,7 @@
     python helm/monitoring/rules.py          writes them
     python helm/monitoring/rules.py --check  fails if they are not current
 
-Most alerts are about symptoms: an objective (docs/slo.md) uses up its error budget too fast. Each
+Most alerts are about symptoms: an objective (docs/operations/monitoring.md) uses up its error budget too fast. Each
 looks at two windows, so that it starts and ends quickly. A few are about causes that somebody has to
 act on before users notice. Every alert has a section in docs/runbooks.md.
 """

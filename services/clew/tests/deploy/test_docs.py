@@ -135,7 +135,7 @@ def test_clew_accepts_the_settings_of_pages(page, tmp_path):
 
 def test_access_control_works_as_the_page_says(start, tmp_path):
     """The commands of the page make a file that lets their owners in, and nobody else."""
-    page = ROOT / "docs" / "security.md"
+    page = ROOT / "docs" / "operations" / "security.md"
     (example,) = [block for block in blocks(page, "yaml") if block.startswith("# access.yaml")]
     file = tmp_path / "access.yaml"
     file.write_text(example)
@@ -190,7 +190,7 @@ def test_reasons_of_rejected_spans_are_told():
     code = (ROOT / "libs/model/src/otlp/request/rejection.rs").read_text()
     reasons = re.findall(r'RejectReason::\w+ => "(\w+)"', code)
     assert len(reasons) >= 8
-    page = (ROOT / "docs" / "api.md").read_text()
+    page = (ROOT / "docs" / "reference" / "api.md").read_text()
     assert [reason for reason in reasons if f"| `{reason}` |" not in page] == []
 
 
@@ -205,7 +205,7 @@ def test_the_quickstart_works(start):
     """Its commands, in order, against a server on other ports."""
     server = start()
     script = ["set -euo pipefail"]
-    for block in blocks(ROOT / "docs" / "quickstart.md", "sh"):
+    for block in blocks(ROOT / "docs" / "guides" / "quickstart.md", "sh"):
         if "make " in block or "cluster status" in block:
             continue
         block = block.replace("localhost:3200", f"127.0.0.1:{server.http_port}")

@@ -1,4 +1,4 @@
-"""One process becomes a cluster and one process again, as docs/kubernetes.md says, and loses nothing."""
+"""One process becomes a cluster and one process again, as docs/operations/kubernetes.md says, and loses nothing."""
 
 import shutil
 import subprocess
@@ -110,7 +110,7 @@ def test_one_process_becomes_a_cluster_and_one_process_again(nodes):
 
 
 def test_a_process_joins_a_cluster_of_machines(tmp_path):
-    """As docs/operations.md says; the process had no name before."""
+    """As docs/operations/cluster.md says; the process had no name before."""
     bucket = f"bucket.url={tmp_path}/bucket"
     one = Clew([bucket])
     machines = [Clew([bucket, f"node.name=clew-{number}"]) for number in range(3)]

@@ -108,7 +108,7 @@ def test_every_alert_says_what_it_is_and_leads_to_a_runbook():
 
 
 def test_objectives_are_written_down():
-    slo = (ROOT / "docs" / "slo.md").read_text()
+    slo = (ROOT / "docs" / "operations" / "monitoring.md").read_text()
     for rule in RULES:
         if found := re.fullmatch(r"clew:(\w+):ratio_rate1h", rule.get("record", "")):
             assert found[1] in slo, found[1]

@@ -106,8 +106,8 @@ def refused(done, *told):
     assert done.returncode != 0
     for text in told:
         assert text in done.stderr, done.stderr
-    page = (ROOT / "docs" / "kubernetes.md").read_text()
-    sections = re.findall(r'see \\?"([^"\\]+)\\?" in docs/kubernetes\.md', done.stderr)
+    page = (ROOT / "docs" / "operations" / "kubernetes.md").read_text()
+    sections = re.findall(r'see \\?"([^"\\]+)\\?" in docs/operations/kubernetes\.md', done.stderr)
     assert all(f"## {section}\n" in page for section in sections), done.stderr
     return sections
 
