@@ -270,8 +270,10 @@ def leaves(value, path=()):
 
 HEAD = """# The Helm chart
 
-One chart installs Clew as one process or as a cluster. [docs/operations/kubernetes.md](../../docs/operations/kubernetes.md)
-is the guide, from the image to upgrades. This page lists every value; `python helm/generate.py`
+One chart installs Clew as one process or as a cluster. The guides cover
+[installation](../../docs/operations/kubernetes.md),
+[upgrades and scaling](../../docs/operations/kubernetes-upgrades.md), and
+[migrations](../../docs/operations/kubernetes-migrations.md). This page lists every value; `python helm/generate.py`
 generates it from `values.yaml`.
 
 ```sh

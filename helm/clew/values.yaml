@@ -2,7 +2,7 @@
 # that would lose data or never start; the error says what to do instead.
 
 # -- `single`: one process with every role. `distributed`: a cluster with a workload per role.
-# docs/operations/kubernetes.md says how to turn a running release from one into the other.
+# docs/operations/kubernetes-migrations.md says how to turn a running release from one into the other.
 mode: single
 
 # -- Default replicas, resources, disks and shards: `small` for up to 20,000 spans/s, `medium` for
@@ -68,7 +68,7 @@ config: {}
 # -- Where the chart stores `clew.yaml`: `ConfigMap` or `Secret`.
 configStorageType: ConfigMap
 
-# -- SLOs of your services, as in docs/guides/metrics.md. With `multitenancy`, each needs a `tenant`. Clew applies
+# -- SLOs of your services, as in docs/guides/slos.md. With `multitenancy`, each needs a `tenant`. Clew applies
 # changes without a restart.
 slos: []
 
@@ -83,7 +83,7 @@ multitenancy: false
 bucket:
   # -- `s3://bucket/prefix`, `gs://bucket/prefix`, `az://container/prefix`, or a folder that all
   # pods share. Empty for the local disk (`mode: single` only). To change it later, copy the
-  # objects first (docs/operations/kubernetes.md).
+  # objects first (docs/operations/kubernetes-migrations.md).
   url: ""
   # -- The address of an S3-compatible store, or a private address of the provider, as
   # `https://host:port`.
@@ -209,7 +209,7 @@ single:
   # -- Always 1. For more replicas use `mode: distributed`.
   replicas: 1
   # -- With `mode: distributed`: keep the pod of a release that ran as one process, as a member of
-  # the cluster, until its data has moved (docs/operations/kubernetes.md).
+  # the cluster, until its data has moved (docs/operations/kubernetes-migrations.md).
   keep: false
   # -- Requests and limits. Empty for those of the preset.
   resources: {}
@@ -323,13 +323,14 @@ ingester:
   # -- At least 3, counted over all zones. Empty for that of the preset.
   replicas: null
   # -- Makes a StatefulSet per zone, such as `[eu-1a, eu-1b, eu-1c]`: at least three, and
-  # `replicas` must be a multiple of their number. Empty for one StatefulSet. docs/operations/kubernetes.md
-  # says how a running release changes from one to the other.
+  # `replicas` must be a multiple of their number. Empty for one StatefulSet.
+  # docs/operations/kubernetes-migrations.md says how a running release changes from one to the other.
   zones: []
   # -- The node label that holds the zone.
   zoneLabel: topology.kubernetes.io/zone
   # -- With `zones`: the zones whose pods this upgrade replaces. The pods of other zones stay as
-  # they are, because Kubernetes would restart all zones at the same time (docs/operations/kubernetes.md).
+  # they are, because Kubernetes would restart all zones at the same time
+  # (docs/operations/kubernetes-upgrades.md).
   rollZones: []
   scaleIn:
     # -- Run a hook that moves the data off pods before an upgrade or rollback removes them.

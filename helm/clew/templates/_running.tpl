@@ -74,7 +74,7 @@
     {{- end -}}
     {{- $is = printf "%s, storage class %s, %s" $size (.persistence.storageClass | default .root.Values.global.storageClass | default "of the cluster") (.persistence.accessModes | join " ") -}}
   {{- end -}}
-  {{- $replace := printf "replace the StatefulSet around its running pods (kubectl delete statefulset %s --namespace %s --cascade=orphan), see \"Larger disks\" in docs/operations/kubernetes.md" .name .root.Release.Namespace -}}
+  {{- $replace := printf "replace the StatefulSet around its running pods (kubectl delete statefulset %s --namespace %s --cascade=orphan), see \"Larger disks\" in docs/operations/kubernetes-upgrades.md" .name .root.Release.Namespace -}}
   {{- if ne $was $is -}}
     {{- fail (printf "%s.persistence: Kubernetes cannot change the claims of StatefulSet %s from (%s) to (%s). Either set %s.persistence.size, .storageClass and .accessModes to what the release has (another preset has other sizes), or %s" .role .name (default "none" $was) (default "none" $is) .role $replace) -}}
   {{- end -}}

@@ -13,23 +13,23 @@
 {{- /* Names are in the labels that select pods, and in those of claims. */ -}}
 {{- range $sets -}}
   {{- if ne .app (include "clew.name" $) -}}
-    {{- fail (printf "nameOverride: this release runs as %s, and a running release cannot change its name. Set nameOverride: %s. For another name see \"Another name\" in docs/operations/kubernetes.md" .app .app) -}}
+    {{- fail (printf "nameOverride: this release runs as %s, and a running release cannot change its name. Set nameOverride: %s. For another name see \"Another name\" in docs/operations/kubernetes-migrations.md" .app .app) -}}
   {{- end -}}
   {{- $prefix := ternary .name (trimSuffix "-metastore" .name) (eq .role "single") -}}
   {{- if and (has .role (list "single" "metastore")) (ne $prefix $fullname) -}}
-    {{- fail (printf "fullnameOverride: the objects and disks of this release are called %s, and under the name %s it would start without its data. Set fullnameOverride: %s. For another name see \"Another name\" in docs/operations/kubernetes.md" $prefix $fullname $prefix) -}}
+    {{- fail (printf "fullnameOverride: the objects and disks of this release are called %s, and under the name %s it would start without its data. Set fullnameOverride: %s. For another name see \"Another name\" in docs/operations/kubernetes-migrations.md" $prefix $fullname $prefix) -}}
   {{- end -}}
 {{- end -}}
 
 {{- $distributed := eq .Values.mode "distributed" -}}
 {{- if and $distributed (has "single" $roles) (not (has "metastore" $roles)) -}}
   {{- if or (not .Values.single.keep) (has $fullname $busy) -}}
-    {{- fail (printf "mode: this release runs as one process, and a new cluster would start without its data. To take the data over, back up the catalog, stop the process (kubectl scale statefulset %s --namespace %s --replicas 0), and upgrade with mode: distributed and single.keep: true; see \"From one process to a cluster\" in docs/operations/kubernetes.md" $fullname .Release.Namespace) -}}
+    {{- fail (printf "mode: this release runs as one process, and a new cluster would start without its data. To take the data over, back up the catalog, stop the process (kubectl scale statefulset %s --namespace %s --replicas 0), and upgrade with mode: distributed and single.keep: true; see \"From one process to a cluster\" in docs/operations/kubernetes-migrations.md" $fullname .Release.Namespace) -}}
   {{- end -}}
 {{- end -}}
 {{- if and (not $distributed) (has "metastore" $roles) -}}
   {{- if or (not (has "single" $roles)) $busy -}}
-    {{- fail "mode: this release runs as a cluster, and one new process would start without its data. Set mode: distributed. To end up with one process, move the data to it first; see \"From a cluster to one process\" in docs/operations/kubernetes.md" -}}
+    {{- fail "mode: this release runs as a cluster, and one new process would start without its data. Set mode: distributed. To end up with one process, move the data to it first; see \"From a cluster to one process\" in docs/operations/kubernetes-migrations.md" -}}
   {{- end -}}
 {{- end -}}
 
@@ -42,7 +42,7 @@
   {{- end -}}
   {{- range $sets -}}
     {{- if and (eq .role "ingester") (not (has .name $kept)) (lt (int $staying) 3) -}}
-      {{- fail (printf "ingester.zones: this upgrade would remove StatefulSet %s, and fewer than three running ingesters would be left to take over its data. Set ingester.zones back, or move the data pod by pod; see \"Zones on a running cluster\" in docs/operations/kubernetes.md" .name) -}}
+      {{- fail (printf "ingester.zones: this upgrade would remove StatefulSet %s, and fewer than three running ingesters would be left to take over its data. Set ingester.zones back, or move the data pod by pod; see \"Zones on a running cluster\" in docs/operations/kubernetes-migrations.md" .name) -}}
     {{- end -}}
   {{- end -}}
 {{- end -}}
@@ -64,7 +64,7 @@
   {{- $was := dig "bucket" "url" "" $had | default "/var/lib/clew/bucket" | trimPrefix "file://" | trimSuffix "/" -}}
   {{- $is := default "/var/lib/clew/bucket" .Values.bucket.url | trimPrefix "file://" | trimSuffix "/" -}}
   {{- if and (ne $was $is) $busy -}}
-    {{- fail (printf "bucket.url: this release keeps its objects in %s, and would not find them in %s. Set bucket.url back, or stop the release, copy the objects and upgrade then; see \"Another bucket\" in docs/operations/kubernetes.md" $was $is) -}}
+    {{- fail (printf "bucket.url: this release keeps its objects in %s, and would not find them in %s. Set bucket.url back, or stop the release, copy the objects and upgrade then; see \"Another bucket\" in docs/operations/kubernetes-migrations.md" $was $is) -}}
   {{- end -}}
   {{- $members := dig "metastore" "members" list $had -}}
   {{- $new := dig "metastore" "members" list (include "clew.config" . | fromYaml) -}}

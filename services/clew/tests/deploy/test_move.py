@@ -1,4 +1,5 @@
-"""One process becomes a cluster and one process again, as docs/operations/kubernetes.md says, and loses nothing."""
+"""One process becomes a cluster and one process again, as docs/operations/kubernetes-migrations.md
+says, and loses nothing."""
 
 import shutil
 import subprocess

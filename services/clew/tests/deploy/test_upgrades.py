@@ -106,10 +106,9 @@ def refused(done, *told):
     assert done.returncode != 0
     for text in told:
         assert text in done.stderr, done.stderr
-    page = (ROOT / "docs" / "operations" / "kubernetes.md").read_text()
-    sections = re.findall(r'see \\?"([^"\\]+)\\?" in docs/operations/kubernetes\.md', done.stderr)
-    assert all(f"## {section}\n" in page for section in sections), done.stderr
-    return sections
+    cited = re.findall(r'see \\?"([^"\\]+)\\?" in (docs/\S+?\.md)', done.stderr)
+    assert all(f"## {section}\n" in (ROOT / page).read_text() for section, page in cited), done.stderr
+    return [section for section, _ in cited]
 
 
 def hook(done):
