@@ -6,7 +6,8 @@
 mode: single
 
 # -- Default replicas, resources, disks and shards: `small` for up to 20,000 spans/s, `medium` for
-# up to 100,000, `large` for up to 500,000 (docs/operations/sizing.md).
+# up to 100,000, `large` for up to 500,000. Rates above 20,000 are calculated, not measured
+# (docs/operations/sizing.md).
 preset: small
 
 # -- Replaces the chart's name in the names of all objects. Cannot be changed later.
