@@ -51,7 +51,7 @@ install: release ## Copy the optimised binary to PREFIX/bin (~/.local/bin)
 PACKAGE_PROFILE ?= release
 
 .PHONY: package
-package: system ## Build a Debian package, a tarball and an image in dist/ (up to an hour on two cores)
+package: system ## Build a Debian package, a tarball and an image in dist/
 	packaging/build $(PACKAGE_PROFILE) $(CACHE)/package
 	SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct 2>/dev/null || true) python3 packaging/package.py $(CACHE)/package dist
 
