@@ -1,6 +1,6 @@
 # Clew. `make` alone lists the targets.
 #
-# Build results go to one folder outside the checkout, so that a fresh clone builds only what
+# Build results go to one directory outside the checkout, so that a fresh clone builds only what
 # changed (see .ci/cargo). Set CARGO_TARGET_DIR to use another.
 
 SHELL := bash
@@ -164,7 +164,7 @@ upgrade-test: test-build python ## Upgrade a cluster of another release node by 
 
 SEEDS ?= 50
 JOBS ?= $(shell nproc)
-# Optimised, in a folder of its own, since a seed costs nothing but processor time.
+# Optimised, in a directory of its own, since a seed costs nothing but processor time.
 SIM = CARGO_TARGET_DIR=$(CACHE)/target-sim \
   .ci/cargo run --locked --quiet --profile sim -p clew-sim --features simulation --
 

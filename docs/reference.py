@@ -30,12 +30,12 @@ HEAD = """# Configuration
 
 All settings and their defaults. This page is generated: `python docs/reference.py BINARY`.
 
-Settings come from four places. Later ones override earlier ones:
+Settings come from four sources. Later ones override earlier ones:
 
 1. the defaults,
 2. the YAML file given with `--config FILE`,
 3. environment variables: `CLEW_` and the key in capitals, with `_` for `.`, such as `CLEW_INGESTER_FLUSH_AGE_MAX`,
-4. `--set KEY=VALUE`, and the options for addresses and folders (`clew serve --help`).
+4. `--set KEY=VALUE`, and the options for addresses and directories (`clew serve --help`).
 
 `clew config` checks them and prints the result, with secrets hidden; `/status/config` shows those of a running
 process. An unknown key or an invalid value is an error that names the key and where it was set. If the file sets a
@@ -46,11 +46,11 @@ key twice, the last one counts and Clew warns about it.
 | duration | `250ms`, `90s`, `1m30s`, `2h`, `30 days` |
 | size | `64MiB`, `1Gi`, `500kB`, `1000` (bytes) |
 | list | in YAML as usual; in a variable or with `--set`, separated by commas: `a:9095,b:9095` |
-| map | in YAML as usual; in a variable or with `--set`: `a=1,b=2`, or `--set KEY.a=1`. Each place adds to the entries of earlier ones |
+| map | in YAML as usual; in a variable or with `--set`: `a=1,b=2`, or `--set KEY.a=1`. Each source adds to the entries of earlier ones |
 | true or false | `true`, `yes`, `on`, and their opposites |
 
 A single node in production needs `data_dir` only. A cluster also needs `metastore.members`, `bucket.url`, and a name
-and address for each node ([operations](../operations/cluster.md)).
+and address for each node ([run a cluster](../operations/cluster.md)).
 """
 
 

@@ -2,7 +2,7 @@
 
     python3 packaging/package.py PROGRAMS OUT
 
-PROGRAMS is the folder with `clew` and `clew-loadtest`. The same programs give the same bytes if
+PROGRAMS is the directory with `clew` and `clew-loadtest`. The same programs give the same bytes if
 SOURCE_DATE_EPOCH is set. Nothing here needs root or a container engine.
 """
 

@@ -82,7 +82,7 @@ redaction: []
 multitenancy: false
 
 bucket:
-  # -- `s3://bucket/prefix`, `gs://bucket/prefix`, `az://container/prefix`, or a folder that all
+  # -- `s3://bucket/prefix`, `gs://bucket/prefix`, `az://container/prefix`, or a directory that all
   # pods share. Empty for the local disk (`mode: single` only). To change it later, copy the
   # objects first (docs/operations/kubernetes-migrations.md).
   url: ""
@@ -95,7 +95,7 @@ bucket:
   pathStyle: true
   # -- Azure: the storage account.
   accountName: ""
-  # -- A ReadWriteMany claim to mount at `url`. Required if `url` is a folder and `mode` is
+  # -- A ReadWriteMany PVC to mount at `url`. Required if `url` is a directory and `mode` is
   # `distributed`.
   existingClaim: ""
   existingSecret:
@@ -123,11 +123,11 @@ rpc:
     serverName: clew
     existingSecret:
       # -- The secret that holds a client and server certificate for `serverName` and its
-      # authority, in the form of cert-manager. The authority must not sign certificates for anyone
+      # CA, in the form of cert-manager. The CA must not sign certificates for anyone
       # else. Empty for plain text. A running cluster has to stop for this change
       # (docs/operations/kubernetes.md).
       name: ""
-      # -- The secret's key for the authority.
+      # -- The secret's key for the CA.
       caKey: ca.crt
       # -- The secret's key for the certificate.
       certKey: tls.crt
@@ -139,21 +139,21 @@ server:
   tls:
     existingSecret:
       # -- The secret that holds a server certificate for the full names of the services, and its
-      # authority. With `clientSecret`, it also has to be for the address 127.0.0.1. Empty for plain
+      # CA. With `clientSecret`, it also has to be for the address 127.0.0.1. Empty for plain
       # text.
       name: ""
-      # -- The secret's key for the authority.
+      # -- The secret's key for the CA.
       caKey: ca.crt
       # -- The secret's key for the certificate.
       certKey: tls.crt
       # -- The secret's key for the private key.
       keyKey: tls.key
     clientSecret:
-      # -- The secret that holds the authority of clients, and a certificate from it for readiness
+      # -- The secret that holds the CA of clients, and a certificate from it for readiness
       # probes, the prober, `helm test`, the collector and the ServiceMonitor. Empty: clients need no
       # certificate.
       name: ""
-      # -- The secret's key for the authority.
+      # -- The secret's key for the CA.
       caKey: ca.crt
       # -- The secret's key for the certificate.
       certKey: tls.crt
@@ -215,7 +215,7 @@ single:
   # -- Requests and limits. Empty for those of the preset.
   resources: {}
   persistence: &persistence
-    # -- Store the data on a persistent volume claim. Without one it is lost with the pod.
+    # -- Store the data on a PVC. Without one it is lost with the pod.
     enabled: true
     # -- Empty for that of the preset.
     size: ""
@@ -223,7 +223,7 @@ single:
     accessModes: [ReadWriteOnce]
     annotations: {}
     labels: {}
-    # -- What happens to the claims when the release is deleted or scaled in: `Retain` or `Delete`.
+    # -- What happens to the PVCs when the release is deleted or scaled in: `Retain` or `Delete`.
     whenDeleted: Retain
     whenScaled: Retain
   podDisruptionBudget: &pdbOne
@@ -665,7 +665,7 @@ monitoring:
     # -- With `config.access.jwt`: Grafana sends the tokens of its signed-in user instead of its own.
     # This turns streaming off, because Grafana sends no user token on streams.
     oauthPassThru: false
-    # -- With `server.tls`: the folder in Grafana's pod with the authority of the server (`ca.crt`)
+    # -- With `server.tls`: the directory in Grafana's pod with the CA of the server (`ca.crt`)
     # and, if clients need one, Grafana's certificate (`tls.crt`, `tls.key`).
     tlsFolder: /etc/clew-tls
     # -- UID of a Prometheus that has the metrics of a collector's connectors, for the service map and

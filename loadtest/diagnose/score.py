@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Replays recordings of faults with known culprits into a running Clew, and scores its diagnoses.
 
-    score.py FOLDER [--otlp URL] [--query URL] [--late SECONDS] [--without-kinds] [--case ID]
+    score.py DIRECTORY [--otlp URL] [--query URL] [--late SECONDS] [--without-kinds] [--case ID]
 
-FOLDER has a file cases.jsonl with one JSON object a line:
+DIRECTORY has a file cases.jsonl with one JSON object a line:
 
     id, system, fault, service     the case, and the culprit
     fault_window                   [start, end] in Unix seconds
@@ -151,7 +151,7 @@ def place_of(service: str, answer: dict[str, Any]) -> int:
 def main() -> None:
     """Runs all cases and prints the score."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("folder", type=Path)
+    parser.add_argument("folder", metavar="DIRECTORY", type=Path)
     parser.add_argument("--otlp", default="http://127.0.0.1:4318")
     parser.add_argument("--query", default="http://127.0.0.1:3200")
     parser.add_argument("--late", type=int, default=0, help="ask from so many seconds after the fault began")

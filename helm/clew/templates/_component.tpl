@@ -122,7 +122,7 @@
 {{- end -}}
 {{- end -}}
 
-{{/* The file of credentials. It is mounted as a folder, so that changes reach the pods. */}}
+{{/* The file of credentials. It is mounted as a directory, so that changes reach the pods. */}}
 {{- define "clew.accessMount" -}}
 {{- if .Values.access.existingSecret.name }}
 - {name: access, mountPath: /etc/clew-access, readOnly: true}

@@ -128,7 +128,7 @@ metastore ingester distributor {{ if .Values.compactor.enabled }}compactor {{ en
 {{- $ports | uniq | join " " -}}
 {{- end -}}
 
-{{/* The folder of a bucket that is one; empty for others. */}}
+{{/* The directory of a bucket that is one; empty for others. */}}
 {{- define "clew.bucketFolder" -}}
 {{- if and .Values.bucket.url (not (include "clew.bucketIsRemote" .)) -}}
 {{- trimPrefix "file://" .Values.bucket.url -}}

@@ -47,7 +47,7 @@
 {{- toYaml (dict "names" $names) -}}
 {{- end -}}
 
-{{/* Refuses what would change the claims of a StatefulSet that is there, which Kubernetes does not allow:
+{{/* Refuses what would change the PVCs of a StatefulSet that is there, which Kubernetes does not allow:
      (dict "root" $ "role" "ingester" "name" "…" "persistence" map) */}}
 {{- define "clew.keepsClaims" -}}
 {{- $found := lookup "apps/v1" "StatefulSet" .root.Release.Namespace .name -}}
@@ -76,13 +76,13 @@
   {{- end -}}
   {{- $replace := printf "replace the StatefulSet around its running pods (kubectl delete statefulset %s --namespace %s --cascade=orphan), see \"Larger disks\" in docs/operations/kubernetes-upgrades.md" .name .root.Release.Namespace -}}
   {{- if ne $was $is -}}
-    {{- fail (printf "%s.persistence: Kubernetes cannot change the claims of StatefulSet %s from (%s) to (%s). Either set %s.persistence.size, .storageClass and .accessModes to what the release has (another preset has other sizes), or %s" .role .name (default "none" $was) (default "none" $is) .role $replace) -}}
+    {{- fail (printf "%s.persistence: Kubernetes cannot change the PVCs of StatefulSet %s from (%s) to (%s). Either set %s.persistence.size, .storageClass and .accessModes to what the release has (another preset has other sizes), or %s" .role .name (default "none" $was) (default "none" $is) .role $replace) -}}
   {{- end -}}
   {{- if $claim -}}
     {{- range $key, $was := dict "labels" $labels "annotations" $annotations -}}
       {{- $is := default dict (get $.persistence $key) -}}
       {{- if ne (toJson $was) (toJson $is) -}}
-        {{- fail (printf "%s.persistence.%s: Kubernetes cannot change the %s of the claims of StatefulSet %s from %s to %s. Set them back, and change those of the claims themselves (kubectl get pvc). For claims of future pods, too, %s" $.role $key $key $.name (toJson $was) (toJson $is) $replace) -}}
+        {{- fail (printf "%s.persistence.%s: Kubernetes cannot change the %s of the PVCs of StatefulSet %s from %s to %s. Set them back, and change those of the PVCs themselves (kubectl get pvc). For PVCs of future pods, too, %s" $.role $key $key $.name (toJson $was) (toJson $is) $replace) -}}
       {{- end -}}
     {{- end -}}
   {{- end -}}

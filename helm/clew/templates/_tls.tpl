@@ -20,7 +20,7 @@
 {{- end -}}
 {{- if and $server.name (or $client.name (not .serves)) -}}
 {{- $_ := set $secrets "server-ca" (dict "name" $server.name "files" (dict "ca.crt" $server.caKey)) -}}
-{{- /* The public authorities stay, because the image names them in SSL_CERT_FILE. */ -}}
+{{- /* The public CAs stay, because the image names them in SSL_CERT_FILE. */ -}}
 {{- $env = list (dict "name" "SSL_CERT_DIR" "value" "/etc/clew-server-ca") -}}
 {{- end -}}
 {{- if $client.name -}}

@@ -46,7 +46,7 @@ kind: ConfigMap
 metadata:
   {{- include "clew.metadata" (dict "root" . "name" $mapName "labels" $source.labels "annotations" $source.annotations "namespace" $source.namespace) | nindent 2 }}
 data:
-  # The sidecar writes the files of all releases into one folder.
+  # The sidecar writes the files of all releases into one directory.
   {{ $uid }}.yaml: |
     apiVersion: 1
     datasources:

@@ -9,7 +9,7 @@
     {{- fail "bucket.url: mode: distributed needs a bucket that all pods can reach (s3://, gs:// or az://)" -}}
   {{- end -}}
   {{- if and $folder (not .Values.bucket.existingClaim) -}}
-    {{- fail (printf "bucket.url: pods do not share the folder %s. Use a bucket (s3://, gs://, az://), or set bucket.existingClaim to a ReadWriteMany claim that is mounted there" .Values.bucket.url) -}}
+    {{- fail (printf "bucket.url: pods do not share the directory %s. Use a bucket (s3://, gs://, az://), or set bucket.existingClaim to a ReadWriteMany PVC that is mounted there" .Values.bucket.url) -}}
   {{- end -}}
   {{- $metastores := int (include "clew.component" (dict "root" . "role" "metastore") | fromYaml).replicas -}}
   {{- if not (has $metastores (list 3 5 7)) -}}
@@ -34,11 +34,11 @@
     {{- fail "single.replicas: a second process would be a separate store with other traces. Use mode: distributed" -}}
   {{- end -}}
   {{- if and $folder (ne $folder "/var/lib/clew/bucket") (not .Values.bucket.existingClaim) -}}
-    {{- fail (printf "bucket.url: the folder %s is lost with the pod. Leave bucket.url empty to store objects on the data volume, or set bucket.existingClaim" .Values.bucket.url) -}}
+    {{- fail (printf "bucket.url: the directory %s is lost with the pod. Leave bucket.url empty to store objects on the data volume, or set bucket.existingClaim" .Values.bucket.url) -}}
   {{- end -}}
 {{- end -}}
 {{- if and .Values.bucket.existingClaim (not $folder) -}}
-  {{- fail "bucket.existingClaim: the claim is mounted at bucket.url, which has to be a folder such as /bucket" -}}
+  {{- fail "bucket.existingClaim: the PVC is mounted at bucket.url, which has to be a directory such as /bucket" -}}
 {{- end -}}
 {{- with .Values.bucket.existingSecret -}}
   {{- $keys := list .accessKeyIdKey .secretAccessKeyKey .sessionTokenKey .accountKeyKey .serviceAccountKey .sseCustomerKeyKey | compact -}}

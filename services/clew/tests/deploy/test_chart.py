@@ -120,7 +120,7 @@ REFUSED = {
                      "a multiple of their number"),
     "two-singles": ({"single": {"replicas": 2}}, "a separate store"),
     "lost-folder": ({"bucket": {"url": "/elsewhere"}}, "lost with the pod"),
-    "claim-without-folder": (merged(BUCKET, {"bucket": {"existingClaim": "x"}}), "has to be a folder such as"),
+    "claim-without-folder": (merged(BUCKET, {"bucket": {"existingClaim": "x"}}), "has to be a directory such as"),
     "keys-without-secret": (merged(BUCKET, {"bucket": {"existingSecret": {"accountKeyKey": "k"}}}),
                             "the name of the secret"),
     "half-a-secret": (merged(BUCKET, {"bucket": {"existingSecret": {
