@@ -17,7 +17,7 @@ from chart import ROOT
 from harness import BINARY, clean_env, run_clew
 
 PAGES = sorted([*(ROOT / "docs").rglob("*.md"), ROOT / "README.md", ROOT / "CONTRIBUTING.md",
-                ROOT / "CHANGELOG.md", ROOT / "helm" / "clew" / "README.md"])
+                ROOT / "CHANGELOG.md", ROOT / "helm" / "clew" / "README.md", ROOT / "loadtest" / "README.md"])
 IDS = [str(page.relative_to(ROOT)) for page in PAGES]
 
 
@@ -65,8 +65,10 @@ def test_every_page_is_linked_to():
         for target in re.findall(r"\]\(([^)\s#]+)", page.read_text()):
             if "://" not in target:
                 linked.add((page.parent / target).resolve())
-    for page in (ROOT / "docs").glob("*.md"):
+    index = (ROOT / "docs" / "README.md").read_text()
+    for page in (ROOT / "docs").rglob("*.md"):
         assert page.resolve() in linked, page.name
+        assert page.name == "README.md" or f"]({page.relative_to(ROOT / 'docs')})" in index, page.name
 
 
 @pytest.mark.parametrize("page", PAGES, ids=IDS)
