@@ -63,18 +63,18 @@ image:
   digest: ""
   pullPolicy: IfNotPresent
 
-# -- Settings of Clew, as in docs/reference/configuration.md. They override what the chart sets, except for
-# addresses, roles, members and secrets.
+# -- Settings of Clew, as in docs/reference/configuration.md. They override what the chart sets,
+# except for addresses, roles, members and secrets.
 config: {}
 # -- Where the chart stores `clew.yaml`: `ConfigMap` or `Secret`.
 configStorageType: ConfigMap
 
-# -- SLOs of your services, as in docs/guides/slos.md. With `multitenancy`, each needs a `tenant`. Clew applies
-# changes without a restart.
+# -- SLOs of your services, as in docs/guides/slos.md. With `multitenancy`, each needs a `tenant`.
+# Clew applies changes without a restart.
 slos: []
 
-# -- Rules that remove secrets from spans, such as `mask tokens` (docs/operations/security.md). Clew applies changes without
-# a restart.
+# -- Rules that remove secrets from spans, such as `mask tokens` (docs/operations/security.md). Clew
+# applies changes without a restart.
 redaction: []
 
 # -- Whether requests name their tenant in the header X-Scope-OrgID. Traces that were stored without it
