@@ -2217,7 +2217,7 @@ components:
         next: {type: integer}
         held_by: {$ref: "#/components/schemas/Strings", description: The nodes that keep the level from rising.}
     ClockStatus:
-      type: object
+      type: [object, "null"]
       properties:
         agreed: {type: boolean}
         alone: {type: boolean}
