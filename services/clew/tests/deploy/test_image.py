@@ -46,7 +46,7 @@ def test_what_the_build_reads_is_sent_to_it():
     """Every file that cargo and make need is let through by .dockerignore."""
     kept = [line[1:] for line in read(".dockerignore").splitlines() if line.startswith("!")]
     for needed in ("Cargo.toml", "Cargo.lock", "Makefile", ".cargo", ".ci", "libs", "services", "proto",
-                   "loadtest", "fuzz", "packaging", "deploy/image"):
+                   "loadtest", "fuzz", "packaging", "deploy/image", "docs/reference/openapi.yaml"):
         assert needed in kept, needed
     for name in kept:
         assert (ROOT / name).exists(), f"{name} is gone"
