@@ -78,8 +78,7 @@ unit: system ## Run the tests of the crates, including simulations of a cluster,
 test-build: system
 	.ci/cargo build $(TEST_BUILD) --profile test --bins --tests
 
-# Dozens of processes share the cores here, so a test that fails is run once more, and reported as RERUN.
-PYTEST := -m pytest -q -x -rsR --reruns 1
+PYTEST := -m pytest -q -x -rsfE
 
 # The programs under test.
 TESTED = CLEW_BINARY=$(CLEW) CLEW_LOADTEST=$(CARGO_TARGET_DIR)/debug/clew-loadtest
