@@ -2,6 +2,7 @@
 
 import pytest
 
+from cluster import wait_until
 from harness import run_clew
 from ledger import Ledger
 
@@ -41,7 +42,8 @@ def answers(server, ledger, count=reads):
 def filled(clew):
     """Makes a server with two blocks, with or without a cache on disk."""
     def make(cached):
-        server = clew("compactor.settle=1h")
+        # Backups and the compactor read the bucket's ownership mark in the background, which `reads` would count.
+        server = clew("metastore.backup_interval=0s", roles=["distributor", "ingester", "metastore", "querier"])
         if cached:
             server.settings.append(f"querier.disk_cache.path={server.dir}/cache")
             server.stop()
@@ -54,7 +56,14 @@ def filled(clew):
     return make
 
 
+def wait_written(server):
+    """Sections are written to the cache in the background."""
+    wait_until(lambda: len(list((server.dir / "cache").rglob("*@*"))) == server.metric("clew_querier_disk_cache_files"),
+               "a file for each section")
+
+
 def restart(server, ledger):
+    wait_written(server)
     assert server.stop() == 0
     server.start()
     ledger.connect()
@@ -83,6 +92,7 @@ def test_a_querier_that_starts_again_reads_less_of_the_bucket(filled):
 def test_a_cache_that_rots_changes_no_answer(filled):
     server, ledger = filled(cached=True)
     answers(server, ledger)
+    wait_written(server)
     assert server.stop() == 0
     files = [path for path in (server.dir / "cache").rglob("*@*")]
     assert files
