@@ -7,7 +7,7 @@ import time
 
 import grpc
 
-from harness import THOROUGH, run_clew
+from harness import THOROUGH, Incomplete, run_clew
 from ledger import Ledger
 
 # Waits end at once when what is waited for is there; this is only where hope ends.
@@ -31,6 +31,27 @@ def wait_until(check, what, timeout=PATIENCE):
         # Asking takes CPU time, so long waits ask less often.
         time.sleep(min(0.1 + (time.monotonic() - until + timeout) / 10, 0.5))
     raise AssertionError(f"{what}: not within {timeout} s ({problem})")
+
+
+def when_complete(check):
+    """Repeats `check` while responses say that they are incomplete, as during an election. A wrong one fails."""
+    until = time.monotonic() + PATIENCE
+    while True:
+        try:
+            return check()
+        except Incomplete:
+            if time.monotonic() > until:
+                raise
+        time.sleep(0.2)
+
+
+def wait_rounds(servers, method, count):
+    """Waits for `count` more requests per server to the metastore: see `Clew.metastore_requests`."""
+    def total():
+        return sum(server.metastore_requests(method) for server in servers)
+
+    wanted = total() + count * len(servers)
+    wait_until(lambda: total() >= wanted, f"{count} rounds of {method}")
 
 
 class Cluster:
@@ -100,6 +121,9 @@ class Cluster:
                 and not getattr(node, "paused", False)]
 
     def status(self):
+        return wait_until(self.try_status, "the status of the cluster")
+
+    def try_status(self):
         for node in self.alive():
             with contextlib.suppress(OSError):
                 answer = node.get("/status/cluster", timeout=10)
@@ -109,7 +133,7 @@ class Cluster:
 
     def healthy(self, on=None):
         """Whether every shard has a leader and all replicas; with `on`, only on these nodes."""
-        status = self.status()
+        status = self.try_status()
         if not status or not status["shards"]:
             return False
         for shard in status["shards"]:
@@ -124,7 +148,7 @@ class Cluster:
         try:
             wait_until(lambda: self.healthy(on), "every shard healthy")
         except AssertionError as error:
-            raise AssertionError(f"{error}\n{self.status()}") from error
+            raise AssertionError(f"{error}\n{self.try_status()}") from error
 
     def flush(self):
         wait_until(lambda: self.alive()[0].flush() or True, "a flush")
@@ -140,11 +164,11 @@ def verify_on(nodes, ledger, sample=None):
     for node in nodes:
         ledger.server = node
         wait_until(lambda: ledger.verify(sample=by_id) or True, "complete answers")
-        ledger.verify_search(by_search)
+        when_complete(lambda: ledger.verify_search(by_search))
     if sample is None:
-        ledger.verify_many()
+        when_complete(ledger.verify_many)
     else:
-        ledger.verify(sample=sample)
+        when_complete(lambda: ledger.verify(sample=sample))
 
 
 class ClusterLedger(Ledger):
@@ -177,6 +201,10 @@ class ClusterLedger(Ledger):
             if super().send(message, timeout=timeout):
                 return True
         return False
+
+    def deliver(self, message):
+        """Sends until it is acknowledged: on a busy machine, shards elect leaders at any time."""
+        wait_until(lambda: self.send(message), "an acknowledgement")
 
 
 class Load:

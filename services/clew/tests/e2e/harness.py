@@ -82,6 +82,16 @@ def run_clew(*arguments, env=None, timeout=60, text=True, cwd=None):
                           capture_output=True, text=text, check=False)
 
 
+class Incomplete(AssertionError):
+    """A response says that it is partial, or that the server cannot answer now."""
+
+
+def assert_ok(answer, what):
+    if answer.status in (503, 504):
+        raise Incomplete(f"{what}: {answer}")
+    assert answer.status == 200, f"{what}: {answer}"
+
+
 class Answer:
     """A response: status, headers, body."""
 
@@ -165,12 +175,28 @@ class Clew:
             command += ["--role", role]
         for setting in self.settings:
             command += ["--set", setting]
+        is_new = not self.data.exists()
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen(
                 command, stdout=log, stderr=log, env=clean_env({**self.env, **(env or {})}))
         if wait:
             self.wait_ready()
+            if is_new and not any(setting.startswith("metastore.members=") for setting in self.settings):
+                self.wait_formed()
         return self
+
+    def wait_formed(self, timeout=60):
+        """A new process can be ready before its metastore has placed the shards and raised the feature level."""
+        is_held = self.binary != BINARY or "metastore.feature_level_max=1" in self.settings
+        until = time.monotonic() + timeout
+        while time.monotonic() < until and self.process.poll() is None:
+            done = run_clew("cluster", "status", "--json", "--addr", self.rpc_addr)
+            if done.returncode == 0:
+                status = json.loads(done.stdout)
+                if status["shards"] and (is_held or status["feature_level"]["level"] > 1):
+                    return
+            time.sleep(0.02)
+        raise AssertionError(f"no shards, or no feature level\n{self.tail()}")
 
     def wait_ready(self, timeout=60):
         until = time.monotonic() + timeout
@@ -228,7 +254,7 @@ class Clew:
 
     def search(self, q, headers=None, **parameters):
         answer = self.get("/api/search", headers=headers, q=q, **parameters)
-        assert answer.status == 200, f"{q}: {answer}"
+        assert_ok(answer, q)
         return answer.json()
 
     def found_ids(self, q, headers=None, **parameters):
@@ -242,7 +268,7 @@ class Clew:
 
         answer = self.get(f"/api/v2/traces/{trace_id}",
                           headers={"Accept": "application/protobuf", **(headers or {})}, **options)
-        assert answer.status == 200, answer
+        assert_ok(answer, trace_id)
         fields = wire.fields(answer.body)
         # tempopb.TraceByIDResponse: field 1 is wire-compatible with TracesData.
         traces = trace_pb2.TracesData.FromString(fields.get(1, [b""])[0])
@@ -251,7 +277,8 @@ class Clew:
     def trace_spans(self, trace_id, headers=None):
         """Span ids (hex) of a trace by id, as a list; the answer must be complete."""
         resource_spans, message = self.trace(trace_id, headers)
-        assert not message, message
+        if message:
+            raise Incomplete(message)
         return [span.span_id.hex() for resource in resource_spans
                 for scope in resource.scope_spans for span in scope.spans]
 
@@ -259,6 +286,10 @@ class Clew:
         """Seals and flushes every shard; returns when registered."""
         answer = http("POST", self.url + "/flush", timeout=120)
         assert answer.status in (200, 204), answer
+
+    def metastore_requests(self, method):
+        """Counts rounds of background work: a compactor calls `lease` once a poll, and a node `heartbeat`."""
+        return self.metric(f'clew_metastore_requests_total{{method="{method}",outcome="ok"}}')
 
     def metric(self, name):
         """The sum of a metric over its labels."""

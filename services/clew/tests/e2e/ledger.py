@@ -13,7 +13,7 @@ from opentelemetry.proto.common.v1 import common_pb2
 from opentelemetry.proto.resource.v1 import resource_pb2
 from opentelemetry.proto.trace.v1 import trace_pb2
 
-from harness import THOROUGH
+from harness import THOROUGH, Incomplete
 
 
 def attribute(key, value):
@@ -107,7 +107,8 @@ class Ledger:
         """The same with one search for all traces, and only some by ID. For up to 100 spans per trace."""
         acked = {trace_id: set(spans) for trace_id, spans in self.acked.items()}
         answer = self.server.search("{}", limit=200_000, spss=100, timeout=120)
-        assert answer.get("status") != "PARTIAL", answer["message"]
+        if answer.get("status") == "PARTIAL":
+            raise Incomplete(answer["message"])
         found = {}
         for trace in answer["traces"]:
             spans = [each["spanID"] for each in trace["spanSet"]["spans"]]
@@ -128,5 +129,8 @@ class Ledger:
         """A sample of acknowledged spans is found by a unique attribute, each in one trace."""
         items = [(t, s) for t, spans in self.acked.items() for s in spans]
         for trace_id, span_id in self.random.sample(items, min(sample, len(items))):
-            found = self.server.found_ids('{ span.unique.id = "%s" }' % span_id)
+            answer = self.server.search('{ span.unique.id = "%s" }' % span_id)
+            found = [trace["traceID"].zfill(32) for trace in answer["traces"]]
+            if not found and answer.get("status") == "PARTIAL":
+                raise Incomplete(answer["message"])
             assert found == [trace_id], f"span {span_id}: {found}"

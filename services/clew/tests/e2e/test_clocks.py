@@ -88,7 +88,7 @@ def test_a_leader_that_is_20_days_ahead_drops_nothing(clew):
     cluster = Cluster(clew, settings=["metastore.shards=3", *FAST, *KEPT])
     ledger = ClusterLedger(cluster)
     for number in range(5):
-        assert ledger.send(ledger.batch(number=number))
+        ledger.deliver(ledger.batch(number=number))
     cluster.flush()
     wrong = cluster.nodes[0]
     restart(wrong, off_by(20 * DAY))
@@ -105,7 +105,7 @@ def test_a_leader_that_is_20_days_ahead_drops_nothing(clew):
     wait_until(lambda: wrong.metric("clew_metastore_clock_offset_seconds") > DAY, "the metric")
     # And back to right.
     restart(wrong)
-    assert ledger.send(ledger.batch(number=9))
+    ledger.deliver(ledger.batch(number=9))
     cluster.flush()
     cluster.wait_healthy()
     assert after_some_planning(wrong)
@@ -115,7 +115,7 @@ def test_a_leader_that_is_20_days_ahead_drops_nothing(clew):
 def test_a_cluster_that_was_off_for_weeks_drops_what_is_too_old(clew):
     cluster = Cluster(clew, settings=["metastore.shards=3", *FAST, *KEPT])
     ledger = ClusterLedger(cluster)
-    assert ledger.send(ledger.batch())
+    ledger.deliver(ledger.batch())
     cluster.flush()
     for node in cluster.nodes:
         assert node.stop() == 0
@@ -126,7 +126,7 @@ def test_a_cluster_that_was_off_for_weeks_drops_what_is_too_old(clew):
     wait_until(lambda: not blocks(cluster.nodes[0]), "what is past its retention goes")
     wait_until(lambda: not list(cluster.bucket.rglob("*.clew")), "and its bytes")
     later = ClusterLedger(cluster, seed=2)
-    assert later.send(later.batch(number=7))
+    later.deliver(later.batch(number=7))
     cluster.flush()
     assert after_some_planning(cluster.nodes[0])
     cluster.verify(later)

@@ -8,7 +8,7 @@ import socket
 
 import pytest
 
-from cluster import Cluster, ClusterLedger, Load, wait_until
+from cluster import Cluster, ClusterLedger, Load, wait_until, when_complete
 from harness import http, run_clew
 from test_rollups import counted
 
@@ -30,7 +30,7 @@ def cluster(clew):
 def test_three_nodes_are_one_system(cluster):
     ledger = ClusterLedger(cluster)
     for number in range(10):
-        assert ledger.send(ledger.batch(number=number))
+        ledger.deliver(ledger.batch(number=number))
     cluster.wait_healthy()
     cluster.verify(ledger)
     cluster.flush()
@@ -63,7 +63,7 @@ def test_nodes_reach_each_other_by_ipv6(clew):
     cluster = Cluster(clew, settings=SETTINGS, network=Loopback6())
     ledger = ClusterLedger(cluster)
     for number in range(4):
-        assert ledger.send(ledger.batch(number=number))
+        ledger.deliver(ledger.batch(number=number))
     cluster.wait_healthy()
     cluster.nodes[0].kill9()
     cluster.verify(ledger)
@@ -90,11 +90,11 @@ def test_any_node_may_die_under_load(cluster):
     # Rollups count every span once, although some were sent again.
     doubtful = set(ledger.unknown)
     spans = sum(len(spans) for trace, spans in ledger.acked.items() if trace not in doubtful)
-    spans += sum(len(cluster.nodes[0].trace_spans(trace)) for trace in doubtful)
-    assert counted(cluster.nodes[0]) == spans
+    spans += sum(len(when_complete(lambda: cluster.nodes[0].trace_spans(trace))) for trace in doubtful)
+    assert wait_until(lambda: counted(cluster.nodes[0]), "complete rollups") == spans
     cluster.flush()
     cluster.verify(ledger)
-    assert counted(cluster.nodes[1]) == spans
+    assert wait_until(lambda: counted(cluster.nodes[1]), "complete rollups") == spans
 
 
 def test_a_node_that_stands_still_is_passed_over_and_believes_nothing_old(cluster):
@@ -125,7 +125,7 @@ def test_all_nodes_may_die_at_once(cluster):
         node.wait_ready(120)
     cluster.wait_healthy()
     cluster.verify(ledger)
-    assert ledger.send(ledger.batch())
+    ledger.deliver(ledger.batch())
     cluster.verify(ledger)
 
 
@@ -199,12 +199,15 @@ def test_the_feature_level_rises_by_itself_and_dead_nodes_can_be_forgotten(clust
     assert "level 5\n" in run_clew("cluster", "status", "--addr", addr).stdout
     querier = clew(f"metastore.members=[{cluster.members}]", "node.name=shortlived",
                    f"bucket.url={cluster.bucket}", roles=["querier"])
+    wait_until(lambda: any(node["node"] == "shortlived" and node["alive"] for node in cluster.status()["nodes"]),
+               "a heartbeat of the querier")
     refused = run_clew("cluster", "forget", "shortlived", "--addr", addr)
     assert refused.returncode == 1 and "is running" in refused.stderr, refused
     querier.kill9()
     wait_until(lambda: run_clew("cluster", "forget", "shortlived", "--addr", addr).returncode == 0,
                "it is silent for long enough")
-    assert {node["node"] for node in cluster.status()["nodes"]} == {"node-0", "node-1", "node-2"}
+    wait_until(lambda: {node["node"] for node in cluster.status()["nodes"]} == {"node-0", "node-1", "node-2"},
+               "a status without it")
     unknown = run_clew("cluster", "forget", "shortlived", "--addr", addr)
     assert unknown.returncode == 1 and "not registered" in unknown.stderr, unknown
     cluster.nodes[2].kill9()
@@ -230,11 +233,11 @@ def test_a_shard_without_a_majority_says_so_and_begins_again_when_told_to(clew):
                       roles=["metastore", "distributor", "querier"])
     ledger = ClusterLedger(cluster)
     for number in range(10):
-        assert ledger.send(ledger.batch(number=number))
+        ledger.deliver(ledger.batch(number=number))
     cluster.flush()
     kept = dict(ledger.acked)
     for number in range(5):
-        assert ledger.send(ledger.batch(number=number))
+        ledger.deliver(ledger.batch(number=number))
     lost = cluster.nodes[4:]
     for node in lost:
         node.kill9()
@@ -256,8 +259,8 @@ def test_a_shard_without_a_majority_says_so_and_begins_again_when_told_to(clew):
         node.start(wait=False)
     for node in lost:
         node.wait_ready(120)
-    assert ledger.send(ledger.batch())
-    ledger.verify()
+    ledger.deliver(ledger.batch())
+    when_complete(ledger.verify)
 
 
 def test_a_log_that_is_gone_beside_its_disk_id_is_not_passed_over(clew):

@@ -3,7 +3,7 @@
 import pytest
 
 import test_compaction as life
-from cluster import Cluster
+from cluster import Cluster, ClusterLedger
 from faulty_store import FaultyStore
 from harness import exchange, http, run_clew
 from ledger import Ledger
@@ -129,8 +129,8 @@ def test_a_lost_bucket_is_replaced_by_command(clew, tmp_path):
 
 def test_a_node_of_a_cluster_with_a_folder_of_its_own_is_refused(clew, tmp_path):
     cluster = Cluster(clew)
-    ledger = Ledger(cluster.nodes[0])
-    assert ledger.send(ledger.batch())
+    ledger = ClusterLedger(cluster)
+    ledger.deliver(ledger.batch())
     cluster.flush()
     node = cluster.nodes[2]
     node.stop()

@@ -192,6 +192,8 @@ def test_one_node_evaluates_slos_for_alerts(clew, tmp_path):
     cluster = Cluster(clew, settings=[
         "metastore.shards=3", f"querier.slo.path={path}", f"querier.slo.alertmanagers=[http://127.0.0.1:{port}]"])
 
+    cluster.wait_healthy()
+
     def busy():
         return [node for node in cluster.alive() if node.metric("clew_querier_slo_evaluations_total") > 0]
 
@@ -205,4 +207,4 @@ def test_one_node_evaluates_slos_for_alerts(clew, tmp_path):
     assert second is not first
     requests(Ledger(second), 3, http__route="/cart")
     [_] = wait_until(recording, "a node that goes on recording")
-    assert [slos(node)["cart"]["total"] for node in cluster.alive()] == [3, 3]
+    wait_until(lambda: [slos(node)["cart"]["total"] for node in cluster.alive()] == [3, 3], "the count on both")
