@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from cluster import ClusterLedger, verify_on, wait_until
+from cluster import ClusterLedger, verify_on, wait_until, when_complete
 from harness import run_clew
 from ledger import Ledger
 
@@ -63,8 +63,18 @@ class Apart:
                          f"bucket.url={self.bucket}")
 
     def status(self):
-        answer = self.nodes[0].get("/status/cluster", timeout=10)
-        return answer.json() if answer.status == 200 else None
+        def ask():
+            answer = self.nodes[0].get("/status/cluster", timeout=10)
+            return answer.status == 200 and answer.json()
+        return wait_until(ask, "the status of the cluster")
+
+    def ask_json(self, *arguments):
+        """The output of a command that only reads. It fails while the metastore has no leader."""
+        def ask():
+            done = self.clew(*arguments, "--json")
+            assert done.returncode == 0, done.stderr
+            return done.stdout
+        return json.loads(wait_until(ask, "an answer"))
 
     def is_led(self):
         status = self.status()
@@ -113,7 +123,7 @@ class Apart:
         self.flush()
         self.verify(ledger)
         known = sum(len(spans) for spans in ledger.acked.values())
-        listed = json.loads(self.clew("block", "list", "--json").stdout)
+        listed = self.ask_json("block", "list")
         counted = sum(block["spans"] for block in listed)
         # A batch that failed at first may be there twice, by the sender's doing.
         assert counted == known or ledger.unknown and counted > known, (counted, known)
@@ -121,7 +131,8 @@ class Apart:
 
 def send(ledger, batches=4, first=0):
     for number in range(batches):
-        assert ledger.send(ledger.batch(number=first + number))
+        batch = ledger.batch(number=first + number)
+        wait_until(lambda: ledger.send(batch), "an acknowledgement")
 
 
 @pytest.fixture
@@ -155,8 +166,7 @@ def test_all_disks_of_the_metastore_are_lost_and_a_backup_is_restored(apart):
     assert again.returncode == 1 and "has a catalog" in again.stderr, again
     send(ledger, first=30)
     apart.verify_once(ledger)
-    status = apart.status()
-    assert len(status["metastore"]["voters"]) == 3
+    wait_until(lambda: len(apart.status()["metastore"]["voters"]) == 3, "three voters")
     found = apart.fsck()
     assert found.returncode == 0 and "0 broken" in found.stdout, found.stdout + found.stderr
     assert "0 foreign" in found.stdout
@@ -243,7 +253,7 @@ def test_a_lost_majority_is_given_up_for_what_one_member_has(apart):
     survivor.start(wait=False)
     apart.start_metastores(lost)
     apart.wait_restored()
-    assert len(apart.status()["metastore"]["voters"]) == 3
+    wait_until(lambda: len(apart.status()["metastore"]["voters"]) == 3, "three voters")
     apart.verify(ledger)
     send(ledger, first=20)
     apart.verify_once(ledger)
@@ -261,16 +271,18 @@ def test_an_old_backup_is_noticed_and_never_believed(apart):
     apart.flush()
     gone = ledger.acked
     # What was flushed since is lost with the catalog: nothing tells of it but the logs.
-    for path in set(apart.bucket.glob("flush/*/*/*")) - objects:
+    lost = set(apart.bucket.glob("flush/*/*/*")) - objects
+    for path in lost:
         path.unlink()
+    shards = {int(path.parts[-3]) for path in lost}
     apart.lose_metastores()
     apart.start_metastores()
     apart.restore("restore")
     for node in apart.metastores:
         node.wait_ready(120)
-    standing = wait_until(
-        lambda: json.loads(apart.clew("catalog", "gaps", "--json").stdout)["standing"], "a shard that stands")
-    shards = {each["shard"] for each in standing}
+    # Shards report one by one.
+    wait_until(lambda: {each["shard"] for each in apart.ask_json("catalog", "gaps")["standing"]} == shards,
+               "all shards that lost a flush stand")
     # Queries do not pass over it, and nothing is collected meanwhile.
     trace = next(iter(gone))
     wait_until(lambda: apart.nodes[0].trace(trace)[1], "a partial answer")
@@ -280,16 +292,17 @@ def test_an_old_backup_is_noticed_and_never_believed(apart):
     assert apart.clew("catalog", "accept", str(wrong)).returncode == 1
 
     def accept():
-        text = apart.clew("catalog", "gaps", "--json").stdout
-        for each in json.loads(text)["standing"]:
+        listed = apart.ask_json("catalog", "gaps")
+        for each in listed["standing"]:
             apart.clew("catalog", "accept", str(each["shard"]))
-        return apart.is_led() and not json.loads(text)["standing"]
-    wait_until(accept, "every shard goes on")
-    gaps = json.loads(apart.clew("catalog", "gaps", "--json").stdout)["gaps"]
-    assert {gap["shard"] for gap in gaps} >= shards
+        return apart.is_led() and not listed["standing"] and {gap["shard"] for gap in listed["gaps"]} >= shards
+    wait_until(accept, "every shard goes on, and has its gap listed")
     # What is there is found, and the answer says that something is not.
-    answer = wait_until(lambda: apart.nodes[0].trace(next(iter(kept))), "an answer")
-    assert answer[0] and "entries" in answer[1], answer[1]
+    def names_the_gap():
+        spans, message = apart.nodes[0].trace(next(iter(kept)))
+        assert spans and "entries" in message, message
+        return True
+    wait_until(names_the_gap, "an answer that names the gap")
     ledger.acked = {}
     assert wait_until(lambda: ledger.send(ledger.batch(number=99)), "an acknowledgement")
     assert apart.clew("catalog", "forget").returncode == 0
@@ -315,7 +328,8 @@ def test_a_gap_in_the_bucket_is_named_and_needs_consent(apart):
     assert "gap: shard" in refused.stdout, refused
     apart.restore("restore", "--accept-gaps")
     apart.wait_restored()
-    answer = apart.nodes[0].get("/api/search", q="{}")
+    answer = wait_until(lambda: (found := apart.nodes[0].get("/api/search", q="{}")).status == 200 and found,
+                        "an answer")
     assert answer.json()["status"] == "PARTIAL" and answer.headers["X-Clew-Partial"], answer
 
 
@@ -372,6 +386,6 @@ def test_one_process_that_lost_its_disk_is_restored(clew):
     assert begun
     server.wait_ready(60)
     ledger.connect()
-    ledger.verify()
+    when_complete(ledger.verify)
     send(ledger, first=50)
     ledger.verify()

@@ -27,8 +27,11 @@ def keep_everything(apart, tenant):
 
 
 def count_traces(apart, tenant):
-    answer = apart.nodes[0].search("{}", headers={"X-Scope-OrgID": tenant}, limit=1_000)
-    return None if answer.get("status") == "PARTIAL" else len(answer["traces"])
+    def search():
+        answer = apart.nodes[0].search("{}", headers={"X-Scope-OrgID": tenant}, limit=1_000)
+        return answer.get("status") != "PARTIAL" and answer
+
+    return len(wait_until(search, "a complete answer")["traces"])
 
 
 def list_backups(apart):
@@ -50,7 +53,8 @@ def test_nothing_is_removed_until_an_operator_resumes(clew, command, level_max):
     for tenant in ("wanted", "forgotten"):
         keep_everything(apart, tenant)
         ledger = Ledger(apart.nodes[0], metadata=[("x-scope-orgid", tenant)])
-        assert ledger.send(request([span(ledger.random.randbytes(16), b"\x01" * 8) for _ in range(TRACES)]))
+        batch = request([span(ledger.random.randbytes(16), b"\x01" * 8) for _ in range(TRACES)])
+        wait_until(lambda ledger=ledger, batch=batch: ledger.send(batch), "an acknowledgement")
     apart.flush()
     # Regular backups are an hour apart.
     wait_until(lambda: any(b"keep all" in path.read_bytes() for path in (apart.bucket / "catalog").glob("*.backup")),
