@@ -1,6 +1,8 @@
 """The rendered manifests run: roles start exactly as they say, and `helm test` makes its round trip."""
 
 import json
+import select
+import socket
 import subprocess
 
 import pytest
@@ -171,10 +173,12 @@ def test_a_probe_waits_for_what_is_still_starting():
     server = Clew()
     command = [run_clew.__globals__["BINARY"], "probe", "--once", "--within", "60s", "--query-url", server.url,
                "--otlp-url", f"http://{server.host}:{server.otlp_http_port}"]
+    ports = [socket.create_server((server.host, port)) for port in (server.http_port, server.otlp_http_port)]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as probe:
         try:
-            with pytest.raises(subprocess.TimeoutExpired):
-                probe.wait(3)
+            # Its first connection is reset.
+            with ports[0], ports[1]:
+                assert select.select(ports, [], [], 60)[0], "the probe never connects"
             server.start()
             out, err = probe.communicate(timeout=90)
             assert probe.returncode == 0, err

@@ -1,11 +1,10 @@
 """Wall clocks that are days off: nothing goes because of one, and everything goes when its time is over."""
 
 import signal
-import time
 
 import pytest
 
-from cluster import Cluster, ClusterLedger, wait_until
+from cluster import Cluster, ClusterLedger, wait_rounds, wait_until
 from harness import run_clew
 from ledger import Ledger
 from test_compaction import FAST, blocks, bucket, command, fill
@@ -25,10 +24,11 @@ def restart(server, env=None, wait=True):
     server.start(env=env, wait=wait)
 
 
-def after_some_planning(server):
-    """Retention is looked after every 100 ms."""
-    time.sleep(3)
-    return blocks(server)
+def after_some_planning(*servers):
+    """The metastore applies retention whenever a compactor asks for a lease, by the clocks in the heartbeats."""
+    wait_rounds(servers, "heartbeat", 3)
+    wait_rounds(servers, "lease", 10)
+    return wait_until(lambda: [blocks(servers[0])], "the list of blocks")[0]
 
 
 @pytest.mark.parametrize("ahead", [20 * DAY, 3 * 3_600 + 7, -20 * DAY])
@@ -50,10 +50,15 @@ def test_an_operator_says_that_the_clock_is_right(clew):
     ledger = Ledger(server)
     fill(ledger, server, 2)
     restart(server, off_by(20 * DAY))
-    held = wait_until(lambda: server.metric("clew_metastore_drops_held"), "blocks are held back")
-    told = command(server, "cluster", "trust-clock")
-    assert told.returncode == 0 and "no node was running for 20d" in told.stdout, told
-    assert f"holds {held:.0f} blocks back" in told.stdout, told
+
+    def tells_what_is_held():
+        # A compaction may change the number in between.
+        held, told = server.metric("clew_metastore_drops_held"), command(server, "cluster", "trust-clock")
+        assert told.returncode == 0 and "no node was running for 20d" in told.stdout, told
+        assert f"holds {held:.0f} blocks back" in told.stdout, told
+        return held
+
+    wait_until(tells_what_is_held, "blocks are held back")
     assert after_some_planning(server)
     assert command(server, "cluster", "trust-clock", "--yes").returncode == 0
     wait_until(lambda: not blocks(server), "what is past its retention goes")
@@ -94,7 +99,7 @@ def test_a_leader_that_is_20_days_ahead_drops_nothing(clew):
     restart(wrong, off_by(20 * DAY))
     lead_with(cluster, wrong)
     cluster.wait_healthy()
-    assert after_some_planning(wrong)
+    assert after_some_planning(*cluster.nodes)
     cluster.verify(ledger)
     status = wait_until(lambda: cluster.status(), "a status")
     ahead = {node["node"]: node["clock_ahead_seconds"] for node in status["nodes"]}
@@ -108,7 +113,7 @@ def test_a_leader_that_is_20_days_ahead_drops_nothing(clew):
     ledger.deliver(ledger.batch(number=9))
     cluster.flush()
     cluster.wait_healthy()
-    assert after_some_planning(wrong)
+    assert after_some_planning(*cluster.nodes)
     cluster.verify(ledger)
 
 
@@ -128,5 +133,5 @@ def test_a_cluster_that_was_off_for_weeks_drops_what_is_too_old(clew):
     later = ClusterLedger(cluster, seed=2)
     later.deliver(later.batch(number=7))
     cluster.flush()
-    assert after_some_planning(cluster.nodes[0])
+    assert after_some_planning(*cluster.nodes)
     cluster.verify(later)

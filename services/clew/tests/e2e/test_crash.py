@@ -1,10 +1,12 @@
 """Kill -9 in the middle of ingest and at every step of a flush; the ledger is the oracle."""
 
+import contextlib
+import signal
 import threading
-import time
 
 import pytest
 
+from cluster import wait_until
 from ledger import Ledger
 
 FLUSH_STEPS = ["sealed", "built", "uploaded", "registered", "log_told", "dropped"]
@@ -40,11 +42,15 @@ def test_kill_9_in_the_middle_of_ingest(clew):
                 number += 1
 
         sender = threading.Thread(target=send_all)
+        wanted = len(ledger.acked) + 60 + 30 * round_number
         sender.start()
-        time.sleep(0.7 + 0.3 * round_number)
-        server.kill9()
-        stop.set()
-        sender.join()
+        try:
+            wait_until(lambda: len(ledger.acked) >= wanted and server.metric("clew_ingester_flushes_total"),
+                       "acknowledgements and a flush")
+            server.kill9()
+        finally:
+            stop.set()
+            sender.join()
         server.start()
         ledger.connect()
         ledger.verify(sample=20)
@@ -62,10 +68,10 @@ def test_dying_at_a_step_of_a_flush_loses_and_doubles_nothing(clew, step):
     ledger = Ledger(server)
     for number in range(5):
         assert ledger.send(ledger.batch(number=number))
-    with pytest.raises(Exception):
-        # The process ends itself at the step, so the call breaks off.
+    # The process ends itself at the step, so the call breaks off. The response may overtake the last step.
+    with contextlib.suppress(ConnectionResetError) if step == "dropped" else pytest.raises(ConnectionResetError):
         server.flush()
-    assert server.wait_dead() != 0
+    assert server.wait_dead() == -signal.SIGABRT
     server.env.clear()
     server.start()
     ledger.connect()
@@ -88,7 +94,7 @@ def test_dying_around_the_append_tells_the_truth(clew, step):
     while server.process.poll() is None and number < 100:
         ledger.send(ledger.batch(number=number), timeout=5)
         number += 1
-    assert server.process.poll() is not None, "the failpoint was never reached"
+    assert server.wait_dead() == -signal.SIGABRT
     server.env.clear()
     server.start()
     ledger.connect()

@@ -2,7 +2,6 @@
 
 import concurrent.futures
 import socket
-import time
 import urllib.parse
 
 import pytest
@@ -11,8 +10,8 @@ from dataset import SPANS, requests
 from harness import http
 from ledger import Ledger, request, span
 
-# Generous: a debug build on two busy cores.
-SECONDS_MAX = 20
+# Longer than the server's own timeout of a query, whose 504 no test accepts.
+SECONDS_MAX = 90
 
 
 @pytest.fixture(scope="module")
@@ -28,9 +27,7 @@ def server(clew_of_module):
 
 
 def soon(server, path, statuses, **parameters):
-    began = time.monotonic()
     answer = server.get(path, timeout=SECONDS_MAX, **parameters)
-    assert time.monotonic() - began < SECONDS_MAX
     assert answer.status in statuses, answer
     assert len(answer.body) < 2_000_000
     server.assert_alive()

@@ -212,15 +212,13 @@ def test_json_as_the_otlp_specification_has_it(server, ledger):
         assert trace_id in server.found_ids(query, limit=100), query
 
 
-def test_enum_names_are_no_part_of_otlp_json(server, ledger):
-    """The specification wants numbers; names are refused or understood, never taken for something else."""
+def test_enums_by_name_are_understood(server, ledger):
+    """The specification wants numbers; docs/api.md promises that names work, too."""
     trace_id, span_id = ledger.random.randbytes(16).hex(), ledger.random.randbytes(8).hex()
     body = json.dumps(json_body(json_span(trace_id, span_id, kind="SPAN_KIND_SERVER"))).encode()
     answer = post(server, body, JSON)
-    if answer.status == 200:
-        assert server.found_ids('{ trace:id = "%s" && kind = server }' % trace_id) == [trace_id]
-    else:
-        assert answer.status == 400
+    assert answer.status == 200, answer
+    assert server.found_ids('{ trace:id = "%s" && kind = server }' % trace_id) == [trace_id]
 
 
 @pytest.mark.parametrize("body", [b"", request([]).SerializeToString(),

@@ -8,6 +8,7 @@ import urllib.parse
 
 import pytest
 
+from cluster import wait_rounds
 from harness import http
 from ledger import Ledger, request, span
 
@@ -122,24 +123,27 @@ def test_logs_in_json_are_json(clew):
 def test_own_traces_go_out_and_never_feed_on_themselves(clew):
     server = clew(run=False)
     server.settings += [f"telemetry.otlp_endpoint=http://{server.otlp_grpc}", "telemetry.trace_ratio=1.0"]
-    server.start()
-    for _ in range(5):
-        server.found_ids("{}")
+    server.start(env={"OTEL_BSP_SCHEDULE_DELAY": "100"})
+    searches = 0
     own = '{ resource.service.name =~ "clew.*" }'
-    eventually(lambda: server.found_ids(own))
-    # Sending own spans makes none; only the queries above and below do.
-    for _ in range(3):
-        before = server.metric("clew_distributor_spans_received_total")
-        time.sleep(1)
-        assert server.metric("clew_distributor_spans_received_total") - before < 50
-
-
-def test_no_own_traces_unless_asked(server):
-    for _ in range(5):
+    # Each round is an export. Receiving it makes no span, so there is one for each search and no more.
+    while searches < 4:
         server.found_ids("{}")
-    time.sleep(0.5)
-    assert server.found_ids("{}") == []
-    assert server.metric("clew_distributor_spans_received_total") == 0
+        searches += 1
+        eventually(lambda: server.metric("clew_distributor_spans_received_total") >= searches)
+        assert server.metric("clew_distributor_spans_received_total") == searches
+    assert len(server.found_ids(own)) == searches
+
+
+@pytest.mark.parametrize("is_asked", [False, True])
+def test_no_own_traces_unless_asked(clew, server, is_asked):
+    endpoint = f"http://{server.otlp_grpc}"
+    traced = clew("telemetry.trace_ratio=1.0", *[f"telemetry.otlp_endpoint={endpoint}"] * is_asked,
+                  env={"OTEL_EXPORTER_OTLP_ENDPOINT": endpoint})
+    traced.found_ids("{}")
+    # A process exports what it has buffered before it ends.
+    assert traced.stop() == 0
+    eventually(lambda: len(server.found_ids("{}")) == is_asked)
 
 
 def test_requests_leave_no_open_files_behind(server):
@@ -177,7 +181,8 @@ def test_a_head_is_flushed_by_age_and_an_idle_one_is_not(clew):
     eventually(lambda: files(server))
     ledger.verify()
     ledger.verify_search(10)
-    time.sleep(2.5)
+    # Together, these take several times the age.
+    wait_rounds([server], "heartbeat", 5)
     assert len(files(server)) == 1, "without new spans there is nothing to flush"
     assert server.metric("clew_ingester_flushes_total") == 1
 

@@ -6,7 +6,6 @@ complain. A ledger that cannot fail proves nothing.
 
 import contextlib
 import threading
-import time
 
 import pytest
 
@@ -65,10 +64,9 @@ def test_a_flush_that_claims_more_than_it_holds_is_noticed(clew, bug):
     flushing = threading.Thread(target=server.flush)
     flushing.start()
     # Acknowledged after the seal, while the object waits to be stored.
-    for number in range(1, 20):
-        assert ledger.send(ledger.batch(number=number))
-        time.sleep(0.05)
-    flushing.join()
+    while flushing.is_alive():
+        assert ledger.send(ledger.batch(traces=1, number=1))
+        flushing.join(0.1)
     server.kill9()
     server.env.clear()
     server.start()

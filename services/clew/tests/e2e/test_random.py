@@ -7,10 +7,10 @@ A failure prints its seed; the same seed gives the same run.
 import dataclasses
 import random
 import threading
-import time
 
 import pytest
 
+from cluster import wait_until
 from dataset import BASE, MISSING_ROOT, MS, SECOND, Span, Trace, requests
 from harness import THOROUGH
 from ledger import Ledger
@@ -274,7 +274,7 @@ def test_answers_stay_whole_while_spans_come_and_heads_are_flushed(clew):
                 stop.set()
         return threading.Thread(target=run)
 
-    pieces = []
+    pieces, rounds = [], {"flush": 0, "read": 0}
 
     def send():
         """A trace in three pieces, so that flushes fall between them."""
@@ -290,7 +290,8 @@ def test_answers_stay_whole_while_spans_come_and_heads_are_flushed(clew):
 
     def flush():
         server.flush()
-        time.sleep(0.05)
+        rounds["flush"] += 1
+        stop.wait(0.05)
 
     def read():
         if not pieces:
@@ -304,14 +305,16 @@ def test_answers_stay_whole_while_spans_come_and_heads_are_flushed(clew):
         newest = len(pieces)
         found = server.found_ids("{ span.batch.number < %d }" % newest, limit=5_000)
         assert len(found) == len(set(found)) == newest
+        rounds["read"] += 1
 
     threads = [guarded(send), guarded(flush), guarded(read), guarded(read)]
     for thread in threads:
         thread.start()
-    stop.wait(8)
-    stop.set()
-    for thread in threads:
-        thread.join()
+    try:
+        wait_until(lambda: stop.is_set() or min(len(pieces), *rounds.values()) >= 30, "traces, flushes and reads", 300)
+    finally:
+        stop.set()
+        for thread in threads:
+            thread.join()
     if troubles:
         raise troubles[0]
-    assert len(pieces) > 20

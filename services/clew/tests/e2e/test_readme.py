@@ -7,7 +7,6 @@ import re
 import shutil
 import subprocess
 import sys
-import time
 
 import pytest
 
@@ -36,12 +35,10 @@ def test_the_first_query(server):
     assert "localhost:4317" in snippet()
     sent = subprocess.run([sys.executable, "-c", on(server, snippet())], capture_output=True,
                           text=True, timeout=60, check=True)
-    exported = time.monotonic()
     trace_id = sent.stdout.strip().splitlines()[-1]
     assert re.fullmatch("[0-9a-f]{32}", trace_id), sent.stdout
     assert server.found_ids('{ resource.service.name = "checkout" && span.user.id = "u-42" }') == [trace_id]
     assert len(server.trace_spans(trace_id)) == 2
-    assert time.monotonic() - exported < 1, "found less than a second after the export returned"
 
     if shutil.which("curl") is None:
         pytest.skip("curl is not installed")

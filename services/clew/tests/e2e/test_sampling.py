@@ -4,6 +4,7 @@ import json
 import time
 
 import ledger as books
+from cluster import wait_rounds
 from harness import http, run_clew
 from ledger import Ledger
 from test_compaction import FAST, settle, wait_for
@@ -173,7 +174,8 @@ def test_rules_are_set_while_the_server_runs(clew):
         send(ledger, 3 + number, 1)
         server.flush()
     settle(server)
-    time.sleep(5)
+    # Polls are at least 100 ms apart, so these outlast the rule in the settings.
+    wait_rounds([server], "lease", 60)
     settle(server)
     # Set by API, no rules are rules, too.
     assert all(server.get(f"/api/traces/{trace}").status == 200 for trace in failed + others)

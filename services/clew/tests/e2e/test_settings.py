@@ -12,6 +12,7 @@ import time
 import grpc
 import pytest
 
+from cluster import wait_until, when_complete
 from harness import http, run_clew
 from ledger import Ledger, request, span
 
@@ -100,9 +101,7 @@ def test_secrets_are_never_shown(clew, tmp_path):
                   "telemetry.log_level=debug", wait=False)
     server.errors_expected = True
     # It does not begin before it knows whether the bucket is empty.
-    until = time.monotonic() + 60
-    while "first has to know" not in server.log_text() and time.monotonic() < until:
-        time.sleep(0.05)
+    wait_until(lambda: "first has to know" in server.log_text(), "a failed request to the bucket")
     for path in ["/status", "/status/config", "/metrics"]:
         assert CANARY not in server.get(path).text
     http("POST", server.url + "/flush", timeout=60)
@@ -274,44 +273,57 @@ def test_a_stop_under_load_keeps_its_word(clew):
 
     sender = threading.Thread(target=send_all)
     sender.start()
-    time.sleep(1)
-    assert server.stop() == 0
-    stop.set()
-    sender.join()
+    try:
+        wait_until(lambda: len(ledger.acked) >= 100, "acknowledgements")
+        assert server.stop() == 0
+    finally:
+        stop.set()
+        sender.join()
     server.start()
     ledger.connect()
-    assert len(ledger.acked) > 5
     ledger.verify()
 
 
+def begin_request(port, method_and_path):
+    """A connection on which the server waits for a body of two bytes."""
+    connection = socket.create_connection(("127.0.0.1", port), timeout=60)
+    connection.sendall(method_and_path + b" HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n"
+                       b"Content-Length: 2\r\nExpect: 100-continue\r\n\r\n")
+    assert connection.recv(100) == b"HTTP/1.1 100 Continue\r\n\r\n"
+    return connection
+
+
 def test_idle_connections_do_not_keep_a_process_alive(clew):
-    server = clew()
-    held = [socket.create_connection(("127.0.0.1", port)) for port in
-            (server.http_port, server.grpc_port, server.otlp_http_port, server.rpc_port)]
-    channel = grpc.insecure_channel(server.otlp_grpc)
-    grpc.channel_ready_future(channel).result(10)
-    began = time.monotonic()
-    assert server.stop() == 0
-    assert time.monotonic() - began < 20
-    for each in held:
-        each.close()
+    """They are closed while requests can still finish, so not by the deadline of the drain, which cuts off all."""
+    server = clew("distributor.body_stall_max=1m")
+    idle = [socket.create_connection(("127.0.0.1", port), timeout=60) for port in
+            (server.grpc_port, server.otlp_http_port, server.http_port, server.rpc_port)]
+    channel, states = grpc.insecure_channel(server.otlp_grpc), []
+    channel.subscribe(states.append, try_to_connect=True)
+    wait_until(lambda: grpc.ChannelConnectivity.READY in states, "a gRPC connection")
+    export = begin_request(server.otlp_http_port, b"POST /v1/traces")
+    change = begin_request(server.http_port, b"PUT /api/slos/x")
+    server.process.send_signal(signal.SIGTERM)
+    wait_until(lambda: states[-1] != grpc.ChannelConnectivity.READY, "the end of the gRPC connection")
+    # The OTLP ports are drained first.
+    for busy, connections in [(export, idle[:2]), (change, idle[2:])]:
+        for connection in connections:
+            with connection, contextlib.suppress(ConnectionResetError):
+                while connection.recv(1_000):
+                    pass
+        with busy:
+            busy.sendall(b"{}")
+            assert busy.recv(1_000).startswith(b"HTTP/1.1 ")
+    assert server.wait_dead() == 0
     channel.close()
 
 
 def test_a_second_signal_ends_at_once(clew):
-    server = clew()
-    with socket.create_connection(("127.0.0.1", server.otlp_http_port)) as slow:
-        # A request that never ends keeps the drain waiting.
-        slow.sendall(b"POST /v1/traces HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n"
-                     b"Content-Length: 1000\r\n\r\n{")
-        time.sleep(0.2)
-        began = time.monotonic()
-        server.process.send_signal(signal.SIGTERM)
-        time.sleep(0.5)
-        with contextlib.suppress(ProcessLookupError):
-            server.process.send_signal(signal.SIGTERM)
-        server.process.wait(10)
-        assert time.monotonic() - began < 5
+    server = clew("shutdown_delay=10m")
+    server.process.send_signal(signal.SIGTERM)
+    wait_until(lambda: "shutting down" in server.log_text(), "the first signal")
+    server.process.send_signal(signal.SIGTERM)
+    assert server.wait_dead() == 1
 
 
 def test_services_are_a_health_check(server):
@@ -371,8 +383,8 @@ class Cluster:
 
     def verify(self):
         self.ledger.server = self.querier
-        self.ledger.verify()
-        self.ledger.verify_search(10)
+        when_complete(self.ledger.verify)
+        when_complete(lambda: self.ledger.verify_search(10))
         self.ledger.server = self.distributor
 
 
@@ -453,7 +465,8 @@ def test_peers_may_come_later(clew):
     querier = clew(*peers, bucket, roles=["querier"], wait=False)
     for process in (store, distributor, querier):
         process.errors_expected = True
-    time.sleep(1)
+    for process in (distributor, querier):
+        wait_until(lambda: "waiting for the metastore" in process.log_text(), "a failed attempt")
     store.start()
     for process in (distributor, querier):
         if process.process.poll() is not None:

@@ -85,9 +85,9 @@ def test_strangers_are_refused_and_told_why(cluster, clew, authority, tmp_path):
     done = status(node, *unlisted.flags)
     assert done.returncode == 1 and "not valid for the name clew" in done.stderr, done
     # What is said of one who tries again and again is said once.
+    wait_until(lambda: node.metric(FAILURES) >= 6, "the count of failures")
     log = node.log_text()
     assert log.count("refused a client: it does not speak TLS") == 1, node.tail()
-    assert node.metric(FAILURES) >= 6
     with pytest.raises(ssl.SSLError, match="CERTIFICATE_REQUIRED"):
         read_without_certificate(node, authority)
     # A process with another authority's certificate is no part of the cluster.
@@ -95,9 +95,8 @@ def test_strangers_are_refused_and_told_why(cluster, clew, authority, tmp_path):
                     roles=["querier"], wait=False)
     intruder.errors_expected = True
     wait_until(lambda: "not signed by a known CA" in intruder.log_text(), "a reason in the log")
-    for _ in range(3):
-        wait_until(lambda: intruder.get("/ready").status == 503, "not ready")
-        time.sleep(0.5)
+    wait_until(lambda: intruder.log_text().count("waiting for the metastore") >= 4, "several attempts")
+    assert intruder.get("/ready").status == 503
     for member in cluster.members.split(","):
         assert intruder.log_text().count(f"link: cannot connect to {member}") == 1, intruder.tail()
     assert len(cluster.status()["nodes"]) == 3
