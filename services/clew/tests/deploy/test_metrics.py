@@ -43,7 +43,7 @@ def provoke(cluster):
             % (b"0" * 32, b"0" * 16))
     assert "rejectedSpans" in http("POST", url, zero, header).text
     helm_test(cluster)
-    assert http("POST", querier.url + "/flush", timeout=120).status == 204
+    wait_until(lambda: http("POST", querier.url + "/flush", timeout=120).status == 204, "a flush")
     helm_test(cluster)
     (prober,) = cluster.of("prober")
     wait_until(lambda: "clew_probe_duration_seconds_count" in http("GET", prober.url + "/metrics").text,
@@ -63,8 +63,7 @@ def test_every_metric_that_is_asked_for_exists(cluster):
                if name not in exported and not (name in SELDOM and is_registered(name))}
     assert not missing, missing
     # One process tells of the cluster, and only one.
-    leading = [line for line in text.splitlines() if line == "clew_metastore_leading 1"]
-    assert len(leading) == 1
+    wait_until(lambda: cluster.metrics().splitlines().count("clew_metastore_leading 1") == 1, "one leader")
 
 
 def test_every_role_has_the_four_golden_signals(cluster):
@@ -92,8 +91,10 @@ def test_every_role_has_the_four_golden_signals(cluster):
 
 def test_the_cluster_tells_of_its_health(cluster):
     def healthy():
-        return 'clew_cluster_shards{health="ok"} 4' in cluster.metrics()
-    wait_until(healthy, "four good shards")
-    text = cluster.metrics()
-    assert 'clew_cluster_ingesters{state="alive"} 3' in text
-    assert 'clew_cluster_metastore_members{state="silent"} 0' in text
+        text = cluster.metrics()
+        assert 'clew_cluster_shards{health="ok"} 4' in text
+        assert 'clew_cluster_ingesters{state="alive"} 3' in text
+        assert 'clew_cluster_metastore_members{state="silent"} 0' in text
+        return True
+
+    wait_until(healthy, "four good shards, and all nodes")

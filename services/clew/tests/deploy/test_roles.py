@@ -79,8 +79,14 @@ def test_helm_test_fails_if_nothing_is_stored(cluster):
     assert code == 1 and "some checks failed" in said, said
 
 
+def status_with_shards(cluster):
+    """Pods can be ready before the shards are placed, and there is no status while the metastore elects a leader."""
+    url = cluster.of("querier")[0].url + "/status/cluster"
+    return wait_until(lambda: (status := http("GET", url).json())["shards"] and status, "a status")
+
+
 def test_every_node_is_in_the_cluster_under_its_name(cluster):
-    status = http("GET", cluster.of("querier")[0].url + "/status/cluster").json()
+    status = status_with_shards(cluster)
     expected = {pod.name: pod.ip for pod in cluster.pods if pod.role != "prober"}
     assert {node["node"]: node["addr"].split(":")[0] for node in status["nodes"]} == expected
     assert len(status["metastore"]["voters"]) == 3
@@ -113,7 +119,7 @@ def test_a_stateful_pod_comes_back_as_itself(cluster):
     pod = cluster.of("ingester")[0]
     assert pod.stop() == 0
     pod.start().wait_ready()
-    status = http("GET", cluster.of("querier")[0].url + "/status/cluster").json()
+    status = status_with_shards(cluster)
     assert sum(node["node"] == pod.name for node in status["nodes"]) == 1
     helm_test(cluster)
 
@@ -125,7 +131,7 @@ def test_scaling_in_drains_the_pods_that_go(cluster):
     pod.wait_ready()
 
     def held():
-        status = http("GET", cluster.of("querier")[0].url + "/status/cluster").json()
+        status = status_with_shards(cluster)
         return [replica for shard in status["shards"] for replica in shard["replicas"]
                 if replica["node"] == pod.name]
 

@@ -28,7 +28,8 @@ def script(name):
         pytest.skip("node or npm is not installed")
     with alone_in(CACHE):
         install()
-        shutil.copy(SOURCE / name, CACHE / name)
+        # Renamed, because Node may be reading it for another test process.
+        shutil.copy(SOURCE / name, CACHE / "partial").replace(CACHE / name)
     return CACHE / name
 
 

@@ -17,6 +17,8 @@ FAST = [
     "compactor.lease=3s",
     "compactor.fan_in=3",
     "compactor.settle=0s",
+    # Blocks of different windows are never merged, and the default window ends at midnight.
+    "compactor.window=3650d",
     "compactor.cpu_share=1",
     "compactor.deletion_delay=0s",
     "compactor.orphan_interval=500ms",

@@ -698,7 +698,7 @@ def test_the_connection_that_is_idle_for_longest_makes_room(clew):
 
 
 def test_over_the_rate_a_sender_is_told_when_to_come_again(clew):
-    server = clew("distributor.tenant_rate_bytes=1000", "distributor.tenant_burst_bytes=20000")
+    server = clew("distributor.tenant_rate_bytes=10", "distributor.tenant_burst_bytes=20000")
     ledger = Ledger(server)
     body = request([span(b"r" * 16, b"12345678", text="x" * 8_000)])
     answers = [post(server, body.SerializeToString()) for _ in range(10)]

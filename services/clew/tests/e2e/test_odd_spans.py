@@ -12,7 +12,8 @@ NOW = time.time_ns()
 
 @pytest.fixture(scope="module")
 def server(clew_of_module):
-    return clew_of_module()
+    # On a busy machine, a query waits long for a large trace to be indexed.
+    return clew_of_module("querier.leader_wait=25s")
 
 
 @pytest.fixture

@@ -9,6 +9,7 @@ import urllib.parse
 
 import pytest
 
+from cluster import wait_until
 from harness import http
 
 CALLS = "traces_spanmetrics_calls_total"
@@ -114,4 +115,4 @@ def test_queries_stay_within_the_memory_for_reads(clew):
         answer = post(server, "query", query=query)
         assert answer.status == 422 and "needs more than 32MiB of memory" in answer.text, (query, answer)
     assert peak_bytes(server) - before < 64 << 20
-    assert server.metric("clew_read_memory_bytes") == 0
+    wait_until(lambda: server.metric("clew_read_memory_bytes") == 0, "all memory is given back")

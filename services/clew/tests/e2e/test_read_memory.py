@@ -4,6 +4,7 @@ import concurrent.futures
 import contextlib
 import threading
 
+from cluster import wait_until, when_complete
 from harness import http
 from ledger import Ledger
 
@@ -13,7 +14,9 @@ LARGE = "/api/search?q=%7Bspan.unique.id%21%3Dnil%7D&limit=20000&spss=100"
 
 def send_much(ledger, traces):
     for number in range(traces // 20):
-        assert ledger.send(ledger.batch(traces=20, spans=50, number=number))
+        assert ledger.send(ledger.batch(traces=20, spans=50, number=number), timeout=60)
+    # A query waits only seconds for acknowledged spans to be indexed.
+    when_complete(lambda: ledger.verify(sample=1))
 
 
 def test_large_searches_at_once_stay_within_the_budget_while_spans_come_in(clew):
@@ -52,11 +55,7 @@ def test_large_searches_at_once_stay_within_the_budget_while_spans_come_in(clew)
     with contextlib.suppress(OSError):
         http("GET", server.url + LARGE, timeout=0.05)
     assert server.found_ids("{}", limit=5)
-    for _ in range(500):
-        if server.metric("clew_read_memory_bytes") == 0:
-            break
-        threading.Event().wait(0.05)
-    assert server.metric("clew_read_memory_bytes") == 0
+    wait_until(lambda: server.metric("clew_read_memory_bytes") == 0, "all memory is given back")
     ledger.verify(sample=20)
 
 
@@ -81,7 +80,7 @@ def test_series_that_cannot_fit_are_refused(clew):
         answer = server.get(path, q=query, since="1h", step="2s")
         assert answer.status == 400 and "of memory" in answer.text, answer
         assert len(server.get(path, q=query, since="1h", step="10m").json()["series"]) == 3_000
-    assert server.metric("clew_read_memory_bytes") == 0
+    wait_until(lambda: server.metric("clew_read_memory_bytes") == 0, "all memory is given back")
 
 
 def test_a_list_that_was_cut_says_so(clew):

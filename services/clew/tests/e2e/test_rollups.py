@@ -46,7 +46,9 @@ def test_names_with_ids_are_one_operation(clew):
     ledger = Ledger(server)
 
     def send(names):
-        spans = [span(ledger.random.randbytes(16), ledger.random.randbytes(8), name=name) for name in names]
+        # The limit of series is per minute, so all start in the same one.
+        now = time.time_ns()
+        spans = [span(ledger.random.randbytes(16), ledger.random.randbytes(8), name=name, start=now) for name in names]
         assert ledger.send(request(spans))
 
     def operations():

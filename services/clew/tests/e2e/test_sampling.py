@@ -90,7 +90,7 @@ def test_what_rules_keep_stays_whole_and_the_rest_is_thinned_out(clew):
 
 
 def test_parts_that_lie_apart_are_judged_together(clew):
-    server = clew(*sampled("keep all when { name = `first` } && { name = `last` }", "keep none after 4s"))
+    server = clew(*sampled())
     ledger = Ledger(server)
     whole, half = bytes([1] * 16), bytes([2] * 16)
     for number in range(6):
@@ -101,6 +101,9 @@ def test_parts_that_lie_apart_are_judged_together(clew):
             spans += [books.span(whole, b"\x02" * 8, parent=b"\x01" * 8, name="last")]
         assert ledger.send(books.request(spans))
         server.flush()
+    # Set last, or on a slow machine the first part is judged before the other is sent.
+    rules = {"rules": ["keep all when { name = `first` } && { name = `last` }", "keep none after 4s"]}
+    assert http("PUT", f"{server.url}/api/sampling", body=json.dumps(rules).encode()).status == 200
     wait_for(lambda: server.get(f"/api/traces/{half.hex()}").status == 404, "what no rule keeps goes")
     settle(server)
     assert set(server.trace_spans(whole.hex())) == ledger.acked[whole.hex()]

@@ -69,12 +69,12 @@ def test_usable_slos_apply_and_the_others_are_explained(clew, tmp_path):
     # The SLOs stay while the file of their indicator is broken, and other files still change.
     (tmp_path / "b.YML").write_text("kind: [")
     (tmp_path / "c.yaml").write_text("slos: []")
-    wait_until(lambda: not state("b")["slos"], "the change")
-    assert len(state("a")["slos"]) == 2 and "there is no SLI" in state("a")["problem"]
+    wait_until(lambda: not state("b")["slos"] and "there is no SLI" in state("a")["problem"], "both changes")
+    assert len(state("a")["slos"]) == 2
     (tmp_path / "b.YML").write_text(INDICATORS)
     (tmp_path / "d.yaml").unlink()
     wait_until(lambda: "problem" not in state("a"), "the repair")
-    assert server.metric("clew_querier_slo_errors") == 0
+    wait_until(lambda: server.metric("clew_querier_slo_errors") == 0, "the metric")
 
     answer = http("PUT", f"{server.url}/api/slos/x", b"{service: shop, target: 0.95}", {"X-Scope-OrgID": "b"})
     assert answer.json()["warnings"] == ["target 0.95 is read as a ratio, which is 95 %"]

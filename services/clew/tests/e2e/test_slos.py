@@ -77,7 +77,9 @@ def test_slos_follow_their_files(clew, tmp_path):
     (tmp_path / "b.yaml").write_text("tenant: b\n" + SLOS)
     wait_until(lambda: slos(server, **of_b), "the SLOs of the new file")
     assert slos(server, **of_b)["speed"]["total"] == 0
-    (tmp_path / "b.yaml").write_text("tenant: b\nslos: [{name: x, service: y, target: 100}]")
+    # Renamed, because a file that is read while it is empty would remove the SLOs.
+    (tmp_path / "b.new").write_text("tenant: b\nslos: [{name: x, service: y, target: 100}]")
+    (tmp_path / "b.new").replace(tmp_path / "b.yaml")
     problem = wait_until(lambda: server.get("/api/slos", headers=of_b).json().get("problem"), "the error")
     assert "b.yaml: slos[0].target: use a percentage" in problem, problem
     assert set(slos(server, **of_b)) == {"errors", "speed"}

@@ -119,8 +119,11 @@ def test_queries_of_a_busy_tenant_leave_room_for_others(server):
     body = request([span(bytes([number]) * 16, b"12345678", text=text) for number in range(1, 200)])
     headers = {"Content-Type": "application/x-protobuf", "X-Scope-OrgID": "busy"}
     assert http("POST", server.otlp_http, body.SerializeToString(), headers).status == 200
-    limit(server, "busy", "--queries-percent", "50")
+    limit(server, "busy", "--queries-percent", "50", "--metrics-range-max", "30m")
     eventually(lambda: "queries-percent 50" in run_clew("tenant", "show", "busy", "--addr", server.rpc_addr).stdout)
+    # The other limit shows that the querier has heard of both.
+    eventually(lambda: server.get("/api/metrics/query_range", headers={"X-Scope-OrgID": "busy"}, q="{} | rate()",
+                                  since="1h").status == 400)
 
     def busy(_):
         return server.get("/api/search", headers={"X-Scope-OrgID": "busy"}, q='{ .text =~ "(a|b|ab)*c" }')

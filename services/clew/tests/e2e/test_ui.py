@@ -10,6 +10,7 @@ import time
 import pytest
 
 import npm
+from cluster import when_complete
 from harness import http
 from ledger import Ledger, request, span
 
@@ -104,6 +105,8 @@ def test_a_trace_of_very_many_spans(server, use):
         parents.append(each)
     for first in range(0, count, 10_000):
         assert ledger.send(request(spans[first:first + 10_000]), timeout=60)
+    # A query waits only seconds for acknowledged spans to be indexed.
+    when_complete(lambda: server.trace_spans("ff" * 16))
     outline = server.get(f"/api/v2/traces/{trace_id.hex()}/outline", limit=3).json()
     assert outline["spanCount"] == count and sum(outline["spans"]["hidden"]) == count - 3
     use("large", server, trace=trace_id.hex(), spans=count, last="last of all")
