@@ -41,6 +41,18 @@ build: system ## Build the binary
 release: system ## Build the optimised binary (slower build, faster program)
 	.ci/cargo build --locked --release -p clew --bin clew
 
+# The crate with the sources of RocksDB has a lock file of its own: libs/rocksdb-sys replaces it in Cargo.lock.
+ROCKSDB_SOURCES := libs/rocksdb-sys/sources/Cargo.toml
+
+.PHONY: fetch
+fetch: ## Download all sources, so that `cargo build --offline` works
+	cargo fetch --locked
+	cargo fetch --locked --manifest-path $(ROCKSDB_SOURCES)
+
+.PHONY: vendor
+vendor: ## Copy all sources to vendor/, and print what to append to .cargo/config.toml to build from there
+	@cargo vendor --locked --sync $(ROCKSDB_SOURCES)
+
 PREFIX ?= $(HOME)/.local
 
 .PHONY: install

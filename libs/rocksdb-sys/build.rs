@@ -36,6 +36,9 @@ const DEFINES: [&str; 10] = [
 
 const LIBRARY: &str = "librocksdb.a";
 
+const NO_SOURCES: &str = "cannot get the sources of RocksDB: before an offline build, run \
+                          `make fetch` or `make vendor`";
+
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed=build.rs");
     println!("cargo:rerun-if-changed=sources");
@@ -48,9 +51,9 @@ fn main() -> Result<(), Box<dyn Error>> {
     let out = PathBuf::from(variable("OUT_DIR")?);
     let units = units(&package)?;
     let mut build = compiler(&package, &out);
-    let folder = shared_folder(&out, &build, &units)?;
-    std::fs::create_dir_all(&folder)?;
-    if !folder.join(LIBRARY).exists() {
+    let directory = library_directory(&out, &build, &units)?;
+    std::fs::create_dir_all(&directory)?;
+    if !directory.join(LIBRARY).exists() {
         for (name, text) in &units {
             let file = out.join(name);
             std::fs::write(&file, text)?;
@@ -58,11 +61,11 @@ fn main() -> Result<(), Box<dyn Error>> {
         }
         build.file(package.join("build_version.cc")).try_compile("rocksdb")?;
         // Renamed, so that another build never sees half of it.
-        let partial = folder.join(format!("{}.partial", std::process::id()));
+        let partial = directory.join(format!("{}.partial", std::process::id()));
         std::fs::copy(out.join(LIBRARY), &partial)?;
-        std::fs::rename(partial, folder.join(LIBRARY))?;
+        std::fs::rename(partial, directory.join(LIBRARY))?;
     }
-    println!("cargo:rustc-link-search=native={}", folder.display());
+    println!("cargo:rustc-link-search=native={}", directory.display());
     println!("cargo:rustc-link-lib=static=rocksdb");
     println!("cargo:rustc-link-lib=stdc++");
     Ok(())
@@ -83,9 +86,10 @@ fn compiler(package: &Path, out: &Path) -> cc::Build {
     build
 }
 
-/// Where all builds with the same compiler, flags and sources find the library. Cargo would have it
-/// compiled once more for each profile, for lints, and whenever a feature of a build tool changes.
-fn shared_folder(
+/// Where the library is kept. If `CARGO_TARGET_DIR` is set, all builds there with the same compiler,
+/// flags and sources share it. Otherwise it stays in `OUT_DIR`, and is compiled once more for each
+/// profile, for lints, and whenever a feature of a build tool changes.
+fn library_directory(
     out: &Path,
     build: &cc::Build,
     units: &[(String, String)],
@@ -94,8 +98,9 @@ fn shared_folder(
     let version = Command::new(compiler.path()).arg("--version").output()?;
     let mut hasher = DefaultHasher::new();
     (compiler.path(), compiler.args(), version.stdout, units).hash(&mut hasher);
-    // Cargo marks the folder of all build results so.
-    let target = out.ancestors().find(|folder| folder.join("CACHEDIR.TAG").exists());
+    // The variable may be relative to where cargo was started, and `--target-dir` overrides it.
+    let target = variable("CARGO_TARGET_DIR").ok();
+    let target = target.and_then(|target| out.ancestors().find(|path| path.ends_with(&target)));
     Ok(target.unwrap_or(out).join(format!("rocksdb-{:016x}", hasher.finish())))
 }
 
@@ -104,7 +109,9 @@ fn variable(name: &str) -> Result<String, std::env::VarError> {
     std::env::var(name)
 }
 
-/// The folder of the package that has the sources, which cargo downloads if need be.
+/// The directory of the package that has the sources, which cargo downloads if need be. That package
+/// cannot be in the workspace's `Cargo.lock`, because this one replaces it there. So `make fetch` and
+/// `make vendor` name its manifest as well.
 fn sources() -> Result<PathBuf, Box<dyn Error>> {
     let manifest = Path::new(&variable("CARGO_MANIFEST_DIR")?).join("sources/Cargo.toml");
     let output = Command::new(variable("CARGO")?)
@@ -112,7 +119,8 @@ fn sources() -> Result<PathBuf, Box<dyn Error>> {
         .arg(&manifest)
         .output()?;
     if !output.status.success() {
-        return Err(String::from_utf8_lossy(&output.stderr).into());
+        eprintln!("{}", String::from_utf8_lossy(&output.stderr));
+        return Err(NO_SOURCES.into());
     }
     let metadata: Value = serde_json::from_slice(&output.stdout)?;
     let packages = metadata["packages"].as_array().into_iter().flatten();
