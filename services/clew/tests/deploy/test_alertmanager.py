@@ -4,6 +4,7 @@ import contextlib
 import datetime
 import http.server
 import json
+import os
 import shutil
 import subprocess
 import threading
@@ -16,7 +17,7 @@ from harness import clean_env, free_ports
 from harness import http as call
 from proxy import Proxy
 
-ALERTMANAGER = shutil.which("prometheus-alertmanager") or shutil.which("alertmanager")
+ALERTMANAGER = shutil.which("alertmanager") or shutil.which("prometheus-alertmanager")
 pytestmark = pytest.mark.skipif(
     ALERTMANAGER is None, reason="Alertmanager is not installed (Debian: apt-get install prometheus-alertmanager)")
 
@@ -57,7 +58,9 @@ def alertmanager(pager, tmp_path):
     with open(tmp_path / "log", "ab") as log:
         process = subprocess.Popen(
             [ALERTMANAGER, f"--config.file={config}", f"--storage.path={tmp_path}/data", "--cluster.listen-address=",
-             f"--web.listen-address=127.0.0.1:{port}"], stdout=log, stderr=log, env=clean_env())
+             f"--web.listen-address=127.0.0.1:{port}"], stdout=log, stderr=log, env=clean_env(),
+            # The copy that .ci/prometheus makes looks for its templates from there.
+            cwd=os.path.dirname(ALERTMANAGER))
     url = f"http://127.0.0.1:{port}"
 
     def is_ready():

@@ -44,3 +44,16 @@ def test_a_missing_tool_fails_only_in_ci(tmp_path, ci, code):
     touch(tmp_path / "test_tool.py", "import pytest\ndef test_it():\n    pytest.skip('tool is not installed')\n")
     done = subprocess.run([sys.executable, "-m", "pytest"], cwd=tmp_path, env=env, capture_output=True, text=True)
     assert done.returncode == code, done.stdout
+
+
+@pytest.mark.parametrize("no_apt", ["", "1"])
+def test_system_packages_are_announced_and_can_be_declined(tmp_path, no_apt):
+    (tmp_path / "bash").symlink_to(shutil.which("bash"))
+    stubs = {"cargo": "", "apt-get": "exit 1", "id": "echo 1000", "sudo": 'echo "called: sudo $*" >&2'}
+    for program, body in stubs.items():
+        touch(tmp_path / program, f"#!/bin/sh\n{body}\n").chmod(0o755)
+    done = subprocess.run([ROOT / ".ci" / "system"], env={"PATH": str(tmp_path), "NO_APT": no_apt},
+                          capture_output=True, text=True, check=True)
+    announcement, call, _ = done.stderr.partition("called: sudo apt-get")
+    assert "g++: compiles RocksDB" in announcement and "NO_APT" in announcement
+    assert bool(call) != bool(no_apt)
