@@ -3,7 +3,6 @@
 import importlib.util
 import pathlib
 import subprocess
-import time
 
 import pytest
 
@@ -54,7 +53,7 @@ def test_what_an_agent_took_arrives_though_the_server_dies(clew, protocol, compr
                 wait_until(lambda: ledger.verify() or True, "the first half")
                 server.kill9()
             assert ledger.send(ledger.batch(number=number))
-        time.sleep(1)
+        wait_until(lambda: "will retry" in (server.dir / "agent.log").read_text(), "a failed export")
         server.start()
         wait_until(lambda: ledger.verify() or True, "everything that was acknowledged")
     ledger.verify_search()
