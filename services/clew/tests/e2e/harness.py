@@ -26,8 +26,9 @@ BINARY = os.environ.get("CLEW_BINARY", "")
 # Set by `make test-long`: more load, and every combination instead of a fixed selection.
 THOROUGH = bool(os.environ.get("THOROUGH"))
 
-# Below the range from which the kernel picks the ports of outgoing connections.
-PORTS = range(12_000, 30_000)
+# Below the range from which the kernel picks the ports of outgoing connections, and below the fixed ports of
+# test_released.py.
+PORTS = range(12_000, 27_200)
 SHARES = 40
 
 

@@ -1,10 +1,12 @@
 """What earlier releases stored opens whole, and what their documentation told people to type still works."""
 
 import json
+import os
 import pathlib
 import re
 import shlex
 import tarfile
+import tempfile
 
 import pytest
 import yaml
@@ -13,6 +15,7 @@ from answers import differences
 from counts import count_differences
 from harness import THOROUGH, http, run_clew
 from ledger import Ledger
+from npm import alone_in
 from test_compaction import wait_for
 
 RELEASES = pathlib.Path(__file__).resolve().parents[1] / "releases"
@@ -61,8 +64,15 @@ def test_the_data_of_a_process_opens_whole(clew, release, folder):
     check(release, folder, server, first=1, every=10)
 
 
+@pytest.fixture
+def fixed_ports():
+    """One test process at a time uses the ports that the data of a cluster names."""
+    with alone_in(pathlib.Path(tempfile.gettempdir()) / f"clew-test-fixed-ports-{os.getuid()}"):
+        yield
+
+
 @pytest.mark.parametrize("release", [release for release, _ in having("cluster")])
-def test_the_data_of_a_cluster_opens_whole(clew, release, tmp_path):
+def test_the_data_of_a_cluster_opens_whole(fixed_ports, clew, release, tmp_path):
     unpack(release, "cluster", tmp_path)
     ports = [27_300 + 10 * number for number in range(3)]
     members = ",".join(f"127.0.0.1:{port + 95}" for port in ports)
