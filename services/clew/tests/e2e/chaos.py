@@ -136,8 +136,8 @@ class Chaos:
 
     def leader(self):
         """A node that leads a shard."""
-        leads = [replica["node"] for shard in self.cluster.status()["shards"]
-                 for replica in shard["replicas"] if replica["role"] == "leader"]
+        leads = wait_until(lambda: [replica["node"] for shard in self.cluster.status()["shards"]
+                                    for replica in shard["replicas"] if replica["role"] == "leader"], "a leader")
         name = self.dice.choice(sorted(leads))
         return next(node for node in self.cluster.nodes if node.name == name)
 

@@ -12,6 +12,7 @@ import pytest
 import yaml
 
 from answers import differences
+from cluster import wait_until
 from counts import count_differences
 from harness import THOROUGH, http, run_clew
 from ledger import Ledger
@@ -87,6 +88,8 @@ def test_the_data_of_a_cluster_opens_whole(fixed_ports, clew, release, tmp_path)
         nodes.append(node.start(wait=False))
     for node in nodes:
         node.wait_ready(120)
+    wait_until(lambda: all(shard["healthy"] for shard in nodes[0].get("/status/cluster").json()["shards"]),
+               "healthy shards")
     for number, node in enumerate(nodes):
         check(release, "cluster", node, first=number, every=len(nodes))
     # A flush answers 503 while a shard elects a leader, as it may on a busy machine.
