@@ -5,12 +5,13 @@ use std::sync::LazyLock;
 
 use bytes::Bytes;
 use clew_block::{
-    Block, BlockError, BlockMeta, BlockOptions, BlockSearch, Footer, Heritage, Origin, RowSet,
-    SearchSections, SectionKind, SpanTable, TableRows, TraceFilter, write_block,
+    Block, BlockError, BlockFooter, BlockMeta, BlockOptions, BlockOrigin, BlockSearcher,
+    CompactionMeta, RowSet, SearchSections, SectionKind, SpanTable, TablePrefix, TraceFilter,
+    write_block,
 };
 use clew_model::TenantId;
 use clew_traceql::Static;
-use clew_traceql::plan::{Condition, Field, Intrinsic, Scope, Test};
+use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate};
 
 use crate::seeds::encoded_request;
 
@@ -48,11 +49,13 @@ fn write(spans: u64) -> Bytes {
     };
     let meta = BlockMeta {
         tenant: TenantId::parse("a").unwrap(),
-        origin: Origin::default(),
+        origin: BlockOrigin::default(),
         lineage: vec!["old".to_owned()],
-        heritage: Heritage::default(),
+        compaction_meta: CompactionMeta::default(),
     };
-    write_block(&[TableRows { table: &table, rows_max: u32::MAX }], &options, meta).unwrap().into()
+    write_block(&[TablePrefix { table: &table, rows_max: u32::MAX }], &options, meta)
+        .unwrap()
+        .into()
 }
 
 pub(crate) fn check(data: &[u8]) {
@@ -93,7 +96,8 @@ pub(crate) fn postings_seeds() -> Vec<Vec<u8>> {
 /// The contents of the rollup and of the skeletons of a block.
 pub(crate) fn rollup_sections() -> Vec<Vec<u8>> {
     let block = Block::open(&SMALL).unwrap();
-    let content = |kind| block.verified(kind, &extract(&SMALL, &[kind]).into()).unwrap().to_vec();
+    let content =
+        |kind| block.verify_section(kind, &extract(&SMALL, &[kind]).into()).unwrap().to_vec();
     [SectionKind::Rollup, SectionKind::Skeletons].map(content).into()
 }
 
@@ -103,7 +107,7 @@ fn to_usize(range: &Range<u64>) -> Range<usize> {
 }
 
 fn section_ranges(block: &[u8], kinds: &[SectionKind]) -> Vec<Range<usize>> {
-    let footer = Footer::parse(block).unwrap();
+    let footer = BlockFooter::parse(block).unwrap();
     kinds.iter().map(|kind| to_usize(&footer.section_range(*kind).unwrap())).collect()
 }
 
@@ -154,22 +158,23 @@ fn read_index(block: &Block, bytes: &Bytes) -> Result<(), BlockError> {
         let _ = (search.row_start_end(*row), search.columns().parent(*row));
     }
     let attributes = ["url", "code", "size", "ratio", "list"];
-    let attributes = attributes.map(|name| Field::Attribute(Scope::Span, name.into()));
+    let attributes =
+        attributes.map(|name| ScopedField::Attribute(AttributeScope::Span, name.into()));
     let intrinsics = [Intrinsic::Name, Intrinsic::Duration, Intrinsic::LinkTraceId];
-    for field in attributes.into_iter().chain(intrinsics.map(Field::Intrinsic)) {
+    for field in attributes.into_iter().chain(intrinsics.map(ScopedField::Intrinsic)) {
         read_field(&search, &field, &RowSet::from_ascending(&rows));
     }
     Ok(())
 }
 
-fn read_field(search: &BlockSearch, field: &Field, rows: &RowSet) {
+fn read_field(search: &BlockSearcher, field: &ScopedField, rows: &RowSet) {
     for test in [
-        Test::Exists,
-        Test::Equals(Static::string("postgres://shop:0@db")),
-        Test::Equals(Static::Int(200)),
-        Test::NumberRange(Bound::Excluded(0.1), Bound::Included(8_000.0)),
+        ValuePredicate::Exists,
+        ValuePredicate::Equals(Static::string("postgres://shop:0@db")),
+        ValuePredicate::Equals(Static::Int(200)),
+        ValuePredicate::NumberRange(Bound::Excluded(0.1), Bound::Included(8_000.0)),
     ] {
-        let _ = search.lookup(&Condition { field: field.clone(), test });
+        let _ = search.lookup(&FieldCondition { field: field.clone(), test });
     }
     let _ = search.tag_values(field, Some(rows), &mut |_| ControlFlow::Continue(()));
     let _ = search.row_values(field, rows, None, &mut |_, _| {});

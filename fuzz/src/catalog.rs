@@ -3,8 +3,8 @@
 use std::sync::LazyLock;
 
 use clew_catalog::{
-    Backup, BucketMark, Command, JobSpec, Members, ObjectKey, ObjectMeta, Outcome, State, Timeline,
-    Topology, View, decode_changes,
+    BucketMarker, CatalogBackup, CatalogCommand, CatalogState, CatalogView, ClusterMembers,
+    CommandOutcome, JobSpec, ObjectKey, ObjectMeta, Timeline, Topology, decode_changes,
 };
 use clew_model::UnixNanos;
 
@@ -20,29 +20,29 @@ const COMMANDS: [&str; 4] = [
 ];
 
 pub(crate) fn check(data: &[u8]) {
-    let _ = (Backup::decode(data), BucketMark::decode(data), JobSpec::decode(data));
-    let _ = (Members::decode(data), ObjectMeta::decode(data), Outcome::decode(data));
-    let _ = (Timeline::decode(data), Topology::decode(data), View::decode(data));
+    let _ = (CatalogBackup::decode(data), BucketMarker::decode(data), JobSpec::decode(data));
+    let _ = (ClusterMembers::decode(data), ObjectMeta::decode(data), CommandOutcome::decode(data));
+    let _ = (Timeline::decode(data), Topology::decode(data), CatalogView::decode(data));
     let _ = (decode_changes(data), ObjectKey::parse(&String::from_utf8_lossy(data)));
-    if let Ok(state) = State::decode(data) {
+    if let Ok(state) = CatalogState::decode(data) {
         check_snapshot(&state);
     }
     // Every replica applies a command, so a panic here would stop them all.
-    if Command::decode(data).is_ok() {
-        let mut state = State::decode(&SNAPSHOT).unwrap();
+    if CatalogCommand::decode(data).is_ok() {
+        let mut state = CatalogState::decode(&SNAPSHOT).unwrap();
         state.apply(state.revision() + 1, data);
         check_snapshot(&state);
     }
 }
 
-fn check_snapshot(state: &State) {
+fn check_snapshot(state: &CatalogState) {
     let snapshot = state.encode();
-    assert_eq!(State::decode(&snapshot).unwrap().encode(), snapshot);
+    assert_eq!(CatalogState::decode(&snapshot).unwrap().encode(), snapshot);
 }
 
 pub(crate) fn seeds() -> Vec<Vec<u8>> {
-    let state = State::decode(&SNAPSHOT).unwrap();
-    let backup = Backup::encode(&state, UnixNanos(1)).unwrap();
+    let state = CatalogState::decode(&SNAPSHOT).unwrap();
+    let backup = CatalogBackup::encode(&state, UnixNanos(1)).unwrap();
     let mut seeds = vec![SNAPSHOT.clone(), backup, state.view(&[]).encode()];
     for commands in COMMANDS.map(from_hex) {
         // Each command has its length in front.

@@ -1,15 +1,15 @@
 //! PromQL: parsing and compilation.
 
-use clew_promql::{Grid, Plan, Selector};
+use clew_promql::{EvalGrid, PromqlPlan, SeriesSelector};
 
 use crate::seeds::from_texts;
 
 pub(crate) fn check(data: &[u8]) {
     let Ok(query) = std::str::from_utf8(data) else { return };
     let now = 1_700_000_000_000;
-    let _ = Selector::parse(query);
-    let _ = Plan::new(query, Grid::instant(now));
-    let _ = Plan::new(query, Grid::range(now - 3_600_000, now, 15_000).unwrap());
+    let _ = SeriesSelector::parse(query);
+    let _ = PromqlPlan::new(query, EvalGrid::instant(now));
+    let _ = PromqlPlan::new(query, EvalGrid::range(now - 3_600_000, now, 15_000).unwrap());
 }
 
 pub(crate) fn seeds() -> Vec<Vec<u8>> {

@@ -2,24 +2,24 @@
 
 use std::sync::Arc;
 
-use clew_rollup::{Counter, Rollup, Skeletons, Wanted};
+use clew_rollup::{Rollup, RollupBuilder, RollupSelection, SpanTrees};
 
 pub(crate) fn check(data: &[u8]) {
     let _ = Rollup::overflow(data);
-    let _ = Rollup::decode(data, &Wanted { step: 10, ..Wanted::ALL });
-    if let Ok(mut rollup) = Rollup::decode(data, &Wanted::ALL) {
-        Rollup::decode(&rollup.encode(&[1, 10]), &Wanted::ALL).unwrap();
-        rollup.absorb(rollup.clone());
+    let _ = Rollup::decode(data, &RollupSelection { step: 10, ..RollupSelection::ALL });
+    if let Ok(mut rollup) = Rollup::decode(data, &RollupSelection::ALL) {
+        Rollup::decode(&rollup.encode(&[1, 10]), &RollupSelection::ALL).unwrap();
+        rollup.merge(rollup.clone());
         rollup.bound(2);
     }
-    if let Ok(skeletons) = Skeletons::decode(data) {
-        Skeletons::decode(&skeletons.encode()).unwrap();
-        let mut counter = Counter::new(Wanted::ALL);
-        counter.skeletons(&[Arc::new(skeletons)], |_| true);
+    if let Ok(skeletons) = SpanTrees::decode(data) {
+        SpanTrees::decode(&skeletons.encode()).unwrap();
+        let mut counter = RollupBuilder::new(RollupSelection::ALL);
+        counter.add_span_trees(&[Arc::new(skeletons)], |_| true);
         counter.take();
     }
-    if let Some(record) = clew_slo::Record::decode(data) {
-        assert_eq!(clew_slo::Record::decode(&record.encode()), Some(record));
+    if let Some(record) = clew_slo::RecordedHistory::decode(data) {
+        assert_eq!(clew_slo::RecordedHistory::decode(&record.encode()), Some(record));
     }
 }
 

@@ -12,10 +12,10 @@ const HASH_KEY: &str = "a key of the cluster";
 
 pub(crate) fn check_sampling(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else { return };
-    if let Ok(rules) = clew_sampling::RuleSet::parse(&Vec::from_iter(text.lines())) {
+    if let Ok(rules) = clew_sampling::SamplingRuleSet::parse(&Vec::from_iter(text.lines())) {
         // The catalog stores these texts.
         let stored = Vec::from_iter(rules.iter().map(|rule| rule.text()));
-        clew_sampling::RuleSet::parse(&stored).unwrap();
+        clew_sampling::SamplingRuleSet::parse(&stored).unwrap();
     }
 }
 
@@ -30,7 +30,9 @@ pub(crate) fn sampling_seeds() -> Vec<Vec<u8>> {
 pub(crate) fn check_redaction(data: &[u8]) {
     static REQUEST: LazyLock<Vec<u8>> = LazyLock::new(|| encoded_request(1));
     let Ok(text) = std::str::from_utf8(data) else { return };
-    if let Ok(rules) = clew_redaction::RuleSet::parse(&Vec::from_iter(text.lines()), HASH_KEY) {
+    if let Ok(rules) =
+        clew_redaction::RedactionRuleSet::parse(&Vec::from_iter(text.lines()), HASH_KEY)
+    {
         redact(&rules, &REQUEST);
     }
 }
@@ -41,10 +43,10 @@ pub(crate) fn redaction_seeds() -> Vec<Vec<u8>> {
 
 /// Redacts `data` as a request, and as the name of a span.
 pub(crate) fn check_redacted_request(data: &[u8]) {
-    static RULES: LazyLock<clew_redaction::RuleSet> = LazyLock::new(|| {
+    static RULES: LazyLock<clew_redaction::RedactionRuleSet> = LazyLock::new(|| {
         let masks = ["mask tokens", "mask url-passwords", "mask card-numbers", "mask /a/"];
         let rules = [&masks[..], &["drop map", "cut list to 1", "hash *e"]].concat();
-        clew_redaction::RuleSet::parse(&rules, HASH_KEY).unwrap()
+        clew_redaction::RedactionRuleSet::parse(&rules, HASH_KEY).unwrap()
     });
     redact(&RULES, data);
     let with_name = [5, 2, 2, 1].into_iter().fold(data.to_vec(), |content, number| {
@@ -66,8 +68,8 @@ pub(crate) fn request_seeds() -> Vec<Vec<u8>> {
 }
 
 /// A request grows only so much, and keeps its spans.
-fn redact(rules: &clew_redaction::RuleSet, body: &[u8]) {
-    let rules = rules.of(&TenantId::parse("a").unwrap());
+fn redact(rules: &clew_redaction::RedactionRuleSet, body: &[u8]) {
+    let rules = rules.for_tenant(&TenantId::parse("a").unwrap());
     let Some(redacted) = rules.and_then(|rules| rules.apply(body)) else { return };
     assert!(redacted.body.len() <= GROWTH_MAX * body.len());
     let count = |body: Vec<u8>| {

@@ -1,8 +1,8 @@
 //! TraceQL queries. The property tests of `clew-traceql` include this file, too.
 
-use clew_traceql::ast::{Body, SpansetExpr, Stage};
+use clew_traceql::ast::{PipelineStage, QueryBody, SpansetExpr};
 use clew_traceql::{
-    Filter, parse, parse_field, parse_unchecked, prefilter, referenced_fields, tag_filter,
+    SpanFilter, parse, parse_field, parse_unchecked, prefilter, referenced_fields, tag_filter,
 };
 
 /// Panics if the text breaks the parser, or prints as something else than it is.
@@ -12,10 +12,11 @@ pub(crate) fn check_text(text: &str) {
     match parse(text) {
         Ok(query) => {
             let _fields = referenced_fields(&query);
-            if let Body::Search(pipeline) = &query.body
-                && let Some(Stage::Spanset(SpansetExpr::Filter(expr))) = pipeline.stages.first()
+            if let QueryBody::Search(pipeline) = &query.body
+                && let Some(PipelineStage::Spanset(SpansetExpr::Filter(expr))) =
+                    pipeline.stages.first()
             {
-                let filter = Filter::new(expr);
+                let filter = SpanFilter::new(expr);
                 assert!(!(filter.is_never() && filter.is_always()));
                 assert!(!filter.is_never() || filter.prefilter().is_none());
             }

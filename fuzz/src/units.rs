@@ -6,7 +6,7 @@ use crate::seeds::from_texts;
 
 pub(crate) fn check(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else { return };
-    let _ = (parse_duration(text), clew_node::config::parse_bytes(text));
+    let _ = (parse_duration(text), clew_runtime::units::parse_bytes(text));
     if let Ok(time) = parse_timestamp(text) {
         parse_timestamp(&format_rfc3339(time)).unwrap();
     }

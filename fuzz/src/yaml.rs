@@ -1,6 +1,6 @@
 //! YAML, and the SLOs that are read from it.
 
-use clew_node::yaml::{self, Content, Node};
+use clew_config::yaml::{self, YamlNode, YamlValue};
 
 use crate::seeds::from_texts;
 
@@ -14,15 +14,17 @@ pub(crate) fn check(data: &[u8]) {
     }
 }
 
-fn check_node(node: &Node, depth: usize) {
+fn check_node(node: &YamlNode, depth: usize) {
     assert!(depth <= 64, "line {} is nested too deeply", node.line);
     match &node.content {
-        Content::Null => {}
-        Content::Text(text) => {
+        YamlValue::Null => {}
+        YamlValue::Text(text) => {
             let _ = (yaml::as_bool(text), yaml::as_number(text));
         }
-        Content::List(items) => items.iter().for_each(|item| check_node(item, depth + 1)),
-        Content::Map(entries) => entries.iter().for_each(|(_, value)| check_node(value, depth + 1)),
+        YamlValue::List(items) => items.iter().for_each(|item| check_node(item, depth + 1)),
+        YamlValue::Map(entries) => {
+            entries.iter().for_each(|(_, value)| check_node(value, depth + 1))
+        }
     }
 }
 

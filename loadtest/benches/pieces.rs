@@ -14,21 +14,21 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_block::{
-    Block, BlockMeta, BlockOptions, BlockSearch, BlockWriter, Heritage, Merge, MergeStep, Origin,
-    SearchSections, SpanTable, TableRows, TraceMarks, write_block,
+    Block, BlockMerger, BlockMeta, BlockOptions, BlockOrigin, BlockSearcher, BlockWriter,
+    CompactionMeta, MergeStep, SearchSections, SpanTable, TablePrefix, TraceFlags, write_block,
 };
-use clew_loadtest::workload::{DataSet, GENERATOR_VERSION, Wave};
+use clew_loadtest::workload::{DataSet, GENERATOR_VERSION, TraceWave};
 use clew_model::otlp::{ScanLimits, scan};
 use clew_model::{TenantId, Trace, TraceSummary};
-use clew_node::Deps;
 use clew_proto::shard::v1::{Batch, LogEntry};
 use clew_raft::{
-    GroupId, GroupOptions, GroupSpec, Host, LogOptions, LogStore, NoPeers, NodeAddr, ReplicaId,
+    GroupId, GroupOptions, GroupSpec, LogOptions, LogStore, NoPeers, NodeAddr, RaftHost, ReplicaId,
     ShardGroup,
 };
-use clew_traceql::eval::Filter;
+use clew_runtime::Deps;
+use clew_traceql::eval::SpanFilter;
 use clew_traceql::parse;
-use clew_traceql::plan::{Condition, Prefilter};
+use clew_traceql::plan::{FieldCondition, Prefilter};
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use prost::Message as _;
 
@@ -72,7 +72,7 @@ impl Workload {
         let world = data_set.world();
         let (mut requests, mut spans) = (Vec::new(), 0);
         for number in 0..data_set.waves() {
-            let wave = Wave::new(&world, &data_set, number);
+            let wave = TraceWave::new(&world, &data_set, number);
             spans += wave.span_count() as u64;
             let encoded = (0..wave.requests.len()).map(|at| wave.encode_request(&world, at));
             requests.extend(encoded.map(Bytes::from));
@@ -106,30 +106,31 @@ impl Workload {
 fn meta() -> BlockMeta {
     BlockMeta {
         tenant: TenantId::single(),
-        origin: Origin::default(),
+        origin: BlockOrigin::default(),
         lineage: vec![],
-        heritage: Heritage::default(),
+        compaction_meta: CompactionMeta::default(),
     }
 }
 
 fn block_of(table: &SpanTable) -> Bytes {
-    let rows = [TableRows { table, rows_max: u32::MAX }];
+    let rows = [TablePrefix { table, rows_max: u32::MAX }];
     Bytes::from(write_block(&rows, &BlockOptions::default(), meta()).unwrap())
 }
 
 /// What a compaction job does with flushes. Traces that lay in several are put together from their
 /// spans, or, if `from_spans`, all are.
 fn merge(blocks: &[Bytes], from_spans: bool) -> Vec<u8> {
-    let mut merge = Merge::new(blocks.iter().map(|block| Block::open(block).unwrap()).collect());
+    let mut merge =
+        BlockMerger::new(blocks.iter().map(|block| Block::open(block).unwrap()).collect());
     let options = BlockOptions { page_level: 3, ..BlockOptions::default() };
     let mut writer = BlockWriter::new(&options, meta(), 7).unwrap();
     loop {
         match merge.step().unwrap() {
             MergeStep::End => return writer.finish().unwrap(),
             MergeStep::Trace(merged) if from_spans => {
-                writer.push_trace(&merged.trace().unwrap(), TraceMarks::default()).unwrap();
+                writer.push_trace(&merged.trace().unwrap(), TraceFlags::default()).unwrap();
             }
-            MergeStep::Trace(merged) => writer.push_merged(&merged, TraceMarks::default()).unwrap(),
+            MergeStep::Trace(merged) => writer.push_merged(&merged, TraceFlags::default()).unwrap(),
             MergeStep::Pages(wanted) => {
                 for place in wanted {
                     let (bytes, block) = (&blocks[place.input], merge.block(place.input).unwrap());
@@ -149,7 +150,7 @@ fn slice(bytes: &Bytes, range: &Range<u64>) -> Bytes {
     bytes.slice(at(range.start)..at(range.end))
 }
 
-fn search_of(bytes: &Bytes, block: &Block) -> BlockSearch {
+fn search_of(bytes: &Bytes, block: &Block) -> BlockSearcher {
     let ranges = block.search_ranges().unwrap();
     let sections = SearchSections {
         traces: slice(bytes, &ranges.traces),
@@ -163,8 +164,8 @@ fn search_of(bytes: &Bytes, block: &Block) -> BlockSearch {
     block.search(&sections).unwrap()
 }
 
-fn condition_of(query: &str) -> Condition {
-    match Filter::new(parse(query).unwrap().as_filter().unwrap()).prefilter() {
+fn condition_of(query: &str) -> FieldCondition {
+    match SpanFilter::new(parse(query).unwrap().as_filter().unwrap()).prefilter() {
         Prefilter::Condition(condition) => condition,
         other => unreachable!("{query} is one condition, not {other:?}"),
     }
@@ -207,7 +208,7 @@ fn log_append(criterion: &mut Criterion) {
         let _entered = runtime.enter();
         let deps = Deps::system(1);
         let store = LogStore::open(dir.path(), &LogOptions::default(), &deps).unwrap();
-        Host::new(store, Arc::new(NoPeers), deps)
+        RaftHost::new(store, Arc::new(NoPeers), deps)
     };
     let replica = ReplicaId(1);
     let spec = GroupSpec {
@@ -261,7 +262,7 @@ fn read(criterion: &mut Criterion) {
         .flat_map(|(trace, summary)| trace.spans.iter().map(|span| Values::new(span, summary)))
         .collect();
     for (name, query) in CONDITIONS {
-        let filter = Filter::new(parse(query).unwrap().as_filter().unwrap());
+        let filter = SpanFilter::new(parse(query).unwrap().as_filter().unwrap());
         group.bench_function(format!("filter spans, {name}"), |bencher| {
             bencher.iter(|| spans.iter().filter(|span| filter.matches(*span).unwrap()).count());
         });

@@ -6,7 +6,7 @@
 
 use std::io::Write;
 
-use clew_loadtest::workload::{DataSet, GENERATOR_VERSION, Wave};
+use clew_loadtest::workload::{DataSet, GENERATOR_VERSION, TraceWave};
 
 /// A window of this size, as a power of two, holds a hundred requests.
 const WINDOW_LOG: u32 = 27;
@@ -27,7 +27,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let world = data_set.world();
     let (mut stream, mut spans, mut requests) = (Vec::new(), 0, 0);
     for number in 0..data_set.waves() {
-        let wave = Wave::new(&world, &data_set, number);
+        let wave = TraceWave::new(&world, &data_set, number);
         spans += wave.span_count();
         requests += wave.requests.len();
         for request in 0..wave.requests.len() {

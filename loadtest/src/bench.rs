@@ -1,5 +1,5 @@
 //! The benchmark: a fixed workload against a new server, with the costs per span and per query next
-//! to the goals. `docs/performance.md` explains the numbers.
+//! to the goals. `loadtest/README.md` explains the numbers.
 //!
 //! Two servers run one after the other. The first has the default settings. It shows the CPU time
 //! until every span is in blocks, the bytes in the bucket, the memory, and queries of blocks. The
@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use clew_node::Deps;
+use clew_runtime::Deps;
 
 pub use self::cache::{CacheCost, CacheReport, run_cache};
 pub use self::compare::compare;
@@ -28,15 +28,15 @@ pub use self::nodes::{NodesCost, NodesReport, run_nodes};
 pub use self::report::{BenchReport, Figure, QueryFigure};
 pub use self::sampling::{SamplingCost, SamplingReport, run_sampling};
 pub use self::table::to_table;
-use crate::check::{Findings, Order};
-use crate::error::Error;
+use crate::check::{Mismatches, SearchOrder};
+use crate::error::LoadtestError;
 use crate::ledger::Ledger;
-use crate::measure::{ReadKind, Stats, Usage};
-use crate::own_server::{OwnServer, Setup};
-use crate::queries::{Cost, Repeats, Watch, measure};
-use crate::send::{Cast, Extent, Outcome, Pace, Plan};
-use crate::target::{Manners, Tempo};
-use crate::verify::{Depth, Truth};
+use crate::local_server::{LocalServer, ServerSetup};
+use crate::measure::{ReadKind, ResourceUsage, RunStats};
+use crate::queries::{QueryClassCost, QueryTimer, RepeatCounts, measure};
+use crate::send::{RunContext, SendLimit, SendOutcome, SendPlan, SendRate};
+use crate::target::{RequestOptions, TempoClient};
+use crate::verify::{GroundTruth, VerifyOptions};
 use crate::workload::{DataSet, GENERATOR_VERSION};
 
 /// How many traces the goals are stated for: about a million spans.
@@ -58,13 +58,13 @@ const KEEP_FRESH: [&str; 5] = [
 
 /// What to run.
 #[derive(Debug, Clone)]
-pub struct Options {
+pub struct BenchOptions {
     /// The server.
-    pub setup: Setup,
+    pub setup: ServerSetup,
     /// How many traces are sent.
     pub traces: u64,
     /// How often each class of queries is asked.
-    pub repeats: Repeats,
+    pub repeats: RepeatCounts,
     /// How many traces are asked for by id.
     pub by_id: usize,
     /// What is written into the report to tell it from others.
@@ -74,22 +74,22 @@ pub struct Options {
 /// Runs the benchmark. `progress` is told what is going on.
 ///
 /// # Errors
-/// [`Error::Server`] when a server does not start or flush, and those of sending and asking. Wrong
+/// [`LoadtestError::Server`] when a server does not start or flush, and those of sending and asking. Wrong
 /// answers are in the report.
 pub async fn run(
-    options: &Options,
+    options: &BenchOptions,
     deps: &Deps,
     mut progress: impl FnMut(&str),
-) -> Result<BenchReport, Error> {
-    let data_set = data_set_of(options);
+) -> Result<BenchReport, LoadtestError> {
+    let data_set = build_data_set(options);
     data_set.check()?;
-    let bench = Bench { options, deps, data_set };
-    let flushed = bench.flushed(&mut progress).await?;
+    let bench = BenchRun { options, deps, data_set };
+    let flushed = bench.measure_flushed(&mut progress).await?;
     let fresh = bench.fresh(flushed.spans_per_second / 2.0, &flushed.truth, &mut progress).await?;
     Ok(report::assemble(options, &bench.data_set, flushed, fresh))
 }
 
-fn data_set_of(options: &Options) -> DataSet {
+fn build_data_set(options: &BenchOptions) -> DataSet {
     DataSet {
         generator: GENERATOR_VERSION,
         seed: 42,
@@ -104,55 +104,58 @@ fn data_set_of(options: &Options) -> DataSet {
 }
 
 /// What the server with default settings showed.
-pub(crate) struct Flushed {
+pub(crate) struct FlushedResults {
     pub(crate) spans: u64,
     pub(crate) spans_per_second: f64,
-    pub(crate) used: Usage,
+    pub(crate) used: ResourceUsage,
     pub(crate) idle_cores: f64,
-    pub(crate) scraped: scrape::Scraped,
-    pub(crate) costs: Vec<Cost>,
-    pub(crate) findings: Findings,
-    pub(crate) truth: Truth,
+    pub(crate) scraped: scrape::ScrapedMetrics,
+    pub(crate) costs: Vec<QueryClassCost>,
+    pub(crate) findings: Mismatches,
+    pub(crate) truth: GroundTruth,
 }
 
 /// What the server that keeps everything in its head showed.
-pub(crate) struct Fresh {
-    pub(crate) found_by_search: crate::measure::Summary,
-    pub(crate) found_by_id: crate::measure::Summary,
+pub(crate) struct UnflushedResults {
+    pub(crate) found_by_search: crate::measure::LatencySummary,
+    pub(crate) found_by_id: crate::measure::LatencySummary,
     pub(crate) never_found: u64,
-    pub(crate) costs: Vec<Cost>,
-    pub(crate) findings: Findings,
+    pub(crate) costs: Vec<QueryClassCost>,
+    pub(crate) findings: Mismatches,
 }
 
-struct Bench<'a> {
-    options: &'a Options,
+struct BenchRun<'a> {
+    options: &'a BenchOptions,
     deps: &'a Deps,
     data_set: DataSet,
 }
 
-impl Bench<'_> {
-    async fn flushed(&self, progress: &mut impl FnMut(&str)) -> Result<Flushed, Error> {
+impl BenchRun<'_> {
+    async fn measure_flushed(
+        &self,
+        progress: &mut impl FnMut(&str),
+    ) -> Result<FlushedResults, LoadtestError> {
         progress("starting a server");
         let mut server = self.start(&[]).await?;
         let idle_cores = self.idle(&server).await?;
         progress("sending");
         let before = server.process().usage()?;
-        let stats = Arc::new(Stats::default());
-        let outcome = self.send(&server, Pace::FlatOut, 0.0, &stats).await?;
+        let stats = Arc::new(RunStats::default());
+        let outcome = self.send(&server, SendRate::FlatOut, 0.0, &stats).await?;
         progress("flushing");
         server.flush().await?;
         let after = server.process().usage()?;
-        let scraped = scrape::Scraped::read(&server).await?;
+        let scraped = scrape::ScrapedMetrics::read(&server).await?;
         let spans = stats.totals().spans_acked;
         progress("computing the expected responses");
         let seconds = outcome.elapsed.as_secs_f64().max(1e-9);
         let truth = self.truth(outcome.ledger).await?;
-        let (costs, findings) = self.ask(&server, &truth, "blocks", progress).await?;
+        let (costs, findings) = self.run_queries(&server, &truth, "blocks", progress).await?;
         server.kill().await;
-        Ok(Flushed {
+        Ok(FlushedResults {
             spans,
             spans_per_second: spans as f64 / seconds,
-            used: Usage { cpu: after.cpu.saturating_sub(before.cpu), ..after },
+            used: ResourceUsage { cpu: after.cpu.saturating_sub(before.cpu), ..after },
             idle_cores,
             scraped,
             costs,
@@ -165,28 +168,30 @@ impl Bench<'_> {
     async fn fresh(
         &self,
         rate: f64,
-        truth: &Truth,
+        truth: &GroundTruth,
         progress: &mut impl FnMut(&str),
-    ) -> Result<Fresh, Error> {
+    ) -> Result<UnflushedResults, LoadtestError> {
         progress("starting a server that keeps all spans in memory");
         let mut server = self.start(&KEEP_FRESH).await?;
         progress("sending at half the rate, with reads");
-        let stats = Arc::new(Stats::default());
-        let pace = Pace::Rate { spans_per_second: rate.max(1.0), ramp: Duration::ZERO };
+        let stats = Arc::new(RunStats::default());
+        let pace = SendRate::Rate { spans_per_second: rate.max(1.0), ramp: Duration::ZERO };
         let outcome = self.send(&server, pace, READS_PER_SECOND, &stats).await?;
         if !outcome.ledger.unknown.is_empty() {
-            return Err(Error::Server("some requests were refused at half the rate".to_owned()));
+            return Err(LoadtestError::Server(
+                "some requests were refused at half the rate".to_owned(),
+            ));
         }
-        let (costs, findings) = self.ask(&server, truth, "the head", progress).await?;
-        if scrape::Scraped::read(&server).await?.objects > 0.0 {
-            return Err(Error::Server(
+        let (costs, findings) = self.run_queries(&server, truth, "the head", progress).await?;
+        if scrape::ScrapedMetrics::read(&server).await?.objects > 0.0 {
+            return Err(LoadtestError::Server(
                 "the server flushed spans that should stay in memory".to_owned(),
             ));
         }
         server.kill().await;
         let reads = stats.read_summaries();
         let summary = |kind| reads.get(&kind).copied().unwrap_or_default();
-        Ok(Fresh {
+        Ok(UnflushedResults {
             found_by_search: summary(ReadKind::FoundBySearch),
             found_by_id: summary(ReadKind::FoundById),
             never_found: stats.totals().never_found,
@@ -195,12 +200,12 @@ impl Bench<'_> {
         })
     }
 
-    async fn start(&self, settings: &[&str]) -> Result<OwnServer, Error> {
-        OwnServer::start(self.options.setup.with(settings), &self.deps.clock).await
+    async fn start(&self, settings: &[&str]) -> Result<LocalServer, LoadtestError> {
+        LocalServer::start(self.options.setup.with(settings), &self.deps.clock).await
     }
 
     /// Processor use of a server that has nothing to do, in cores.
-    async fn idle(&self, server: &OwnServer) -> Result<f64, Error> {
+    async fn idle(&self, server: &LocalServer) -> Result<f64, LoadtestError> {
         const LOOK: Duration = Duration::from_secs(2);
         let before = server.process().usage()?;
         self.deps.clock.sleep(LOOK).await;
@@ -209,7 +214,7 @@ impl Bench<'_> {
     }
 
     /// Waits for flushes and merges to end, whose CPU time would count for the next queries.
-    async fn settle(&self, server: &OwnServer) -> Result<(), Error> {
+    async fn settle(&self, server: &LocalServer) -> Result<(), LoadtestError> {
         const IDLE_CORES: f64 = 0.05;
         const LOOKS_MAX: usize = 300;
         for _ in 0..LOOKS_MAX {
@@ -222,15 +227,15 @@ impl Bench<'_> {
 
     async fn send(
         &self,
-        server: &OwnServer,
-        pace: Pace,
+        server: &LocalServer,
+        pace: SendRate,
         reads_per_second: f64,
-        stats: &Arc<Stats>,
-    ) -> Result<Outcome, Error> {
+        stats: &Arc<RunStats>,
+    ) -> Result<SendOutcome, LoadtestError> {
         const CONNECTIONS: usize = 4;
-        let plan = Plan {
+        let plan = SendPlan {
             data_set: self.data_set.clone(),
-            extent: Extent::Traces,
+            extent: SendLimit::Traces,
             pace,
             connections: CONNECTIONS,
             in_flight: 4,
@@ -241,7 +246,7 @@ impl Bench<'_> {
             found_within: Duration::from_secs(1),
             tenant_header: false,
         };
-        let cast = Cast {
+        let cast = RunContext {
             otlp: server.otlp(CONNECTIONS, manners(), self.deps.clock.clone())?,
             tempo: self.tempo(server)?,
             process: None,
@@ -251,31 +256,31 @@ impl Bench<'_> {
         crate::send::run(&plan, cast, self.deps, |_, _| {}).await
     }
 
-    async fn truth(&self, ledger: Ledger) -> Result<Truth, Error> {
-        Truth::new(ledger, &self.deps.tasks).await
+    async fn truth(&self, ledger: Ledger) -> Result<GroundTruth, LoadtestError> {
+        GroundTruth::new(ledger, &self.deps.tasks).await
     }
 
-    async fn ask(
+    async fn run_queries(
         &self,
-        server: &OwnServer,
-        truth: &Truth,
+        server: &LocalServer,
+        truth: &GroundTruth,
         place: &str,
         progress: &mut impl FnMut(&str),
-    ) -> Result<(Vec<Cost>, Findings), Error> {
+    ) -> Result<(Vec<QueryClassCost>, Mismatches), LoadtestError> {
         let tempo = self.tempo(server)?;
-        let depth = Depth { traces: self.options.by_id, order: Order::Newest };
+        let depth = VerifyOptions { traces: self.options.by_id, order: SearchOrder::Newest };
         let (process, repeats) = (Some(server.process()), self.options.repeats);
-        let watch = Watch { process, repeats, clock: &self.deps.clock };
+        let watch = QueryTimer { process, repeats, clock: &self.deps.clock };
         let told = |class: &str| progress(&format!("asking {place}: {class}"));
         let series = truth.series(&self.deps.tasks).await?;
         measure(truth, &tempo, watch, depth, &series, told).await
     }
 
-    fn tempo(&self, server: &OwnServer) -> Result<Tempo, Error> {
-        Tempo::new(&server.query_url(), manners(), self.deps.clock.clone())
+    fn tempo(&self, server: &LocalServer) -> Result<TempoClient, LoadtestError> {
+        TempoClient::new(&server.query_url(), manners(), self.deps.clock.clone())
     }
 }
 
-fn manners() -> Manners {
-    Manners { headers: Vec::new(), timeout: Duration::from_secs(60), tenant_header: false }
+fn manners() -> RequestOptions {
+    RequestOptions { headers: Vec::new(), timeout: Duration::from_secs(60), tenant_header: false }
 }

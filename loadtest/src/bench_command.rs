@@ -4,18 +4,18 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use clew_loadtest::Error;
-use clew_loadtest::bench::{self, BenchReport, Options, REFERENCE_TRACES};
-use clew_loadtest::own_server::Setup;
-use clew_loadtest::queries::Repeats;
-use clew_node::Deps;
+use clew_runtime::Deps;
 
 use crate::cli::duration;
-use crate::commands::{Progress, print};
+use crate::commands::{ProgressLine, print};
+use clew_loadtest::LoadtestError;
+use clew_loadtest::bench::{self, BenchOptions, BenchReport, REFERENCE_TRACES};
+use clew_loadtest::local_server::ServerSetup;
+use clew_loadtest::queries::RepeatCounts;
 
 /// The server that a command starts for itself.
 #[derive(Debug, Args)]
-pub(crate) struct OwnServerArgs {
+pub(crate) struct LocalServerArgs {
     /// The program of the server (default: `clew` next to this program)
     #[arg(long)]
     server: Option<PathBuf>,
@@ -27,22 +27,22 @@ pub(crate) struct OwnServerArgs {
     settings: Vec<String>,
 }
 
-impl OwnServerArgs {
-    pub(crate) fn setup(&self) -> Result<Setup, Error> {
+impl LocalServerArgs {
+    pub(crate) fn setup(&self) -> Result<ServerSetup, LoadtestError> {
         let program = match &self.server {
             Some(program) => program.clone(),
             None => std::env::current_exe()
-                .map_err(|error| Error::Usage(error.to_string()))?
+                .map_err(|error| LoadtestError::Usage(error.to_string()))?
                 .with_file_name("clew"),
         };
-        Ok(Setup { program, core: self.core, settings: self.settings.clone() })
+        Ok(ServerSetup { program, core: self.core, settings: self.settings.clone() })
     }
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct BenchArgs {
     #[command(flatten)]
-    server: OwnServerArgs,
+    server: LocalServerArgs,
     /// Number of traces to send; the goals are for the default
     #[arg(long, default_value_t = REFERENCE_TRACES)]
     traces: u64,
@@ -89,15 +89,15 @@ pub(crate) struct CompareArgs {
 }
 
 /// True if every answer was right.
-pub(crate) async fn bench(args: &BenchArgs, deps: &Deps) -> Result<bool, Error> {
-    let options = Options {
+pub(crate) async fn bench(args: &BenchArgs, deps: &Deps) -> Result<bool, LoadtestError> {
+    let options = BenchOptions {
         setup: args.server.setup()?,
         traces: args.traces,
-        repeats: Repeats { queries: args.repeat, time: args.class_time },
+        repeats: RepeatCounts { queries: args.repeat, time: args.class_time },
         by_id: args.sample,
         label: args.label.clone(),
     };
-    let progress = Progress::new(args.quiet);
+    let progress = ProgressLine::new(args.quiet);
     let (told, json) = (|what: &str| progress.show(what), args.json.as_deref());
     let (text, is_clean, written) = if let Some(nodes) = args.nodes {
         let report = bench::run_nodes(&options, nodes.into(), deps, told).await?;
@@ -120,22 +120,22 @@ pub(crate) async fn bench(args: &BenchArgs, deps: &Deps) -> Result<bool, Error> 
     written.map(|()| is_clean)
 }
 
-fn write_json(path: Option<&Path>, report: &impl serde::Serialize) -> Result<(), Error> {
+fn write_json(path: Option<&Path>, report: &impl serde::Serialize) -> Result<(), LoadtestError> {
     let Some(path) = path else { return Ok(()) };
     let text = serde_json::to_vec_pretty(report).map_err(|error| broken(path, &error))?;
     std::fs::write(path, text).map_err(|error| broken(path, &error))
 }
 
-pub(crate) fn compare(args: &CompareArgs) -> Result<bool, Error> {
+pub(crate) fn compare(args: &CompareArgs) -> Result<bool, LoadtestError> {
     print(&bench::compare(&load(&args.before)?, &load(&args.after)?)?)?;
     Ok(true)
 }
 
-fn load(path: &Path) -> Result<BenchReport, Error> {
+fn load(path: &Path) -> Result<BenchReport, LoadtestError> {
     let text = std::fs::read(path).map_err(|error| broken(path, &error))?;
     serde_json::from_slice(&text).map_err(|error| broken(path, &error))
 }
 
-fn broken(path: &Path, error: &dyn std::fmt::Display) -> Error {
-    Error::File { path: path.display().to_string(), reason: error.to_string() }
+fn broken(path: &Path, error: &dyn std::fmt::Display) -> LoadtestError {
+    LoadtestError::File { path: path.display().to_string(), reason: error.to_string() }
 }

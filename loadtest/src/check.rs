@@ -1,4 +1,4 @@
-//! Comparison of answers with what they must be. A difference is a [`Finding`]; each comparison is
+//! Comparison of answers with what they must be. A difference is a [`Mismatch`]; each comparison is
 //! a pure function of the answer's bytes.
 
 mod by_id;
@@ -13,9 +13,9 @@ use http::StatusCode;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-pub use self::by_id::{Expected, compare_trace, holds_span, is_absent};
-pub use self::order::Order;
-pub use self::search::{Index, compare_search, names_trace};
+pub use self::by_id::{ExpectedTrace, compare_trace, holds_span, is_absent};
+pub use self::order::SearchOrder;
+pub use self::search::{TraceFactsIndex, compare_search, names_trace};
 pub use self::series::compare_series;
 pub use self::tags::{compare_names, compare_values};
 
@@ -24,7 +24,7 @@ const KEPT_MAX: usize = 5;
 
 /// An answer that is wrong.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Finding {
+pub struct Mismatch {
     /// The kind of question.
     pub subject: String,
     /// The question itself: an address.
@@ -35,16 +35,16 @@ pub struct Finding {
 
 /// Wrong answers, counted by subject, the first few of each in full.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-pub struct Findings {
+pub struct Mismatches {
     /// How many, by subject.
     pub counts: BTreeMap<String, u64>,
     /// The first ones of each subject.
-    pub kept: Vec<Finding>,
+    pub kept: Vec<Mismatch>,
 }
 
-impl Findings {
+impl Mismatches {
     /// Notes what is wrong with an answer, if anything is. True if nothing is.
-    pub fn note(&mut self, subject: &str, asked: &str, details: Vec<String>) -> bool {
+    pub fn record(&mut self, subject: &str, asked: &str, details: Vec<String>) -> bool {
         if details.is_empty() {
             return true;
         }
@@ -52,7 +52,7 @@ impl Findings {
         *count += 1;
         if *count <= KEPT_MAX as u64 {
             let (subject, asked) = (subject.to_owned(), asked.to_owned());
-            self.kept.push(Finding { subject, asked, details });
+            self.kept.push(Mismatch { subject, asked, details });
         }
         false
     }
@@ -63,7 +63,7 @@ impl Findings {
     }
 
     /// Adds others.
-    pub fn append(&mut self, other: Findings) {
+    pub fn append(&mut self, other: Mismatches) {
         for (subject, count) in other.counts {
             *self.counts.entry(subject).or_default() += count;
         }
@@ -121,12 +121,12 @@ mod tests {
 
     #[test]
     fn findings_are_counted_and_the_first_kept() {
-        let mut findings = Findings::default();
-        assert!(findings.note("search", "a", Vec::new()));
+        let mut findings = Mismatches::default();
+        assert!(findings.record("search", "a", Vec::new()));
         for _ in 0..20 {
-            assert!(!findings.note("search", "a", vec!["wrong".to_owned()]));
+            assert!(!findings.record("search", "a", vec!["wrong".to_owned()]));
         }
-        assert!(!findings.note("by id", "b", vec!["wrong".to_owned()]));
+        assert!(!findings.record("by id", "b", vec!["wrong".to_owned()]));
         assert_eq!((findings.total(), findings.kept.len()), (21, KEPT_MAX + 1));
     }
 }

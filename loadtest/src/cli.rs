@@ -4,16 +4,16 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
-use clew_loadtest::Error;
-use clew_loadtest::check::Order;
-use clew_loadtest::ledger::Ledger;
-use clew_loadtest::send::{Extent, Pace};
-use clew_loadtest::target::{Compression, Manners, Protocol};
-use clew_loadtest::workload::{DataSet, Fault, GENERATOR_VERSION, TRACE_SPANS_MEAN};
 use clew_model::UnixNanos;
 
 use crate::bench_command::{BenchArgs, CompareArgs};
 use crate::trial_commands::{OverloadArgs, SoakArgs};
+use clew_loadtest::LoadtestError;
+use clew_loadtest::check::SearchOrder;
+use clew_loadtest::ledger::Ledger;
+use clew_loadtest::send::{SendLimit, SendRate};
+use clew_loadtest::target::{Compression, Protocol, RequestOptions};
+use clew_loadtest::workload::{DataSet, GENERATOR_VERSION, InjectedFault, TRACE_SPANS_MEAN};
 
 /// The number of traces if no option sets it.
 const TRACES_DEFAULT: u64 = 5000;
@@ -23,13 +23,13 @@ const INTERVAL_DEFAULT: Duration = Duration::from_micros(400);
 /// Load test for trace stores that accept OTLP and have the Tempo API.
 #[derive(Debug, Parser)]
 #[command(name = "clew-loadtest", version)]
-pub(crate) struct Cli {
+pub(crate) struct LoadtestCli {
     #[command(subcommand)]
-    pub(crate) command: Command,
+    pub(crate) command: LoadtestCommand,
 }
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum Command {
+pub(crate) enum LoadtestCommand {
     /// Send traces, optionally with reads at the same time and a check afterwards
     Run(Box<RunArgs>),
     /// Check a data set that was sent earlier
@@ -110,17 +110,17 @@ pub(crate) struct SentArgs {
 }
 
 impl SentArgs {
-    pub(crate) fn ledger(&self) -> Result<Ledger, Error> {
+    pub(crate) fn ledger(&self) -> Result<Ledger, LoadtestError> {
         if let Some(path) = &self.ledger {
             return Ledger::load(path);
         }
         let Some(base) = self.workload.base else {
             let message = "use --ledger, or the options of the run together with --base";
-            return Err(Error::Usage(message.to_owned()));
+            return Err(LoadtestError::Usage(message.to_owned()));
         };
         if self.workload.traces.is_none() {
             let message = "without --ledger, --traces must give the number of traces";
-            return Err(Error::Usage(message.to_owned()));
+            return Err(LoadtestError::Usage(message.to_owned()));
         }
         let data_set = self.workload.data_set(UnixNanos::from_seconds(base), None)?;
         Ok(Ledger::complete(data_set, self.workload.tenants > 0))
@@ -161,12 +161,16 @@ pub(crate) struct WorkloadArgs {
     /// with times from the first trace on; may be given several times. Kinds: slow-service,
     /// slow-call, bad-instance, bad-version, failing, retry-storm, n-plus-one, mix, slow-tenant
     #[arg(long = "fault", value_name = "FAULT")]
-    faults: Vec<Fault>,
+    faults: Vec<InjectedFault>,
 }
 
 impl WorkloadArgs {
     /// The data set as of `now`; `rate` is the rate of spans, if there is one.
-    pub(crate) fn data_set(&self, now: UnixNanos, rate: Option<f64>) -> Result<DataSet, Error> {
+    pub(crate) fn data_set(
+        &self,
+        now: UnixNanos,
+        rate: Option<f64>,
+    ) -> Result<DataSet, LoadtestError> {
         let nanos = |duration: Duration| u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
         let spread = nanos(self.spread);
         let interval_nanos = match (self.duration, self.spans, rate) {
@@ -202,11 +206,11 @@ impl WorkloadArgs {
         Ok(data_set)
     }
 
-    pub(crate) fn extent(&self) -> Extent {
+    pub(crate) fn extent(&self) -> SendLimit {
         match (self.duration, self.spans) {
-            (Some(time), _) => Extent::Time(time),
-            (None, Some(spans)) => Extent::Spans(spans),
-            (None, None) => Extent::Traces,
+            (Some(time), _) => SendLimit::Time(time),
+            (None, Some(spans)) => SendLimit::Spans(spans),
+            (None, None) => SendLimit::Traces,
         }
     }
 }
@@ -228,8 +232,8 @@ pub(crate) struct TargetArgs {
 }
 
 impl TargetArgs {
-    pub(crate) fn manners(&self, tenant_header: bool) -> Manners {
-        Manners { headers: self.headers.clone(), timeout: self.timeout, tenant_header }
+    pub(crate) fn manners(&self, tenant_header: bool) -> RequestOptions {
+        RequestOptions { headers: self.headers.clone(), timeout: self.timeout, tenant_header }
     }
 }
 
@@ -277,10 +281,10 @@ impl SendArgs {
         self.otlp_url.clone().unwrap_or_else(|| format!("http://127.0.0.1:{port}"))
     }
 
-    pub(crate) fn pace(&self) -> Pace {
+    pub(crate) fn pace(&self) -> SendRate {
         match self.rate {
-            Some(spans_per_second) => Pace::Rate { spans_per_second, ramp: self.ramp },
-            None => Pace::FlatOut,
+            Some(spans_per_second) => SendRate::Rate { spans_per_second, ramp: self.ramp },
+            None => SendRate::FlatOut,
         }
     }
 }
@@ -291,14 +295,14 @@ pub(crate) struct CheckArgs {
     #[arg(long, default_value_t = 500)]
     sample: usize,
     /// Which traces a search must return
-    #[arg(long, value_enum, default_value_t = Order::Newest)]
-    order: Order,
+    #[arg(long, value_enum, default_value_t = SearchOrder::Newest)]
+    order: SearchOrder,
 }
 
 impl CheckArgs {
-    pub(crate) fn depth(&self) -> clew_loadtest::verify::Depth {
+    pub(crate) fn depth(&self) -> clew_loadtest::verify::VerifyOptions {
         let traces = if self.sample == 0 { usize::MAX } else { self.sample };
-        clew_loadtest::verify::Depth { traces, order: self.order }
+        clew_loadtest::verify::VerifyOptions { traces, order: self.order }
     }
 }
 
@@ -337,8 +341,8 @@ mod tests {
 
     fn workload(arguments: &[&str]) -> WorkloadArgs {
         let arguments = ["clew-loadtest", "run"].iter().chain(arguments);
-        match Cli::try_parse_from(arguments).unwrap().command {
-            Command::Run(run) => run.workload,
+        match LoadtestCli::try_parse_from(arguments).unwrap().command {
+            LoadtestCommand::Run(run) => run.workload,
             other => panic!("{other:?}"),
         }
     }
@@ -355,7 +359,7 @@ mod tests {
     fn a_timed_run_goes_with_the_clock() {
         let now = UnixNanos::from_seconds(10_000);
         let timed = workload(&["--duration", "1m"]);
-        assert_eq!(timed.extent(), Extent::Time(Duration::from_secs(60)));
+        assert_eq!(timed.extent(), SendLimit::Time(Duration::from_secs(60)));
         let data_set = timed.data_set(now, Some(2000.0)).unwrap();
         assert_eq!((data_set.base_unix_nanos, data_set.interval_nanos), (now.0, 10_000_000));
         // Even the slowest rate leaves a data set that is in range.
@@ -367,8 +371,8 @@ mod tests {
     fn what_was_sent_needs_a_base_or_a_ledger() {
         let ledger = |arguments: &[&str]| {
             let arguments = ["clew-loadtest", "verify"].iter().chain(arguments);
-            match Cli::try_parse_from(arguments).unwrap().command {
-                Command::Verify(verify) => verify.sent.ledger(),
+            match LoadtestCli::try_parse_from(arguments).unwrap().command {
+                LoadtestCommand::Verify(verify) => verify.sent.ledger(),
                 other => panic!("{other:?}"),
             }
         };

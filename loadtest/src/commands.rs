@@ -5,30 +5,32 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use clew_loadtest::Error;
-use clew_loadtest::measure::{Point, Process, Stats};
-use clew_loadtest::queries::{Repeats, Watch, measure};
-use clew_loadtest::report::{Report, to_text};
-use clew_loadtest::send::{Cast, Extent, Plan};
-use clew_loadtest::target::{Otlp, Tempo};
-use clew_loadtest::verify::{Truth, verify};
-use clew_node::Deps;
+use clew_runtime::Deps;
 
-use crate::cli::{Cli, Command, QueriesArgs, ReportArgs, RunArgs, TargetArgs, VerifyArgs};
+use crate::cli::{
+    LoadtestCli, LoadtestCommand, QueriesArgs, ReportArgs, RunArgs, TargetArgs, VerifyArgs,
+};
 use crate::{bench_command, trial_commands};
+use clew_loadtest::LoadtestError;
+use clew_loadtest::measure::{IntervalStats, ProcessMonitor, RunStats};
+use clew_loadtest::queries::{QueryTimer, RepeatCounts, measure};
+use clew_loadtest::report::{LoadtestReport, to_text};
+use clew_loadtest::send::{RunContext, SendLimit, SendPlan};
+use clew_loadtest::target::{OtlpExporter, TempoClient};
+use clew_loadtest::verify::{GroundTruth, verify};
 
 /// Runs a command. True if nothing was wrong with the server.
-pub(crate) async fn run(cli: Cli) -> Result<bool, Error> {
+pub(crate) async fn run(cli: LoadtestCli) -> Result<bool, LoadtestError> {
     let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     let deps = Deps::system(cores);
     match cli.command {
-        Command::Run(args) => send(&args, &deps).await,
-        Command::Verify(args) => check(&args, &deps).await,
-        Command::Queries(args) => ask(&args, &deps).await,
-        Command::Bench(args) => bench_command::bench(&args, &deps).await,
-        Command::Compare(args) => bench_command::compare(&args),
-        Command::Soak(args) => trial_commands::soak(&args, &deps).await,
-        Command::Overload(args) => trial_commands::overload(&args, &deps).await,
+        LoadtestCommand::Run(args) => send(&args, &deps).await,
+        LoadtestCommand::Verify(args) => check(&args, &deps).await,
+        LoadtestCommand::Queries(args) => run_queries(&args, &deps).await,
+        LoadtestCommand::Bench(args) => bench_command::bench(&args, &deps).await,
+        LoadtestCommand::Compare(args) => bench_command::compare(&args),
+        LoadtestCommand::Soak(args) => trial_commands::soak(&args, &deps).await,
+        LoadtestCommand::Overload(args) => trial_commands::overload(&args, &deps).await,
     }
 }
 
@@ -38,15 +40,15 @@ pub(crate) fn complain(message: &str) {
     let _ = writeln!(std::io::stderr(), "clew-loadtest: {message}");
 }
 
-async fn send(args: &RunArgs, deps: &Deps) -> Result<bool, Error> {
+async fn send(args: &RunArgs, deps: &Deps) -> Result<bool, LoadtestError> {
     let tenant_header = args.workload.tenants > 0;
     let data_set = args.workload.data_set(deps.clock.now_unix(), args.send.rate)?;
     let extent = args.workload.extent();
-    if args.send.make_ahead && matches!(extent, Extent::Time(_)) {
-        return Err(Error::Usage("--make-ahead needs --traces or --spans".to_owned()));
+    if args.send.make_ahead && matches!(extent, SendLimit::Time(_)) {
+        return Err(LoadtestError::Usage("--make-ahead needs --traces or --spans".to_owned()));
     }
     let manners = args.target.manners(tenant_header);
-    let otlp = Otlp::new(
+    let otlp = OtlpExporter::new(
         &args.send.otlp_url(),
         args.send.protocol,
         args.send.compression,
@@ -55,7 +57,7 @@ async fn send(args: &RunArgs, deps: &Deps) -> Result<bool, Error> {
         deps.clock.clone(),
     )?;
     let tempo = connect(&args.target, tenant_header, deps)?;
-    let plan = Plan {
+    let plan = SendPlan {
         data_set,
         extent,
         pace: args.send.pace(),
@@ -68,10 +70,10 @@ async fn send(args: &RunArgs, deps: &Deps) -> Result<bool, Error> {
         found_within: args.send.found_within,
         tenant_header,
     };
-    let process = args.target.pid.map(Process::new);
-    let stats = Arc::new(Stats::default());
-    let mut progress = Progress::new(args.report.quiet);
-    let cast = Cast {
+    let process = args.target.pid.map(ProcessMonitor::new);
+    let stats = Arc::new(RunStats::default());
+    let mut progress = ProgressLine::new(args.report.quiet);
+    let cast = RunContext {
         otlp,
         tempo: tempo.clone(),
         process: process.as_ref(),
@@ -86,11 +88,11 @@ async fn send(args: &RunArgs, deps: &Deps) -> Result<bool, Error> {
     if let Some(path) = &args.ledger {
         outcome.ledger.save(path)?;
     }
-    let report = Report::about(&args.target.query_url, &outcome.ledger.data_set);
+    let report = LoadtestReport::about(&args.target.query_url, &outcome.ledger.data_set);
     let mut report = report.sent(&outcome, &stats);
     if args.verify {
         deps.clock.sleep(args.settle).await;
-        let truth = Truth::new(outcome.ledger, &deps.tasks).await?;
+        let truth = GroundTruth::new(outcome.ledger, &deps.tasks).await?;
         let depth = args.check.depth();
         report.verified = Some(verify(&truth, &tempo, depth, |what| progress.step(what)).await?);
         progress.end();
@@ -98,58 +100,62 @@ async fn send(args: &RunArgs, deps: &Deps) -> Result<bool, Error> {
     finish(&report, &args.report)
 }
 
-async fn check(args: &VerifyArgs, deps: &Deps) -> Result<bool, Error> {
+async fn check(args: &VerifyArgs, deps: &Deps) -> Result<bool, LoadtestError> {
     let ledger = args.sent.ledger()?;
     let tempo = connect(&args.target, ledger.tenant_header, deps)?;
-    let mut progress = Progress::new(args.report.quiet);
+    let mut progress = ProgressLine::new(args.report.quiet);
     progress.step("computing the expected responses");
-    let truth = Truth::new(ledger, &deps.tasks).await?;
+    let truth = GroundTruth::new(ledger, &deps.tasks).await?;
     let verified = verify(&truth, &tempo, args.check.depth(), |what| progress.step(what)).await?;
     progress.end();
-    let about = Report::about(&args.target.query_url, &truth.ledger.data_set);
-    let report = Report { verified: Some(verified), ..about };
+    let about = LoadtestReport::about(&args.target.query_url, &truth.ledger.data_set);
+    let report = LoadtestReport { verified: Some(verified), ..about };
     finish(&report, &args.report)
 }
 
-async fn ask(args: &QueriesArgs, deps: &Deps) -> Result<bool, Error> {
+async fn run_queries(args: &QueriesArgs, deps: &Deps) -> Result<bool, LoadtestError> {
     let ledger = args.sent.ledger()?;
     let tempo = connect(&args.target, ledger.tenant_header, deps)?;
-    let mut progress = Progress::new(args.report.quiet);
+    let mut progress = ProgressLine::new(args.report.quiet);
     progress.step("computing the expected responses");
-    let truth = Truth::new(ledger, &deps.tasks).await?;
+    let truth = GroundTruth::new(ledger, &deps.tasks).await?;
     let series = truth.series(&deps.tasks).await?;
-    let process = args.target.pid.map(Process::new);
-    let repeats = Repeats { queries: args.repeat, time: args.class_time };
-    let watch = Watch { process: process.as_ref(), repeats, clock: &deps.clock };
+    let process = args.target.pid.map(ProcessMonitor::new);
+    let repeats = RepeatCounts { queries: args.repeat, time: args.class_time };
+    let watch = QueryTimer { process: process.as_ref(), repeats, clock: &deps.clock };
     let depth = args.check.depth();
     let told = |what: &str| progress.step(what);
     let (queries, findings) = measure(&truth, &tempo, watch, depth, &series, told).await?;
     progress.end();
-    let about = Report::about(&args.target.query_url, &truth.ledger.data_set);
-    let report = Report { queries, findings, ..about };
+    let about = LoadtestReport::about(&args.target.query_url, &truth.ledger.data_set);
+    let report = LoadtestReport { queries, findings, ..about };
     finish(&report, &args.report)
 }
 
-fn connect(target: &TargetArgs, tenant_header: bool, deps: &Deps) -> Result<Tempo, Error> {
-    Tempo::new(&target.query_url, target.manners(tenant_header), deps.clock.clone())
+fn connect(
+    target: &TargetArgs,
+    tenant_header: bool,
+    deps: &Deps,
+) -> Result<TempoClient, LoadtestError> {
+    TempoClient::new(&target.query_url, target.manners(tenant_header), deps.clock.clone())
 }
 
-pub(crate) fn print(text: &str) -> Result<(), Error> {
-    std::io::stdout().write_all(text.as_bytes()).map_err(|error| Error::File {
+pub(crate) fn print(text: &str) -> Result<(), LoadtestError> {
+    std::io::stdout().write_all(text.as_bytes()).map_err(|error| LoadtestError::File {
         path: "standard output".to_owned(),
         reason: error.to_string(),
     })
 }
 
 /// Prints and writes the report.
-pub(crate) fn finish(report: &Report, args: &ReportArgs) -> Result<bool, Error> {
+pub(crate) fn finish(report: &LoadtestReport, args: &ReportArgs) -> Result<bool, LoadtestError> {
     print(&to_text(report))?;
     let save = |path: &Option<std::path::PathBuf>,
-                write: fn(&Report, &Path) -> Result<(), Error>| {
+                write: fn(&LoadtestReport, &Path) -> Result<(), LoadtestError>| {
         path.as_deref().map_or(Ok(()), |path| write(report, path))
     };
-    save(&args.json, Report::save_json)?;
-    save(&args.html, Report::save_html)?;
+    save(&args.json, LoadtestReport::save_json)?;
+    save(&args.html, LoadtestReport::save_html)?;
     Ok(report.is_clean())
 }
 
@@ -170,18 +176,18 @@ fn listen_for_interrupt(deps: &Deps) -> Arc<AtomicBool> {
 }
 
 /// The line that shows how far a command is.
-pub(crate) struct Progress {
+pub(crate) struct ProgressLine {
     shown: bool,
     terminal: bool,
     ticks: u64,
 }
 
-impl Progress {
-    pub(crate) fn new(quiet: bool) -> Progress {
-        Progress { shown: !quiet, terminal: std::io::stderr().is_terminal(), ticks: 0 }
+impl ProgressLine {
+    pub(crate) fn new(quiet: bool) -> ProgressLine {
+        ProgressLine { shown: !quiet, terminal: std::io::stderr().is_terminal(), ticks: 0 }
     }
 
-    pub(crate) fn point(&mut self, point: &Point, in_flight: u64, stats: &Stats) {
+    pub(crate) fn point(&mut self, point: &IntervalStats, in_flight: u64, stats: &RunStats) {
         self.ticks += 1;
         // A log is not a terminal: a line every ten seconds is enough there.
         if !self.terminal && !self.ticks.is_multiple_of(10) {

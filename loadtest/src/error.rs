@@ -5,7 +5,7 @@ use clew_model::ErrorKind;
 
 /// Why a command of the load test could not be carried out.
 #[derive(Debug, thiserror::Error)]
-pub enum Error {
+pub enum LoadtestError {
     /// A number out of its range.
     #[error("invalid value for {name}: {value}; use {allowed}")]
     Setting {
@@ -58,20 +58,20 @@ pub enum Error {
     Server(String),
     /// Work in the background ended without a result.
     #[error("background work failed: {0}")]
-    Task(#[from] clew_node::tasks::TaskError),
+    Task(#[from] clew_runtime::tasks::TaskError),
 }
 
-impl Error {
+impl LoadtestError {
     /// What the caller can do about it.
     pub fn kind(&self) -> ErrorKind {
         match self {
-            Error::Setting { .. }
-            | Error::Usage(_)
-            | Error::Generator { .. }
-            | Error::Address { .. } => ErrorKind::Invalid,
-            Error::NoAnswer { .. } | Error::Server(_) => ErrorKind::Unavailable,
-            Error::File { .. } => ErrorKind::Invalid,
-            Error::Task(_) => ErrorKind::Internal,
+            LoadtestError::Setting { .. }
+            | LoadtestError::Usage(_)
+            | LoadtestError::Generator { .. }
+            | LoadtestError::Address { .. } => ErrorKind::Invalid,
+            LoadtestError::NoAnswer { .. } | LoadtestError::Server(_) => ErrorKind::Unavailable,
+            LoadtestError::File { .. } => ErrorKind::Invalid,
+            LoadtestError::Task(_) => ErrorKind::Internal,
         }
     }
 }

@@ -1,13 +1,13 @@
 //! What the server must answer, computed from the generated traces alone.
 
-mod answers;
-mod classes;
+pub(crate) mod classes;
+mod criterion;
 mod filter;
-mod look;
+mod results;
 mod series;
 
-pub use self::answers::{Answers, Hit, Tags, TraceFacts, VALUE_TAGS};
-pub use self::classes::{Class, LIMIT_MAX, Query, classes};
-pub use self::filter::{Field, Filter, Pattern, Subject, Test};
-pub use self::look::Look;
-pub use self::series::{Function, Known, SeriesClass, known_series};
+pub use self::classes::{LIMIT_MAX, QueryClass, TenantQuery, classes};
+pub use self::criterion::TraceCriterion;
+pub use self::filter::{OracleField, OracleFilter, OraclePattern, OracleTest, SpanInContext};
+pub use self::results::{ExpectedHit, ExpectedResults, ExpectedTags, TraceFacts, VALUE_TAGS};
+pub use self::series::{ExpectedDurations, SeriesClass, SeriesFunction, known_series};

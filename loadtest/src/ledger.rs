@@ -9,7 +9,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use crate::error::Error;
+use crate::error::LoadtestError;
 use crate::workload::DataSet;
 
 /// The largest ledger file that is read, in bytes.
@@ -36,9 +36,10 @@ impl Ledger {
     /// Reads a ledger file.
     ///
     /// # Errors
-    /// [`Error::File`] when it cannot be read or is none, and as [`DataSet::check`].
-    pub fn load(path: &Path) -> Result<Ledger, Error> {
-        let broken = |reason: String| Error::File { path: path.display().to_string(), reason };
+    /// [`LoadtestError::File`] when it cannot be read or is none, and as [`DataSet::check`].
+    pub fn load(path: &Path) -> Result<Ledger, LoadtestError> {
+        let broken =
+            |reason: String| LoadtestError::File { path: path.display().to_string(), reason };
         let length = std::fs::metadata(path).map_err(|error| broken(error.to_string()))?.len();
         if length > FILE_BYTES_MAX {
             return Err(broken(format!("larger than {FILE_BYTES_MAX} bytes")));
@@ -53,9 +54,10 @@ impl Ledger {
     /// Writes a ledger file.
     ///
     /// # Errors
-    /// [`Error::File`].
-    pub fn save(&self, path: &Path) -> Result<(), Error> {
-        let broken = |reason: String| Error::File { path: path.display().to_string(), reason };
+    /// [`LoadtestError::File`].
+    pub fn save(&self, path: &Path) -> Result<(), LoadtestError> {
+        let broken =
+            |reason: String| LoadtestError::File { path: path.display().to_string(), reason };
         let text = serde_json::to_vec(self).map_err(|error| broken(error.to_string()))?;
         std::fs::write(path, text).map_err(|error| broken(error.to_string()))
     }
@@ -63,14 +65,14 @@ impl Ledger {
 
 /// The ledger while sending.
 #[derive(Debug, Default)]
-pub struct Journal {
+pub struct LedgerWriter {
     waves: u64,
     /// How many requests of a wave have no answer yet.
     open: BTreeMap<u64, u32>,
     unknown: BTreeSet<(u64, u32)>,
 }
 
-impl Journal {
+impl LedgerWriter {
     /// Wave `number`, the next one, is about to be sent in so many requests.
     pub fn begin(&mut self, number: u64, requests: u32) {
         self.waves = self.waves.max(number + 1);
@@ -110,7 +112,7 @@ mod tests {
 
     #[test]
     fn what_failed_is_unknown_and_what_was_not_begun_is_not_there() {
-        let mut journal = Journal::default();
+        let mut journal = LedgerWriter::default();
         journal.begin(0, 2);
         journal.begin(1, 1);
         journal.end(0, 1, true);

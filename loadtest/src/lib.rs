@@ -16,10 +16,10 @@ pub mod check;
 pub mod error;
 pub mod expect;
 pub mod ledger;
+mod local_cluster;
+pub mod local_server;
 pub mod measure;
 pub mod overload;
-mod own_cluster;
-pub mod own_server;
 pub mod queries;
 pub mod report;
 pub mod send;
@@ -28,4 +28,4 @@ pub mod target;
 pub mod verify;
 pub mod workload;
 
-pub use error::Error;
+pub use error::LoadtestError;

@@ -4,6 +4,6 @@ mod histogram;
 mod process;
 mod stats;
 
-pub use self::histogram::{Histogram, Summary};
-pub use self::process::{Process, Usage};
-pub use self::stats::{Point, ReadKind, Stats, Totals};
+pub use self::histogram::{LatencyHistogram, LatencySummary};
+pub use self::process::{ProcessMonitor, ResourceUsage};
+pub use self::stats::{IntervalStats, ReadKind, RunStats, RunTotals};

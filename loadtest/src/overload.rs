@@ -6,17 +6,17 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use clew_node::Deps;
+use clew_runtime::Deps;
 use serde::Serialize;
 
-use crate::error::Error;
-use crate::measure::{Point, Stats};
-use crate::own_server::{OwnServer, Setup};
-use crate::report::Report;
-use crate::send::{Cast, Extent, Outcome, Pace, Plan, run as send};
-use crate::soak::Progress;
-use crate::target::{Manners, Tempo};
-use crate::verify::{Depth, Truth, verify};
+use crate::error::LoadtestError;
+use crate::local_server::{LocalServer, ServerSetup};
+use crate::measure::{IntervalStats, RunStats};
+use crate::report::LoadtestReport;
+use crate::send::{RunContext, SendLimit, SendOutcome, SendPlan, SendRate, run as send};
+use crate::soak::SoakProgress;
+use crate::target::{RequestOptions, TempoClient};
+use crate::verify::{GroundTruth, VerifyOptions, verify};
 use crate::workload::{DataSet, GENERATOR_VERSION};
 
 /// How many times the sustainable rate is offered.
@@ -34,20 +34,20 @@ const IN_FLIGHT_MAX: usize = 256;
 
 /// What to run.
 #[derive(Debug, Clone)]
-pub struct Options {
+pub struct OverloadOptions {
     /// The server.
-    pub setup: Setup,
+    pub setup: ServerSetup,
     /// How long to send, each time.
     pub time: Duration,
     /// What the server's memory must not exceed, in bytes.
     pub memory_max: u64,
     /// How thoroughly to check.
-    pub depth: Depth,
+    pub depth: VerifyOptions,
 }
 
 /// How a server bore it.
 #[derive(Debug, Clone, Serialize)]
-pub struct Overload {
+pub struct OverloadReport {
     /// Spans per second it took from senders that wait.
     pub sustained: f64,
     /// Spans per second it was offered then.
@@ -66,7 +66,7 @@ pub struct Overload {
     pub memory_max: u64,
 }
 
-impl Overload {
+impl OverloadReport {
     /// Whether the promises were kept; how much was taken is for people to judge.
     pub fn is_clean(&self) -> bool {
         let answered = self.refused == self.hinted && self.unanswered == 0;
@@ -77,21 +77,21 @@ impl Overload {
 /// Runs it.
 ///
 /// # Errors
-/// [`Error::Server`] when the server does not start or ends; otherwise what went wrong is in the
+/// [`LoadtestError::Server`] when the server does not start or ends; otherwise what went wrong is in the
 /// report.
 pub async fn run(
-    options: &Options,
+    options: &OverloadOptions,
     deps: &Deps,
-    mut progress: impl FnMut(Progress<'_>),
-) -> Result<Report, Error> {
-    let Trial { stats, .. } = trial(options, Pace::FlatOut, deps, &mut progress).await?;
+    mut progress: impl FnMut(SoakProgress<'_>),
+) -> Result<LoadtestReport, LoadtestError> {
+    let LoadedServer { stats, .. } = trial(options, SendRate::FlatOut, deps, &mut progress).await?;
     let sustained = rate(&stats.points(), options.time);
     let offered = sustained * TIMES;
-    let pace = Pace::Rate { spans_per_second: offered.max(1.0), ramp: Duration::ZERO };
+    let pace = SendRate::Rate { spans_per_second: offered.max(1.0), ramp: Duration::ZERO };
     let trial = trial(options, pace, deps, &mut progress).await?;
-    let Trial { mut server, outcome, stats, tempo } = trial;
+    let LoadedServer { mut server, outcome, stats, tempo } = trial;
     let totals = stats.totals();
-    let overload = Overload {
+    let overload = OverloadReport {
         sustained,
         offered,
         taken: rate(&stats.points(), options.time),
@@ -101,39 +101,39 @@ pub async fn run(
         peak_rss_bytes: server.process().usage()?.peak_rss_bytes,
         memory_max: options.memory_max,
     };
-    let report = Report::about(&server.query_url(), &outcome.ledger.data_set);
-    let report = Report { overload: Some(overload), ..report.sent(&outcome, &stats) };
-    progress(Progress::Checking("computing the expected responses"));
-    let truth = Truth::new(outcome.ledger, &deps.tasks).await?;
-    let step = |what: &str| progress(Progress::Checking(what));
+    let report = LoadtestReport::about(&server.query_url(), &outcome.ledger.data_set);
+    let report = LoadtestReport { overload: Some(overload), ..report.sent(&outcome, &stats) };
+    progress(SoakProgress::Checking("computing the expected responses"));
+    let truth = GroundTruth::new(outcome.ledger, &deps.tasks).await?;
+    let step = |what: &str| progress(SoakProgress::Checking(what));
     let verified = verify(&truth, &tempo, options.depth, step).await?;
     server.kill().await;
-    Ok(Report { verified: Some(verified), ..report })
+    Ok(LoadtestReport { verified: Some(verified), ..report })
 }
 
 /// A server after it was sent to.
-struct Trial {
-    server: OwnServer,
-    outcome: Outcome,
-    stats: Arc<Stats>,
-    tempo: Tempo,
+struct LoadedServer {
+    server: LocalServer,
+    outcome: SendOutcome,
+    stats: Arc<RunStats>,
+    tempo: TempoClient,
 }
 
 async fn trial(
-    options: &Options,
-    pace: Pace,
+    options: &OverloadOptions,
+    pace: SendRate,
     deps: &Deps,
-    progress: &mut impl FnMut(Progress<'_>),
-) -> Result<Trial, Error> {
-    let mut server = OwnServer::start(options.setup.clone(), &deps.clock).await?;
+    progress: &mut impl FnMut(SoakProgress<'_>),
+) -> Result<LoadedServer, LoadtestError> {
+    let mut server = LocalServer::start(options.setup.clone(), &deps.clock).await?;
     // Senders that wait are few; those that do not are as many as the rate needs.
     let (connections, in_flight) = match pace {
-        Pace::FlatOut => (4, 4),
-        Pace::Rate { spans_per_second, .. } => (CONNECTIONS, in_flight(spans_per_second)),
+        SendRate::FlatOut => (4, 4),
+        SendRate::Rate { spans_per_second, .. } => (CONNECTIONS, in_flight(spans_per_second)),
     };
-    let plan = Plan {
+    let plan = SendPlan {
         data_set: data_set(deps),
-        extent: Extent::Time(options.time),
+        extent: SendLimit::Time(options.time),
         pace,
         connections,
         in_flight,
@@ -144,21 +144,23 @@ async fn trial(
         found_within: Duration::from_secs(1),
         tenant_header: false,
     };
-    let manners = Manners { headers: Vec::new(), timeout: ANSWER_WITHIN, tenant_header: false };
-    let tempo = Tempo::new(&server.query_url(), manners.clone(), deps.clock.clone())?;
-    let stats = Arc::new(Stats::default());
+    let manners =
+        RequestOptions { headers: Vec::new(), timeout: ANSWER_WITHIN, tenant_header: false };
+    let tempo = TempoClient::new(&server.query_url(), manners.clone(), deps.clock.clone())?;
+    let stats = Arc::new(RunStats::default());
     let process = server.process().clone();
-    let cast = Cast {
+    let cast = RunContext {
         otlp: server.otlp(connections, manners, deps.clock.clone())?,
         tempo: tempo.clone(),
         process: Some(&process),
         stats: Arc::clone(&stats),
         interrupted: Arc::new(AtomicBool::new(false)),
     };
-    let told = |point: &Point, in_flight| progress(Progress::Sent(point, in_flight, &stats));
+    let told =
+        |point: &IntervalStats, in_flight| progress(SoakProgress::Sent(point, in_flight, &stats));
     let outcome = send(&plan, cast, deps, told).await?;
     server.check_alive()?;
-    Ok(Trial { server, outcome, stats, tempo })
+    Ok(LoadedServer { server, outcome, stats, tempo })
 }
 
 /// Requests under way per connection while no answer comes as long as it is waited for.
@@ -170,9 +172,9 @@ fn in_flight(spans_per_second: f64) -> usize {
 
 /// Acknowledged spans per second during the `time` in which spans were offered. Spans that are
 /// accepted after that would make the server look slower or faster than it is.
-fn rate(points: &[Point], time: Duration) -> f64 {
+fn rate(points: &[IntervalStats], time: Duration) -> f64 {
     let (mut spans, mut end) = (0.0, 0.0);
-    let within = |point: &&Point| point.at_seconds <= time.as_secs_f64() + 0.5;
+    let within = |point: &&IntervalStats| point.at_seconds <= time.as_secs_f64() + 0.5;
     for point in points.iter().take_while(within) {
         spans += point.spans_per_second * (point.at_seconds - end);
         end = point.at_seconds;
@@ -199,17 +201,17 @@ fn data_set(deps: &Deps) -> DataSet {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::measure::Summary;
+    use crate::measure::LatencySummary;
 
     #[test]
     fn the_rate_is_of_the_time_while_spans_were_offered() {
-        let point = |at_seconds, spans_per_second| Point {
+        let point = |at_seconds, spans_per_second| IntervalStats {
             at_seconds,
             spans_per_second,
             retried: 0,
-            ack: Summary::default(),
-            read: Summary::default(),
-            found: Summary::default(),
+            ack: LatencySummary::default(),
+            read: LatencySummary::default(),
+            found: LatencySummary::default(),
             cpu_cores: None,
             rss_bytes: None,
         };

@@ -3,26 +3,26 @@
 
 use std::time::Duration;
 
-use clew_node::Clock;
+use clew_runtime::Clock;
 use serde::Serialize;
 
 use crate::check::{
-    Findings, Index, compare_names, compare_search, compare_series, compare_trace, compare_values,
-    is_absent,
+    Mismatches, TraceFactsIndex, compare_names, compare_search, compare_series, compare_trace,
+    compare_values, is_absent,
 };
-use crate::error::Error;
-use crate::expect::{Known, SeriesClass, VALUE_TAGS};
-use crate::measure::{Histogram, Process, Summary};
-use crate::target::{Answer, Tempo};
-use crate::verify::{Depth, Truth};
-use crate::workload::Wave;
+use crate::error::LoadtestError;
+use crate::expect::{ExpectedDurations, SeriesClass, VALUE_TAGS};
+use crate::measure::{LatencyHistogram, LatencySummary, ProcessMonitor};
+use crate::target::{TempoClient, TempoResponse};
+use crate::verify::{GroundTruth, VerifyOptions};
+use crate::workload::TraceWave;
 
 /// So many steps a metrics query has: what Grafana asks for, about.
 const STEPS: u64 = 240;
 
 /// How often each class is asked.
 #[derive(Debug, Clone, Copy)]
-pub struct Repeats {
+pub struct RepeatCounts {
     /// At least so many queries.
     pub queries: u64,
     /// At least for so long, since processor time is only known in steps of 10 ms.
@@ -31,25 +31,25 @@ pub struct Repeats {
 
 /// How queries are timed.
 #[derive(Debug, Clone, Copy)]
-pub struct Watch<'a> {
+pub struct QueryTimer<'a> {
     /// The server's process, if it runs here.
-    pub process: Option<&'a Process>,
+    pub process: Option<&'a ProcessMonitor>,
     /// How often each class is asked.
-    pub repeats: Repeats,
+    pub repeats: RepeatCounts,
     /// Tells how long answers take.
     pub clock: &'a Clock,
 }
 
 /// What the queries of one class cost.
 #[derive(Debug, Clone, Serialize)]
-pub struct Cost {
+pub struct QueryClassCost {
     pub class: String,
     /// One of its queries.
     pub example: String,
     /// How many traces its first query returns, or what else it returns.
     pub results: u64,
     /// How long answers took.
-    pub latency: Summary,
+    pub latency: LatencySummary,
     /// Processor time of the server per query, in milliseconds, if it was watched.
     pub cpu_ms: Option<f64>,
     /// What the server read per query from files and sockets, in bytes, if it was watched.
@@ -61,17 +61,17 @@ pub struct Cost {
 /// Measures every class that is compared between servers.
 ///
 /// # Errors
-/// [`Error::NoAnswer`] when the server cannot be asked, [`Error::File`] when the process cannot be
+/// [`LoadtestError::NoAnswer`] when the server cannot be asked, [`LoadtestError::File`] when the process cannot be
 /// watched.
 pub async fn measure(
-    truth: &Truth,
-    tempo: &Tempo,
-    watch: Watch<'_>,
-    depth: Depth,
-    series: &[(SeriesClass, Known)],
+    truth: &GroundTruth,
+    tempo: &TempoClient,
+    watch: QueryTimer<'_>,
+    depth: VerifyOptions,
+    series: &[(SeriesClass, ExpectedDurations)],
     mut progress: impl FnMut(&str),
-) -> Result<(Vec<Cost>, Findings), Error> {
-    let mut bench = Bench { watch, costs: Vec::new(), findings: Findings::default() };
+) -> Result<(Vec<QueryClassCost>, Mismatches), LoadtestError> {
+    let mut bench = QueryBench { watch, costs: Vec::new(), findings: Mismatches::default() };
     progress("by id");
     known_ids(&mut bench, truth, tempo, depth.traces).await?;
     let ids: Vec<_> = truth.unknown_ids().collect();
@@ -86,7 +86,7 @@ pub async fn measure(
             }
         })
         .await?;
-    let index = Index::new(&truth.answers.traces);
+    let index = TraceFactsIndex::new(&truth.answers.traces);
     for (class, hits) in truth.classes.iter().zip(&truth.answers.hits) {
         if !class.timed || class.queries.is_empty() {
             continue;
@@ -126,17 +126,17 @@ pub async fn measure(
 }
 
 async fn known_ids(
-    bench: &mut Bench<'_>,
-    truth: &Truth,
-    tempo: &Tempo,
+    bench: &mut QueryBench<'_>,
+    truth: &GroundTruth,
+    tempo: &TempoClient,
     count: usize,
-) -> Result<(), Error> {
+) -> Result<(), LoadtestError> {
     let data_set = &truth.ledger.data_set;
     let mut expected = Vec::new();
     for trace in truth.spread(count) {
-        let (number, place) = truth.place_of(trace);
-        let wave = Wave::new(&truth.world, data_set, number);
-        let (tenant, id) = (data_set.tenant_of(number), wave.traces[place].id);
+        let (number, place) = truth.locate_trace(trace);
+        let wave = TraceWave::new(&truth.world, data_set, number);
+        let (tenant, id) = (data_set.wave_tenant(number), wave.traces[place].id);
         expected.push((tenant, id, truth.expected(&wave, place)?));
     }
     bench
@@ -151,7 +151,11 @@ async fn known_ids(
         .await
 }
 
-async fn tags(bench: &mut Bench<'_>, truth: &Truth, tempo: &Tempo) -> Result<(), Error> {
+async fn tags(
+    bench: &mut QueryBench<'_>,
+    truth: &GroundTruth,
+    tempo: &TempoClient,
+) -> Result<(), LoadtestError> {
     let Some((&tenant, tags)) = truth.answers.tags.iter().next() else { return Ok(()) };
     let closed = truth.answers.closed;
     let names = tags.names.values().map(|names| names.len() as u64).sum();
@@ -173,13 +177,13 @@ async fn tags(bench: &mut Bench<'_>, truth: &Truth, tempo: &Tempo) -> Result<(),
         .await
 }
 
-struct Bench<'a> {
-    watch: Watch<'a>,
-    costs: Vec<Cost>,
-    findings: Findings,
+struct QueryBench<'a> {
+    watch: QueryTimer<'a>,
+    costs: Vec<QueryClassCost>,
+    findings: Mismatches,
 }
 
-impl Bench<'_> {
+impl QueryBench<'_> {
     /// Asks the `count` queries of a class in turn. `ask` gives the answer, the query's text if the
     /// address does not say it, and what is wrong.
     async fn class<F>(
@@ -188,17 +192,18 @@ impl Bench<'_> {
         results: u64,
         count: usize,
         ask: impl Fn(usize) -> F,
-    ) -> Result<(), Error>
+    ) -> Result<(), LoadtestError>
     where
-        F: Future<Output = Result<(Answer, String, Vec<String>), Error>>,
+        F: Future<Output = Result<(TempoResponse, String, Vec<String>), LoadtestError>>,
     {
         if count == 0 {
             return Ok(());
         }
-        let before = self.watch.process.map(Process::usage).transpose()?;
-        let read_before = self.watch.process.map(Process::read_bytes).transpose()?;
+        let before = self.watch.process.map(ProcessMonitor::usage).transpose()?;
+        let read_before = self.watch.process.map(ProcessMonitor::read_bytes).transpose()?;
         let start = self.watch.clock.monotonic();
-        let (mut latency, mut wrong_count, mut example) = (Histogram::default(), 0, String::new());
+        let (mut latency, mut wrong_count, mut example) =
+            (LatencyHistogram::default(), 0, String::new());
         let mut asked: u64 = 0;
         // The time of comparing is not the server's, so only answers count towards it.
         let mut answering = Duration::ZERO;
@@ -211,7 +216,7 @@ impl Bench<'_> {
             if asked == 1 {
                 example = if text.is_empty() { answer.uri.clone() } else { text };
             }
-            if !self.findings.note(name, &answer.uri, wrong) {
+            if !self.findings.record(name, &answer.uri, wrong) {
                 wrong_count += 1;
             }
             // A server that answers in no time must not make this endless.
@@ -221,15 +226,15 @@ impl Bench<'_> {
                 break;
             }
         }
-        let after = self.watch.process.map(Process::usage).transpose()?;
+        let after = self.watch.process.map(ProcessMonitor::usage).transpose()?;
         let cpu_ms = before.zip(after).map(|(before, after)| {
             after.cpu.saturating_sub(before.cpu).as_secs_f64() * 1e3 / asked as f64
         });
-        let read_after = self.watch.process.map(Process::read_bytes).transpose()?;
+        let read_after = self.watch.process.map(ProcessMonitor::read_bytes).transpose()?;
         let read_bytes = read_before
             .zip(read_after)
             .map(|(before, after)| after.saturating_sub(before) as f64 / asked as f64);
-        self.costs.push(Cost {
+        self.costs.push(QueryClassCost {
             class: name.to_owned(),
             example,
             results,

@@ -12,19 +12,19 @@ use serde::Serialize;
 pub use self::html::to_html;
 pub(crate) use self::table::put_findings;
 pub use self::table::to_text;
-use crate::check::Findings;
-use crate::error::Error;
-use crate::measure::{Point, ReadKind, Stats, Summary, Totals};
-use crate::overload::Overload;
-use crate::queries::Cost;
-use crate::send::Outcome;
-use crate::soak::Crash;
-use crate::verify::Verified;
+use crate::check::Mismatches;
+use crate::error::LoadtestError;
+use crate::measure::{IntervalStats, LatencySummary, ReadKind, RunStats, RunTotals};
+use crate::overload::OverloadReport;
+use crate::queries::QueryClassCost;
+use crate::send::SendOutcome;
+use crate::soak::CrashReport;
+use crate::verify::VerifyReport;
 use crate::workload::DataSet;
 
 /// Everything that was found out.
 #[derive(Debug, Serialize)]
-pub struct Report {
+pub struct LoadtestReport {
     /// The version of this program.
     pub version: &'static str,
     /// Where queries went.
@@ -32,28 +32,28 @@ pub struct Report {
     /// What was sent.
     pub data_set: DataSet,
     /// How sending went.
-    pub sending: Option<Sending>,
+    pub sending: Option<SendReport>,
     /// How servers were killed meanwhile.
-    pub crashes: Vec<Crash>,
+    pub crashes: Vec<CrashReport>,
     /// How the server bore more than it can take, if that was tried.
-    pub overload: Option<Overload>,
+    pub overload: Option<OverloadReport>,
     /// Reads while sending, by kind.
-    pub reads: BTreeMap<ReadKind, Summary>,
-    pub verified: Option<Verified>,
-    pub queries: Vec<Cost>,
+    pub reads: BTreeMap<ReadKind, LatencySummary>,
+    pub verified: Option<VerifyReport>,
+    pub queries: Vec<QueryClassCost>,
     /// Wrong answers to measured queries.
-    pub findings: Findings,
+    pub findings: Mismatches,
     /// The run second by second.
-    pub points: Vec<Point>,
+    pub points: Vec<IntervalStats>,
 }
 
 /// How sending went.
 #[derive(Debug, Serialize)]
-pub struct Sending {
+pub struct SendReport {
     /// From the first request to the last answer, in seconds.
     pub seconds: f64,
     /// Counts.
-    pub totals: Totals,
+    pub totals: RunTotals,
     /// Acknowledged spans per second.
     pub spans_per_second: f64,
     /// Acknowledged bytes per second, before compression.
@@ -61,18 +61,18 @@ pub struct Sending {
     /// Mean size of a span, its share of resource and scope included, in bytes.
     pub bytes_per_span: f64,
     /// From sending a request to its ack.
-    pub ack: Summary,
+    pub ack: LatencySummary,
     /// From when a request was due to when it was sent.
-    pub lag: Summary,
+    pub lag: LatencySummary,
     /// What went wrong, with how often.
     pub messages: BTreeMap<String, u64>,
     /// What the server used, if it was watched.
-    pub server: Option<ServerUse>,
+    pub server: Option<ServerUsage>,
 }
 
 /// What the server used while spans were sent.
 #[derive(Debug, Clone, Copy, Serialize)]
-pub struct ServerUse {
+pub struct ServerUsage {
     /// Processor time, in seconds.
     pub cpu_seconds: f64,
     /// Processor time per million acknowledged spans, in seconds.
@@ -81,21 +81,21 @@ pub struct ServerUse {
     pub peak_rss_bytes: u64,
 }
 
-impl Sending {
+impl SendReport {
     /// How the run went that `stats` counted.
-    pub fn new(outcome: &Outcome, stats: &Stats) -> Sending {
+    pub fn new(outcome: &SendOutcome, stats: &RunStats) -> SendReport {
         let totals = stats.totals();
         let seconds = outcome.elapsed.as_secs_f64().max(1e-9);
         let (spans, bytes) = (totals.spans_acked as f64, totals.bytes_acked as f64);
         let server = outcome.usage.map(|(before, after)| {
             let cpu_seconds = after.cpu.saturating_sub(before.cpu).as_secs_f64();
-            ServerUse {
+            ServerUsage {
                 cpu_seconds,
                 cpu_seconds_per_million_spans: cpu_seconds / (spans / 1e6).max(1e-9),
                 peak_rss_bytes: after.peak_rss_bytes,
             }
         });
-        Sending {
+        SendReport {
             seconds,
             totals,
             spans_per_second: spans / seconds,
@@ -109,10 +109,10 @@ impl Sending {
     }
 }
 
-impl Report {
+impl LoadtestReport {
     /// A report about `data_set` at `server` that says nothing yet.
-    pub fn about(server: &str, data_set: &DataSet) -> Report {
-        Report {
+    pub fn about(server: &str, data_set: &DataSet) -> LoadtestReport {
+        LoadtestReport {
             version: env!("CARGO_PKG_VERSION"),
             server: server.to_owned(),
             data_set: data_set.clone(),
@@ -122,16 +122,16 @@ impl Report {
             reads: BTreeMap::new(),
             verified: None,
             queries: Vec::new(),
-            findings: Findings::default(),
+            findings: Mismatches::default(),
             points: Vec::new(),
         }
     }
 
     /// The report with how a run went.
     #[must_use]
-    pub fn sent(self, outcome: &Outcome, stats: &Stats) -> Report {
-        Report {
-            sending: Some(Sending::new(outcome, stats)),
+    pub fn sent(self, outcome: &SendOutcome, stats: &RunStats) -> LoadtestReport {
+        LoadtestReport {
+            sending: Some(SendReport::new(outcome, stats)),
             reads: stats.read_summaries(),
             points: stats.points(),
             ..self
@@ -146,7 +146,7 @@ impl Report {
             let unknown = self.overload.is_none() && totals.requests_unknown > 0;
             !unknown && totals.never_found == 0
         });
-        let sent = sent && self.overload.as_ref().is_none_or(Overload::is_clean);
+        let sent = sent && self.overload.as_ref().is_none_or(OverloadReport::is_clean);
         let verified = self.verified.as_ref().is_none_or(|v| v.findings.total() == 0);
         sent && verified && self.findings.total() == 0
     }
@@ -154,8 +154,8 @@ impl Report {
     /// Writes the report as JSON.
     ///
     /// # Errors
-    /// [`Error::File`].
-    pub fn save_json(&self, path: &Path) -> Result<(), Error> {
+    /// [`LoadtestError::File`].
+    pub fn save_json(&self, path: &Path) -> Result<(), LoadtestError> {
         let text = serde_json::to_vec_pretty(self);
         save(path, &text.map_err(|error| broken(path, &error))?)
     }
@@ -163,18 +163,18 @@ impl Report {
     /// Writes the report as a page.
     ///
     /// # Errors
-    /// [`Error::File`].
-    pub fn save_html(&self, path: &Path) -> Result<(), Error> {
+    /// [`LoadtestError::File`].
+    pub fn save_html(&self, path: &Path) -> Result<(), LoadtestError> {
         save(path, to_html(self).as_bytes())
     }
 }
 
-fn save(path: &Path, content: &[u8]) -> Result<(), Error> {
+fn save(path: &Path, content: &[u8]) -> Result<(), LoadtestError> {
     std::fs::write(path, content).map_err(|error| broken(path, &error))
 }
 
-fn broken(path: &Path, error: &dyn std::fmt::Display) -> Error {
-    Error::File { path: path.display().to_string(), reason: error.to_string() }
+fn broken(path: &Path, error: &dyn std::fmt::Display) -> LoadtestError {
+    LoadtestError::File { path: path.display().to_string(), reason: error.to_string() }
 }
 
 /// What a kind of read is called.

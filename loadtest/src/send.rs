@@ -4,9 +4,9 @@
 mod feed;
 mod pace;
 mod probe;
-mod run;
+pub(crate) mod run;
 mod worker;
 
-pub use self::feed::{Batch, Extent, Sample};
-pub use self::pace::Pace;
-pub use self::run::{Cast, Outcome, Plan, run};
+pub use self::feed::{ExportBatch, ProbeSpan, SendLimit};
+pub use self::pace::SendRate;
+pub use self::run::{RunContext, SendOutcome, SendPlan, run};

@@ -8,18 +8,18 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use clew_model::UnixNanos;
-use clew_node::Deps;
+use clew_runtime::Deps;
 use http::StatusCode;
 use serde::Serialize;
 
-use crate::error::Error;
-use crate::measure::{Point, Stats};
-use crate::own_cluster::OwnCluster;
-use crate::own_server::Setup;
-use crate::report::Report;
-use crate::send::{Cast, Extent, Pace, Plan, run as send};
-use crate::target::{Answer, Manners, Seconds, Tempo};
-use crate::verify::{Depth, Truth, verify, verify_rollups};
+use crate::error::LoadtestError;
+use crate::local_cluster::LocalCluster;
+use crate::local_server::ServerSetup;
+use crate::measure::{IntervalStats, RunStats};
+use crate::report::LoadtestReport;
+use crate::send::{RunContext, SendLimit, SendPlan, SendRate, run as send};
+use crate::target::{RequestOptions, SecondsRange, TempoClient, TempoResponse};
+use crate::verify::{GroundTruth, VerifyOptions, verify, verify_rollups};
 use crate::workload::{DataSet, GENERATOR_VERSION, TRACE_SPANS_MEAN};
 
 /// Connections to the server.
@@ -31,9 +31,9 @@ const WATCHED_NANOS: u64 = 60_000_000_000;
 
 /// What to run.
 #[derive(Debug, Clone)]
-pub struct Options {
+pub struct SoakOptions {
     /// The server.
-    pub setup: Setup,
+    pub setup: ServerSetup,
     /// How many nodes; one is a server by itself.
     pub nodes: usize,
     /// How long to send; the server is killed after half of it, nodes of a cluster in even steps.
@@ -45,12 +45,12 @@ pub struct Options {
     /// Reads per second.
     pub reads: f64,
     /// How thoroughly to check.
-    pub depth: Depth,
+    pub depth: VerifyOptions,
 }
 
 /// How a server was killed.
 #[derive(Debug, Clone, Copy, Serialize)]
-pub struct Crash {
+pub struct CrashReport {
     /// How long spans had been sent, in seconds.
     pub at_seconds: f64,
     /// From then until it was ready again, in seconds.
@@ -61,9 +61,9 @@ pub struct Crash {
 }
 
 /// What is told while it runs.
-pub enum Progress<'a> {
+pub enum SoakProgress<'a> {
     /// A second of sending, with the requests under way.
-    Sent(&'a Point, u64, &'a Stats),
+    Sent(&'a IntervalStats, u64, &'a RunStats),
     /// A step of checking.
     Checking(&'a str),
 }
@@ -71,21 +71,21 @@ pub enum Progress<'a> {
 /// Runs it.
 ///
 /// # Errors
-/// [`Error::Server`] when the server does not start, or not again after the crash; otherwise what
+/// [`LoadtestError::Server`] when the server does not start, or not again after the crash; otherwise what
 /// went wrong is in the report.
 pub async fn run(
-    options: &Options,
+    options: &SoakOptions,
     deps: &Deps,
-    mut progress: impl FnMut(Progress<'_>),
-) -> Result<Report, Error> {
+    mut progress: impl FnMut(SoakProgress<'_>),
+) -> Result<LoadtestReport, LoadtestError> {
     let setup = options.setup.with(&["multitenancy_enabled=true"]);
-    let mut cluster = OwnCluster::start(&setup, options.nodes, &deps.clock).await?;
+    let mut cluster = LocalCluster::start(&setup, options.nodes, &deps.clock).await?;
     let data_set = data_set(options, deps.clock.now_unix());
     data_set.check()?;
-    let plan = Plan {
+    let plan = SendPlan {
         data_set,
-        extent: Extent::Time(options.time),
-        pace: Pace::Rate { spans_per_second: options.rate, ramp: Duration::ZERO },
+        extent: SendLimit::Time(options.time),
+        pace: SendRate::Rate { spans_per_second: options.rate, ramp: Duration::ZERO },
         connections: CONNECTIONS,
         in_flight: 4,
         make_ahead: false,
@@ -95,20 +95,24 @@ pub async fn run(
         found_within: Duration::from_secs(1),
         tenant_header: true,
     };
-    let manners =
-        Manners { headers: Vec::new(), timeout: Duration::from_secs(30), tenant_header: true };
-    let tempo = Tempo::new(&cluster.first.query_url(), manners.clone(), deps.clock.clone())?;
-    let stats = Arc::new(Stats::default());
+    let manners = RequestOptions {
+        headers: Vec::new(),
+        timeout: Duration::from_secs(30),
+        tenant_header: true,
+    };
+    let tempo = TempoClient::new(&cluster.first.query_url(), manners.clone(), deps.clock.clone())?;
+    let stats = Arc::new(RunStats::default());
     let process = cluster.first.process().clone();
-    let cast = Cast {
+    let cast = RunContext {
         otlp: cluster.first.otlp(CONNECTIONS, manners, deps.clock.clone())?,
         tempo: tempo.clone(),
         process: Some(&process),
         stats: Arc::clone(&stats),
         interrupted: Arc::new(AtomicBool::new(false)),
     };
-    let told = |point: &Point, in_flight| progress(Progress::Sent(point, in_flight, &stats));
-    let report = Report::about(&cluster.first.query_url(), &plan.data_set);
+    let told =
+        |point: &IntervalStats, in_flight| progress(SoakProgress::Sent(point, in_flight, &stats));
+    let report = LoadtestReport::about(&cluster.first.query_url(), &plan.data_set);
     let outage = Outage::default();
     let sending = AtomicBool::new(true);
     let sent = async {
@@ -126,23 +130,23 @@ pub async fn run(
         last.unanswered_seconds = last.unanswered_seconds.max(outage.take());
     }
     cluster.check_alive()?;
-    let report = Report { crashes, ..report.sent(&outcome, &stats) };
-    progress(Progress::Checking("computing the expected responses"));
-    let truth = Truth::new(outcome.ledger, &deps.tasks).await?;
-    let step = |what: &str| progress(Progress::Checking(what));
+    let report = LoadtestReport { crashes, ..report.sent(&outcome, &stats) };
+    progress(SoakProgress::Checking("computing the expected responses"));
+    let truth = GroundTruth::new(outcome.ledger, &deps.tasks).await?;
+    let step = |what: &str| progress(SoakProgress::Checking(what));
     let mut verified = verify(&truth, &tempo, options.depth, step).await?;
     verify_rollups(&truth, &tempo, &mut verified.findings).await?;
     cluster.kill().await;
-    Ok(Report { verified: Some(verified), ..report })
+    Ok(LoadtestReport { verified: Some(verified), ..report })
 }
 
 /// Kills nodes one after the other, the next one when all is well again.
 async fn crash(
-    cluster: &mut OwnCluster,
+    cluster: &mut LocalCluster,
     time: Duration,
     outage: &Outage,
     deps: &Deps,
-) -> Result<Vec<Crash>, Error> {
+) -> Result<Vec<CrashReport>, LoadtestError> {
     let start = deps.clock.monotonic();
     let count = u32::try_from(cluster.others.len().max(1)).unwrap_or(u32::MAX);
     let step = time / (count + 1);
@@ -158,7 +162,7 @@ async fn crash(
         server.crash_and_restart().await?;
         let ready = deps.clock.monotonic();
         cluster.wait_until_healthy().await?;
-        crashes.push(Crash {
+        crashes.push(CrashReport {
             at_seconds: killed.saturating_sub(start).as_secs_f64(),
             away_seconds: ready.saturating_sub(killed).as_secs_f64(),
             unanswered_seconds: outage.take(),
@@ -172,7 +176,7 @@ async fn crash(
 struct Outage(AtomicU64);
 
 impl Outage {
-    fn note(&self, time: Duration) {
+    fn record(&self, time: Duration) {
         let millis = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         self.0.fetch_max(millis, Ordering::Relaxed);
     }
@@ -184,28 +188,28 @@ impl Outage {
 }
 
 /// Searches again and again while spans are sent.
-async fn watch(tempo: &Tempo, outage: &Outage, sending: &AtomicBool, deps: &Deps) {
+async fn watch(tempo: &TempoClient, outage: &Outage, sending: &AtomicBool, deps: &Deps) {
     let mut answered = deps.clock.monotonic();
     while sending.load(Ordering::Relaxed) {
         deps.clock.sleep(WATCH_POLL).await;
         let now = deps.clock.now_unix().0;
-        let range = Seconds::around(&(now.saturating_sub(WATCHED_NANOS)..now));
+        let range = SecondsRange::around(&(now.saturating_sub(WATCHED_NANOS)..now));
         let answer = tempo.search(0, "{}", 1, range).await;
         let now = deps.clock.monotonic();
-        outage.note(now.saturating_sub(answered));
+        outage.record(now.saturating_sub(answered));
         if answer.is_ok_and(|answer| is_complete(&answer)) {
             answered = now;
         }
     }
 }
 
-fn is_complete(answer: &Answer) -> bool {
+fn is_complete(answer: &TempoResponse) -> bool {
     let body: serde_json::Value = serde_json::from_slice(&answer.body).unwrap_or_default();
     answer.status == StatusCode::OK && body["status"] != "PARTIAL"
 }
 
 /// More than can be sent in the time.
-fn data_set(options: &Options, now: UnixNanos) -> DataSet {
+fn data_set(options: &SoakOptions, now: UnixNanos) -> DataSet {
     let interval = Duration::try_from_secs_f64(TRACE_SPANS_MEAN as f64 / options.rate.max(1e-3));
     let interval = interval.unwrap_or(Duration::MAX).as_nanos();
     let interval_nanos = u64::try_from(interval).unwrap_or(u64::MAX).max(1);

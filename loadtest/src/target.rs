@@ -8,14 +8,14 @@ mod tempo;
 
 use std::time::Duration;
 
-pub use self::otlp::{Compression, Otlp, Protocol};
-pub use self::outcome::Sent;
+pub use self::otlp::{Compression, OtlpExporter, Protocol};
+pub use self::outcome::ExportOutcome;
 pub(crate) use self::tempo::SPANS_PER_SET;
-pub use self::tempo::{Answer, Seconds, Tempo};
+pub use self::tempo::{SecondsRange, TempoClient, TempoResponse};
 
 /// What every request to the server has in common.
 #[derive(Debug, Clone)]
-pub struct Manners {
+pub struct RequestOptions {
     /// Headers sent with every request, such as authorization.
     pub headers: Vec<(String, String)>,
     /// How long an answer is waited for.
@@ -24,7 +24,7 @@ pub struct Manners {
     pub tenant_header: bool,
 }
 
-impl Manners {
+impl RequestOptions {
     /// Headers for a request of `tenant`.
     fn headers(&self, tenant: u64) -> impl Iterator<Item = (String, String)> {
         let tenant = self

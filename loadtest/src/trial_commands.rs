@@ -3,18 +3,18 @@
 use std::time::Duration;
 
 use clap::Args;
-use clew_loadtest::soak::{self, Progress as Told};
-use clew_loadtest::{Error, overload};
-use clew_node::Deps;
+use clew_runtime::Deps;
 
-use crate::bench_command::OwnServerArgs;
+use crate::bench_command::LocalServerArgs;
 use crate::cli::{CheckArgs, ReportArgs, duration, positive};
-use crate::commands::{Progress, finish};
+use crate::commands::{ProgressLine, finish};
+use clew_loadtest::soak::{self, SoakProgress as Told};
+use clew_loadtest::{LoadtestError, overload};
 
 #[derive(Debug, Args)]
 pub(crate) struct SoakArgs {
     #[command(flatten)]
-    server: OwnServerArgs,
+    server: LocalServerArgs,
     #[command(flatten)]
     check: CheckArgs,
     #[command(flatten)]
@@ -39,7 +39,7 @@ pub(crate) struct SoakArgs {
 #[derive(Debug, Args)]
 pub(crate) struct OverloadArgs {
     #[command(flatten)]
-    server: OwnServerArgs,
+    server: LocalServerArgs,
     #[command(flatten)]
     check: CheckArgs,
     #[command(flatten)]
@@ -53,8 +53,8 @@ pub(crate) struct OverloadArgs {
 }
 
 /// True if nothing was lost.
-pub(crate) async fn soak(args: &SoakArgs, deps: &Deps) -> Result<bool, Error> {
-    let options = soak::Options {
+pub(crate) async fn soak(args: &SoakArgs, deps: &Deps) -> Result<bool, LoadtestError> {
+    let options = soak::SoakOptions {
         setup: args.server.setup()?,
         nodes: args.nodes.into(),
         time: args.duration,
@@ -63,27 +63,27 @@ pub(crate) async fn soak(args: &SoakArgs, deps: &Deps) -> Result<bool, Error> {
         reads: args.reads.max(0.0),
         depth: args.check.depth(),
     };
-    let mut progress = Progress::new(args.report.quiet);
+    let mut progress = ProgressLine::new(args.report.quiet);
     let report = soak::run(&options, deps, |told| tell(&mut progress, told)).await?;
     progress.end();
     finish(&report, &args.report)
 }
 
 /// True if the server kept its promises.
-pub(crate) async fn overload(args: &OverloadArgs, deps: &Deps) -> Result<bool, Error> {
-    let options = overload::Options {
+pub(crate) async fn overload(args: &OverloadArgs, deps: &Deps) -> Result<bool, LoadtestError> {
+    let options = overload::OverloadOptions {
         setup: args.server.setup()?,
         time: args.duration,
         memory_max: args.memory_max.saturating_mul(1_000_000),
         depth: args.check.depth(),
     };
-    let mut progress = Progress::new(args.report.quiet);
+    let mut progress = ProgressLine::new(args.report.quiet);
     let report = overload::run(&options, deps, |told| tell(&mut progress, told)).await?;
     progress.end();
     finish(&report, &args.report)
 }
 
-fn tell(progress: &mut Progress, told: Told<'_>) {
+fn tell(progress: &mut ProgressLine, told: Told<'_>) {
     match told {
         Told::Sent(point, in_flight, stats) => progress.point(point, in_flight, stats),
         Told::Checking(what) => progress.step(what),

@@ -2,27 +2,30 @@
 //! it; the same data set gives the same bytes.
 
 mod attributes;
-mod dice;
 mod encode;
 mod fault;
+mod rng;
 mod shape;
 mod span;
+mod topology;
+mod vocabulary;
 mod wave;
-mod words;
-mod world;
 
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::attributes::user_name;
-pub use self::dice::Dice;
-pub use self::fault::{BAD_VERSION, Fault, FaultKind, SLOW_TENANT};
+pub use self::fault::{BAD_VERSION, FaultKind, InjectedFault, SLOW_TENANT};
+pub use self::rng::WorkloadRng;
 pub use self::shape::TRACE_SPANS_MAX;
-pub use self::span::{Attribute, Event, Link, Span, TraceData, Value, find};
-pub use self::wave::{REQUEST_SPANS_MAX, REQUEST_SPANS_MIN, Wave};
-pub use self::world::{Resource, Route, Service, World};
-use crate::error::Error;
+pub use self::span::{
+    GeneratedAttribute, GeneratedEvent, GeneratedLink, GeneratedSpan, GeneratedTrace,
+    GeneratedValue, find,
+};
+pub use self::topology::{InstanceResource, ServiceRoute, ServiceTopology, SimulatedService};
+pub use self::wave::{REQUEST_SPANS_MAX, REQUEST_SPANS_MIN, TraceWave};
+use crate::error::LoadtestError;
 
 /// Goes up whenever the same parameters give other bytes than before.
 pub const GENERATOR_VERSION: u32 = 2;
@@ -59,23 +62,26 @@ pub struct DataSet {
     pub tenants: u64,
     /// What is wrong with the system that is traced.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub faults: Vec<Fault>,
+    pub faults: Vec<InjectedFault>,
 }
 
 impl DataSet {
     /// Checks what came from a command line or a file.
     ///
     /// # Errors
-    /// [`Error::Setting`] names the first value that is out of range, or
-    /// [`Error::Generator`] a data set of another version.
-    pub fn check(&self) -> Result<(), Error> {
+    /// [`LoadtestError::Setting`] names the first value that is out of range, or
+    /// [`LoadtestError::Generator`] a data set of another version.
+    pub fn check(&self) -> Result<(), LoadtestError> {
         if self.generator != GENERATOR_VERSION {
-            return Err(Error::Generator { found: self.generator, known: GENERATOR_VERSION });
+            return Err(LoadtestError::Generator {
+                found: self.generator,
+                known: GENERATOR_VERSION,
+            });
         }
         let in_range = |name, value: u64, range: Range<u64>| {
             let fits = range.contains(&value);
             let allowed = format!("{} to {}", range.start, range.end - 1);
-            if fits { Ok(()) } else { Err(Error::Setting { name, value, allowed }) }
+            if fits { Ok(()) } else { Err(LoadtestError::Setting { name, value, allowed }) }
         };
         let services = SERVICES_MIN as u64..SERVICES_MAX as u64 + 1;
         in_range("services", self.services as u64, services)?;
@@ -88,7 +94,7 @@ impl DataSet {
         if let Some(fault) = self.faults.iter().find(|fault| !fault.fits(&world)) {
             let names: Vec<&str> = world.services.iter().map(|service| &*service.name).collect();
             let (service, names) = (&fault.service, names.join(", "));
-            return Err(Error::Usage(format!(
+            return Err(LoadtestError::Usage(format!(
                 "no service {service:?} for a fault; there are {names}"
             )));
         }
@@ -98,8 +104,8 @@ impl DataSet {
     }
 
     /// The system the traces are of.
-    pub fn world(&self) -> World {
-        let mut world = World::new(self.seed, self.services);
+    pub fn world(&self) -> ServiceTopology {
+        let mut world = ServiceTopology::new(self.seed, self.services);
         let bad = self.faults.iter().filter(|fault| fault.kind == FaultKind::BadVersion);
         bad.for_each(|fault| world.deploy(&fault.service, fault::bad_version()));
         world
@@ -111,13 +117,13 @@ impl DataSet {
     }
 
     /// The numbers of the traces of a wave.
-    pub fn traces_of(&self, wave: u64) -> Range<u64> {
+    pub fn wave_traces(&self, wave: u64) -> Range<u64> {
         let first = wave.saturating_mul(self.concurrent_traces).min(self.traces);
         first..first.saturating_add(self.concurrent_traces).min(self.traces)
     }
 
     /// Which tenant a wave belongs to.
-    pub fn tenant_of(&self, wave: u64) -> u64 {
+    pub fn wave_tenant(&self, wave: u64) -> u64 {
         wave % self.tenants
     }
 
@@ -173,7 +179,7 @@ pub(crate) mod tests {
         let mut streams = [1, 3].map(encoder);
         let mut totals = Totals::default();
         for number in 0..data_set.waves() {
-            let wave = Wave::new(&world, &data_set, number);
+            let wave = TraceWave::new(&world, &data_set, number);
             let mut seen = std::collections::BTreeSet::new();
             for (at, request) in wave.requests.iter().enumerate() {
                 let encoded = wave.encode_request(&world, at);
@@ -216,13 +222,13 @@ pub(crate) mod tests {
         let data_set = data_set(1000);
         let mut next = 0;
         for wave in 0..data_set.waves() {
-            let traces = data_set.traces_of(wave);
+            let traces = data_set.wave_traces(wave);
             assert_eq!(traces.start, next);
             assert!(!traces.is_empty());
             next = traces.end;
         }
         assert_eq!(next, 1000);
-        assert!(data_set.traces_of(data_set.waves()).is_empty());
+        assert!(data_set.wave_traces(data_set.waves()).is_empty());
         assert_eq!(data_set.cut(2).traces, 128);
     }
 

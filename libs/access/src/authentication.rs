@@ -7,7 +7,7 @@ use http::{HeaderMap, HeaderName};
 
 use crate::credentials::{bearer_token, single_value};
 use crate::token::PREFIX;
-use crate::{Credential, Credentials, Denial, Issuer, Keys};
+use crate::{AccessDenial, Credential, Credentials, JwtIssuer, SigningKeys};
 
 /// Where Grafana puts the ID token of its user. `Authorization` then has the access token, which is
 /// usually meant for another service, or no JSON Web Token at all.
@@ -19,9 +19,9 @@ pub struct Authenticator<'a> {
     /// From the access file.
     pub credentials: &'a Credentials,
     /// The identity provider.
-    pub issuer: &'a Issuer,
+    pub issuer: &'a JwtIssuer,
     /// The keys of the identity provider.
-    pub keys: &'a Keys,
+    pub keys: &'a SigningKeys,
 }
 
 impl Authenticator<'_> {
@@ -29,14 +29,14 @@ impl Authenticator<'_> {
     /// names in the client's certificate count if the request has neither.
     ///
     /// # Errors
-    /// [`Denial::UnknownKey`] if newer keys may help. Otherwise, what is wrong with the last
+    /// [`AccessDenial::UnknownKey`] if newer keys may help. Otherwise, what is wrong with the last
     /// credentials that were tried.
     pub fn authenticate(
         &self,
         headers: &HeaderMap,
         certificate_names: &[String],
         now: UnixNanos,
-    ) -> Result<Arc<Credential>, Denial> {
+    ) -> Result<Arc<Credential>, AccessDenial> {
         let verify = |token: &str| self.issuer.identify(token, self.keys, now).map(Arc::new);
         let id_token = single_value(headers, &ID_TOKEN_HEADER).filter(|token| !token.is_empty());
         let names = if id_token.is_some() { &[] } else { certificate_names };
@@ -49,11 +49,13 @@ impl Authenticator<'_> {
         let is_foreign = bearer.is_some_and(|token| !token.starts_with(PREFIX));
         match (authorization, id_token) {
             (Err(first), Some(token)) => verify(token).map_err(|denial| match denial {
-                _ if first == Denial::UnknownKey => first,
-                Denial::Invalid { reason } => Denial::invalid(format!("X-Id-Token: {reason}")),
+                _ if first == AccessDenial::UnknownKey => first,
+                AccessDenial::Invalid { reason } => {
+                    AccessDenial::invalid(format!("X-Id-Token: {reason}"))
+                }
                 other => other,
             }),
-            (Err(Denial::Unknown), None) if is_foreign => Err(Denial::OpaqueToken),
+            (Err(AccessDenial::Unknown), None) if is_foreign => Err(AccessDenial::OpaqueToken),
             (result, _) => result,
         }
     }

@@ -17,9 +17,9 @@ const SCOPE_CLAIMS: [&str; 2] = ["scope", "scp"];
 /// The payload of a token.
 #[derive(Debug, Deserialize)]
 #[serde(transparent)]
-pub(crate) struct Claims(Map<String, Value>);
+pub(crate) struct JwtClaims(Map<String, Value>);
 
-impl Claims {
+impl JwtClaims {
     /// The claim at a path such as `resource_access.clew.roles`.
     pub(crate) fn get(&self, path: &str) -> Option<&Value> {
         find(&self.0, path)

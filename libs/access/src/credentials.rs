@@ -11,8 +11,10 @@ use clew_model::{TenantId, UnixNanos};
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderName, HeaderValue};
 
-use crate::file::Proof;
-use crate::{Denial, Entry, FileError, Need, Right, TokenHash};
+use crate::file::AuthMethod;
+use crate::{
+    AccessDenial, AccessFileError, AccessRequirement, CredentialEntry, Permission, TokenHash,
+};
 
 /// The header that names tenants.
 const TENANT_HEADER: HeaderName = HeaderName::from_static("x-scope-orgid");
@@ -29,7 +31,7 @@ const NAMES_SHOWN_MAX: usize = 200;
 /// Everybody who has access.
 #[derive(Debug, Default)]
 pub struct Credentials {
-    known: HashMap<Proof, Arc<Credential>>,
+    known: HashMap<AuthMethod, Arc<Credential>>,
 }
 
 /// Somebody who has access, and to what.
@@ -38,7 +40,7 @@ pub struct Credential {
     /// Who it is, for logs and messages.
     pub name: String,
     /// What they may do, and with the data of which tenants.
-    pub permissions: BTreeMap<Right, Tenants>,
+    pub permissions: BTreeMap<Permission, TenantScope>,
     /// Until when.
     pub expires: Option<UnixNanos>,
     /// What the operator should know about how a token got these permissions.
@@ -47,23 +49,23 @@ pub struct Credential {
 
 /// The tenants that a credential is for.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Tenants {
+pub enum TenantScope {
     /// All, including future ones.
     All,
     /// These.
     Only(BTreeSet<TenantId>),
 }
 
-impl Tenants {
+impl TenantScope {
     /// No tenant at all.
-    pub(crate) const NONE: Tenants = Tenants::Only(BTreeSet::new());
+    pub(crate) const NONE: TenantScope = TenantScope::Only(BTreeSet::new());
 
     /// Adds the tenants of `other`.
-    pub(crate) fn extend(&mut self, other: &Tenants) {
+    pub(crate) fn extend(&mut self, other: &TenantScope) {
         match (&mut *self, other) {
-            (Tenants::All, _) => {}
-            (_, Tenants::All) => *self = Tenants::All,
-            (Tenants::Only(own), Tenants::Only(more)) => own.extend(more.iter().cloned()),
+            (TenantScope::All, _) => {}
+            (_, TenantScope::All) => *self = TenantScope::All,
+            (TenantScope::Only(own), TenantScope::Only(more)) => own.extend(more.iter().cloned()),
         }
     }
 }
@@ -72,13 +74,16 @@ impl Credentials {
     /// Checks the entries of a file, for a process with or without multitenancy.
     ///
     /// # Errors
-    /// [`FileError`] naming the credential and a way out.
-    pub fn new(entries: &[Entry], multitenancy: bool) -> Result<Credentials, FileError> {
+    /// [`AccessFileError`] naming the credential and a way out.
+    pub fn new(
+        entries: &[CredentialEntry],
+        multitenancy: bool,
+    ) -> Result<Credentials, AccessFileError> {
         let mut known = HashMap::new();
         for (at, entry) in entries.iter().enumerate() {
-            let wrong = |message: String| FileError::of(at + 1, &entry.name, message);
-            let credential = Credential::of(entry, multitenancy).map_err(wrong)?;
-            let proof = entry.proof().map_err(|message| wrong(message.to_owned()))?;
+            let wrong = |message: String| AccessFileError::for_entry(at + 1, &entry.name, message);
+            let credential = Credential::from_entry(entry, multitenancy).map_err(wrong)?;
+            let proof = entry.auth_method().map_err(|message| wrong(message.to_owned()))?;
             if known.insert(proof, Arc::new(credential)).is_some() {
                 return Err(wrong("another entry has the same token or certificate".to_owned()));
             }
@@ -97,59 +102,61 @@ impl Credentials {
     }
 
     /// Whether somebody is known by a certificate.
-    pub fn have_certificates(&self) -> bool {
-        self.known.keys().any(|proof| matches!(proof, Proof::Certificate(_)))
+    pub fn has_certificates(&self) -> bool {
+        self.known.keys().any(|proof| matches!(proof, AuthMethod::Certificate(_)))
     }
 
     /// Who sends a request with these headers, from a client whose certificate has these names. The
     /// certificate counts if the headers have no credentials.
     ///
     /// # Errors
-    /// A [`Denial`] if nobody known does.
+    /// A [`AccessDenial`] if nobody known does.
     pub fn identify(
         &self,
         headers: &HeaderMap,
         names: &[String],
         now: UnixNanos,
-    ) -> Result<Arc<Credential>, Denial> {
-        let by_token = |token: &str| self.known.get(&Proof::Token(TokenHash::of(token)));
-        let credential = match Presented::of(headers) {
-            Ok(Presented::Bearer(token)) => by_token(&token).ok_or(Denial::Unknown),
-            Ok(Presented::Basic { user, password }) => {
+    ) -> Result<Arc<Credential>, AccessDenial> {
+        let by_token =
+            |token: &str| self.known.get(&AuthMethod::Token(TokenHash::from_token(token)));
+        let credential = match PresentedCredential::from_headers(headers) {
+            Ok(PresentedCredential::Bearer(token)) => by_token(&token).ok_or(AccessDenial::Unknown),
+            Ok(PresentedCredential::Basic { user, password }) => {
                 let found = by_token(&password).filter(|credential| credential.name == user);
-                found.ok_or(Denial::Unknown)
+                found.ok_or(AccessDenial::Unknown)
             }
-            Err(Denial::Missing) if !names.is_empty() => self.by_certificate(names),
+            Err(AccessDenial::Missing) if !names.is_empty() => self.find_by_certificate(names),
             Err(denial) => Err(denial),
         }?;
         if credential.expires.is_some_and(|end| end <= now) {
-            return Err(Denial::Expired { name: credential.name.clone() });
+            return Err(AccessDenial::Expired { name: credential.name.clone() });
         }
         Ok(credential.clone())
     }
 
-    fn by_certificate(&self, names: &[String]) -> Result<&Arc<Credential>, Denial> {
-        let proofs = names.iter().cloned().map(Proof::Certificate);
+    fn find_by_certificate(&self, names: &[String]) -> Result<&Arc<Credential>, AccessDenial> {
+        let proofs = names.iter().cloned().map(AuthMethod::Certificate);
         let mut found = proofs.filter_map(|proof| self.known.get(&proof));
-        let first = found.next().ok_or_else(|| Denial::Stranger { names: shown(names) })?;
+        let first =
+            found.next().ok_or_else(|| AccessDenial::Stranger { names: format_names(names) })?;
         // Which one is meant must not depend on the order of names.
         if found.all(|other| Arc::ptr_eq(first, other)) {
             Ok(first)
         } else {
-            Err(Denial::Ambiguous { names: shown(names) })
+            Err(AccessDenial::Ambiguous { names: format_names(names) })
         }
     }
 }
 
 /// Names of a certificate for a message.
-fn shown(names: &[String]) -> String {
+fn format_names(names: &[String]) -> String {
     names.join(", ").chars().filter(|c| !c.is_control()).take(NAMES_SHOWN_MAX).collect()
 }
 
 /// The bearer token in `Authorization`, if there is one.
 pub(crate) fn bearer_token(headers: &HeaderMap) -> Option<String> {
-    match Presented::of(headers) {
-        Ok(Presented::Bearer(token)) => Some(token),
+    match PresentedCredential::from_headers(headers) {
+        Ok(PresentedCredential::Bearer(token)) => Some(token),
         _ => None,
     }
 }
@@ -163,34 +170,35 @@ pub(crate) fn single_value<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Opt
 }
 
 /// What a request shows.
-enum Presented {
+enum PresentedCredential {
     Bearer(String),
     Basic { user: String, password: String },
 }
 
-impl Presented {
-    fn of(headers: &HeaderMap) -> Result<Presented, Denial> {
+impl PresentedCredential {
+    fn from_headers(headers: &HeaderMap) -> Result<PresentedCredential, AccessDenial> {
         if !headers.contains_key(AUTHORIZATION) {
-            return Err(Denial::Missing);
+            return Err(AccessDenial::Missing);
         }
         let text = single_value(headers, &AUTHORIZATION);
-        let (scheme, rest) = text.and_then(|text| text.split_once(' ')).ok_or(Denial::Malformed)?;
+        let (scheme, rest) =
+            text.and_then(|text| text.split_once(' ')).ok_or(AccessDenial::Malformed)?;
         if scheme.eq_ignore_ascii_case("bearer") {
-            return Ok(Presented::Bearer(rest.trim().to_owned()));
+            return Ok(PresentedCredential::Bearer(rest.trim().to_owned()));
         }
         if !scheme.eq_ignore_ascii_case("basic") {
-            return Err(Denial::Malformed);
+            return Err(AccessDenial::Malformed);
         }
         let decoded = STANDARD.decode(rest.trim()).ok().and_then(|all| String::from_utf8(all).ok());
         let pair = decoded.as_deref().and_then(|pair| pair.split_once(':'));
-        let (user, password) = pair.ok_or(Denial::Malformed)?;
-        Ok(Presented::Basic { user: user.to_owned(), password: password.to_owned() })
+        let (user, password) = pair.ok_or(AccessDenial::Malformed)?;
+        Ok(PresentedCredential::Basic { user: user.to_owned(), password: password.to_owned() })
     }
 }
 
 impl Credential {
-    fn of(entry: &Entry, multitenancy: bool) -> Result<Credential, String> {
-        let Entry { name, rights, tenants, expires, .. } = entry;
+    fn from_entry(entry: &CredentialEntry, multitenancy: bool) -> Result<Credential, String> {
+        let CredentialEntry { name, rights, tenants, expires, .. } = entry;
         let is_name = !name.is_empty() && name.len() <= NAME_BYTES_MAX;
         if !is_name || name.contains(|c: char| c == ':' || c.is_control()) {
             return Err(format!(
@@ -202,13 +210,13 @@ impl Credential {
                 "no rights: list some of write, read, delete, operate and monitor".to_owned()
             );
         }
-        let expires = expires.as_deref().map(end_of).transpose()?;
+        let expires = expires.as_deref().map(parse_expiry).transpose()?;
         let needs_tenants = rights.iter().any(|right| right.requires_tenants());
         // An operator who is not limited to some tenants is one of the whole cluster.
         let tenants = if tenants.is_empty() && !needs_tenants {
-            Tenants::All
+            TenantScope::All
         } else {
-            tenants_of(tenants, needs_tenants, multitenancy)?
+            parse_tenants(tenants, needs_tenants, multitenancy)?
         };
         let permissions = rights.iter().map(|right| (*right, tenants.clone())).collect();
         Ok(Credential { name: name.clone(), permissions, expires, warnings: Vec::new() })
@@ -218,17 +226,26 @@ impl Credential {
     /// gets the only one that the credential is for.
     ///
     /// # Errors
-    /// A [`Denial`] saying what the credential lacks.
-    pub fn admit(&self, need: Need, headers: &mut HeaderMap) -> Result<(), Denial> {
-        let (Need::Right(right) | Need::Cluster(right)) = need else { return Ok(()) };
+    /// A [`AccessDenial`] saying what the credential lacks.
+    pub fn authorize(
+        &self,
+        need: AccessRequirement,
+        headers: &mut HeaderMap,
+    ) -> Result<(), AccessDenial> {
+        let (AccessRequirement::Right(right) | AccessRequirement::Cluster(right)) = need else {
+            return Ok(());
+        };
         let tenants = match (self.permissions.get(&right), right) {
-            (None, Right::Monitor) => self.permissions.get(&Right::Operate),
+            (None, Permission::Monitor) => self.permissions.get(&Permission::Operate),
             (granted, _) => granted,
         };
-        let tenants = tenants.ok_or_else(|| Denial::Right { name: self.name.clone(), right })?;
-        let (Need::Right(_), Tenants::Only(own)) = (need, tenants) else { return Ok(()) };
+        let tenants =
+            tenants.ok_or_else(|| AccessDenial::Right { name: self.name.clone(), right })?;
+        let (AccessRequirement::Right(_), TenantScope::Only(own)) = (need, tenants) else {
+            return Ok(());
+        };
         if own.is_empty() {
-            return Err(Denial::NoTenant { name: self.name.clone() });
+            return Err(AccessDenial::NoTenant { name: self.name.clone() });
         }
         // Every one in every header, so that it does not matter which of them is used later.
         let given = headers.get_all(TENANT_HEADER).into_iter();
@@ -240,7 +257,7 @@ impl Credential {
                 return Ok(());
             }
             let own = own.iter().map(TenantId::as_str).collect::<Vec<_>>().join(", ");
-            return Err(Denial::Tenant { name: self.name.clone(), own });
+            return Err(AccessDenial::Tenant { name: self.name.clone(), own });
         }
         drop(named);
         // Of several, the client has to name one, as without access control.
@@ -253,7 +270,7 @@ impl Credential {
     }
 }
 
-fn end_of(text: &str) -> Result<UnixNanos, String> {
+fn parse_expiry(text: &str) -> Result<UnixNanos, String> {
     if let Ok(end) = parse_timestamp(text) {
         return Ok(end);
     }
@@ -265,23 +282,23 @@ fn end_of(text: &str) -> Result<UnixNanos, String> {
 
 /// The tenants among `names`. The rest is ignored: providers list groups that have nothing to do
 /// with Clew.
-pub(crate) fn filter_tenants(names: &[impl AsRef<str>]) -> Tenants {
+pub(crate) fn filter_tenants(names: &[impl AsRef<str>]) -> TenantScope {
     let names = || names.iter().map(AsRef::as_ref);
     if names().any(|name| name == ALL) {
-        return Tenants::All;
+        return TenantScope::All;
     }
-    Tenants::Only(names().filter_map(|name| TenantId::parse(name).ok()).collect())
+    TenantScope::Only(names().filter_map(|name| TenantId::parse(name).ok()).collect())
 }
 
 /// The tenants in a list; all of them without multitenancy.
-pub(crate) fn tenants_of(
+pub(crate) fn parse_tenants(
     given: &[String],
     needed: bool,
     multitenancy: bool,
-) -> Result<Tenants, String> {
+) -> Result<TenantScope, String> {
     if !multitenancy {
         return match given {
-            [] => Ok(Tenants::All),
+            [] => Ok(TenantScope::All),
             _ => Err("it is for some tenants, but multitenancy_enabled is off, so there is only \
                       one: remove `tenants`, or turn on multitenancy_enabled"
                 .to_owned()),
@@ -291,9 +308,9 @@ pub(crate) fn tenants_of(
         return Err("no tenants: list those that it may access, or `\"*\"` for all".to_owned());
     }
     if given.iter().any(|tenant| tenant == ALL) {
-        return Ok(Tenants::All);
+        return Ok(TenantScope::All);
     }
     let tenants = given.iter().map(|tenant| TenantId::parse(tenant));
     let tenants = tenants.collect::<Result<BTreeSet<_>, _>>();
-    tenants.map(Tenants::Only).map_err(|error| format!("invalid tenant: {error}"))
+    tenants.map(TenantScope::Only).map_err(|error| format!("invalid tenant: {error}"))
 }

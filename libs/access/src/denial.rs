@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use http::StatusCode;
 
-use crate::Right;
+use crate::Permission;
 
 /// Why a request was refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Denial {
+pub enum AccessDenial {
     /// It has no credentials.
     #[error(
         "this server needs credentials: send a token as `Authorization: Bearer TOKEN`, or use basic \
@@ -70,7 +70,7 @@ pub enum Denial {
         /// Whose they are.
         name: String,
         /// What they would have to allow.
-        right: Right,
+        right: Permission,
     },
     /// The credentials are for other tenants.
     #[error("{name} has no access to this tenant, only to: {own}")]
@@ -91,31 +91,31 @@ pub enum Denial {
     OtherSite,
 }
 
-impl Denial {
+impl AccessDenial {
     /// A word for metrics.
     pub const fn reason(&self) -> &'static str {
         match self {
-            Denial::Missing | Denial::Stranger { .. } => "missing",
-            Denial::Ambiguous { .. } => "ambiguous",
-            Denial::Malformed => "malformed",
-            Denial::Unknown | Denial::OpaqueToken => "unknown",
-            Denial::Invalid { .. } | Denial::UnknownKey => "invalid",
-            Denial::Unreachable { .. } => "unreachable",
-            Denial::Expired { .. } => "expired",
-            Denial::Right { .. } => "right",
-            Denial::Tenant { .. } | Denial::NoTenant { .. } => "tenant",
-            Denial::OtherSite => "other_site",
+            AccessDenial::Missing | AccessDenial::Stranger { .. } => "missing",
+            AccessDenial::Ambiguous { .. } => "ambiguous",
+            AccessDenial::Malformed => "malformed",
+            AccessDenial::Unknown | AccessDenial::OpaqueToken => "unknown",
+            AccessDenial::Invalid { .. } | AccessDenial::UnknownKey => "invalid",
+            AccessDenial::Unreachable { .. } => "unreachable",
+            AccessDenial::Expired { .. } => "expired",
+            AccessDenial::Right { .. } => "right",
+            AccessDenial::Tenant { .. } | AccessDenial::NoTenant { .. } => "tenant",
+            AccessDenial::OtherSite => "other_site",
         }
     }
 
-    pub(crate) fn invalid(reason: impl Into<String>) -> Denial {
-        Denial::Invalid { reason: reason.into() }
+    pub(crate) fn invalid(reason: impl Into<String>) -> AccessDenial {
+        AccessDenial::Invalid { reason: reason.into() }
     }
 
     /// When the same request may pass.
     pub const fn retry_after(&self) -> Option<Duration> {
         match self {
-            Denial::Unreachable { retry_after } => Some(*retry_after),
+            AccessDenial::Unreachable { retry_after } => Some(*retry_after),
             _ => None,
         }
     }
@@ -123,20 +123,20 @@ impl Denial {
     /// 401 if other credentials are needed, 403 if these do not suffice, 503 if nobody knows yet.
     pub const fn status(&self) -> StatusCode {
         match self {
-            Denial::Missing
-            | Denial::Stranger { .. }
-            | Denial::Ambiguous { .. }
-            | Denial::Malformed
-            | Denial::Unknown
-            | Denial::OpaqueToken
-            | Denial::Invalid { .. }
-            | Denial::UnknownKey
-            | Denial::Expired { .. } => StatusCode::UNAUTHORIZED,
-            Denial::Unreachable { .. } => StatusCode::SERVICE_UNAVAILABLE,
-            Denial::Right { .. }
-            | Denial::Tenant { .. }
-            | Denial::NoTenant { .. }
-            | Denial::OtherSite => StatusCode::FORBIDDEN,
+            AccessDenial::Missing
+            | AccessDenial::Stranger { .. }
+            | AccessDenial::Ambiguous { .. }
+            | AccessDenial::Malformed
+            | AccessDenial::Unknown
+            | AccessDenial::OpaqueToken
+            | AccessDenial::Invalid { .. }
+            | AccessDenial::UnknownKey
+            | AccessDenial::Expired { .. } => StatusCode::UNAUTHORIZED,
+            AccessDenial::Unreachable { .. } => StatusCode::SERVICE_UNAVAILABLE,
+            AccessDenial::Right { .. }
+            | AccessDenial::Tenant { .. }
+            | AccessDenial::NoTenant { .. }
+            | AccessDenial::OtherSite => StatusCode::FORBIDDEN,
         }
     }
 }

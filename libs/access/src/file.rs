@@ -16,53 +16,59 @@ const CERTIFICATE_NAMES: [&str; 3] = ["DNS:", "URI:", "CN="];
 /// Something that a credential may do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Right {
+pub enum Permission {
     /// Send spans.
     Write,
     /// Query.
     Read,
     /// Delete traces, or a whole tenant.
     Delete,
-    /// Set the SLOs and sampling rules of tenants, and flush. Includes [`Right::Monitor`].
+    /// Set the SLOs and sampling rules of tenants, and flush. Includes [`Permission::Monitor`].
     Operate,
     /// Read the metrics and the status of the cluster.
     Monitor,
 }
 
-impl Right {
+impl Permission {
     /// All of them.
-    pub const ALL: [Right; 5] =
-        [Right::Write, Right::Read, Right::Delete, Right::Operate, Right::Monitor];
+    pub const ALL: [Permission; 5] = [
+        Permission::Write,
+        Permission::Read,
+        Permission::Delete,
+        Permission::Operate,
+        Permission::Monitor,
+    ];
 
     /// The name in the file.
     pub const fn as_str(self) -> &'static str {
         match self {
-            Right::Write => "write",
-            Right::Read => "read",
-            Right::Delete => "delete",
-            Right::Operate => "operate",
-            Right::Monitor => "monitor",
+            Permission::Write => "write",
+            Permission::Read => "read",
+            Permission::Delete => "delete",
+            Permission::Operate => "operate",
+            Permission::Monitor => "monitor",
         }
     }
 
     /// Whether an entry with this permission has to list tenants.
     pub(crate) const fn requires_tenants(self) -> bool {
-        !matches!(self, Right::Operate | Right::Monitor)
+        !matches!(self, Permission::Operate | Permission::Monitor)
     }
 
     /// Parses a list of names.
     pub(crate) fn parse_all<'a>(
         names: impl Iterator<Item = &'a str>,
-    ) -> Result<BTreeSet<Right>, String> {
+    ) -> Result<BTreeSet<Permission>, String> {
         names.map(str::parse).collect()
     }
 }
 
-impl FromStr for Right {
+impl FromStr for Permission {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<Right, String> {
-        let found = Right::ALL.into_iter().find(|right| text.eq_ignore_ascii_case(right.as_str()));
+    fn from_str(text: &str) -> Result<Permission, String> {
+        let found =
+            Permission::ALL.into_iter().find(|right| text.eq_ignore_ascii_case(right.as_str()));
         found.ok_or_else(|| {
             format!("unknown permission {text:?}: use write, read, delete, operate or monitor")
         })
@@ -72,7 +78,7 @@ impl FromStr for Right {
 /// One credential as it is written.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Entry {
+pub struct CredentialEntry {
     /// Who it is for. Several may have the same name, so that a token can be replaced in peace.
     pub name: String,
     /// The hash of the token.
@@ -84,7 +90,7 @@ pub struct Entry {
     pub certificate: Option<String>,
     /// What it may do.
     #[serde(deserialize_with = "deserialize_list")]
-    pub rights: Vec<Right>,
+    pub rights: Vec<Permission>,
     /// The tenants it is for; `*` stands for all.
     #[serde(default, deserialize_with = "deserialize_list", skip_serializing_if = "Vec::is_empty")]
     pub tenants: Vec<String>,
@@ -113,7 +119,7 @@ where
 
 /// What clients prove who they are with.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(crate) enum Proof {
+pub(crate) enum AuthMethod {
     Token(TokenHash),
     /// A name in their certificate.
     Certificate(String),
@@ -121,7 +127,7 @@ pub(crate) enum Proof {
 
 /// What is wrong with a file of credentials.
 #[derive(Debug, thiserror::Error)]
-pub enum FileError {
+pub enum AccessFileError {
     /// It is no list.
     #[error("not a list of credentials: `clew token new NAME --file FILE` adds one")]
     NotAList,
@@ -137,38 +143,47 @@ pub enum FileError {
     },
 }
 
-impl FileError {
-    pub(crate) fn of(number: usize, name: &str, message: impl std::fmt::Display) -> FileError {
+impl AccessFileError {
+    pub(crate) fn for_entry(
+        number: usize,
+        name: &str,
+        message: impl std::fmt::Display,
+    ) -> AccessFileError {
         let name = if name.is_empty() { String::new() } else { format!(" ({name})") };
-        FileError::Entry { number, name, message: message.to_string() }
+        AccessFileError::Entry { number, name, message: message.to_string() }
     }
 }
 
-impl Entry {
+impl CredentialEntry {
     /// The entries in the document of a file. One without any is fine: then nobody has access.
     ///
     /// # Errors
-    /// [`FileError`]. It never shows values, as somebody may have put a token in the file.
-    pub fn parse_all(document: Value) -> Result<Vec<Entry>, FileError> {
+    /// [`AccessFileError`]. It never shows values, as somebody may have put a token in the file.
+    pub fn parse_all(document: Value) -> Result<Vec<CredentialEntry>, AccessFileError> {
         let items = match document {
             Value::Array(items) => items,
             Value::Null => Vec::new(),
-            _ => return Err(FileError::NotAList),
+            _ => return Err(AccessFileError::NotAList),
         };
         let entries = items.into_iter().enumerate().map(|(at, item)| {
             if !item.is_object() {
-                return Err(FileError::of(at + 1, "", "use name, hash, rights and tenants"));
+                return Err(AccessFileError::for_entry(
+                    at + 1,
+                    "",
+                    "use name, hash, rights and tenants",
+                ));
             }
             let name = item.get("name").and_then(Value::as_str).unwrap_or_default().to_owned();
-            serde_json::from_value(item).map_err(|error| FileError::of(at + 1, &name, error))
+            serde_json::from_value(item)
+                .map_err(|error| AccessFileError::for_entry(at + 1, &name, error))
         });
         entries.collect()
     }
 
     /// What its owner has to show.
-    pub(crate) fn proof(&self) -> Result<Proof, &'static str> {
+    pub(crate) fn auth_method(&self) -> Result<AuthMethod, &'static str> {
         match (&self.hash, &self.certificate) {
-            (Some(hash), None) => Ok(Proof::Token(*hash)),
+            (Some(hash), None) => Ok(AuthMethod::Token(*hash)),
             (None, Some(name)) => {
                 let kind = CERTIFICATE_NAMES.iter().find(|kind| name.starts_with(*kind));
                 let kind = kind.filter(|kind| name.len() > kind.len());
@@ -180,7 +195,7 @@ impl Entry {
                 // The names of hosts have no letter case.
                 let lower = (*kind == "DNS:").then(|| rest.to_ascii_lowercase());
                 let rest = lower.as_deref().unwrap_or(rest);
-                Ok(Proof::Certificate(format!("{kind}{rest}")))
+                Ok(AuthMethod::Certificate(format!("{kind}{rest}")))
             }
             _ => Err("use either hash, which `clew token new` makes, or certificate"),
         }

@@ -6,11 +6,11 @@ use clew_model::UnixNanos;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::claims::Claims;
-use crate::credentials::{filter_tenants, tenants_of};
+use crate::claims::JwtClaims;
+use crate::credentials::{filter_tenants, parse_tenants};
 use crate::keys::UnverifiedToken;
 use crate::mapping::ClaimMapping;
-use crate::{Credential, Denial, Keys, Right, Tenants};
+use crate::{AccessDenial, Credential, Permission, SigningKeys, TenantScope};
 
 /// How much the clock of the provider may differ, in seconds.
 const LEEWAY: u64 = 60;
@@ -47,7 +47,7 @@ pub struct JwtConfig {
     /// Tenants of tokens without that claim.
     pub tenants: Vec<String>,
     /// Permissions and tenants for groups and roles, in addition to those above. Each is written
-    /// like `read for shop when groups = sre` ([syntax](security.md#groups-and-roles)).
+    /// like `read for shop when groups = sre` ([syntax](../operations/security.md#groups-and-roles)).
     pub mappings: Vec<String>,
 }
 
@@ -68,16 +68,16 @@ impl Default for JwtConfig {
 
 /// A provider whose tokens give access.
 #[derive(Debug, Clone)]
-pub struct Issuer {
+pub struct JwtIssuer {
     config: JwtConfig,
     /// Of tokens that do not say it.
-    rights: BTreeSet<Right>,
-    tenants: Tenants,
+    rights: BTreeSet<Permission>,
+    tenants: TenantScope,
     mappings: Vec<ClaimMapping>,
     multitenancy: bool,
 }
 
-impl Issuer {
+impl JwtIssuer {
     /// The provider that the settings name, if they do.
     ///
     /// # Errors
@@ -85,7 +85,7 @@ impl Issuer {
     pub fn new(
         config: &JwtConfig,
         multitenancy: bool,
-    ) -> Result<Option<Issuer>, (&'static str, String)> {
+    ) -> Result<Option<JwtIssuer>, (&'static str, String)> {
         let JwtConfig { issuer, audience, keys, rights, tenants, mappings, .. } = config;
         if issuer.is_empty() {
             return match (audience.is_empty(), keys.is_empty(), mappings.is_empty()) {
@@ -103,24 +103,29 @@ impl Issuer {
                            that the provider calls `jwks_uri`, or a file";
             return Err(("keys", message.to_owned()));
         }
-        let rights = Right::parse_all(rights.iter().map(String::as_str));
+        let rights = Permission::parse_all(rights.iter().map(String::as_str));
         let rights = rights.map_err(|message| ("rights", message))?;
-        let tenants = tenants_of(tenants, false, multitenancy);
+        let tenants = parse_tenants(tenants, false, multitenancy);
         let tenants = tenants.map_err(|message| ("tenants", message))?;
         let mappings = mappings.iter().map(|text| {
             ClaimMapping::parse(text, multitenancy)
                 .map_err(|message| ("mappings", format!("{text:?}: {message}")))
         });
         let mappings = mappings.collect::<Result<_, _>>()?;
-        Ok(Some(Issuer { config: config.clone(), rights, tenants, mappings, multitenancy }))
+        Ok(Some(JwtIssuer { config: config.clone(), rights, tenants, mappings, multitenancy }))
     }
 
     /// Who the provider says that the owner of a token is.
     ///
     /// # Errors
-    /// A [`Denial`] saying what is wrong with the token; [`Denial::UnknownKey`] if newer keys may
+    /// A [`AccessDenial`] saying what is wrong with the token; [`AccessDenial::UnknownKey`] if newer keys may
     /// help.
-    pub fn identify(&self, token: &str, keys: &Keys, now: UnixNanos) -> Result<Credential, Denial> {
+    pub fn identify(
+        &self,
+        token: &str,
+        keys: &SigningKeys,
+        now: UnixNanos,
+    ) -> Result<Credential, AccessDenial> {
         let token = UnverifiedToken::parse(token)?;
         // Before the signature, so that a token for somebody else is refused with the real cause,
         // and does not make Clew ask the provider for keys.
@@ -129,7 +134,7 @@ impl Issuer {
         self.credential(&keys.verify(&token)?, now.as_seconds())
     }
 
-    fn check_issuer_and_audience(&self, claims: &Claims) -> Result<(), Denial> {
+    fn check_issuer_and_audience(&self, claims: &JwtClaims) -> Result<(), AccessDenial> {
         let JwtConfig { issuer, audience, .. } = &self.config;
         let cause = if !claims.contains("iss", issuer) {
             "it is from another issuer"
@@ -142,23 +147,24 @@ impl Issuer {
             Some(value) => format!("`{name}` {:.QUOTED_CHARS_MAX$}", value.to_string()),
             None => format!("no `{name}`"),
         });
-        Err(Denial::invalid(format!(
+        Err(AccessDenial::invalid(format!(
             "{cause}: it has {iss} and {aud}, but Clew expects the issuer {issuer:?} \
              (access.jwt.issuer) and one of the audiences {audience:?} (access.jwt.audience)"
         )))
     }
 
     /// What the owner of a token with these claims may do.
-    fn credential(&self, claims: &Claims, now: u64) -> Result<Credential, Denial> {
+    fn credential(&self, claims: &JwtClaims, now: u64) -> Result<Credential, AccessDenial> {
         let name = claims.owner();
-        let odd = |name: &str| Denial::invalid(format!("`{name}` is missing or no time"));
-        let time = |name: &str| claims.get(name).map(|time| seconds(time).ok_or_else(|| odd(name)));
+        let odd = |name: &str| AccessDenial::invalid(format!("`{name}` is missing or no time"));
+        let time =
+            |name: &str| claims.get(name).map(|time| claim_seconds(time).ok_or_else(|| odd(name)));
         let end = time("exp").unwrap_or_else(|| Err(odd("exp")))?;
         if end.saturating_add(LEEWAY) <= now {
-            return Err(Denial::Expired { name });
+            return Err(AccessDenial::Expired { name });
         }
         if time("nbf").transpose()?.is_some_and(|begin| begin > now.saturating_add(LEEWAY)) {
-            return Err(Denial::invalid("it is not valid yet (`nbf`)"));
+            return Err(AccessDenial::invalid("it is not valid yet (`nbf`)"));
         }
         Ok(Credential {
             name,
@@ -170,7 +176,7 @@ impl Issuer {
 
     /// A mapping with both permissions and tenants grants exactly these. All other permissions of a
     /// token apply to all of its other tenants.
-    fn resolve_permissions(&self, claims: &Claims) -> BTreeMap<Right, Tenants> {
+    fn resolve_permissions(&self, claims: &JwtClaims) -> BTreeMap<Permission, TenantScope> {
         // The defaults are for people who do not have the claim, not for those who have too much in it.
         let words = |claim: &str| {
             claims.words(claim).or_else(|| claims.is_distributed(claim).then(Vec::new))
@@ -185,9 +191,9 @@ impl Issuer {
             None => self.tenants.clone(),
         };
         let mut permissions = BTreeMap::new();
-        let mut grant = |rights: &BTreeSet<Right>, tenants: &Tenants| {
+        let mut grant = |rights: &BTreeSet<Permission>, tenants: &TenantScope| {
             for right in rights {
-                permissions.entry(*right).or_insert(Tenants::NONE).extend(tenants);
+                permissions.entry(*right).or_insert(TenantScope::NONE).extend(tenants);
             }
         };
         for mapping in self.mappings.iter().filter(|mapping| mapping.matches(claims)) {
@@ -202,7 +208,7 @@ impl Issuer {
     }
 
     /// Warnings about claims that the settings rely on, but that the token does not have.
-    fn find_missing_claims(&self, claims: &Claims) -> Vec<String> {
+    fn find_missing_claims(&self, claims: &JwtClaims) -> Vec<String> {
         let JwtConfig { rights_claim, rights, tenants_claim, tenants, .. } = &self.config;
         let mut warnings = Vec::new();
         let mapped = self.mappings.iter().map(|mapping| &mapping.claim);
@@ -230,21 +236,21 @@ impl Issuer {
 }
 
 /// Refuses logout tokens and the like, which have the same issuer, audience and key as ID tokens.
-fn check_type(token: &UnverifiedToken<'_>) -> Result<(), Denial> {
+fn check_type(token: &UnverifiedToken<'_>) -> Result<(), AccessDenial> {
     let types = [token.header.typ.as_deref(), token.claims.get("typ").and_then(Value::as_str)];
     let mut types = types.into_iter().flatten().map(str::to_ascii_lowercase);
     let is_refused =
         |name: &String| REFUSED_TYPES.contains(&name.trim_start_matches("application/"));
     let instead = "send an ID token or an access token";
     if let Some(name) = types.find(is_refused) {
-        return Err(Denial::invalid(format!(
+        return Err(AccessDenial::invalid(format!(
             "its type (`typ`) is {name:.QUOTED_CHARS_MAX$}: {instead}"
         )));
     }
     // The type is optional. Events are named by URIs (RFC 8417), unlike a custom claim of this name.
     let events = token.claims.get("events").and_then(Value::as_object);
     if events.is_some_and(|events| events.keys().any(|event| event.contains(':'))) {
-        return Err(Denial::invalid(format!(
+        return Err(AccessDenial::invalid(format!(
             "it reports a logout or another event (`events`): {instead}"
         )));
     }
@@ -253,7 +259,7 @@ fn check_type(token: &UnverifiedToken<'_>) -> Result<(), Denial> {
 
 /// Some providers write times with fractions.
 #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "saturates")]
-fn seconds(time: &Value) -> Option<u64> {
+fn claim_seconds(time: &Value) -> Option<u64> {
     time.as_u64().or_else(|| time.as_f64().map(|time| time as u64))
 }
 
@@ -267,7 +273,7 @@ mod tests {
         all.iter().map(ToString::to_string).collect()
     }
 
-    fn credential(defaults: [&[&str]; 2], claims: Value) -> Result<Credential, Denial> {
+    fn credential(defaults: [&[&str]; 2], claims: Value) -> Result<Credential, AccessDenial> {
         let [rights, tenants] = defaults.map(texts);
         let [issuer, keys] = ["https://id.example", "keys.json"].map(str::to_owned);
         let config = JwtConfig {
@@ -280,7 +286,7 @@ mod tests {
             tenants,
             mappings: Vec::new(),
         };
-        let issuer = Issuer::new(&config, true).unwrap().unwrap();
+        let issuer = JwtIssuer::new(&config, true).unwrap().unwrap();
         issuer.credential(&serde_json::from_value(claims).unwrap(), 1_000)
     }
 
@@ -291,14 +297,20 @@ mod tests {
             json!({"exp": 1_000, "sub": "7", "email": "a@b", "access": roles, "groups": "a b"});
         let made = credential([&["write"], &["*"]], claims).unwrap();
         assert_eq!(made.name, "a@b");
-        assert_eq!(made.permissions, BTreeMap::from([(Right::Read, filter_tenants(&["a", "b"]))]));
+        assert_eq!(
+            made.permissions,
+            BTreeMap::from([(Permission::Read, filter_tenants(&["a", "b"]))])
+        );
         let plain = credential([&["read"], &["*"]], json!({"exp": 941.5, "sub": "7"})).unwrap();
-        assert_eq!(plain.permissions, BTreeMap::from([(Right::Read, Tenants::All)]));
+        assert_eq!(plain.permissions, BTreeMap::from([(Permission::Read, TenantScope::All)]));
         // An empty claim is an answer, too.
         let no_rights = credential([&["read"], &["*"]], json!({"exp": 2_000, "access.roles": []}));
         assert_eq!(no_rights.unwrap().permissions, BTreeMap::new());
         let no_tenants = credential([&["read"], &["*"]], json!({"exp": 2_000, "groups": []}));
-        assert_eq!(no_tenants.unwrap().permissions, BTreeMap::from([(Right::Read, Tenants::NONE)]));
+        assert_eq!(
+            no_tenants.unwrap().permissions,
+            BTreeMap::from([(Permission::Read, TenantScope::NONE)])
+        );
     }
 
     #[test]
@@ -327,15 +339,15 @@ mod tests {
         let wrong = |change: fn(&mut JwtConfig)| {
             let mut config = full.clone();
             change(&mut config);
-            Issuer::new(&config, false).unwrap_err().0
+            JwtIssuer::new(&config, false).unwrap_err().0
         };
-        assert!(Issuer::new(&full, false).unwrap().is_some());
-        assert!(Issuer::new(&JwtConfig::default(), false).unwrap().is_none());
+        assert!(JwtIssuer::new(&full, false).unwrap().is_some());
+        assert!(JwtIssuer::new(&JwtConfig::default(), false).unwrap().is_none());
         assert_eq!(wrong(|config| config.issuer.clear()), "issuer");
         assert_eq!(wrong(|config| config.audience.clear()), "audience");
         let undiscoverable =
             JwtConfig { issuer: "id".to_owned(), keys: String::new(), ..full.clone() };
-        assert_eq!(Issuer::new(&undiscoverable, false).unwrap_err().0, "keys");
+        assert_eq!(JwtIssuer::new(&undiscoverable, false).unwrap_err().0, "keys");
         assert_eq!(wrong(|config| config.mappings = texts(&["read"])), "mappings");
         assert_eq!(wrong(|config| config.rights = texts(&["reed"])), "rights");
         assert_eq!(wrong(|config| config.tenants = texts(&["a"])), "tenants");

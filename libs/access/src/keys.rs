@@ -10,30 +10,30 @@ use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, DecodingKeyKind, Hea
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::Denial;
-use crate::claims::Claims;
+use crate::AccessDenial;
+use crate::claims::JwtClaims;
 
 /// A token whose signature has not been checked. Its claims can be a reason to refuse it, but not
 /// to accept it.
 pub(crate) struct UnverifiedToken<'a> {
     text: &'a str,
     pub(crate) header: Header,
-    pub(crate) claims: Claims,
+    pub(crate) claims: JwtClaims,
 }
 
 impl UnverifiedToken<'_> {
-    pub(crate) fn parse(text: &str) -> Result<UnverifiedToken<'_>, Denial> {
-        let token = jsonwebtoken::dangerous::insecure_decode(text).map_err(denial)?;
+    pub(crate) fn parse(text: &str) -> Result<UnverifiedToken<'_>, AccessDenial> {
+        let token = jsonwebtoken::dangerous::insecure_decode(text).map_err(to_denial)?;
         Ok(UnverifiedToken { text, header: token.header, claims: token.claims })
     }
 }
 
 /// The keys that sign tokens.
 #[derive(Debug, Default)]
-pub struct Keys(Vec<Key>);
+pub struct SigningKeys(Vec<SigningKey>);
 
 #[derive(Debug)]
-struct Key {
+struct SigningKey {
     id: Option<String>,
     /// The key decides how signatures are checked. A token only says what it was made with.
     algorithms: Vec<Algorithm>,
@@ -42,7 +42,7 @@ struct Key {
 
 /// What is wrong with a set of keys.
 #[derive(Debug, thiserror::Error)]
-pub enum KeysError {
+pub enum JwksError {
     #[error("invalid set of keys (JWKS): {0}")]
     Json(serde_json::Error),
     #[error("it contains no public key for signatures")]
@@ -51,21 +51,23 @@ pub enum KeysError {
 
 /// Keys are read one by one, so that an odd one does not spoil the others.
 #[derive(Deserialize)]
-struct Set {
+struct JwksDocument {
     keys: Vec<Value>,
 }
 
-impl Keys {
+impl SigningKeys {
     /// Reads a set of keys. Those that cannot check signatures are left out.
     ///
     /// # Errors
-    /// [`KeysError`] if none is left.
-    pub fn parse(text: &[u8]) -> Result<Keys, KeysError> {
-        let set: Set = serde_json::from_slice(text).map_err(KeysError::Json)?;
-        let keys =
-            set.keys.into_iter().filter_map(|key| Key::of(serde_json::from_value(key).ok()?));
-        let keys: Vec<Key> = keys.collect();
-        if keys.is_empty() { Err(KeysError::Empty) } else { Ok(Keys(keys)) }
+    /// [`JwksError`] if none is left.
+    pub fn parse(text: &[u8]) -> Result<SigningKeys, JwksError> {
+        let set: JwksDocument = serde_json::from_slice(text).map_err(JwksError::Json)?;
+        let keys = set
+            .keys
+            .into_iter()
+            .filter_map(|key| SigningKey::from_jwk(serde_json::from_value(key).ok()?));
+        let keys: Vec<SigningKey> = keys.collect();
+        if keys.is_empty() { Err(JwksError::Empty) } else { Ok(SigningKeys(keys)) }
     }
 
     /// How many there are.
@@ -82,14 +84,14 @@ impl Keys {
     /// would read the system's clock, and does not tell which values it found.
     ///
     /// # Errors
-    /// [`Denial::UnknownKey`] if it was signed with another key, [`Denial::Invalid`] if it is not
+    /// [`AccessDenial::UnknownKey`] if it was signed with another key, [`AccessDenial::Invalid`] if it is not
     /// valid.
-    pub(crate) fn verify(&self, token: &UnverifiedToken<'_>) -> Result<Claims, Denial> {
+    pub(crate) fn verify(&self, token: &UnverifiedToken<'_>) -> Result<JwtClaims, AccessDenial> {
         let header = &token.header;
         if header.crit.is_some() {
-            return Err(Denial::invalid("it needs an unknown extension (`crit`)"));
+            return Err(AccessDenial::invalid("it needs an unknown extension (`crit`)"));
         }
-        let key = self.find(header.kid.as_deref()).ok_or(Denial::UnknownKey)?;
+        let key = self.find(header.kid.as_deref()).ok_or(AccessDenial::UnknownKey)?;
         let algorithms = key.algorithms.clone();
         let mut validation = Validation {
             algorithms,
@@ -98,11 +100,11 @@ impl Keys {
             ..Validation::default()
         };
         validation.required_spec_claims.clear();
-        Ok(jsonwebtoken::decode(token.text, &key.public, &validation).map_err(denial)?.claims)
+        Ok(jsonwebtoken::decode(token.text, &key.public, &validation).map_err(to_denial)?.claims)
     }
 
     /// A token need not name the key if there is only one.
-    fn find(&self, id: Option<&str>) -> Option<&Key> {
+    fn find(&self, id: Option<&str>) -> Option<&SigningKey> {
         match id {
             Some(_) => self.0.iter().find(|key| key.id.as_deref() == id),
             None => self.0.first().filter(|_| self.0.len() == 1),
@@ -110,16 +112,16 @@ impl Keys {
     }
 }
 
-impl Key {
-    fn of(jwk: Jwk) -> Option<Key> {
+impl SigningKey {
+    fn from_jwk(jwk: Jwk) -> Option<SigningKey> {
         let public = without_padding(DecodingKey::from_jwk(&jwk).ok()?);
         let Jwk { common, algorithm } = jwk;
-        let mut algorithms = algorithms_of(&algorithm).to_vec();
+        let mut algorithms = supported_algorithms(&algorithm).to_vec();
         if let Some(only) = common.key_algorithm {
             algorithms.retain(|algorithm| KeyAlgorithm::from(*algorithm) == only);
         }
         let is_usable = is_for_signatures(&common) && !algorithms.is_empty();
-        is_usable.then_some(Key { id: common.key_id, algorithms, public })
+        is_usable.then_some(SigningKey { id: common.key_id, algorithms, public })
     }
 }
 
@@ -133,7 +135,7 @@ fn is_for_signatures(key: &CommonParameters) -> bool {
         && (operations.is_empty() || operations.iter().any(signs))
 }
 
-fn algorithms_of(key: &AlgorithmParameters) -> &'static [Algorithm] {
+fn supported_algorithms(key: &AlgorithmParameters) -> &'static [Algorithm] {
     match key {
         AlgorithmParameters::RSA(_) => AlgorithmFamily::Rsa.algorithms(),
         AlgorithmParameters::EllipticCurve(key) => match key.curve {
@@ -157,10 +159,12 @@ fn without_padding(key: DecodingKey) -> DecodingKey {
     DecodingKey::from_rsa_raw_components(n, e)
 }
 
-fn denial(error: Error) -> Denial {
+fn to_denial(error: Error) -> AccessDenial {
     match error.kind() {
-        ErrorKind::InvalidSignature => Denial::invalid("its signature is wrong"),
-        ErrorKind::InvalidAlgorithm => Denial::invalid("its key is not for this algorithm (`alg`)"),
-        _ => Denial::invalid("it cannot be read, or has an unknown algorithm (`alg`)"),
+        ErrorKind::InvalidSignature => AccessDenial::invalid("its signature is wrong"),
+        ErrorKind::InvalidAlgorithm => {
+            AccessDenial::invalid("its key is not for this algorithm (`alg`)")
+        }
+        _ => AccessDenial::invalid("it cannot be read, or has an unknown algorithm (`alg`)"),
     }
 }

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::claims::{Claims, split_list};
-use crate::credentials::tenants_of;
-use crate::{Right, Tenants};
+use crate::claims::{JwtClaims, split_list};
+use crate::credentials::parse_tenants;
+use crate::{Permission, TenantScope};
 
 const SYNTAX: &str =
     "write `PERMISSIONS for TENANTS when CLAIM = VALUE`, such as `read for shop when groups = sre`";
@@ -14,9 +14,9 @@ const SYNTAX: &str =
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ClaimMapping {
     /// Empty if the mapping only adds tenants to the token.
-    pub(crate) rights: BTreeSet<Right>,
+    pub(crate) rights: BTreeSet<Permission>,
     /// `None` for the tenants that the token has.
-    pub(crate) tenants: Option<Tenants>,
+    pub(crate) tenants: Option<TenantScope>,
     pub(crate) claim: String,
     value: String,
 }
@@ -33,27 +33,27 @@ impl ClaimMapping {
             return Err(SYNTAX.to_owned());
         }
         let (rights, tenants) = match split_at_keyword(grant, "for") {
-            Some((rights, tenants)) => (rights, Some(parse_tenants(tenants, multitenancy)?)),
+            Some((rights, tenants)) => (rights, Some(parse_tenant_list(tenants, multitenancy)?)),
             None => (grant, None),
         };
-        let rights = Right::parse_all(split_list(rights))?;
+        let rights = Permission::parse_all(split_list(rights))?;
         if rights.is_empty() && tenants.is_none() {
             return Err(SYNTAX.to_owned());
         }
         Ok(ClaimMapping { rights, tenants, claim: claim.to_owned(), value: value.to_owned() })
     }
 
-    pub(crate) fn matches(&self, claims: &Claims) -> bool {
+    pub(crate) fn matches(&self, claims: &JwtClaims) -> bool {
         claims.contains(&self.claim, &self.value)
     }
 }
 
-fn parse_tenants(text: &str, multitenancy: bool) -> Result<Tenants, String> {
+fn parse_tenant_list(text: &str, multitenancy: bool) -> Result<TenantScope, String> {
     if !multitenancy {
         return Err("remove `for`, or turn on multitenancy_enabled".to_owned());
     }
     let tenants: Vec<String> = split_list(text).map(|id| unquote(id).to_owned()).collect();
-    tenants_of(&tenants, true, multitenancy)
+    parse_tenants(&tenants, true, multitenancy)
 }
 
 /// The text before and after the first word that is `keyword`, in any letter case.
@@ -83,7 +83,7 @@ mod tests {
     fn spellings_mean_the_same() {
         let parse = |text| ClaimMapping::parse(text, true).unwrap();
         let plain = parse("read delete for a b when groups = CN=Ops for a day,OU=x");
-        assert_eq!(plain.rights, BTreeSet::from([Right::Read, Right::Delete]));
+        assert_eq!(plain.rights, BTreeSet::from([Permission::Read, Permission::Delete]));
         assert_eq!((&*plain.claim, &*plain.value), ("groups", "CN=Ops for a day,OU=x"));
         for other in [
             "Read, delete FOR a,b WHEN groups=CN=Ops for a day,OU=x",

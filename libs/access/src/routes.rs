@@ -5,45 +5,46 @@
 
 use http::Method;
 
-use crate::Right;
+use crate::Permission;
 
 /// What a request needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Need {
+pub enum AccessRequirement {
     /// Nothing: anybody may.
     Nothing,
     /// Any valid credentials. The answer holds no data.
     SignIn,
     /// This right, for the tenants of the request.
-    Right(Right),
+    Right(Permission),
     /// This right, for whichever tenants: the route is about the whole cluster.
-    Cluster(Right),
+    Cluster(Permission),
 }
 
-const READ: Need = Need::Right(Right::Read);
-const DELETE: Need = Need::Right(Right::Delete);
-const OPERATE: Need = Need::Right(Right::Operate);
-const MONITOR: Need = Need::Cluster(Right::Monitor);
+const READ: AccessRequirement = AccessRequirement::Right(Permission::Read);
+const DELETE: AccessRequirement = AccessRequirement::Right(Permission::Delete);
+const OPERATE: AccessRequirement = AccessRequirement::Right(Permission::Operate);
+const MONITOR: AccessRequirement = AccessRequirement::Cluster(Permission::Monitor);
 
 /// The routes of the API port, as the router writes them.
-const API: &[(&str, Need)] = &[
-    ("/ready", Need::Nothing),
+const API: &[(&str, AccessRequirement)] = &[
+    ("/ready", AccessRequirement::Nothing),
     // Says that the process is alive, also while it starts.
-    ("/status/version", Need::Nothing),
+    ("/status/version", AccessRequirement::Nothing),
     ("/metrics", MONITOR),
     ("/status", MONITOR),
     ("/status/cluster", MONITOR),
     ("/status/config", MONITOR),
     ("/status/services", MONITOR),
     ("/status/tenants", MONITOR),
-    ("/flush", Need::Cluster(Right::Operate)),
+    ("/flush", AccessRequirement::Cluster(Permission::Operate)),
     // Says where spans are to be sent.
-    ("/v1/traces", Need::Right(Right::Write)),
+    ("/v1/traces", AccessRequirement::Right(Permission::Write)),
     // The web UI: browsers ask for credentials when they load it, and send them from then on.
-    ("/", Need::SignIn),
-    ("/ui/{build}/{file}", Need::SignIn),
+    ("/", AccessRequirement::SignIn),
+    ("/ui/{build}/{file}", AccessRequirement::SignIn),
     ("/api/echo", READ),
     ("/api/status/buildinfo", READ),
+    ("/api/openapi.yaml", READ),
     ("/api/traces/{id}", READ),
     ("/api/v2/traces/{id}", READ),
     ("/api/v2/traces/{id}/outline", READ),
@@ -79,32 +80,32 @@ const API: &[(&str, Need)] = &[
 
 /// The table of the API port.
 #[derive(Debug, Clone)]
-pub struct Routes {
-    table: matchit::Router<Need>,
+pub struct RouteTable {
+    table: matchit::Router<AccessRequirement>,
     prefix: String,
     anonymous_status: bool,
 }
 
-impl Routes {
+impl RouteTable {
     /// The table for an API below `prefix`. With `anonymous_status`, metrics and status need
     /// nothing.
-    pub fn new(prefix: &str, anonymous_status: bool) -> Routes {
+    pub fn new(prefix: &str, anonymous_status: bool) -> RouteTable {
         let mut table = matchit::Router::new();
         for (path, need) in API {
             let inserted = table.insert(*path, *need);
             debug_assert!(inserted.is_ok(), "{path}: {inserted:?}");
         }
-        Routes { table, prefix: prefix.to_owned(), anonymous_status }
+        RouteTable { table, prefix: prefix.to_owned(), anonymous_status }
     }
 
     /// What a request to this path needs; `None` if no such route is known.
-    pub fn need(&self, method: &Method, path: &str) -> Option<Need> {
+    pub fn requirement(&self, method: &Method, path: &str) -> Option<AccessRequirement> {
         let below =
             || path.strip_prefix(&self.prefix).map(|rest| if rest.is_empty() { "/" } else { rest });
         let (path, need) = self.find(path).or_else(|| self.find(below()?))?;
         let is_status = path == "/metrics" || path == "/status" || path.starts_with("/status/");
         if self.anonymous_status && is_status {
-            return Some(Need::Nothing);
+            return Some(AccessRequirement::Nothing);
         }
         let is_record =
             matches!(path, "/api/deletions" | "/api/sampling") || path.starts_with("/api/slos/");
@@ -114,15 +115,19 @@ impl Routes {
         Some(need)
     }
 
-    fn find<'a>(&self, path: &'a str) -> Option<(&'a str, Need)> {
+    fn find<'a>(&self, path: &'a str) -> Option<(&'a str, AccessRequirement)> {
         self.table.at(path).ok().map(|found| (path, *found.value))
     }
 }
 
 /// What a request to an OTLP port needs, whatever its path.
-pub fn of_otlp(method: &Method) -> Need {
+pub fn otlp_requirement(method: &Method) -> AccessRequirement {
     // Browsers ask without credentials whether a page may send spans.
-    if method == Method::OPTIONS { Need::Nothing } else { Need::Right(Right::Write) }
+    if method == Method::OPTIONS {
+        AccessRequirement::Nothing
+    } else {
+        AccessRequirement::Right(Permission::Write)
+    }
 }
 
 #[cfg(test)]
@@ -132,44 +137,58 @@ mod tests {
     #[test]
     fn every_route_is_found_with_and_without_a_prefix() {
         for (prefix, before) in [("", ""), ("/tempo", ""), ("/tempo", "/tempo"), ("/api", "/api")] {
-            let routes = Routes::new(prefix, false);
+            let routes = RouteTable::new(prefix, false);
             for (path, need) in API {
                 let path = path.replace(['{', '}', '*'], "");
-                let found = routes.need(&Method::POST, &format!("{before}{path}"));
+                let found = routes.requirement(&Method::POST, &format!("{before}{path}"));
                 assert_eq!(found, Some(*need), "{before}{path}");
             }
         }
     }
 
     #[test]
+    fn the_openapi_description_has_exactly_these_routes() {
+        let description = include_str!("../../../docs/reference/openapi.yaml");
+        let paths = description.lines().filter(|line| line.starts_with("  /"));
+        let mut described: Vec<String> =
+            paths.map(|line| line.trim().trim_end_matches(':').to_owned()).collect();
+        let over_http = API.iter().filter(|(path, _)| !path.starts_with("/tempopb."));
+        let mut routes: Vec<String> =
+            over_http.map(|(path, _)| path.replace("{*rest}", "{tag}/values")).collect();
+        described.sort();
+        routes.sort();
+        assert_eq!(described, routes);
+    }
+
+    #[test]
     fn what_is_not_in_the_table_is_not_served() {
-        let routes = Routes::new("/tempo", true);
+        let routes = RouteTable::new("/tempo", true);
         for path in ["", "/x", "/api", "/api/search/", "/statusx", "/tempox/api/search", "//flush"]
         {
-            assert_eq!(routes.need(&Method::GET, path), None, "{path}");
+            assert_eq!(routes.requirement(&Method::GET, path), None, "{path}");
         }
     }
 
     #[test]
     fn status_opens_and_nothing_else() {
-        let (closed, open) = (Routes::new("", false), Routes::new("", true));
+        let (closed, open) = (RouteTable::new("", false), RouteTable::new("", true));
         for (path, need) in API.iter().filter(|(path, _)| !path.contains('{')) {
             let opens = path.starts_with("/status") || *path == "/metrics";
-            let expected = if opens { Need::Nothing } else { *need };
-            assert_eq!(open.need(&Method::POST, path), Some(expected), "{path}");
-            assert_eq!(closed.need(&Method::POST, path), Some(*need), "{path}");
+            let expected = if opens { AccessRequirement::Nothing } else { *need };
+            assert_eq!(open.requirement(&Method::POST, path), Some(expected), "{path}");
+            assert_eq!(closed.requirement(&Method::POST, path), Some(*need), "{path}");
         }
     }
 
     #[test]
     fn records_can_be_read() {
-        let routes = Routes::new("", false);
-        assert_eq!(routes.need(&Method::GET, "/api/slos/errors"), Some(READ));
-        assert_eq!(routes.need(&Method::PUT, "/api/slos/errors"), Some(OPERATE));
-        assert_eq!(routes.need(&Method::GET, "/api/sampling"), Some(READ));
-        assert_eq!(routes.need(&Method::DELETE, "/api/sampling"), Some(OPERATE));
-        assert_eq!(routes.need(&Method::GET, "/api/deletions"), Some(READ));
-        assert_eq!(routes.need(&Method::HEAD, "/api/deletions"), Some(DELETE));
-        assert_eq!(routes.need(&Method::GET, "/api/tenant"), Some(DELETE));
+        let routes = RouteTable::new("", false);
+        assert_eq!(routes.requirement(&Method::GET, "/api/slos/errors"), Some(READ));
+        assert_eq!(routes.requirement(&Method::PUT, "/api/slos/errors"), Some(OPERATE));
+        assert_eq!(routes.requirement(&Method::GET, "/api/sampling"), Some(READ));
+        assert_eq!(routes.requirement(&Method::DELETE, "/api/sampling"), Some(OPERATE));
+        assert_eq!(routes.requirement(&Method::GET, "/api/deletions"), Some(READ));
+        assert_eq!(routes.requirement(&Method::HEAD, "/api/deletions"), Some(DELETE));
+        assert_eq!(routes.requirement(&Method::GET, "/api/tenant"), Some(DELETE));
     }
 }

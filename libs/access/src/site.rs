@@ -3,21 +3,24 @@
 use http::header::{HOST, ORIGIN};
 use http::{HeaderMap, HeaderValue, Method, Uri};
 
-use crate::{Denial, Need, Right};
+use crate::{AccessDenial, AccessRequirement, Permission};
 
 /// Refuses what a page of another website makes a browser do: it adds the user's credentials by
 /// itself. Reading does no harm, as such a page does not get the response.
 ///
 /// # Errors
-/// [`Denial::OtherSite`].
+/// [`AccessDenial::OtherSite`].
 pub fn check_site(
-    need: Need,
+    need: AccessRequirement,
     method: &Method,
     uri: &Uri,
     headers: &HeaderMap,
-) -> Result<(), Denial> {
-    let changes =
-        matches!(need, Need::Right(Right::Delete | Right::Operate) | Need::Cluster(Right::Operate));
+) -> Result<(), AccessDenial> {
+    let changes = matches!(
+        need,
+        AccessRequirement::Right(Permission::Delete | Permission::Operate)
+            | AccessRequirement::Cluster(Permission::Operate)
+    );
     let Some(origin) = headers.get(ORIGIN).filter(|_| changes && method != Method::GET) else {
         return Ok(());
     };
@@ -25,23 +28,24 @@ pub fn check_site(
     let own = own.or_else(|| headers.get(HOST).map(HeaderValue::as_bytes));
     let origin = origin.as_bytes();
     let from = [&b"https://"[..], b"http://"].into_iter().find_map(|s| origin.strip_prefix(s));
-    if from.is_some() && from == own { Ok(()) } else { Err(Denial::OtherSite) }
+    if from.is_some() && from == own { Ok(()) } else { Err(AccessDenial::OtherSite) }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn check(right: Right, method: Method, uri: &str, origin: Option<&'static str>) -> bool {
+    fn check(right: Permission, method: Method, uri: &str, origin: Option<&'static str>) -> bool {
         let mut headers = HeaderMap::new();
         headers.insert(HOST, HeaderValue::from_static("clew:3200"));
         headers.extend(origin.map(|origin| (ORIGIN, HeaderValue::from_static(origin))));
-        check_site(Need::Right(right), &method, &uri.parse().unwrap(), &headers).is_ok()
+        check_site(AccessRequirement::Right(right), &method, &uri.parse().unwrap(), &headers)
+            .is_ok()
     }
 
     #[test]
     fn only_own_pages_change_anything() {
-        let delete = |origin| check(Right::Delete, Method::POST, "/api/deletions", origin);
+        let delete = |origin| check(Permission::Delete, Method::POST, "/api/deletions", origin);
         assert!(
             delete(None) && delete(Some("http://clew:3200")) && delete(Some("https://clew:3200"))
         );
@@ -49,14 +53,20 @@ mod tests {
             assert!(!delete(Some(other)), "{other}");
         }
         let other = Some("http://evil.example");
-        assert!(!check(Right::Operate, Method::PUT, "/api/sampling", other));
+        assert!(!check(Permission::Operate, Method::PUT, "/api/sampling", other));
         let headers = HeaderMap::from_iter([(ORIGIN, HeaderValue::from_static("null"))]);
-        let (flush, uri) = (Need::Cluster(Right::Operate), Uri::from_static("/flush"));
-        assert_eq!(check_site(flush, &Method::POST, &uri, &headers), Err(Denial::OtherSite));
-        assert!(check(Right::Read, Method::POST, "/api/search", other));
-        assert!(check(Right::Delete, Method::GET, "/api/deletions", other));
+        let (flush, uri) =
+            (AccessRequirement::Cluster(Permission::Operate), Uri::from_static("/flush"));
+        assert_eq!(check_site(flush, &Method::POST, &uri, &headers), Err(AccessDenial::OtherSite));
+        assert!(check(Permission::Read, Method::POST, "/api/search", other));
+        assert!(check(Permission::Delete, Method::GET, "/api/deletions", other));
         // HTTP/2 has the host in the address.
-        assert!(!check(Right::Operate, Method::POST, "http://b/flush", Some("http://clew:3200")));
-        assert!(check(Right::Operate, Method::POST, "http://b/flush", Some("http://b")));
+        assert!(!check(
+            Permission::Operate,
+            Method::POST,
+            "http://b/flush",
+            Some("http://clew:3200")
+        ));
+        assert!(check(Permission::Operate, Method::POST, "http://b/flush", Some("http://b")));
     }
 }

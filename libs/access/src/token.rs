@@ -15,12 +15,12 @@ pub(crate) const PREFIX: &str = "clew_";
 const ALGORITHM: &str = "sha256:";
 
 /// A new token. It is shown once, and kept nowhere.
-pub struct Token(String);
+pub struct ApiToken(String);
 
-impl Token {
+impl ApiToken {
     /// A token from random bytes, which must be good enough for secrets.
-    pub fn from_random(bytes: [u8; 32]) -> Token {
-        Token(format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(bytes)))
+    pub fn from_random(bytes: [u8; 32]) -> ApiToken {
+        ApiToken(format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(bytes)))
     }
 
     /// The token itself, for its owner.
@@ -30,11 +30,11 @@ impl Token {
 
     /// What the file of credentials has of it.
     pub fn hash(&self) -> TokenHash {
-        TokenHash::of(&self.0)
+        TokenHash::from_token(&self.0)
     }
 }
 
-impl std::fmt::Debug for Token {
+impl std::fmt::Debug for ApiToken {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("<secret>")
     }
@@ -47,26 +47,27 @@ pub struct TokenHash([u8; 32]);
 /// A text that should be the hash of a token. It is not repeated, as it may be the token itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("invalid hash: use `clew token new`, which prints the token and its hash")]
-pub struct NotAHash;
+pub struct TokenHashError;
 
 impl TokenHash {
     /// The hash of what a client sends.
-    pub fn of(token: &str) -> TokenHash {
+    pub fn from_token(token: &str) -> TokenHash {
         TokenHash(Sha256::digest(token.as_bytes()).into())
     }
 
     /// Reads a hash.
     ///
     /// # Errors
-    /// [`NotAHash`] for anything else.
-    pub fn parse(text: &str) -> Result<TokenHash, NotAHash> {
-        let digits = text.trim().strip_prefix(ALGORITHM).ok_or(NotAHash)?;
+    /// [`TokenHashError`] for anything else.
+    pub fn parse(text: &str) -> Result<TokenHash, TokenHashError> {
+        let digits = text.trim().strip_prefix(ALGORITHM).ok_or(TokenHashError)?;
         if digits.len() != 64 || !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
-            return Err(NotAHash);
+            return Err(TokenHashError);
         }
         let mut hash = [0; 32];
         for (at, byte) in hash.iter_mut().enumerate() {
-            *byte = u8::from_str_radix(&digits[2 * at..2 * at + 2], 16).map_err(|_| NotAHash)?;
+            *byte =
+                u8::from_str_radix(&digits[2 * at..2 * at + 2], 16).map_err(|_| TokenHashError)?;
         }
         Ok(TokenHash(hash))
     }
@@ -89,7 +90,7 @@ impl<'de> Deserialize<'de> for TokenHash {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         // Of any type: serde's own complaint about a wrong one would show the value.
         let value = serde_json::Value::deserialize(deserializer)?;
-        let text = value.as_str().ok_or(NotAHash);
+        let text = value.as_str().ok_or(TokenHashError);
         text.and_then(TokenHash::parse).map_err(serde::de::Error::custom)
     }
 }
@@ -101,9 +102,12 @@ mod tests {
     #[test]
     fn a_hash_is_the_one_that_sha256sum_prints() {
         let text = "sha256:ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
-        assert_eq!(TokenHash::of("abc").to_string(), text);
-        assert_eq!(TokenHash::parse(text), Ok(TokenHash::of("abc")));
-        assert_eq!(TokenHash::parse(&text.replace("ba78", "BA78")), Ok(TokenHash::of("abc")));
+        assert_eq!(TokenHash::from_token("abc").to_string(), text);
+        assert_eq!(TokenHash::parse(text), Ok(TokenHash::from_token("abc")));
+        assert_eq!(
+            TokenHash::parse(&text.replace("ba78", "BA78")),
+            Ok(TokenHash::from_token("abc"))
+        );
     }
 
     #[test]
@@ -118,9 +122,9 @@ mod tests {
 
     #[test]
     fn tokens_are_long_and_never_printed() {
-        let token = Token::from_random([255; 32]);
+        let token = ApiToken::from_random([255; 32]);
         assert_eq!(token.reveal().len(), PREFIX.len() + 43);
         assert!(!format!("{token:?}").contains(PREFIX));
-        assert_eq!(token.hash(), TokenHash::of(token.reveal()));
+        assert_eq!(token.hash(), TokenHash::from_token(token.reveal()));
     }
 }

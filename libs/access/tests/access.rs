@@ -5,7 +5,10 @@
 use std::collections::BTreeSet;
 
 use base64::Engine as _;
-use clew_access::{Credentials, Denial, Entry, Need, Right, Tenants, Token};
+use clew_access::{
+    AccessDenial, AccessRequirement, ApiToken, CredentialEntry, Credentials, Permission,
+    TenantScope,
+};
 use clew_model::UnixNanos;
 use http::{HeaderMap, HeaderValue};
 use proptest::prelude::*;
@@ -13,10 +16,10 @@ use serde_json::{Value, json};
 
 const NOW: UnixNanos = UnixNanos::from_seconds(1_800_000_000);
 
-fn entry(number: u8, rights: &[Right], tenants: &[&str]) -> Entry {
-    Entry {
+fn entry(number: u8, rights: &[Permission], tenants: &[&str]) -> CredentialEntry {
+    CredentialEntry {
         name: format!("user-{number}"),
-        hash: Some(Token::from_random([number; 32]).hash()),
+        hash: Some(ApiToken::from_random([number; 32]).hash()),
         certificate: None,
         rights: rights.to_vec(),
         tenants: tenants.iter().map(ToString::to_string).collect(),
@@ -31,7 +34,7 @@ fn with(name: &'static str, value: &str) -> HeaderMap {
 }
 
 fn bearer(number: u8) -> HeaderMap {
-    with("authorization", &format!("Bearer {}", Token::from_random([number; 32]).reveal()))
+    with("authorization", &format!("Bearer {}", ApiToken::from_random([number; 32]).reveal()))
 }
 
 fn basic(user: &str, password: &str) -> HeaderMap {
@@ -41,40 +44,42 @@ fn basic(user: &str, password: &str) -> HeaderMap {
 
 #[test]
 fn a_token_works_as_bearer_and_as_password() {
-    let known = Credentials::new(&[entry(1, &[Right::Read], &[])], false).unwrap();
-    let token = Token::from_random([1; 32]);
+    let known = Credentials::new(&[entry(1, &[Permission::Read], &[])], false).unwrap();
+    let token = ApiToken::from_random([1; 32]);
     let name = |headers: &HeaderMap| known.identify(headers, &[], NOW).map(|who| who.name.clone());
     assert_eq!(name(&bearer(1)), Ok("user-1".to_owned()));
     assert_eq!(name(&basic("user-1", token.reveal())), Ok("user-1".to_owned()));
     let lower = with("authorization", &format!("bearer   {} ", token.reveal()));
     assert_eq!(name(&lower), Ok("user-1".to_owned()));
     for unknown in [bearer(2), basic("other", token.reveal()), basic("user-1", ""), basic("", "")] {
-        assert_eq!(name(&unknown), Err(Denial::Unknown));
+        assert_eq!(name(&unknown), Err(AccessDenial::Unknown));
     }
     // The hash in the file opens nothing.
     let hash = with("authorization", &format!("Bearer {}", token.hash()));
-    assert_eq!(name(&hash), Err(Denial::Unknown));
-    assert_eq!(name(&HeaderMap::new()), Err(Denial::Missing));
+    assert_eq!(name(&hash), Err(AccessDenial::Unknown));
+    assert_eq!(name(&HeaderMap::new()), Err(AccessDenial::Missing));
     for text in ["", "Bearer", token.reveal(), "Basic !", "Basic YQ==", "Negotiate YQ=="] {
-        assert_eq!(name(&with("authorization", text)), Err(Denial::Malformed), "{text}");
+        assert_eq!(name(&with("authorization", text)), Err(AccessDenial::Malformed), "{text}");
     }
     let mut twice = bearer(1);
     twice.append("authorization", bearer(1)["authorization"].clone());
     assert_eq!(name(&twice), Ok("user-1".to_owned()));
     twice.append("authorization", bearer(2)["authorization"].clone());
-    assert_eq!(name(&twice), Err(Denial::Malformed));
+    assert_eq!(name(&twice), Err(AccessDenial::Malformed));
 }
 
 #[test]
 fn tokens_expire_and_can_overlap() {
-    let old =
-        Entry { expires: Some("2027-01-15T08:00:00Z".to_owned()), ..entry(1, &[Right::Read], &[]) };
-    let new = Entry { name: old.name.clone(), ..entry(2, &[Right::Read], &[]) };
+    let old = CredentialEntry {
+        expires: Some("2027-01-15T08:00:00Z".to_owned()),
+        ..entry(1, &[Permission::Read], &[])
+    };
+    let new = CredentialEntry { name: old.name.clone(), ..entry(2, &[Permission::Read], &[]) };
     let known = Credentials::new(&[old, new], false).unwrap();
     assert_eq!(known.len(), 2);
     let before = UnixNanos(NOW.0 - 1);
     assert!(known.identify(&bearer(1), &[], before).is_ok());
-    let expired = Denial::Expired { name: "user-1".to_owned() };
+    let expired = AccessDenial::Expired { name: "user-1".to_owned() };
     assert_eq!(known.identify(&bearer(1), &[], NOW), Err(expired));
     assert!(known.identify(&bearer(2), &[], NOW).is_ok());
     for (end, is_valid) in [
@@ -83,7 +88,8 @@ fn tokens_expire_and_can_overlap() {
         ("1900-01-01T00:00:00Z", false),
         ("9999-12-31T23:59:59Z", true),
     ] {
-        let entry = Entry { expires: Some(end.to_owned()), ..entry(1, &[Right::Read], &[]) };
+        let entry =
+            CredentialEntry { expires: Some(end.to_owned()), ..entry(1, &[Permission::Read], &[]) };
         let known = Credentials::new(&[entry], false).unwrap();
         assert_eq!(known.identify(&bearer(1), &[], NOW).is_ok(), is_valid, "{end}");
     }
@@ -94,13 +100,13 @@ fn a_certificate_stands_for_a_token() {
     let known = |certificates: &[&str]| {
         let listed = certificates.iter().zip(0..).map(|(certificate, number)| {
             let certificate = Some((*certificate).to_owned());
-            let entry = entry(number, &[Right::Read], &[]);
-            Entry { hash: None, certificate, ..entry }
+            let entry = entry(number, &[Permission::Read], &[]);
+            CredentialEntry { hash: None, certificate, ..entry }
         });
         Credentials::new(&listed.collect::<Vec<_>>(), false)
     };
     let file = known(&["DNS:Shop.internal", "URI:spiffe://x/Shop", "CN=shop"]).unwrap();
-    assert!(file.have_certificates());
+    assert!(file.has_certificates());
     let who = |headers: &HeaderMap, names: &[&str]| {
         let names: Vec<String> = names.iter().map(ToString::to_string).collect();
         file.identify(headers, &names, NOW).map(|who| who.name.clone())
@@ -112,13 +118,15 @@ fn a_certificate_stands_for_a_token() {
     assert_eq!(who(&none, &["CN=shop", "CN=shop"]), user(2));
     // Names of another kind, in other letters, or that begin alike.
     for other in ["CN=shop.internal", "URI:spiffe://x/shop", "CN=Shop", "DNS:shop", "URI:CN=shop"] {
-        assert!(matches!(who(&none, &[other]), Err(Denial::Stranger { names }) if names == other));
+        assert!(
+            matches!(who(&none, &[other]), Err(AccessDenial::Stranger { names }) if names == other)
+        );
     }
     let both = who(&none, &["CN=shop", "DNS:shop.internal"]);
-    assert!(matches!(both, Err(Denial::Ambiguous { .. })));
+    assert!(matches!(both, Err(AccessDenial::Ambiguous { .. })));
     // A token counts first, and a wrong one is not made good.
-    assert_eq!(who(&bearer(1), &["CN=shop"]), Err(Denial::Unknown));
-    assert_eq!(who(&none, &[]), Err(Denial::Missing));
+    assert_eq!(who(&bearer(1), &["CN=shop"]), Err(AccessDenial::Unknown));
+    assert_eq!(who(&none, &[]), Err(AccessDenial::Missing));
     for wrong in ["shop", "DNS:", "dns:shop", "CN: shop", ""] {
         let error = known(&[wrong]).unwrap_err().to_string();
         assert!(error.contains("invalid certificate"), "{error}");
@@ -127,7 +135,7 @@ fn a_certificate_stands_for_a_token() {
 
 #[test]
 fn mistakes_in_the_file_are_named_without_secrets() {
-    let good = json!(entry(1, &[Right::Read], &["a"]));
+    let good = json!(entry(1, &[Permission::Read], &["a"]));
     let with = |key: &str, value: Value| {
         let mut changed = good.clone();
         changed[key] = value;
@@ -151,7 +159,7 @@ fn mistakes_in_the_file_are_named_without_secrets() {
         (with("hash", json!(null)), true, "use either hash"),
         (with("certificate", json!("CN=a")), true, "use either hash"),
     ] {
-        let entries = Entry::parse_all(document.clone());
+        let entries = CredentialEntry::parse_all(document.clone());
         let known = entries.and_then(|entries| Credentials::new(&entries, multitenancy));
         let error = known.unwrap_err().to_string();
         assert!(error.contains(word), "{document}: {error}");
@@ -161,28 +169,35 @@ fn mistakes_in_the_file_are_named_without_secrets() {
 
 #[test]
 fn an_operator_without_tenants_is_one_of_all_tenants() {
-    let known = Credentials::new(&[entry(1, &[Right::Operate], &[])], true).unwrap();
+    let known = Credentials::new(&[entry(1, &[Permission::Operate], &[])], true).unwrap();
     let who = known.identify(&bearer(1), &[], NOW).unwrap();
-    assert_eq!(who.admit(Need::Right(Right::Operate), &mut with("x-scope-orgid", "b")), Ok(()));
+    assert_eq!(
+        who.authorize(
+            AccessRequirement::Right(Permission::Operate),
+            &mut with("x-scope-orgid", "b")
+        ),
+        Ok(())
+    );
 }
 
 #[test]
 fn all_tenants_are_a_star() {
-    let known = Credentials::new(&[entry(1, &[Right::Read], &["*"])], true).unwrap();
+    let known = Credentials::new(&[entry(1, &[Permission::Read], &["*"])], true).unwrap();
     let who = known.identify(&bearer(1), &[], NOW).unwrap();
-    assert_eq!(who.permissions[&Right::Read], Tenants::All);
+    assert_eq!(who.permissions[&Permission::Read], TenantScope::All);
     let mut headers = with("x-scope-orgid", "a|b");
-    assert_eq!(who.admit(Need::Right(Right::Read), &mut headers), Ok(()));
+    assert_eq!(who.authorize(AccessRequirement::Right(Permission::Read), &mut headers), Ok(()));
 }
 
 #[test]
 fn the_only_tenant_need_not_be_named() {
-    let entries = [entry(1, &[Right::Read], &["a"]), entry(2, &[Right::Read], &["a", "b"])];
+    let entries =
+        [entry(1, &[Permission::Read], &["a"]), entry(2, &[Permission::Read], &["a", "b"])];
     let known = Credentials::new(&entries, true).unwrap();
     for (number, expected) in [(1, Some("a")), (2, None)] {
         for mut headers in [HeaderMap::new(), with("x-scope-orgid", "")] {
             let who = known.identify(&bearer(number), &[], NOW).unwrap();
-            who.admit(Need::Right(Right::Read), &mut headers).unwrap();
+            who.authorize(AccessRequirement::Right(Permission::Read), &mut headers).unwrap();
             let named = headers.get("x-scope-orgid").map(|value| value.to_str().unwrap());
             assert_eq!(named.filter(|named| !named.is_empty()), expected);
         }
@@ -192,9 +207,9 @@ fn the_only_tenant_need_not_be_named() {
 proptest! {
     #[test]
     fn only_what_was_granted_is_allowed(
-        rights in prop::sample::subsequence(Right::ALL.to_vec(), 1..=5),
+        rights in prop::sample::subsequence(Permission::ALL.to_vec(), 1..=5),
         own in prop::sample::subsequence(vec!["a", "b", "a.b"], 1..=3),
-        asked in prop::sample::select(Right::ALL.to_vec()),
+        asked in prop::sample::select(Permission::ALL.to_vec()),
         named in prop::collection::vec(prop::collection::vec("[ab.]{0,3}", 1..3), 0..3),
     ) {
         let known = Credentials::new(&[entry(1, &rights, &own)], true).unwrap();
@@ -203,13 +218,13 @@ proptest! {
         for ids in &named {
             headers.append("x-scope-orgid", HeaderValue::from_str(&ids.join("|")).unwrap());
         }
-        let allowed = who.admit(Need::Right(asked), &mut headers).is_ok();
+        let allowed = who.authorize(AccessRequirement::Right(asked), &mut headers).is_ok();
         let own: BTreeSet<&str> = own.into_iter().chain([""]).collect();
         let is_own = named.iter().flatten().all(|id| own.contains(id.as_str()));
-        let is_included = asked == Right::Monitor && rights.contains(&Right::Operate);
+        let is_included = asked == Permission::Monitor && rights.contains(&Permission::Operate);
         let is_granted = rights.contains(&asked) || is_included;
         prop_assert_eq!(allowed, is_granted && is_own);
-        prop_assert_eq!(who.admit(Need::Cluster(asked), &mut headers).is_ok(), is_granted);
+        prop_assert_eq!(who.authorize(AccessRequirement::Cluster(asked), &mut headers).is_ok(), is_granted);
     }
 
     #[test]

@@ -7,7 +7,9 @@ use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use clew_access::{Credential, Denial, Issuer, JwtConfig, Keys, Right, Tenants};
+use clew_access::{
+    AccessDenial, Credential, JwtConfig, JwtIssuer, Permission, SigningKeys, TenantScope,
+};
 use clew_model::UnixNanos;
 use proptest::prelude::*;
 use serde_json::{Value, json};
@@ -37,7 +39,7 @@ fn sign(pair: &EcdsaKeyPair, header: &Value, claims: &Value) -> String {
     format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature))
 }
 
-fn issuer() -> Issuer {
+fn issuer() -> JwtIssuer {
     let config = JwtConfig {
         issuer: "https://id.example".to_owned(),
         audience: vec!["clew".to_owned(), "traces".to_owned()],
@@ -45,7 +47,7 @@ fn issuer() -> Issuer {
         rights: vec!["read".to_owned()],
         ..JwtConfig::default()
     };
-    Issuer::new(&config, false).unwrap().unwrap()
+    JwtIssuer::new(&config, false).unwrap().unwrap()
 }
 
 fn claims(change: impl FnOnce(&mut Value)) -> Value {
@@ -58,11 +60,12 @@ fn claims(change: impl FnOnce(&mut Value)) -> Value {
 #[test]
 fn tokens_are_for_clew_and_of_its_provider() {
     let pair = pair();
-    let keys = Keys::parse(json!({"keys": [jwk(&pair, "a")]}).to_string().as_bytes()).unwrap();
+    let keys =
+        SigningKeys::parse(json!({"keys": [jwk(&pair, "a")]}).to_string().as_bytes()).unwrap();
     let header = json!({"alg": "ES256", "kid": "a"});
     let identify = |claims: &Value| issuer().identify(&sign(&pair, &header, claims), &keys, NOW);
     let who = identify(&claims(|_| ())).unwrap();
-    assert_eq!((who.name.as_str(), who.permissions.contains_key(&Right::Read)), ("ada", true));
+    assert_eq!((who.name.as_str(), who.permissions.contains_key(&Permission::Read)), ("ada", true));
     identify(&claims(|claims| claims["aud"] = json!(["other", "clew"]))).unwrap();
     for (claim, value, word) in [
         ("aud", json!("other"), "`aud`"),
@@ -87,15 +90,15 @@ fn tokens_are_for_clew_and_of_its_provider() {
 fn only_the_key_of_the_provider_signs() {
     let [ours, other] = [pair(), pair()];
     let jwks = json!({"keys": [jwk(&ours, "a"), {"kty": "oct", "kid": "b", "k": "c2VjcmV0"}]});
-    let keys = Keys::parse(jwks.to_string().as_bytes()).unwrap();
+    let keys = SigningKeys::parse(jwks.to_string().as_bytes()).unwrap();
     assert_eq!(keys.len(), 1);
     let claims = claims(|_| ());
     let refused = |token: &str| issuer().identify(token, &keys, NOW).unwrap_err();
     let header = |alg: &str, kid: &str| json!({"alg": alg, "kid": kid});
-    let is_invalid = |token: &str| matches!(refused(token), Denial::Invalid { .. });
+    let is_invalid = |token: &str| matches!(refused(token), AccessDenial::Invalid { .. });
 
     assert!(is_invalid(&sign(&other, &header("ES256", "a"), &claims)));
-    assert_eq!(refused(&sign(&ours, &header("ES256", "c"), &claims)), Denial::UnknownKey);
+    assert_eq!(refused(&sign(&ours, &header("ES256", "c"), &claims)), AccessDenial::UnknownKey);
     for alg in ["none", "NONE", "ES384", "RS256", "EdDSA", "HS256"] {
         assert!(is_invalid(&sign(&ours, &header(alg, "a"), &claims)), "{alg}");
         let unsigned = format!("{}.{}.", part(&header(alg, "a")), part(&claims));
@@ -125,7 +128,7 @@ fn keys_that_sign_nothing_are_left_out() {
     let with = |name: &str, value: Value| {
         let mut key = jwk(&pair, "a");
         key[name] = value;
-        Keys::parse(json!({"keys": [key, 7, {"kty": "new"}]}).to_string().as_bytes())
+        SigningKeys::parse(json!({"keys": [key, 7, {"kty": "new"}]}).to_string().as_bytes())
     };
     assert_eq!(with("key_ops", json!(["verify", "encrypt"])).unwrap().len(), 1);
     assert_eq!(with("alg", json!("ES256")).unwrap().len(), 1);
@@ -141,12 +144,12 @@ fn keys_that_sign_nothing_are_left_out() {
         assert!(with(name, value).is_err(), "{name}");
     }
     for text in ["", "[]", "{}", "{\"keys\": {}}", "{\"keys\": []}"] {
-        assert!(Keys::parse(text.as_bytes()).is_err(), "{text}");
+        assert!(SigningKeys::parse(text.as_bytes()).is_err(), "{text}");
     }
     // One without a name is for tokens that name none.
     let mut nameless = jwk(&pair, "");
     nameless.as_object_mut().unwrap().remove("kid");
-    let keys = Keys::parse(json!({"keys": [nameless]}).to_string().as_bytes()).unwrap();
+    let keys = SigningKeys::parse(json!({"keys": [nameless]}).to_string().as_bytes()).unwrap();
     let token = sign(&pair, &json!({"alg": "ES256"}), &claims(|_| ()));
     assert!(issuer().identify(&token, &keys, NOW).is_ok());
 }
@@ -156,7 +159,7 @@ fn a_refusal_names_what_came_and_what_is_expected() {
     // Without any keys: the cause is told even if another provider signed the token.
     let refuse = |claims: Value| {
         let token = sign(&pair(), &json!({"alg": "ES256", "kid": "other"}), &claims);
-        issuer().identify(&token, &Keys::default(), NOW).unwrap_err().to_string()
+        issuer().identify(&token, &SigningKeys::default(), NOW).unwrap_err().to_string()
     };
     for (claims, came) in [
         (json!({"iss": "https://id.example", "aud": "account"}), r#"`aud` "account""#),
@@ -177,7 +180,8 @@ fn a_refusal_names_what_came_and_what_is_expected() {
 #[test]
 fn logout_tokens_are_refused() {
     let pair = pair();
-    let keys = Keys::parse(json!({"keys": [jwk(&pair, "a")]}).to_string().as_bytes()).unwrap();
+    let keys =
+        SigningKeys::parse(json!({"keys": [jwk(&pair, "a")]}).to_string().as_bytes()).unwrap();
     let logout = json!({"http://schemas.openid.net/event/backchannel-logout": {}});
     for (typ, claim, value, is_accepted) in [
         ("JWT", "typ", json!("ID"), true),
@@ -206,9 +210,10 @@ fn sign_in(settings: &Value, extra: &Value) -> Credential {
     };
     merge(&mut config, &provider);
     merge(&mut config, settings);
-    let issuer = Issuer::new(&serde_json::from_value(config).unwrap(), true).unwrap().unwrap();
+    let issuer = JwtIssuer::new(&serde_json::from_value(config).unwrap(), true).unwrap().unwrap();
     let pair = pair();
-    let keys = Keys::parse(json!({"keys": [jwk(&pair, "a")]}).to_string().as_bytes()).unwrap();
+    let keys =
+        SigningKeys::parse(json!({"keys": [jwk(&pair, "a")]}).to_string().as_bytes()).unwrap();
     let token = sign(&pair, &json!({"alg": "ES256"}), &claims(|claims| merge(claims, extra)));
     issuer.identify(&token, &keys, NOW).unwrap()
 }
@@ -217,8 +222,8 @@ fn sign_in(settings: &Value, extra: &Value) -> Credential {
 fn format_permissions(who: &Credential) -> String {
     let permissions = who.permissions.iter().map(|(right, tenants)| {
         let tenants = match tenants {
-            Tenants::All => vec!["*"],
-            Tenants::Only(ids) => ids.iter().map(|id| id.as_str()).collect(),
+            TenantScope::All => vec!["*"],
+            TenantScope::Only(ids) => ids.iter().map(|id| id.as_str()).collect(),
         };
         format!("{}:{}", right.as_str(), tenants.join(","))
     });
@@ -295,7 +300,7 @@ fn groups_and_roles_are_mapped() {
 proptest! {
     #[test]
     fn no_token_and_no_keys_do_harm(token in "[\\PC.]{0,60}", keys in ".{0,60}") {
-        let _ = Keys::parse(keys.as_bytes());
-        prop_assert!(issuer().identify(&token, &Keys::default(), NOW).is_err());
+        let _ = SigningKeys::parse(keys.as_bytes());
+        prop_assert!(issuer().identify(&token, &SigningKeys::default(), NOW).is_err());
     }
 }

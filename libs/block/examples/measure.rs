@@ -10,13 +10,13 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use clew_block::{
-    Block, BlockMeta, BlockOptions, Heritage, Origin, SearchSections, SpanTable, TableRows,
-    write_block,
+    Block, BlockMeta, BlockOptions, BlockOrigin, CompactionMeta, SearchSections, SpanTable,
+    TablePrefix, write_block,
 };
 use clew_model::TenantId;
 use clew_model::wire::{put_bytes_field, put_fixed64_field, put_varint_field};
-use clew_traceql::plan::{Condition, Field, Intrinsic, Scope, Test};
-use clew_traceql::value::{Kind, Static, Status};
+use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate};
+use clew_traceql::value::{SpanKind, SpanStatus, Static};
 
 const SPANS_PER_TRACE: u64 = 20;
 const SPANS_PER_BATCH: u64 = 400;
@@ -159,12 +159,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         let options = BlockOptions { page_level: level, ..BlockOptions::default() };
         let meta = BlockMeta {
             tenant: TenantId::single(),
-            origin: Origin::default(),
+            origin: BlockOrigin::default(),
             lineage: vec![],
-            heritage: Heritage::default(),
+            compaction_meta: CompactionMeta::default(),
         };
         let started = processor_micros();
-        let rows = [TableRows { table: &table, rows_max: u32::MAX }];
+        let rows = [TablePrefix { table: &table, rows_max: u32::MAX }];
         let block = write_block(&rows, &options, meta)?;
         let elapsed = processor_micros() - started;
         println!("block, level {level} {:8.2} µs/span", per(elapsed));
@@ -227,65 +227,74 @@ fn read(
     Ok(())
 }
 
-fn conditions() -> Vec<(&'static str, Condition)> {
-    let attribute = |scope, key: &str| Field::Attribute(scope, key.into());
-    let equals = |text: &str| Test::Equals(Static::String(text.into()));
-    let condition = |field, test| Condition { field, test };
+fn conditions() -> Vec<(&'static str, FieldCondition)> {
+    let attribute = |scope, key: &str| ScopedField::Attribute(scope, key.into());
+    let equals = |text: &str| ValuePredicate::Equals(Static::String(text.into()));
+    let condition = |field, test| FieldCondition { field, test };
     vec![
         (
             "status = error",
             condition(
-                Field::Intrinsic(Intrinsic::Status),
-                Test::Equals(Static::Status(Status::Error)),
+                ScopedField::Intrinsic(Intrinsic::Status),
+                ValuePredicate::Equals(Static::Status(SpanStatus::Error)),
             ),
         ),
         (
             "kind = server",
-            condition(Field::Intrinsic(Intrinsic::Kind), Test::Equals(Static::Kind(Kind::Server))),
+            condition(
+                ScopedField::Intrinsic(Intrinsic::Kind),
+                ValuePredicate::Equals(Static::Kind(SpanKind::Server)),
+            ),
         ),
         (
             "root",
             condition(
-                Field::Intrinsic(Intrinsic::NestedSetParent),
-                Test::NumberRange(Bound::Unbounded, Bound::Excluded(0.0)),
+                ScopedField::Intrinsic(Intrinsic::NestedSetParent),
+                ValuePredicate::NumberRange(Bound::Unbounded, Bound::Excluded(0.0)),
             ),
         ),
         (
             "duration > 19ms",
             condition(
-                Field::Intrinsic(Intrinsic::Duration),
-                Test::NumberRange(Bound::Excluded(19_000_000.0), Bound::Unbounded),
+                ScopedField::Intrinsic(Intrinsic::Duration),
+                ValuePredicate::NumberRange(Bound::Excluded(19_000_000.0), Bound::Unbounded),
             ),
         ),
         (
             "resource.service.name",
-            condition(attribute(Scope::Resource, "service.name"), equals("service-3")),
+            condition(attribute(AttributeScope::Resource, "service.name"), equals("service-3")),
         ),
         (
             "span.http.route",
-            condition(attribute(Scope::Span, "http.route"), equals("/api/v1/resource7/{id}")),
+            condition(
+                attribute(AttributeScope::Span, "http.route"),
+                equals("/api/v1/resource7/{id}"),
+            ),
         ),
         (
             "span.http.request.method",
-            condition(attribute(Scope::Span, "http.request.method"), equals("GET")),
+            condition(attribute(AttributeScope::Span, "http.request.method"), equals("GET")),
         ),
-        ("span.request.id exists", condition(attribute(Scope::Span, "request.id"), Test::Exists)),
+        (
+            "span.request.id exists",
+            condition(attribute(AttributeScope::Span, "request.id"), ValuePredicate::Exists),
+        ),
         (
             "span.request.id, one",
-            condition(attribute(Scope::Span, "request.id"), equals("0000000000000000")),
+            condition(attribute(AttributeScope::Span, "request.id"), equals("0000000000000000")),
         ),
         (
             "span.body.size range",
             condition(
-                attribute(Scope::Span, "http.response.body.size"),
-                Test::NumberRange(Bound::Included(1e6), Bound::Included(2e6)),
+                attribute(AttributeScope::Span, "http.response.body.size"),
+                ValuePredicate::NumberRange(Bound::Included(1e6), Bound::Included(2e6)),
             ),
         ),
         (
             "span.user.id regex",
             condition(
-                attribute(Scope::Span, "user.id"),
-                Test::Matches(std::sync::Arc::new(
+                attribute(AttributeScope::Span, "user.id"),
+                ValuePredicate::Matches(std::sync::Arc::new(
                     regex::Regex::new("^(?s:user-1.*)$")
                         .unwrap_or_else(|error| unreachable!("{error}")),
                 )),

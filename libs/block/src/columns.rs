@@ -10,15 +10,18 @@
 //! (4 bytes each, little endian, ascending), then the ids (8 bytes each). Earlier writers left that
 //! out.
 
-mod view;
+pub(crate) mod narrow;
+pub(crate) mod quantized_duration;
+pub(crate) mod start_seconds;
+pub(crate) mod step_grid;
 
 use bytes::Bytes;
 use clew_model::wire::put_varint;
 
-pub use self::view::Columns;
-use crate::codec::{ByteReader, narrow, verify};
+use crate::encoding::bitpacking::{PackedColumn, put_column};
+use crate::encoding::codec::{SectionReader, to_u32, verify_checksum};
 use crate::error::BlockError;
-use crate::packed::{Column, put_column};
+pub use crate::index::column_reader::BlockColumns;
 use crate::page::PageEntry;
 
 const SECTION: &str = "columns";
@@ -27,7 +30,7 @@ const ROW_BYTES: usize = 4;
 
 /// Where a span's parent is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Parent {
+pub enum ParentLocation {
     /// It has none: the span is a root.
     Root,
     /// Not in this block.
@@ -36,16 +39,16 @@ pub enum Parent {
     Row(u32),
 }
 
-impl Parent {
+impl ParentLocation {
     /// What the parent column holds at `row`.
-    fn decode(row: u32, coded: u64) -> Option<Parent> {
+    fn decode(row: u32, coded: u64) -> Option<ParentLocation> {
         Some(match coded {
-            0 => Parent::Root,
-            1 => Parent::Elsewhere,
+            0 => ParentLocation::Root,
+            1 => ParentLocation::Elsewhere,
             coded => {
                 let coded = coded - 2;
                 let back = (coded >> 1).cast_signed() ^ -(coded & 1).cast_signed();
-                Parent::Row(u32::try_from(i64::from(row).checked_sub(back)?).ok()?)
+                ParentLocation::Row(u32::try_from(i64::from(row).checked_sub(back)?).ok()?)
             }
         })
     }
@@ -61,17 +64,17 @@ pub(crate) struct ColumnsWriter {
     kinds: Vec<u64>,
     statuses: Vec<u64>,
     parents: Vec<u64>,
-    absent: AbsentParents,
+    absent: ExternalParentIds,
 }
 
 /// Ids of parents that are elsewhere, by the rows of their children counted from the page's first.
 #[derive(Debug, Default)]
-struct AbsentParents {
+struct ExternalParentIds {
     rows: Vec<u8>,
     ids: Vec<u8>,
 }
 
-impl AbsentParents {
+impl ExternalParentIds {
     fn finish(&mut self, out: &mut Vec<u8>) {
         put_varint(out, (self.ids.len() / ID_BYTES) as u64);
         out.append(&mut self.rows);
@@ -88,15 +91,15 @@ pub(crate) struct ColumnRow {
     pub(crate) resource: u32,
     pub(crate) kind: u8,
     pub(crate) status: u8,
-    pub(crate) parent: Parent,
+    pub(crate) parent: ParentLocation,
     /// The id of a parent that is elsewhere, if it is known.
     pub(crate) absent_parent: Option<[u8; 8]>,
 }
 
 impl ColumnsWriter {
     pub(crate) fn push(&mut self, row: u32, values: &ColumnRow) {
-        if let (Parent::Elsewhere, Some(id)) = (values.parent, values.absent_parent) {
-            self.absent.rows.extend_from_slice(&narrow(self.starts.len()).to_le_bytes());
+        if let (ParentLocation::Elsewhere, Some(id)) = (values.parent, values.absent_parent) {
+            self.absent.rows.extend_from_slice(&to_u32(self.starts.len()).to_le_bytes());
             self.absent.ids.extend_from_slice(&id);
         }
         self.ids.extend_from_slice(&values.span_id);
@@ -106,9 +109,9 @@ impl ColumnsWriter {
         self.kinds.push(u64::from(values.kind));
         self.statuses.push(u64::from(values.status));
         self.parents.push(match values.parent {
-            Parent::Root => 0,
-            Parent::Elsewhere => 1,
-            Parent::Row(parent) => {
+            ParentLocation::Root => 0,
+            ParentLocation::Elsewhere => 1,
+            ParentLocation::Row(parent) => {
                 let back = i64::from(row) - i64::from(parent);
                 2 + ((back << 1) ^ (back >> 63)).cast_unsigned()
             }
@@ -130,17 +133,17 @@ impl ColumnsWriter {
 /// The columns of a page.
 #[derive(Debug, Clone)]
 pub(crate) struct ColumnChunk {
-    first_row: u32,
+    pub(crate) first_row: u32,
     /// The stored size.
     bytes: usize,
     ids: Bytes,
-    pub(crate) starts: Column,
-    pub(crate) durations: Column,
-    pub(crate) resources: Column,
-    kinds: Column,
-    statuses: Column,
-    parents: Column,
-    /// Rows and ids of [`AbsentParents`].
+    pub(crate) starts: PackedColumn,
+    pub(crate) durations: PackedColumn,
+    pub(crate) resources: PackedColumn,
+    pub(crate) kinds: PackedColumn,
+    pub(crate) statuses: PackedColumn,
+    parents: PackedColumn,
+    /// Rows and ids of [`ExternalParentIds`].
     absent_rows: Bytes,
     absent_ids: Bytes,
 }
@@ -148,19 +151,19 @@ pub(crate) struct ColumnChunk {
 impl ColumnChunk {
     /// Verifies and reads the chunk of the page that `entry` describes.
     pub(crate) fn parse(bytes: &Bytes, entry: &PageEntry) -> Result<ColumnChunk, BlockError> {
-        verify(SECTION, bytes, entry.columns_crc32c)?;
+        verify_checksum(SECTION, bytes, entry.columns_crc32c)?;
         let rows = entry.rows;
         let ids_length = (rows as usize).saturating_mul(ID_BYTES);
         if ids_length > bytes.len() {
             return Err(BlockError::corrupt(SECTION, "it ends too early"));
         }
         let (ids, rest) = (bytes.slice(..ids_length), bytes.slice(ids_length..));
-        let (starts, rest) = Column::parse(&rest, rows)?;
-        let (durations, rest) = Column::parse(&rest, rows)?;
-        let (resources, rest) = Column::parse(&rest, rows)?;
-        let (kinds, rest) = Column::parse(&rest, rows)?;
-        let (statuses, rest) = Column::parse(&rest, rows)?;
-        let (parents, rest) = Column::parse(&rest, rows)?;
+        let (starts, rest) = PackedColumn::parse(&rest, rows)?;
+        let (durations, rest) = PackedColumn::parse(&rest, rows)?;
+        let (resources, rest) = PackedColumn::parse(&rest, rows)?;
+        let (kinds, rest) = PackedColumn::parse(&rest, rows)?;
+        let (statuses, rest) = PackedColumn::parse(&rest, rows)?;
+        let (parents, rest) = PackedColumn::parse(&rest, rows)?;
         let (absent_rows, absent_ids) = parse_absent(&rest)?;
         Ok(ColumnChunk {
             first_row: entry.first_row,
@@ -206,41 +209,41 @@ impl ColumnChunk {
         size_of::<ColumnChunk>() + self.bytes
     }
 
-    fn at(&self, row: u32) -> Option<u32> {
+    fn row_offset(&self, row: u32) -> Option<u32> {
         row.checked_sub(self.first_row)
     }
 
     pub(crate) fn span_id(&self, row: u32) -> Option<[u8; 8]> {
-        let from = (self.at(row)? as usize).checked_mul(ID_BYTES)?;
+        let from = (self.row_offset(row)? as usize).checked_mul(ID_BYTES)?;
         self.ids.get(from..)?.first_chunk().copied()
     }
 
     pub(crate) fn start_in_trace(&self, row: u32) -> Option<u64> {
-        self.starts.get(self.at(row)?)
+        self.starts.get(self.row_offset(row)?)
     }
 
     pub(crate) fn duration(&self, row: u32) -> Option<u64> {
-        self.durations.get(self.at(row)?)
+        self.durations.get(self.row_offset(row)?)
     }
 
     pub(crate) fn resource(&self, row: u32) -> Option<u32> {
-        u32::try_from(self.resources.get(self.at(row)?)?).ok()
+        u32::try_from(self.resources.get(self.row_offset(row)?)?).ok()
     }
 
     pub(crate) fn kind(&self, row: u32) -> Option<u8> {
-        u8::try_from(self.kinds.get(self.at(row)?)?).ok()
+        u8::try_from(self.kinds.get(self.row_offset(row)?)?).ok()
     }
 
     pub(crate) fn status(&self, row: u32) -> Option<u8> {
-        u8::try_from(self.statuses.get(self.at(row)?)?).ok()
+        u8::try_from(self.statuses.get(self.row_offset(row)?)?).ok()
     }
 
-    pub(crate) fn parent(&self, row: u32) -> Option<Parent> {
-        Parent::decode(row, self.parents.get(self.at(row)?)?)
+    pub(crate) fn parent(&self, row: u32) -> Option<ParentLocation> {
+        ParentLocation::decode(row, self.parents.get(self.row_offset(row)?)?)
     }
 
     pub(crate) fn absent_parent(&self, row: u32) -> Option<[u8; 8]> {
-        let (row, rows) = (self.at(row)?, self.absent_rows.as_chunks::<ROW_BYTES>().0);
+        let (row, rows) = (self.row_offset(row)?, self.absent_rows.as_chunks::<ROW_BYTES>().0);
         let at = rows.binary_search_by_key(&row, |row| u32::from_le_bytes(*row)).ok()?;
         self.absent_ids.as_chunks::<ID_BYTES>().0.get(at).copied()
     }
@@ -251,7 +254,7 @@ fn parse_absent(rest: &Bytes) -> Result<(Bytes, Bytes), BlockError> {
     if rest.is_empty() {
         return Ok((Bytes::new(), Bytes::new()));
     }
-    let mut reader = ByteReader::new(SECTION, rest);
+    let mut reader = SectionReader::new(SECTION, rest);
     let count = reader.count(ROW_BYTES + ID_BYTES)?;
     let from = rest.len() - reader.remaining();
     let between = from + count * ROW_BYTES;
@@ -278,13 +281,13 @@ impl UnpackedRows {
     pub(crate) fn row(&self, row: u32) -> Option<ColumnRow> {
         let offset = row.checked_sub(self.first_row)?;
         let at = offset as usize;
-        let parent = Parent::decode(row, *self.parents.get(at)?)?;
+        let parent = ParentLocation::decode(row, *self.parents.get(at)?)?;
         let absent_parent = match parent {
-            Parent::Elsewhere => {
+            ParentLocation::Elsewhere => {
                 let found = self.absent.binary_search_by_key(&offset, |(row, _)| *row).ok();
                 found.map(|found| self.absent[found].1)
             }
-            Parent::Root | Parent::Row(_) => None,
+            ParentLocation::Root | ParentLocation::Row(_) => None,
         };
         Some(ColumnRow {
             span_id: *self.ids.get(at)?,
@@ -326,11 +329,11 @@ mod tests {
     #[test]
     fn rows_come_back() {
         let rows = [
-            (Parent::Root, 3u32),
-            (Parent::Row(3), 4),
-            (Parent::Row(7), 5),
-            (Parent::Elsewhere, 6),
-            (Parent::Row(3), 7),
+            (ParentLocation::Root, 3u32),
+            (ParentLocation::Row(3), 4),
+            (ParentLocation::Row(7), 5),
+            (ParentLocation::Elsewhere, 6),
+            (ParentLocation::Row(3), 7),
         ];
         let mut writer = ColumnsWriter::default();
         for (parent, row) in rows {
@@ -380,7 +383,7 @@ mod tests {
                 resource: 0,
                 kind: 0,
                 status: 0,
-                parent: Parent::Elsewhere,
+                parent: ParentLocation::Elsewhere,
                 absent_parent: None,
             },
         );
@@ -389,7 +392,10 @@ mod tests {
         // Earlier writers ended here.
         assert_eq!(bytes.pop(), Some(0));
         let columns = ColumnChunk::parse(&Bytes::from(bytes.clone()), &entry(1, &bytes)).unwrap();
-        assert_eq!((columns.parent(3), columns.absent_parent(3)), (Some(Parent::Elsewhere), None));
+        assert_eq!(
+            (columns.parent(3), columns.absent_parent(3)),
+            (Some(ParentLocation::Elsewhere), None)
+        );
         // A count without its rows and ids.
         bytes.push(1);
         assert!(ColumnChunk::parse(&Bytes::from(bytes.clone()), &entry(1, &bytes)).is_err());

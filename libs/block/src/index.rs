@@ -3,33 +3,36 @@
 //! A dictionary key is the ordinal of the attribute key (4 bytes, big-endian), the type code and
 //! the value bytes, so the terms of a key, of a type and of a range of values each lie together.
 
+pub(crate) mod column_reader;
 mod dictionary;
+pub(crate) mod keys;
 mod links;
 mod locator;
 mod parts;
-mod search;
+pub(crate) mod postings;
+mod searcher;
 mod write;
 
 use std::ops::{Bound, ControlFlow, Range};
 use std::sync::Arc;
 
-pub(crate) use self::dictionary::Dictionary;
-pub(crate) use self::links::{Links, link_hash};
-use self::locator::located_hash;
-pub(crate) use self::locator::{Locator, Pieces};
-pub(crate) use self::parts::{Counts, Opened, Parts};
-pub use self::parts::{IndexPart, OpenPart, Shelf};
-pub use self::search::BlockSearch;
-pub(crate) use self::search::SearchParts;
-pub(crate) use self::write::{DROPPED, IndexParts, StoreRows, write_index};
+pub(crate) use self::dictionary::TermDictionary;
+use self::keys::{BlockKey, BlockKeys};
+pub(crate) use self::links::{ParentLinks, link_hash};
+use self::locator::locator_hash;
+pub(crate) use self::locator::{LocatorChunks, RareValueLocator};
+pub use self::parts::{IndexPart, OpenIndexPart, PartCache};
+pub(crate) use self::parts::{IndexPartContent, IndexPartCounts, LoadedIndexParts};
+use self::postings::Postings;
+pub use self::searcher::BlockSearcher;
+pub(crate) use self::searcher::SearcherInputs;
+pub(crate) use self::write::{DROPPED, IndexSections, MappedTermStore, write_index};
+use crate::encoding::bitpacking::PackedColumn;
+use crate::encoding::hash::hash64;
 use crate::error::BlockError;
-use crate::hash::hash64;
-use crate::keys::{BlockKey, Keys};
-use crate::packed::Column;
-use crate::postings::Postings;
-use crate::probe::{Probe, Values};
-use crate::rows::{RowSet, ValueRows};
-use crate::source::{Place, TermRef, TermVisitor};
+use crate::lookup::probe::{ProbeValues, TermProbe};
+use crate::lookup::source::{PostingsAddress, TermRef, TermVisitor};
+use crate::rowset::row_set::{RowSet, ValueRows};
 use crate::term::code;
 
 const NUMBERS: &str = "numbers";
@@ -40,9 +43,9 @@ const PREFIX_BYTES: usize = 5;
 /// Dictionary and posting lists of a block, as far as they are loaded.
 #[derive(Clone)]
 pub(crate) struct AttributeIndex {
-    keys: Arc<Keys>,
+    keys: Arc<BlockKeys>,
     postings: Postings,
-    parts: Arc<Parts>,
+    parts: Arc<LoadedIndexParts>,
     rows: u32,
 }
 
@@ -55,15 +58,15 @@ impl std::fmt::Debug for AttributeIndex {
 impl AttributeIndex {
     /// The index of a block with that many rows.
     pub(crate) const fn new(
-        keys: Arc<Keys>,
+        keys: Arc<BlockKeys>,
         postings: Postings,
-        parts: Arc<Parts>,
+        parts: Arc<LoadedIndexParts>,
         rows: u32,
     ) -> AttributeIndex {
         AttributeIndex { keys, postings, parts, rows }
     }
 
-    pub(crate) fn keys(&self) -> &Keys {
+    pub(crate) fn keys(&self) -> &BlockKeys {
         &self.keys
     }
 
@@ -80,26 +83,28 @@ impl AttributeIndex {
     pub(crate) fn visit_terms(
         &self,
         key: u32,
-        probe: Option<&Probe>,
+        probe: Option<&TermProbe>,
         visit: &mut TermVisitor<'_>,
     ) -> Result<(), BlockError> {
         let Some(dictionary) = self.parts.dictionary() else { return Ok(()) };
         let (low, high) = match probe {
-            None => (Bound::Included(prefix(key, None)), after(prefix(key, None))),
-            Some(Probe { code, values: Values::One(value), .. }) => {
-                let mut term = prefix(key, Some(*code));
+            None => {
+                (Bound::Included(key_prefix(key, None)), prefix_upper_bound(key_prefix(key, None)))
+            }
+            Some(TermProbe { code, values: ProbeValues::One(value), .. }) => {
+                let mut term = key_prefix(key, Some(*code));
                 term.extend_from_slice(value);
                 if let Some(rows) = dictionary.get(&term)? {
-                    let place = Place::Postings(rows.postings, rows.count);
+                    let place = PostingsAddress::Postings(rows.postings, rows.count);
                     let _ = visit(&TermRef { code: *code, value, place })?;
                 }
                 return Ok(());
             }
-            Some(Probe { code, values: Values::Between(low, high), .. }) => {
-                let begin = prefix(key, Some(*code));
+            Some(TermProbe { code, values: ProbeValues::Between(low, high), .. }) => {
+                let begin = key_prefix(key, Some(*code));
                 (
-                    with(&begin, low, &|| Bound::Included(begin.clone())),
-                    with(&begin, high, &|| after(begin.clone())),
+                    prefixed_bound(&begin, low, &|| Bound::Included(begin.clone())),
+                    prefixed_bound(&begin, high, &|| prefix_upper_bound(begin.clone())),
                 )
             }
         };
@@ -107,7 +112,7 @@ impl AttributeIndex {
             let Some((prefix, value)) = term.split_at_checked(PREFIX_BYTES) else {
                 return Err(BlockError::corrupt("term dictionary", "a term is too short"));
             };
-            let place = Place::Postings(rows.postings.clone(), rows.count);
+            let place = PostingsAddress::Postings(rows.postings.clone(), rows.count);
             let code = prefix.last().copied().unwrap_or(code::PRESENT);
             visit(&TermRef { code, value, place })
         })
@@ -142,9 +147,11 @@ impl AttributeIndex {
     pub(crate) fn pages_of_text(&self, key: u32, text: &[u8]) -> Vec<u32> {
         match self.keys.get(key) {
             Some(key) if key.rare_texts.is_some() => {
-                let hash = located_hash(key.hash(), hash64(0, text));
+                let hash = locator_hash(key.hash(), hash64(0, text));
                 let locator = self.parts.locator();
-                locator.map(|locator| locator.pages_of(hash, &self.parts)).unwrap_or_default()
+                locator
+                    .map(|locator| locator.candidate_pages(hash, &self.parts))
+                    .unwrap_or_default()
             }
             _ => Vec::new(),
         }
@@ -184,8 +191,8 @@ impl AttributeIndex {
         let outside = || BlockError::corrupt(NUMBERS, "a column is outside the section");
         let place = rare.place.clone();
         let bytes = (place.end <= numbers.len()).then(|| numbers.slice(place));
-        let (distances, rest) = Column::parse(&bytes.ok_or_else(outside)?, rare.count)?;
-        let (values, _) = Column::parse(&rest, rare.count)?;
+        let (distances, rest) = PackedColumn::parse(&bytes.ok_or_else(outside)?, rare.count)?;
+        let (values, _) = PackedColumn::parse(&rest, rare.count)?;
         let mut rows = Vec::with_capacity(distances.len());
         let mut row = 0u64;
         distances.for_each(|_, distance| {
@@ -209,7 +216,7 @@ impl AttributeIndex {
         let mut rows = RowSet::new();
         if entry.postings.is_empty() {
             self.visit_terms(key, None, &mut |term| {
-                if let Place::Postings(place, count) = &term.place {
+                if let PostingsAddress::Postings(place, count) = &term.place {
                     self.add_postings(place, *count, &mut rows)?;
                 }
                 Ok(ControlFlow::Continue(()))
@@ -222,14 +229,14 @@ impl AttributeIndex {
 }
 
 /// The beginning of the dictionary keys of an attribute key, or of one type of its terms.
-fn prefix(key: u32, code: Option<u8>) -> Vec<u8> {
+fn key_prefix(key: u32, code: Option<u8>) -> Vec<u8> {
     let mut prefix = key.to_be_bytes().to_vec();
     prefix.extend(code);
     prefix
 }
 
 /// The bound in front of everything that does not begin with `prefix` but follows it.
-fn after(mut prefix: Vec<u8>) -> Bound<Vec<u8>> {
+fn prefix_upper_bound(mut prefix: Vec<u8>) -> Bound<Vec<u8>> {
     while let Some(last) = prefix.pop() {
         if let Some(next) = last.checked_add(1) {
             prefix.push(next);
@@ -239,7 +246,7 @@ fn after(mut prefix: Vec<u8>) -> Bound<Vec<u8>> {
     Bound::Unbounded
 }
 
-fn with(
+fn prefixed_bound(
     prefix: &[u8],
     bound: &Bound<Vec<u8>>,
     open: &dyn Fn() -> Bound<Vec<u8>>,

@@ -3,9 +3,9 @@
 //! - [`SpanTable`]: spans in memory, appended and looked up: a shard leader's head.
 //! - [`write_block`] and [`BlockWriter`]: from tables or merged traces to the bytes of a block.
 //! - [`Block`]: opened from the tail of a block, names the byte ranges of everything else and
-//!   reads them: [`BlockSearch`] for lookups, [`Page`] for spans.
-//! - [`Merge`]: from many blocks of one tenant to the traces of one.
-//! - [`pack`]: joins the blocks of several tenants into one object; [`Footer::place`] finds them
+//!   reads them: [`BlockSearcher`] for lookups, [`SpanPage`] for spans.
+//! - [`BlockMerger`]: from many blocks of one tenant to the traces of one.
+//! - [`pack`]: joins the blocks of several tenants into one object; [`BlockFooter::block_range`] finds them
 //!   again, from the object's end.
 //!
 //! Pure and synchronous: everything works on byte buffers handed in. Stored bytes are verified
@@ -19,70 +19,48 @@
 //!   other. Tables and blocks give the same answers for the same spans.
 //! - The same spans in the same order give the same block bytes.
 
-mod bits;
-mod block;
-mod codec;
 mod columns;
-mod cpu;
+mod encoding;
 mod error;
-mod extract;
-mod filter;
-mod footer;
-mod grid;
-mod hash;
-mod heritage;
-mod identity;
+mod format;
 mod index;
-mod keys;
 mod lookup;
+mod memtable;
 mod merge;
-mod narrow;
-mod object;
-mod packed;
 mod page;
-mod postings;
-mod probe;
-mod records;
-mod removed;
-mod rough;
+mod reader;
 mod row_columns;
-mod row_values;
-mod rows;
-mod seconds;
-mod segments;
-mod services;
-mod source;
-mod table;
-mod tags;
+mod rowset;
 mod term;
-mod terms;
-mod traces;
 mod writer;
 
-pub use bits::RowBits;
-pub use block::{Block, KeyCost, SearchSections, SplitIds};
-pub use columns::{Columns, Parent};
-pub use cpu::natively;
+pub use columns::quantized_duration::QuantizedDuration;
+pub use columns::step_grid::{NO_STEP, StepGrid};
+pub use columns::{BlockColumns, ParentLocation};
+pub use encoding::simd::with_simd_dispatch;
 pub use error::BlockError;
-pub use filter::TraceFilter;
-pub use footer::{Codec, FORMAT_VERSION, Footer, Origin, Section, SectionKind, TRAILER_BYTES};
-pub use grid::{Grid, NO_STEP};
-pub use heritage::{Cover, Heritage};
-pub use identity::Identity;
-pub use index::{BlockSearch, IndexPart, OpenPart, Shelf};
-pub use merge::{InputError, Merge, MergeStep, Merged, PageWanted};
-pub use object::{pack, pack_last};
-pub use page::{BlockRecords, Page, PageDirectory, PageEntry};
-pub use removed::RemovedTraces;
-pub use rough::RoughDuration;
+pub use format::compaction_meta::{CompactionMeta, ShardLogRange};
+pub use format::footer::{
+    BlockFooter, BlockOrigin, FORMAT_VERSION, SectionCodec, SectionEntry, SectionKind,
+    TRAILER_BYTES,
+};
+pub use format::identity::BlockIdentity;
+pub use format::object::{pack, pack_last};
+pub use format::removed_traces::RemovedTraces;
+pub use format::services::ServiceDictionary;
+pub use format::trace_filter::TraceFilter;
+pub use format::trace_table::{TraceEntry, TraceExtent, TraceTable};
+pub use index::{BlockSearcher, IndexPart, OpenIndexPart, PartCache};
+pub use lookup::row_values::{BorrowedValue, ValueRowsVisitor, ValueVisitor};
+pub use lookup::tags::{IndexedTagValue, TagName, TagValueSink, TagValuesEnd};
+pub use memtable::{NEWEST_STEP, ROWS_MAX, RowSummary, SpanTable, TablePushStats};
+pub use merge::{BlockMerger, MergeInputError, MergeStep, MergedTrace, PageRequest};
+pub use page::{BlockRecords, PageDirectory, PageEntry, SpanPage};
+pub use reader::{Block, KeyCost, SearchSections, SplitIds};
 pub use row_columns::{RowColumns, TraceVisitor};
-pub use row_values::{EachValue, LentValue, ValueVisitor};
-pub use rows::{LookupResult, RowSet, ValueRows};
-pub use segments::Segments;
-pub use services::Services;
-pub use table::{NEWEST_STEP, Pushed, ROWS_MAX, RowFacts, SpanTable};
-pub use tags::{TagName, TagValue, TagValueSink, TagValuesEnd};
-pub use traces::{TraceEntry, TraceExtent, TraceTable};
+pub use rowset::bitmap::RowBitmap;
+pub use rowset::row_set::{LookupResult, RowSet, ValueRows};
+pub use rowset::segments::RowSegments;
 pub use writer::{
-    BlockMeta, BlockOptions, BlockWriter, TableRows, TraceMarks, write_block, write_rollup,
+    BlockMeta, BlockOptions, BlockWriter, TablePrefix, TraceFlags, write_block, write_rollup,
 };

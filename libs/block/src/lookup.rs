@@ -5,20 +5,24 @@
 //! always intersect. A value too long for a term, a number near the limits of doubles, an array
 //! of arrays: such doubts never lose a row, they only make the answer inexact.
 
+pub(crate) mod probe;
+pub(crate) mod row_values;
+pub(crate) mod source;
+pub(crate) mod tags;
+
 use std::ops::{Bound, ControlFlow};
 
 use clew_model::TraceId;
 use clew_model::otlp::KeyValueView;
-use clew_model::otlp::view::ScopeView;
-use clew_model::otlp::view::resource_attributes;
+use clew_model::otlp::view::{ScopeView, resource_attributes};
 use clew_model::wire::WireError;
-use clew_traceql::plan::{Condition, Field, Intrinsic, Scope, Test};
+use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate};
 use clew_traceql::value::Static;
 
+use self::probe::{ProbePlan, ProbeValues, TermProbe};
+use self::source::{IndexSource, IndexedTraceInfo, RecordKind};
 use crate::error::BlockError;
-use crate::probe::{self, Plan, Probe, Values};
-use crate::rows::{LookupResult, RowSet};
-use crate::source::{IndexSource, RecordKind, TraceFacts};
+use crate::rowset::row_set::{LookupResult, RowSet};
 use crate::term::{
     KeyScope, code, intrinsic, kind_code, status_code, text_term, value_terms, with_bytes,
 };
@@ -29,58 +33,58 @@ pub(crate) const FILTERED_SHARE: u32 = 8;
 /// Looks a condition up.
 pub(crate) fn lookup(
     source: &impl IndexSource,
-    condition: &Condition,
+    condition: &FieldCondition,
 ) -> Result<LookupResult, BlockError> {
     match &condition.field {
-        Field::Attribute(Scope::Resource, name) => {
-            records(source, RecordKind::Resource, &condition.test, |message, plan| {
+        ScopedField::Attribute(AttributeScope::Resource, name) => {
+            lookup_records(source, RecordKind::Resource, &condition.test, |message, plan| {
                 attribute_match(resource_attributes(message), name, plan)
             })
         }
-        Field::Attribute(Scope::Instrumentation, name) => {
-            records(source, RecordKind::Scope, &condition.test, |message, plan| {
+        ScopedField::Attribute(AttributeScope::Instrumentation, name) => {
+            lookup_records(source, RecordKind::Scope, &condition.test, |message, plan| {
                 attribute_match(ScopeView::parse(message)?.attributes(), name, plan)
             })
         }
-        Field::Attribute(scope, name) => match KeyScope::of(*scope) {
-            Some(scope) => attribute(source, scope, name.as_bytes(), &condition.test),
-            None => Ok(unknown(source)),
+        ScopedField::Attribute(scope, name) => match KeyScope::from_scope(*scope) {
+            Some(scope) => lookup_attribute(source, scope, name.as_bytes(), &condition.test),
+            None => Ok(inexact_all_rows(source)),
         },
-        Field::Intrinsic(field) => intrinsic_field(source, *field, &condition.test),
+        ScopedField::Intrinsic(field) => lookup_intrinsic(source, *field, &condition.test),
     }
 }
 
-fn unknown(source: &impl IndexSource) -> LookupResult {
-    LookupResult::at_most(RowSet::from_range(0..source.row_limit()))
+fn inexact_all_rows(source: &impl IndexSource) -> LookupResult {
+    LookupResult::from_superset(RowSet::from_range(0..source.row_limit()))
 }
 
-fn all(source: &impl IndexSource) -> LookupResult {
-    LookupResult::exactly(RowSet::from_range(0..source.row_limit()))
+fn exact_all_rows(source: &impl IndexSource) -> LookupResult {
+    LookupResult::from_exact(RowSet::from_range(0..source.row_limit()))
 }
 
-fn attribute(
+fn lookup_attribute(
     source: &impl IndexSource,
     scope: KeyScope,
     name: &[u8],
-    test: &Test,
+    test: &ValuePredicate,
 ) -> Result<LookupResult, BlockError> {
-    let plan = probe::plan(test);
+    let plan = probe::plan_probes(test);
     let Some(key) = source.key(scope, name) else {
         // An absent value passes no test, except one the index does not understand.
         return Ok(match plan {
-            Plan::Unknown => unknown(source),
-            _ => LookupResult::exactly(RowSet::new()),
+            ProbePlan::Unknown => inexact_all_rows(source),
+            _ => LookupResult::from_exact(RowSet::new()),
         });
     };
     // Which of several events or links a test is about is the query's business.
     let certain = scope == KeyScope::Span && !key.repeated;
     match plan {
-        Plan::Unknown => Ok(unknown(source)),
-        Plan::Exists => {
+        ProbePlan::Unknown => Ok(inexact_all_rows(source)),
+        ProbePlan::Exists => {
             let exact = certain && !has_incomparable(source, key.handle)?;
             Ok(LookupResult { rows: source.key_rows(key.handle)?, exact })
         }
-        Plan::Probes(probes) => {
+        ProbePlan::Probes(probes) => {
             let mut found = probe_terms(source, key.handle, &probes)?;
             found.exact &= certain;
             Ok(found)
@@ -90,7 +94,7 @@ fn attribute(
 
 fn has_incomparable(source: &impl IndexSource, key: u32) -> Result<bool, BlockError> {
     let mut any = false;
-    source.visit_terms(key, Some(&probe::one(code::PRESENT, &[])), &mut |_| {
+    source.visit_terms(key, Some(&probe::scalar_probe(code::PRESENT, &[])), &mut |_| {
         any = true;
         Ok(ControlFlow::Break(()))
     })?;
@@ -101,9 +105,9 @@ fn has_incomparable(source: &impl IndexSource, key: u32) -> Result<bool, BlockEr
 fn probe_terms(
     source: &impl IndexSource,
     key: u32,
-    probes: &[Probe],
+    probes: &[TermProbe],
 ) -> Result<LookupResult, BlockError> {
-    let mut found = LookupResult::exactly(RowSet::new());
+    let mut found = LookupResult::from_exact(RowSet::new());
     for probe in probes {
         source.visit_terms(key, Some(probe), &mut |term| {
             if probe.matches(term.value) {
@@ -120,16 +124,16 @@ fn probe_terms(
 fn probe_rare(
     source: &impl IndexSource,
     key: u32,
-    probe: &Probe,
+    probe: &TermProbe,
     found: &mut LookupResult,
 ) -> Result<(), BlockError> {
     match (probe.code, &probe.values) {
-        (code::STRING, Values::One(text)) => {
+        (code::STRING, ProbeValues::One(text)) => {
             let before = found.rows.len();
             let certain = source.add_rare_text(key, text, &mut found.rows)?;
             found.exact &= certain || found.rows.len() == before;
         }
-        (code::STRING, Values::Between(..)) => {
+        (code::STRING, ProbeValues::Between(..)) => {
             let rows = source.rare_text_rows(key)?;
             found.exact &= rows.is_empty();
             found.rows.unite(&rows);
@@ -151,11 +155,11 @@ fn probe_rare(
 }
 
 /// The smallest and the largest number of a range of terms; `None` if there is none.
-fn word_bounds(values: &Values) -> Option<(u64, u64)> {
+fn word_bounds(values: &ProbeValues) -> Option<(u64, u64)> {
     let word = |bytes: &Vec<u8>| bytes.as_slice().try_into().ok().map(u64::from_be_bytes);
     let (low, high) = match values {
-        Values::One(value) => return Some((word(value)?, word(value)?)),
-        Values::Between(low, high) => (low, high),
+        ProbeValues::One(value) => return Some((word(value)?, word(value)?)),
+        ProbeValues::Between(low, high) => (low, high),
     };
     let low = match low {
         Bound::Unbounded => 0,
@@ -172,30 +176,31 @@ fn word_bounds(values: &Values) -> Option<(u64, u64)> {
 
 /// Whether a record passes a test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Match {
+enum RecordMatch {
     No,
     Maybe,
     Yes,
 }
 
 /// Tests each distinct record once and answers with the rows of those that pass.
-fn records(
+fn lookup_records(
     source: &impl IndexSource,
     kind: RecordKind,
-    test: &Test,
-    passes: impl Fn(&[u8], &Plan) -> Result<Match, WireError>,
+    test: &ValuePredicate,
+    passes: impl Fn(&[u8], &ProbePlan) -> Result<RecordMatch, WireError>,
 ) -> Result<LookupResult, BlockError> {
-    let plan = probe::plan(test);
-    if matches!(plan, Plan::Unknown) {
-        return Ok(unknown(source));
+    let plan = probe::plan_probes(test);
+    if matches!(plan, ProbePlan::Unknown) {
+        return Ok(inexact_all_rows(source));
     }
-    let mut found = LookupResult::exactly(RowSet::new());
+    let mut found = LookupResult::from_exact(RowSet::new());
     for ordinal in 0..source.record_count(kind) {
         // What cannot be read is a candidate: the reader of the span will say what is wrong.
-        let passed = passes(source.record_message(kind, ordinal), &plan).unwrap_or(Match::Maybe);
-        if passed != Match::No {
+        let passed =
+            passes(source.record_message(kind, ordinal), &plan).unwrap_or(RecordMatch::Maybe);
+        if passed != RecordMatch::No {
             found.rows.unite(&source.record_rows(kind, ordinal)?);
-            found.exact &= passed == Match::Yes;
+            found.exact &= passed == RecordMatch::Yes;
         }
     }
     Ok(found)
@@ -204,9 +209,9 @@ fn records(
 fn attribute_match<'a>(
     attributes: impl Iterator<Item = Result<KeyValueView<'a>, WireError>>,
     name: &str,
-    plan: &Plan,
-) -> Result<Match, WireError> {
-    let mut best = Match::No;
+    plan: &ProbePlan,
+) -> Result<RecordMatch, WireError> {
+    let mut best = RecordMatch::No;
     let mut values = 0;
     for pair in attributes {
         let pair = pair?;
@@ -218,119 +223,128 @@ fn attribute_match<'a>(
             best = best.max(with_bytes(&value, |bytes| term_match(plan, code, bytes)));
         })?;
     }
-    Ok(if values > 1 { best.min(Match::Maybe) } else { best })
+    Ok(if values > 1 { best.min(RecordMatch::Maybe) } else { best })
 }
 
-fn term_match(plan: &Plan, term_code: u8, value: &[u8]) -> Match {
+fn term_match(plan: &ProbePlan, term_code: u8, value: &[u8]) -> RecordMatch {
     match plan {
-        Plan::Unknown => Match::Maybe,
-        Plan::Exists if term_code == code::PRESENT => Match::Maybe,
-        Plan::Exists => Match::Yes,
-        Plan::Probes(probes) => probes
+        ProbePlan::Unknown => RecordMatch::Maybe,
+        ProbePlan::Exists if term_code == code::PRESENT => RecordMatch::Maybe,
+        ProbePlan::Exists => RecordMatch::Yes,
+        ProbePlan::Probes(probes) => probes
             .iter()
             .filter(|probe| probe.admits(term_code, value))
-            .map(|probe| if probe.exact { Match::Yes } else { Match::Maybe })
+            .map(|probe| if probe.exact { RecordMatch::Yes } else { RecordMatch::Maybe })
             .max()
-            .unwrap_or(Match::No),
+            .unwrap_or(RecordMatch::No),
     }
 }
 
-fn text_match(plan: &Plan, text: &str) -> Match {
+fn text_match(plan: &ProbePlan, text: &str) -> RecordMatch {
     let (code, value) = text_term(text.as_bytes());
     with_bytes(&value, |bytes| term_match(plan, code, bytes))
 }
 
-fn intrinsic_field(
+fn lookup_intrinsic(
     source: &impl IndexSource,
     field: Intrinsic,
-    test: &Test,
+    test: &ValuePredicate,
 ) -> Result<LookupResult, BlockError> {
     match (field, test) {
         (
             Intrinsic::Name | Intrinsic::Duration | Intrinsic::Status | Intrinsic::Kind,
-            Test::Exists,
-        ) => Ok(all(source)),
-        (Intrinsic::Name, _) => named(source, intrinsic::NAME, test),
+            ValuePredicate::Exists,
+        ) => Ok(exact_all_rows(source)),
+        (Intrinsic::Name, _) => lookup_intrinsic_key(source, intrinsic::NAME, test),
         (Intrinsic::EventName, _) => {
-            let mut found = named(source, intrinsic::EVENT_NAME, test)?;
+            let mut found = lookup_intrinsic_key(source, intrinsic::EVENT_NAME, test)?;
             found.exact = false;
             Ok(found)
         }
-        (Intrinsic::StatusMessage, _) => status_message(source, test),
-        (Intrinsic::Status, Test::Equals(Static::Status(status))) => {
-            let probe = probe::one(code::STATUS, &[status_code(*status)]);
+        (Intrinsic::StatusMessage, _) => lookup_status_message(source, test),
+        (Intrinsic::Status, ValuePredicate::Equals(Static::Status(status))) => {
+            let probe = probe::scalar_probe(code::STATUS, &[status_code(*status)]);
             probe_terms(source, intrinsic::STATUS, &[probe])
         }
-        (Intrinsic::Kind, Test::Equals(Static::Kind(kind))) => {
-            let probe = probe::one(code::KIND, &[kind_code(*kind)]);
+        (Intrinsic::Kind, ValuePredicate::Equals(Static::Kind(kind))) => {
+            let probe = probe::scalar_probe(code::KIND, &[kind_code(*kind)]);
             probe_terms(source, intrinsic::KIND, &[probe])
         }
-        (Intrinsic::Duration, _) => Ok(duration(source, test)),
+        (Intrinsic::Duration, _) => Ok(lookup_duration(source, test)),
         (Intrinsic::InstrumentationName, _) => {
-            records(source, RecordKind::Scope, test, |message, plan| {
+            lookup_records(source, RecordKind::Scope, test, |message, plan| {
                 Ok(text_match(plan, ScopeView::parse(message)?.name))
             })
         }
         (Intrinsic::InstrumentationVersion, _) => {
-            records(source, RecordKind::Scope, test, |message, plan| {
+            lookup_records(source, RecordKind::Scope, test, |message, plan| {
                 Ok(text_match(plan, ScopeView::parse(message)?.version))
             })
         }
-        (Intrinsic::NestedSetParent, _) => nested_set_parent(source, test),
-        (Intrinsic::TraceId, Test::Equals(Static::String(text))) => Ok(trace_id(source, text)),
-        (Intrinsic::LinkTraceId, Test::Equals(Static::String(text))) => {
-            Ok(links(source, text).unwrap_or_else(|| unknown(source)))
+        (Intrinsic::NestedSetParent, _) => lookup_nested_set_parent(source, test),
+        (Intrinsic::TraceId, ValuePredicate::Equals(Static::String(text))) => {
+            Ok(lookup_trace_id(source, text))
+        }
+        (Intrinsic::LinkTraceId, ValuePredicate::Equals(Static::String(text))) => {
+            Ok(lookup_links(source, text).unwrap_or_else(|| inexact_all_rows(source)))
         }
         (Intrinsic::RootName, _) => {
-            let plan = probe::plan(test);
-            traces(source, |facts| {
-                facts.root.is_none_or(|(name, _)| text_match(&plan, name) != Match::No)
+            let plan = probe::plan_probes(test);
+            lookup_traces(source, |facts| {
+                facts.root.is_none_or(|(name, _)| text_match(&plan, name) != RecordMatch::No)
             })
         }
         (Intrinsic::RootService, _) => {
-            let plan = probe::plan(test);
-            traces(source, |facts| {
-                facts.root.is_none_or(|(_, service)| text_match(&plan, service) != Match::No)
+            let plan = probe::plan_probes(test);
+            lookup_traces(source, |facts| {
+                facts.root.is_none_or(|(_, service)| text_match(&plan, service) != RecordMatch::No)
             })
         }
-        (Intrinsic::TraceDuration, _) => trace_duration(source, test),
-        _ => Ok(unknown(source)),
+        (Intrinsic::TraceDuration, _) => lookup_trace_duration(source, test),
+        _ => Ok(inexact_all_rows(source)),
     }
 }
 
 /// A field indexed under one of the intrinsic keys.
-fn named(source: &impl IndexSource, key: u32, test: &Test) -> Result<LookupResult, BlockError> {
-    match probe::plan(test) {
-        Plan::Unknown => Ok(unknown(source)),
-        Plan::Exists => Ok(LookupResult::exactly(source.key_rows(key)?)),
-        Plan::Probes(probes) => probe_terms(source, key, &probes),
+fn lookup_intrinsic_key(
+    source: &impl IndexSource,
+    key: u32,
+    test: &ValuePredicate,
+) -> Result<LookupResult, BlockError> {
+    match probe::plan_probes(test) {
+        ProbePlan::Unknown => Ok(inexact_all_rows(source)),
+        ProbePlan::Exists => Ok(LookupResult::from_exact(source.key_rows(key)?)),
+        ProbePlan::Probes(probes) => probe_terms(source, key, &probes),
     }
 }
 
 /// The message is only indexed where there is one, so a test that the empty text passes is not
 /// for the index.
-fn status_message(source: &impl IndexSource, test: &Test) -> Result<LookupResult, BlockError> {
-    let plan = probe::plan(test);
-    if matches!(test, Test::Exists) || text_match(&plan, "") != Match::No {
-        return Ok(unknown(source));
+fn lookup_status_message(
+    source: &impl IndexSource,
+    test: &ValuePredicate,
+) -> Result<LookupResult, BlockError> {
+    let plan = probe::plan_probes(test);
+    if matches!(test, ValuePredicate::Exists) || text_match(&plan, "") != RecordMatch::No {
+        return Ok(inexact_all_rows(source));
     }
-    named(source, intrinsic::STATUS_MESSAGE, test)
+    lookup_intrinsic_key(source, intrinsic::STATUS_MESSAGE, test)
 }
 
 /// The bounds of a test on a number.
 #[allow(clippy::cast_precision_loss, reason = "the bounds are widened where doubles are coarse")]
-fn number_bounds(test: &Test) -> Option<(Bound<f64>, Bound<f64>)> {
+fn number_bounds(test: &ValuePredicate) -> Option<(Bound<f64>, Bound<f64>)> {
     let one = match test {
-        Test::NumberRange(low, high) => return Some((*low, *high)),
-        Test::Equals(Static::Int(number) | Static::Duration(number)) => *number as f64,
-        Test::Equals(Static::Float(number)) => *number,
+        ValuePredicate::NumberRange(low, high) => return Some((*low, *high)),
+        ValuePredicate::Equals(Static::Int(number) | Static::Duration(number)) => *number as f64,
+        ValuePredicate::Equals(Static::Float(number)) => *number,
         _ => return None,
     };
     Some((Bound::Included(one), Bound::Included(one)))
 }
 
 /// The bounds of a test on a number of nanoseconds; `Err` for any other test.
-fn nanos_bounds(test: &Test) -> Option<Option<(u64, u64, bool)>> {
+fn nanos_bounds(test: &ValuePredicate) -> Option<Option<(u64, u64, bool)>> {
     let (low, high) = number_bounds(test)?;
     let Some((low, high, exact)) = probe::int_bounds(low, high) else { return Some(None) };
     let Ok(longest) = u64::try_from(high) else { return Some(None) };
@@ -341,28 +355,31 @@ fn nanos_bounds(test: &Test) -> Option<Option<(u64, u64, bool)>> {
 
 /// The durations in nanoseconds that pass a condition, and whether all of them do; `None` if the
 /// condition is on something else or on no range of durations.
-pub(crate) fn duration_bounds(condition: &Condition) -> Option<(u64, u64, bool)> {
+pub(crate) fn duration_bounds(condition: &FieldCondition) -> Option<(u64, u64, bool)> {
     match condition.field {
-        Field::Intrinsic(Intrinsic::Duration) => nanos_bounds(&condition.test)?,
+        ScopedField::Intrinsic(Intrinsic::Duration) => nanos_bounds(&condition.test)?,
         _ => None,
     }
 }
 
-fn duration(source: &impl IndexSource, test: &Test) -> LookupResult {
+fn lookup_duration(source: &impl IndexSource, test: &ValuePredicate) -> LookupResult {
     match nanos_bounds(test) {
-        None => unknown(source),
-        Some(None) => LookupResult::exactly(RowSet::new()),
+        None => inexact_all_rows(source),
+        Some(None) => LookupResult::from_exact(RowSet::new()),
         Some(Some((shortest, longest, exact))) => {
             LookupResult { rows: source.rows_by_duration(shortest, longest), exact }
         }
     }
 }
 
-fn trace_duration(source: &impl IndexSource, test: &Test) -> Result<LookupResult, BlockError> {
+fn lookup_trace_duration(
+    source: &impl IndexSource,
+    test: &ValuePredicate,
+) -> Result<LookupResult, BlockError> {
     match nanos_bounds(test) {
-        None => Ok(unknown(source)),
-        Some(None) => traces(source, |_| false),
-        Some(Some((shortest, longest, _))) => traces(source, |facts| {
+        None => Ok(inexact_all_rows(source)),
+        Some(None) => lookup_traces(source, |_| false),
+        Some(Some((shortest, longest, _))) => lookup_traces(source, |facts| {
             (shortest..=longest).contains(&facts.end.saturating_sub(facts.start))
         }),
     }
@@ -370,25 +387,28 @@ fn trace_duration(source: &impl IndexSource, test: &Test) -> Result<LookupResult
 
 /// A root's parent is -1 and every other value is positive or, for spans cut off, zero. So a test
 /// that admits no other negative number than -1 is a test for roots.
-fn nested_set_parent(source: &impl IndexSource, test: &Test) -> Result<LookupResult, BlockError> {
+fn lookup_nested_set_parent(
+    source: &impl IndexSource,
+    test: &ValuePredicate,
+) -> Result<LookupResult, BlockError> {
     let bounds = number_bounds(test).map(|(low, high)| probe::int_bounds(low, high));
     match bounds {
         Some(Some((low, high, _))) if high < 0 => {
             if (low..=high).contains(&-1) {
-                let root = probe::one(code::BOOL, &[1]);
+                let root = probe::scalar_probe(code::BOOL, &[1]);
                 let mut found = probe_terms(source, intrinsic::ROOT, &[root])?;
                 source.keep_roots(&mut found.rows);
                 Ok(found)
             } else {
-                Ok(LookupResult::exactly(RowSet::new()))
+                Ok(LookupResult::from_exact(RowSet::new()))
             }
         }
-        Some(None) => Ok(LookupResult::exactly(RowSet::new())),
-        _ => Ok(unknown(source)),
+        Some(None) => Ok(LookupResult::from_exact(RowSet::new())),
+        _ => Ok(inexact_all_rows(source)),
     }
 }
 
-fn trace_id(source: &impl IndexSource, text: &str) -> LookupResult {
+fn lookup_trace_id(source: &impl IndexSource, text: &str) -> LookupResult {
     let mut rows = RowSet::new();
     // Leading zeros do not count, so more than 32 digits can still be an id.
     let digits = text.trim_start_matches('0');
@@ -397,20 +417,20 @@ fn trace_id(source: &impl IndexSource, text: &str) -> LookupResult {
     {
         source.add_trace_rows(trace, &mut rows);
     }
-    LookupResult::at_most(rows)
+    LookupResult::from_superset(rows)
 }
 
 /// The rows that may have a link to a trace. The index knows IDs in lower-case hexadecimal digits;
 /// the query itself has to judge text in any other form.
-fn links(source: &impl IndexSource, text: &str) -> Option<LookupResult> {
+fn lookup_links(source: &impl IndexSource, text: &str) -> Option<LookupResult> {
     let id = TraceId::parse_padded(text).ok().filter(|id| id.to_string() == text)?;
-    Some(LookupResult::at_most(source.rows_linking(&id.0)?))
+    Some(LookupResult::from_superset(source.rows_linking(&id.0)?))
 }
 
 /// The rows of the traces that may pass. A trace that is not certain always may.
-fn traces(
+fn lookup_traces(
     source: &impl IndexSource,
-    passes: impl Fn(&TraceFacts<'_>) -> bool,
+    passes: impl Fn(&IndexedTraceInfo<'_>) -> bool,
 ) -> Result<LookupResult, BlockError> {
     let mut rows = RowSet::new();
     source.visit_traces(&mut |trace, facts| {
@@ -419,5 +439,5 @@ fn traces(
         }
         ControlFlow::Continue(())
     })?;
-    Ok(LookupResult::at_most(rows))
+    Ok(LookupResult::from_superset(rows))
 }

@@ -4,7 +4,7 @@
 //! [`BlockWriter::push_merged`](crate::BlockWriter::push_merged) carries its columns over; what
 //! lies in several places is put together and joined.
 //!
-//! Nothing is fetched here. [`Merge::step`] names the pages that are needed to go on, whoever
+//! Nothing is fetched here. [`BlockMerger::step`] names the pages that are needed to go on, whoever
 //! drives the merge reads and decodes them, says what shall not be kept, and hands them in.
 //!
 //! Invariants:
@@ -17,13 +17,13 @@ use std::sync::Arc;
 
 use clew_model::{Trace, TraceId};
 
-use crate::block::Block;
 use crate::error::BlockError;
-use crate::page::{BlockRecords, Page, PageCursor};
+use crate::page::{BlockRecords, PageCursor, SpanPage};
+use crate::reader::Block;
 
 /// A page that a merge needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct PageWanted {
+pub struct PageRequest {
     /// The block's number in the merge.
     pub input: usize,
     /// The page's number in the block.
@@ -32,7 +32,7 @@ pub struct PageWanted {
 
 /// A trace, merged.
 #[derive(Debug, Clone)]
-pub struct Merged {
+pub struct MergedTrace {
     /// Its id.
     pub id: TraceId,
     /// How many spans it has, one per identity.
@@ -46,12 +46,12 @@ pub struct Merged {
     /// What each input had of it, by the number of the input, if the merge tells it and there are
     /// several.
     pub pieces: Vec<(usize, Trace)>,
-    pub(crate) content: Content,
+    pub(crate) content: MergedSpans,
 }
 
 /// Where the spans of a merged trace are.
 #[derive(Debug, Clone)]
-pub(crate) enum Content {
+pub(crate) enum MergedSpans {
     /// Here.
     Joined(Trace),
     /// All in one page.
@@ -63,21 +63,21 @@ pub(crate) enum Content {
 pub(crate) struct StoredTrace {
     /// The block's number in the merge.
     pub(crate) input: usize,
-    pub(crate) page: Arc<Page>,
+    pub(crate) page: Arc<SpanPage>,
     /// The trace's number in the page.
     pub(crate) part: usize,
     pub(crate) records: Arc<BlockRecords>,
 }
 
-impl Merged {
+impl MergedTrace {
     /// The trace itself.
     ///
     /// # Errors
     /// [`BlockError::Corrupt`] when the page refers to something that is not there.
     pub fn trace(&self) -> Result<Trace, BlockError> {
         match &self.content {
-            Content::Joined(trace) => Ok(trace.clone()),
-            Content::Stored(stored) => {
+            MergedSpans::Joined(trace) => Ok(trace.clone()),
+            MergedSpans::Stored(stored) => {
                 let StoredTrace { page, part, records, .. } = stored;
                 let spans = page.trace_part(*part, &mut PageCursor::default(), records)?;
                 Ok(Trace { id: self.id, spans })
@@ -88,8 +88,8 @@ impl Merged {
     /// The number of the block that alone has the trace, if there is one.
     pub fn only_input(&self) -> Option<usize> {
         match &self.content {
-            Content::Joined(_) => None,
-            Content::Stored(stored) => Some(stored.input),
+            MergedSpans::Joined(_) => None,
+            MergedSpans::Stored(stored) => Some(stored.input),
         }
     }
 }
@@ -98,9 +98,9 @@ impl Merged {
 #[derive(Debug, Clone)]
 pub enum MergeStep {
     /// It needs these pages, one of each block at most.
-    Pages(Vec<PageWanted>),
+    Pages(Vec<PageRequest>),
     /// The next trace.
-    Trace(Box<Merged>),
+    Trace(Box<MergedTrace>),
     /// There is nothing more.
     End,
 }
@@ -108,7 +108,7 @@ pub enum MergeStep {
 /// A block that cannot be merged.
 #[derive(Debug, thiserror::Error)]
 #[error("{error}")]
-pub struct InputError {
+pub struct MergeInputError {
     /// The block's number in the merge.
     pub input: usize,
     /// What is wrong with it.
@@ -118,19 +118,19 @@ pub struct InputError {
 
 /// A merge under way.
 #[derive(Debug)]
-pub struct Merge {
-    inputs: Vec<Input>,
-    current: Option<Current>,
+pub struct BlockMerger {
+    inputs: Vec<MergeInput>,
+    current: Option<TraceInProgress>,
     tells_pieces: bool,
 }
 
 #[derive(Debug)]
-struct Input {
+struct MergeInput {
     block: Block,
     /// The next page to read.
     next: usize,
     /// The page read last.
-    page: Option<Arc<Page>>,
+    page: Option<Arc<SpanPage>>,
     /// What is left of it: traces with their numbers in the page.
     parts: VecDeque<(TraceId, usize)>,
     /// The last trace handed in: ids of a block do not descend.
@@ -139,29 +139,29 @@ struct Input {
 }
 
 #[derive(Debug)]
-struct Current {
+struct TraceInProgress {
     id: TraceId,
-    fragments: Vec<Fragment>,
+    fragments: Vec<PageFragment>,
 }
 
 /// What a page has of a trace.
 #[derive(Debug)]
-struct Fragment {
+struct PageFragment {
     input: usize,
-    page: Arc<Page>,
+    page: Arc<SpanPage>,
     part: usize,
 }
 
-impl Input {
+impl MergeInput {
     fn wants_page(&self) -> bool {
         self.parts.is_empty() && self.next < self.block.pages().entries().len()
     }
 }
 
-impl Merge {
+impl BlockMerger {
     /// A merge of opened blocks of one tenant.
-    pub fn new(blocks: Vec<Block>) -> Merge {
-        let input = |block| Input {
+    pub fn new(blocks: Vec<Block>) -> BlockMerger {
+        let input = |block| MergeInput {
             block,
             next: 0,
             page: None,
@@ -169,7 +169,7 @@ impl Merge {
             last: None,
             cursor: PageCursor::default(),
         };
-        Merge {
+        BlockMerger {
             inputs: blocks.into_iter().map(input).collect(),
             current: None,
             tells_pieces: false,
@@ -178,8 +178,8 @@ impl Merge {
 
     /// The same merge, which also tells what each input had of a trace.
     #[must_use]
-    pub fn telling_pieces(self) -> Merge {
-        Merge { tells_pieces: true, ..self }
+    pub fn with_fragment_reports(self) -> BlockMerger {
+        BlockMerger { tells_pieces: true, ..self }
     }
 
     /// The block with that number.
@@ -195,7 +195,7 @@ impl Merge {
     pub fn supply(
         &mut self,
         input: usize,
-        page: Page,
+        page: SpanPage,
         mut keep: impl FnMut(&TraceId, usize) -> bool,
     ) -> Result<(), BlockError> {
         let Some(input) = self.inputs.get_mut(input).filter(|input| input.wants_page()) else {
@@ -218,12 +218,12 @@ impl Merge {
     /// Goes on as far as it can.
     ///
     /// # Errors
-    /// [`InputError`] when fragments cannot be put together because of one.
-    pub fn step(&mut self) -> Result<MergeStep, InputError> {
+    /// [`MergeInputError`] when fragments cannot be put together because of one.
+    pub fn step(&mut self) -> Result<MergeStep, MergeInputError> {
         loop {
             let wanting = self.inputs.iter().enumerate().filter(|(_, input)| input.wants_page());
-            let wanted: Vec<PageWanted> =
-                wanting.map(|(at, input)| PageWanted { input: at, page: input.next }).collect();
+            let wanted: Vec<PageRequest> =
+                wanting.map(|(at, input)| PageRequest { input: at, page: input.next }).collect();
             if !wanted.is_empty() {
                 return Ok(MergeStep::Pages(wanted));
             }
@@ -231,14 +231,14 @@ impl Merge {
             let next = heads.min();
             match (self.current.take(), next) {
                 (Some(current), next) if next != Some(current.id) => {
-                    if let Some(merged) = self.merged(current)? {
+                    if let Some(merged) = self.finish_trace(current)? {
                         return Ok(MergeStep::Trace(Box::new(merged)));
                     }
                 }
                 (None, None) => return Ok(MergeStep::End),
                 (current, next) => {
                     let Some(id) = next else { continue };
-                    let fresh = Current { id, fragments: Vec::new() };
+                    let fresh = TraceInProgress { id, fragments: Vec::new() };
                     self.current = Some(self.collect(current.unwrap_or(fresh)));
                 }
             }
@@ -246,11 +246,11 @@ impl Merge {
     }
 
     /// Takes what is loaded of a trace.
-    fn collect(&mut self, mut current: Current) -> Current {
+    fn collect(&mut self, mut current: TraceInProgress) -> TraceInProgress {
         for (at, input) in self.inputs.iter_mut().enumerate() {
             let Some(page) = &input.page else { continue };
             while let Some((_, part)) = input.parts.front().filter(|(id, _)| *id == current.id) {
-                let fragment = Fragment { input: at, page: Arc::clone(page), part: *part };
+                let fragment = PageFragment { input: at, page: Arc::clone(page), part: *part };
                 current.fragments.push(fragment);
                 input.parts.pop_front();
             }
@@ -258,38 +258,41 @@ impl Merge {
         current
     }
 
-    fn merged(&mut self, current: Current) -> Result<Option<Merged>, InputError> {
-        let Current { id, mut fragments } = current;
-        let marked = |part: &Fragment| self.inputs[part.input].block.split_ids().contains(&id);
+    fn finish_trace(
+        &mut self,
+        current: TraceInProgress,
+    ) -> Result<Option<MergedTrace>, MergeInputError> {
+        let TraceInProgress { id, mut fragments } = current;
+        let marked = |part: &PageFragment| self.inputs[part.input].block.split_ids().contains(&id);
         let split = fragments.iter().any(marked);
         if fragments.len() > 1 {
             return self.join(id, fragments, split);
         }
-        let Some(Fragment { input, page, part }) = fragments.pop() else { return Ok(None) };
+        let Some(PageFragment { input, page, part }) = fragments.pop() else { return Ok(None) };
         let spans = page.part_len(part);
         let records = Arc::clone(self.inputs[input].block.records());
-        let content = Content::Stored(StoredTrace { input, page, part, records });
+        let content = MergedSpans::Stored(StoredTrace { input, page, part, records });
         let pieces = Vec::new();
-        Ok(Some(Merged { id, spans, split, fragments: 1, duplicates: 0, pieces, content }))
+        Ok(Some(MergedTrace { id, spans, split, fragments: 1, duplicates: 0, pieces, content }))
     }
 
     /// Puts the fragments together and joins them.
     fn join(
         &mut self,
         id: TraceId,
-        fragments: Vec<Fragment>,
+        fragments: Vec<PageFragment>,
         split: bool,
-    ) -> Result<Option<Merged>, InputError> {
+    ) -> Result<Option<MergedTrace>, MergeInputError> {
         let mut inputs: Vec<usize> = fragments.iter().map(|fragment| fragment.input).collect();
         inputs.sort_unstable();
         inputs.dedup();
         let mut traces = Vec::with_capacity(fragments.len());
         let mut pieces: Vec<(usize, Trace)> = Vec::new();
         let mut had = 0;
-        for Fragment { input: at, page, part } in fragments {
-            let Input { block, cursor, .. } = &mut self.inputs[at];
+        for PageFragment { input: at, page, part } in fragments {
+            let MergeInput { block, cursor, .. } = &mut self.inputs[at];
             let spans = page.trace_part(part, cursor, block.records());
-            let spans = spans.map_err(|error| InputError { input: at, error })?;
+            let spans = spans.map_err(|error| MergeInputError { input: at, error })?;
             had += spans.len();
             if self.tells_pieces && inputs.len() > 1 {
                 match pieces.iter_mut().find(|(known, _)| *known == at) {
@@ -300,14 +303,14 @@ impl Merge {
             traces.push(Trace { id, spans });
         }
         let Some(trace) = Trace::merge(traces) else { return Ok(None) };
-        Ok(Some(Merged {
+        Ok(Some(MergedTrace {
             id,
             spans: trace.spans.len(),
             split,
             fragments: inputs.len(),
             duplicates: (had - trace.spans.len()) as u64,
             pieces,
-            content: Content::Joined(trace),
+            content: MergedSpans::Joined(trace),
         }))
     }
 }

@@ -14,12 +14,12 @@
 //! and the rows' scopes as columns of numbers; then every field's values in the order of fields, as
 //! in [`values`]. A trace larger than a page has pages of its own; the parts repeat its id.
 
-mod carry;
+mod assemble;
+mod copy;
 mod decode;
-mod join;
 mod read_values;
 mod shapes;
-mod split;
+mod shred;
 mod values;
 mod write;
 
@@ -30,14 +30,14 @@ use clew_model::TraceId;
 use clew_model::trace::{ResourceRecord, ScopeRecord};
 use clew_model::wire::put_varint;
 
-pub(crate) use self::carry::{CarriedRow, Carrier};
-pub use self::decode::Page;
+pub(crate) use self::copy::{CopiedRow, RowCopier};
 pub(crate) use self::decode::PageCursor;
-pub(crate) use self::shapes::Shapes;
+pub use self::decode::SpanPage;
+pub(crate) use self::shapes::SpanShapes;
 pub(crate) use self::write::{PageSpan, PageTrace, PagesWriter};
-use crate::codec::ByteReader;
+use crate::encoding::codec::SectionReader;
 use crate::error::BlockError;
-use crate::services::Services;
+use crate::format::services::ServiceDictionary;
 
 const PAGE: &str = "page";
 const DIRECTORY: &str = "page directory";
@@ -64,7 +64,7 @@ pub struct PageEntry {
 }
 
 /// What a writer of pages leaves.
-pub(crate) struct PagesParts {
+pub(crate) struct PageSections {
     pub(crate) pages: Vec<u8>,
     pub(crate) columns: Vec<u8>,
     /// The raw directory.
@@ -111,7 +111,7 @@ impl PageDirectory {
         pages: Range<u64>,
         columns: Range<u64>,
     ) -> Result<PageDirectory, BlockError> {
-        let mut reader = ByteReader::new(DIRECTORY, raw);
+        let mut reader = SectionReader::new(DIRECTORY, raw);
         let count = reader.count(29)?;
         let mut entries: Vec<PageEntry> = Vec::with_capacity(count);
         let (mut at, mut columns_at) = (pages.start, columns.start);
@@ -121,7 +121,7 @@ impl PageDirectory {
             let rows = reader.varint_u32()?;
             let too_large = reader.corrupt("a number is too large");
             ordinal = ordinal.checked_add(reader.varint_u32()?).ok_or(too_large)?;
-            let (length, columns_length) = (reader.varint()?, reader.varint()?);
+            let (length, columns_length) = (reader.short_varint()?, reader.short_varint()?);
             let raw_length = reader.varint_u32()?;
             let (crc32c, columns_crc32c) = (reader.u32()?, reader.u32()?);
             let within = |at: u64, length: u64, all: &Range<u64>| {
@@ -162,7 +162,7 @@ impl PageDirectory {
 
     /// The pages that hold a trace, if the block has it: consecutive indices into
     /// [`PageDirectory::entries`].
-    pub fn pages_of(&self, id: &TraceId) -> Range<usize> {
+    pub fn pages_for_trace(&self, id: &TraceId) -> Range<usize> {
         let from = self.entries.partition_point(|entry| entry.first_trace < *id);
         let to = self.entries.partition_point(|entry| entry.first_trace <= *id);
         if from < to { from..to } else { from.saturating_sub(1)..to }
@@ -181,6 +181,6 @@ pub struct BlockRecords {
     pub resources: Vec<Arc<ResourceRecord>>,
     /// The instrumentation scopes.
     pub scopes: Vec<Arc<ScopeRecord>>,
-    pub(crate) shapes: Shapes,
-    pub(crate) services: OnceLock<Option<Services>>,
+    pub(crate) shapes: SpanShapes,
+    pub(crate) services: OnceLock<Option<ServiceDictionary>>,
 }

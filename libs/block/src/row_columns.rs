@@ -6,21 +6,23 @@
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
-use clew_traceql::plan::Field;
+use clew_traceql::plan::ScopedField;
 
+use crate::columns::narrow::entry_or_max;
+use crate::columns::quantized_duration::QuantizedDuration;
+use crate::columns::start_seconds::StartSecondsColumn;
+use crate::columns::step_grid::{NO_STEP, StepGrid};
 use crate::error::BlockError;
-use crate::grid::{Grid, NO_STEP};
-use crate::index::BlockSearch;
-use crate::narrow::entry;
-use crate::rough::RoughDuration;
-use crate::row_values::{EachValue, ValueVisitor, by_value, every, sender_weights};
-use crate::rows::{RowSet, without_gaps};
-use crate::seconds::Seconds;
-use crate::services::Services;
-use crate::source::IndexSource;
-use crate::table::{SpanTable, TableView};
+use crate::format::services::ServiceDictionary;
+use crate::format::trace_table::TraceEntry;
+use crate::index::BlockSearcher;
+use crate::lookup::row_values::{
+    ValueRowsVisitor, ValueVisitor, sender_weights, visit_by_value, visit_every_value,
+};
+use crate::lookup::source::IndexSource;
+use crate::memtable::{SpanTable, TableView};
+use crate::rowset::row_set::{RowSet, contiguous_entries};
 use crate::term::{KeyScope, SENDER_WEIGHT};
-use crate::traces::TraceEntry;
 
 /// Takes what is known of a trace.
 pub type TraceVisitor<'a> = dyn FnMut(u32, u64, Option<(&str, &str)>) + 'a;
@@ -31,10 +33,10 @@ pub trait RowColumns {
     fn row_count(&self) -> u32;
 
     /// The steps in which spans start.
-    fn steps(&self, rows: &[u32], grid: &Grid) -> Vec<u32>;
+    fn steps(&self, rows: &[u32], grid: &StepGrid) -> Vec<u32>;
 
     /// A range that includes the steps of all these rows. It may be wider than necessary.
-    fn step_range(&self, rows: &[u32], grid: &Grid) -> Range<u32>;
+    fn step_range(&self, rows: &[u32], grid: &StepGrid) -> Range<u32>;
 
     /// When spans start, in nanoseconds since the epoch.
     fn starts(&self, rows: &[u32]) -> Vec<u64>;
@@ -46,7 +48,7 @@ pub trait RowColumns {
     fn durations(&self, rows: &[u32]) -> Vec<u64>;
 
     /// The same, roughly. A block has to read much less for these.
-    fn rough_durations(&self, rows: &[u32]) -> Vec<RoughDuration>;
+    fn rough_durations(&self, rows: &[u32]) -> Vec<QuantizedDuration>;
 
     /// The ordinals of resources.
     fn resources(&self, rows: &[u32]) -> Vec<u32>;
@@ -95,7 +97,7 @@ pub trait RowColumns {
     }
 
     /// The services of all resources, if they are quick to look up.
-    fn services(&self) -> Option<&Services> {
+    fn services(&self) -> Option<&ServiceDictionary> {
         None
     }
 
@@ -113,7 +115,7 @@ pub trait RowColumns {
     /// [`BlockError::Corrupt`] when the index is damaged.
     fn values(
         &self,
-        field: &Field,
+        field: &ScopedField,
         within: Option<&RowSet>,
         visit: &mut ValueVisitor<'_>,
     ) -> Result<RowSet, BlockError>;
@@ -122,7 +124,7 @@ pub trait RowColumns {
     fn attribute_names(&self) -> Vec<Arc<str>>;
 
     /// Asks for the narrow columns of a block, without reading a value.
-    fn require_narrow(&self, _grid: &Grid, _resources: bool, _durations: bool) {}
+    fn require_narrow(&self, _grid: &StepGrid, _resources: bool, _durations: bool) {}
 
     /// The same for all that [`RowColumns::each_value`] may need.
     fn require_values(&self) {}
@@ -140,10 +142,14 @@ pub trait RowColumns {
     ///
     /// # Errors
     /// [`BlockError::Corrupt`] when the index is damaged.
-    fn each_value(&self, field: &Field, visit: &mut EachValue<'_>) -> Result<bool, BlockError>;
+    fn each_value(
+        &self,
+        field: &ScopedField,
+        visit: &mut ValueRowsVisitor<'_>,
+    ) -> Result<bool, BlockError>;
 }
 
-fn names(source: &impl IndexSource) -> Vec<Arc<str>> {
+fn attribute_names(source: &impl IndexSource) -> Vec<Arc<str>> {
     let mut names = Vec::new();
     source.visit_keys(&mut |scope, name, _| {
         if scope == KeyScope::Span {
@@ -169,11 +175,11 @@ fn visit_all(source: &impl IndexSource, visit: &mut TraceVisitor<'_>) -> Result<
 /// The step in which all spans of a trace start, [`NO_STEP`] if they lie outside; `None` if they
 /// may start in several. Most traces are shorter than a step.
 #[inline]
-fn step_of_all(trace: TraceEntry<'_>, grid: &Grid) -> Option<u32> {
+fn common_step(trace: TraceEntry<'_>, grid: &StepGrid) -> Option<u32> {
     let (start, end) = (trace.start(), trace.end());
-    match grid.step_of(start) {
+    match grid.step_at(start) {
         NO_STEP => (end <= grid.after() || start > grid.until()).then_some(NO_STEP),
-        first => (end <= grid.end_of(first)).then_some(first),
+        first => (end <= grid.step_end(first)).then_some(first),
     }
 }
 
@@ -182,7 +188,7 @@ fn step_of_all(trace: TraceEntry<'_>, grid: &Grid) -> Option<u32> {
 fn put_steps(
     steps: &mut Vec<u32>,
     mut rows: &[u32],
-    grid: &Grid,
+    grid: &StepGrid,
     mut start: impl FnMut(u32) -> u64,
 ) {
     while let [first, later @ ..] = rows {
@@ -197,19 +203,19 @@ fn put_steps(
     }
 }
 
-impl RowColumns for &BlockSearch {
+impl RowColumns for &BlockSearcher {
     fn row_count(&self) -> u32 {
-        BlockSearch::row_count(self)
+        BlockSearcher::row_count(self)
     }
 
-    fn steps(&self, rows: &[u32], grid: &Grid) -> Vec<u32> {
+    fn steps(&self, rows: &[u32], grid: &StepGrid) -> Vec<u32> {
         if let Some(steps) = self.columns().steps(rows, grid) {
             return steps;
         }
         let (mut steps, columns) = (Vec::with_capacity(rows.len()), self.columns());
         let mut offset = columns.starts_in_traces();
-        BlockSearch::traces(self).for_each_run(rows, |_, trace, rows| {
-            match step_of_all(trace, grid) {
+        BlockSearcher::traces(self).for_each_run(rows, |_, trace, rows| {
+            match common_step(trace, grid) {
                 Some(step) => steps.resize(steps.len() + rows.len(), step),
                 None => {
                     put_steps(&mut steps, rows, grid, |row| {
@@ -223,14 +229,14 @@ impl RowColumns for &BlockSearch {
         steps
     }
 
-    fn step_range(&self, rows: &[u32], grid: &Grid) -> Range<u32> {
+    fn step_range(&self, rows: &[u32], grid: &StepGrid) -> Range<u32> {
         self.columns().step_range(rows, grid).unwrap_or(0..grid.count())
     }
 
     fn starts(&self, rows: &[u32]) -> Vec<u64> {
         let (mut starts, columns) = (Vec::with_capacity(rows.len()), self.columns());
         let mut offset = columns.starts_in_traces();
-        BlockSearch::traces(self).for_each_run(rows, |_, trace, rows| {
+        BlockSearcher::traces(self).for_each_run(rows, |_, trace, rows| {
             starts.extend(rows.iter().map(|row| trace.start().saturating_add(offset(*row))));
         });
         // Without its trace table, an index knows none of the starts.
@@ -246,8 +252,8 @@ impl RowColumns for &BlockSearch {
         self.columns().durations(rows)
     }
 
-    fn rough_durations(&self, rows: &[u32]) -> Vec<RoughDuration> {
-        self.columns().rough_durations(rows)
+    fn rough_durations(&self, rows: &[u32]) -> Vec<QuantizedDuration> {
+        self.columns().quantized_durations(rows)
     }
 
     fn resources(&self, rows: &[u32]) -> Vec<u32> {
@@ -255,7 +261,7 @@ impl RowColumns for &BlockSearch {
     }
 
     fn by_resource(&self, rows: &[u32], entries: &[u32]) -> Vec<u32> {
-        self.columns().by_resource(rows, entries)
+        self.columns().map_by_resource(rows, entries)
     }
 
     fn kinds(&self, rows: &[u32]) -> Vec<u32> {
@@ -268,7 +274,7 @@ impl RowColumns for &BlockSearch {
 
     fn traces(&self, rows: &[u32]) -> Vec<u32> {
         let mut traces = Vec::with_capacity(rows.len());
-        BlockSearch::traces(self).for_each_run(rows, |ordinal, _, rows| {
+        BlockSearcher::traces(self).for_each_run(rows, |ordinal, _, rows| {
             traces.resize(traces.len() + rows.len(), ordinal);
         });
         traces.resize(rows.len(), 0);
@@ -276,7 +282,7 @@ impl RowColumns for &BlockSearch {
     }
 
     fn weights(&self, rows: &[u32]) -> Vec<u64> {
-        let (mut weights, table) = (Vec::new(), BlockSearch::traces(self));
+        let (mut weights, table) = (Vec::new(), BlockSearcher::traces(self));
         if table.has_weights() {
             table.for_each_run(rows, |ordinal, _, rows| {
                 weights.resize(weights.len() + rows.len(), table.weight(ordinal));
@@ -303,7 +309,7 @@ impl RowColumns for &BlockSearch {
 
     fn trace_periods(&self, rows: &[u32]) -> Option<Vec<(u64, u64)>> {
         // Two loops without dependencies between rows, so that their cache misses overlap.
-        let table = BlockSearch::traces(self);
+        let table = BlockSearcher::traces(self);
         let traces: Vec<_> = rows.iter().map(|row| table.trace_of_row(*row)).collect();
         let period = |trace: TraceEntry<'_>| (trace.start(), trace.end());
         Some(
@@ -314,13 +320,16 @@ impl RowColumns for &BlockSearch {
         )
     }
 
-    fn services(&self) -> Option<&Services> {
+    fn services(&self) -> Option<&ServiceDictionary> {
         let records = self.records();
-        records.services.get_or_init(|| Services::of(&records.resources)).as_ref()
+        records
+            .services
+            .get_or_init(|| ServiceDictionary::from_resources(&records.resources))
+            .as_ref()
     }
 
     fn resource_count(&self) -> u32 {
-        crate::codec::narrow(self.records().resources.len())
+        crate::encoding::codec::to_u32(self.records().resources.len())
     }
 
     fn resource_message(&self, ordinal: u32) -> &[u8] {
@@ -329,20 +338,20 @@ impl RowColumns for &BlockSearch {
 
     fn values(
         &self,
-        field: &Field,
+        field: &ScopedField,
         within: Option<&RowSet>,
         visit: &mut ValueVisitor<'_>,
     ) -> Result<RowSet, BlockError> {
-        by_value(*self, field, within, None, visit)
+        visit_by_value(*self, field, within, None, visit)
     }
 
     fn attribute_names(&self) -> Vec<Arc<str>> {
-        names(*self)
+        attribute_names(*self)
     }
 
-    fn require_narrow(&self, grid: &Grid, resources: bool, durations: bool) {
+    fn require_narrow(&self, grid: &StepGrid, resources: bool, durations: bool) {
         let parts = self.parts();
-        if parts.has_narrow && Seconds::grid_of(grid).is_some() {
+        if parts.has_narrow && StartSecondsColumn::grid_in_seconds(grid).is_some() {
             parts.seconds();
         }
         if parts.has_narrow && durations {
@@ -359,11 +368,16 @@ impl RowColumns for &BlockSearch {
 
     fn may_have(&self, name: &str, rows: &RowSet) -> Result<bool, BlockError> {
         let Some(key) = self.key(KeyScope::Span, name.as_bytes()) else { return Ok(false) };
-        Ok(!self.lists_key(key.handle) || self.key_rows(key.handle)?.intersection_len(rows) > 0)
+        Ok(!self.has_key_postings(key.handle)
+            || self.key_rows(key.handle)?.intersection_len(rows) > 0)
     }
 
-    fn each_value(&self, field: &Field, visit: &mut EachValue<'_>) -> Result<bool, BlockError> {
-        every(*self, field, visit)
+    fn each_value(
+        &self,
+        field: &ScopedField,
+        visit: &mut ValueRowsVisitor<'_>,
+    ) -> Result<bool, BlockError> {
+        visit_every_value(*self, field, visit)
     }
 }
 
@@ -375,7 +389,7 @@ impl SpanTable {
 }
 
 fn gather<T: Copy + Default, U>(column: &[T], rows: &[u32], widen: impl Fn(T) -> U) -> Vec<U> {
-    if let Some(part) = without_gaps(column, rows) {
+    if let Some(part) = contiguous_entries(column, rows) {
         return part.iter().copied().map(widen).collect();
     }
     rows.iter().map(|row| widen(column.get(*row as usize).copied().unwrap_or_default())).collect()
@@ -386,15 +400,15 @@ impl RowColumns for TableView<'_> {
         self.row_limit()
     }
 
-    fn steps(&self, rows: &[u32], grid: &Grid) -> Vec<u32> {
-        let scanned = self.table().scanned();
-        let exactly = |row: &u32| grid.step_of(self.table().row_start(*row));
-        let Some(of_seconds) = Seconds::grid_of(grid) else {
+    fn steps(&self, rows: &[u32], grid: &StepGrid) -> Vec<u32> {
+        let scanned = self.table().metrics_columns();
+        let exactly = |row: &u32| grid.step_at(self.table().row_start(*row));
+        let Some(of_seconds) = StartSecondsColumn::grid_in_seconds(grid) else {
             return rows.iter().map(exactly).collect();
         };
-        let mut steps = match without_gaps(&scanned.seconds, rows) {
-            Some(seconds) => of_seconds.steps_of(seconds),
-            None => of_seconds.steps_of(&gather(&scanned.seconds, rows, u32::from)),
+        let mut steps = match contiguous_entries(&scanned.seconds, rows) {
+            Some(seconds) => of_seconds.steps_at(seconds),
+            None => of_seconds.steps_at(&gather(&scanned.seconds, rows, u32::from)),
         };
         if scanned.lacks_seconds {
             let is_unknown = |row: &u32| scanned.seconds.get(*row as usize) == Some(&0);
@@ -404,7 +418,7 @@ impl RowColumns for TableView<'_> {
         steps
     }
 
-    fn step_range(&self, _: &[u32], grid: &Grid) -> Range<u32> {
+    fn step_range(&self, _: &[u32], grid: &StepGrid) -> Range<u32> {
         self.table().start_end().map_or(0..0, |(start, end)| grid.steps_between(start, end))
     }
 
@@ -418,27 +432,29 @@ impl RowColumns for TableView<'_> {
     }
 
     fn durations(&self, rows: &[u32]) -> Vec<u64> {
-        gather(&self.table().scanned().durations, rows, u64::from)
+        gather(&self.table().metrics_columns().durations, rows, u64::from)
     }
 
-    fn rough_durations(&self, rows: &[u32]) -> Vec<RoughDuration> {
-        gather(&self.table().scanned().rough_durations, rows, RoughDuration)
+    fn rough_durations(&self, rows: &[u32]) -> Vec<QuantizedDuration> {
+        gather(&self.table().metrics_columns().rough_durations, rows, QuantizedDuration)
     }
 
     fn resources(&self, rows: &[u32]) -> Vec<u32> {
-        gather(&self.table().scanned().resources, rows, u32::from)
+        gather(&self.table().metrics_columns().resources, rows, u32::from)
     }
 
     fn by_resource(&self, rows: &[u32], entries: &[u32]) -> Vec<u32> {
-        gather(&self.table().scanned().resources, rows, move |resource| entry(entries, resource))
+        gather(&self.table().metrics_columns().resources, rows, move |resource| {
+            entry_or_max(entries, resource)
+        })
     }
 
     fn kinds(&self, rows: &[u32]) -> Vec<u32> {
-        gather(&self.table().scanned().kinds, rows, u32::from)
+        gather(&self.table().metrics_columns().kinds, rows, u32::from)
     }
 
     fn statuses(&self, rows: &[u32]) -> Vec<u32> {
-        gather(&self.table().scanned().statuses, rows, u32::from)
+        gather(&self.table().metrics_columns().statuses, rows, u32::from)
     }
 
     fn traces(&self, rows: &[u32]) -> Vec<u32> {
@@ -462,7 +478,7 @@ impl RowColumns for TableView<'_> {
     }
 
     fn resource_count(&self) -> u32 {
-        crate::codec::narrow(self.table().resources().entries().len())
+        crate::encoding::codec::to_u32(self.table().resources().entries().len())
     }
 
     fn resource_message(&self, ordinal: u32) -> &[u8] {
@@ -472,18 +488,22 @@ impl RowColumns for TableView<'_> {
 
     fn values(
         &self,
-        field: &Field,
+        field: &ScopedField,
         within: Option<&RowSet>,
         visit: &mut ValueVisitor<'_>,
     ) -> Result<RowSet, BlockError> {
-        by_value(self, field, within, None, visit)
+        visit_by_value(self, field, within, None, visit)
     }
 
     fn attribute_names(&self) -> Vec<Arc<str>> {
-        names(self)
+        attribute_names(self)
     }
 
-    fn each_value(&self, field: &Field, visit: &mut EachValue<'_>) -> Result<bool, BlockError> {
-        every(self, field, visit)
+    fn each_value(
+        &self,
+        field: &ScopedField,
+        visit: &mut ValueRowsVisitor<'_>,
+    ) -> Result<bool, BlockError> {
+        visit_every_value(self, field, visit)
     }
 }

@@ -5,13 +5,16 @@
 //! order is the numeric order; text is its bytes. Text longer than [`STRING_BYTES_MAX`] is cut and
 //! gets a hash, so a lookup of such text yields candidates only.
 
-use clew_model::otlp::AnyValueView;
-use clew_model::otlp::view::{PlainValue, array_elements, is_utf8};
-use clew_model::wire::WireError;
-use clew_traceql::plan::Scope;
-use clew_traceql::value::{Kind, Static, Status};
+pub(crate) mod extract;
+pub(crate) mod store;
 
-use crate::hash::hash64;
+use clew_model::otlp::AnyValueView;
+use clew_model::otlp::view::{ScalarValueView, array_elements, is_utf8};
+use clew_model::wire::WireError;
+use clew_traceql::plan::AttributeScope;
+use clew_traceql::value::{SpanKind, SpanStatus, Static};
+
+use crate::encoding::hash::hash64;
 
 /// Type codes, part of the block format. Codes of array elements have [`code::ARRAY`] added.
 pub(crate) mod code {
@@ -79,12 +82,12 @@ impl KeyScope {
     }
 
     /// The key scope of a query's scope, if its attributes are indexed per span.
-    pub(crate) const fn of(scope: Scope) -> Option<KeyScope> {
+    pub(crate) const fn from_scope(scope: AttributeScope) -> Option<KeyScope> {
         match scope {
-            Scope::Span => Some(KeyScope::Span),
-            Scope::Event => Some(KeyScope::Event),
-            Scope::Link => Some(KeyScope::Link),
-            Scope::Resource | Scope::Instrumentation => None,
+            AttributeScope::Span => Some(KeyScope::Span),
+            AttributeScope::Event => Some(KeyScope::Event),
+            AttributeScope::Link => Some(KeyScope::Link),
+            AttributeScope::Resource | AttributeScope::Instrumentation => None,
         }
     }
 }
@@ -207,13 +210,13 @@ fn scalar_term<'a>(value: &AnyValueView<'a>) -> Option<(u8, TermBytes<'a>)> {
 
 /// A plain value as a term; `None` if its text is not valid UTF-8.
 #[inline]
-pub(crate) fn plain_term(value: PlainValue<'_>) -> Option<(u8, TermBytes<'_>)> {
+pub(crate) fn plain_term(value: ScalarValueView<'_>) -> Option<(u8, TermBytes<'_>)> {
     Some(match value {
-        PlainValue::Text(text) if is_utf8(text) => text_term(text),
-        PlainValue::Text(_) => return None,
-        PlainValue::Bool(truth) => (code::BOOL, TermBytes::Byte(u8::from(truth))),
-        PlainValue::Int(number) => (code::INT, TermBytes::Word(encode_int(number))),
-        PlainValue::Double(bits) => {
+        ScalarValueView::Text(text) if is_utf8(text) => text_term(text),
+        ScalarValueView::Text(_) => return None,
+        ScalarValueView::Bool(truth) => (code::BOOL, TermBytes::Byte(u8::from(truth))),
+        ScalarValueView::Int(number) => (code::INT, TermBytes::Word(encode_int(number))),
+        ScalarValueView::Double(bits) => {
             (code::FLOAT, TermBytes::Word(encode_float(f64::from_bits(bits))))
         }
     })
@@ -267,29 +270,29 @@ pub(crate) const fn kind_byte(kind: i32) -> u8 {
 }
 
 /// The byte of a status word.
-pub(crate) const fn status_code(status: Status) -> u8 {
+pub(crate) const fn status_code(status: SpanStatus) -> u8 {
     match status {
-        Status::Unset => 0,
-        Status::Ok => 1,
-        Status::Error => 2,
+        SpanStatus::Unset => 0,
+        SpanStatus::Ok => 1,
+        SpanStatus::Error => 2,
     }
 }
 
 /// The byte of a kind word.
-pub(crate) const fn kind_code(kind: Kind) -> u8 {
+pub(crate) const fn kind_code(kind: SpanKind) -> u8 {
     match kind {
-        Kind::Unspecified => 0,
-        Kind::Internal => 1,
-        Kind::Server => 2,
-        Kind::Client => 3,
-        Kind::Producer => 4,
-        Kind::Consumer => 5,
+        SpanKind::Unspecified => 0,
+        SpanKind::Internal => 1,
+        SpanKind::Server => 2,
+        SpanKind::Client => 3,
+        SpanKind::Producer => 4,
+        SpanKind::Consumer => 5,
     }
 }
 
 /// What the value of a term tells.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Decoded {
+pub(crate) enum DecodedTerm {
     /// The whole value.
     Value(Static),
     /// It was too long to be kept.
@@ -299,32 +302,32 @@ pub(crate) enum Decoded {
 }
 
 /// The value of a term, or `None` if the bytes are invalid.
-pub(crate) fn decode(type_code: u8, bytes: &[u8]) -> Option<Decoded> {
+pub(crate) fn decode(type_code: u8, bytes: &[u8]) -> Option<DecodedTerm> {
     let value = match type_code & !code::ARRAY {
-        code::PRESENT => return Some(Decoded::Incomparable),
-        code::LONG_STRING => return Some(Decoded::Long),
+        code::PRESENT => return Some(DecodedTerm::Incomparable),
+        code::LONG_STRING => return Some(DecodedTerm::Long),
         code::STRING => Static::String(std::str::from_utf8(bytes).ok()?.into()),
         code::BOOL => Static::Bool(*bytes.first()? != 0),
         code::INT => Static::Int(decode_int(bytes.try_into().ok()?)),
         code::FLOAT => Static::Float(decode_float(bytes.try_into().ok()?)),
         code::STATUS => Static::Status(match bytes.first()? {
-            0 => Status::Unset,
-            1 => Status::Ok,
-            2 => Status::Error,
+            0 => SpanStatus::Unset,
+            1 => SpanStatus::Ok,
+            2 => SpanStatus::Error,
             _ => return None,
         }),
         code::KIND => Static::Kind(match bytes.first()? {
-            0 => Kind::Unspecified,
-            1 => Kind::Internal,
-            2 => Kind::Server,
-            3 => Kind::Client,
-            4 => Kind::Producer,
-            5 => Kind::Consumer,
+            0 => SpanKind::Unspecified,
+            1 => SpanKind::Internal,
+            2 => SpanKind::Server,
+            3 => SpanKind::Client,
+            4 => SpanKind::Producer,
+            5 => SpanKind::Consumer,
             _ => return None,
         }),
         _ => return None,
     };
-    Some(Decoded::Value(value))
+    Some(DecodedTerm::Value(value))
 }
 
 #[cfg(test)]

@@ -5,9 +5,9 @@
 //! through the assembler; the index is written at the end, from interned terms.
 
 mod assemble;
-mod carry;
+mod copy;
 mod narrow;
-mod open;
+mod open_traces;
 mod parents;
 mod rollup;
 mod tables;
@@ -17,20 +17,20 @@ use std::sync::Arc;
 use clew_model::otlp::SpanView;
 use clew_model::trace::{ResourceRecord, ScopeRecord, Trace};
 use clew_model::wire::WireError;
-use clew_model::{Period, TenantId};
+use clew_model::{TenantId, TimeInterval};
 use clew_rollup::Rollup;
 
-use self::assemble::{Assembler, NewSpan};
-use self::carry::CarriedInput;
+use self::assemble::{BlockAssembler, PositionedSpan};
+use self::copy::CopySource;
 pub use self::rollup::write_rollup;
-pub use self::tables::{TableRows, write_block};
+pub use self::tables::{TablePrefix, write_block};
 use crate::error::BlockError;
-use crate::extract::{Extracted, KeyGuess, index_span};
-use crate::footer::Origin;
-use crate::heritage::Heritage;
-use crate::index::StoreRows;
-use crate::removed::RemovedTraces;
-use crate::terms::TermStore;
+use crate::format::compaction_meta::CompactionMeta;
+use crate::format::footer::BlockOrigin;
+use crate::format::removed_traces::RemovedTraces;
+use crate::index::MappedTermStore;
+use crate::term::extract::{KeyPredictor, TermExtractor, index_span};
+use crate::term::store::TermStore;
 
 /// How a block is written. The defaults are measured, see `docs/design/block-format.md`.
 #[derive(Debug, Clone, Copy)]
@@ -66,36 +66,36 @@ pub struct BlockMeta {
     /// Whose block it is.
     pub tenant: TenantId,
     /// Where its spans came from.
-    pub origin: Origin,
+    pub origin: BlockOrigin,
     /// Keys of the objects it replaces.
     pub lineage: Vec<String>,
     /// What else is needed to rebuild a catalog.
-    pub heritage: Heritage,
+    pub compaction_meta: CompactionMeta,
 }
 
 /// What is known of a trace beside its spans.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct TraceMarks {
+pub struct TraceFlags {
     /// Other spans of it may be elsewhere.
     pub split: bool,
     /// How many traces it stands for under sampling.
     pub weight: f32,
 }
 
-impl Default for TraceMarks {
-    fn default() -> TraceMarks {
-        TraceMarks { split: false, weight: 1.0 }
+impl Default for TraceFlags {
+    fn default() -> TraceFlags {
+        TraceFlags { split: false, weight: 1.0 }
     }
 }
 
 /// Writes a block from merged traces that come in ascending order of their ids.
 pub struct BlockWriter {
-    assembler: Assembler,
+    assembler: BlockAssembler,
     terms: TermStore,
-    guess: KeyGuess,
+    guess: KeyPredictor,
     span_bytes: u64,
     /// By input of the merge that traces come from.
-    inputs: Vec<CarriedInput>,
+    inputs: Vec<CopySource>,
 }
 
 impl std::fmt::Debug for BlockWriter {
@@ -115,9 +115,9 @@ impl BlockWriter {
         seed: u64,
     ) -> Result<BlockWriter, BlockError> {
         Ok(BlockWriter {
-            assembler: Assembler::new(options, meta, seed)?,
+            assembler: BlockAssembler::new(options, meta, seed)?,
             terms: TermStore::new(seed),
-            guess: KeyGuess::default(),
+            guess: KeyPredictor::default(),
             span_bytes: 0,
             inputs: Vec::new(),
         })
@@ -139,14 +139,14 @@ impl BlockWriter {
     /// [`BlockError::OutOfOrder`] when the id is not above that of the trace before,
     /// [`BlockError::NotOtlp`] when a span is damaged, [`BlockError::Limit`] when the block is
     /// full. The writer is of no use after an error.
-    pub fn push_trace(&mut self, trace: &Trace, marks: TraceMarks) -> Result<(), BlockError> {
+    pub fn push_trace(&mut self, trace: &Trace, marks: TraceFlags) -> Result<(), BlockError> {
         let bytes = trace.spans.iter().map(|span| span.bytes.len()).sum();
         self.terms.reserve(bytes)?;
         self.span_bytes = self.span_bytes.saturating_add(bytes as u64);
         let first_row = self.assembler.next_row(trace.spans.len())?;
         let mut spans = Vec::with_capacity(trace.spans.len());
         let mut at: Option<(&Arc<ResourceRecord>, &Arc<ScopeRecord>, u32, u32)> = None;
-        let mut extracted = Extracted::default();
+        let mut extracted = TermExtractor::default();
         for (row, record) in (first_row..).zip(&trace.spans) {
             let has_ids = |view: &SpanView<'_>| view.trace().is_some() && view.span().is_some();
             let (terms, guess) = (&mut self.terms, &mut self.guess);
@@ -164,7 +164,7 @@ impl BlockWriter {
                 _ => self.assembler.intern(&record.resource, &record.scope),
             };
             at = Some((&record.resource, &record.scope, resource, scope));
-            spans.push(NewSpan {
+            spans.push(PositionedSpan {
                 bytes: &record.bytes,
                 period: view.period(),
                 span_id: id.0,
@@ -180,7 +180,7 @@ impl BlockWriter {
 
     /// Gives the block another rollup than that of its spans: one that also has traces of a period,
     /// in nanoseconds since the epoch, that are not in the block any more.
-    pub fn keep_rollup(&mut self, rollup: &Rollup, period: Period) {
+    pub fn keep_rollup(&mut self, rollup: &Rollup, period: TimeInterval) {
         self.assembler.keep_rollup(rollup.encode(&rollup::STEPS), period.start, period.end);
     }
 
@@ -194,8 +194,11 @@ impl BlockWriter {
     /// # Errors
     /// [`BlockError::Engine`] when the index or the compressor fails.
     pub fn finish(self) -> Result<Vec<u8>, BlockError> {
-        let rows =
-            StoreRows { terms: &self.terms, renumbered: None, rows_max: self.assembler.rows() };
+        let rows = MappedTermStore {
+            terms: &self.terms,
+            renumbered: None,
+            rows_max: self.assembler.rows(),
+        };
         self.assembler.finish(&[rows])
     }
 }

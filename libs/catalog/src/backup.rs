@@ -2,18 +2,18 @@
 //! losing its disks.
 //!
 //! A backup is, with numbers in little-endian: magic (8 bytes) | length of the summary (4) | hash
-//! of the summary (8) | summary (protobuf) | the catalog as [`State::encode`] gives it. The summary
+//! of the summary (8) | summary (protobuf) | the catalog as [`CatalogState::encode`] gives it. The summary
 //! holds length and hash of the catalog. Hashes are those of [`clew_ring::hash`]. Reading the first
 //! [`BACKUP_HEAD_BYTES`] is enough for the summary of any but very large clusters.
 
 use clew_model::UnixNanos;
 use clew_ring::{ShardId, hash};
 
-use crate::error::DecodeError;
-use crate::ident::{ClusterId, Incarnation, LogPoint};
-use crate::state::State;
-use crate::wire::with::fixed;
-use crate::wire::{self, Message, get, messages, put};
+use crate::error::CatalogDecodeError;
+use crate::ids::{ClusterId, Incarnation, LogPosition};
+use crate::state::CatalogState;
+use crate::wire::adapters::fixed;
+use crate::wire::{self, WireMessage, get, messages, put};
 
 /// How many bytes of a backup to read for its summary.
 pub const BACKUP_HEAD_BYTES: u64 = 256 << 10;
@@ -80,7 +80,7 @@ pub struct BackupSummary {
     /// How many objects are live in it.
     pub objects: u64,
     /// The open logs with their watermarks, by shard.
-    pub watermarks: Vec<(ShardId, Incarnation, LogPoint)>,
+    pub watermarks: Vec<(ShardId, Incarnation, LogPosition)>,
     /// The length of the catalog in bytes.
     pub state_bytes: u64,
     /// The hash of the catalog.
@@ -102,16 +102,16 @@ messages! {
 
 /// A catalog as it was, with what the backup says of it.
 #[derive(Debug, Clone)]
-pub struct Backup {
+pub struct CatalogBackup {
     /// What it says of itself.
     pub summary: BackupSummary,
     /// The catalog.
-    pub state: State,
+    pub state: CatalogState,
 }
 
-impl Backup {
+impl CatalogBackup {
     /// The backup of `state`, taken at `at`; nothing before there is a cluster.
-    pub fn encode(state: &State, at: UnixNanos) -> Option<Vec<u8>> {
+    pub fn encode(state: &CatalogState, at: UnixNanos) -> Option<Vec<u8>> {
         let cluster = state.cluster()?;
         let encoded = state.encode();
         let logs = state.shard_logs();
@@ -138,19 +138,19 @@ impl Backup {
     /// The backup in `bytes`, verified.
     ///
     /// # Errors
-    /// [`DecodeError`] if they are not a complete backup, or come from a later release.
-    pub fn decode(bytes: &[u8]) -> Result<Backup, DecodeError> {
-        let (summary, encoded) = split(bytes)?;
+    /// [`CatalogDecodeError`] if they are not a complete backup, or come from a later release.
+    pub fn decode(bytes: &[u8]) -> Result<CatalogBackup, CatalogDecodeError> {
+        let (summary, encoded) = split_summary(bytes)?;
         let is_whole = encoded.len() as u64 == summary.state_bytes
             && (cfg!(fuzzing) || hash::hash(STATE_SEED, encoded) == summary.state_hash);
         if !is_whole {
-            return Err(DecodeError::Inconsistent { what: "backup" });
+            return Err(CatalogDecodeError::Inconsistent { what: "backup" });
         }
-        let state = State::decode(encoded)?;
+        let state = CatalogState::decode(encoded)?;
         if state.cluster() != Some(summary.cluster) || state.revision() != summary.revision {
-            return Err(DecodeError::Inconsistent { what: "backup summary" });
+            return Err(CatalogDecodeError::Inconsistent { what: "backup summary" });
         }
-        Ok(Backup { summary, state })
+        Ok(CatalogBackup { summary, state })
     }
 }
 
@@ -158,21 +158,21 @@ impl BackupSummary {
     /// The summary in the first bytes of a backup.
     ///
     /// # Errors
-    /// [`DecodeError`] if they are not the start of a backup, or come from a later release.
-    pub fn decode(head: &[u8]) -> Result<BackupSummary, DecodeError> {
-        Ok(split(head)?.0)
+    /// [`CatalogDecodeError`] if they are not the start of a backup, or come from a later release.
+    pub fn decode(head: &[u8]) -> Result<BackupSummary, CatalogDecodeError> {
+        Ok(split_summary(head)?.0)
     }
 }
 
 /// The summary, and what follows it.
-fn split(bytes: &[u8]) -> Result<(BackupSummary, &[u8]), DecodeError> {
-    let rest = bytes.strip_prefix(MAGIC).ok_or(DecodeError::Malformed)?;
-    let (length, rest) = rest.split_first_chunk::<4>().ok_or(DecodeError::Malformed)?;
-    let (expected, rest) = rest.split_first_chunk::<8>().ok_or(DecodeError::Malformed)?;
+fn split_summary(bytes: &[u8]) -> Result<(BackupSummary, &[u8]), CatalogDecodeError> {
+    let rest = bytes.strip_prefix(MAGIC).ok_or(CatalogDecodeError::Malformed)?;
+    let (length, rest) = rest.split_first_chunk::<4>().ok_or(CatalogDecodeError::Malformed)?;
+    let (expected, rest) = rest.split_first_chunk::<8>().ok_or(CatalogDecodeError::Malformed)?;
     let length = usize::try_from(u32::from_le_bytes(*length)).unwrap_or(usize::MAX);
-    let (summary, rest) = rest.split_at_checked(length).ok_or(DecodeError::Malformed)?;
+    let (summary, rest) = rest.split_at_checked(length).ok_or(CatalogDecodeError::Malformed)?;
     if hash::hash(SUMMARY_SEED, summary) != u64::from_le_bytes(*expected) && !cfg!(fuzzing) {
-        return Err(DecodeError::Inconsistent { what: "backup summary" });
+        return Err(CatalogDecodeError::Inconsistent { what: "backup summary" });
     }
     Ok((wire::decode(BACKUP_VERSION, summary, BackupSummary::read)?, rest))
 }
@@ -182,28 +182,31 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::command::{Command, CreateCluster};
+    use crate::command::{CatalogCommand, CreateCluster};
 
-    fn state() -> State {
-        let mut state = State::new();
+    fn state() -> CatalogState {
+        let mut state = CatalogState::new();
         let create = CreateCluster { cluster: ClusterId([7; 16]), shard_count: 2 };
-        state.apply(5, &Command::CreateCluster(create).encode(UnixNanos(9)));
+        state.apply(5, &CatalogCommand::CreateCluster(create).encode(UnixNanos(9)));
         state
     }
 
     #[test]
     fn a_backup_is_read_back_and_its_head_is_enough_to_know_it() {
-        let bytes = Backup::encode(&state(), UnixNanos(11)).unwrap();
-        let backup = Backup::decode(&bytes).unwrap();
+        let bytes = CatalogBackup::encode(&state(), UnixNanos(11)).unwrap();
+        let backup = CatalogBackup::decode(&bytes).unwrap();
         assert_eq!(backup.state, state());
         let head = &bytes[..bytes.len() - 3];
         let summary = BackupSummary::decode(head).unwrap();
         assert_eq!(summary, backup.summary);
         assert_eq!((summary.revision, summary.at), (5, UnixNanos(11)));
-        assert_eq!(Backup::encode(&State::new(), UnixNanos(11)), None);
+        assert_eq!(CatalogBackup::encode(&CatalogState::new(), UnixNanos(11)), None);
         // What is pinned: magic, and that a summary comes first.
         assert_eq!(&bytes[..8], b"ClewCat1");
-        assert!(matches!(Backup::decode(head), Err(DecodeError::Inconsistent { .. })));
+        assert!(matches!(
+            CatalogBackup::decode(head),
+            Err(CatalogDecodeError::Inconsistent { .. })
+        ));
     }
 
     #[test]
@@ -229,15 +232,15 @@ mod tests {
     proptest! {
         #[test]
         fn a_changed_byte_is_noticed(at in any::<prop::sample::Index>(), x in 1u8..) {
-            let mut bytes = Backup::encode(&state(), UnixNanos(11)).unwrap();
+            let mut bytes = CatalogBackup::encode(&state(), UnixNanos(11)).unwrap();
             let at = at.index(bytes.len());
             bytes[at] ^= x;
-            prop_assert!(Backup::decode(&bytes).is_err());
+            prop_assert!(CatalogBackup::decode(&bytes).is_err());
         }
 
         #[test]
         fn any_bytes_are_a_backup_or_an_error(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
-            prop_assert!(Backup::decode(&bytes).is_err());
+            prop_assert!(CatalogBackup::decode(&bytes).is_err());
             prop_assert!(BackupSummary::decode(&[MAGIC.as_slice(), &bytes].concat()).is_err());
         }
     }

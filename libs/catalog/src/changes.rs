@@ -6,10 +6,10 @@ use std::sync::Arc;
 use clew_model::TenantId;
 
 use crate::deletion::Deletion;
-use crate::gap::Gap;
+use crate::gap::DataGap;
 use crate::generation::Generation;
 use crate::key::ObjectKey;
-use crate::object::{ObjectMeta, Quarantine};
+use crate::object::{ObjectMeta, QuarantinedBlock};
 use crate::shard::ShardView;
 
 /// How many changes are remembered.
@@ -17,7 +17,7 @@ const CHANGES_MAX: usize = 8_192;
 
 /// One change of what queries see.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Change {
+pub struct CatalogChange {
     /// The revision that made it.
     pub revision: u64,
     /// What changed.
@@ -30,7 +30,7 @@ pub enum ChangeKind {
     /// A flushed object was registered, and its shard's watermark moved to its end.
     ObjectAdded(Arc<ObjectMeta>),
     /// A block was found damaged.
-    BlockQuarantined(Quarantine),
+    BlockQuarantined(QuarantinedBlock),
     /// A block that was quarantined is whole: it is read again.
     QuarantineLifted { object: Arc<ObjectMeta>, tenant: TenantId },
     /// A shard's log was opened; a previous incarnation is closed.
@@ -47,7 +47,7 @@ pub enum ChangeKind {
     /// Traces were deleted, or are physically gone by now.
     DeletionChanged(Arc<Deletion>),
     /// These are all gaps now.
-    GapsChanged(Vec<Gap>),
+    GapsChanged(Vec<DataGap>),
 }
 
 /// A bounded list of changes, ascending by revision.
@@ -55,7 +55,7 @@ pub enum ChangeKind {
 pub(crate) struct ChangeLog {
     /// Every change after this revision is in the list.
     floor: u64,
-    changes: VecDeque<Change>,
+    changes: VecDeque<CatalogChange>,
 }
 
 impl ChangeLog {
@@ -64,7 +64,7 @@ impl ChangeLog {
         ChangeLog { floor, changes: VecDeque::new() }
     }
 
-    pub(crate) fn push(&mut self, change: Change) {
+    pub(crate) fn push(&mut self, change: CatalogChange) {
         self.changes.push_back(change);
         while self.changes.len() > CHANGES_MAX {
             if let Some(forgotten) = self.changes.pop_front() {
@@ -73,7 +73,7 @@ impl ChangeLog {
         }
     }
 
-    pub(crate) fn since(&self, revision: u64) -> Option<Vec<Change>> {
+    pub(crate) fn since(&self, revision: u64) -> Option<Vec<CatalogChange>> {
         if revision < self.floor {
             return None;
         }
@@ -87,16 +87,16 @@ mod tests {
     use clew_ring::ShardId;
 
     use super::*;
-    use crate::ident::{Incarnation, LogPoint};
+    use crate::ids::{Incarnation, LogPosition};
 
     #[test]
     fn old_changes_are_forgotten_and_said_to_be() {
         let mut log = ChangeLog::starting_after(10);
-        let watermark = LogPoint::default();
+        let watermark = LogPosition::default();
         let (shard, incarnation) = (ShardId(0), Incarnation(1));
         let shard = ShardView { shard, incarnation, watermark, replicas: vec![] };
         for revision in 11..=10 + 2 * CHANGES_MAX as u64 {
-            log.push(Change { revision, kind: ChangeKind::ShardOpened(shard.clone()) });
+            log.push(CatalogChange { revision, kind: ChangeKind::ShardOpened(shard.clone()) });
         }
         let floor = 10 + CHANGES_MAX as u64;
         assert_eq!(log.since(floor - 1), None);

@@ -7,44 +7,44 @@ use clew_ring::{NodeId, ShardId};
 
 use crate::compaction::TenantSettings;
 use crate::feature::{FeatureLevel, FeatureRange};
-use crate::ident::{
-    ClusterId, DeletionId, DiskId, Incarnation, JobId, LogPoint, ReplicaId, RequestId,
+use crate::ids::{
+    ClusterId, DeletionId, DiskId, Incarnation, JobId, LogPosition, ReplicaId, RequestId,
 };
 use crate::key::ObjectKey;
 use crate::limits::TenantLimits;
-use crate::member::{NodeState, Roles};
+use crate::member::{NodeState, RoleSet};
 use crate::object::{ObjectMeta, ROLLUP_LEVEL};
 use crate::outcome::{
-    ClaimOutcome, ClusterOutcome, CommandError, DeletionOutcome, DutyOutcome, FlushOutcome,
-    ForgetOutcome, GapOutcome, GenerationOutcome, JobOutcome, LeadOutcome, LiftOutcome,
-    OpenOutcome, Outcome, PlaceOutcome, QuarantineOutcome,
+    ClaimOutcome, ClusterOutcome, CommandError, CommandOutcome, DeletionOutcome, DutyOutcome,
+    FlushOutcome, ForgetOutcome, GapOutcome, GenerationOutcome, JobOutcome, LeadOutcome,
+    LiftOutcome, OpenOutcome, PlaceOutcome, QuarantineOutcome,
 };
 use crate::sampling::TenantSampling;
-use crate::shard::ShardLead;
+use crate::shard::ShardLeadership;
 use crate::state::{RecordSlo, ResumeRetention};
 
 /// The version of the command encoding that this release writes. It grows when an older release
 /// would misread every command. A new command, or a new field that changes what one does, leaves it
-/// as it is and belongs to a [`FeatureLevel`] instead: see [`Command::feature_level`].
+/// as it is and belongs to a [`FeatureLevel`] instead: see [`CatalogCommand::feature_level`].
 pub const COMMAND_VERSION: u32 = 1;
 
 /// The largest encoded command, in bytes.
 pub const COMMAND_BYTES_MAX: usize = 16 << 20;
 
 /// A request with a typed answer, so that all ways to propose a command have the same types.
-pub trait Request {
+pub trait CatalogRequest {
     /// What a caller gets.
     type Answer;
 
     /// The command to propose.
-    fn into_command(self) -> Command;
+    fn into_command(self) -> CatalogCommand;
 
     /// The answer in an outcome of such a command.
     ///
     /// # Errors
     /// The [`CommandError`] in the outcome, or [`CommandError::Mismatched`] for the outcome of
     /// another kind of command.
-    fn answer(outcome: Outcome) -> Result<Self::Answer, CommandError>;
+    fn answer(outcome: CommandOutcome) -> Result<Self::Answer, CommandError>;
 }
 
 /// Creates the cluster with its first map generation. Repeating it changes nothing.
@@ -68,7 +68,7 @@ pub struct RegisterNode {
     /// Its share of the shards compared with other nodes, at least 1.
     pub capacity: u32,
     /// The roles it runs.
-    pub roles: Roles,
+    pub roles: RoleSet,
     /// The feature levels that its release supports. Not stored, because another release may run
     /// the next time; the process reports them again in its heartbeats.
     pub features: FeatureRange,
@@ -136,10 +136,10 @@ pub struct NoteLead {
     /// The incarnation of its log.
     pub incarnation: Incarnation,
     /// The leader and the members.
-    pub lead: ShardLead,
+    pub lead: ShardLeadership,
     /// The log index up to which the log was purged, because registered objects contain these
     /// entries.
-    pub flushed: LogPoint,
+    pub flushed: LogPosition,
 }
 
 /// Reports a log to a restored catalog that does not know it, because it was opened after the
@@ -225,7 +225,7 @@ pub struct RenewJob {
 
 /// What a job left out because of a deletion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Removed {
+pub struct DeletionCounts {
     pub deletion: DeletionId,
     /// Traces left out.
     pub traces: u64,
@@ -242,14 +242,14 @@ pub struct CommitJob {
     /// Inputs that stay as they are, because no deletion that the job knew of affects them.
     pub kept: Vec<ObjectKey>,
     /// What it left out.
-    pub removed: Vec<Removed>,
+    pub removed: Vec<DeletionCounts>,
     /// The age for which it thinned out traces; zero if it did not.
     pub sampled: Duration,
 }
 
 /// What a worker holds against an object.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Striking {
+pub struct InputFailure {
     /// The object, an input of the job.
     pub object: ObjectKey,
     /// How much it counts.
@@ -263,7 +263,7 @@ pub struct Striking {
 pub struct AbandonJob {
     pub job: JobId,
     /// The objects that are to blame.
-    pub strikes: Vec<Striking>,
+    pub strikes: Vec<InputFailure>,
 }
 
 /// Lets compaction try objects again that it skips because of earlier failures.
@@ -379,7 +379,7 @@ pub struct HoldDuty {
 
 /// A change of the catalog.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Command {
+pub enum CatalogCommand {
     CreateCluster(CreateCluster),
     RegisterNode(RegisterNode),
     IssueReplicaId(IssueReplicaId),
@@ -415,42 +415,46 @@ pub enum Command {
     DeleteSeries(DeleteSeries),
 }
 
-impl Command {
+impl CatalogCommand {
     /// Whether it may change the [topology](crate::Topology).
-    pub(crate) fn moves_topology(&self) -> bool {
+    pub(crate) fn changes_topology(&self) -> bool {
         matches!(
             self,
-            Command::CreateCluster(_)
-                | Command::RegisterNode(_)
-                | Command::IssueReplicaId(_)
-                | Command::OpenShardLog(_)
-                | Command::NoteLead(_)
-                | Command::PlaceShard(_)
-                | Command::SetNodeState(_)
-                | Command::AddGeneration(_)
-                | Command::RaiseFeatureLevel(_)
-                | Command::ForgetNode(_)
-                | Command::ClaimLog(_)
-                | Command::AcceptGap(_)
-                | Command::RemoveTenant(_)
-                | Command::LimitTenant(_)
+            CatalogCommand::CreateCluster(_)
+                | CatalogCommand::RegisterNode(_)
+                | CatalogCommand::IssueReplicaId(_)
+                | CatalogCommand::OpenShardLog(_)
+                | CatalogCommand::NoteLead(_)
+                | CatalogCommand::PlaceShard(_)
+                | CatalogCommand::SetNodeState(_)
+                | CatalogCommand::AddGeneration(_)
+                | CatalogCommand::RaiseFeatureLevel(_)
+                | CatalogCommand::ForgetNode(_)
+                | CatalogCommand::ClaimLog(_)
+                | CatalogCommand::AcceptGap(_)
+                | CatalogCommand::RemoveTenant(_)
+                | CatalogCommand::LimitTenant(_)
         )
     }
 
     /// The feature level that the command needs. Below it, some releases may not know the command.
     pub fn feature_level(&self) -> FeatureLevel {
         match self {
-            Command::ForgetNode(_) | Command::Unpark(_) => FeatureLevel::LEVELS_ARE_KEPT,
-            Command::LiftQuarantine(_) => FeatureLevel::QUARANTINES_MOVE,
-            Command::BeginJob(begin) if begin.level == ROLLUP_LEVEL => FeatureLevel::ROLLUPS_STAY,
-            Command::HoldDuty(_) => FeatureLevel::DUTIES_ARE_HELD,
-            Command::LimitTenant(_) => FeatureLevel::TENANTS_ARE_LIMITED,
-            Command::SetSlo(_) => FeatureLevel::SLOS_ARE_SET,
-            Command::RecordSlo(_) => FeatureLevel::SLOS_ARE_RECORDED,
-            Command::SetSampling(_) => FeatureLevel::SAMPLING_IS_SET,
-            Command::ResumeRetention(_) => FeatureLevel::RETENTION_PAUSE,
-            Command::DeleteSeries(_) => FeatureLevel::SERIES_DELETION,
-            Command::CommitJob(commit) if !commit.sampled.is_zero() => {
+            CatalogCommand::ForgetNode(_) | CatalogCommand::Unpark(_) => {
+                FeatureLevel::LEVELS_ARE_KEPT
+            }
+            CatalogCommand::LiftQuarantine(_) => FeatureLevel::QUARANTINES_MOVE,
+            CatalogCommand::BeginJob(begin) if begin.level == ROLLUP_LEVEL => {
+                FeatureLevel::ROLLUPS_STAY
+            }
+            CatalogCommand::HoldDuty(_) => FeatureLevel::DUTIES_ARE_HELD,
+            CatalogCommand::LimitTenant(_) => FeatureLevel::TENANTS_ARE_LIMITED,
+            CatalogCommand::SetSlo(_) => FeatureLevel::SLOS_ARE_SET,
+            CatalogCommand::RecordSlo(_) => FeatureLevel::SLOS_ARE_RECORDED,
+            CatalogCommand::SetSampling(_) => FeatureLevel::SAMPLING_IS_SET,
+            CatalogCommand::ResumeRetention(_) => FeatureLevel::RETENTION_PAUSE,
+            CatalogCommand::DeleteSeries(_) => FeatureLevel::SERIES_DELETION,
+            CatalogCommand::CommitJob(commit) if !commit.sampled.is_zero() => {
                 FeatureLevel::TRACES_ARE_SAMPLED
             }
             // Raising the level cannot depend on the level itself: the proposer has asked every
@@ -462,17 +466,17 @@ impl Command {
 
 macro_rules! requests {
     ($($request:ident => $answer:ty, $pattern:pat => $value:expr;)*) => {$(
-        impl Request for $request {
+        impl CatalogRequest for $request {
             type Answer = $answer;
 
-            fn into_command(self) -> Command {
-                Command::$request(self)
+            fn into_command(self) -> CatalogCommand {
+                CatalogCommand::$request(self)
             }
 
-            fn answer(outcome: Outcome) -> Result<$answer, CommandError> {
+            fn answer(outcome: CommandOutcome) -> Result<$answer, CommandError> {
                 match outcome {
                     $pattern => Ok($value),
-                    Outcome::Refused(refusal) => Err(refusal),
+                    CommandOutcome::Refused(refusal) => Err(refusal),
                     _ => Err(CommandError::Mismatched),
                 }
             }
@@ -480,37 +484,37 @@ macro_rules! requests {
     )*};
 }
 requests! {
-    CreateCluster => ClusterOutcome, Outcome::Cluster(outcome) => outcome;
-    RegisterNode => (), Outcome::NodeRegistered => ();
-    IssueReplicaId => ReplicaId, Outcome::Replica(replica) => replica;
-    OpenShardLog => OpenOutcome, Outcome::Open(outcome) => outcome;
-    CommitFlush => FlushOutcome, Outcome::Flush(outcome) => outcome;
-    QuarantineBlock => QuarantineOutcome, Outcome::Quarantine(outcome) => outcome;
-    NoteLead => LeadOutcome, Outcome::Lead(outcome) => outcome;
-    PlaceShard => PlaceOutcome, Outcome::Place(outcome) => outcome;
-    SetNodeState => (), Outcome::NodeStateSet => ();
-    AddGeneration => GenerationOutcome, Outcome::Generation(outcome) => outcome;
-    ClaimLog => ClaimOutcome, Outcome::Claim(outcome) => outcome;
-    AcceptGap => GapOutcome, Outcome::Gap(outcome) => outcome;
-    ForgetGaps => GapOutcome, Outcome::Gap(outcome) => outcome;
-    BeginJob => JobOutcome, Outcome::Job(outcome) => outcome;
-    RenewJob => JobOutcome, Outcome::Job(outcome) => outcome;
-    CommitJob => JobOutcome, Outcome::Job(outcome) => outcome;
-    AbandonJob => JobOutcome, Outcome::Job(outcome) => outcome;
-    DropBlocks => (), Outcome::Dropped => ();
-    ConfirmDeleted => (), Outcome::Dropped => ();
-    DeleteTraces => DeletionOutcome, Outcome::Deletion(outcome) => outcome;
-    RemoveTenant => DeletionOutcome, Outcome::Deletion(outcome) => outcome;
-    SetTenant => (), Outcome::TenantSet => ();
-    RaiseFeatureLevel => FeatureLevel, Outcome::FeatureLevel(level) => level;
-    ForgetNode => ForgetOutcome, Outcome::Forget(outcome) => outcome;
-    Unpark => u64, Outcome::Unparked(count) => count;
-    LiftQuarantine => LiftOutcome, Outcome::Lift(outcome) => outcome;
-    HoldDuty => DutyOutcome, Outcome::Duty(outcome) => outcome;
-    LimitTenant => (), Outcome::TenantSet => ();
-    SetSlo => (), Outcome::TenantSet => ();
-    RecordSlo => (), Outcome::TenantSet => ();
-    SetSampling => (), Outcome::TenantSet => ();
-    ResumeRetention => (), Outcome::RetentionResumed => ();
-    DeleteSeries => DeletionOutcome, Outcome::Deletion(outcome) => outcome;
+    CreateCluster => ClusterOutcome, CommandOutcome::Cluster(outcome) => outcome;
+    RegisterNode => (), CommandOutcome::NodeRegistered => ();
+    IssueReplicaId => ReplicaId, CommandOutcome::Replica(replica) => replica;
+    OpenShardLog => OpenOutcome, CommandOutcome::Open(outcome) => outcome;
+    CommitFlush => FlushOutcome, CommandOutcome::Flush(outcome) => outcome;
+    QuarantineBlock => QuarantineOutcome, CommandOutcome::Quarantine(outcome) => outcome;
+    NoteLead => LeadOutcome, CommandOutcome::Lead(outcome) => outcome;
+    PlaceShard => PlaceOutcome, CommandOutcome::Place(outcome) => outcome;
+    SetNodeState => (), CommandOutcome::NodeStateSet => ();
+    AddGeneration => GenerationOutcome, CommandOutcome::Generation(outcome) => outcome;
+    ClaimLog => ClaimOutcome, CommandOutcome::Claim(outcome) => outcome;
+    AcceptGap => GapOutcome, CommandOutcome::Gap(outcome) => outcome;
+    ForgetGaps => GapOutcome, CommandOutcome::Gap(outcome) => outcome;
+    BeginJob => JobOutcome, CommandOutcome::Job(outcome) => outcome;
+    RenewJob => JobOutcome, CommandOutcome::Job(outcome) => outcome;
+    CommitJob => JobOutcome, CommandOutcome::Job(outcome) => outcome;
+    AbandonJob => JobOutcome, CommandOutcome::Job(outcome) => outcome;
+    DropBlocks => (), CommandOutcome::Dropped => ();
+    ConfirmDeleted => (), CommandOutcome::Dropped => ();
+    DeleteTraces => DeletionOutcome, CommandOutcome::Deletion(outcome) => outcome;
+    RemoveTenant => DeletionOutcome, CommandOutcome::Deletion(outcome) => outcome;
+    SetTenant => (), CommandOutcome::TenantSet => ();
+    RaiseFeatureLevel => FeatureLevel, CommandOutcome::FeatureLevel(level) => level;
+    ForgetNode => ForgetOutcome, CommandOutcome::Forget(outcome) => outcome;
+    Unpark => u64, CommandOutcome::Unparked(count) => count;
+    LiftQuarantine => LiftOutcome, CommandOutcome::Lift(outcome) => outcome;
+    HoldDuty => DutyOutcome, CommandOutcome::Duty(outcome) => outcome;
+    LimitTenant => (), CommandOutcome::TenantSet => ();
+    SetSlo => (), CommandOutcome::TenantSet => ();
+    RecordSlo => (), CommandOutcome::TenantSet => ();
+    SetSampling => (), CommandOutcome::TenantSet => ();
+    ResumeRetention => (), CommandOutcome::RetentionResumed => ();
+    DeleteSeries => DeletionOutcome, CommandOutcome::Deletion(outcome) => outcome;
 }

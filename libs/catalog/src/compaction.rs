@@ -11,7 +11,7 @@ use clew_model::{TenantId, UnixNanos};
 use clew_ring::ShardId;
 
 use crate::deletion::Deletion;
-use crate::ident::{JobId, RequestId};
+use crate::ids::{JobId, RequestId};
 use crate::key::ObjectKey;
 use crate::object::ObjectMeta;
 use crate::sampling::TenantSampling;
@@ -34,7 +34,7 @@ pub const STRIKES_OF_SILENCE: u32 = 1;
 
 /// A compaction under way.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Job {
+pub struct CompactionJob {
     /// Names it, and fences off earlier attempts.
     pub job: JobId,
     /// Who does it, for people.
@@ -62,7 +62,7 @@ pub struct DeadObject {
 
 /// What went wrong with an object so far.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Strikes {
+pub struct FailureCount {
     /// How much; [`STRIKES_MAX`] parks it.
     pub count: u32,
     /// What the last worker said.
@@ -71,7 +71,7 @@ pub struct Strikes {
     pub at: UnixNanos,
 }
 
-impl Strikes {
+impl FailureCount {
     /// Whether compactions leave the object alone.
     pub fn is_parked(&self) -> bool {
         self.count >= STRIKES_MAX
@@ -127,7 +127,7 @@ pub struct JobSpec {
     pub deletions: Vec<Arc<Deletion>>,
     /// For each tenant of the inputs, in the same order: the time before which its spans have
     /// expired, and its retention.
-    pub tenants: Vec<TenantTerms>,
+    pub tenants: Vec<TenantJobSpec>,
     /// Other objects that may have spans of the traces in the inputs. Nothing if there are too
     /// many; then all marks of split traces stay.
     pub neighbours: Option<Vec<Arc<ObjectMeta>>>,
@@ -145,7 +145,7 @@ pub struct JobSpec {
 
 /// What a job has to know of a tenant.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TenantTerms {
+pub struct TenantJobSpec {
     pub tenant: TenantId,
     /// The retention of the tenant; zero for no limit. Tenants with the same retention share
     /// objects, so that these expire as a whole.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use clew_model::{TenantId, TraceId, UnixNanos};
 
-use crate::ident::{DeletionId, RequestId};
+use crate::ids::{DeletionId, RequestId};
 
 /// The most traces that one deletion names.
 pub const DELETION_TRACES_MAX: usize = 100_000;
@@ -58,7 +58,7 @@ pub struct Deletion {
 
 impl Deletion {
     /// Whether it concerns an object of this revision.
-    pub fn concerns(&self, revision: u64) -> bool {
+    pub fn applies_to(&self, revision: u64) -> bool {
         self.done_at.is_none() && revision < self.id.0
     }
 

@@ -5,7 +5,7 @@ use clew_model::wire::WireError;
 
 /// These bytes are not a snapshot, view, list of changes or outcome of a catalog.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum DecodeError {
+pub enum CatalogDecodeError {
     /// Not the encoding of such a message.
     #[error("cannot decode the catalog")]
     Malformed,
@@ -20,24 +20,26 @@ pub enum DecodeError {
     },
 }
 
-impl DecodeError {
+impl CatalogDecodeError {
     /// What the caller should do about it.
     pub fn kind(&self) -> ErrorKind {
         match self {
-            DecodeError::Unsupported { .. } => ErrorKind::Internal,
-            DecodeError::Malformed | DecodeError::Inconsistent { .. } => ErrorKind::Corrupt,
+            CatalogDecodeError::Unsupported { .. } => ErrorKind::Internal,
+            CatalogDecodeError::Malformed | CatalogDecodeError::Inconsistent { .. } => {
+                ErrorKind::Corrupt
+            }
         }
     }
 }
 
-impl From<WireError> for DecodeError {
-    fn from(_: WireError) -> DecodeError {
-        DecodeError::Malformed
+impl From<WireError> for CatalogDecodeError {
+    fn from(_: WireError) -> CatalogDecodeError {
+        CatalogDecodeError::Malformed
     }
 }
 
-impl From<prost::DecodeError> for DecodeError {
-    fn from(_: prost::DecodeError) -> DecodeError {
-        DecodeError::Malformed
+impl From<prost::DecodeError> for CatalogDecodeError {
+    fn from(_: prost::DecodeError) -> CatalogDecodeError {
+        CatalogDecodeError::Malformed
     }
 }

@@ -6,7 +6,7 @@ use std::fmt;
 use clew_model::UnixNanos;
 use clew_ring::ShardId;
 
-use crate::ident::Incarnation;
+use crate::ids::Incarnation;
 use crate::key::ObjectKey;
 
 /// Maximum number of gaps in the catalog. Beyond it, the last one stands for all others.
@@ -14,7 +14,7 @@ pub const GAPS_MAX: usize = 4_096;
 
 /// Something that is gone.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Gap {
+pub struct DataGap {
     pub shard: ShardId,
     /// The incarnation of its log; 0 where only an object is known.
     pub incarnation: Incarnation,
@@ -32,22 +32,22 @@ pub struct Gap {
     pub at: UnixNanos,
 }
 
-impl Gap {
+impl DataGap {
     /// A gap in a log. Its spans may be of any time.
-    pub(crate) fn of_log(
+    pub(crate) fn in_log(
         shard: ShardId,
         incarnation: Incarnation,
         (from, through): (u64, u64),
         at: UnixNanos,
-    ) -> Gap {
+    ) -> DataGap {
         let (min_time, max_time) = (UnixNanos(0), UnixNanos(u64::MAX));
-        Gap { shard, incarnation, from, through, object: None, min_time, max_time, at }
+        DataGap { shard, incarnation, from, through, object: None, min_time, max_time, at }
     }
 }
 
-impl fmt::Display for Gap {
+impl fmt::Display for DataGap {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Gap { shard, incarnation, from, through, object, .. } = self;
+        let DataGap { shard, incarnation, from, through, object, .. } = self;
         match object {
             Some(object) => write!(f, "shard {shard}: object {object}"),
             None => {

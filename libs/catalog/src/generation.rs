@@ -21,7 +21,7 @@ impl Generation {
 }
 
 /// The shard map of these generations; empty for an impossible list, which decoding refuses.
-pub(crate) fn map_of(generations: &[Generation]) -> ShardMap {
+pub(crate) fn build_shard_map(generations: &[Generation]) -> ShardMap {
     let maps = generations.iter().map(|g| MapGeneration::clone(&g.map)).collect();
     ShardMap::new(maps).unwrap_or_default()
 }

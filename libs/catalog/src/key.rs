@@ -3,7 +3,7 @@
 
 use clew_ring::{SHARDS_MAX, ShardId};
 
-use crate::ident::{Incarnation, JobId};
+use crate::ids::{Incarnation, JobId};
 
 const FLUSH_PREFIX: &str = "flush/";
 const COMPACTED_PREFIX: &str = "compacted/";
@@ -15,7 +15,7 @@ const RANDOM_DIGITS: usize = 16;
 /// A text that is not the key of an object.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("not an object key: '{}'", key.escape_debug())]
-pub struct KeyError {
+pub struct ObjectKeyError {
     /// The text, cut to its first characters.
     pub key: String,
 }
@@ -81,12 +81,12 @@ impl ObjectKey {
     /// Parses exactly what [`std::fmt::Display`] prints, so every key has a single spelling.
     ///
     /// # Errors
-    /// [`KeyError`] for any other text, for instance one with missing digits or a `..`.
-    pub fn parse(key: &str) -> Result<ObjectKey, KeyError> {
+    /// [`ObjectKeyError`] for any other text, for instance one with missing digits or a `..`.
+    pub fn parse(key: &str) -> Result<ObjectKey, ObjectKeyError> {
         parse_flush(key)
             .map(ObjectKey::Flush)
             .or_else(|| parse_compacted(key).map(ObjectKey::Compacted))
-            .ok_or_else(|| KeyError { key: key.chars().take(128).collect() })
+            .ok_or_else(|| ObjectKeyError { key: key.chars().take(128).collect() })
     }
 
     /// The shard whose spans the object holds.
@@ -124,10 +124,10 @@ fn parse_flush(key: &str) -> Option<FlushKey> {
     }
     let (through, random) = name.split_once('-')?;
     Some(FlushKey {
-        shard: shard_of(shard)?,
-        incarnation: Incarnation(plain(incarnation)?),
-        through: fixed(through, INDEX_DIGITS)?.parse().ok()?,
-        random: random_of(random)?,
+        shard: parse_shard(shard)?,
+        incarnation: Incarnation(parse_canonical_decimal(incarnation)?),
+        through: parse_fixed_width(through, INDEX_DIGITS)?.parse().ok()?,
+        random: parse_random(random)?,
     })
 }
 
@@ -136,31 +136,31 @@ fn parse_compacted(key: &str) -> Option<CompactedKey> {
     let (shard, name) = rest.split_once('/')?;
     let (job, random) = name.split_once('-')?;
     Some(CompactedKey {
-        shard: shard_of(shard)?,
-        job: JobId(fixed(job, INDEX_DIGITS)?.parse().ok()?),
-        random: random_of(random)?,
+        shard: parse_shard(shard)?,
+        job: JobId(parse_fixed_width(job, INDEX_DIGITS)?.parse().ok()?),
+        random: parse_random(random)?,
     })
 }
 
-fn shard_of(digits: &str) -> Option<ShardId> {
-    let shard: u32 = fixed(digits, SHARD_DIGITS)?.parse().ok()?;
+fn parse_shard(digits: &str) -> Option<ShardId> {
+    let shard: u32 = parse_fixed_width(digits, SHARD_DIGITS)?.parse().ok()?;
     (shard < SHARDS_MAX).then_some(ShardId(shard))
 }
 
-fn random_of(digits: &str) -> Option<u64> {
+fn parse_random(digits: &str) -> Option<u64> {
     let lower_hex = |b: u8| b.is_ascii_digit() || (b'a'..=b'f').contains(&b);
     let is_random = digits.len() == RANDOM_DIGITS && digits.bytes().all(lower_hex);
     is_random.then(|| u64::from_str_radix(digits, 16).ok()).flatten()
 }
 
 /// `digits` if it is that many decimal digits.
-fn fixed(digits: &str, count: usize) -> Option<&str> {
+fn parse_fixed_width(digits: &str, count: usize) -> Option<&str> {
     (digits.len() == count && digits.bytes().all(|b| b.is_ascii_digit())).then_some(digits)
 }
 
 /// A decimal number without sign and leading zeros.
-fn plain(digits: &str) -> Option<u64> {
-    let number: u64 = fixed(digits, digits.len())?.parse().ok()?;
+fn parse_canonical_decimal(digits: &str) -> Option<u64> {
+    let number: u64 = parse_fixed_width(digits, digits.len())?.parse().ok()?;
     (digits == "0" || !digits.starts_with('0')).then_some(number)
 }
 
@@ -184,9 +184,9 @@ impl std::fmt::Display for ObjectKey {
 }
 
 impl std::str::FromStr for ObjectKey {
-    type Err = KeyError;
+    type Err = ObjectKeyError;
 
-    fn from_str(key: &str) -> Result<ObjectKey, KeyError> {
+    fn from_str(key: &str) -> Result<ObjectKey, ObjectKeyError> {
         ObjectKey::parse(key)
     }
 }

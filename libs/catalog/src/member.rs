@@ -3,35 +3,35 @@
 use clew_model::UnixNanos;
 use clew_ring::NodeId;
 
-use crate::ident::{DiskId, ReplicaId};
+use crate::ids::{DiskId, ReplicaId};
 
 /// A set of roles, one bit each; bits of roles this release does not know are kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
-pub struct Roles(pub u32);
+pub struct RoleSet(pub u32);
 
-impl Roles {
+impl RoleSet {
     /// Receives OTLP and routes it to shards.
-    pub const DISTRIBUTOR: Roles = Roles(1);
+    pub const DISTRIBUTOR: RoleSet = RoleSet(1);
     /// Hosts shard replicas.
-    pub const INGESTER: Roles = Roles(2);
+    pub const INGESTER: RoleSet = RoleSet(2);
     /// Holds the catalog.
-    pub const METASTORE: Roles = Roles(4);
+    pub const METASTORE: RoleSet = RoleSet(4);
     /// Merges and deletes objects.
-    pub const COMPACTOR: Roles = Roles(8);
+    pub const COMPACTOR: RoleSet = RoleSet(8);
     /// Answers queries.
-    pub const QUERIER: Roles = Roles(16);
+    pub const QUERIER: RoleSet = RoleSet(16);
     /// The five roles.
-    pub const ALL: Roles = Roles(31);
+    pub const ALL: RoleSet = RoleSet(31);
 
     /// Whether every role of `other` is in this set.
-    pub const fn contains(self, other: Roles) -> bool {
+    pub const fn contains(self, other: RoleSet) -> bool {
         self.0 & other.0 == other.0
     }
 
     /// The roles in either set.
     #[must_use]
-    pub const fn with(self, other: Roles) -> Roles {
-        Roles(self.0 | other.0)
+    pub const fn with(self, other: RoleSet) -> RoleSet {
+        RoleSet(self.0 | other.0)
     }
 }
 
@@ -57,7 +57,7 @@ pub struct NodeInfo {
     /// Its share of the shards compared with other nodes, at least 1.
     pub capacity: u32,
     /// The roles it runs.
-    pub roles: Roles,
+    pub roles: RoleSet,
     /// When it first registered.
     pub first_seen: UnixNanos,
     /// When it last registered.

@@ -5,19 +5,19 @@ use std::sync::Arc;
 use clew_model::UnixNanos;
 use parking_lot::Mutex;
 
-use crate::command::Request;
+use crate::command::CatalogRequest;
 use crate::outcome::CommandError;
-use crate::state::State;
+use crate::state::CatalogState;
 
 /// A catalog in memory. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub struct MemoryCatalog {
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<CatalogState>>,
 }
 
 /// The answer to a request and the revision at which it was given.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Answered<T> {
+pub struct RevisionedResponse<T> {
     /// The revision that the command became.
     pub revision: u64,
     pub answer: T,
@@ -30,7 +30,7 @@ impl MemoryCatalog {
     }
 
     /// A catalog that continues from `state`.
-    pub fn with_state(state: State) -> MemoryCatalog {
+    pub fn with_state(state: CatalogState) -> MemoryCatalog {
         MemoryCatalog { state: Arc::new(Mutex::new(state)) }
     }
 
@@ -38,19 +38,19 @@ impl MemoryCatalog {
     ///
     /// # Errors
     /// The [`CommandError`], if the command was refused.
-    pub fn propose<R: Request>(
+    pub fn propose<R: CatalogRequest>(
         &self,
         request: R,
         at: UnixNanos,
-    ) -> Result<Answered<R::Answer>, CommandError> {
+    ) -> Result<RevisionedResponse<R::Answer>, CommandError> {
         let command = request.into_command().encode(at);
         let mut state = self.state.lock();
         let revision = state.revision() + 1;
         let answer = R::answer(state.apply(revision, &command))?;
-        Ok(Answered { revision, answer })
+        Ok(RevisionedResponse { revision, answer })
     }
 
-    pub fn read<T>(&self, look: impl FnOnce(&State) -> T) -> T {
+    pub fn read<T>(&self, look: impl FnOnce(&CatalogState) -> T) -> T {
         look(&self.state.lock())
     }
 }

@@ -5,7 +5,7 @@ pub use clew_model::TenantBlock;
 use clew_model::{TenantId, UnixNanos};
 use clew_ring::ShardId;
 
-use crate::ident::{Incarnation, LogPoint};
+use crate::ids::{Incarnation, LogPosition};
 use crate::key::ObjectKey;
 
 /// The most tenants that one object may pack.
@@ -30,7 +30,7 @@ pub struct ObjectMeta {
     /// A flushed one holds the spans of its shard's log after this index.
     pub from: u64,
     /// Log index of the last entry whose spans a flushed object contains.
-    pub through: LogPoint,
+    pub through: LogPosition,
     /// 0 for a flushed object; compaction makes higher ones.
     pub level: u32,
     /// When it was registered. The catalog replaces the value of the proposer by its own time.
@@ -173,7 +173,7 @@ impl ObjectMeta {
 
 /// A damaged block. It is listed, but queries leave it out and say so.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Quarantine {
+pub struct QuarantinedBlock {
     pub object: ObjectKey,
     pub tenant: TenantId,
     /// What is wrong with it.
@@ -209,7 +209,7 @@ mod tests {
             key: ObjectKey::flush(ShardId(0), Incarnation(1), 9, 1),
             size: 100,
             from: 3,
-            through: LogPoint { term: 1, leader: 1, index: 9 },
+            through: LogPosition { term: 1, leader: 1, index: 9 },
             level: 0,
             created_at: UnixNanos(0),
             data_at: UnixNanos(7),

@@ -4,7 +4,7 @@
 use clew_model::ErrorKind;
 
 use crate::feature::FeatureLevel;
-use crate::ident::{ClusterId, DeletionId, Incarnation, JobId, LogPoint, ReplicaId};
+use crate::ids::{ClusterId, DeletionId, Incarnation, JobId, LogPosition, ReplicaId};
 
 /// The answer to [`crate::CreateCluster`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,13 +52,13 @@ pub enum FlushOutcome {
     /// Other objects cover its log entries, or some of them, so it is dead.
     Superseded {
         /// The shard's watermark.
-        watermark: LogPoint,
+        watermark: LogPosition,
     },
     /// An earlier flush is missing and has to be registered first. If there is none, the catalog is
     /// an old backup.
     OutOfOrder {
         /// The shard's watermark, before the start of the object.
-        watermark: LogPoint,
+        watermark: LogPosition,
     },
     /// The catalog never opened such a log. If it was open, the catalog is an old backup.
     UnknownShard,
@@ -270,7 +270,7 @@ impl CommandError {
 
 /// What became of a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Outcome {
+pub enum CommandOutcome {
     /// Of [`crate::CreateCluster`].
     Cluster(ClusterOutcome),
     /// Of [`crate::RegisterNode`].

@@ -11,25 +11,24 @@
 //!   replica has died.
 //! - Leaders are spread evenly, and do not move as long as they are.
 
-mod around;
 mod compaction;
 mod levels;
+mod neighbours;
 mod options;
 mod rollups;
 mod sampling;
 
-pub use self::compaction::PlannedJob;
-pub use self::levels::{LevelPlan, Signs, plan_feature_level};
-pub use self::options::{CompactionOptions, SamplingAges};
-
 use std::collections::{BTreeMap, BTreeSet};
 
-use clew_ring::{Candidate, NodeId, Placement, ShardId};
+use clew_ring::{CandidateNode, NodeId, ReplicaPlacer, ShardId};
 
-use crate::command::{Command, OpenShardLog, PlaceShard};
-use crate::ident::{ReplicaId, RequestId};
-use crate::member::{NodeInfo, NodeState, Roles};
-use crate::shard::ShardPlace;
+pub use self::compaction::PlannedJob;
+pub use self::levels::{FeatureLevelPlan, NodeLiveness, plan_feature_level};
+pub use self::options::{CompactionOptions, SamplingAges};
+use crate::command::{CatalogCommand, OpenShardLog, PlaceShard};
+use crate::ids::{ReplicaId, RequestId};
+use crate::member::{NodeInfo, NodeState, RoleSet};
+use crate::shard::ShardPlacement;
 use crate::topology::Topology;
 
 /// Replicas of a shard, if there are nodes for them.
@@ -40,16 +39,17 @@ const MOVES_MAX: usize = 4;
 
 /// The commands to propose now; none if everything is where it should be. `alive` are the nodes
 /// whose heartbeats have arrived lately.
-pub fn plan_places(topology: &Topology, alive: &BTreeSet<NodeId>) -> Vec<Command> {
-    let plan = Plan::new(topology, alive);
+pub fn plan_placements(topology: &Topology, alive: &BTreeSet<NodeId>) -> Vec<CatalogCommand> {
+    let plan = PlacementPlanner::new(topology, alive);
     if plan.candidates.is_empty() {
         return Vec::new();
     }
-    let placement = Placement::new(&plan.candidates);
+    let placement = ReplicaPlacer::new(&plan.candidates);
     let mut wanted = BTreeMap::new();
     for generation in &topology.generations {
         for shard in generation.map.shards() {
-            let replicas = plan.wanted(&placement, shard.shard, topology.shards.get(&shard.shard));
+            let replicas =
+                plan.desired_replicas(&placement, shard.shard, topology.shards.get(&shard.shard));
             wanted.insert(shard.shard, replicas);
         }
     }
@@ -60,7 +60,7 @@ pub fn plan_places(topology: &Topology, alive: &BTreeSet<NodeId>) -> Vec<Command
         match topology.shards.get(&shard) {
             None => commands.push(plan.open(shard, replicas)),
             Some(place) => {
-                if let Some(command) = plan.place(place, replicas, &mut moving) {
+                if let Some(command) = plan.placement_command(place, replicas, &mut moving) {
                     commands.push(command);
                 }
             }
@@ -70,22 +70,22 @@ pub fn plan_places(topology: &Topology, alive: &BTreeSet<NodeId>) -> Vec<Command
 }
 
 /// What the plan goes by.
-struct Plan<'a> {
+struct PlacementPlanner<'a> {
     topology: &'a Topology,
     /// The nodes that can take replicas.
-    candidates: Vec<Candidate>,
+    candidates: Vec<CandidateNode>,
     replica_of: BTreeMap<NodeId, ReplicaId>,
     /// The replicas on disks that are attached to a node that takes part, alive or not.
     kept: BTreeSet<ReplicaId>,
     alive: BTreeSet<ReplicaId>,
 }
 
-impl<'a> Plan<'a> {
-    fn new(topology: &'a Topology, alive: &BTreeSet<NodeId>) -> Plan<'a> {
+impl<'a> PlacementPlanner<'a> {
+    fn new(topology: &'a Topology, alive: &BTreeSet<NodeId>) -> PlacementPlanner<'a> {
         let takes_part = |node: &&NodeInfo| {
-            node.roles.contains(Roles::INGESTER) && node.state == NodeState::Active
+            node.roles.contains(RoleSet::INGESTER) && node.state == NodeState::Active
         };
-        let mut plan = Plan {
+        let mut plan = PlacementPlanner {
             topology,
             candidates: Vec::new(),
             replica_of: BTreeMap::new(),
@@ -98,7 +98,7 @@ impl<'a> Plan<'a> {
             if alive.contains(&node.node) {
                 plan.alive.insert(replica);
                 plan.replica_of.insert(node.node.clone(), replica);
-                plan.candidates.push(Candidate {
+                plan.candidates.push(CandidateNode {
                     node: node.node.clone(),
                     zone: node.zone.clone(),
                     capacity: node.capacity,
@@ -109,11 +109,11 @@ impl<'a> Plan<'a> {
     }
 
     /// Where a shard should be.
-    fn wanted(
+    fn desired_replicas(
         &self,
-        placement: &Placement<'_>,
+        placement: &ReplicaPlacer<'_>,
         shard: ShardId,
-        place: Option<&ShardPlace>,
+        place: Option<&ShardPlacement>,
     ) -> Vec<ReplicaId> {
         let nodes = placement.replicas(shard, REPLICAS);
         let mut replicas: Vec<ReplicaId> =
@@ -164,16 +164,21 @@ impl<'a> Plan<'a> {
         self.alive.contains(&replica) && leads.get(&replica).copied().unwrap_or(0) < fair
     }
 
-    fn open(&self, shard: ShardId, replicas: Vec<ReplicaId>) -> Command {
+    fn open(&self, shard: ShardId, replicas: Vec<ReplicaId>) -> CatalogCommand {
         // Names the attempt: the same state gives the same, and two states never do.
         let mut request = [0; 16];
         request[..4].copy_from_slice(&shard.0.to_be_bytes());
         request[8..].copy_from_slice(&self.topology.revision.to_be_bytes());
         let request = RequestId(request);
-        Command::OpenShardLog(OpenShardLog { shard, replicas, replaces: None, request })
+        CatalogCommand::OpenShardLog(OpenShardLog { shard, replicas, replaces: None, request })
     }
 
-    fn place(&self, place: &ShardPlace, to: Vec<ReplicaId>, moving: &mut usize) -> Option<Command> {
+    fn placement_command(
+        &self,
+        place: &ShardPlacement,
+        to: Vec<ReplicaId>,
+        moving: &mut usize,
+    ) -> Option<CatalogCommand> {
         let lead = place.lead.as_ref()?;
         if place.placed == to {
             return None;
@@ -195,7 +200,12 @@ impl<'a> Plan<'a> {
             }
         }
         let (shard, incarnation) = (place.shard, place.incarnation);
-        Some(Command::PlaceShard(PlaceShard { shard, incarnation, from: place.placed.clone(), to }))
+        Some(CatalogCommand::PlaceShard(PlaceShard {
+            shard,
+            incarnation,
+            from: place.placed.clone(),
+            to,
+        }))
     }
 }
 

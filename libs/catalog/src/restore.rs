@@ -4,41 +4,40 @@
 //! of a flush tells which log entries it contains, and a merged block tells what it replaces and
 //! which entries it covers. From this follows which objects queries have to read, so that they find
 //! every span exactly once; [`merges`] and [`ranges`] explain why. Whatever remains unclear is
-//! listed in the [`Report`].
+//! listed in the [`RestoreReport`].
 //!
 //! All numbers (revisions, and with them jobs and deletions, incarnations, and replica IDs) jump
 //! ahead of everything that the lost catalog may have issued. The new catalog does not know where
-//! the logs of the shards are. Each shard waits ([`crate::ShardPlace::awaits`]) for the leader of
+//! the logs of the shards are. Each shard waits ([`crate::ShardPlacement::awaits`]) for the leader of
 //! its log, and stops if that log was purged beyond the watermark.
 //!
 //! The bucket does not show which settings have changed since the backup, so the restored catalog
 //! begins with a [`RetentionPause`].
 
-mod found;
+mod listing;
+mod lost_merges;
 mod merges;
 mod ranges;
 mod report;
-mod unseen;
-
-pub use self::found::{FoundObject, Listing, LogRange};
-pub use self::report::{Report, ShardReport};
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use clew_model::{UnixNanos, planted};
+use clew_model::{UnixNanos, inject_bug};
 use clew_ring::{MapGeneration, ShardId};
 
-use self::merges::{Verdict, is_merged};
+pub use self::listing::{BucketListing, DiscoveredObject, LogRange};
+use self::merges::{MergeResolution, is_merged};
+pub use self::report::{RestoreReport, ShardRestoreReport};
 use crate::changes::ChangeLog;
 use crate::compaction::DeadObject;
-use crate::gap::Gap;
+use crate::gap::DataGap;
 use crate::generation::Generation;
-use crate::ident::{ClusterId, Incarnation, LogPoint, RequestId};
+use crate::ids::{ClusterId, Incarnation, LogPosition, RequestId};
 use crate::key::ObjectKey;
 use crate::outcome::CommandError;
 use crate::shard::ShardLog;
-use crate::state::{Liveness, RetentionPause, State};
+use crate::state::{CatalogState, ObjectLiveness, RetentionPause};
 
 /// How far revisions jump: more than any catalog uses between two backups.
 const REVISION_LEAP: u64 = 1 << 32;
@@ -48,7 +47,7 @@ const ID_LEAP: u64 = 1 << 20;
 
 /// What a catalog without any backup begins with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Rebuilding {
+pub struct RebuildOptions {
     /// The cluster's new id.
     pub cluster: ClusterId,
     /// How many shards it always had, if the operator knows.
@@ -57,18 +56,18 @@ pub struct Rebuilding {
 
 /// A restored catalog.
 #[derive(Debug, Clone)]
-pub struct Restored {
+pub struct RestoredCatalog {
     /// It, to begin a metastore with.
-    pub state: State,
+    pub state: CatalogState,
     /// What was done, and what is missing.
-    pub report: Report,
+    pub report: RestoreReport,
 }
 
-impl State {
+impl CatalogState {
     /// Whether a catalog that is restored from this one has to read an object in the bucket,
     /// because it does not know the object, but the lost catalog may have.
     pub fn must_read(&self, key: &ObjectKey) -> bool {
-        self.liveness(key) == Liveness::MayRegister
+        self.liveness(key) == ObjectLiveness::MayRegister
     }
 }
 
@@ -78,25 +77,25 @@ impl State {
 /// # Errors
 /// [`CommandError::Invalid`] when the number of shards is impossible or cannot be known.
 pub fn restore(
-    base: Result<State, Rebuilding>,
-    listing: &Listing,
+    base: Result<CatalogState, RebuildOptions>,
+    listing: &BucketListing,
     at: UnixNanos,
-) -> Result<Restored, CommandError> {
-    let verdict = merges::judge(listing);
+) -> Result<RestoredCatalog, CommandError> {
+    let verdict = merges::resolve_merges(listing);
     let (state, is_rebuilt) = match base {
         Ok(state) => (state, false),
-        Err(rebuilding) => (begin(rebuilding, listing, at)?, true),
+        Err(rebuilding) => (initial_state(rebuilding, listing, at)?, true),
     };
-    let mut report = Report {
+    let mut report = RestoreReport {
         from: (!is_rebuilt).then_some((state.revision, state.now)),
         doubtful: verdict.doubtful.clone(),
         unreadable: listing.unreadable.clone(),
-        ..Report::default()
+        ..RestoreReport::default()
     };
-    let mut restoring = Restoring { state, listing, is_rebuilt, at, gaps: Vec::new() };
-    restoring.leap();
-    restoring.grow(&mut report)?;
-    let logs = restoring.logs(&verdict);
+    let mut restoring = CatalogRestorer { state, listing, is_rebuilt, at, gaps: Vec::new() };
+    restoring.skip_issued_ids();
+    restoring.grow_shard_map(&mut report)?;
+    let logs = restoring.restore_logs(&verdict);
     restoring.replace(&verdict, &logs, &mut report);
     restoring.adopt(&verdict, &logs, &mut report);
     restoring.open(&logs, &mut report);
@@ -104,8 +103,12 @@ pub fn restore(
 }
 
 /// The state of a cluster of which nothing is known but its objects.
-fn begin(rebuilding: Rebuilding, listing: &Listing, at: UnixNanos) -> Result<State, CommandError> {
-    let Rebuilding { cluster, shard_count } = rebuilding;
+fn initial_state(
+    rebuilding: RebuildOptions,
+    listing: &BucketListing,
+    at: UnixNanos,
+) -> Result<CatalogState, CommandError> {
+    let RebuildOptions { cluster, shard_count } = rebuilding;
     let seen = shards_seen(listing);
     let Some(count) = shard_count.or((seen > 0).then_some(seen)) else {
         let reason = "the bucket has no objects: specify the number of shards".to_owned();
@@ -117,7 +120,7 @@ fn begin(rebuilding: Rebuilding, listing: &Listing, at: UnixNanos) -> Result<Sta
         return Err(CommandError::Invalid { reason });
     }
     let now = listing.found.iter().map(|found| found.object.data_at).max().unwrap_or(at);
-    let mut state = State { cluster: Some(cluster), now, ..State::new() };
+    let mut state = CatalogState { cluster: Some(cluster), now, ..CatalogState::new() };
     // With two generations, nobody assumes that a trace can only be in its current home shard.
     state.map_guessed = shard_count.is_none();
     let generations = if shard_count.is_some() { 1 } else { 2 };
@@ -134,33 +137,33 @@ fn generation(number: u64, count: u32, at: UnixNanos) -> Result<Generation, Comm
 }
 
 /// One more than the highest shard that has objects.
-fn shards_seen(listing: &Listing) -> u32 {
+fn shards_seen(listing: &BucketListing) -> u32 {
     listing.present.iter().map(|key| key.shard().0 + 1).max().unwrap_or(0)
 }
 
 /// What is known of one log.
-struct Log<'a> {
+struct RestoredLog<'a> {
     /// Flushes that are read from now on.
-    flushes: Vec<&'a crate::FoundObject>,
+    flushes: Vec<&'a crate::DiscoveredObject>,
     /// Entries in objects, joined, ascending.
     covered: Vec<(u64, u64)>,
     /// Entries that should be in objects, and are not.
     holes: Vec<(u64, u64)>,
 }
 
-type Logs<'a> = BTreeMap<(ShardId, Incarnation), Log<'a>>;
+type RestoredLogs<'a> = BTreeMap<(ShardId, Incarnation), RestoredLog<'a>>;
 
-struct Restoring<'a> {
-    state: State,
-    listing: &'a Listing,
+struct CatalogRestorer<'a> {
+    state: CatalogState,
+    listing: &'a BucketListing,
     is_rebuilt: bool,
     at: UnixNanos,
-    gaps: Vec<Gap>,
+    gaps: Vec<DataGap>,
 }
 
-impl<'a> Restoring<'a> {
+impl<'a> CatalogRestorer<'a> {
     /// Goes on behind everything that the lost catalog may have issued.
-    fn leap(&mut self) {
+    fn skip_issued_ids(&mut self) {
         let state = &mut self.state;
         let job = |key: &ObjectKey| match key {
             ObjectKey::Compacted(key) => key.job.0,
@@ -180,7 +183,7 @@ impl<'a> Restoring<'a> {
     }
 
     /// Adds a map generation if there are objects of more shards than the map has.
-    fn grow(&mut self, report: &mut Report) -> Result<(), CommandError> {
+    fn grow_shard_map(&mut self, report: &mut RestoreReport) -> Result<(), CommandError> {
         let seen = shards_seen(self.listing);
         let newest = self.state.generations.last();
         let (number, count) =
@@ -194,7 +197,7 @@ impl<'a> Restoring<'a> {
     }
 
     /// Works out, log by log, which flushes are read and what is missing.
-    fn logs(&self, verdict: &Verdict<'a>) -> Logs<'a> {
+    fn restore_logs(&self, verdict: &MergeResolution<'a>) -> RestoredLogs<'a> {
         let mut candidates: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for found in &self.listing.found {
             let ObjectKey::Flush(key) = found.object.key else { continue };
@@ -206,16 +209,16 @@ impl<'a> Restoring<'a> {
         for log in verdict.covered.keys() {
             candidates.entry(*log).or_default();
         }
-        let mut logs = Logs::new();
+        let mut logs = RestoredLogs::new();
         for (place, flushes) in candidates {
             let mut fixed = verdict.covered.get(&place).cloned().unwrap_or_default();
             let open = self.state.shards.get(&place.0);
             let open = open.filter(|log| log.incarnation == place.1);
             fixed.extend(open.map(|log| (0, log.watermark.index)));
-            let fixed = ranges::joined(fixed);
-            let flushes = ranges::choose(flushes, &fixed);
+            let fixed = ranges::coalesce(fixed);
+            let flushes = ranges::choose_flushes(flushes, &fixed);
             let chosen = flushes.iter().map(|f| (f.object.from, f.object.through.index));
-            let covered = ranges::joined(fixed.iter().copied().chain(chosen).collect());
+            let covered = ranges::coalesce(fixed.iter().copied().chain(chosen).collect());
             // The backup knows which logs it calls closed. Without a backup, the oldest entries
             // have expired.
             let is_new = place.1.0 > self.state.last_incarnation;
@@ -224,15 +227,21 @@ impl<'a> Restoring<'a> {
                 (false, true) => Some(0),
                 (false, false) => None,
             };
-            let holes = start.map_or_else(Vec::new, |start| ranges::holes(start, &covered));
-            logs.insert(place, Log { flushes, covered, holes });
+            let holes =
+                start.map_or_else(Vec::new, |start| ranges::uncovered_ranges(start, &covered));
+            logs.insert(place, RestoredLog { flushes, covered, holes });
         }
         logs
     }
 
     /// Takes objects out of the catalog that others have replaced, or that are gone.
-    fn replace(&mut self, verdict: &Verdict<'_>, logs: &Logs<'_>, report: &mut Report) {
-        let unseen = unseen::merged(&self.state, self.listing, verdict);
+    fn replace(
+        &mut self,
+        verdict: &MergeResolution<'_>,
+        logs: &RestoredLogs<'_>,
+        report: &mut RestoreReport,
+    ) {
+        let unseen = lost_merges::merged_objects(&self.state, self.listing, verdict);
         let keys: Vec<ObjectKey> = self.state.objects.keys().copied().collect();
         for key in keys {
             let is_present = self.listing.present.contains(&key);
@@ -241,7 +250,7 @@ impl<'a> Restoring<'a> {
                 continue;
             }
             let Some(object) = self.state.objects.get(&key).cloned() else { continue };
-            self.state.kill(&key);
+            self.state.mark_dead(&key);
             if !is_present {
                 self.state.dead.remove(&key);
             }
@@ -252,7 +261,7 @@ impl<'a> Restoring<'a> {
             let times = |time: fn(&crate::TenantBlock) -> UnixNanos| {
                 object.tenants.iter().map(time).collect::<Vec<_>>()
             };
-            self.gaps.push(Gap {
+            self.gaps.push(DataGap {
                 shard: key.shard(),
                 incarnation: key.incarnation().unwrap_or(Incarnation(0)),
                 from: object.from,
@@ -265,17 +274,22 @@ impl<'a> Restoring<'a> {
         }
         for ((shard, incarnation), log) in logs {
             for hole in &log.holes {
-                self.gaps.push(Gap::of_log(*shard, *incarnation, *hole, self.at));
+                self.gaps.push(DataGap::in_log(*shard, *incarnation, *hole, self.at));
             }
         }
         for (key, _) in &self.listing.unreadable {
-            let gap = Gap::of_log(key.shard(), Incarnation(0), (0, 0), self.at);
-            self.gaps.push(Gap { object: Some(*key), ..gap });
+            let gap = DataGap::in_log(key.shard(), Incarnation(0), (0, 0), self.at);
+            self.gaps.push(DataGap { object: Some(*key), ..gap });
         }
     }
 
     /// Lists the objects that the backup lacks.
-    fn adopt(&mut self, verdict: &Verdict<'_>, logs: &Logs<'_>, report: &mut Report) {
+    fn adopt(
+        &mut self,
+        verdict: &MergeResolution<'_>,
+        logs: &RestoredLogs<'_>,
+        report: &mut RestoreReport,
+    ) {
         let flushes = logs.values().flat_map(|log| &log.flushes).copied();
         let adopted: Vec<_> = verdict.adopted.iter().copied().chain(flushes).collect();
         for found in &adopted {
@@ -304,7 +318,7 @@ impl<'a> Restoring<'a> {
 
     /// Gives every shard of the map a log: the latest one of which there is any trace, starting
     /// after the entries in objects.
-    fn open(&mut self, logs: &Logs<'_>, report: &mut Report) {
+    fn open(&mut self, logs: &RestoredLogs<'_>, report: &mut RestoreReport) {
         let shards = self.state.generations.iter().flat_map(|generation| generation.map.shards());
         let shards: BTreeSet<ShardId> = shards.map(|shard| shard.shard).collect();
         for shard in shards {
@@ -319,9 +333,9 @@ impl<'a> Restoring<'a> {
             let watermark = match kept {
                 Some(log) if log.watermark.index >= end => log.watermark,
                 // The term is not in the bucket; the log that has the entry knows it.
-                _ => LogPoint { index: end, ..LogPoint::default() },
+                _ => LogPosition { index: end, ..LogPosition::default() },
             };
-            report.shards.push(ShardReport {
+            report.shards.push(ShardRestoreReport {
                 shard,
                 incarnation,
                 before: kept.map_or(0, |log| log.watermark.index),
@@ -342,21 +356,22 @@ impl<'a> Restoring<'a> {
         }
     }
 
-    fn finish(mut self, mut report: Report) -> Result<Restored, CommandError> {
+    fn finish(mut self, mut report: RestoreReport) -> Result<RestoredCatalog, CommandError> {
         let state = &mut self.state;
         let seen = self.listing.present.iter().filter_map(ObjectKey::incarnation);
         let open = state.shards.values().map(|log| log.incarnation);
         let last = seen.chain(open).map(|incarnation| incarnation.0).max().unwrap_or(0);
         state.last_incarnation = state.last_incarnation.max(last).saturating_add(ID_LEAP);
-        state.settle_deletions();
+        state.complete_deletions();
         state.add_gaps(self.gaps);
         let pause = RetentionPause { revision: state.revision, since: self.at };
-        state.retention_pause = (!planted("bug::restore_without_pause")).then_some(pause);
+        state.retention_pause = Some(pause);
+        inject_bug!("bug::restore_without_pause", state.retention_pause = None);
         // Readers of the lost catalog take a new view.
         state.changes = ChangeLog::starting_after(state.revision);
         state.topology_revision = state.revision;
         report.revision = state.revision;
         report.gaps.clone_from(&state.gaps);
-        Ok(Restored { state: self.state, report })
+        Ok(RestoredCatalog { state: self.state, report })
     }
 }

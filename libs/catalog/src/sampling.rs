@@ -15,7 +15,7 @@ pub struct TenantSampling {
 
 /// The rules of a tenant, and the revision since which they hold.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct OwnSampling {
+pub(crate) struct VersionedSampling {
     pub(crate) sampling: TenantSampling,
     pub(crate) since: u64,
 }

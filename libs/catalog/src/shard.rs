@@ -3,14 +3,14 @@
 use clew_model::UnixNanos;
 use clew_ring::ShardId;
 
-use crate::ident::{Incarnation, LogPoint, ReplicaId, RequestId};
+use crate::ids::{Incarnation, LogPosition, ReplicaId, RequestId};
 
 /// The open log of a shard.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShardLog {
     pub incarnation: Incarnation,
     /// Everything up to and with this entry is in registered objects.
-    pub watermark: LogPoint,
+    pub watermark: LogPosition,
     /// The replicas it started with.
     pub replicas: Vec<ReplicaId>,
     /// When it was opened.
@@ -19,17 +19,17 @@ pub struct ShardLog {
     /// The replicas that shall hold it now, the one that shall lead first.
     pub placed: Vec<ReplicaId>,
     /// Who leads it and who its members are, as last heard; nothing before it began.
-    pub lead: Option<ShardLead>,
+    pub lead: Option<ShardLeadership>,
     /// Nobody has led it since the catalog was restored, so its location is unknown.
     pub awaits: bool,
     /// The log was purged up to here, beyond the watermark: the catalog is an old backup. The shard
     /// has stopped until an operator decides.
-    pub ahead: Option<LogPoint>,
+    pub ahead: Option<LogPosition>,
 }
 
 /// Who leads a shard's log, and its members, as the leader told.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct ShardLead {
+pub struct ShardLeadership {
     pub term: u64,
     pub leader: ReplicaId,
     /// Where in the log the members were decided.
@@ -40,16 +40,16 @@ pub struct ShardLead {
     pub learners: Vec<ReplicaId>,
 }
 
-impl ShardLead {
+impl ShardLeadership {
     /// What makes one piece of news later than another.
-    pub(crate) fn order(&self) -> (u64, u64) {
+    pub(crate) fn recency(&self) -> (u64, u64) {
         (self.term, self.members_index)
     }
 }
 
 /// A shard with an open log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ShardPlace {
+pub struct ShardPlacement {
     pub shard: ShardId,
     /// The incarnation of its log.
     pub incarnation: Incarnation,
@@ -58,15 +58,15 @@ pub struct ShardPlace {
     /// The replicas that shall hold it, the one that shall lead first.
     pub placed: Vec<ReplicaId>,
     /// Who leads it; nothing before it began.
-    pub lead: Option<ShardLead>,
+    pub lead: Option<ShardLeadership>,
     /// The catalog was restored, and nobody has led the log since. Every node with a replica opens
     /// it, nobody creates a new one, and nobody removes one.
     pub awaits: bool,
 }
 
-impl ShardPlace {
+impl ShardPlacement {
     /// Whether the replica belongs to the log, will belong to it, or may still be needed.
-    pub fn has(&self, replica: ReplicaId) -> bool {
+    pub fn involves_replica(&self, replica: ReplicaId) -> bool {
         let member = match &self.lead {
             Some(lead) => lead.voters.contains(&replica) || lead.learners.contains(&replica),
             None => self.first.contains(&replica),
@@ -91,7 +91,7 @@ pub struct ShardView {
     /// The incarnation of its open log.
     pub incarnation: Incarnation,
     /// The objects of the same view contain everything up to this entry.
-    pub watermark: LogPoint,
+    pub watermark: LogPosition,
     /// The replicas its log started with.
     pub replicas: Vec<ReplicaId>,
 }

@@ -1,28 +1,21 @@
 //! The catalog itself: what a log of commands adds up to.
 //!
-//! [`State::apply`] depends on the state and the command alone, so every replica that has applied
-//! the same log holds the same state, byte for byte in [`State::encode`].
+//! [`CatalogState::apply`] depends on the state and the command alone, so every replica that has applied
+//! the same log holds the same state, byte for byte in [`CatalogState::encode`].
 
 mod compaction;
 mod deletions;
-mod duties;
 mod features;
 mod gaps;
+mod leases;
 mod limits;
 mod logs;
 mod members;
 mod pause;
-mod places;
+mod placement;
 mod sampling;
 mod slo_records;
 mod slos;
-
-pub(crate) use logs::{index_object, remove_block};
-pub use pause::{ResumeRetention, RetentionPause};
-pub use sampling::{SAMPLING_BYTES_MAX, SAMPLING_TENANTS_MAX};
-pub(crate) use slo_records::SloRecord;
-pub use slo_records::{RecordSlo, SLO_RECORD_BYTES_MAX};
-pub use slos::{SLO_BYTES_MAX, SLO_NAME_BYTES_MAX, SLOS_MAX, TENANT_SLOS_MAX};
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -31,30 +24,36 @@ use std::time::Duration;
 use clew_model::{TenantId, UnixNanos};
 use clew_ring::{NodeId, ShardId, ShardMap};
 
-use crate::changes::{Change, ChangeKind, ChangeLog};
-use crate::command::Command;
-use crate::compaction::{DeadObject, Job, Strikes, TenantSettings};
+use crate::changes::{CatalogChange, ChangeKind, ChangeLog};
+use crate::command::CatalogCommand;
+use crate::compaction::{CompactionJob, DeadObject, FailureCount, TenantSettings};
 use crate::deletion::Deletion;
-use crate::duty::Duty;
 use crate::feature::FeatureLevel;
-use crate::gap::Gap;
-use crate::generation::{Generation, map_of};
-use crate::ident::{ClusterId, DeletionId, DiskId, Incarnation, JobId, ReplicaId};
+use crate::gap::DataGap;
+use crate::generation::{Generation, build_shard_map};
+use crate::ids::{ClusterId, DeletionId, DiskId, Incarnation, JobId, ReplicaId};
 use crate::key::ObjectKey;
+use crate::lease::Lease;
 use crate::limits::TenantLimits;
 use crate::member::{NodeInfo, ReplicaInfo};
-use crate::object::{ObjectMeta, Quarantine};
-use crate::outcome::{CommandError, LeadOutcome, Outcome};
-use crate::sampling::OwnSampling;
-use crate::shard::{ShardLog, ShardPlace};
+use crate::object::{ObjectMeta, QuarantinedBlock};
+use crate::outcome::{CommandError, CommandOutcome, LeadOutcome};
+use crate::sampling::VersionedSampling;
+use crate::shard::{ShardLog, ShardPlacement};
 use crate::topology::Topology;
+pub(crate) use logs::{index_object, remove_block};
+pub use pause::{ResumeRetention, RetentionPause};
+pub use sampling::{SAMPLING_BYTES_MAX, SAMPLING_TENANTS_MAX};
+pub(crate) use slo_records::SloRecord;
+pub use slo_records::{RecordSlo, SLO_RECORD_BYTES_MAX};
+pub use slos::{SLO_BYTES_MAX, SLO_NAME_BYTES_MAX, SLOS_MAX, TENANT_SLOS_MAX};
 
 /// The blocks of each tenant, by object.
 pub(crate) type TenantObjects = BTreeMap<TenantId, BTreeMap<ObjectKey, Arc<ObjectMeta>>>;
 
 /// What may still become of an object found in the bucket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Liveness {
+pub enum ObjectLiveness {
     /// The catalog refers to it, be it as dead.
     Registered,
     /// It may be registered later, or this catalog is older than the object.
@@ -63,9 +62,9 @@ pub enum Liveness {
     Dead,
 }
 
-/// The catalog's state. Grows by [`State::apply`] only.
+/// The catalog's state. Grows by [`CatalogState::apply`] only.
 #[derive(Debug, Clone, Default)]
-pub struct State {
+pub struct CatalogState {
     pub(crate) revision: u64,
     pub(crate) now: UnixNanos,
     pub(crate) cluster: Option<ClusterId>,
@@ -80,15 +79,15 @@ pub struct State {
     pub(crate) last_incarnation: u64,
     pub(crate) shards: BTreeMap<ShardId, ShardLog>,
     pub(crate) objects: BTreeMap<ObjectKey, Arc<ObjectMeta>>,
-    pub(crate) quarantined: BTreeMap<(TenantId, ObjectKey), Quarantine>,
+    pub(crate) quarantined: BTreeMap<(TenantId, ObjectKey), QuarantinedBlock>,
     /// Compactions under way.
-    pub(crate) jobs: BTreeMap<JobId, Job>,
+    pub(crate) jobs: BTreeMap<JobId, CompactionJob>,
     /// The last jobs that were committed, oldest first.
     pub(crate) finished: VecDeque<JobId>,
     /// Objects whose bytes still have to be deleted.
     pub(crate) dead: BTreeMap<ObjectKey, DeadObject>,
     /// What compactions hold against live objects.
-    pub(crate) strikes: BTreeMap<ObjectKey, Strikes>,
+    pub(crate) strikes: BTreeMap<ObjectKey, FailureCount>,
     /// The age for which the traces of live objects were thinned out last.
     pub(crate) sampled: BTreeMap<ObjectKey, Duration>,
     /// What tenants have of their own.
@@ -101,12 +100,12 @@ pub struct State {
     /// from which the catalog was restored.
     pub(crate) replica_floor: u64,
     /// What is gone, sorted.
-    pub(crate) gaps: Vec<Gap>,
+    pub(crate) gaps: Vec<DataGap>,
     /// The history of the shard map is unknown, so traces may be in shards that no generation
     /// names.
     pub(crate) map_guessed: bool,
     /// What one node at a time takes care of.
-    pub(crate) duties: BTreeMap<String, Duty>,
+    pub(crate) duties: BTreeMap<String, Lease>,
     /// The limits that tenants have of their own.
     pub(crate) limits: BTreeMap<TenantId, TenantLimits>,
     /// The documents of SLOs, by tenant and name.
@@ -114,7 +113,7 @@ pub struct State {
     /// What was counted for SLOs, by tenant and key.
     pub(crate) slo_records: BTreeMap<(TenantId, u64), SloRecord>,
     /// The sampling rules that tenants have of their own.
-    pub(crate) sampling: BTreeMap<TenantId, OwnSampling>,
+    pub(crate) sampling: BTreeMap<TenantId, VersionedSampling>,
     /// Set by a restore, and cleared by an operator.
     pub(crate) retention_pause: Option<RetentionPause>,
     /// When the last pause ended.
@@ -131,80 +130,80 @@ pub struct State {
     pub(crate) settings_revision: u64,
 }
 
-impl State {
+impl CatalogState {
     /// The state before the first command.
-    pub fn new() -> State {
-        State::default()
+    pub fn new() -> CatalogState {
+        CatalogState::default()
     }
 
     /// Applies the command at log index `index`. The index becomes the revision, whatever the
     /// result.
     ///
-    /// Never panics: unknown bytes give an [`Outcome::Refused`]. If the index is not above the
+    /// Never panics: unknown bytes give an [`CommandOutcome::Refused`]. If the index is not above the
     /// revision, the command was applied before and changes nothing.
-    pub fn apply(&mut self, index: u64, command: &[u8]) -> Outcome {
+    pub fn apply(&mut self, index: u64, command: &[u8]) -> CommandOutcome {
         if index <= self.revision {
-            return Outcome::Refused(CommandError::Replayed { revision: self.revision });
+            return CommandOutcome::Refused(CommandError::Replayed { revision: self.revision });
         }
         self.revision = index;
-        let (at, command) = match Command::decode(command) {
+        let (at, command) = match CatalogCommand::decode(command) {
             Ok(decoded) => decoded,
-            Err(refusal) => return Outcome::Refused(refusal),
+            Err(refusal) => return CommandOutcome::Refused(refusal),
         };
         if let Err(refusal) = self.check_level(&command) {
-            return Outcome::Refused(refusal);
+            return CommandOutcome::Refused(refusal);
         }
         self.now = self.now.max(at);
-        let moves = command.moves_topology();
-        if self.cluster.is_none() && !matches!(command, Command::CreateCluster(_)) {
-            return Outcome::Refused(CommandError::NoCluster);
+        let moves = command.changes_topology();
+        if self.cluster.is_none() && !matches!(command, CatalogCommand::CreateCluster(_)) {
+            return CommandOutcome::Refused(CommandError::NoCluster);
         }
         let result = match command {
-            Command::CreateCluster(command) => self.create_cluster(&command),
-            Command::RegisterNode(command) => self.register_node(command),
-            Command::IssueReplicaId(command) => self.issue_replica_id(command),
-            Command::OpenShardLog(command) => self.open_shard_log(command),
-            Command::CommitFlush(command) => self.commit_flush(command),
-            Command::QuarantineBlock(command) => self.quarantine_block(command),
-            Command::NoteLead(command) => self.note_lead(command),
-            Command::PlaceShard(command) => self.place_shard(command),
-            Command::SetNodeState(command) => self.set_node_state(command),
-            Command::AddGeneration(command) => self.add_generation(&command),
-            Command::BeginJob(command) => self.begin_job(command),
-            Command::RenewJob(command) => Ok(self.renew_job(&command)),
-            Command::CommitJob(command) => self.commit_job(command),
-            Command::AbandonJob(command) => Ok(self.abandon_job(command)),
-            Command::DropBlocks(command) => Ok(self.drop_blocks(command)),
-            Command::ConfirmDeleted(command) => Ok(self.confirm_deleted(&command)),
-            Command::DeleteTraces(command) => self.delete_traces(command),
-            Command::RemoveTenant(command) => self.remove_tenant(command),
-            Command::SetTenant(command) => self.set_tenant(command),
-            Command::RaiseFeatureLevel(command) => Ok(self.raise_feature_level(&command)),
-            Command::ForgetNode(command) => self.forget_node(&command),
-            Command::ClaimLog(command) => self.claim_log(&command),
-            Command::AcceptGap(command) => Ok(self.accept_gap(command)),
-            Command::ForgetGaps(command) => Ok(self.forget_gaps(command)),
-            Command::Unpark(command) => Ok(self.unpark(&command)),
-            Command::LiftQuarantine(command) => Ok(self.lift_quarantine(command)),
-            Command::HoldDuty(command) => self.hold_duty(command),
-            Command::LimitTenant(command) => self.limit_tenant(command),
-            Command::SetSlo(command) => self.set_slo(command),
-            Command::RecordSlo(command) => self.record_slo(command),
-            Command::SetSampling(command) => self.set_sampling(command),
-            Command::ResumeRetention(_) => Ok(self.resume_retention()),
-            Command::DeleteSeries(command) => self.delete_series(command),
+            CatalogCommand::CreateCluster(command) => self.create_cluster(&command),
+            CatalogCommand::RegisterNode(command) => self.register_node(command),
+            CatalogCommand::IssueReplicaId(command) => self.issue_replica_id(command),
+            CatalogCommand::OpenShardLog(command) => self.open_shard_log(command),
+            CatalogCommand::CommitFlush(command) => self.commit_flush(command),
+            CatalogCommand::QuarantineBlock(command) => self.quarantine_block(command),
+            CatalogCommand::NoteLead(command) => self.record_leadership(command),
+            CatalogCommand::PlaceShard(command) => self.place_shard(command),
+            CatalogCommand::SetNodeState(command) => self.set_node_state(command),
+            CatalogCommand::AddGeneration(command) => self.add_generation(&command),
+            CatalogCommand::BeginJob(command) => self.begin_job(command),
+            CatalogCommand::RenewJob(command) => Ok(self.renew_job(&command)),
+            CatalogCommand::CommitJob(command) => self.commit_job(command),
+            CatalogCommand::AbandonJob(command) => Ok(self.abandon_job(command)),
+            CatalogCommand::DropBlocks(command) => Ok(self.drop_blocks(command)),
+            CatalogCommand::ConfirmDeleted(command) => Ok(self.confirm_deleted(&command)),
+            CatalogCommand::DeleteTraces(command) => self.delete_traces(command),
+            CatalogCommand::RemoveTenant(command) => self.remove_tenant(command),
+            CatalogCommand::SetTenant(command) => self.set_tenant(command),
+            CatalogCommand::RaiseFeatureLevel(command) => Ok(self.raise_feature_level(&command)),
+            CatalogCommand::ForgetNode(command) => self.forget_node(&command),
+            CatalogCommand::ClaimLog(command) => self.claim_log(&command),
+            CatalogCommand::AcceptGap(command) => Ok(self.accept_gap(command)),
+            CatalogCommand::ForgetGaps(command) => Ok(self.forget_gaps(command)),
+            CatalogCommand::Unpark(command) => Ok(self.unpark(&command)),
+            CatalogCommand::LiftQuarantine(command) => Ok(self.lift_quarantine(command)),
+            CatalogCommand::HoldDuty(command) => self.acquire_lease(command),
+            CatalogCommand::LimitTenant(command) => self.limit_tenant(command),
+            CatalogCommand::SetSlo(command) => self.set_slo(command),
+            CatalogCommand::RecordSlo(command) => self.record_slo(command),
+            CatalogCommand::SetSampling(command) => self.set_sampling(command),
+            CatalogCommand::ResumeRetention(_) => Ok(self.resume_retention()),
+            CatalogCommand::DeleteSeries(command) => self.delete_series(command),
         };
         // A leader that was replaced without knowing it must not keep everyone busy who watches the
         // catalog.
         let is_old_news =
-            matches!(result, Ok(Outcome::Lead(LeadOutcome::Stale | LeadOutcome::Closed)));
+            matches!(result, Ok(CommandOutcome::Lead(LeadOutcome::Stale | LeadOutcome::Closed)));
         if moves && result.is_ok() && !is_old_news {
             self.topology_revision = self.revision;
         }
-        result.unwrap_or_else(Outcome::Refused)
+        result.unwrap_or_else(CommandOutcome::Refused)
     }
 
-    /// The last revision that may have changed [`State::topology`].
+    /// The last revision that may have changed [`CatalogState::topology`].
     pub fn topology_revision(&self) -> u64 {
         self.topology_revision
     }
@@ -219,7 +218,7 @@ impl State {
     pub fn topology(&self) -> Topology {
         let place = |(shard, log): (&ShardId, &ShardLog)| {
             let ShardLog { incarnation, replicas: first, placed, lead, awaits, .. } = log.clone();
-            (*shard, ShardPlace { shard: *shard, incarnation, first, placed, lead, awaits })
+            (*shard, ShardPlacement { shard: *shard, incarnation, first, placed, lead, awaits })
         };
         Topology {
             revision: self.topology_revision,
@@ -270,7 +269,7 @@ impl State {
 
     /// The live map generations as a shard map.
     pub fn shard_map(&self) -> ShardMap {
-        map_of(&self.generations)
+        build_shard_map(&self.generations)
     }
 
     /// The nodes that ever registered, by name.
@@ -359,7 +358,7 @@ impl State {
     }
 
     /// Compactions under way, by id.
-    pub fn jobs(&self) -> impl ExactSizeIterator<Item = &Job> {
+    pub fn jobs(&self) -> impl ExactSizeIterator<Item = &CompactionJob> {
         self.jobs.values()
     }
 
@@ -369,12 +368,12 @@ impl State {
     }
 
     /// What compactions hold against live objects.
-    pub fn strikes(&self) -> impl Iterator<Item = (&ObjectKey, &Strikes)> {
+    pub fn failure_counts(&self) -> impl Iterator<Item = (&ObjectKey, &FailureCount)> {
         self.strikes.iter()
     }
 
     /// The damaged blocks, by tenant, each with its object.
-    pub fn quarantined(&self) -> impl Iterator<Item = (&Quarantine, &Arc<ObjectMeta>)> {
+    pub fn quarantined(&self) -> impl Iterator<Item = (&QuarantinedBlock, &Arc<ObjectMeta>)> {
         let known = self.quarantined.values();
         known
             .filter_map(move |quarantine| Some((quarantine, self.objects.get(&quarantine.object)?)))
@@ -403,16 +402,20 @@ impl State {
     ///
     /// This is only right if the object was seen in the bucket before this state was read, and if
     /// the catalog was not restored.
-    pub fn liveness(&self, key: &ObjectKey) -> Liveness {
+    pub fn liveness(&self, key: &ObjectKey) -> ObjectLiveness {
         if self.objects.contains_key(key) || self.dead.contains_key(key) {
-            return Liveness::Registered;
+            return ObjectLiveness::Registered;
         }
         let flush = match key {
             ObjectKey::Flush(flush) => flush,
             ObjectKey::Compacted(compacted) => {
                 let runs = self.jobs.contains_key(&compacted.job);
                 let is_later = compacted.job.0 > self.revision;
-                return if runs || is_later { Liveness::MayRegister } else { Liveness::Dead };
+                return if runs || is_later {
+                    ObjectLiveness::MayRegister
+                } else {
+                    ObjectLiveness::Dead
+                };
             }
         };
         let open = self.shards.get(&flush.shard);
@@ -423,17 +426,17 @@ impl State {
             }
             Some(_) | None => true,
         };
-        if dead { Liveness::Dead } else { Liveness::MayRegister }
+        if dead { ObjectLiveness::Dead } else { ObjectLiveness::MayRegister }
     }
 
     /// Lost data, as far as the catalog knows.
-    pub fn gaps(&self) -> &[Gap] {
+    pub fn gaps(&self) -> &[DataGap] {
         &self.gaps
     }
 
     /// Why nothing in the bucket may be deleted now, even if the catalog does not know it: the
     /// catalog was restored, and may still be incomplete.
-    pub fn unsettled(&self) -> Option<String> {
+    pub fn deletion_blocker(&self) -> Option<String> {
         let waits = self.shards.iter().find(|(_, log)| log.awaits || log.ahead.is_some());
         if let Some((shard, log)) = waits {
             let incarnation = log.incarnation;
@@ -447,7 +450,7 @@ impl State {
 
     /// The changes after `revision`, oldest first. Nothing if the catalog does not remember that
     /// far back, or has not got that far yet; get a new view in these cases.
-    pub fn changes_since(&self, revision: u64) -> Option<Vec<Change>> {
+    pub fn changes_since(&self, revision: u64) -> Option<Vec<CatalogChange>> {
         if revision > self.revision {
             return None;
         }
@@ -460,7 +463,7 @@ impl State {
         }
     }
 
-    fn note(&mut self, kind: ChangeKind) {
-        self.changes.push(Change { revision: self.revision, kind });
+    fn record_change(&mut self, kind: ChangeKind) {
+        self.changes.push(CatalogChange { revision: self.revision, kind });
     }
 }

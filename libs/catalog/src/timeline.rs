@@ -16,7 +16,7 @@ use clew_model::UnixNanos;
 use prost::Message;
 
 use crate::clocks::CLOCKS_APART_MAX;
-use crate::error::DecodeError;
+use crate::error::CatalogDecodeError;
 
 /// Smaller differences are not jumps.
 const SLACK: u64 = CLOCKS_APART_MAX.as_secs() * 1_000_000_000;
@@ -25,13 +25,13 @@ const SLACK: u64 = CLOCKS_APART_MAX.as_secs() * 1_000_000_000;
 const MARKS_MAX: usize = 256;
 
 /// Tells how long ago something was stamped.
-pub trait Ages: Copy {
+pub trait AgeSource: Copy {
     /// The time that has passed since `stamp`, zero if that is still to come.
     fn age(self, stamp: UnixNanos) -> Duration;
 }
 
 /// The plain difference, for those who have a clock that cannot be wrong.
-impl Ages for UnixNanos {
+impl AgeSource for UnixNanos {
     fn age(self, stamp: UnixNanos) -> Duration {
         self.since(stamp)
     }
@@ -47,16 +47,16 @@ pub struct Timeline {
     latest: UnixNanos,
     /// Where timestamps jumped, ascending. After each jump, they run with the count until the next
     /// one.
-    marks: Vec<Mark>,
+    marks: Vec<TimelineMark>,
     /// The last time on which several clocks agreed, and the count by then.
-    agreed: Option<Mark>,
+    agreed: Option<TimelineMark>,
     /// Since when it is not known how long nothing ran.
-    doubt: Option<Doubt>,
+    doubt: Option<TimelineDoubt>,
 }
 
 /// This stamp was given, or this time told, when the count was at `passed`.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-struct Mark {
+struct TimelineMark {
     #[prost(fixed64, tag = "1")]
     stamp: u64,
     #[prost(fixed64, tag = "2")]
@@ -65,7 +65,7 @@ struct Mark {
 
 /// The end of the last stretch that was counted whole.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-struct Doubt {
+struct TimelineDoubt {
     /// The latest stamp by then.
     #[prost(fixed64, tag = "1")]
     latest: u64,
@@ -83,11 +83,11 @@ struct TimelineMessage {
     #[prost(fixed64, tag = "2")]
     latest: u64,
     #[prost(message, repeated, tag = "3")]
-    marks: Vec<Mark>,
+    marks: Vec<TimelineMark>,
     #[prost(message, optional, tag = "4")]
-    agreed: Option<Mark>,
+    agreed: Option<TimelineMark>,
     #[prost(message, optional, tag = "5")]
-    doubt: Option<Doubt>,
+    doubt: Option<TimelineDoubt>,
 }
 
 impl Timeline {
@@ -97,7 +97,7 @@ impl Timeline {
         let passed = latest.min(clock).0;
         let mut timeline =
             Timeline { passed, latest, marks: Vec::new(), agreed: None, doubt: None };
-        timeline.note_stamp(latest);
+        timeline.observe_stamp(latest);
         timeline.resume();
         timeline
     }
@@ -107,12 +107,16 @@ impl Timeline {
         let (latest, passed) = (self.latest.0, self.passed);
         // Timestamps that ran too slowly must not make the clock seem behind, or add time that has
         // not passed.
-        let ahead = |mark: &Mark| mark.stamp.saturating_sub(mark.passed);
+        let ahead = |mark: &TimelineMark| mark.stamp.saturating_sub(mark.passed);
         let ahead = match &self.agreed {
             Some(agreed) => ahead(agreed),
             None => self.marks.iter().map(ahead).max().unwrap_or(0),
         };
-        self.doubt.get_or_insert(Doubt { latest, passed, clock: passed.saturating_add(ahead) });
+        self.doubt.get_or_insert(TimelineDoubt {
+            latest,
+            passed,
+            clock: passed.saturating_add(ahead),
+        });
     }
 
     /// Counts time that a clock has measured which nobody can set.
@@ -121,17 +125,17 @@ impl Timeline {
     }
 
     /// Tells the latest stamp of the catalog, after a command has changed it.
-    pub fn note_stamp(&mut self, latest: UnixNanos) {
+    pub fn observe_stamp(&mut self, latest: UnixNanos) {
         // After a start, the log is applied again, with timestamps that were already counted.
         if latest < self.latest {
             return;
         }
         self.latest = latest;
-        if self.line(latest.0).abs_diff(self.passed) <= SLACK {
+        if self.count_at_stamp(latest.0).abs_diff(self.passed) <= SLACK {
             return;
         }
         self.marks.retain(|mark| mark.stamp < latest.0);
-        self.marks.push(Mark { stamp: latest.0, passed: self.passed });
+        self.marks.push(TimelineMark { stamp: latest.0, passed: self.passed });
         if self.marks.len() > MARKS_MAX {
             // The time between the two seems shorter than it is.
             self.marks[1].stamp = self.marks[0].stamp;
@@ -141,13 +145,13 @@ impl Timeline {
 
     /// Reports the time on which several clocks agree, so that the time during which nothing was
     /// running counts.
-    pub fn note_agreed(&mut self, clock: UnixNanos) {
+    pub fn observe_agreed_time(&mut self, clock: UnixNanos) {
         self.count_until(clock);
         // No more time can have passed than any clock shows, so the first timestamps were wrong.
         if self.passed > clock.0.saturating_add(SLACK) {
             self.passed = clock.0;
         }
-        self.agreed = Some(Mark { stamp: clock.0, passed: self.passed });
+        self.agreed = Some(TimelineMark { stamp: clock.0, passed: self.passed });
     }
 
     /// The stamp that comes now if stamps go on as they did. No two are the same.
@@ -184,7 +188,8 @@ impl Timeline {
         if more <= SLACK {
             return;
         }
-        let is_since = |mark: &&mut Mark| mark.stamp >= doubt.latest && mark.passed >= doubt.passed;
+        let is_since =
+            |mark: &&mut TimelineMark| mark.stamp >= doubt.latest && mark.passed >= doubt.passed;
         for mark in self.marks.iter_mut().filter(is_since) {
             mark.passed = mark.passed.saturating_add(more);
         }
@@ -197,12 +202,12 @@ impl Timeline {
         let stamp = stamp.saturating_add(1);
         match self.marks.binary_search_by_key(&stamp, |mark| mark.stamp) {
             Ok(at) => self.marks[at].passed = self.marks[at].passed.max(passed),
-            Err(at) => self.marks.insert(at, Mark { stamp, passed }),
+            Err(at) => self.marks.insert(at, TimelineMark { stamp, passed }),
         }
     }
 
     /// The count when `stamp` was given, if there was no jump after the last mark before it.
-    fn line(&self, stamp: u64) -> u64 {
+    fn count_at_stamp(&self, stamp: u64) -> u64 {
         let next = self.marks.partition_point(|mark| mark.stamp <= stamp);
         let mark = next.checked_sub(1).map(|last| self.marks[last]).unwrap_or_default();
         mark.passed.saturating_add(stamp - mark.stamp)
@@ -217,23 +222,23 @@ impl Timeline {
     /// The timeline in `bytes`.
     ///
     /// # Errors
-    /// [`DecodeError`] when they are not the encoding of a timeline.
-    pub fn decode(bytes: &[u8]) -> Result<Timeline, DecodeError> {
+    /// [`CatalogDecodeError`] when they are not the encoding of a timeline.
+    pub fn decode(bytes: &[u8]) -> Result<Timeline, CatalogDecodeError> {
         let TimelineMessage { passed, latest, marks, agreed, doubt } =
             TimelineMessage::decode(bytes)?;
         if marks.len() > 2 * MARKS_MAX || !marks.is_sorted_by(|a, b| a.stamp < b.stamp) {
-            return Err(DecodeError::Inconsistent { what: "marks of a timeline" });
+            return Err(CatalogDecodeError::Inconsistent { what: "marks of a timeline" });
         }
         Ok(Timeline { passed, latest: UnixNanos(latest), marks, agreed, doubt })
     }
 }
 
-impl Ages for &Timeline {
+impl AgeSource for &Timeline {
     fn age(self, stamp: UnixNanos) -> Duration {
         let next = self.marks.partition_point(|mark| mark.stamp <= stamp.0);
         // Nothing is older than what came after the next jump.
         let most = self.marks.get(next).map_or(self.passed, |mark| mark.passed);
-        Duration::from_nanos(self.passed.saturating_sub(self.line(stamp.0).min(most)))
+        Duration::from_nanos(self.passed.saturating_sub(self.count_at_stamp(stamp.0).min(most)))
     }
 }
 

@@ -8,11 +8,11 @@ use clew_model::TenantId;
 use clew_ring::{NodeId, ShardId, ShardMap};
 
 use crate::feature::FeatureLevel;
-use crate::generation::{Generation, map_of};
-use crate::ident::{ClusterId, ReplicaId};
+use crate::generation::{Generation, build_shard_map};
+use crate::ids::{ClusterId, ReplicaId};
 use crate::limits::TenantLimits;
 use crate::member::{NodeInfo, ReplicaInfo};
-use crate::shard::ShardPlace;
+use crate::shard::ShardPlacement;
 
 /// See the [module](self).
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -30,7 +30,7 @@ pub struct Topology {
     /// The live map generations, ascending.
     pub generations: Vec<Generation>,
     /// The shards with an open log.
-    pub shards: BTreeMap<ShardId, ShardPlace>,
+    pub shards: BTreeMap<ShardId, ShardPlacement>,
     /// The tenants with limits of their own.
     pub limits: BTreeMap<TenantId, TenantLimits>,
 }
@@ -38,7 +38,7 @@ pub struct Topology {
 impl Topology {
     /// The live map generations as a shard map.
     pub fn shard_map(&self) -> ShardMap {
-        map_of(&self.generations)
+        build_shard_map(&self.generations)
     }
 
     /// The node of that name.
@@ -47,13 +47,13 @@ impl Topology {
     }
 
     /// The node that the replica's disk is attached to.
-    pub fn node_of(&self, replica: ReplicaId) -> Option<&NodeInfo> {
+    pub fn node_for_replica(&self, replica: ReplicaId) -> Option<&NodeInfo> {
         let node = &self.replicas.iter().find(|info| info.replica == replica)?.node;
         self.node(node)
     }
 
     /// The newest generation of which every shard has had a leader. Writers use it.
-    pub fn writable(&self) -> Option<&Generation> {
+    pub fn writable_generation(&self) -> Option<&Generation> {
         let led = |shard: &ShardId| self.shards.get(shard).is_some_and(|s| s.lead.is_some());
         let ready =
             |generation: &&Generation| generation.map.shards().iter().all(|s| led(&s.shard));
@@ -61,7 +61,7 @@ impl Topology {
     }
 
     /// The limits that a tenant has of its own.
-    pub fn limits_of(&self, tenant: &TenantId) -> TenantLimits {
+    pub fn tenant_limits(&self, tenant: &TenantId) -> TenantLimits {
         self.limits.get(tenant).copied().unwrap_or_default()
     }
 }

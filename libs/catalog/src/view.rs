@@ -6,20 +6,20 @@ use std::sync::Arc;
 use clew_model::{TenantId, TraceId, UnixNanos};
 use clew_ring::{NodeId, ShardId, ShardMap};
 
-use crate::changes::{Change, ChangeKind};
+use crate::changes::{CatalogChange, ChangeKind};
 use crate::deletion::Deletion;
-use crate::gap::Gap;
-use crate::generation::{Generation, map_of};
-use crate::ident::{ClusterId, DeletionId, ReplicaId};
+use crate::gap::DataGap;
+use crate::generation::{Generation, build_shard_map};
+use crate::ids::{ClusterId, DeletionId, ReplicaId};
 use crate::key::ObjectKey;
 use crate::member::{NodeInfo, ReplicaInfo};
-use crate::object::{ObjectMeta, Quarantine, TenantBlock};
+use crate::object::{ObjectMeta, QuarantinedBlock, TenantBlock};
 use crate::shard::ShardView;
-use crate::state::{State, TenantObjects, index_object, remove_block};
+use crate::state::{CatalogState, TenantObjects, index_object, remove_block};
 
 /// Everything a query of some tenants needs of the catalog, at one revision.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct View {
+pub struct CatalogView {
     pub revision: u64,
     /// The cluster, once created.
     pub cluster: Option<ClusterId>,
@@ -32,11 +32,11 @@ pub struct View {
     /// The tenants it covers; nothing for all.
     pub(crate) scope: Option<BTreeSet<TenantId>>,
     pub(crate) objects: TenantObjects,
-    pub(crate) quarantined: BTreeMap<(TenantId, ObjectKey), Quarantine>,
+    pub(crate) quarantined: BTreeMap<(TenantId, ObjectKey), QuarantinedBlock>,
     /// The deletions under way.
     pub(crate) deletions: BTreeMap<DeletionId, Arc<Deletion>>,
     /// Lost data of any tenant. Queries that may be affected are partial.
-    pub gaps: Vec<Gap>,
+    pub gaps: Vec<DataGap>,
     /// A restored catalog does not know the history of the shard map, so a trace may be in any
     /// shard, whatever the generations say.
     pub map_guessed: bool,
@@ -44,7 +44,7 @@ pub struct View {
 
 /// The nodes and the replicas on their disks, at one revision.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Members {
+pub struct ClusterMembers {
     pub revision: u64,
     /// The latest time the catalog was told.
     pub now: UnixNanos,
@@ -54,18 +54,18 @@ pub struct Members {
     pub replicas: Vec<ReplicaInfo>,
 }
 
-impl State {
+impl CatalogState {
     /// What a query of `tenants` needs, or of all tenants if the list is empty.
-    pub fn view(&self, tenants: &[TenantId]) -> View {
+    pub fn view(&self, tenants: &[TenantId]) -> CatalogView {
         self.view_within((!tenants.is_empty()).then(|| tenants.iter().cloned().collect()))
     }
 
     /// The shard map and the watermarks, without any tenant's objects.
-    pub fn view_of_shards(&self) -> View {
+    pub fn view_of_shards(&self) -> CatalogView {
         self.view_within(Some(BTreeSet::new()))
     }
 
-    fn view_within(&self, scope: Option<BTreeSet<TenantId>>) -> View {
+    fn view_within(&self, scope: Option<BTreeSet<TenantId>>) -> CatalogView {
         let covered = |tenant: &TenantId| scope.as_ref().is_none_or(|set| set.contains(tenant));
         let objects = match &scope {
             None => self.by_tenant.clone(),
@@ -76,7 +76,7 @@ impl State {
                 .collect(),
         };
         let quarantined = self.quarantined.iter().filter(|((tenant, _), _)| covered(tenant));
-        View {
+        CatalogView {
             revision: self.revision,
             cluster: self.cluster,
             incarnation: self.incarnation,
@@ -97,8 +97,8 @@ impl State {
     }
 
     /// The nodes and replicas.
-    pub fn members(&self) -> Members {
-        Members {
+    pub fn members(&self) -> ClusterMembers {
+        ClusterMembers {
             revision: self.revision,
             now: self.now,
             nodes: self.nodes.values().cloned().collect(),
@@ -107,7 +107,7 @@ impl State {
     }
 }
 
-impl View {
+impl CatalogView {
     /// Whether the view shows `tenant`'s objects.
     pub fn covers(&self, tenant: &TenantId) -> bool {
         self.scope.as_ref().is_none_or(|scope| scope.contains(tenant))
@@ -124,7 +124,7 @@ impl View {
     }
 
     /// The damaged blocks of `tenant`, ordered by object key. A query that needs one is partial.
-    pub fn quarantined(&self, tenant: &TenantId) -> impl Iterator<Item = &Quarantine> {
+    pub fn quarantined(&self, tenant: &TenantId) -> impl Iterator<Item = &QuarantinedBlock> {
         let tenant = tenant.clone();
         self.quarantined
             .range((tenant.clone(), ObjectKey::LOWEST)..)
@@ -137,7 +137,7 @@ impl View {
         let concerning = self.deletions.range(DeletionId(revision.saturating_add(1))..);
         let concerning = concerning.map(|(_, deletion)| deletion);
         let mut ids: Vec<TraceId> = concerning
-            .filter(|deletion| deletion.tenant == *tenant && deletion.concerns(revision))
+            .filter(|deletion| deletion.tenant == *tenant && deletion.applies_to(revision))
             .flat_map(|deletion| deletion.ids())
             .copied()
             .collect();
@@ -149,7 +149,7 @@ impl View {
     /// The hashes of the names that must not be read from the rollups of `tenant` in an object of
     /// this revision.
     pub fn deleted_names(&self, tenant: &TenantId, revision: u64) -> Vec<u64> {
-        let concerning = self.deletions().filter(|d| d.tenant == *tenant && d.concerns(revision));
+        let concerning = self.deletions().filter(|d| d.tenant == *tenant && d.applies_to(revision));
         concerning.flat_map(|deletion| deletion.name_hashes()).copied().collect()
     }
 
@@ -170,9 +170,9 @@ impl View {
         self.objects.keys()
     }
 
-    /// Applies the result of [`State::changes_since`] for the revision of this view, when the
+    /// Applies the result of [`CatalogState::changes_since`] for the revision of this view, when the
     /// catalog was at `revision`. Changes up to the revision of the view are skipped.
-    pub fn advance(&mut self, revision: u64, changes: &[Change]) {
+    pub fn advance(&mut self, revision: u64, changes: &[CatalogChange]) {
         let seen = self.revision;
         for change in changes.iter().filter(|change| change.revision > seen) {
             match &change.kind {
@@ -189,7 +189,7 @@ impl View {
                     self.generations.push(generation.clone());
                 }
                 ChangeKind::ObjectsReplaced { gone, added } => self.replace_objects(gone, added),
-                ChangeKind::DeletionChanged(deletion) => self.note_deletion(deletion),
+                ChangeKind::DeletionChanged(deletion) => self.add_deletion(deletion),
                 ChangeKind::GapsChanged(gaps) => self.gaps.clone_from(gaps),
             }
         }
@@ -237,7 +237,7 @@ impl View {
         self.quarantined.retain(|(tenant, key), _| !is_gone(key) && !lost(tenant, key));
     }
 
-    fn note_deletion(&mut self, deletion: &Arc<Deletion>) {
+    fn add_deletion(&mut self, deletion: &Arc<Deletion>) {
         if !self.covers(&deletion.tenant) {
             return;
         }
@@ -248,9 +248,9 @@ impl View {
         }
     }
 
-    fn quarantine(&mut self, quarantine: &Quarantine) {
+    fn quarantine(&mut self, quarantine: &QuarantinedBlock) {
         if self.covers(&quarantine.tenant) {
-            let Quarantine { tenant, object, .. } = quarantine;
+            let QuarantinedBlock { tenant, object, .. } = quarantine;
             remove_block(&mut self.objects, tenant, object);
             self.quarantined.insert((tenant.clone(), *object), quarantine.clone());
         }
@@ -258,13 +258,13 @@ impl View {
 
     /// The live generations of the shard map.
     pub fn shard_map(&self) -> ShardMap {
-        map_of(&self.generations)
+        build_shard_map(&self.generations)
     }
 }
 
-impl Members {
+impl ClusterMembers {
     /// The node that holds the disk of `replica`.
-    pub fn node_of(&self, replica: ReplicaId) -> Option<&NodeInfo> {
+    pub fn node_for_replica(&self, replica: ReplicaId) -> Option<&NodeInfo> {
         let node = &self.replicas.iter().find(|info| info.replica == replica)?.node;
         self.node(node)
     }

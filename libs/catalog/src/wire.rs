@@ -2,11 +2,12 @@
 //! types of the catalog.
 //!
 //! [`messages!`] gives each field of a type its number. The type of the field decides how it is
-//! encoded ([`Field`]), unless `with` names a module that has its own `put` and `get`.
+//! encoded ([`WireField`]), unless `with` names a module that has its own `put` and `get`.
 //!
 //! Field numbers are never reused. If a new field is missing, the message must mean the same as
 //! before.
 
+pub(crate) mod adapters;
 mod codec;
 mod command;
 mod compaction;
@@ -19,8 +20,8 @@ mod stamp;
 mod tenant;
 mod topology;
 pub(crate) mod view;
-pub(crate) mod with;
 
 pub(crate) use self::codec::{
-    Field, Fields, Message, Result, Writer, decode, encode, ensure, get, messages, put,
+    MessageFields, MessageWriter, Result, WireField, WireMessage, decode, encode, ensure, get,
+    messages, put,
 };

@@ -41,7 +41,7 @@ type Piece = (u64, TenantId);
 struct World {
     /// When spans began and ended, if not just before they came.
     spans_at: Option<u64>,
-    state: State,
+    state: CatalogState,
     time: u64,
     flushes: u64,
     contents: BTreeMap<ObjectKey, BTreeSet<Piece>>,
@@ -51,20 +51,23 @@ struct World {
     called_dead: BTreeSet<ObjectKey>,
 }
 
-fn opened() -> State {
-    let mut state = State::new();
+fn opened() -> CatalogState {
+    let mut state = CatalogState::new();
     let node = NodeId::parse("node-0").unwrap();
     let commands = [
-        Command::CreateCluster(CreateCluster { cluster: ClusterId([0; 16]), shard_count: 2 }),
-        Command::RegisterNode(RegisterNode {
+        CatalogCommand::CreateCluster(CreateCluster {
+            cluster: ClusterId([0; 16]),
+            shard_count: 2,
+        }),
+        CatalogCommand::RegisterNode(RegisterNode {
             node: node.clone(),
             addr: "127.0.0.1:9095".to_owned(),
             zone: String::new(),
             capacity: 1,
-            roles: Roles::ALL,
+            roles: RoleSet::ALL,
             features: FeatureRange::default(),
         }),
-        Command::IssueReplicaId(IssueReplicaId { disk: DiskId([0; 16]), node, holds: None }),
+        CatalogCommand::IssueReplicaId(IssueReplicaId { disk: DiskId([0; 16]), node, holds: None }),
         open(0),
         open(1),
     ];
@@ -74,8 +77,8 @@ fn opened() -> State {
     state
 }
 
-fn open(shard: u32) -> Command {
-    Command::OpenShardLog(OpenShardLog {
+fn open(shard: u32) -> CatalogCommand {
+    CatalogCommand::OpenShardLog(OpenShardLog {
         shard: ShardId(shard),
         replicas: vec![ReplicaId(1)],
         replaces: None,
@@ -97,12 +100,12 @@ impl World {
         }
     }
 
-    fn apply<R: Request>(&mut self, request: R) -> R::Answer {
+    fn apply<R: CatalogRequest>(&mut self, request: R) -> R::Answer {
         let index = self.state.revision() + 1;
         let bytes = request.into_command().encode(UnixNanos(self.time));
         let before = self.state.encode();
         let outcome = self.state.apply(index, &bytes);
-        let mut restored = State::decode(&before).unwrap();
+        let mut restored = CatalogState::decode(&before).unwrap();
         assert_eq!(restored.apply(index, &bytes), outcome);
         assert_eq!(restored.encode(), self.state.encode(), "a snapshot goes on alike");
         R::answer(outcome).unwrap()
@@ -148,7 +151,7 @@ impl World {
             key,
             size: 100 * tenants.len().max(1) as u64,
             from,
-            through: LogPoint { term: 1, leader: 1, index: from + 1 },
+            through: LogPosition { term: 1, leader: 1, index: from + 1 },
             level,
             created_at: UnixNanos(0),
             data_at: UnixNanos(0),
@@ -253,12 +256,13 @@ impl World {
             assert!(self.state.object(key).is_none(), "a live object is never garbage");
         }
         self.apply(ConfirmDeleted { objects });
-        let dead = self.contents.keys().filter(|key| self.state.liveness(key) == Liveness::Dead);
+        let dead =
+            self.contents.keys().filter(|key| self.state.liveness(key) == ObjectLiveness::Dead);
         self.called_dead.extend(dead.copied());
     }
 
     fn check(&self) {
-        assert_eq!(self.state.view(&[]).unsound(), []);
+        assert_eq!(self.state.view(&[]).invariant_violations(), []);
         let mut live = BTreeSet::new();
         for object in self.state.objects() {
             for piece in &self.contents[&object.key] {
@@ -320,7 +324,7 @@ proptest! {
                 Step::Collect => world.collect_garbage(),
                 Step::Wait(seconds) => world.time += seconds * SECOND,
                 Step::Silent => {
-                    for job in world.state.silent_jobs(&options(), UnixNanos(world.time)) {
+                    for job in world.state.expired_jobs(&options(), UnixNanos(world.time)) {
                         world.apply(AbandonJob { job, strikes: vec![] });
                     }
                 }
@@ -331,14 +335,14 @@ proptest! {
                 let changes = decode_changes(&encode_changes(&changes)).unwrap();
                 followed.advance(world.state.revision(), &changes);
                 let fresh = world.state.view(&scope);
-                let blocks = |view: &View| -> Vec<_> {
+                let blocks = |view: &CatalogView| -> Vec<_> {
                     view.tenants()
                         .flat_map(|t| view.blocks(t).map(|(o, b)| (o.key, o.revision, b.clone())))
                         .collect()
                 };
                 prop_assert_eq!(blocks(followed), blocks(&fresh));
                 let deletions =
-                    |view: &View| view.deletions().map(|deletion| deletion.id).collect::<Vec<_>>();
+                    |view: &CatalogView| view.deletions().map(|deletion| deletion.id).collect::<Vec<_>>();
                 prop_assert_eq!(deletions(followed), deletions(&fresh));
             }
         }
@@ -410,9 +414,9 @@ fn a_job_whose_lease_ended_is_fenced_off() {
     };
     assert_eq!(world.apply(late), JobOutcome::Superseded);
     let orphan = ObjectKey::compacted(first.shard, first.job, 7);
-    assert_eq!(world.state.liveness(&orphan), Liveness::Dead);
+    assert_eq!(world.state.liveness(&orphan), ObjectLiveness::Dead);
     let awaited = ObjectKey::compacted(first.shard, world.jobs[1].job, 7);
-    assert_eq!(world.state.liveness(&awaited), Liveness::MayRegister);
+    assert_eq!(world.state.liveness(&awaited), ObjectLiveness::MayRegister);
     world.commit(1);
     world.check();
 }
@@ -426,13 +430,13 @@ fn a_poisonous_object_is_left_alone() {
         let spec = world.jobs.pop().unwrap();
         assert!(spec.inputs.iter().any(|input| input.key == poison));
         let reason = "checksum mismatch".to_owned();
-        let strike = Striking { object: poison, count: STRIKES_OF_FAILURE, reason };
+        let strike = InputFailure { object: poison, count: STRIKES_OF_FAILURE, reason };
         let abandon = AbandonJob { job: spec.job, strikes: vec![strike] };
         assert_eq!(world.apply(abandon), JobOutcome::Abandoned);
     }
     world.begin(9);
     assert!(world.jobs.is_empty(), "too few are left to merge");
-    let (key, strikes) = world.state.strikes().next().unwrap();
+    let (key, strikes) = world.state.failure_counts().next().unwrap();
     assert_eq!((*key, strikes.is_parked()), (poison, true));
     world.flush(0, 7);
     world.begin(10);
@@ -442,7 +446,7 @@ fn a_poisonous_object_is_left_alone() {
     world.apply(RaiseFeatureLevel { to: FeatureLevel::LEVELS_ARE_KEPT });
     let unpark = Unpark { objects: vec![poison] };
     assert_eq!(world.apply(unpark.clone()), 1);
-    assert_eq!(world.state.strikes().count(), 0);
+    assert_eq!(world.state.failure_counts().count(), 0);
     assert_eq!(world.apply(unpark), 0, "once is enough");
     let job = world.jobs.remove(0);
     world.apply(AbandonJob { job: job.job, strikes: vec![] });
@@ -464,7 +468,7 @@ fn deleted_traces_are_gone_at_once_and_later_from_the_bucket() {
     let DeletionOutcome::Accepted { deletion } = world.apply(delete.clone());
     assert_eq!(world.apply(delete), DeletionOutcome::Accepted { deletion });
     let view = world.state.view(&[tenant(0)]);
-    let view = View::decode(&view.encode()).unwrap();
+    let view = CatalogView::decode(&view.encode()).unwrap();
     for (object, _) in view.blocks(&tenant(0)) {
         assert_eq!(view.deleted(&tenant(0), object.revision), [a, b]);
     }
@@ -486,7 +490,7 @@ fn deleted_traces_are_gone_at_once_and_later_from_the_bucket() {
         world.contents.insert(key, pieces);
         vec![object]
     };
-    let removed = vec![Removed { deletion, traces: 2, spans: 5 }];
+    let removed = vec![DeletionCounts { deletion, traces: 2, spans: 5 }];
     let commit =
         CommitJob { job: spec.job, outputs, kept: vec![kept], removed, sampled: Duration::ZERO };
     assert_eq!(world.apply(commit), JobOutcome::Committed);

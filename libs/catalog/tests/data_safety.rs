@@ -48,14 +48,14 @@ fn sample_after(age: Duration) -> CompactionOptions {
     CompactionOptions { sampling, ..keep_all() }
 }
 
-fn apply<R: Request>(
-    state: &mut State,
+fn apply<R: CatalogRequest>(
+    state: &mut CatalogState,
     at: UnixNanos,
     request: R,
 ) -> Result<R::Answer, CommandError> {
     let outcome = state.apply(state.revision() + 1, &request.into_command().encode(at));
     // Whatever matters has to survive a snapshot.
-    let reopened = State::decode(&state.encode()).unwrap();
+    let reopened = CatalogState::decode(&state.encode()).unwrap();
     assert_eq!(reopened.retention_pause(), state.retention_pause());
     assert!(reopened.deletions().eq(state.deletions()));
     R::answer(outcome)
@@ -66,7 +66,7 @@ fn object() -> ObjectMeta {
         key: ObjectKey::flush(ShardId(0), Incarnation(1), 5, 1),
         size: 100,
         from: 0,
-        through: LogPoint { term: 1, leader: 1, index: 5 },
+        through: LogPosition { term: 1, leader: 1, index: 5 },
         level: 0,
         created_at: FLUSHED,
         data_at: FLUSHED,
@@ -87,14 +87,14 @@ fn object() -> ObjectMeta {
 }
 
 /// A catalog of that level with one object.
-fn catalog(level: u32) -> State {
-    let (mut state, node) = (State::new(), NodeId::parse("node-0").unwrap());
+fn catalog(level: u32) -> CatalogState {
+    let (mut state, node) = (CatalogState::new(), NodeId::parse("node-0").unwrap());
     let register = RegisterNode {
         node: node.clone(),
         addr: "127.0.0.1:9095".to_owned(),
         zone: String::new(),
         capacity: 1,
-        roles: Roles::ALL,
+        roles: RoleSet::ALL,
         features: FeatureRange::OURS,
     };
     let (replicas, request) = (vec![ReplicaId(1)], RequestId([1; 16]));
@@ -113,19 +113,19 @@ fn catalog(level: u32) -> State {
     state
 }
 
-fn listing() -> Listing {
-    Listing { present: [object().key].into(), ..Listing::default() }
+fn listing() -> BucketListing {
+    BucketListing { present: [object().key].into(), ..BucketListing::default() }
 }
 
-fn restored(level: u32) -> State {
+fn restored(level: u32) -> CatalogState {
     restore(Ok(catalog(level)), &listing(), FLUSHED).unwrap().state
 }
 
-fn rebuilt() -> State {
+fn rebuilt() -> CatalogState {
     let (replaces, covers) = Default::default();
-    let found = vec![FoundObject { object: object(), replaces, covers, objects_of_merge: 0 }];
-    let base = Rebuilding { cluster: ClusterId([0; 16]), shard_count: Some(1) };
-    restore(Err(base), &Listing { found, ..listing() }, FLUSHED).unwrap().state
+    let found = vec![DiscoveredObject { object: object(), replaces, covers, objects_of_merge: 0 }];
+    let base = RebuildOptions { cluster: ClusterId([0; 16]), shard_count: Some(1) };
+    restore(Err(base), &BucketListing { found, ..listing() }, FLUSHED).unwrap().state
 }
 
 #[test]
@@ -139,7 +139,7 @@ fn nothing_is_removed_by_age_or_size_until_an_operator_resumes() {
     ];
     let now = hours(1_002);
     for mut state in [restored(1), restored(4), restored(5), rebuilt()] {
-        let removes = |state: &State| {
+        let removes = |state: &CatalogState| {
             removals.each_ref().map(|options| {
                 state.plan_drops(options, now).is_some() || state.plan_job(options, now).is_some()
             })
@@ -171,7 +171,7 @@ fn spans_that_expired_during_a_long_pause_leave_their_rollups() {
     let (mut state, now) = (restored(5), hours(1_050));
     let options = CompactionOptions { rollups: Some(100 * HOUR), ..expire_after(HOUR) };
     apply(&mut state, now, ResumeRetention).unwrap();
-    let state = State::decode(&state.encode()).unwrap();
+    let state = CatalogState::decode(&state.encode()).unwrap();
     assert_eq!(state.plan_drops(&options, now), None);
     assert_eq!(state.plan_job(&options, now).unwrap().level, ROLLUP_LEVEL);
     assert!(state.plan_drops(&options, hours(1_051)).is_some(), "they do not wait for ever");
@@ -190,7 +190,8 @@ fn below_level_5_only_a_paused_catalog_is_resumed() {
 #[test]
 fn a_restored_catalog_is_newer_than_every_backup() {
     let newest_backup = restored(5).revision() + 500;
-    let again = restore(Ok(catalog(5)), &Listing { newest_backup, ..listing() }, FLUSHED).unwrap();
+    let again =
+        restore(Ok(catalog(5)), &BucketListing { newest_backup, ..listing() }, FLUSHED).unwrap();
     assert!(again.state.revision() > newest_backup);
 }
 
@@ -228,7 +229,8 @@ fn level_5_erases_the_queries_of_earlier_deletions() {
     let (ids, query) = (vec![TraceId([1; 16])], "{ .user = `jo@example.org` }".to_owned());
     let delete = DeleteTraces { tenant: tenant(), ids, query, request: RequestId([2; 16]) };
     apply(&mut state, FLUSHED, delete).unwrap();
-    let has_query = |state: &State| state.encode().windows(6).any(|bytes| bytes == b"jo@exa");
+    let has_query =
+        |state: &CatalogState| state.encode().windows(6).any(|bytes| bytes == b"jo@exa");
     assert!(has_query(&state));
     let mut view = state.view(&[]);
     apply(&mut state, FLUSHED, RaiseFeatureLevel { to: FeatureLevel(5) }).unwrap();

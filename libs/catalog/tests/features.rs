@@ -16,23 +16,23 @@ fn addr(number: u8) -> String {
     format!("10.0.0.{number}:9095")
 }
 
-fn register(number: u8, features: FeatureRange) -> Command {
-    Command::RegisterNode(RegisterNode {
+fn register(number: u8, features: FeatureRange) -> CatalogCommand {
+    CatalogCommand::RegisterNode(RegisterNode {
         node: node(number),
         addr: addr(number),
         zone: String::new(),
         capacity: 1,
-        roles: if number == 0 { Roles::ALL } else { Roles::INGESTER },
+        roles: if number == 0 { RoleSet::ALL } else { RoleSet::INGESTER },
         features,
     })
 }
 
-fn raise(to: u32) -> Command {
-    Command::RaiseFeatureLevel(RaiseFeatureLevel { to: FeatureLevel(to) })
+fn raise(to: u32) -> CatalogCommand {
+    CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel { to: FeatureLevel(to) })
 }
 
-fn forget(number: u8) -> Command {
-    Command::ForgetNode(ForgetNode { node: node(number) })
+fn forget(number: u8) -> CatalogCommand {
+    CatalogCommand::ForgetNode(ForgetNode { node: node(number) })
 }
 
 fn range(oldest: u32, newest: u32) -> FeatureRange {
@@ -40,14 +40,17 @@ fn range(oldest: u32, newest: u32) -> FeatureRange {
 }
 
 /// A cluster with node 0, which holds the one shard.
-fn created() -> State {
-    let mut state = State::new();
+fn created() -> CatalogState {
+    let mut state = CatalogState::new();
     let disk = DiskId([0; 16]);
     for command in [
-        Command::CreateCluster(CreateCluster { cluster: ClusterId([1; 16]), shard_count: 1 }),
+        CatalogCommand::CreateCluster(CreateCluster {
+            cluster: ClusterId([1; 16]),
+            shard_count: 1,
+        }),
         register(0, range(1, 9)),
-        Command::IssueReplicaId(IssueReplicaId { disk, node: node(0), holds: None }),
-        Command::OpenShardLog(OpenShardLog {
+        CatalogCommand::IssueReplicaId(IssueReplicaId { disk, node: node(0), holds: None }),
+        CatalogCommand::OpenShardLog(OpenShardLog {
             shard: ShardId(0),
             replicas: vec![ReplicaId(1)],
             replaces: None,
@@ -55,18 +58,18 @@ fn created() -> State {
         }),
     ] {
         let outcome = apply(&mut state, &command);
-        assert!(!matches!(outcome, Outcome::Refused(_)), "{outcome:?}");
+        assert!(!matches!(outcome, CommandOutcome::Refused(_)), "{outcome:?}");
     }
     state
 }
 
-fn apply(state: &mut State, command: &Command) -> Outcome {
+fn apply(state: &mut CatalogState, command: &CatalogCommand) -> CommandOutcome {
     let index = state.revision() + 1;
     state.apply(index, &command.encode(UnixNanos(index)))
 }
 
 /// A command as a release sees it that does not know it.
-fn apply_unknown(state: &mut State) -> Outcome {
+fn apply_unknown(state: &mut CatalogState) -> CommandOutcome {
     let mut bytes = vec![8, 1, 17];
     bytes.extend(u64::MAX.to_le_bytes());
     // Field 500, a message without content.
@@ -78,7 +81,7 @@ fn any_range() -> impl Strategy<Value = FeatureRange> {
     (1..5u32, 0..5u32).prop_map(|(oldest, more)| range(oldest, oldest + more))
 }
 
-fn any_command() -> impl Strategy<Value = Command> {
+fn any_command() -> impl Strategy<Value = CatalogCommand> {
     prop_oneof![
         4 => (0..4u8, any_range()).prop_map(|(number, features)| register(number, features)),
         1 => (0..4u32).prop_map(raise),
@@ -96,19 +99,19 @@ proptest! {
         for command in commands {
             let (before, needs) = (state.clone(), command.feature_level());
             let outcome = apply(&mut state, &command);
-            if let Command::RaiseFeatureLevel(RaiseFeatureLevel { to }) = &command {
+            if let CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel { to }) = &command {
                 highest = highest.max(*to);
-                prop_assert_eq!(&outcome, &Outcome::FeatureLevel(highest));
+                prop_assert_eq!(&outcome, &CommandOutcome::FeatureLevel(highest));
             }
             prop_assert_eq!(state.feature_level(), highest);
             let level = before.feature_level();
             if needs > level {
-                prop_assert_eq!(outcome, Outcome::Refused(CommandError::NotYet { needs, level }));
+                prop_assert_eq!(outcome, CommandOutcome::Refused(CommandError::NotYet { needs, level }));
                 let mut unaware = before;
                 apply_unknown(&mut unaware);
                 prop_assert_eq!(unaware.encode(), state.encode());
             }
-            let reopened = State::decode(&state.encode()).unwrap();
+            let reopened = CatalogState::decode(&state.encode()).unwrap();
             prop_assert_eq!(reopened.feature_level(), highest);
             prop_assert_eq!(reopened.topology(), Topology {
                 revision: reopened.topology_revision(),
@@ -139,7 +142,7 @@ proptest! {
         let outcome = apply(&mut state, &register(1, features));
         let is_in = state.nodes().any(|info| info.node == node(1));
         prop_assert_eq!(is_in, features.contains(FeatureLevel(level)));
-        if let Outcome::Refused(refusal) = outcome {
+        if let CommandOutcome::Refused(refusal) = outcome {
             prop_assert_eq!(refusal.kind(), ErrorKind::Invalid);
             let text = refusal.to_string();
             prop_assert!(text.contains(&format!("feature level {level}")), "{}", text);
@@ -164,7 +167,7 @@ proptest! {
             (0..4).zip(&ranges).filter_map(|(n, range)| Some((node(n), (*range)?))).collect();
         let alive: BTreeSet<NodeId> = alive.into_iter().map(node).collect();
         let members = [addr(0)];
-        let signs = Signs { stated: &stated, alive: &alive, members: &members };
+        let signs = NodeLiveness { stated: &stated, alive: &alive, members: &members };
         let plan = plan_feature_level(&topology, signs, FeatureLevel(most));
         prop_assert!(plan.level >= topology.feature_level);
         prop_assert!(plan.level <= topology.feature_level.max(FeatureLevel(most)));
@@ -192,11 +195,18 @@ fn a_member_that_nobody_has_heard_of_holds_the_level() {
     let mut members = vec![addr(0)];
     let most = FeatureLevel(3);
     let plan = |members: &[String]| {
-        plan_feature_level(&topology, Signs { stated: &stated, alive: &alive, members }, most)
+        plan_feature_level(
+            &topology,
+            NodeLiveness { stated: &stated, alive: &alive, members },
+            most,
+        )
     };
-    assert_eq!(plan(&members), LevelPlan { level: most, held_by: vec![] });
+    assert_eq!(plan(&members), FeatureLevelPlan { level: most, held_by: vec![] });
     members.push(addr(9));
-    assert_eq!(plan(&members), LevelPlan { level: FeatureLevel::FIRST, held_by: vec![addr(9)] });
+    assert_eq!(
+        plan(&members),
+        FeatureLevelPlan { level: FeatureLevel::FIRST, held_by: vec![addr(9)] }
+    );
 }
 
 #[test]
@@ -204,16 +214,16 @@ fn a_node_is_forgotten_unless_a_shard_needs_it() {
     let mut state = created();
     apply(&mut state, &register(1, range(1, 2)));
     let refused = apply(&mut state, &forget(1));
-    let Outcome::Refused(refusal) = refused else { panic!("{refused:?}") };
+    let CommandOutcome::Refused(refusal) = refused else { panic!("{refused:?}") };
     assert_eq!(refusal.kind(), ErrorKind::Unavailable);
     assert!(
         refusal.to_string().contains("this needs feature level 2, but the cluster is at 1"),
         "{refusal}"
     );
     apply(&mut state, &raise(2));
-    assert_eq!(apply(&mut state, &forget(0)), Outcome::Forget(ForgetOutcome::HoldsReplicas));
-    assert_eq!(apply(&mut state, &forget(1)), Outcome::Forget(ForgetOutcome::Forgotten));
-    assert_eq!(apply(&mut state, &forget(1)), Outcome::Refused(CommandError::UnknownNode));
+    assert_eq!(apply(&mut state, &forget(0)), CommandOutcome::Forget(ForgetOutcome::HoldsReplicas));
+    assert_eq!(apply(&mut state, &forget(1)), CommandOutcome::Forget(ForgetOutcome::Forgotten));
+    assert_eq!(apply(&mut state, &forget(1)), CommandOutcome::Refused(CommandError::UnknownNode));
     let left: Vec<_> = state.nodes().map(|info| info.node.clone()).collect();
     assert_eq!(left, [node(0)]);
 }
@@ -223,7 +233,7 @@ fn a_duty_has_one_holder_at_a_time() {
     let mut state = created();
     apply(&mut state, &raise(4));
     let mut hold = |at: u64, number: u8, seconds: u64, progress: u64| {
-        let command = Command::HoldDuty(HoldDuty {
+        let command = CatalogCommand::HoldDuty(HoldDuty {
             duty: "slo".to_owned(),
             node: node(number),
             time: std::time::Duration::from_secs(seconds),
@@ -232,8 +242,8 @@ fn a_duty_has_one_holder_at_a_time() {
         let index = state.revision() + 1;
         state.apply(index, &command.encode(UnixNanos::from_seconds(at)))
     };
-    let held = |progress: u64| Outcome::Duty(DutyOutcome::Held { progress });
-    let taken = Outcome::Duty(DutyOutcome::Taken);
+    let held = |progress: u64| CommandOutcome::Duty(DutyOutcome::Held { progress });
+    let taken = CommandOutcome::Duty(DutyOutcome::Taken);
     assert_eq!(hold(100, 1, 45, 7), held(7));
     assert_eq!(hold(120, 2, 45, 0), taken);
     // Whoever has it keeps it; progress is never lost.
@@ -243,35 +253,45 @@ fn a_duty_has_one_holder_at_a_time() {
     // It can be given back.
     assert_eq!(hold(176, 2, 0, 8), held(8));
     assert_eq!(hold(176, 1, 45, 0), held(8));
-    assert!(matches!(hold(177, 1, 9_999, 0), Outcome::Refused(_)));
+    assert!(matches!(hold(177, 1, 9_999, 0), CommandOutcome::Refused(_)));
 }
 
 #[test]
 fn every_process_learns_the_limits_of_tenants() {
     let mut state = created();
     let tenant = clew_model::TenantId::parse("anvil").unwrap();
-    let limit = |limits| Command::LimitTenant(LimitTenant { tenant: tenant.clone(), limits });
+    let limit =
+        |limits| CatalogCommand::LimitTenant(LimitTenant { tenant: tenant.clone(), limits });
     let limits = TenantLimits { rate_spans: Some(10), ..TenantLimits::default() };
     let too_early = apply(&mut state, &limit(limits));
-    assert!(matches!(too_early, Outcome::Refused(CommandError::NotYet { .. })), "{too_early:?}");
+    assert!(
+        matches!(too_early, CommandOutcome::Refused(CommandError::NotYet { .. })),
+        "{too_early:?}"
+    );
     apply(&mut state, &raise(4));
-    assert_eq!(apply(&mut state, &limit(limits)), Outcome::TenantSet);
+    assert_eq!(apply(&mut state, &limit(limits)), CommandOutcome::TenantSet);
     assert_eq!(state.topology_revision(), state.revision());
-    assert_eq!(Topology::decode(&state.topology().encode()).unwrap().limits_of(&tenant), limits);
+    assert_eq!(
+        Topology::decode(&state.topology().encode()).unwrap().tenant_limits(&tenant),
+        limits
+    );
     for wrong in [
         TenantLimits { burst_spans: Some(0), ..limits },
         TenantLimits { burst_bytes: Some(0), ..limits },
         TenantLimits { queries_percent: Some(101), ..limits },
     ] {
         let refused = apply(&mut state, &limit(wrong));
-        assert!(matches!(refused, Outcome::Refused(CommandError::Invalid { .. })), "{refused:?}");
+        assert!(
+            matches!(refused, CommandOutcome::Refused(CommandError::Invalid { .. })),
+            "{refused:?}"
+        );
     }
-    assert_eq!(state.topology().limits_of(&tenant), limits);
+    assert_eq!(state.topology().tenant_limits(&tenant), limits);
     apply(&mut state, &limit(TenantLimits::default()));
     assert!(state.topology().limits.is_empty());
     apply(&mut state, &limit(limits));
     let request = RequestId([9; 16]);
-    apply(&mut state, &Command::RemoveTenant(RemoveTenant { tenant, request }));
+    apply(&mut state, &CatalogCommand::RemoveTenant(RemoveTenant { tenant, request }));
     assert!(state.topology().limits.is_empty());
 }
 
@@ -281,20 +301,30 @@ fn slos_stay_until_they_or_their_tenant_are_removed() {
     let tenant = clew_model::TenantId::parse("anvil").unwrap();
     let set = |name: &str, document: &str| {
         let (name, document) = (name.to_owned(), document.to_owned());
-        Command::SetSlo(SetSlo { tenant: tenant.clone(), name, document })
+        CatalogCommand::SetSlo(SetSlo { tenant: tenant.clone(), name, document })
     };
-    let names = |state: &State| -> Vec<String> {
-        State::decode(&state.encode()).unwrap().slos().map(|(_, name, _)| name.to_owned()).collect()
+    let names = |state: &CatalogState| -> Vec<String> {
+        CatalogState::decode(&state.encode())
+            .unwrap()
+            .slos()
+            .map(|(_, name, _)| name.to_owned())
+            .collect()
     };
     let too_early = apply(&mut state, &set("a", "{}"));
-    assert!(matches!(too_early, Outcome::Refused(CommandError::NotYet { .. })), "{too_early:?}");
+    assert!(
+        matches!(too_early, CommandOutcome::Refused(CommandError::NotYet { .. })),
+        "{too_early:?}"
+    );
     apply(&mut state, &raise(4));
     for name in ["a", "b"] {
-        assert_eq!(apply(&mut state, &set(name, "{}")), Outcome::TenantSet);
+        assert_eq!(apply(&mut state, &set(name, "{}")), CommandOutcome::TenantSet);
     }
     for (name, document) in [("", "{}".to_owned()), ("c", "x".repeat(SLO_BYTES_MAX + 1))] {
         let refused = apply(&mut state, &set(name, &document));
-        assert!(matches!(refused, Outcome::Refused(CommandError::Invalid { .. })), "{refused:?}");
+        assert!(
+            matches!(refused, CommandOutcome::Refused(CommandError::Invalid { .. })),
+            "{refused:?}"
+        );
     }
     assert_eq!(names(&state), ["a", "b"]);
     apply(&mut state, &set("a", ""));
@@ -303,9 +333,12 @@ fn slos_stay_until_they_or_their_tenant_are_removed() {
         apply(&mut state, &set(&format!("more {at}"), "{}"));
     }
     let full = apply(&mut state, &set("one too many", "{}"));
-    assert!(matches!(full, Outcome::Refused(CommandError::Full { .. })), "{full:?}");
+    assert!(matches!(full, CommandOutcome::Refused(CommandError::Full { .. })), "{full:?}");
     let request = RequestId([9; 16]);
-    apply(&mut state, &Command::RemoveTenant(RemoveTenant { tenant: tenant.clone(), request }));
+    apply(
+        &mut state,
+        &CatalogCommand::RemoveTenant(RemoveTenant { tenant: tenant.clone(), request }),
+    );
     assert!(names(&state).is_empty());
 }
 
@@ -315,17 +348,24 @@ fn sampling_rules_stay_until_they_or_their_tenant_are_removed() {
     let tenant = clew_model::TenantId::parse("anvil").unwrap();
     let rules = |rule: &str| TenantSampling { rules: vec![rule.to_owned()], ..Default::default() };
     let set = |sampling: Option<TenantSampling>| {
-        Command::SetSampling(SetSampling { tenant: tenant.clone(), sampling })
+        CatalogCommand::SetSampling(SetSampling { tenant: tenant.clone(), sampling })
     };
-    let known = |state: &State| -> Vec<TenantSampling> {
-        State::decode(&state.encode()).unwrap().sampling().map(|(_, own)| own.clone()).collect()
+    let known = |state: &CatalogState| -> Vec<TenantSampling> {
+        CatalogState::decode(&state.encode())
+            .unwrap()
+            .sampling()
+            .map(|(_, own)| own.clone())
+            .collect()
     };
     let too_early = apply(&mut state, &set(Some(rules("keep all"))));
-    assert!(matches!(too_early, Outcome::Refused(CommandError::NotYet { .. })), "{too_early:?}");
+    assert!(
+        matches!(too_early, CommandOutcome::Refused(CommandError::NotYet { .. })),
+        "{too_early:?}"
+    );
     apply(&mut state, &raise(4));
     // None at all is something else than those of the settings.
     for sampling in [rules("keep all"), TenantSampling::default()] {
-        assert_eq!(apply(&mut state, &set(Some(sampling.clone()))), Outcome::TenantSet);
+        assert_eq!(apply(&mut state, &set(Some(sampling.clone()))), CommandOutcome::TenantSet);
         assert_eq!(known(&state), [sampling]);
     }
     let descending = [2, 1].map(std::time::Duration::from_secs).to_vec();
@@ -334,13 +374,19 @@ fn sampling_rules_stay_until_they_or_their_tenant_are_removed() {
         TenantSampling { ages: descending, ..Default::default() },
     ] {
         let refused = apply(&mut state, &set(Some(invalid)));
-        assert!(matches!(refused, Outcome::Refused(CommandError::Invalid { .. })), "{refused:?}");
+        assert!(
+            matches!(refused, CommandOutcome::Refused(CommandError::Invalid { .. })),
+            "{refused:?}"
+        );
     }
     apply(&mut state, &set(None));
     assert!(known(&state).is_empty());
     apply(&mut state, &set(Some(rules("keep all"))));
     let request = RequestId([9; 16]);
-    apply(&mut state, &Command::RemoveTenant(RemoveTenant { tenant: tenant.clone(), request }));
+    apply(
+        &mut state,
+        &CatalogCommand::RemoveTenant(RemoveTenant { tenant: tenant.clone(), request }),
+    );
     assert!(known(&state).is_empty());
 }
 
@@ -351,33 +397,40 @@ fn records_of_slos_are_bounded_and_go_with_their_tenant() {
     let revision = state.revision();
     let record = |key: u64, bytes: usize| {
         let (tenant, record) = (tenant.clone(), vec![1; bytes]);
-        Command::RecordSlo(RecordSlo { tenant, key, record, revision })
+        CatalogCommand::RecordSlo(RecordSlo { tenant, key, record, revision })
     };
-    let keys = |state: &State| -> Vec<u64> {
-        State::decode(&state.encode()).unwrap().slo_records(&tenant).map(|(key, _)| key).collect()
+    let keys = |state: &CatalogState| -> Vec<u64> {
+        CatalogState::decode(&state.encode())
+            .unwrap()
+            .slo_records(&tenant)
+            .map(|(key, _)| key)
+            .collect()
     };
     assert!(matches!(
         apply(&mut state, &record(0, 1)),
-        Outcome::Refused(CommandError::NotYet { .. })
+        CommandOutcome::Refused(CommandError::NotYet { .. })
     ));
     apply(&mut state, &raise(4));
     let large = apply(&mut state, &record(0, SLO_RECORD_BYTES_MAX + 1));
-    assert!(matches!(large, Outcome::Refused(CommandError::Invalid { .. })), "{large:?}");
+    assert!(matches!(large, CommandOutcome::Refused(CommandError::Invalid { .. })), "{large:?}");
     for key in 0..TENANT_SLOS_MAX as u64 {
-        assert_eq!(apply(&mut state, &record(key, 1)), Outcome::TenantSet);
+        assert_eq!(apply(&mut state, &record(key, 1)), CommandOutcome::TenantSet);
     }
     assert!(matches!(
         apply(&mut state, &record(999, 1)),
-        Outcome::Refused(CommandError::Full { .. })
+        CommandOutcome::Refused(CommandError::Full { .. })
     ));
     // Later, one that is no longer written gives way.
     for key in [0, 999] {
         let later = record(key, 1).encode(UnixNanos::from_seconds(2_000_000_000));
-        assert_eq!(state.apply(state.revision() + 1, &later), Outcome::TenantSet);
+        assert_eq!(state.apply(state.revision() + 1, &later), CommandOutcome::TenantSet);
     }
     assert_eq!(keys(&state)[..2], [0, 2]);
     let request = RequestId([9; 16]);
-    apply(&mut state, &Command::RemoveTenant(RemoveTenant { tenant: tenant.clone(), request }));
+    apply(
+        &mut state,
+        &CatalogCommand::RemoveTenant(RemoveTenant { tenant: tenant.clone(), request }),
+    );
     // What was counted before the removal does not come back.
     apply(&mut state, &record(0, 1));
     assert!(keys(&state).is_empty());

@@ -9,7 +9,7 @@ use std::time::Duration;
 use clew_catalog::*;
 use clew_model::{TenantId, TraceId, UnixNanos};
 
-fn history() -> Vec<(UnixNanos, Command)> {
+fn history() -> Vec<(UnixNanos, CatalogCommand)> {
     let node = NodeId::parse("ingester-0").unwrap();
     let (node2, node3) = (node.clone(), node.clone());
     let block = |tenant: &str, offset, length| TenantBlock {
@@ -28,7 +28,7 @@ fn history() -> Vec<(UnixNanos, Command)> {
         key: ObjectKey::flush(ShardId(1), Incarnation(1), through, random),
         size: 5_000,
         from,
-        through: LogPoint { term: 2, leader: 1, index: through },
+        through: LogPosition { term: 2, leader: 1, index: through },
         level: 0,
         created_at: UnixNanos(0),
         data_at: UnixNanos(0),
@@ -36,67 +36,74 @@ fn history() -> Vec<(UnixNanos, Command)> {
         tenants: vec![block("anvil", 0, 2_000), block("bellows", 2_000, 3_000)],
     };
     let commands = vec![
-        Command::CreateCluster(CreateCluster { cluster: ClusterId([0xc1; 16]), shard_count: 2 }),
-        Command::RegisterNode(RegisterNode {
+        CatalogCommand::CreateCluster(CreateCluster {
+            cluster: ClusterId([0xc1; 16]),
+            shard_count: 2,
+        }),
+        CatalogCommand::RegisterNode(RegisterNode {
             node: node.clone(),
             addr: "10.0.0.7:9095".to_owned(),
             zone: "eu-1a".to_owned(),
             capacity: 4,
-            roles: Roles::ALL,
+            roles: RoleSet::ALL,
             features: FeatureRange::default(),
         }),
-        Command::IssueReplicaId(IssueReplicaId { disk: DiskId([0xd1; 16]), node, holds: None }),
-        Command::OpenShardLog(OpenShardLog {
+        CatalogCommand::IssueReplicaId(IssueReplicaId {
+            disk: DiskId([0xd1; 16]),
+            node,
+            holds: None,
+        }),
+        CatalogCommand::OpenShardLog(OpenShardLog {
             shard: ShardId(1),
             replicas: vec![ReplicaId(1)],
             replaces: None,
             request: RequestId([0xe1; 16]),
         }),
-        Command::CommitFlush(CommitFlush { object: object(0, 900, 0xfeed) }),
-        Command::CommitFlush(CommitFlush { object: object(900, 1_800, 0xbeef) }),
-        Command::QuarantineBlock(QuarantineBlock {
+        CatalogCommand::CommitFlush(CommitFlush { object: object(0, 900, 0xfeed) }),
+        CatalogCommand::CommitFlush(CommitFlush { object: object(900, 1_800, 0xbeef) }),
+        CatalogCommand::QuarantineBlock(QuarantineBlock {
             object: ObjectKey::flush(ShardId(1), Incarnation(1), 900, 0xfeed),
             tenant: TenantId::parse("bellows").unwrap(),
             reason: "footer checksum differs".to_owned(),
         }),
-        Command::NoteLead(NoteLead {
+        CatalogCommand::NoteLead(NoteLead {
             shard: ShardId(1),
             incarnation: Incarnation(1),
-            lead: ShardLead {
+            lead: ShardLeadership {
                 term: 3,
                 leader: ReplicaId(1),
                 members_index: 7,
                 voters: vec![ReplicaId(1)],
                 learners: vec![ReplicaId(2)],
             },
-            flushed: LogPoint::default(),
+            flushed: LogPosition::default(),
         }),
-        Command::IssueReplicaId(IssueReplicaId {
+        CatalogCommand::IssueReplicaId(IssueReplicaId {
             disk: DiskId([0xd2; 16]),
             node: node2,
             holds: None,
         }),
-        Command::PlaceShard(PlaceShard {
+        CatalogCommand::PlaceShard(PlaceShard {
             shard: ShardId(1),
             incarnation: Incarnation(1),
             from: vec![ReplicaId(1)],
             to: vec![ReplicaId(2), ReplicaId(1)],
         }),
-        Command::SetNodeState(SetNodeState { node: node3, state: NodeState::Draining }),
-        Command::AddGeneration(AddGeneration { after: 1, shard_count: 3 }),
+        CatalogCommand::SetNodeState(SetNodeState { node: node3, state: NodeState::Draining }),
+        CatalogCommand::AddGeneration(AddGeneration { after: 1, shard_count: 3 }),
     ];
-    let commands: Vec<Command> = commands.into_iter().chain(life(&object)).collect();
+    let commands: Vec<CatalogCommand> = commands.into_iter().chain(life(&object)).collect();
     let start = 1_700_000_100_000_000_000;
     commands.into_iter().zip(0..).map(|(c, at)| (UnixNanos(start + at), c)).collect()
 }
 
 /// What becomes of objects. The jobs are named by the revisions at which they begin.
-fn life(object: &dyn Fn(u64, u64, u64) -> ObjectMeta) -> Vec<Command> {
+fn life(object: &dyn Fn(u64, u64, u64) -> ObjectMeta) -> Vec<CatalogCommand> {
     let (anvil, bellows) = (TenantId::parse("anvil").unwrap(), TenantId::parse("bellows").unwrap());
     let second = ObjectKey::flush(ShardId(1), Incarnation(1), 1_800, 0xbeef);
     let expires_at = UnixNanos(1_700_000_200_000_000_000);
     let begin = |inputs: Vec<ObjectKey>, request: u8| {
-        Command::BeginJob(BeginJob {
+        CatalogCommand::BeginJob(BeginJob {
             inputs,
             level: 1,
             worker: "compactor-0".to_owned(),
@@ -110,7 +117,7 @@ fn life(object: &dyn Fn(u64, u64, u64) -> ObjectMeta) -> Vec<Command> {
         ObjectMeta {
             key: ObjectKey::compacted(ShardId(1), JobId(job), random),
             from: 0,
-            through: LogPoint::default(),
+            through: LogPosition::default(),
             level: 1,
             tenants: blocks.into_iter().map(|block| TenantBlock { ids, ..block }).collect(),
             ..object(1_800, 2_700, 1)
@@ -119,61 +126,64 @@ fn life(object: &dyn Fn(u64, u64, u64) -> ObjectMeta) -> Vec<Command> {
     let third = ObjectKey::flush(ShardId(1), Incarnation(1), 2_700, 0xcafe);
     vec![
         begin(vec![second], 0xf1),
-        Command::RenewJob(RenewJob { job: JobId(13), expires_at }),
-        Command::DeleteTraces(DeleteTraces {
+        CatalogCommand::RenewJob(RenewJob { job: JobId(13), expires_at }),
+        CatalogCommand::DeleteTraces(DeleteTraces {
             tenant: anvil.clone(),
             ids: vec![TraceId([0x11; 16]), TraceId([0x12; 16])],
             query: "{ span.secret != nil }".to_owned(),
             request: RequestId([0xf2; 16]),
         }),
-        Command::CommitJob(CommitJob {
+        CatalogCommand::CommitJob(CommitJob {
             job: JobId(13),
             outputs: vec![made(13, 0xabba)],
             kept: vec![],
-            removed: vec![Removed { deletion: DeletionId(15), traces: 1, spans: 4 }],
+            removed: vec![DeletionCounts { deletion: DeletionId(15), traces: 1, spans: 4 }],
             sampled: Duration::ZERO,
         }),
-        Command::ConfirmDeleted(ConfirmDeleted { objects: vec![second] }),
-        Command::CommitFlush(CommitFlush { object: object(1_800, 2_700, 0xcafe) }),
+        CatalogCommand::ConfirmDeleted(ConfirmDeleted { objects: vec![second] }),
+        CatalogCommand::CommitFlush(CommitFlush { object: object(1_800, 2_700, 0xcafe) }),
         begin(vec![third], 0xf3),
-        Command::AbandonJob(AbandonJob {
+        CatalogCommand::AbandonJob(AbandonJob {
             job: JobId(19),
-            strikes: vec![Striking {
+            strikes: vec![InputFailure {
                 object: third,
                 count: STRIKES_OF_FAILURE,
                 reason: "checksum mismatch".to_owned(),
             }],
         }),
         begin(vec![third], 0xf4),
-        Command::SetTenant(SetTenant {
+        CatalogCommand::SetTenant(SetTenant {
             tenant: anvil.clone(),
             settings: TenantSettings { age: Some(Duration::from_secs(72 * 3_600)), bytes: Some(9) },
         }),
-        Command::DropBlocks(DropBlocks {
+        CatalogCommand::DropBlocks(DropBlocks {
             objects: vec![ObjectKey::flush(ShardId(1), Incarnation(1), 900, 0xfeed)],
             blocks: vec![(made(13, 0xabba).key, anvil)],
         }),
-        Command::RemoveTenant(RemoveTenant { tenant: bellows, request: RequestId([0xf5; 16]) }),
-        Command::IssueReplicaId(IssueReplicaId {
+        CatalogCommand::RemoveTenant(RemoveTenant {
+            tenant: bellows,
+            request: RequestId([0xf5; 16]),
+        }),
+        CatalogCommand::IssueReplicaId(IssueReplicaId {
             disk: DiskId([0xd3; 16]),
             node: NodeId::parse("ingester-0").unwrap(),
             holds: Some(ReplicaId(77)),
         }),
-        Command::NoteLead(NoteLead {
+        CatalogCommand::NoteLead(NoteLead {
             shard: ShardId(1),
             incarnation: Incarnation(1),
-            lead: ShardLead {
+            lead: ShardLeadership {
                 term: 4,
                 leader: ReplicaId(1),
                 members_index: 8,
                 voters: vec![ReplicaId(1)],
                 learners: vec![],
             },
-            flushed: LogPoint { term: 3, leader: 1, index: 3_600 },
+            flushed: LogPosition { term: 3, leader: 1, index: 3_600 },
         }),
-        Command::AcceptGap(AcceptGap { shard: ShardId(1), incarnation: Incarnation(1) }),
-        Command::ForgetGaps(ForgetGaps { shard: Some(ShardId(0)) }),
-        Command::ClaimLog(ClaimLog {
+        CatalogCommand::AcceptGap(AcceptGap { shard: ShardId(1), incarnation: Incarnation(1) }),
+        CatalogCommand::ForgetGaps(ForgetGaps { shard: Some(ShardId(0)) }),
+        CatalogCommand::ClaimLog(ClaimLog {
             shard: ShardId(1),
             incarnation: Incarnation(1),
             replica: ReplicaId(77),
@@ -182,10 +192,10 @@ fn life(object: &dyn Fn(u64, u64, u64) -> ObjectMeta) -> Vec<Command> {
 }
 
 /// What there is since feature level 2.
-fn since_level_2() -> Vec<(UnixNanos, Command)> {
+fn since_level_2() -> Vec<(UnixNanos, CatalogCommand)> {
     let (kept, gone) = ("ingester-0", "querier-9");
     let register = |name: &str, roles| {
-        Command::RegisterNode(RegisterNode {
+        CatalogCommand::RegisterNode(RegisterNode {
             node: NodeId::parse(name).unwrap(),
             addr: "10.0.0.7:9095".to_owned(),
             zone: "eu-1a".to_owned(),
@@ -198,11 +208,11 @@ fn since_level_2() -> Vec<(UnixNanos, Command)> {
         })
     };
     let commands = vec![
-        register(kept, Roles::ALL),
-        Command::RaiseFeatureLevel(RaiseFeatureLevel { to: FeatureLevel::LEVELS_ARE_KEPT }),
-        register(gone, Roles::QUERIER),
-        Command::ForgetNode(ForgetNode { node: NodeId::parse(gone).unwrap() }),
-        Command::Unpark(Unpark {
+        register(kept, RoleSet::ALL),
+        CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel { to: FeatureLevel::LEVELS_ARE_KEPT }),
+        register(gone, RoleSet::QUERIER),
+        CatalogCommand::ForgetNode(ForgetNode { node: NodeId::parse(gone).unwrap() }),
+        CatalogCommand::Unpark(Unpark {
             objects: vec![ObjectKey::flush(ShardId(1), Incarnation(1), 1_800, 0xbeef)],
         }),
     ];
@@ -211,34 +221,34 @@ fn since_level_2() -> Vec<(UnixNanos, Command)> {
 }
 
 /// What there is since feature level 3.
-fn since_level_3() -> Vec<(UnixNanos, Command)> {
+fn since_level_3() -> Vec<(UnixNanos, CatalogCommand)> {
     let damaged = ObjectKey::flush(ShardId(1), Incarnation(1), 1_800, 0xbeef);
     let tenant = TenantId::parse("anvil").unwrap();
     let commands = vec![
-        Command::RaiseFeatureLevel(RaiseFeatureLevel { to: FeatureLevel::QUARANTINES_MOVE }),
-        Command::QuarantineBlock(QuarantineBlock {
+        CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel { to: FeatureLevel::QUARANTINES_MOVE }),
+        CatalogCommand::QuarantineBlock(QuarantineBlock {
             object: damaged,
             tenant: tenant.clone(),
             reason: "checksum mismatch".to_owned(),
         }),
-        Command::LiftQuarantine(LiftQuarantine { object: damaged, tenant }),
+        CatalogCommand::LiftQuarantine(LiftQuarantine { object: damaged, tenant }),
     ];
     let start = 1_700_000_300_000_000_000;
     commands.into_iter().zip(0..).map(|(c, at)| (UnixNanos(start + at), c)).collect()
 }
 
 /// What there is since feature level 4.
-fn since_level_4() -> Vec<(UnixNanos, Command)> {
+fn since_level_4() -> Vec<(UnixNanos, CatalogCommand)> {
     let to = FeatureLevel::LEAVES_ARE_ASKED_ALIKE;
     let commands = vec![
-        Command::RaiseFeatureLevel(RaiseFeatureLevel { to }),
-        Command::HoldDuty(HoldDuty {
+        CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel { to }),
+        CatalogCommand::HoldDuty(HoldDuty {
             duty: "remote-write/anvil".to_owned(),
             node: NodeId::parse("querier-1").unwrap(),
             time: Duration::from_secs(45),
             progress: 29_000_000,
         }),
-        Command::LimitTenant(LimitTenant {
+        CatalogCommand::LimitTenant(LimitTenant {
             tenant: TenantId::parse("anvil").unwrap(),
             limits: TenantLimits {
                 rate_bytes: Some(5 << 20),
@@ -251,12 +261,12 @@ fn since_level_4() -> Vec<(UnixNanos, Command)> {
                 queries_percent: Some(25),
             },
         }),
-        Command::SetSlo(SetSlo {
+        CatalogCommand::SetSlo(SetSlo {
             tenant: TenantId::parse("anvil").unwrap(),
             name: "errors".to_owned(),
             document: r#"{"service":"shop","target":99.9}"#.to_owned(),
         }),
-        Command::SetSampling(SetSampling {
+        CatalogCommand::SetSampling(SetSampling {
             tenant: TenantId::parse("anvil").unwrap(),
             sampling: Some(TenantSampling {
                 rules: ["keep all when { status = error }", "keep some after 6h"]
@@ -266,7 +276,7 @@ fn since_level_4() -> Vec<(UnixNanos, Command)> {
                 bytes_per_day: Some(50 << 30),
             }),
         }),
-        Command::RecordSlo(RecordSlo {
+        CatalogCommand::RecordSlo(RecordSlo {
             tenant: TenantId::parse("anvil").unwrap(),
             key: 7,
             record: vec![8, 1],
@@ -278,26 +288,26 @@ fn since_level_4() -> Vec<(UnixNanos, Command)> {
 }
 
 /// What there is since feature level 5.
-fn since_level_5() -> Vec<(UnixNanos, Command)> {
+fn since_level_5() -> Vec<(UnixNanos, CatalogCommand)> {
     let commands = vec![
-        Command::RaiseFeatureLevel(RaiseFeatureLevel { to: FeatureLevel::SERIES_DELETION }),
-        Command::DeleteSeries(DeleteSeries {
+        CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel { to: FeatureLevel::SERIES_DELETION }),
+        CatalogCommand::DeleteSeries(DeleteSeries {
             tenant: TenantId::parse("anvil").unwrap(),
             name_hashes: vec![u64::MAX, 0, 7],
             request: RequestId([55; 16]),
         }),
-        Command::ResumeRetention(ResumeRetention),
+        CatalogCommand::ResumeRetention(ResumeRetention),
     ];
     let start = 1_700_000_500_000_000_000;
     commands.into_iter().zip(0..).map(|(c, at)| (UnixNanos(start + at), c)).collect()
 }
 
 /// What history adds up to.
-fn state_after(history: &[(UnixNanos, Command)]) -> State {
-    let mut state = State::new();
+fn state_after(history: &[(UnixNanos, CatalogCommand)]) -> CatalogState {
+    let mut state = CatalogState::new();
     for ((at, command), index) in history.iter().zip(1..) {
         let outcome = state.apply(index, &command.encode(*at));
-        assert!(!matches!(outcome, Outcome::Refused(_)), "{outcome:?}");
+        assert!(!matches!(outcome, CommandOutcome::Refused(_)), "{outcome:?}");
     }
     state
 }
@@ -328,11 +338,11 @@ fn commands_are_written_as_ever() {
     }
 }
 
-fn written_as_ever(name: &str, history: Vec<(UnixNanos, Command)>) {
+fn written_as_ever(name: &str, history: Vec<(UnixNanos, CatalogCommand)>) {
     let mut log = Vec::new();
     for (at, command) in history {
         let bytes = command.encode(at);
-        assert_eq!(Command::decode(&bytes), Ok((at, command)));
+        assert_eq!(CatalogCommand::decode(&bytes), Ok((at, command)));
         log.extend(u32::try_from(bytes.len()).unwrap().to_le_bytes());
         log.extend(bytes);
     }
@@ -356,9 +366,9 @@ fn snapshots_of_each_level_open() {
     }
 }
 
-fn opens(name: &str, state: &State) {
+fn opens(name: &str, state: &CatalogState) {
     let stored = golden(name, &state.encode());
-    let opened = State::decode(&stored).unwrap();
+    let opened = CatalogState::decode(&stored).unwrap();
     assert_eq!(opened, *state);
     assert_eq!(opened.encode(), stored);
     assert_eq!(opened.view(&[]), state.view(&[]));
@@ -367,7 +377,7 @@ fn opens(name: &str, state: &State) {
 /// What the metastore sends to other nodes and to the bucket.
 #[test]
 fn answers_are_written_as_ever() {
-    let (mut state, mut answers) = (State::new(), Vec::new());
+    let (mut state, mut answers) = (CatalogState::new(), Vec::new());
     let history = [history(), since_level_2(), since_level_3()].concat();
     for ((at, command), index) in history.iter().zip(1..) {
         answers.extend(state.apply(index, &command.encode(*at)).encode());
@@ -376,7 +386,7 @@ fn answers_are_written_as_ever() {
     answers.extend(state.members().encode());
     answers.extend(state.view(&[]).encode());
     answers.extend(encode_changes(&state.changes_since(1).unwrap()));
-    answers.extend(Backup::encode(&state, UnixNanos(7)).unwrap());
+    answers.extend(CatalogBackup::encode(&state, UnixNanos(7)).unwrap());
     assert_eq!(golden("answers-level-3.hex", &answers), answers);
 }
 
@@ -384,24 +394,25 @@ fn answers_are_written_as_ever() {
 /// paths lead to (`10.1` is field 1 of field 10).
 fn grown(message: &[u8], paths: &[&str]) -> Vec<u8> {
     use clew_model::wire::{
-        Reader, Value, put_bytes_field, put_fixed32_field, put_fixed64_field, put_varint_field,
+        ProtobufReader, WireValue, put_bytes_field, put_fixed32_field, put_fixed64_field,
+        put_varint_field,
     };
     let mut out = Vec::new();
-    for field in Reader::new(message) {
+    for field in ProtobufReader::new(message) {
         let field = field.unwrap();
         let number = field.number.to_string();
         match field.value {
-            Value::Varint(value) => put_varint_field(&mut out, field.number, value),
-            Value::Fixed64(value) => put_fixed64_field(&mut out, field.number, value),
-            Value::Fixed32(value) => put_fixed32_field(&mut out, field.number, value),
-            Value::Bytes(bytes) if paths.contains(&&*number) => {
+            WireValue::Varint(value) => put_varint_field(&mut out, field.number, value),
+            WireValue::Fixed64(value) => put_fixed64_field(&mut out, field.number, value),
+            WireValue::Fixed32(value) => put_fixed32_field(&mut out, field.number, value),
+            WireValue::Bytes(bytes) if paths.contains(&&*number) => {
                 let within: Vec<&str> = paths
                     .iter()
                     .filter_map(|path| path.strip_prefix(&*number)?.strip_prefix('.'))
                     .collect();
                 put_bytes_field(&mut out, field.number, &grown(bytes, &within));
             }
-            Value::Bytes(bytes) => put_bytes_field(&mut out, field.number, bytes),
+            WireValue::Bytes(bytes) => put_bytes_field(&mut out, field.number, bytes),
         }
     }
     put_varint_field(&mut out, 1_000, 7);
@@ -424,14 +435,14 @@ fn what_a_later_release_adds_is_passed_over() {
         ],
     );
     assert!(snapshot.len() > state.encode().len() + 1_000, "little was added");
-    assert_eq!(State::decode(&snapshot).unwrap().encode(), state.encode());
+    assert_eq!(CatalogState::decode(&snapshot).unwrap().encode(), state.encode());
     let topology = state.topology();
     let more = ["4", "5", "6", "6.2", "7", "7.5", "9"];
     assert_eq!(Topology::decode(&grown(&topology.encode(), &more)).unwrap(), topology);
     let view = state.view(&[]);
     let more = ["5", "5.2", "6", "6.3", "9", "10", "11", "11.1"];
-    assert_eq!(View::decode(&grown(&view.encode(), &more)).unwrap(), view);
-    let mut replayed = State::new();
+    assert_eq!(CatalogView::decode(&grown(&view.encode(), &more)).unwrap(), view);
+    let mut replayed = CatalogState::new();
     for ((at, command), index) in all.iter().zip(1..) {
         let more = [
             "10", "11", "11.6", "12", "13", "14", "14.1", "14.1.1", "14.1.4", "14.1.7", "15",
@@ -440,9 +451,9 @@ fn what_a_later_release_adds_is_passed_over() {
             "25.1", "26", "27", "28", "28.1", "29", "30", "35", "35.1", "36", "37", "38", "39",
         ];
         let bytes = grown(&command.encode(*at), &more);
-        assert_eq!(Command::decode(&bytes), Ok((*at, command.clone())));
+        assert_eq!(CatalogCommand::decode(&bytes), Ok((*at, command.clone())));
         let outcome = replayed.apply(index, &bytes);
-        assert_eq!(Outcome::decode(&grown(&outcome.encode(), &["3"])), Ok(outcome));
+        assert_eq!(CommandOutcome::decode(&grown(&outcome.encode(), &["3"])), Ok(outcome));
     }
     assert_eq!(replayed.state_hash(), state.state_hash());
 }

@@ -37,7 +37,7 @@ fn object(key: ObjectKey, from: u64, term: u64, tenants: u8) -> ObjectMeta {
         key,
         size: 1_000,
         from,
-        through: LogPoint { term, leader: 1, index: flush.through },
+        through: LogPosition { term, leader: 1, index: flush.through },
         level: 0,
         created_at: UnixNanos(0),
         data_at: UnixNanos(0),
@@ -46,30 +46,30 @@ fn object(key: ObjectKey, from: u64, term: u64, tenants: u8) -> ObjectMeta {
     }
 }
 
-fn any_command() -> impl Strategy<Value = Command> {
+fn any_command() -> impl Strategy<Value = CatalogCommand> {
     let node = (0..3u8).prop_map(|n| NodeId::parse(&format!("node-{n}")).unwrap());
     let key = (0..3u32, 0..6u64, 1..12u64, 0..3u64)
         .prop_map(|(s, i, t, r)| ObjectKey::flush(ShardId(s), Incarnation(i), t, r));
     prop_oneof![
         1 => (0..2u8, 0..4u32).prop_map(|(c, shard_count)| {
-            Command::CreateCluster(CreateCluster { cluster: ClusterId([c; 16]), shard_count })
+            CatalogCommand::CreateCluster(CreateCluster { cluster: ClusterId([c; 16]), shard_count })
         }),
         2 => (node.clone(), 0..3u32).prop_map(|(node, capacity)| {
-            Command::RegisterNode(RegisterNode {
+            CatalogCommand::RegisterNode(RegisterNode {
                 node,
                 addr: "127.0.0.1:9095".to_owned(),
                 zone: String::new(),
                 capacity,
-                roles: Roles::ALL,
+                roles: RoleSet::ALL,
                 features: FeatureRange::OURS,
             })
         }),
         2 => (0..4u8, node.clone()).prop_map(|(disk, node)| {
-            Command::IssueReplicaId(IssueReplicaId { disk: DiskId([disk; 16]), node, holds: None })
+            CatalogCommand::IssueReplicaId(IssueReplicaId { disk: DiskId([disk; 16]), node, holds: None })
         }),
         3 => (0..4u32, prop::collection::vec(1..4u64, 0..3), prop::option::of(1..6u64), 0..5u8)
             .prop_map(|(shard, replicas, replaces, request)| {
-                Command::OpenShardLog(OpenShardLog {
+                CatalogCommand::OpenShardLog(OpenShardLog {
                     shard: ShardId(shard),
                     replicas: replicas.into_iter().map(ReplicaId).collect(),
                     replaces: replaces.map(Incarnation),
@@ -77,27 +77,27 @@ fn any_command() -> impl Strategy<Value = Command> {
                 })
             }),
         20 => (key.clone(), 0..12u64, 0..3u64, 0..8u8).prop_map(|(key, from, term, tenants)| {
-            Command::CommitFlush(CommitFlush { object: object(key, from, term, tenants) })
+            CatalogCommand::CommitFlush(CommitFlush { object: object(key, from, term, tenants) })
         }),
         3 => (0..3u32, 0..6u64, 0..4u64, 0..4u64, prop::collection::vec(1..5u64, 0..4)).prop_map(
             |(shard, incarnation, term, members_index, voters)| {
-                Command::NoteLead(NoteLead {
+                CatalogCommand::NoteLead(NoteLead {
                     shard: ShardId(shard),
                     incarnation: Incarnation(incarnation),
-                    lead: ShardLead {
+                    lead: ShardLeadership {
                         term,
                         leader: ReplicaId(1),
                         members_index,
                         voters: voters.into_iter().map(ReplicaId).collect(),
                         learners: vec![],
                     },
-                    flushed: LogPoint { term, leader: 1, index: members_index * 4 },
+                    flushed: LogPosition { term, leader: 1, index: members_index * 4 },
                 })
             }
         ),
         3 => (0..3u32, 0..6u64, prop::collection::vec(1..5u64, 0..4), prop::collection::vec(1..5u64, 0..4))
             .prop_map(|(shard, incarnation, from, to)| {
-                Command::PlaceShard(PlaceShard {
+                CatalogCommand::PlaceShard(PlaceShard {
                     shard: ShardId(shard),
                     incarnation: Incarnation(incarnation),
                     from: from.into_iter().map(ReplicaId).collect(),
@@ -106,24 +106,24 @@ fn any_command() -> impl Strategy<Value = Command> {
             }),
         1 => (node, any::<bool>()).prop_map(|(node, drains)| {
             let state = if drains { NodeState::Draining } else { NodeState::Active };
-            Command::SetNodeState(SetNodeState { node, state })
+            CatalogCommand::SetNodeState(SetNodeState { node, state })
         }),
         1 => (0..4u64, 0..6u32).prop_map(|(after, shard_count)| {
-            Command::AddGeneration(AddGeneration { after, shard_count })
+            CatalogCommand::AddGeneration(AddGeneration { after, shard_count })
         }),
         2 => (0..4u32, 0..6u64, 0..4u64).prop_map(|(shard, incarnation, replica)| {
             let (shard, incarnation) = (ShardId(shard), Incarnation(incarnation));
             match replica {
-                0 => Command::AcceptGap(AcceptGap { shard, incarnation }),
-                1 => Command::ForgetGaps(ForgetGaps { shard: Some(shard) }),
+                0 => CatalogCommand::AcceptGap(AcceptGap { shard, incarnation }),
+                1 => CatalogCommand::ForgetGaps(ForgetGaps { shard: Some(shard) }),
                 _ => {
                     let replica = ReplicaId(replica);
-                    Command::ClaimLog(ClaimLog { shard, incarnation, replica })
+                    CatalogCommand::ClaimLog(ClaimLog { shard, incarnation, replica })
                 }
             }
         }),
         1 => (0..3u8, 0..2u8, 0..400u64, 0..9u64).prop_map(|(duty, node, nanos, progress)| {
-            Command::HoldDuty(HoldDuty {
+            CatalogCommand::HoldDuty(HoldDuty {
                 duty: format!("duty-{duty}"),
                 node: NodeId::parse(&format!("node-{node}")).unwrap(),
                 time: std::time::Duration::from_nanos(nanos),
@@ -132,10 +132,10 @@ fn any_command() -> impl Strategy<Value = Command> {
         }),
         1 => (0..3usize, prop::option::of(0..3u64)).prop_map(|(whose, burst_spans)| {
             let limits = TenantLimits { burst_spans, ..TenantLimits::default() };
-            Command::LimitTenant(LimitTenant { tenant: tenant(whose), limits })
+            CatalogCommand::LimitTenant(LimitTenant { tenant: tenant(whose), limits })
         }),
         1 => (0..3usize, "[ab]", "[{}]{0,2}").prop_map(|(whose, name, document)| {
-            Command::SetSlo(SetSlo { tenant: tenant(whose), name, document })
+            CatalogCommand::SetSlo(SetSlo { tenant: tenant(whose), name, document })
         }),
         1 => (0..3usize, prop::option::of(0..40u64)).prop_map(|(whose, hours)| {
             let rules = |hours| TenantSampling {
@@ -143,13 +143,13 @@ fn any_command() -> impl Strategy<Value = Command> {
                 ages: vec![Duration::from_secs(3_600 * hours)],
                 bytes_per_day: None,
             };
-            Command::SetSampling(SetSampling { tenant: tenant(whose), sampling: hours.map(rules) })
+            CatalogCommand::SetSampling(SetSampling { tenant: tenant(whose), sampling: hours.map(rules) })
         }),
         2 => (key.clone(), 0..3usize).prop_map(|(object, whose)| {
-            Command::LiftQuarantine(LiftQuarantine { object, tenant: tenant(whose) })
+            CatalogCommand::LiftQuarantine(LiftQuarantine { object, tenant: tenant(whose) })
         }),
         3 => (key, 0..3usize).prop_map(|(object, whose)| {
-            Command::QuarantineBlock(QuarantineBlock {
+            CatalogCommand::QuarantineBlock(QuarantineBlock {
                 object,
                 tenant: tenant(whose),
                 reason: "checksum".to_owned(),
@@ -159,24 +159,29 @@ fn any_command() -> impl Strategy<Value = Command> {
 }
 
 /// A catalog with three open shard logs, so that most generated commands mean something.
-fn opened() -> State {
-    let mut state = State::new();
+fn opened() -> CatalogState {
+    let mut state = CatalogState::new();
     let node = NodeId::parse("node-0").unwrap();
     let mut commands = vec![
-        Command::CreateCluster(CreateCluster { cluster: ClusterId([0; 16]), shard_count: 3 }),
-        Command::RegisterNode(RegisterNode {
+        CatalogCommand::CreateCluster(CreateCluster {
+            cluster: ClusterId([0; 16]),
+            shard_count: 3,
+        }),
+        CatalogCommand::RegisterNode(RegisterNode {
             node: node.clone(),
             addr: "127.0.0.1:9095".to_owned(),
             zone: "a".to_owned(),
             capacity: 1,
-            roles: Roles::ALL,
+            roles: RoleSet::ALL,
             features: FeatureRange::OURS,
         }),
-        Command::RaiseFeatureLevel(RaiseFeatureLevel { to: FeatureLevel::LEAVES_ARE_ASKED_ALIKE }),
-        Command::IssueReplicaId(IssueReplicaId { disk: DiskId([0; 16]), node, holds: None }),
+        CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel {
+            to: FeatureLevel::LEAVES_ARE_ASKED_ALIKE,
+        }),
+        CatalogCommand::IssueReplicaId(IssueReplicaId { disk: DiskId([0; 16]), node, holds: None }),
     ];
     commands.extend((0..3).map(|shard| {
-        Command::OpenShardLog(OpenShardLog {
+        CatalogCommand::OpenShardLog(OpenShardLog {
             shard: ShardId(shard),
             replicas: vec![ReplicaId(1)],
             replaces: None,
@@ -185,14 +190,16 @@ fn opened() -> State {
     }));
     for (command, index) in commands.iter().zip(1..) {
         let outcome = state.apply(index, &command.encode(UnixNanos(index)));
-        assert!(!matches!(outcome, Outcome::Refused(_)), "{outcome:?}");
+        assert!(!matches!(outcome, CommandOutcome::Refused(_)), "{outcome:?}");
     }
     state
 }
 
 /// Lets every other flush start at the watermark of the open log, so that sequences get somewhere.
-fn steer(state: &State, command: &Command, at: u64) -> Command {
-    let Command::CommitFlush(CommitFlush { object }) = command else { return command.clone() };
+fn steer(state: &CatalogState, command: &CatalogCommand, at: u64) -> CatalogCommand {
+    let CatalogCommand::CommitFlush(CommitFlush { object }) = command else {
+        return command.clone();
+    };
     let (ObjectKey::Flush(key), Some(log)) = (object.key, state.shard_log(object.shard())) else {
         return command.clone();
     };
@@ -201,17 +208,17 @@ fn steer(state: &State, command: &Command, at: u64) -> Command {
     }
     let through = log.watermark.index + key.through;
     let term = log.watermark.term + at % 2;
-    Command::CommitFlush(CommitFlush {
+    CatalogCommand::CommitFlush(CommitFlush {
         object: ObjectMeta {
             key: ObjectKey::flush(key.shard, log.incarnation, through, key.random),
             from: log.watermark.index,
-            through: LogPoint { term, leader: 1, index: through },
+            through: LogPosition { term, leader: 1, index: through },
             ..object.clone()
         },
     })
 }
 
-fn apply(state: &mut State, command: &Command, at: u64) -> Outcome {
+fn apply(state: &mut CatalogState, command: &CatalogCommand, at: u64) -> CommandOutcome {
     let index = state.revision() + 1;
     state.apply(index, &command.encode(UnixNanos(at)))
 }
@@ -220,7 +227,7 @@ fn all_tenants() -> Vec<TenantId> {
     (0..TENANTS.len()).map(tenant).collect()
 }
 
-fn commands(most: usize) -> impl Strategy<Value = Vec<(Command, u64)>> {
+fn commands(most: usize) -> impl Strategy<Value = Vec<(CatalogCommand, u64)>> {
     prop::collection::vec((any_command(), 0..1_000u64), 0..most)
 }
 
@@ -229,7 +236,7 @@ proptest! {
     fn flushes_cover_each_log_without_gap_or_overlap(commands in commands(150)) {
         let mut state = opened();
         let mut applied: BTreeMap<(ShardId, Incarnation), Vec<(u64, u64)>> = BTreeMap::new();
-        let is_gap = |command: &Command| matches!(command, Command::AcceptGap(_));
+        let is_gap = |command: &CatalogCommand| matches!(command, CatalogCommand::AcceptGap(_));
         for (command, at) in commands.iter().filter(|(command, _)| !is_gap(command)) {
             let before: BTreeMap<_, _> = state
                 .shard_logs()
@@ -239,7 +246,7 @@ proptest! {
             let command = steer(&state, command, *at);
             let outcome = apply(&mut state, &command, *at);
             prop_assert!(state.now() >= now);
-            if let (Command::CommitFlush(c), Outcome::Flush(FlushOutcome::Applied)) =
+            if let (CatalogCommand::CommitFlush(c), CommandOutcome::Flush(FlushOutcome::Applied)) =
                 (&command, &outcome)
             {
                 let log = (c.object.shard(), c.object.incarnation());
@@ -276,34 +283,34 @@ proptest! {
             prop_assert_eq!(twice.apply(index, &bytes), first.clone());
             let hash = twice.state_hash();
             let again = twice.apply(index, &bytes);
-            prop_assert_eq!(again, Outcome::Refused(CommandError::Replayed { revision: index }));
+            prop_assert_eq!(again, CommandOutcome::Refused(CommandError::Replayed { revision: index }));
             prop_assert_eq!(twice.state_hash(), hash);
             let second = twice.apply(index + 1, &bytes);
             match (&first, &second) {
-                (Outcome::Flush(FlushOutcome::Applied), second) => {
-                    prop_assert_eq!(second, &Outcome::Flush(FlushOutcome::AlreadyApplied));
+                (CommandOutcome::Flush(FlushOutcome::Applied), second) => {
+                    prop_assert_eq!(second, &CommandOutcome::Flush(FlushOutcome::AlreadyApplied));
                 }
-                (Outcome::Open(OpenOutcome::Opened { incarnation }), second) => {
+                (CommandOutcome::Open(OpenOutcome::Opened { incarnation }), second) => {
                     let incarnation = *incarnation;
-                    prop_assert_eq!(second, &Outcome::Open(OpenOutcome::AlreadyOpened { incarnation }));
+                    prop_assert_eq!(second, &CommandOutcome::Open(OpenOutcome::AlreadyOpened { incarnation }));
                 }
-                (Outcome::Cluster(ClusterOutcome::Created), second) => {
-                    prop_assert_eq!(second, &Outcome::Cluster(ClusterOutcome::AlreadyCreated));
+                (CommandOutcome::Cluster(ClusterOutcome::Created), second) => {
+                    prop_assert_eq!(second, &CommandOutcome::Cluster(ClusterOutcome::AlreadyCreated));
                 }
-                (Outcome::Quarantine(QuarantineOutcome::Quarantined), second) => {
+                (CommandOutcome::Quarantine(QuarantineOutcome::Quarantined), second) => {
                     let again = QuarantineOutcome::AlreadyQuarantined;
-                    prop_assert_eq!(second, &Outcome::Quarantine(again));
+                    prop_assert_eq!(second, &CommandOutcome::Quarantine(again));
                 }
-                (Outcome::Lift(LiftOutcome::Lifted), second) => {
-                    prop_assert_eq!(second, &Outcome::Lift(LiftOutcome::NotQuarantined));
+                (CommandOutcome::Lift(LiftOutcome::Lifted), second) => {
+                    prop_assert_eq!(second, &CommandOutcome::Lift(LiftOutcome::NotQuarantined));
                 }
-                (Outcome::Gap(GapOutcome::Done), second) => {
-                    prop_assert_eq!(second, &Outcome::Gap(GapOutcome::None));
+                (CommandOutcome::Gap(GapOutcome::Done), second) => {
+                    prop_assert_eq!(second, &CommandOutcome::Gap(GapOutcome::None));
                 }
-                (Outcome::Generation(GenerationOutcome::Added { generation }), second) => {
+                (CommandOutcome::Generation(GenerationOutcome::Added { generation }), second) => {
                     let generation = *generation;
                     let again = GenerationOutcome::AlreadyAdded { generation };
-                    prop_assert_eq!(second, &Outcome::Generation(again));
+                    prop_assert_eq!(second, &CommandOutcome::Generation(again));
                 }
                 (first, second) => prop_assert_eq!(first, second),
             }
@@ -319,7 +326,7 @@ proptest! {
             apply(&mut state, &command, *at);
         }
         let bytes = state.encode();
-        let mut restored = State::decode(&bytes).unwrap();
+        let mut restored = CatalogState::decode(&bytes).unwrap();
         prop_assert_eq!(restored.encode(), bytes);
         prop_assert_eq!(restored.view(&[]), state.view(&[]));
         for (command, at) in &after {
@@ -375,14 +382,14 @@ proptest! {
                 .map(|object| object.key)
                 .collect();
             prop_assert_eq!(shown.union(&damaged).copied().collect::<BTreeSet<_>>(), held);
-            let sent = View::decode(&view.encode()).unwrap();
+            let sent = CatalogView::decode(&view.encode()).unwrap();
             let received: BTreeSet<ObjectKey> = sent.blocks(&tenant).map(|(o, _)| o.key).collect();
             prop_assert_eq!(received, shown);
             prop_assert!(sent.tenants().all(|other| *other == tenant));
         }
         let whole = state.view(&[]);
-        prop_assert_eq!(View::decode(&whole.encode()).unwrap(), whole);
-        prop_assert_eq!(Members::decode(&state.members().encode()).unwrap(), state.members());
+        prop_assert_eq!(CatalogView::decode(&whole.encode()).unwrap(), whole);
+        prop_assert_eq!(ClusterMembers::decode(&state.members().encode()).unwrap(), state.members());
     }
 
     #[test]
@@ -398,10 +405,10 @@ proptest! {
         let dead: BTreeSet<ObjectKey> = after
             .iter()
             .filter_map(|(command, _)| match command {
-                Command::CommitFlush(flush) => Some(flush.object.key),
+                CatalogCommand::CommitFlush(flush) => Some(flush.object.key),
                 _ => None,
             })
-            .filter(|key| state.liveness(key) == Liveness::Dead)
+            .filter(|key| state.liveness(key) == ObjectLiveness::Dead)
             .collect();
         for (command, at) in &after {
             let command = steer(&state, command, *at);
@@ -409,10 +416,10 @@ proptest! {
         }
         for key in dead {
             prop_assert_eq!(state.object(&key), None);
-            prop_assert_eq!(state.liveness(&key), Liveness::Dead);
+            prop_assert_eq!(state.liveness(&key), ObjectLiveness::Dead);
         }
         for object in state.objects() {
-            prop_assert_eq!(state.liveness(&object.key), Liveness::Registered);
+            prop_assert_eq!(state.liveness(&object.key), ObjectLiveness::Registered);
         }
     }
 
@@ -423,7 +430,7 @@ proptest! {
         (command, at) in (any_command(), any::<u64>()),
     ) {
         let mut state = opened();
-        apply(&mut state, &Command::CommitFlush(CommitFlush {
+        apply(&mut state, &CatalogCommand::CommitFlush(CommitFlush {
             object: object(ObjectKey::flush(ShardId(0), Incarnation(1), 5, 1), 0, 1, 7),
         }), 1);
         state.apply(1_000, &bytes);
@@ -438,15 +445,15 @@ proptest! {
         }
         state.apply(1_001, &damaged);
         prop_assert_eq!(state.revision(), 1_001);
-        if let Ok(mut odd) = State::decode(&snapshot) {
+        if let Ok(mut odd) = CatalogState::decode(&snapshot) {
             let next = odd.revision().saturating_add(1);
             odd.apply(next, &command.encode(UnixNanos(at)));
         }
-        let _ = View::decode(&view);
-        let _ = View::decode(&bytes);
-        let _ = State::decode(&bytes);
+        let _ = CatalogView::decode(&view);
+        let _ = CatalogView::decode(&bytes);
+        let _ = CatalogState::decode(&bytes);
         let _ = decode_changes(&bytes);
-        let _ = Members::decode(&bytes);
-        let _ = Outcome::decode(&bytes);
+        let _ = ClusterMembers::decode(&bytes);
+        let _ = CommandOutcome::decode(&bytes);
     }
 }

@@ -19,7 +19,7 @@ fn register(catalog: &MemoryCatalog, node: &str) -> NodeId {
         addr: "10.0.0.1:9095".to_owned(),
         zone: "eu-1a".to_owned(),
         capacity: 4,
-        roles: Roles::INGESTER.with(Roles::QUERIER),
+        roles: RoleSet::INGESTER.with(RoleSet::QUERIER),
         features: FeatureRange::default(),
     };
     catalog.propose(request, AT).unwrap();
@@ -38,7 +38,7 @@ fn pods_that_come_and_go_under_new_names_do_not_fill_the_catalog() {
             addr: "10.0.0.2:9095".to_owned(),
             zone: String::new(),
             capacity: 1,
-            roles: Roles::QUERIER.with(Roles::DISTRIBUTOR),
+            roles: RoleSet::QUERIER.with(RoleSet::DISTRIBUTOR),
             features: FeatureRange::default(),
         };
         catalog.propose(request, UnixNanos(AT.0 + n)).unwrap();
@@ -100,8 +100,8 @@ fn flush(incarnation: u64, from: u64, through: u64, random: u64) -> CommitFlush 
     }
 }
 
-fn point(index: u64) -> LogPoint {
-    LogPoint { term: 3, leader: 1, index }
+fn point(index: u64) -> LogPosition {
+    LogPosition { term: 3, leader: 1, index }
 }
 
 fn commit(catalog: &MemoryCatalog, flush: CommitFlush) -> FlushOutcome {
@@ -128,7 +128,7 @@ fn a_cluster_needs_shards() {
     let request = CreateCluster { cluster: ClusterId([1; 16]), shard_count: 0 };
     let refusal = catalog.propose(request, AT).unwrap_err();
     assert_eq!(refusal.kind(), ErrorKind::Invalid);
-    assert_eq!(catalog.read(State::cluster), None);
+    assert_eq!(catalog.read(CatalogState::cluster), None);
 }
 
 #[test]
@@ -193,8 +193,8 @@ fn a_replica_id_stays_with_its_disk() {
     };
     assert_eq!(issue(DiskId([5; 16]), other.clone()), ReplicaId(1));
     assert_eq!(issue(DiskId([6; 16]), other.clone()), ReplicaId(2));
-    let members = catalog.read(State::members);
-    assert_eq!(members.node_of(ReplicaId(1)).unwrap().node, other);
+    let members = catalog.read(CatalogState::members);
+    assert_eq!(members.node_for_replica(ReplicaId(1)).unwrap().node, other);
     let node = NodeId::parse("nobody").unwrap();
     let refusal = catalog
         .propose(IssueReplicaId { disk: DiskId([7; 16]), node, holds: None }, AT)
@@ -293,24 +293,24 @@ fn an_orphan_is_dead_only_when_it_can_never_be_registered() {
         let key = ObjectKey::flush(ShardId(shard), Incarnation(incarnation), through, random);
         catalog.read(|state| state.liveness(&key))
     };
-    assert_eq!(liveness(2, 1, 10, 1), Liveness::Registered);
-    assert_eq!(liveness(2, 1, 10, 2), Liveness::Dead);
-    assert_eq!(liveness(2, 1, 11, 2), Liveness::MayRegister);
-    assert_eq!(liveness(2, 2, 1, 2), Liveness::MayRegister, "issued after this state");
-    assert_eq!(liveness(3, 1, 11, 2), Liveness::Dead, "issued to another shard");
+    assert_eq!(liveness(2, 1, 10, 1), ObjectLiveness::Registered);
+    assert_eq!(liveness(2, 1, 10, 2), ObjectLiveness::Dead);
+    assert_eq!(liveness(2, 1, 11, 2), ObjectLiveness::MayRegister);
+    assert_eq!(liveness(2, 2, 1, 2), ObjectLiveness::MayRegister, "issued after this state");
+    assert_eq!(liveness(3, 1, 11, 2), ObjectLiveness::Dead, "issued to another shard");
     open(&catalog, Some(1), 2);
-    assert_eq!(liveness(2, 1, 11, 2), Liveness::Dead);
-    assert_eq!(liveness(2, 1, 10, 1), Liveness::Registered);
+    assert_eq!(liveness(2, 1, 11, 2), ObjectLiveness::Dead);
+    assert_eq!(liveness(2, 1, 10, 1), ObjectLiveness::Registered);
 }
 
 #[test]
 fn readers_that_fell_too_far_behind_are_told_to_look_again() {
     let catalog = ready();
-    let revision = catalog.read(State::revision);
+    let revision = catalog.read(CatalogState::revision);
     assert_eq!(catalog.read(|state| state.changes_since(revision)), Some(vec![]));
     assert_eq!(catalog.read(|state| state.changes_since(revision + 1)), None);
     assert_eq!(catalog.read(|state| state.changes_since(0)), None, "the cluster was created");
-    let restored = State::decode(&catalog.read(State::encode)).unwrap();
+    let restored = CatalogState::decode(&catalog.read(CatalogState::encode)).unwrap();
     assert_eq!(restored.changes_since(revision), Some(vec![]));
     assert_eq!(restored.changes_since(revision - 1), None);
 }
@@ -318,7 +318,7 @@ fn readers_that_fell_too_far_behind_are_told_to_look_again() {
 #[test]
 fn an_object_takes_little_room() {
     let catalog = ready();
-    let empty = catalog.read(State::encode).len();
+    let empty = catalog.read(CatalogState::encode).len();
     let count = 1_000;
     for at in 0..count {
         let mut flush = flush(1, at * 500, (at + 1) * 500, u64::MAX - at);
@@ -328,6 +328,6 @@ fn an_object_takes_little_room() {
         flush.object.tenants[0].traces = 12_500;
         assert_eq!(commit(&catalog, flush), FlushOutcome::Applied);
     }
-    let each = (catalog.read(State::encode).len() - empty) / usize::try_from(count).unwrap();
+    let each = (catalog.read(CatalogState::encode).len() - empty) / usize::try_from(count).unwrap();
     assert!(each <= 256, "{each} bytes an object");
 }

@@ -16,7 +16,7 @@ type Entry = (ShardId, Incarnation, u64);
 /// An object in the bucket as its bytes tell.
 #[derive(Debug, Clone)]
 struct Stored {
-    found: FoundObject,
+    found: DiscoveredObject,
     /// What is in it.
     entries: BTreeSet<Entry>,
 }
@@ -24,40 +24,40 @@ struct Stored {
 /// A cluster: its catalog, its bucket, and what its logs have purged.
 #[derive(Debug, Clone)]
 struct World {
-    state: State,
+    state: CatalogState,
     bucket: BTreeMap<ObjectKey, Stored>,
     random: u64,
-    backup: Option<State>,
+    backup: Option<CatalogState>,
 }
 
-fn at(state: &State) -> UnixNanos {
+fn at(state: &CatalogState) -> UnixNanos {
     UnixNanos(state.now().0 + 1)
 }
 
 impl World {
     fn new() -> World {
         let mut world =
-            World { state: State::new(), bucket: BTreeMap::new(), random: 0, backup: None };
+            World { state: CatalogState::new(), bucket: BTreeMap::new(), random: 0, backup: None };
         let node = NodeId::parse("node-0").unwrap();
         let create = CreateCluster { cluster: ClusterId([1; 16]), shard_count: SHARDS };
-        world.apply(Command::CreateCluster(create));
-        world.apply(Command::RegisterNode(RegisterNode {
+        world.apply(CatalogCommand::CreateCluster(create));
+        world.apply(CatalogCommand::RegisterNode(RegisterNode {
             node: node.clone(),
             addr: "127.0.0.1:9095".to_owned(),
             zone: String::new(),
             capacity: 1,
-            roles: Roles::ALL,
+            roles: RoleSet::ALL,
             features: FeatureRange::OURS,
         }));
         let disk = DiskId([1; 16]);
-        world.apply(Command::IssueReplicaId(IssueReplicaId { disk, node, holds: None }));
+        world.apply(CatalogCommand::IssueReplicaId(IssueReplicaId { disk, node, holds: None }));
         for shard in 0..SHARDS {
             world.open(ShardId(shard));
         }
         world
     }
 
-    fn apply(&mut self, command: Command) -> Outcome {
+    fn apply(&mut self, command: CatalogCommand) -> CommandOutcome {
         let index = self.state.revision() + 1;
         self.state.apply(index, &command.encode(at(&self.state)))
     }
@@ -72,11 +72,11 @@ impl World {
         let request = RequestId([u8::try_from(self.next_random() % 250).unwrap() + 1; 16]);
         let replicas = vec![ReplicaId(1)];
         let open = OpenShardLog { shard, replicas, replaces, request };
-        let outcome = self.apply(Command::OpenShardLog(open));
-        assert!(matches!(outcome, Outcome::Open(OpenOutcome::Opened { .. })), "{outcome:?}");
+        let outcome = self.apply(CatalogCommand::OpenShardLog(open));
+        assert!(matches!(outcome, CommandOutcome::Open(OpenOutcome::Opened { .. })), "{outcome:?}");
     }
 
-    fn store(&mut self, object: &ObjectMeta, found: FoundObject, entries: BTreeSet<Entry>) {
+    fn store(&mut self, object: &ObjectMeta, found: DiscoveredObject, entries: BTreeSet<Entry>) {
         self.bucket.insert(object.key, Stored { found, entries });
     }
 
@@ -95,7 +95,7 @@ impl World {
                 key: ObjectKey::flush(shard, log.incarnation, through, random),
                 size: 100,
                 from,
-                through: LogPoint { term: 1, leader: 1, index: through },
+                through: LogPosition { term: 1, leader: 1, index: through },
                 level: 0,
                 created_at: UnixNanos(0),
                 data_at: UnixNanos(7),
@@ -103,14 +103,15 @@ impl World {
                 tenants: vec![block(length)],
             };
             let mut described = object.clone();
-            described.through = LogPoint { index: through, ..LogPoint::default() };
+            described.through = LogPosition { index: through, ..LogPosition::default() };
             let (replaces, covers) = Default::default();
-            let found = FoundObject { object: described, replaces, covers, objects_of_merge: 0 };
+            let found =
+                DiscoveredObject { object: described, replaces, covers, objects_of_merge: 0 };
             let entries = (from + 1..=through).map(|n| (shard, log.incarnation, n)).collect();
             self.store(&object, found, entries);
             if registers {
-                let outcome = self.apply(Command::CommitFlush(CommitFlush { object }));
-                assert_eq!(outcome, Outcome::Flush(FlushOutcome::Applied));
+                let outcome = self.apply(CatalogCommand::CommitFlush(CommitFlush { object }));
+                assert_eq!(outcome, CommandOutcome::Flush(FlushOutcome::Applied));
             }
         }
     }
@@ -134,7 +135,9 @@ impl World {
             request,
             expires_at: UnixNanos(0),
         };
-        let Outcome::Job(JobOutcome::Begun { job }) = self.apply(Command::BeginJob(begin)) else {
+        let CommandOutcome::Job(JobOutcome::Begun { job }) =
+            self.apply(CatalogCommand::BeginJob(begin))
+        else {
             return;
         };
         let arrived = inputs.iter().map(|key| self.state.object(key).unwrap().data_at).max();
@@ -161,7 +164,7 @@ impl World {
                 key: ObjectKey::compacted(shard, job, random),
                 size: 100,
                 from: 0,
-                through: LogPoint::default(),
+                through: LogPosition::default(),
                 level: 1,
                 created_at: UnixNanos(0),
                 data_at: arrived.unwrap(),
@@ -169,7 +172,7 @@ impl World {
                 tenants: vec![block(part.len() as u64)],
             };
             let is_last = number + 1 == outputs;
-            let found = FoundObject {
+            let found = DiscoveredObject {
                 object: object.clone(),
                 replaces: inputs.iter().copied().collect(),
                 covers: covers.clone(),
@@ -185,15 +188,15 @@ impl World {
             let (kept, removed) = (vec![], vec![]);
             let commit =
                 CommitJob { job, outputs: made, kept, removed, sampled: std::time::Duration::ZERO };
-            let outcome = self.apply(Command::CommitJob(commit));
-            assert_eq!(outcome, Outcome::Job(JobOutcome::Committed));
+            let outcome = self.apply(CatalogCommand::CommitJob(commit));
+            assert_eq!(outcome, CommandOutcome::Job(JobOutcome::Committed));
         }
         if how == Merging::Deletes {
             let dead: Vec<ObjectKey> = self.state.dead().map(|dead| dead.object.key).collect();
             for key in &dead {
                 self.bucket.remove(key);
             }
-            self.apply(Command::ConfirmDeleted(ConfirmDeleted { objects: dead }));
+            self.apply(CatalogCommand::ConfirmDeleted(ConfirmDeleted { objects: dead }));
         }
     }
 
@@ -204,32 +207,32 @@ impl World {
     /// What can never be registered is taken out of the bucket, as compactors do now and then.
     fn collect_orphans(&mut self) {
         let state = &self.state;
-        self.bucket.retain(|key, _| state.liveness(key) != Liveness::Dead);
+        self.bucket.retain(|key, _| state.liveness(key) != ObjectLiveness::Dead);
     }
 
-    fn listing(&self, base: Option<&State>) -> Listing {
+    fn listing(&self, base: Option<&CatalogState>) -> BucketListing {
         let wanted = |key: &ObjectKey| base.is_none_or(|state| state.must_read(key));
         let found = self.bucket.iter().filter(|(key, _)| wanted(key));
-        Listing {
+        BucketListing {
             present: self.bucket.keys().copied().collect(),
             found: found.map(|(_, stored)| stored.found.clone()).collect(),
-            ..Listing::default()
+            ..BucketListing::default()
         }
     }
 
-    fn restored(&self) -> Restored {
+    fn restored(&self) -> RestoredCatalog {
         let base = self.backup.clone().unwrap();
         let listing = self.listing(Some(&base));
         restore(Ok(base), &listing, at(&self.state)).unwrap()
     }
 
-    fn rebuilt(&self) -> Restored {
-        let rebuilding = Rebuilding { cluster: ClusterId([2; 16]), shard_count: Some(SHARDS) };
+    fn rebuilt(&self) -> RestoredCatalog {
+        let rebuilding = RebuildOptions { cluster: ClusterId([2; 16]), shard_count: Some(SHARDS) };
         restore(Err(rebuilding), &self.listing(None), at(&self.state)).unwrap()
     }
 
     /// How often each entry is read, by a catalog.
-    fn read(&self, state: &State) -> BTreeMap<Entry, usize> {
+    fn read(&self, state: &CatalogState) -> BTreeMap<Entry, usize> {
         let mut read = BTreeMap::new();
         for object in state.objects() {
             let stored = self.bucket.get(&object.key);
@@ -311,7 +314,7 @@ fn live(steps: &[Step]) -> World {
 
 /// Every entry that the lost catalog had is read, and once unless the report says otherwise. What
 /// it had not registered may be read, too: it was committed to a log and uploaded.
-fn check_reads(world: &World, restored: &Restored) -> Result<(), TestCaseError> {
+fn check_reads(world: &World, restored: &RestoredCatalog) -> Result<(), TestCaseError> {
     let (before, after) = (world.read(&world.state), world.read(&restored.state));
     prop_assert_eq!(&restored.report.gaps, &[]);
     for (entry, count) in &after {
@@ -323,7 +326,7 @@ fn check_reads(world: &World, restored: &Restored) -> Result<(), TestCaseError> 
     Ok(())
 }
 
-fn check_watermarks(world: &World, restored: &Restored) -> Result<(), TestCaseError> {
+fn check_watermarks(world: &World, restored: &RestoredCatalog) -> Result<(), TestCaseError> {
     for (shard, log) in restored.state.shard_logs() {
         let lost = world.state.shard_log(shard).unwrap();
         prop_assert!(log.awaits && log.lead.is_none());
@@ -347,7 +350,7 @@ proptest! {
         check_reads(&world, &restored)?;
         check_watermarks(&world, &restored)?;
         // It is a catalog like any other, and behind everything that was issued.
-        let again = State::decode(&restored.state.encode()).unwrap();
+        let again = CatalogState::decode(&restored.state.encode()).unwrap();
         prop_assert_eq!(&again, &restored.state);
         prop_assert!(again.revision() > world.state.revision());
         prop_assert!(again.incarnation() > world.state.incarnation());
@@ -388,7 +391,7 @@ proptest! {
         prop_assert_eq!((gap.shard, gap.from, gap.through), (ShardId(0), lost.from, lost.through.index));
         prop_assert_eq!(&restored.state.view(&[]).gaps, &restored.report.gaps);
         prop_assert!(restored.report.needs_consent());
-        prop_assert!(restored.state.unsettled().is_some());
+        prop_assert!(restored.state.deletion_blocker().is_some());
     }
 
     #[test]
@@ -413,9 +416,9 @@ proptest! {
             stored.found.object.from = from.min(end.saturating_sub(1));
         }
         let restored = world.restored();
-        prop_assert!(State::decode(&restored.state.encode()).is_ok());
+        prop_assert!(CatalogState::decode(&restored.state.encode()).is_ok());
         let rebuilt = world.rebuilt();
-        prop_assert!(State::decode(&rebuilt.state.encode()).is_ok());
+        prop_assert!(CatalogState::decode(&rebuilt.state.encode()).is_ok());
         prop_assert!(!rebuilt.report.to_string().is_empty());
     }
 }
@@ -472,7 +475,7 @@ fn what_a_dead_worker_left_looks_like_what_was_not_merged_on() {
         if dies {
             world.merge(ShardId(0), 1, 2, Merging::Dies);
             // Nothing, at the revision at which the other life commits.
-            world.apply(Command::ForgetGaps(ForgetGaps { shard: None }));
+            world.apply(CatalogCommand::ForgetGaps(ForgetGaps { shard: None }));
         } else {
             world.merge(ShardId(0), 1, 2, Merging::Commits);
         }
@@ -603,47 +606,47 @@ fn an_object_that_cannot_be_read_is_a_gap_and_is_not_collected() {
     assert_eq!(restored.report.gaps[0].object, Some(found.object.key));
     let mut state = restored.state;
     for shard in 0..SHARDS {
-        note_lead(&mut state, ShardId(shard), LogPoint::default());
+        note_lead(&mut state, ShardId(shard), LogPosition::default());
     }
-    assert!(state.unsettled().unwrap().contains(&found.object.key.to_string()));
-    propose(&mut state, Command::ForgetGaps(ForgetGaps { shard: None }));
-    assert_eq!(state.unsettled(), None);
+    assert!(state.deletion_blocker().unwrap().contains(&found.object.key.to_string()));
+    propose(&mut state, CatalogCommand::ForgetGaps(ForgetGaps { shard: None }));
+    assert_eq!(state.deletion_blocker(), None);
 }
 
 #[test]
 fn a_bucket_without_objects_needs_the_number_of_shards() {
-    let none = Rebuilding { cluster: ClusterId([2; 16]), shard_count: None };
-    assert!(restore(Err(none), &Listing::default(), UnixNanos(1)).is_err());
-    let two = Rebuilding { shard_count: Some(2), ..none };
-    let rebuilt = restore(Err(two), &Listing::default(), UnixNanos(1)).unwrap();
+    let none = RebuildOptions { cluster: ClusterId([2; 16]), shard_count: None };
+    assert!(restore(Err(none), &BucketListing::default(), UnixNanos(1)).is_err());
+    let two = RebuildOptions { shard_count: Some(2), ..none };
+    let rebuilt = restore(Err(two), &BucketListing::default(), UnixNanos(1)).unwrap();
     assert_eq!(rebuilt.state.shard_logs().count(), 2);
     assert_eq!(rebuilt.state.generations().len(), 1);
     let mut world = World::new();
     world.flush(ShardId(1), 5, 0);
-    let one = Rebuilding { shard_count: Some(1), ..none };
+    let one = RebuildOptions { shard_count: Some(1), ..none };
     assert!(restore(Err(one), &world.listing(None), UnixNanos(1)).is_err());
     // Whether there were always as many shards is not known: nobody may rely on it.
     let guessed = restore(Err(none), &world.listing(None), UnixNanos(1)).unwrap();
     assert_eq!(guessed.state.generations().len(), 2);
     assert!(guessed.state.view(&[]).map_guessed && !rebuilt.state.view(&[]).map_guessed);
-    assert!(View::decode(&guessed.state.view(&[]).encode()).unwrap().map_guessed);
+    assert!(CatalogView::decode(&guessed.state.view(&[]).encode()).unwrap().map_guessed);
 }
 
-fn propose(state: &mut State, command: Command) -> Outcome {
+fn propose(state: &mut CatalogState, command: CatalogCommand) -> CommandOutcome {
     let index = state.revision() + 1;
     state.apply(index, &command.encode(at(state)))
 }
 
-fn note_lead(state: &mut State, shard: ShardId, flushed: LogPoint) -> Outcome {
+fn note_lead(state: &mut CatalogState, shard: ShardId, flushed: LogPosition) -> CommandOutcome {
     let incarnation = state.shard_log(shard).unwrap().incarnation;
-    let lead = ShardLead {
+    let lead = ShardLeadership {
         term: 9,
         leader: ReplicaId(1),
         members_index: 3,
         voters: vec![ReplicaId(1)],
         learners: vec![],
     };
-    propose(state, Command::NoteLead(NoteLead { shard, incarnation, lead, flushed }))
+    propose(state, CatalogCommand::NoteLead(NoteLead { shard, incarnation, lead, flushed }))
 }
 
 #[test]
@@ -658,32 +661,32 @@ fn a_log_that_was_purged_beyond_the_backup_is_noticed_and_goes_on_when_told_to()
     assert!(!restored.report.needs_consent(), "nothing in the bucket tells of it");
     let mut state = restored.state;
     let (shard, incarnation) = (ShardId(0), Incarnation(1));
-    let flushed = LogPoint { term: 1, leader: 1, index: 12 };
-    assert_eq!(note_lead(&mut state, shard, flushed), Outcome::Lead(LeadOutcome::Noted));
+    let flushed = LogPosition { term: 1, leader: 1, index: 12 };
+    assert_eq!(note_lead(&mut state, shard, flushed), CommandOutcome::Lead(LeadOutcome::Noted));
     let log = state.shard_log(shard).unwrap();
     assert_eq!((log.ahead, log.watermark.index, log.awaits), (Some(flushed), 5, false));
     assert_eq!(log.placed, [ReplicaId(1)]);
     // Nothing that the catalog does not know may be called dead now.
-    assert!(state.unsettled().is_some());
+    assert!(state.deletion_blocker().is_some());
     // A replica that has not heard of the last purge does not hide it.
-    note_lead(&mut state, shard, LogPoint { index: 5, ..flushed });
+    note_lead(&mut state, shard, LogPosition { index: 5, ..flushed });
     assert_eq!(state.shard_log(shard).unwrap().ahead, Some(flushed));
-    let accept = Command::AcceptGap(AcceptGap { shard, incarnation });
+    let accept = CatalogCommand::AcceptGap(AcceptGap { shard, incarnation });
     let view = state.view(&[]);
-    assert_eq!(propose(&mut state, accept.clone()), Outcome::Gap(GapOutcome::Done));
-    assert_eq!(propose(&mut state, accept), Outcome::Gap(GapOutcome::None));
+    assert_eq!(propose(&mut state, accept.clone()), CommandOutcome::Gap(GapOutcome::Done));
+    assert_eq!(propose(&mut state, accept), CommandOutcome::Gap(GapOutcome::None));
     let log = state.shard_log(shard).unwrap();
     assert_eq!((log.ahead, log.watermark), (None, flushed));
     let mut followed = view;
     followed.advance(state.revision(), &state.changes_since(followed.revision).unwrap());
     assert_eq!(followed, state.view(&[]));
-    assert_eq!(View::decode(&followed.encode()).unwrap().gaps, followed.gaps);
+    assert_eq!(CatalogView::decode(&followed.encode()).unwrap().gaps, followed.gaps);
     let gap = &followed.gaps[0];
     assert_eq!((gap.shard, gap.incarnation, gap.from, gap.through), (shard, incarnation, 5, 12));
     assert_eq!(gap.to_string(), "shard 0, incarnation 1: entries 6 to 12");
-    propose(&mut state, Command::ForgetGaps(ForgetGaps { shard: Some(ShardId(1)) }));
+    propose(&mut state, CatalogCommand::ForgetGaps(ForgetGaps { shard: Some(ShardId(1)) }));
     assert_eq!(state.gaps().len(), 1);
-    propose(&mut state, Command::ForgetGaps(ForgetGaps { shard: Some(shard) }));
+    propose(&mut state, CatalogCommand::ForgetGaps(ForgetGaps { shard: Some(shard) }));
     assert_eq!(state.gaps(), []);
 }
 
@@ -694,19 +697,19 @@ fn entries_that_are_flushed_again_are_not_lost() {
     for is_raised_before in [true, false] {
         let mut world = World::new();
         if is_raised_before {
-            world.apply(Command::RaiseFeatureLevel(RaiseFeatureLevel { to }));
+            world.apply(CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel { to }));
         }
-        note_lead(&mut world.state, shard, LogPoint { term: 1, leader: 1, index: 4 });
+        note_lead(&mut world.state, shard, LogPosition { term: 1, leader: 1, index: 4 });
         world.flush(shard, 3, 0);
-        assert!(world.state.unsettled().is_some(), "the last entry is still missing");
+        assert!(world.state.deletion_blocker().is_some(), "the last entry is still missing");
         world.flush(shard, 2, 0);
         // Below the level, the catalog must stay the same as that of the earlier release.
-        assert_eq!(world.state.unsettled().is_none(), is_raised_before);
-        world.apply(Command::RaiseFeatureLevel(RaiseFeatureLevel { to }));
-        let outcome = world.apply(Command::AcceptGap(AcceptGap { shard, incarnation }));
-        assert_eq!(outcome, Outcome::Gap(GapOutcome::None));
+        assert_eq!(world.state.deletion_blocker().is_none(), is_raised_before);
+        world.apply(CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel { to }));
+        let outcome = world.apply(CatalogCommand::AcceptGap(AcceptGap { shard, incarnation }));
+        assert_eq!(outcome, CommandOutcome::Gap(GapOutcome::None));
         assert_eq!(world.state.shard_log(shard).unwrap().watermark.index, 5);
-        assert_eq!((world.state.gaps(), world.state.unsettled()), (&[][..], None));
+        assert_eq!((world.state.gaps(), world.state.deletion_blocker()), (&[][..], None));
     }
 }
 
@@ -719,10 +722,10 @@ fn logs_disks_and_shards_that_the_backup_does_not_know_are_taken_up() {
     let disk = DiskId([2; 16]);
     let issue = |disk, holds| {
         let node = node.clone();
-        Command::IssueReplicaId(IssueReplicaId { disk, node, holds })
+        CatalogCommand::IssueReplicaId(IssueReplicaId { disk, node, holds })
     };
-    assert_eq!(world.apply(issue(disk, None)), Outcome::Replica(ReplicaId(2)));
-    world.apply(Command::AddGeneration(AddGeneration { after: 1, shard_count: 4 }));
+    assert_eq!(world.apply(issue(disk, None)), CommandOutcome::Replica(ReplicaId(2)));
+    world.apply(CatalogCommand::AddGeneration(AddGeneration { after: 1, shard_count: 4 }));
     world.open(ShardId(1));
     world.open(ShardId(3));
     world.flush(ShardId(3), 4, 0);
@@ -734,37 +737,40 @@ fn logs_disks_and_shards_that_the_backup_does_not_know_are_taken_up() {
     assert_eq!(state.shard_log(ShardId(2)).unwrap().incarnation, Incarnation(0));
     // A disk keeps the id of its logs; another one does not get it.
     let refused = propose(&mut state, issue(disk, Some(ReplicaId(1))));
-    assert!(matches!(refused, Outcome::Refused(CommandError::Invalid { .. })), "{refused:?}");
+    assert!(
+        matches!(refused, CommandOutcome::Refused(CommandError::Invalid { .. })),
+        "{refused:?}"
+    );
     let kept = propose(&mut state, issue(disk, Some(ReplicaId(2))));
-    assert_eq!(kept, Outcome::Replica(ReplicaId(2)));
-    let Outcome::Replica(fresh) = propose(&mut state, issue(DiskId([3; 16]), None)) else {
+    assert_eq!(kept, CommandOutcome::Replica(ReplicaId(2)));
+    let CommandOutcome::Replica(fresh) = propose(&mut state, issue(DiskId([3; 16]), None)) else {
         panic!("no replica")
     };
     assert!(fresh.0 > 1_000, "{fresh} may have been issued after the backup");
     // A later log is taken up, an earlier one and one that cannot be are not.
     let claim = |shard: u32, incarnation: u64| {
         let (shard, incarnation) = (ShardId(shard), Incarnation(incarnation));
-        Command::ClaimLog(ClaimLog { shard, incarnation, replica: ReplicaId(2) })
+        CatalogCommand::ClaimLog(ClaimLog { shard, incarnation, replica: ReplicaId(2) })
     };
-    let claimed = Outcome::Claim(ClaimOutcome::Claimed);
+    let claimed = CommandOutcome::Claim(ClaimOutcome::Claimed);
     assert_eq!(propose(&mut state, claim(1, 3)), claimed);
     assert_eq!(propose(&mut state, claim(1, 3)), claimed);
     assert_eq!(state.shard_log(ShardId(1)).unwrap().incarnation, Incarnation(3));
-    let closed = Outcome::Claim(ClaimOutcome::Closed { current: Incarnation(3) });
+    let closed = CommandOutcome::Claim(ClaimOutcome::Closed { current: Incarnation(3) });
     assert_eq!(propose(&mut state, claim(1, 2)), closed);
-    let unknown = Outcome::Claim(ClaimOutcome::UnknownShard);
+    let unknown = CommandOutcome::Claim(ClaimOutcome::UnknownShard);
     assert_eq!(propose(&mut state, claim(1, u64::MAX)), unknown);
     assert_eq!(propose(&mut state, claim(9, 1)), unknown);
     // Once it is led it stays what it is.
-    note_lead(&mut state, ShardId(1), LogPoint::default());
+    note_lead(&mut state, ShardId(1), LogPosition::default());
     let closed = propose(&mut state, claim(1, 5));
-    assert!(matches!(closed, Outcome::Claim(ClaimOutcome::Closed { .. })), "{closed:?}");
+    assert!(matches!(closed, CommandOutcome::Claim(ClaimOutcome::Closed { .. })), "{closed:?}");
     // New incarnations are beyond all that the lost catalog can have issued.
     let replaces = Some(Incarnation(3));
     let (shard, replicas, request) = (ShardId(1), vec![ReplicaId(2)], RequestId([77; 16]));
     let open = OpenShardLog { shard, replicas, replaces, request };
-    let Outcome::Open(OpenOutcome::Opened { incarnation }) =
-        propose(&mut state, Command::OpenShardLog(open))
+    let CommandOutcome::Open(OpenOutcome::Opened { incarnation }) =
+        propose(&mut state, CatalogCommand::OpenShardLog(open))
     else {
         panic!("not opened")
     };
@@ -782,7 +788,7 @@ fn a_tenant_that_was_removed_does_not_come_back_with_a_merge_that_began_before()
     let job = world.state.jobs().next().unwrap().job;
     let mut base = world.state.clone();
     let remove = RemoveTenant { tenant: tenant.clone(), request: RequestId([9; 16]) };
-    propose(&mut base, Command::RemoveTenant(remove));
+    propose(&mut base, CatalogCommand::RemoveTenant(remove));
     assert!(base.deletions().next_back().unwrap().id.0 > job.0);
     world.backup = Some(base);
     let restored = world.restored();

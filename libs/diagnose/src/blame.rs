@@ -3,12 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use clew_rollup::Service;
+use clew_rollup::ServiceIdentity;
 
-use crate::growth::{Growth, Sample, float, growth};
-use crate::sums::{Summand, Totals};
-use crate::table::{ANY, Cell, Ends, Period, Place, Table};
-use crate::votes::Subject;
+use crate::growth::{DurationSample, GrowthEstimate, estimate_growth, float};
+use crate::sums::{SeriesTotals, Summand};
+use crate::table::{
+    ANY, ComponentEndpoints, DiagnosisTable, LatencyComponent, MinuteCell, PeriodStats,
+};
+use crate::votes::VoteSubject;
 
 const NANOS_PER_MS: f64 = 1e6;
 
@@ -33,7 +35,7 @@ const NEARLY_ALL: f64 = 0.8;
 
 /// A place with enough data to compare.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Grown {
+pub(crate) struct ComponentGrowth {
     pub(crate) place: u32,
     pub(crate) evidence: f64,
     /// Mean number of milliseconds that it adds to a request.
@@ -44,7 +46,7 @@ pub(crate) struct Grown {
     moved: (f64, f64),
 }
 
-impl Grown {
+impl ComponentGrowth {
     pub(crate) fn is_clear(&self) -> bool {
         self.evidence > CLEAR
     }
@@ -52,18 +54,18 @@ impl Grown {
 
 /// A service, and the evidence against it.
 #[derive(Debug, Clone)]
-pub(crate) struct Suspect {
-    pub(crate) service: Service,
+pub(crate) struct SuspectService {
+    pub(crate) service: ServiceIdentity,
     pub(crate) evidence: f64,
 }
 
-pub(crate) fn mean_ms(totals: &Totals) -> f64 {
+pub(crate) fn mean_ms(totals: &SeriesTotals) -> f64 {
     float(totals.nanos) / float(totals.count.max(1)) / NANOS_PER_MS
 }
 
 /// The times of both periods at a place.
 #[derive(Debug, Default)]
-struct Pair {
+struct PeriodDurations {
     place: u32,
     class: u32,
     /// The classes that [`ANY`] stands for, if the place is in question.
@@ -71,30 +73,42 @@ struct Pair {
     counts: [u64; 2],
 }
 
-impl Pair {
-    const fn has(&self, counts: (u64, u64)) -> bool {
+impl PeriodDurations {
+    const fn has_data(&self, counts: (u64, u64)) -> bool {
         self.counts[0] >= counts.0 && self.counts[1] >= counts.1
     }
 
-    fn cells<'a>(&self, table: &'a Table<'_>) -> impl Iterator<Item = &'a Cell<'a>> {
+    fn cells<'a>(&self, table: &'a DiagnosisTable<'_>) -> impl Iterator<Item = &'a MinuteCell<'a>> {
         let classes = self.combined.iter().chain([&self.class]);
-        classes.flat_map(|class| table.times_of(self.place, *class))
+        classes.flat_map(|class| table.class_times(self.place, *class))
     }
 
-    fn compare(&self, table: &Table<'_>, before: &Period, now: &Period, all: [Totals; 2]) -> Grown {
+    fn compare(
+        &self,
+        table: &DiagnosisTable<'_>,
+        before: &PeriodStats,
+        now: &PeriodStats,
+        all: [SeriesTotals; 2],
+    ) -> ComponentGrowth {
         let [(times_before, sample_before), (times_now, sample_now)] =
             [before, now].map(|period| {
                 let totals = period.totals(self.cells(table));
-                (totals, Sample::of(&period.durations(self.cells(table)), totals.independent))
+                (
+                    totals,
+                    DurationSample::from_histogram(
+                        &period.durations(self.cells(table)),
+                        totals.independent,
+                    ),
+                )
             });
-        let Growth { evidence, ms, deviations, weight } =
-            growth(&sample_before, &sample_now, !table.has_few_minutes);
+        let GrowthEstimate { evidence, ms, deviations, weight } =
+            estimate_growth(&sample_before, &sample_now, !table.has_few_minutes);
         let each_request = float(times_now.count) / float(all[1].count.max(1));
         let request_ms = mean_ms(before.requests.get(&self.class).unwrap_or(&all[0]));
         let matters =
             ms >= SHARE_MIN.0 * request_ms || ms * each_request >= SHARE_MIN.1 * request_ms;
         let each = (mean_ms(&times_before), mean_ms(&times_now));
-        Grown {
+        ComponentGrowth {
             place: self.place,
             evidence: if evidence > 0.0 && matters { evidence } else { 0.0 },
             ms_per_request: (each.1 - each.0).max(0.0) * each_request,
@@ -106,69 +120,74 @@ impl Pair {
 
 /// Visits the times by place and class. Classes with too few are combined: even rare requests, and
 /// operations with IDs in their names, provide evidence together.
-fn pairs(before: &Period, now: &Period, in_question: &[bool], mut visit: impl FnMut(&Pair)) {
-    let mut rest = Vec::<Pair>::new();
-    for ((place, class), counts) in before.times.beside(&now.times) {
-        let pair = Pair { place, class, combined: Vec::new(), counts };
+fn visit_pairs(
+    before: &PeriodStats,
+    now: &PeriodStats,
+    in_question: &[bool],
+    mut visit: impl FnMut(&PeriodDurations),
+) {
+    let mut rest = Vec::<PeriodDurations>::new();
+    for ((place, class), counts) in before.times.zip_by_key(&now.times) {
+        let pair = PeriodDurations { place, class, combined: Vec::new(), counts };
         let listed = in_question[place as usize].then_some(class);
-        if pair.has(COUNT_MIN) {
+        if pair.has_data(COUNT_MIN) {
             visit(&pair);
         } else if let Some(sum) = rest.last_mut().filter(|sum| sum.place == place) {
             sum.combined.extend(listed);
             sum.counts = [sum.counts[0].plus(counts[0]), sum.counts[1].plus(counts[1])];
         } else {
-            rest.push(Pair { class: ANY, combined: Vec::from_iter(listed), ..pair });
+            rest.push(PeriodDurations { class: ANY, combined: Vec::from_iter(listed), ..pair });
         }
     }
-    rest.iter().filter(|sum| sum.has(COUNT_MIN_OF_ALL)).for_each(visit);
+    rest.iter().filter(|sum| sum.has_data(COUNT_MIN_OF_ALL)).for_each(visit);
 }
 
 /// Compares every place that has enough data in both periods. There is no evidence at a place if
 /// the time in the service, or on the way to it, changed no more than by chance, unless
 /// `everywhere` is set.
-pub(crate) fn grown(
-    table: &Table<'_>,
-    before: &Period,
-    now: &Period,
-    risen: &BTreeSet<Subject>,
+pub(crate) fn compare_components(
+    table: &DiagnosisTable<'_>,
+    before: &PeriodStats,
+    now: &PeriodStats,
+    risen: &BTreeSet<VoteSubject>,
     everywhere: bool,
-) -> Vec<Grown> {
-    let is_in_question = |&(service, caller, _): &Ends| {
+) -> Vec<ComponentGrowth> {
+    let is_in_question = |&(service, caller, _): &ComponentEndpoints| {
         everywhere
-            || risen.contains(&Subject::Time(service, caller))
-            || risen.contains(&Subject::Slowest(service, caller))
+            || risen.contains(&VoteSubject::Time(service, caller))
+            || risen.contains(&VoteSubject::Slowest(service, caller))
     };
     let in_question: Vec<bool> = table.ends.iter().map(is_in_question).collect();
-    let all = [before, now].map(Period::all_requests);
-    let compare = |pair: &Pair| match in_question[pair.place as usize] {
+    let all = [before, now].map(PeriodStats::all_requests);
+    let compare = |pair: &PeriodDurations| match in_question[pair.place as usize] {
         true => pair.compare(table, before, now, all),
-        false => Grown { place: pair.place, ..Grown::default() },
+        false => ComponentGrowth { place: pair.place, ..ComponentGrowth::default() },
     };
     let mut grown = Vec::with_capacity(now.times.entries().len());
-    pairs(before, now, &in_question, |pair| grown.push(compare(pair)));
+    visit_pairs(before, now, &in_question, |pair| grown.push(compare(pair)));
     grown
 }
 
 /// The evidence against a service.
 #[derive(Debug, Default)]
-struct Case {
+struct ServiceEvidence {
     squares: f64,
     places: f64,
     clear: f64,
     /// Where it works or is called.
-    called: Together,
+    called: CombinedGrowth,
     /// Where it calls others.
-    calling: Together,
+    calling: CombinedGrowth,
 }
 
 /// The combined change of several places.
 #[derive(Debug, Default)]
-struct Together {
+struct CombinedGrowth {
     sum: f64,
     squares: f64,
 }
 
-impl Together {
+impl CombinedGrowth {
     fn add(&mut self, (deviations, weight): (f64, f64)) {
         self.sum += deviations * weight;
         self.squares += weight * weight;
@@ -184,12 +203,12 @@ impl Together {
 /// This takes into account all places that a service may be to blame for: its own time, and both
 /// ends of a slow call. The share of these places that got slower tells the two ends apart, and a
 /// service that is slow in general from one with a single slow operation.
-pub(crate) fn suspects<'a>(
-    table: &'a Table<'_>,
-    grown: impl IntoIterator<Item = &'a Grown>,
-) -> Vec<Suspect> {
-    let mut cases: Vec<(&Service, Case)> =
-        table.services.iter().map(|service| (service, Case::default())).collect();
+pub(crate) fn rank_suspects<'a>(
+    table: &'a DiagnosisTable<'_>,
+    grown: impl IntoIterator<Item = &'a ComponentGrowth>,
+) -> Vec<SuspectService> {
+    let mut cases: Vec<(&ServiceIdentity, ServiceEvidence)> =
+        table.services.iter().map(|service| (service, ServiceEvidence::default())).collect();
     let mut clear = Vec::new();
     for grown in grown {
         let place = &table.places[grown.place as usize];
@@ -210,23 +229,26 @@ pub(crate) fn suspects<'a>(
         }
     }
     cases.retain(|(_, case)| case.places > 0.0);
-    let evidence = |case: &Case| (case.squares * case.clear / case.places).sqrt();
+    let evidence = |case: &ServiceEvidence| (case.squares * case.clear / case.places).sqrt();
     // The more services there are, the more likely one of them looks slow by chance.
     let needed = (2.0
         * (float(u64::try_from(cases.len()).unwrap_or(u64::MAX)) / CHANCE).ln().max(0.0))
     .sqrt();
-    let is_plain = |case: &Case| {
+    let is_plain = |case: &ServiceEvidence| {
         !table.has_few_minutes || case.called.deviations().max(case.calling.deviations()) >= needed
     };
-    let mut suspects: Vec<Suspect> = cases
+    let mut suspects: Vec<SuspectService> = cases
         .iter()
         .filter(|(_, case)| is_plain(case))
-        .map(|(service, case)| Suspect { service: (*service).clone(), evidence: evidence(case) })
+        .map(|(service, case)| SuspectService {
+            service: (*service).clone(),
+            evidence: evidence(case),
+        })
         .filter(|suspect| suspect.evidence > 0.0)
         .collect();
     suspects
         .sort_by(|a, b| b.evidence.total_cmp(&a.evidence).then_with(|| a.service.cmp(&b.service)));
-    if let Some(better) = explains_more(&clear, &suspects) {
+    if let Some(better) = better_suspect(&clear, &suspects) {
         suspects[..=better].rotate_right(1);
         // All evidence against the other suspect also speaks against this one.
         suspects[0].evidence = suspects[0].evidence.max(suspects[1].evidence);
@@ -237,10 +259,13 @@ pub(crate) fn suspects<'a>(
 /// Finds a suspect that explains nearly all that the first one does, and clearly more besides. If
 /// all calls to a service are slow, none of its callers is to blame. If both explain the same, it
 /// is the called service.
-fn explains_more(clear: &[(&Place, f64)], suspects: &[Suspect]) -> Option<usize> {
+fn better_suspect(
+    clear: &[(&LatencyComponent, f64)],
+    suspects: &[SuspectService],
+) -> Option<usize> {
     /// The time that was added at the places of a service.
     #[derive(Default)]
-    struct Added {
+    struct AddedLatency {
         all: f64,
         /// At places that also concern the first suspect.
         shared: f64,
@@ -248,13 +273,13 @@ fn explains_more(clear: &[(&Place, f64)], suspects: &[Suspect]) -> Option<usize>
         called: f64,
     }
     let first = &suspects.first()?.service;
-    let mut by_service = BTreeMap::<&Service, Added>::new();
+    let mut by_service = BTreeMap::<&ServiceIdentity, AddedLatency>::new();
     for (place, ms) in clear {
         let caller = place.caller.as_ref().filter(|caller| **caller != place.service);
         for service in std::iter::once(&place.service).chain(caller) {
             let added = by_service.entry(service).or_default();
             added.all += ms;
-            if place.concerns(first) {
+            if place.implicates(first) {
                 added.shared += ms;
             }
             if place.service == *service && place.caller.as_ref() == Some(first) {
@@ -262,10 +287,10 @@ fn explains_more(clear: &[(&Place, f64)], suspects: &[Suspect]) -> Option<usize>
             }
         }
     }
-    let none = Added::default();
+    let none = AddedLatency::default();
     let by_first = by_service.get(first).unwrap_or(&none).all;
-    let is_better = |other: &Suspect| {
-        let Added { all, shared, called } = *by_service.get(&other.service).unwrap_or(&none);
+    let is_better = |other: &SuspectService| {
+        let AddedLatency { all, shared, called } = *by_service.get(&other.service).unwrap_or(&none);
         shared >= NEARLY_ALL * by_first
             && (called >= NEARLY_ALL * by_first || NEARLY_ALL * all > by_first)
     };

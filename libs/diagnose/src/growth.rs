@@ -1,6 +1,6 @@
 //! Compares the durations of two periods: how much they grew, and how certain that is.
 
-use clew_rollup::Durations;
+use clew_rollup::DurationHistogram;
 
 const NANOS_PER_MS: f64 = 1e6;
 
@@ -29,7 +29,7 @@ pub(crate) fn float(count: u64) -> f64 {
 
 /// By how much something grew, and how certain that is.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
-pub(crate) struct Growth {
+pub(crate) struct GrowthEstimate {
     /// Standard deviations times the logarithm of the growth, so both have to be large.
     pub(crate) evidence: f64,
     /// Milliseconds per visit or call.
@@ -41,24 +41,31 @@ pub(crate) struct Growth {
 }
 
 /// Durations in milliseconds in ascending order, each with its count.
-pub(crate) struct Sample {
+pub(crate) struct DurationSample {
     values: Vec<(f64, f64)>,
     total: f64,
     /// Number of independent ones.
     independent: f64,
 }
 
-impl Sample {
-    pub(crate) fn of(durations: &Durations, independent: u64) -> Sample {
+impl DurationSample {
+    pub(crate) fn from_histogram(
+        durations: &DurationHistogram,
+        independent: u64,
+    ) -> DurationSample {
         let middle = |low, high| f64::midpoint(float(low), float(high)) / NANOS_PER_MS;
         let values =
             durations.buckets().map(|(low, high, count)| (middle(low, high), float(count)));
         let total = float(durations.total());
-        Sample { values: values.collect(), total, independent: float(independent).min(total) }
+        DurationSample {
+            values: values.collect(),
+            total,
+            independent: float(independent).min(total),
+        }
     }
 
     /// The value at a rank.
-    fn at(&self, rank: f64) -> f64 {
+    fn value_at_rank(&self, rank: f64) -> f64 {
         let mut seen = 0.0;
         for (value, count) in &self.values {
             seen += count;
@@ -72,14 +79,14 @@ impl Sample {
     /// A quantile, interpolated if it is between two values.
     fn quantile(&self, quantile: f64) -> f64 {
         let rank = quantile * (self.total - 1.0).max(0.0);
-        let (below, above) = (self.at(rank.floor()), self.at(rank.ceil()));
+        let (below, above) = (self.value_at_rank(rank.floor()), self.value_at_rank(rank.ceil()));
         below + (above - below) * rank.fract()
     }
 
     /// The mean, with outliers moved to the edge of the other values.
     fn mean(&self) -> f64 {
         let cut = (self.total * CUT).floor();
-        let (low, high) = (self.at(cut), self.at(self.total - 1.0 - cut));
+        let (low, high) = (self.value_at_rank(cut), self.value_at_rank(self.total - 1.0 - cut));
         let sum: f64 =
             self.values.iter().map(|(value, count)| value.clamp(low, high) * count).sum();
         sum / self.total.max(1.0)
@@ -92,7 +99,7 @@ impl Sample {
 
     /// The probability that a random value of `self` is greater than one of `other`. Equal values
     /// count half.
-    fn superiority(&self, other: &Sample) -> f64 {
+    fn superiority(&self, other: &DurationSample) -> f64 {
         let (mut below, mut wins) = (0.0, 0.0);
         let mut others = other.values.iter().peekable();
         for (value, count) in &self.values {
@@ -108,18 +115,18 @@ impl Sample {
 
 /// The logarithm of the growth. For short times, even a factor of two counts little, because nobody
 /// notices it.
-fn growth_of(before: f64, now: f64) -> f64 {
+fn log_growth(before: f64, now: f64) -> f64 {
     ((now + NOTICEABLE_MS) / (before + NOTICEABLE_MS)).ln()
 }
 
 /// Standard deviations times growth, with limits on both.
-pub(crate) fn evidence_of(deviations: f64, growth: f64) -> f64 {
+pub(crate) fn evidence_score(deviations: f64, growth: f64) -> f64 {
     let more = (deviations - DEVIATIONS_ENOUGH).max(0.0) / 100.0;
     (deviations.clamp(0.0, DEVIATIONS_ENOUGH) + more) * (growth - TOLERATED).max(0.0)
 }
 
 /// The difference between two shares in standard deviations, each given with its sample size.
-pub(crate) fn deviations(before: (f64, f64), now: (f64, f64)) -> f64 {
+pub(crate) fn z_score(before: (f64, f64), now: (f64, f64)) -> f64 {
     let ((share_before, count_before), (share_now, count_now)) = (before, now);
     let all = (share_before * count_before + share_now * count_now) / (count_before + count_now);
     let variance = (all * (1.0 - all)).max(1e-9) * (1.0 / count_before + 1.0 / count_now);
@@ -132,19 +139,23 @@ pub(crate) fn deviations(before: (f64, f64), now: (f64, f64)) -> f64 {
 /// slower. `with_few` covers this case: it looks for a mean that rises while the median does not,
 /// and for more requests that are slower than nearly all were before. There are always some of
 /// these, so a few minutes are not enough.
-pub(crate) fn growth(before: &Sample, now: &Sample, with_few: bool) -> Growth {
+pub(crate) fn estimate_growth(
+    before: &DurationSample,
+    now: &DurationSample,
+    with_few: bool,
+) -> GrowthEstimate {
     let medians = (before.quantile(0.5), now.quantile(0.5));
     let means = (before.mean(), now.mean());
     let (of_before, of_now) = (before.independent, now.independent);
     let spread = (of_before + of_now + 1.0) / (12.0 * of_before * of_now).max(1.0);
     let weight = (of_before * of_now / (of_before + of_now).max(1.0)).sqrt();
     let ahead = 2.0 * now.superiority(before) - 1.0;
-    let of_medians = growth_of(medians.0, medians.1);
-    let of_means = if with_few { growth_of(means.0, means.1) / 2.0 } else { 0.0 };
+    let of_medians = log_growth(medians.0, medians.1);
+    let of_means = if with_few { log_growth(means.0, means.1) / 2.0 } else { 0.0 };
     let grown = of_medians.max(of_means);
     let deviations = ahead / 2.0 / spread.sqrt();
-    let mut found = Growth {
-        evidence: evidence_of(deviations, grown) * ahead.max(0.0),
+    let mut found = GrowthEstimate {
+        evidence: evidence_score(deviations, grown) * ahead.max(0.0),
         ms: (means.1 - means.0).max(medians.1 - medians.0),
         deviations,
         weight,
@@ -152,12 +163,12 @@ pub(crate) fn growth(before: &Sample, now: &Sample, with_few: bool) -> Growth {
     if with_few && of_before >= TAIL_COUNT_MIN && of_now >= TAIL_COUNT_MIN / 2.0 {
         let limit = before.quantile(0.95);
         let shares = (before.share_above(limit), now.share_above(limit));
-        let moved = self::deviations((shares.0, of_before), (shares.1, of_now));
+        let moved = self::z_score((shares.0, of_before), (shares.1, of_now));
         let slowest = (before.quantile(0.99), now.quantile(0.99));
-        let evidence = evidence_of(moved, growth_of(slowest.0, slowest.1)) / 2.0;
+        let evidence = evidence_score(moved, log_growth(slowest.0, slowest.1)) / 2.0;
         if evidence > found.evidence {
             let ms = (slowest.1 - slowest.0) * (shares.1 - shares.0);
-            found = Growth { evidence, ms: found.ms.max(ms), ..found };
+            found = GrowthEstimate { evidence, ms: found.ms.max(ms), ..found };
         }
     }
     found
@@ -167,15 +178,17 @@ pub(crate) fn growth(before: &Sample, now: &Sample, with_few: bool) -> Growth {
 mod tests {
     use super::*;
 
-    fn durations(ms: impl IntoIterator<Item = u64>) -> Durations {
-        let mut durations = Durations::default();
+    fn durations(ms: impl IntoIterator<Item = u64>) -> DurationHistogram {
+        let mut durations = DurationHistogram::default();
         ms.into_iter().for_each(|ms| durations.count(ms * 1_000_000));
         durations
     }
 
-    fn compared(before: &Durations, now: &Durations) -> Growth {
-        let sample = |durations: &Durations| Sample::of(durations, durations.total());
-        growth(&sample(before), &sample(now), true)
+    fn compared(before: &DurationHistogram, now: &DurationHistogram) -> GrowthEstimate {
+        let sample = |durations: &DurationHistogram| {
+            DurationSample::from_histogram(durations, durations.total())
+        };
+        estimate_growth(&sample(before), &sample(now), true)
     }
 
     #[test]

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::answer::{Cause, Found, Kind, Unit};
-use crate::blame::{Grown, Suspect, grown, mean_ms, suspects};
+use crate::blame::{ComponentGrowth, SuspectService, compare_components, mean_ms, rank_suspects};
+use crate::diagnosis::{Cause, CauseKind, CauseUnit, SpanEvidence};
 use crate::sums::Summand;
-use crate::table::{Period, Place, Table};
-use crate::volume::{More, What, more};
+use crate::table::{DiagnosisTable, LatencyComponent, PeriodStats};
+use crate::volume::{TrafficIncrease, TrafficKind, traffic_increases};
 
 /// Maximum number of causes in a result.
 const CAUSES_MAX: usize = 5;
@@ -23,27 +23,35 @@ const OWN_SHARE_MIN: f64 = 0.2;
 /// places are only compared if these reveal no cause.
 const TIMES_MAX: u64 = 100_000;
 
-fn is_busy(before: &Period, now: &Period) -> bool {
+fn is_busy(before: &PeriodStats, now: &PeriodStats) -> bool {
     now.times.total().plus(before.times.total()) > TIMES_MAX
 }
 
 /// The evidence that requests became slower for a reason.
-pub(crate) fn evidence(table: &Table<'_>, before: &Period, now: &Period) -> f64 {
+pub(crate) fn evidence(table: &DiagnosisTable<'_>, before: &PeriodStats, now: &PeriodStats) -> f64 {
     if before.minutes.is_empty() || now.minutes.is_empty() {
         return 0.0;
     }
     let risen = now.poll.risen_since(&before.poll);
-    let grown = grown(table, before, now, &risen, table.has_few_minutes && !is_busy(before, now));
-    let slow = suspects(table, &grown).first().map_or(0.0, |suspect| suspect.evidence);
-    more(table, before, now, &risen).first().map_or(slow, |more| slow.max(more.evidence))
+    let grown = compare_components(
+        table,
+        before,
+        now,
+        &risen,
+        table.has_few_minutes && !is_busy(before, now),
+    );
+    let slow = rank_suspects(table, &grown).first().map_or(0.0, |suspect| suspect.evidence);
+    traffic_increases(table, before, now, &risen)
+        .first()
+        .map_or(slow, |more| slow.max(more.evidence))
 }
 
 /// The causes with the strongest evidence, if it is strong enough, and the share of the added time
 /// that they explain.
 pub(crate) fn causes(
-    table: &Table<'_>,
-    before: &Period,
-    now: &Period,
+    table: &DiagnosisTable<'_>,
+    before: &PeriodStats,
+    now: &PeriodStats,
     needed: f64,
 ) -> (Vec<Cause>, f64) {
     if before.minutes.is_empty() || now.minutes.is_empty() {
@@ -51,26 +59,26 @@ pub(crate) fn causes(
     }
     let risen = now.poll.risen_since(&before.poll);
     let compare = |everywhere| {
-        let grown = grown(table, before, now, &risen, everywhere);
+        let grown = compare_components(table, before, now, &risen, everywhere);
         (slow_services(table, &grown, needed), grown)
     };
     let obvious = (table.has_few_minutes && is_busy(before, now)).then(|| compare(false));
     let obvious = obvious.filter(|(named, _)| !named.is_empty());
     let (named, grown) = obvious.unwrap_or_else(|| compare(table.has_few_minutes));
     let mut causes: Vec<Cause> =
-        named.iter().map(|suspect| slow_service(table, &grown, suspect)).collect();
-    let volume = more(table, before, now, &risen);
-    causes.extend(volume.iter().map(|more| more_to_do(table, more)));
+        named.iter().map(|suspect| slow_service_cause(table, &grown, suspect)).collect();
+    let volume = traffic_increases(table, before, now, &risen);
+    causes.extend(volume.iter().map(|more| traffic_cause(table, more)));
     causes.sort_by(|a, b| b.evidence.total_cmp(&a.evidence));
     causes.truncate(CAUSES_MAX);
 
     let of_volume: f64 = volume.iter().map(|more| more.ms_per_request).sum();
-    let slow = |is_named: &dyn Fn(&Place) -> bool| -> f64 {
+    let slow = |is_named: &dyn Fn(&LatencyComponent) -> bool| -> f64 {
         let slow = grown.iter().filter(|grown| grown.is_clear());
         let slow = slow.filter(|grown| is_named(&table.places[grown.place as usize]));
         slow.map(|grown| grown.ms_per_request).sum()
     };
-    let of_named = slow(&|place| named.iter().any(|named| place.concerns(&named.service)));
+    let of_named = slow(&|place| named.iter().any(|named| place.implicates(&named.service)));
     // If calls are concurrent, a request waits only for the longest. So the calls may have added
     // more time than the request.
     let request = mean_ms(&now.all_requests()) - mean_ms(&before.all_requests());
@@ -83,8 +91,12 @@ pub(crate) fn causes(
 
 /// The services to name. The other end of a slow call is not a separate cause, unless there is as
 /// much evidence against it.
-fn slow_services(table: &Table<'_>, grown: &[Grown], needed: f64) -> Vec<Suspect> {
-    let all = suspects(table, grown);
+fn slow_services(
+    table: &DiagnosisTable<'_>,
+    grown: &[ComponentGrowth],
+    needed: f64,
+) -> Vec<SuspectService> {
+    let all = rank_suspects(table, grown);
     let Some(first) = all.first().filter(|first| first.evidence >= needed) else {
         return Vec::new();
     };
@@ -95,12 +107,12 @@ fn slow_services(table: &Table<'_>, grown: &[Grown], needed: f64) -> Vec<Suspect
         if named.len() == CAUSES_MAX {
             break;
         }
-        let is_open = |grown: &&Grown| {
+        let is_open = |grown: &&ComponentGrowth| {
             let place = &table.places[grown.place as usize];
-            !named.iter().any(|named| place.concerns(&named.service))
+            !named.iter().any(|named| place.implicates(&named.service))
         };
         let evidence = unexplained.get_or_insert_with(|| {
-            let others = suspects(table, grown.iter().filter(is_open)).into_iter();
+            let others = rank_suspects(table, grown.iter().filter(is_open)).into_iter();
             BTreeMap::from_iter(others.map(|other| (other.service, other.evidence)))
         });
         if evidence.get(&suspect.service).is_some_and(|evidence| *evidence >= OTHERS.0)
@@ -114,16 +126,16 @@ fn slow_services(table: &Table<'_>, grown: &[Grown], needed: f64) -> Vec<Suspect
 }
 
 /// The time spent at some places, and the place with most of it.
-struct Spent<'a> {
+struct TimeAttribution<'a> {
     ms: f64,
-    most: Option<&'a Grown>,
+    most: Option<&'a ComponentGrowth>,
 }
 
-impl<'a> Spent<'a> {
-    fn at(places: impl Iterator<Item = &'a Grown>) -> Spent<'a> {
-        let places: Vec<&Grown> = places.filter(|grown| grown.evidence > 0.0).collect();
-        let weight = |grown: &Grown| grown.ms_per_request * grown.evidence;
-        Spent {
+impl<'a> TimeAttribution<'a> {
+    fn at(places: impl Iterator<Item = &'a ComponentGrowth>) -> TimeAttribution<'a> {
+        let places: Vec<&ComponentGrowth> = places.filter(|grown| grown.evidence > 0.0).collect();
+        let weight = |grown: &ComponentGrowth| grown.ms_per_request * grown.evidence;
+        TimeAttribution {
             ms: places.iter().map(|grown| grown.ms_per_request).sum(),
             most: places.into_iter().max_by(|a, b| weight(a).total_cmp(&weight(b))),
         }
@@ -131,27 +143,31 @@ impl<'a> Spent<'a> {
 }
 
 /// Describes how a service is slow.
-fn slow_service(table: &Table<'_>, grown: &[Grown], suspect: &Suspect) -> Cause {
-    let Suspect { service, evidence } = suspect;
-    let place = |grown: &Grown| &table.places[grown.place as usize];
-    let own = Spent::at(grown.iter().filter(|grown| {
+fn slow_service_cause(
+    table: &DiagnosisTable<'_>,
+    grown: &[ComponentGrowth],
+    suspect: &SuspectService,
+) -> Cause {
+    let SuspectService { service, evidence } = suspect;
+    let place = |grown: &ComponentGrowth| &table.places[grown.place as usize];
+    let own = TimeAttribution::at(grown.iter().filter(|grown| {
         let place = place(grown);
         place.service == *service && place.caller.is_none()
     }));
-    let to = Spent::at(grown.iter().filter(|grown| {
+    let to = TimeAttribution::at(grown.iter().filter(|grown| {
         let place = place(grown);
         place.service == *service && place.caller.is_some()
     }));
-    let from = Spent::at(grown.iter().filter(|grown| {
+    let from = TimeAttribution::at(grown.iter().filter(|grown| {
         let place = place(grown);
         place.service != *service && place.caller.as_ref() == Some(service)
     }));
     let all = own.ms + to.ms + from.ms;
-    let is_own = own.most.is_some_and(Grown::is_clear) && own.ms >= OWN_SHARE_MIN * all;
+    let is_own = own.most.is_some_and(ComponentGrowth::is_clear) && own.ms >= OWN_SHARE_MIN * all;
     let (kind, most) = if is_own {
-        (Kind::OwnTime, own.most)
+        (CauseKind::OwnTime, own.most)
     } else {
-        (Kind::Call, if to.ms * 2.0 >= from.ms { to.most } else { from.most })
+        (CauseKind::Call, if to.ms * 2.0 >= from.ms { to.most } else { from.most })
     };
     let at = most.or(own.most).or(to.most).or(from.most).map(place);
     Cause {
@@ -161,7 +177,7 @@ fn slow_service(table: &Table<'_>, grown: &[Grown], suspect: &Suspect) -> Cause 
         operation: at.map(|at| at.operation.clone()).unwrap_or_default(),
         // If everything that a service calls is slow to reach, no other caller is to blame.
         caller: at
-            .filter(|_| kind == Kind::Call)
+            .filter(|_| kind == CauseKind::Call)
             .and_then(|at| at.caller.as_ref())
             .filter(|caller| *caller != service)
             .map(|caller| caller.name.clone())
@@ -169,24 +185,30 @@ fn slow_service(table: &Table<'_>, grown: &[Grown], suspect: &Suspect) -> Cause 
         ms_per_request: all,
         share: 0.0,
         each: most.map_or((0.0, 0.0), |most| most.each),
-        unit: Unit::Ms,
+        unit: CauseUnit::Ms,
         evidence: *evidence,
-        found: Found::default(),
+        found: SpanEvidence::default(),
     }
 }
 
 /// Describes an increase in the number of calls or requests.
-fn more_to_do(table: &Table<'_>, more: &More) -> Cause {
+fn traffic_cause(table: &DiagnosisTable<'_>, more: &TrafficIncrease) -> Cause {
     let (kind, service, operation, caller, unit) = match more.what {
-        What::Calls(place) => {
+        TrafficKind::Calls(place) => {
             let place = &table.places[place as usize];
             let caller = place.caller.as_ref().map(|caller| caller.name.clone());
             let (service, operation) = (place.service.name.clone(), place.operation.clone());
-            (Kind::MoreCalls, service, operation, caller.unwrap_or_default(), Unit::Calls)
+            (CauseKind::MoreCalls, service, operation, caller.unwrap_or_default(), CauseUnit::Calls)
         }
-        What::Class(class) => {
+        TrafficKind::Class(class) => {
             let class = &table.classes[class as usize];
-            (Kind::Mix, class.service.clone(), class.operation.clone(), "".into(), Unit::Share)
+            (
+                CauseKind::Mix,
+                class.service.clone(),
+                class.operation.clone(),
+                "".into(),
+                CauseUnit::Share,
+            )
         }
     };
     Cause {
@@ -201,6 +223,6 @@ fn more_to_do(table: &Table<'_>, more: &More) -> Cause {
         each: more.each,
         unit,
         evidence: more.evidence,
-        found: Found::default(),
+        found: SpanEvidence::default(),
     }
 }

@@ -12,28 +12,31 @@
 //! The thresholds were chosen with recordings of two real systems, to which faults were added by
 //! calculation. `loadtest/diagnose/score.py` measures how well all of this works.
 
-mod answer;
-mod ballots;
 mod blame;
+mod diagnosis;
 mod failures;
 mod growth;
 mod latency;
 mod period;
+mod signals;
 mod slots;
+mod summary;
 mod sums;
 mod table;
 mod volume;
 mod votes;
-mod words;
-
-pub use self::answer::{About, Cause, Changed, Diagnosis, Found, Kind, Only, Unit};
 
 use std::ops::Range;
 
-use clew_rollup::{Families, Family, Minute, Rollup, Wanted};
+use clew_rollup::{FamilySet, Minute, Rollup, RollupSelection, SeriesFamily};
 
-use crate::period::{Search, Split};
-use crate::table::{Period, Table};
+use crate::period::{ChangePointSearch, PeriodSplit};
+use crate::table::{DiagnosisTable, PeriodStats};
+
+pub use diagnosis::{
+    Cause, CauseKind, CauseUnit, Diagnosis, DistinguishingAttribute, RequestChange, SpanEvidence,
+    Symptom,
+};
 
 /// With less evidence, no service is blamed.
 const EVIDENCE_MIN: f64 = 2.0;
@@ -53,13 +56,13 @@ const REQUESTS_MIN: (u64, u64) = (100, 50);
 
 /// What to diagnose.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Question {
+pub struct DiagnosisQuery {
     /// The approximate minutes of the fault.
     pub window: Range<Minute>,
     /// The minutes to compare with. By default, all that the rollup has before the window.
     pub baseline: Option<Range<Minute>>,
     /// What to explain. By default, whatever got worse.
-    pub about: Option<About>,
+    pub about: Option<Symptom>,
     /// The quantile of durations that says how slow requests are.
     pub quantile: f64,
     /// If set, only calls of this service count, and what they lead to.
@@ -68,44 +71,44 @@ pub struct Question {
 
 /// What a diagnosis needs of the rollups of some minutes. The durations of calls only matter if the
 /// question is about one service.
-pub fn wanted(minutes: Range<Minute>, has_service: bool) -> Wanted {
-    let families = Families::ALL.without(Family::Operations);
-    let histograms = if has_service { families } else { families.without(Family::Calls) };
-    Wanted { minutes, step: 1, families, histograms }
+pub fn rollup_selection(minutes: Range<Minute>, has_service: bool) -> RollupSelection {
+    let families = FamilySet::ALL.without(SeriesFamily::Operations);
+    let histograms = if has_service { families } else { families.without(SeriesFamily::Calls) };
+    RollupSelection { minutes, step: 1, families, histograms }
 }
 
 /// Diagnoses a fault from the rollup of its window and of the minutes before it.
-pub fn diagnose(rollup: &Rollup, question: &Question) -> Diagnosis {
-    let mut table = Table::new(rollup, question.service.as_deref());
+pub fn diagnose(rollup: &Rollup, question: &DiagnosisQuery) -> Diagnosis {
+    let mut table = DiagnosisTable::new(rollup, question.service.as_deref());
     let baseline = question.baseline.clone().unwrap_or(0..question.window.start);
     let has_enough = |range: &Range<Minute>, requests: u64| {
-        table.of(range).iter().map(|(_, period)| period.all_requests().count).sum::<u64>()
+        table.minutes_in(range).iter().map(|(_, period)| period.all_requests().count).sum::<u64>()
             >= requests
     };
-    table.has_few_minutes = table.of(&baseline).len() < MINUTES_ENOUGH
+    table.has_few_minutes = table.minutes_in(&baseline).len() < MINUTES_ENOUGH
         && has_enough(&baseline, REQUESTS_MIN.0)
         && has_enough(&question.window, REQUESTS_MIN.1);
-    let (base, window) = (table.of(&baseline), table.of(&question.window));
+    let (base, window) = (table.minutes_in(&baseline), table.minutes_in(&question.window));
     let (start, is_base_fixed) = (question.window.start, question.baseline.is_some());
-    let search = Search::new(base, window, start, is_base_fixed);
+    let search = ChangePointSearch::new(base, window, start, is_base_fixed);
     let is_short = question.window.len() <= EVIDENCE_MIN_OF_SHORT.0;
     let needed = match table.has_few_minutes {
         _ if is_short => EVIDENCE_MIN_OF_SHORT.1,
         true => EVIDENCE_MIN_OF_FEW,
         false => EVIDENCE_MIN,
     };
-    let answer = |about: About| {
-        let judge = |before: &Period, now: &Period| match about {
-            About::Latency => latency::evidence(&table, before, now),
-            About::Errors => answer::failures_moved(before, now),
+    let answer = |about: Symptom| {
+        let judge = |before: &PeriodStats, now: &PeriodStats| match about {
+            Symptom::Latency => latency::evidence(&table, before, now),
+            Symptom::Errors => diagnosis::failure_evidence(before, now),
         };
         let split = search.as_ref().and_then(|search| search.run(&judge));
-        let Split { before, now, range, .. } = split.unwrap_or_default();
+        let PeriodSplit { before, now, range, .. } = split.unwrap_or_default();
         let (causes, explained) = match about {
-            About::Latency => latency::causes(&table, &before, &now, needed),
-            About::Errors => answer::failure_causes(&table, &before, &now, needed),
+            Symptom::Latency => latency::causes(&table, &before, &now, needed),
+            Symptom::Errors => diagnosis::failure_causes(&table, &before, &now, needed),
         };
-        let changed = Changed::new(&table, about, question.quantile, range, &before, &now);
+        let changed = RequestChange::new(&table, about, question.quantile, range, &before, &now);
         Diagnosis { changed, causes, explained }
     };
     if let Some(about) = question.about {
@@ -115,14 +118,14 @@ pub fn diagnose(rollup: &Rollup, question: &Question) -> Diagnosis {
     let [base, window] = [base, window].map(|minutes| {
         Vec::from_iter(minutes.iter().map(|(minute, period)| (*minute, period.only_requests())))
     });
-    let split = Search::new(&base, &window, start, is_base_fixed)
-        .and_then(|search| search.run(&answer::failures_moved));
+    let split = ChangePointSearch::new(&base, &window, start, is_base_fixed)
+        .and_then(|search| search.run(&diagnosis::failure_evidence));
     if split.is_none_or(|split| split.evidence < needed) {
-        return answer(About::Latency);
+        return answer(Symptom::Latency);
     }
     // Whoever waits for a failing service is also slow, so failures are the better lead.
-    let failures = answer(About::Errors);
-    let latency = failures.causes.is_empty().then(|| answer(About::Latency));
+    let failures = answer(Symptom::Errors);
+    let latency = failures.causes.is_empty().then(|| answer(Symptom::Latency));
     latency.filter(|latency| !latency.causes.is_empty()).unwrap_or(failures)
 }
 

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 
 use clew_rollup::Minute;
 
-use crate::table::Period;
+use crate::table::PeriodStats;
 
 /// A long window is divided into this many parts, and then searched minute by minute around the
 /// result.
@@ -20,23 +20,26 @@ const BETTER: (f64, f64) = (1.25, 1.0);
 
 /// Two periods to compare.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Split {
-    pub(crate) before: Period,
-    pub(crate) now: Period,
+pub(crate) struct PeriodSplit {
+    pub(crate) before: PeriodStats,
+    pub(crate) now: PeriodStats,
     /// The first minute of `now`, and the minute after its last.
     pub(crate) range: (Minute, Minute),
     pub(crate) evidence: f64,
 }
 
 /// Some minutes, in ascending order.
-type Minutes<'a> = &'a [(Minute, Period)];
+type MinuteList<'a> = &'a [(Minute, PeriodStats)];
 
-fn sum(minutes: Minutes<'_>) -> Period {
-    Period::sum(minutes.iter().map(|(_, period)| period))
+fn sum(minutes: MinuteList<'_>) -> PeriodStats {
+    PeriodStats::sum(minutes.iter().map(|(_, period)| period))
 }
 
 /// Running totals that start with `first`, in reverse order: the grand total comes first.
-fn running_sums<'a>(first: Period, others: impl Iterator<Item = &'a Period>) -> Vec<Period> {
+fn running_sums<'a>(
+    first: PeriodStats,
+    others: impl Iterator<Item = &'a PeriodStats>,
+) -> Vec<PeriodStats> {
     let mut sums = vec![first];
     for other in others {
         let mut more = sums.last().cloned().unwrap_or_default();
@@ -49,56 +52,59 @@ fn running_sums<'a>(first: Period, others: impl Iterator<Item = &'a Period>) -> 
 
 /// The minutes to search for a fault, with all the sums that the search needs. These are computed
 /// once, for both errors and latency.
-pub(crate) struct Search<'a> {
+pub(crate) struct ChangePointSearch<'a> {
     /// Minutes to compare with.
-    base: Minutes<'a>,
+    base: MinuteList<'a>,
     /// Minutes in question.
-    window: Minutes<'a>,
+    window: MinuteList<'a>,
     /// The sum of all minutes to compare with, followed by sums with fewer and fewer of the latest
     /// ones, which may already belong to the fault.
-    befores: Vec<Period>,
+    befores: Vec<PeriodStats>,
     /// Number of minutes in a part.
     size: usize,
-    parts: Vec<Minutes<'a>>,
-    sums: Vec<Cow<'a, Period>>,
+    parts: Vec<MinuteList<'a>>,
+    sums: Vec<Cow<'a, PeriodStats>>,
     /// Suffix sums of the parts. The last entry is empty.
-    rests: Vec<Period>,
+    rests: Vec<PeriodStats>,
 }
 
-impl<'a> Search<'a> {
+impl<'a> ChangePointSearch<'a> {
     /// `start` is when the caller thinks that the fault began. If the caller chose the minutes to
     /// compare with, all of them are used. `None` if there are no minutes in question.
     pub(crate) fn new(
-        base: Minutes<'a>,
-        window: Minutes<'a>,
+        base: MinuteList<'a>,
+        window: MinuteList<'a>,
         start: Minute,
         is_base_fixed: bool,
-    ) -> Option<Search<'a>> {
+    ) -> Option<ChangePointSearch<'a>> {
         window.first()?;
         let size = window.len().div_ceil(PARTS_MAX);
-        let parts: Vec<Minutes<'_>> = window.chunks(size).collect();
-        let of_part = |part: &Minutes<'a>| match part {
+        let parts: Vec<MinuteList<'_>> = window.chunks(size).collect();
+        let of_part = |part: &MinuteList<'a>| match part {
             [(_, only)] => Cow::Borrowed(only),
             _ => Cow::Owned(sum(part)),
         };
         let sums: Vec<_> = parts.iter().map(of_part).collect();
-        let rests = running_sums(Period::default(), sums.iter().rev().map(|part| &**part));
+        let rests = running_sums(PeriodStats::default(), sums.iter().rev().map(|part| &**part));
         let fewest = if is_base_fixed { base.len() } else { without_early_minutes(base, start) };
         let latest = base[fewest..].iter().map(|(_, minute)| minute);
         let befores = running_sums(sum(&base[..fewest]), latest);
-        Some(Search { base, window, befores, size, parts, sums, rests })
+        Some(ChangePointSearch { base, window, befores, size, parts, sums, rests })
     }
 
     /// Finds the split with the strongest evidence, according to `judge`, that now is worse than
     /// before. Returns the caller's split unless another one is clearly better.
-    pub(crate) fn run(&self, judge: &dyn Fn(&Period, &Period) -> f64) -> Option<Split> {
+    pub(crate) fn run(
+        &self,
+        judge: &dyn Fn(&PeriodStats, &PeriodStats) -> f64,
+    ) -> Option<PeriodSplit> {
         let (first, last) = (self.window.first()?, self.window.last()?);
         let (before, now) = (self.befores.first()?, self.rests.first()?);
         let evidence = judge(before, now);
         let range = (first.0, last.0 + 1);
-        let mut best = Best {
+        let mut best = BestSplit {
             judge,
-            split: Split { before: before.clone(), now: now.clone(), range, evidence },
+            split: PeriodSplit { before: before.clone(), now: now.clone(), range, evidence },
         };
         // The fault may have begun before the window. Minutes in between count neither as before
         // nor as now.
@@ -109,16 +115,12 @@ impl<'a> Search<'a> {
         let to = self.find_end(from, &mut best);
         let is_part = from > 0 || to < self.parts.len();
         let found = best.split;
-        Some(if self.size > 1 && is_part {
-            self.look_closer(from, to, found, judge)
-        } else {
-            found
-        })
+        Some(if self.size > 1 && is_part { self.refine(from, to, found, judge) } else { found })
     }
 
     /// The index of the part in which the fault begins. Earlier parts become minutes to compare
     /// with.
-    fn find_beginning(&self, best: &mut Best<'_>) -> usize {
+    fn find_beginning(&self, best: &mut BestSplit<'_>) -> usize {
         let (asked, mut found, mut before) = (best.split.evidence, 0, best.split.before.clone());
         for at in 1..self.sums.len() {
             before.absorb(&self.sums[at - 1]);
@@ -131,8 +133,8 @@ impl<'a> Search<'a> {
     }
 
     /// The index of the part after the one in which the fault ends.
-    fn find_end(&self, from: usize, best: &mut Best<'_>) -> usize {
-        let (mut found, mut now) = (self.parts.len(), Period::default());
+    fn find_end(&self, from: usize, best: &mut BestSplit<'_>) -> usize {
+        let (mut found, mut now) = (self.parts.len(), PeriodStats::default());
         let (asked, before) = (best.split.evidence, best.split.before.clone());
         for at in from + 1..self.parts.len() {
             now.absorb(&self.sums[at - 1]);
@@ -145,20 +147,20 @@ impl<'a> Search<'a> {
     }
 
     /// Searches the parts that were found, and one on either side, in smaller steps.
-    fn look_closer(
+    fn refine(
         &self,
         from: usize,
         to: usize,
-        found: Split,
-        judge: &dyn Fn(&Period, &Period) -> f64,
-    ) -> Split {
+        found: PeriodSplit,
+        judge: &dyn Fn(&PeriodStats, &PeriodStats) -> f64,
+    ) -> PeriodSplit {
         let start = from.saturating_sub(1) * self.size;
         let end = ((to + 1) * self.size).min(self.window.len());
         if (start, end) == (0, self.window.len()) {
             return found;
         }
         let base = [self.base, &self.window[..start]].concat();
-        let closer = Search::new(&base, &self.window[start..end], 0, true);
+        let closer = ChangePointSearch::new(&base, &self.window[start..end], 0, true);
         let closer = closer.and_then(|closer| closer.run(judge));
         closer.filter(|closer| closer.evidence >= found.evidence).unwrap_or(found)
     }
@@ -166,7 +168,7 @@ impl<'a> Search<'a> {
 
 /// Number of minutes to compare with, without those just before `start` that may already belong to
 /// the fault.
-fn without_early_minutes(base: Minutes<'_>, start: Minute) -> usize {
+fn without_early_minutes(base: MinuteList<'_>, start: Minute) -> usize {
     let (mut next, mut fewest) = (start, base.len());
     for (at, (minute, _)) in base.iter().enumerate().skip(1).rev() {
         if next - minute > 1 || start - minute > EARLY_MAX {
@@ -178,20 +180,20 @@ fn without_early_minutes(base: Minutes<'_>, start: Minute) -> usize {
 }
 
 /// The best split so far.
-struct Best<'a> {
-    judge: &'a dyn Fn(&Period, &Period) -> f64,
-    split: Split,
+struct BestSplit<'a> {
+    judge: &'a dyn Fn(&PeriodStats, &PeriodStats) -> f64,
+    split: PeriodSplit,
 }
 
-impl Best<'_> {
+impl BestSplit<'_> {
     /// Tries another split. It is accepted if it is the best so far, and clearly better than the
     /// split with the evidence `asked`.
-    fn try_out(&mut self, asked: f64, before: &Period, now: &Period) -> bool {
+    fn try_out(&mut self, asked: f64, before: &PeriodStats, now: &PeriodStats) -> bool {
         let evidence = (self.judge)(before, now);
         let is_better = evidence > self.split.evidence && evidence > BETTER.0 * asked + BETTER.1;
         if is_better {
             let (before, now) = (before.clone(), now.clone());
-            self.split = Split { before, now, range: self.split.range, evidence };
+            self.split = PeriodSplit { before, now, range: self.split.range, evidence };
         }
         is_better
     }

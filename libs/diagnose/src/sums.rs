@@ -1,7 +1,7 @@
 //! Sums by key, in sorted lists. The search for the beginning of a fault copies and adds them
 //! dozens of times.
 
-use clew_rollup::Figures;
+use clew_rollup::SeriesStats;
 
 /// A value that can be added to others. The default is zero.
 pub(crate) trait Summand: Copy + Default {
@@ -22,7 +22,7 @@ impl Summand for f64 {
 
 /// Figures without a histogram.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Totals {
+pub(crate) struct SeriesTotals {
     pub(crate) count: u64,
     pub(crate) errors: u64,
     /// Number of traces that they come from. A large trace can have hundreds of slow visits, which
@@ -31,17 +31,17 @@ pub(crate) struct Totals {
     pub(crate) nanos: u64,
 }
 
-impl Totals {
-    pub(crate) const fn of(figures: &Figures) -> Totals {
-        let Figures { count, errors, repeated, nanos, .. } = *figures;
-        Totals { count, errors, independent: count.saturating_sub(repeated), nanos }
+impl SeriesTotals {
+    pub(crate) const fn from_stats(stats: &SeriesStats) -> SeriesTotals {
+        let SeriesStats { count, errors, repeated, nanos, .. } = *stats;
+        SeriesTotals { count, errors, independent: count.saturating_sub(repeated), nanos }
     }
 }
 
-impl Summand for Totals {
+impl Summand for SeriesTotals {
     #[inline]
-    fn plus(self, other: Totals) -> Totals {
-        Totals {
+    fn plus(self, other: SeriesTotals) -> SeriesTotals {
+        SeriesTotals {
             count: self.count.saturating_add(other.count),
             errors: self.errors.saturating_add(other.errors),
             independent: self.independent.saturating_add(other.independent),
@@ -51,17 +51,17 @@ impl Summand for Totals {
 }
 
 #[derive(Debug, Clone)]
-pub(crate) struct Sums<K, V = Totals>(Vec<(K, V)>);
+pub(crate) struct KeyedSums<K, V = SeriesTotals>(Vec<(K, V)>);
 
-impl<K, V> Default for Sums<K, V> {
+impl<K, V> Default for KeyedSums<K, V> {
     fn default() -> Self {
-        Sums(Vec::new())
+        KeyedSums(Vec::new())
     }
 }
 
-impl<K: Copy + Ord, V: Summand> Sums<K, V> {
+impl<K: Copy + Ord, V: Summand> KeyedSums<K, V> {
     pub(crate) fn with_capacity(keys: usize) -> Self {
-        Sums(Vec::with_capacity(keys))
+        KeyedSums(Vec::with_capacity(keys))
     }
 
     /// Adds up the entries with the same key.
@@ -73,7 +73,7 @@ impl<K: Copy + Ord, V: Summand> Sums<K, V> {
             }
             next.0 == kept.0
         });
-        Sums(entries)
+        KeyedSums(entries)
     }
 
     /// Adds to the last key, or appends a higher one.
@@ -87,7 +87,7 @@ impl<K: Copy + Ord, V: Summand> Sums<K, V> {
 
     /// Only the entry of one key.
     pub(crate) fn only(&self, key: K) -> Self {
-        Sums(Vec::from_iter(self.get(&key).map(|value| (key, *value))))
+        KeyedSums(Vec::from_iter(self.get(&key).map(|value| (key, *value))))
     }
 
     pub(crate) fn entries(&self) -> &[(K, V)] {
@@ -98,7 +98,7 @@ impl<K: Copy + Ord, V: Summand> Sums<K, V> {
         self.0.binary_search_by_key(key, |(key, _)| *key).ok().map(|at| &self.0[at].1)
     }
 
-    /// Like [`Sums::get`], but quicker if each key is the same as the one before, or the next one.
+    /// Like [`KeyedSums::get`], but quicker if each key is the same as the one before, or the next one.
     pub(crate) fn cursor(&self) -> impl FnMut(K) -> Option<V> {
         let mut last = 0;
         move |key| {
@@ -114,7 +114,7 @@ impl<K: Copy + Ord, V: Summand> Sums<K, V> {
     }
 
     /// The keys of both in ascending order, each with its values here and in `other`.
-    pub(crate) fn beside(&self, other: &Self) -> impl Iterator<Item = (K, [V; 2])> {
+    pub(crate) fn zip_by_key(&self, other: &Self) -> impl Iterator<Item = (K, [V; 2])> {
         let (mut left, mut right) = (&*self.0, &*other.0);
         std::iter::from_fn(move || {
             let order = match (left.first(), right.first()) {
@@ -155,7 +155,7 @@ mod tests {
 
     #[test]
     fn known_and_new_keys_are_added() {
-        let sums = |keys: &[u8]| Sums::new(keys.iter().map(|key| (*key, 1u64)).collect());
+        let sums = |keys: &[u8]| KeyedSums::new(keys.iter().map(|key| (*key, 1u64)).collect());
         let lists: [&[u8]; 5] = [&[], &[3], &[1, 3, 5], &[0, 2, 3, 4, 8, 9], &[5, 6, 7]];
         for (one, other) in lists.into_iter().flat_map(|one| lists.map(|other| (one, other))) {
             let mut sum = sums(one);

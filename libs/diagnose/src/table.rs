@@ -4,57 +4,57 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use clew_rollup::{Class, Durations, Figures, Minute, Rollup, Service};
+use clew_rollup::{DurationHistogram, Minute, RequestClass, Rollup, SeriesStats, ServiceIdentity};
 
-use crate::ballots::Ballots;
-use crate::slots::{Slot, Slots};
-use crate::sums::{Summand, Sums, Totals};
-use crate::votes::Poll;
+use crate::signals::MinuteSignals;
+use crate::slots::{SeriesSlot, SeriesSlots};
+use crate::sums::{KeyedSums, SeriesTotals, Summand};
+use crate::votes::VoteTotals;
 
 /// Stands for all classes of requests.
 pub(crate) const ANY: u32 = u32::MAX;
 
 /// Where requests spend time: in a service, or on the way to one.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) struct Place {
+pub(crate) struct LatencyComponent {
     /// The service that works or is called.
-    pub(crate) service: Service,
+    pub(crate) service: ServiceIdentity,
     /// The caller, for time on the way.
-    pub(crate) caller: Option<Service>,
+    pub(crate) caller: Option<ServiceIdentity>,
     pub(crate) operation: Arc<str>,
     /// Whether the times are those of visits to the service.
     pub(crate) is_visit: bool,
 }
 
-impl Place {
+impl LatencyComponent {
     /// Whether a service can be to blame for what happens here. For a slow call, both ends can.
-    pub(crate) fn concerns(&self, service: &Service) -> bool {
+    pub(crate) fn implicates(&self, service: &ServiceIdentity) -> bool {
         self.service == *service || self.caller.as_ref() == Some(service)
     }
 }
 
 /// The numbers of the service and the caller of a place, and whether it is a visit.
-pub(crate) type Ends = (u32, Option<u32>, bool);
+pub(crate) type ComponentEndpoints = (u32, Option<u32>, bool);
 
 /// The figures of some minutes.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Period {
-    /// The [positions](Cell::minute) of the minutes with data, in ascending order.
+pub(crate) struct PeriodStats {
+    /// The [positions](MinuteCell::minute) of the minutes with data, in ascending order.
     pub(crate) minutes: Vec<u32>,
     /// Requests by class. If the question is about one service, these are the calls of that
     /// service.
-    pub(crate) requests: Sums<u32>,
+    pub(crate) requests: KeyedSums<u32>,
     /// Number of times by place and class. Their other figures are needed for few places, so they
-    /// stay in the [cells](Table::times_at).
-    pub(crate) times: Sums<(u32, u32), u64>,
+    /// stay in the [cells](DiagnosisTable::times_at).
+    pub(crate) times: KeyedSums<(u32, u32), u64>,
     /// Whole calls, by client and server.
-    pub(crate) calls: Sums<(u32, u32)>,
+    pub(crate) calls: KeyedSums<(u32, u32)>,
     /// Distinguishes changes from chance.
-    pub(crate) poll: Poll,
+    pub(crate) poll: VoteTotals,
 }
 
-impl Period {
-    pub(crate) fn absorb(&mut self, other: &Period) {
+impl PeriodStats {
+    pub(crate) fn absorb(&mut self, other: &PeriodStats) {
         self.minutes.extend(&other.minutes);
         self.minutes.sort_unstable();
         self.requests.absorb(&other.requests);
@@ -64,62 +64,70 @@ impl Period {
     }
 
     /// Only the requests, and the votes on their failures.
-    pub(crate) fn only_requests(&self) -> Period {
+    pub(crate) fn only_requests(&self) -> PeriodStats {
         let (minutes, requests) = (self.minutes.clone(), self.requests.clone());
-        Period { minutes, requests, poll: self.poll.only_failures(), ..Period::default() }
+        PeriodStats { minutes, requests, poll: self.poll.only_failures(), ..PeriodStats::default() }
     }
 
     /// The figures of those cells that belong to this period.
-    fn own<'a>(
+    fn own_cells<'a>(
         &self,
-        cells: impl IntoIterator<Item = &'a Cell<'a>>,
-    ) -> impl Iterator<Item = &'a Figures> {
+        cells: impl IntoIterator<Item = &'a MinuteCell<'a>>,
+    ) -> impl Iterator<Item = &'a SeriesStats> {
         let own = cells.into_iter().filter(|cell| self.minutes.binary_search(&cell.minute).is_ok());
-        own.map(|cell| cell.figures)
+        own.map(|cell| cell.stats)
     }
 
     /// The sum of those cells that belong to this period.
-    pub(crate) fn totals<'a>(&self, cells: impl IntoIterator<Item = &'a Cell<'a>>) -> Totals {
-        self.own(cells).map(Totals::of).fold(Totals::default(), Totals::plus)
+    pub(crate) fn totals<'a>(
+        &self,
+        cells: impl IntoIterator<Item = &'a MinuteCell<'a>>,
+    ) -> SeriesTotals {
+        self.own_cells(cells)
+            .map(SeriesTotals::from_stats)
+            .fold(SeriesTotals::default(), SeriesTotals::plus)
     }
 
     /// The same for their histograms.
-    pub(crate) fn durations<'a>(&self, cells: impl IntoIterator<Item = &'a Cell<'a>>) -> Durations {
-        let own = Vec::from_iter(self.own(cells).map(|figures| &figures.durations));
-        Durations::sum(own.iter().copied())
+    pub(crate) fn durations<'a>(
+        &self,
+        cells: impl IntoIterator<Item = &'a MinuteCell<'a>>,
+    ) -> DurationHistogram {
+        let own = Vec::from_iter(self.own_cells(cells).map(|stats| &stats.durations));
+        DurationHistogram::sum(own.iter().copied())
     }
 
-    pub(crate) fn sum<'a>(periods: impl IntoIterator<Item = &'a Period>) -> Period {
-        let mut sum = Period::default();
+    pub(crate) fn sum<'a>(periods: impl IntoIterator<Item = &'a PeriodStats>) -> PeriodStats {
+        let mut sum = PeriodStats::default();
         periods.into_iter().for_each(|period| sum.absorb(period));
         sum
     }
 
-    pub(crate) fn all_requests(&self) -> Totals {
+    pub(crate) fn all_requests(&self) -> SeriesTotals {
         self.requests.total()
     }
 }
 
 /// The figures of a series in a minute.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Cell<'a> {
+pub(crate) struct MinuteCell<'a> {
     pub(crate) class: u32,
     /// The position among the minutes of the rollup.
     pub(crate) minute: u32,
-    pub(crate) figures: &'a Figures,
+    pub(crate) stats: &'a SeriesStats,
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Table<'a> {
-    pub(crate) classes: Vec<Class>,
-    pub(crate) places: Vec<Place>,
+pub(crate) struct DiagnosisTable<'a> {
+    pub(crate) classes: Vec<RequestClass>,
+    pub(crate) places: Vec<LatencyComponent>,
     /// Sorted.
-    pub(crate) services: Vec<Service>,
+    pub(crate) services: Vec<ServiceIdentity>,
     /// One for each place.
-    pub(crate) ends: Vec<Ends>,
-    pub(crate) minutes: Vec<(Minute, Period)>,
+    pub(crate) ends: Vec<ComponentEndpoints>,
+    pub(crate) minutes: Vec<(Minute, PeriodStats)>,
     /// In the order of their slots.
-    cells: Vec<Cell<'a>>,
+    cells: Vec<MinuteCell<'a>>,
     /// Number of cells of requests, which come first.
     request_cells: usize,
     /// Where the cells of each place begin, and where those of the last one end.
@@ -129,39 +137,40 @@ pub(crate) struct Table<'a> {
     pub(crate) has_few_minutes: bool,
 }
 
-impl<'a> Table<'a> {
+impl<'a> DiagnosisTable<'a> {
     /// The table of all requests, or only of what the calls of one service lead to.
-    pub(crate) fn new(rollup: &'a Rollup, service: Option<&str>) -> Table<'a> {
-        let Slots { of_series, classes, places, services, ends } =
-            Slots::new(rollup.series(), service);
-        let (cells, ranges) = by_slot(rollup, &of_series);
-        let mut table = Table { classes, places, services, ends, cells, ..Table::default() };
+    pub(crate) fn new(rollup: &'a Rollup, service: Option<&str>) -> DiagnosisTable<'a> {
+        let SeriesSlots { of_series, classes, places, services, ends } =
+            SeriesSlots::new(rollup.series(), service);
+        let (cells, ranges) = sort_by_slot(rollup, &of_series);
+        let mut table =
+            DiagnosisTable { classes, places, services, ends, cells, ..DiagnosisTable::default() };
         for ((minute, cells), at) in rollup.indexed().zip(0..) {
-            let (minutes, times) = (vec![at], Sums::with_capacity(cells.len()));
-            table.minutes.push((minute, Period { minutes, times, ..Period::default() }));
+            let (minutes, times) = (vec![at], KeyedSums::with_capacity(cells.len()));
+            table.minutes.push((minute, PeriodStats { minutes, times, ..PeriodStats::default() }));
         }
         ranges.into_iter().for_each(|(slot, range)| table.add_series(slot, range));
         table.add_times();
-        table.minutes.retain(|(_, Period { requests, times, .. })| {
+        table.minutes.retain(|(_, PeriodStats { requests, times, .. })| {
             !requests.entries().is_empty() || !times.entries().is_empty()
         });
         table
     }
 
     /// Series must be added in the order of their slots.
-    fn add_series(&mut self, slot: Slot, range: Range<usize>) {
+    fn add_series(&mut self, slot: SeriesSlot, range: Range<usize>) {
         let cells = self.cells[range.clone()].iter();
-        let totals = cells.map(|cell| (cell.minute as usize, Totals::of(cell.figures)));
+        let totals = cells.map(|cell| (cell.minute as usize, SeriesTotals::from_stats(cell.stats)));
         match slot {
-            Slot::Request(class) => {
+            SeriesSlot::Request(class) => {
                 totals.for_each(|(at, totals)| self.minutes[at].1.requests.push(class, totals));
                 self.request_cells = range.end;
             }
-            Slot::Spent { place, .. } => {
+            SeriesSlot::Spent { place, .. } => {
                 self.bounds.resize(place as usize + 1, range.start);
                 self.bounds.push(range.end);
             }
-            Slot::Call(from, to) => {
+            SeriesSlot::Call(from, to) => {
                 totals.for_each(|(at, totals)| self.minutes[at].1.calls.push((from, to), totals));
             }
         }
@@ -170,11 +179,11 @@ impl<'a> Table<'a> {
     /// Counts the times of each place, and computes the votes while its cells are still in the
     /// caches of the CPU.
     fn add_times(&mut self) {
-        let mut ballots = Ballots::new(self.minutes.len());
+        let mut ballots = MinuteSignals::new(self.minutes.len());
         for ((place, ends), bounds) in (0..).zip(&self.ends).zip(self.bounds.windows(2)) {
             let cells = &self.cells[bounds[0]..bounds[1]];
-            for Cell { class, minute, figures } in cells {
-                self.minutes[*minute as usize].1.times.push((place, *class), figures.count);
+            for MinuteCell { class, minute, stats } in cells {
+                self.minutes[*minute as usize].1.times.push((place, *class), stats.count);
             }
             ballots.add(place, *ends, cells);
         }
@@ -183,35 +192,35 @@ impl<'a> Table<'a> {
         }
     }
 
-    pub(crate) fn requests(&self) -> &[Cell<'a>] {
+    pub(crate) fn requests(&self) -> &[MinuteCell<'a>] {
         &self.cells[..self.request_cells]
     }
 
     /// The times that were spent at a place, ordered by class.
-    pub(crate) fn times_at(&self, place: u32) -> &[Cell<'a>] {
+    pub(crate) fn times_at(&self, place: u32) -> &[MinuteCell<'a>] {
         &self.cells[self.bounds[place as usize]..self.bounds[place as usize + 1]]
     }
 
     /// The same for one class.
-    pub(crate) fn times_of(&self, place: u32, class: u32) -> &[Cell<'a>] {
+    pub(crate) fn class_times(&self, place: u32, class: u32) -> &[MinuteCell<'a>] {
         let all = self.times_at(place);
         &all[all.partition_point(|of| of.class < class)
             ..all.partition_point(|of| of.class <= class)]
     }
 
     /// The minutes of a range that have data.
-    pub(crate) fn of(&self, range: &Range<Minute>) -> &[(Minute, Period)] {
+    pub(crate) fn minutes_in(&self, range: &Range<Minute>) -> &[(Minute, PeriodStats)] {
         let from = self.minutes.partition_point(|(minute, _)| *minute < range.start);
         let to = self.minutes.partition_point(|(minute, _)| *minute < range.end);
         &self.minutes[from..to.max(from)]
     }
 
     /// Whether a service sends spans itself.
-    pub(crate) fn is_traced(&self, service: &Service) -> bool {
+    pub(crate) fn is_traced(&self, service: &ServiceIdentity) -> bool {
         self.places.iter().any(|place| place.is_visit && place.service == *service)
     }
 
-    pub(crate) fn number_of(&self, service: &Service) -> Option<u32> {
+    pub(crate) fn service_ordinal(&self, service: &ServiceIdentity) -> Option<u32> {
         let at = self.services.binary_search(service).ok()?;
         u32::try_from(at).ok()
     }
@@ -219,17 +228,17 @@ impl<'a> Table<'a> {
 
 /// Sorts the cells by slot, with a counting sort. Also returns where those of each series are, in
 /// the same order.
-fn by_slot<'a>(
+fn sort_by_slot<'a>(
     rollup: &'a Rollup,
-    slots: &[Option<Slot>],
-) -> (Vec<Cell<'a>>, Vec<(Slot, Range<usize>)>) {
+    slots: &[Option<SeriesSlot>],
+) -> (Vec<MinuteCell<'a>>, Vec<(SeriesSlot, Range<usize>)>) {
     let mut counts = vec![0; slots.len()];
     rollup.indexed().for_each(|(_, cells)| cells.for_each(|(series, _)| counts[series] += 1));
     let mut order = Vec::from_iter(slots.iter().zip(0..).filter_map(|(of, at)| Some(((*of)?, at))));
     order.sort_unstable();
     // The class of each series that matters, and the position of its next cell.
     let (mut next, mut total) = (vec![None; slots.len()], 0);
-    let place = |(slot, series): (Slot, usize)| {
+    let place = |(slot, series): (SeriesSlot, usize)| {
         next[series] = Some((slot.class(), total));
         total += counts[series];
         (slot, total - counts[series]..total)
@@ -237,9 +246,9 @@ fn by_slot<'a>(
     let ranges = order.into_iter().map(place).collect();
     let mut sorted = Vec::new();
     for ((_, cells), minute) in rollup.indexed().zip(0..) {
-        for (series, figures) in cells {
+        for (series, stats) in cells {
             let Some((class, at)) = &mut next[series] else { continue };
-            let cell = Cell { class: *class, minute, figures };
+            let cell = MinuteCell { class: *class, minute, stats };
             if sorted.is_empty() {
                 sorted = vec![cell; total];
             }

@@ -1,6 +1,8 @@
 //! Faults of each kind in a small shop, and minutes without any.
 
-use clew_rollup::{Class, Connection, Figures, Rollup, Series, Service, Side};
+use clew_rollup::{
+    CallSide, ConnectionType, RequestClass, Rollup, RollupSeries, SeriesStats, ServiceIdentity,
+};
 
 use super::*;
 
@@ -10,8 +12,8 @@ const FIRST: Minute = 1_000;
 const FAULT: Range<Minute> = 1_020..1_024;
 const VISITS: u64 = 40;
 
-fn service(name: &str) -> Service {
-    Service { name: name.into(), namespace: "".into() }
+fn service(name: &str) -> ServiceIdentity {
+    ServiceIdentity { name: name.into(), namespace: "".into() }
 }
 
 /// One minute of traffic, for tests to change.
@@ -47,13 +49,13 @@ impl Shop {
     }
 
     fn count(&self, rollup: &mut Rollup) {
-        let class = Class { service: "web".into(), operation: "buy".into() };
-        let mut count = |series: Series, ms: u64, times: u64, errors: u64| {
-            let figures: &mut Figures = rollup.figures(self.minute, &series);
+        let class = RequestClass { service: "web".into(), operation: "buy".into() };
+        let mut count = |series: RollupSeries, ms: u64, times: u64, errors: u64| {
+            let stats: &mut SeriesStats = rollup.stats_mut(self.minute, &series);
             for at in 0..times {
                 // Every minute is a little different, and so is every visit.
                 let noise = (at * 7 + u64::from(self.minute) * 3) % 11;
-                figures.count(ms * 1_000_000 * (95 + noise) / 100, at < errors, 0);
+                stats.count(ms * 1_000_000 * (95 + noise) / 100, at < errors, 0);
             }
         };
         let visits = |service: &str| {
@@ -63,7 +65,7 @@ impl Shop {
         let mut request = 0;
         for (name, ms) in &self.own {
             let errors = self.errors.iter().find(|(failing, _)| failing == name).map_or(0, |f| f.1);
-            let series = Series::Own {
+            let series = RollupSeries::Own {
                 class: class.clone(),
                 service: service(name),
                 operation: format!("do {name}").into(),
@@ -72,7 +74,7 @@ impl Shop {
             request += ms * visits(name);
         }
         for (from, to, ms, times) in &self.gaps {
-            let series = Series::Gap {
+            let series = RollupSeries::Gap {
                 class: class.clone(),
                 client: service(from),
                 server: service(to),
@@ -80,16 +82,17 @@ impl Shop {
             };
             count(series, *ms, VISITS * times, 0);
             request += ms * times;
-            for side in [Side::Client, Side::Server] {
+            for side in [CallSide::Client, CallSide::Server] {
                 let (client, server) = (service(from), service(to));
-                let series = Series::Call { client, server, connection: Connection::Direct, side };
+                let series =
+                    RollupSeries::Call { client, server, connection: ConnectionType::Direct, side };
                 count(series, *ms + 20, VISITS * times, 0);
             }
         }
         let errors = self.errors.iter().map(|(_, errors)| errors).sum();
-        count(Series::Request(class), request, VISITS, errors);
-        let search = Class { service: "web".into(), operation: "search".into() };
-        count(Series::Request(search), 900, self.searches, 0);
+        count(RollupSeries::Request(class), request, VISITS, errors);
+        let search = RequestClass { service: "web".into(), operation: "search".into() };
+        count(RollupSeries::Request(search), 900, self.searches, 0);
     }
 }
 
@@ -104,12 +107,13 @@ fn ask_about(window: Range<Minute>, change: impl Fn(&mut Shop)) -> Diagnosis {
         change(&mut shop);
         shop.count(&mut rollup);
     }
-    let question = Question { window, baseline: None, about: None, quantile: 0.99, service: None };
+    let question =
+        DiagnosisQuery { window, baseline: None, about: None, quantile: 0.99, service: None };
     diagnose(&rollup, &question)
 }
 
 #[track_caller]
-fn check(found: &Diagnosis, kind: Kind, service: &str, caller: &str) {
+fn check(found: &Diagnosis, kind: CauseKind, service: &str, caller: &str) {
     let first = found.causes.first().unwrap_or_else(|| panic!("no cause: {}", found.verdict()));
     assert_eq!(
         (first.kind, &*first.service, &*first.caller),
@@ -133,7 +137,7 @@ fn a_slow_service_is_found_and_not_its_callers() {
             *shop.own_of("stock") = 60;
         }
     });
-    check(&found, Kind::OwnTime, "stock", "");
+    check(&found, CauseKind::OwnTime, "stock", "");
     assert!((30.0..45.0).contains(&found.causes[0].ms_per_request), "{found:#?}");
     assert!(found.explained > 0.9, "{found:#?}");
     assert_eq!(found.verdict(), "stock itself got slower");
@@ -146,7 +150,7 @@ fn a_slow_call_is_told_from_a_slow_service() {
             shop.gaps[2].2 = 50;
         }
     });
-    check(&found, Kind::Call, "mail", "web");
+    check(&found, CauseKind::Call, "mail", "web");
 }
 
 #[test]
@@ -156,7 +160,7 @@ fn repeated_calls_are_found() {
             shop.gaps[2].3 = 6;
         }
     });
-    check(&found, Kind::MoreCalls, "mail", "web");
+    check(&found, CauseKind::MoreCalls, "mail", "web");
     let calls = found.causes[0].each;
     assert!((0.9..1.1).contains(&calls.0) && (5.9..6.1).contains(&calls.1), "{calls:?}");
 }
@@ -168,7 +172,7 @@ fn more_expensive_requests_are_no_fault_of_a_service() {
             shop.searches = 40;
         }
     });
-    check(&found, Kind::Mix, "web", "");
+    check(&found, CauseKind::Mix, "web", "");
     assert_eq!(&*found.causes[0].operation, "search");
 }
 
@@ -179,8 +183,8 @@ fn failures_are_found_where_they_begin() {
             shop.errors = vec![("stock", 12)];
         }
     });
-    assert_eq!(found.changed.about, About::Errors);
-    check(&found, Kind::Error, "stock", "");
+    assert_eq!(found.changed.about, Symptom::Errors);
+    check(&found, CauseKind::Error, "stock", "");
     assert_eq!(found.verdict(), "stock fails in do stock");
 }
 
@@ -193,7 +197,7 @@ fn the_asked_minutes_need_not_be_exact() {
             }
         });
         let first = found.causes.first().unwrap_or_else(|| panic!("{window:?}: {found:#?}"));
-        assert_eq!((&*first.service, first.kind), ("stock", Kind::OwnTime), "{window:?}");
+        assert_eq!((&*first.service, first.kind), ("stock", CauseKind::OwnTime), "{window:?}");
         assert!(found.changed.minutes.start >= FAULT.start, "{window:?}: {found:#?}");
     }
 }
@@ -218,7 +222,7 @@ fn a_service_in_question_is_compared_with_what_it_leads_to() {
     let ask = |service: &str| {
         let service = Some(service.to_owned());
         let question =
-            Question { window: FAULT, baseline: None, about: None, quantile: 0.99, service };
+            DiagnosisQuery { window: FAULT, baseline: None, about: None, quantile: 0.99, service };
         diagnose(&rollup, &question)
     };
     assert!(ask("cart").causes.is_empty());

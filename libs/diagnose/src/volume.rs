@@ -3,12 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use clew_rollup::Service;
+use clew_rollup::ServiceIdentity;
 
 use crate::blame::mean_ms;
-use crate::growth::{deviations, evidence_of, float};
-use crate::table::{Period, Table};
-use crate::votes::Subject;
+use crate::growth::{evidence_score, float, z_score};
+use crate::table::{DiagnosisTable, PeriodStats};
+use crate::votes::VoteSubject;
 
 /// Less evidence does not count, because the number of calls and the mix of requests change all the
 /// time.
@@ -22,7 +22,7 @@ const COUNT_MIN: u64 = 10;
 
 /// What there is more of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum What {
+pub(crate) enum TrafficKind {
     /// Calls per visit of the caller, to the place with this number.
     Calls(u32),
     /// Requests of the class with this number.
@@ -31,8 +31,8 @@ pub(crate) enum What {
 
 /// A place or class that got busier.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct More {
-    pub(crate) what: What,
+pub(crate) struct TrafficIncrease {
+    pub(crate) what: TrafficKind,
     pub(crate) evidence: f64,
     pub(crate) ms_per_request: f64,
     /// Calls per visit, or share of the requests, before and now.
@@ -40,20 +40,20 @@ pub(crate) struct More {
 }
 
 /// Whatever there is more of, with the strongest evidence first.
-pub(crate) fn more(
-    table: &Table<'_>,
-    before: &Period,
-    now: &Period,
-    risen: &BTreeSet<Subject>,
-) -> Vec<More> {
+pub(crate) fn traffic_increases(
+    table: &DiagnosisTable<'_>,
+    before: &PeriodStats,
+    now: &PeriodStats,
+    risen: &BTreeSet<VoteSubject>,
+) -> Vec<TrafficIncrease> {
     let request_ms = mean_ms(&before.all_requests());
-    let has_more_calls = risen.iter().any(|subject| matches!(subject, Subject::Calls(..)));
-    let mut found = if has_more_calls { more_calls(table, before, now) } else { Vec::new() };
-    found.extend(more_of_a_class(before, now));
-    let has_risen = |what: What| match what {
-        What::Class(class) => risen.contains(&Subject::Class(class)),
-        What::Calls(place) => match table.ends[place as usize] {
-            (service, Some(caller), _) => risen.contains(&Subject::Calls(caller, service)),
+    let has_more_calls = risen.iter().any(|subject| matches!(subject, VoteSubject::Calls(..)));
+    let mut found = if has_more_calls { call_increases(table, before, now) } else { Vec::new() };
+    found.extend(class_increases(before, now));
+    let has_risen = |what: TrafficKind| match what {
+        TrafficKind::Class(class) => risen.contains(&VoteSubject::Class(class)),
+        TrafficKind::Calls(place) => match table.ends[place as usize] {
+            (service, Some(caller), _) => risen.contains(&VoteSubject::Calls(caller, service)),
             _ => false,
         },
     };
@@ -67,7 +67,10 @@ pub(crate) fn more(
 }
 
 /// Number of visits by class and service.
-fn visits<'a>(table: &'a Table<'_>, period: &Period) -> BTreeMap<(u32, &'a Service), u64> {
+fn visits<'a>(
+    table: &'a DiagnosisTable<'_>,
+    period: &PeriodStats,
+) -> BTreeMap<(u32, &'a ServiceIdentity), u64> {
     let mut visits = BTreeMap::new();
     for ((place, class), count) in period.times.entries() {
         let place = &table.places[*place as usize];
@@ -80,7 +83,7 @@ fn visits<'a>(table: &'a Table<'_>, period: &Period) -> BTreeMap<(u32, &'a Servi
 
 /// Calls from one service to another, over all classes of requests.
 #[derive(Debug, Default)]
-struct Calls {
+struct EdgeCalls {
     before: f64,
     now: f64,
     /// Number of calls now if every visit of the caller made as many as before.
@@ -91,10 +94,14 @@ struct Calls {
 
 /// Compares calls within the same class of requests, so that a change in the mix of requests does
 /// not count as more calls.
-fn more_calls(table: &Table<'_>, before: &Period, now: &Period) -> Vec<More> {
+fn call_increases(
+    table: &DiagnosisTable<'_>,
+    before: &PeriodStats,
+    now: &PeriodStats,
+) -> Vec<TrafficIncrease> {
     let requests = float(now.all_requests().count.max(1));
     let visits = (visits(table, before), visits(table, now));
-    let mut callers: BTreeMap<&Service, (f64, f64)> = BTreeMap::new();
+    let mut callers: BTreeMap<&ServiceIdentity, (f64, f64)> = BTreeMap::new();
     for ((class, caller), count) in &visits.0 {
         if *count >= COUNT_MIN {
             let sum = callers.entry(*caller).or_default();
@@ -102,8 +109,8 @@ fn more_calls(table: &Table<'_>, before: &Period, now: &Period) -> Vec<More> {
             sum.1 += float(visits.1.get(&(*class, *caller)).copied().unwrap_or(0));
         }
     }
-    let mut pairs: BTreeMap<(&Service, &Service), Calls> = BTreeMap::new();
-    for ((number, class), counts) in before.times.beside(&now.times) {
+    let mut pairs: BTreeMap<(&ServiceIdentity, &ServiceIdentity), EdgeCalls> = BTreeMap::new();
+    for ((number, class), counts) in before.times.zip_by_key(&now.times) {
         let place = &table.places[number as usize];
         let Some(caller) = &place.caller else { continue };
         let visits_before = visits.0.get(&(class, caller)).copied().unwrap_or(0);
@@ -122,37 +129,43 @@ fn more_calls(table: &Table<'_>, before: &Period, now: &Period) -> Vec<More> {
             calls.most = Some((number, more));
         }
     }
-    let compare = |((caller, service), calls): ((&Service, &Service), Calls)| {
-        let (visits_before, visits_now) = callers.get(caller).copied()?;
-        if visits_now < float(COUNT_MIN) {
-            return None;
-        }
-        let each = (calls.expected / visits_now, calls.now / visits_now);
-        // Calls come in groups: one visit makes many, another makes none.
-        let mean = (calls.before + calls.now) / (visits_before + visits_now);
-        let spread = (mean + mean * mean) * (1.0 / visits_before + 1.0 / visits_now);
-        let moved = (each.1 - each.0) / spread.sqrt();
-        // Assume at least half a call before, so that a first call is not an infinite increase.
-        let grown = (calls.now / calls.expected.max(0.5)).ln();
-        let more = (calls.now - calls.expected) / requests;
-        Some(More {
-            what: What::Calls(calls.most?.0),
-            evidence: evidence_of(moved, grown),
-            ms_per_request: more * call_ms(table, before, now, (caller, service)),
-            each,
-        })
-    };
+    let compare =
+        |((caller, service), calls): ((&ServiceIdentity, &ServiceIdentity), EdgeCalls)| {
+            let (visits_before, visits_now) = callers.get(caller).copied()?;
+            if visits_now < float(COUNT_MIN) {
+                return None;
+            }
+            let each = (calls.expected / visits_now, calls.now / visits_now);
+            // Calls come in groups: one visit makes many, another makes none.
+            let mean = (calls.before + calls.now) / (visits_before + visits_now);
+            let spread = (mean + mean * mean) * (1.0 / visits_before + 1.0 / visits_now);
+            let moved = (each.1 - each.0) / spread.sqrt();
+            // Assume at least half a call before, so that a first call is not an infinite increase.
+            let grown = (calls.now / calls.expected.max(0.5)).ln();
+            let more = (calls.now - calls.expected) / requests;
+            Some(TrafficIncrease {
+                what: TrafficKind::Calls(calls.most?.0),
+                evidence: evidence_score(moved, grown),
+                ms_per_request: more * call_ms(table, before, now, (caller, service)),
+                each,
+            })
+        };
     pairs.into_iter().filter_map(compare).collect()
 }
 
 /// Duration of a call between two services, from a period that has any.
-fn call_ms(table: &Table<'_>, before: &Period, now: &Period, between: (&Service, &Service)) -> f64 {
-    let numbers = table.number_of(between.0).zip(table.number_of(between.1));
-    let find = |period: &Period| period.calls.get(&numbers?).map(mean_ms);
+fn call_ms(
+    table: &DiagnosisTable<'_>,
+    before: &PeriodStats,
+    now: &PeriodStats,
+    between: (&ServiceIdentity, &ServiceIdentity),
+) -> f64 {
+    let numbers = table.service_ordinal(between.0).zip(table.service_ordinal(between.1));
+    let find = |period: &PeriodStats| period.calls.get(&numbers?).map(mean_ms);
     find(before).or_else(|| find(now)).unwrap_or(0.0)
 }
 
-fn more_of_a_class(before: &Period, now: &Period) -> Vec<More> {
+fn class_increases(before: &PeriodStats, now: &PeriodStats) -> Vec<TrafficIncrease> {
     let (all_before, all_now) = (before.all_requests(), now.all_requests());
     if all_before.count < COUNT_MIN || all_now.count < COUNT_MIN {
         return Vec::new();
@@ -163,16 +176,16 @@ fn more_of_a_class(before: &Period, now: &Period) -> Vec<More> {
     for (class, of_now) in now.requests.entries() {
         let of_before = before.requests.get(class);
         let shares = (
-            of_before.map_or(0.0, |figures| float(figures.count)) / total_before,
+            of_before.map_or(0.0, |stats| float(stats.count)) / total_before,
             float(of_now.count) / total_now,
         );
         // Requests come in sessions, and not one by one.
-        let moved = deviations((shares.0, total_before / 2.0), (shares.1, total_now / 2.0));
+        let moved = z_score((shares.0, total_before / 2.0), (shares.1, total_now / 2.0));
         let grown = (shares.1 / shares.0.max(0.5 / total_before)).ln();
         let class_ms = mean_ms(of_before.unwrap_or(of_now));
-        found.push(More {
-            what: What::Class(*class),
-            evidence: evidence_of(moved, grown),
+        found.push(TrafficIncrease {
+            what: TrafficKind::Class(*class),
+            evidence: evidence_score(moved, grown),
             ms_per_request: (shares.1 - shares.0) * (class_ms - usual_ms),
             each: shares,
         });

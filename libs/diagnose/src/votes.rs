@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::mem::discriminant;
 
 use crate::growth::float;
-use crate::sums::{Summand, Sums};
+use crate::sums::{KeyedSums, Summand};
 
 /// The probability that anything of a kind stands out by chance, over all comparisons. Services are
 /// only blamed with more evidence than that.
@@ -33,7 +33,7 @@ pub(crate) const SLOWEST: f64 = 0.95;
 
 /// Who votes: the minutes with any of these.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Voters {
+pub(crate) enum VotingMinutes {
     Requests,
     /// Visits to a service.
     Visits(u32),
@@ -45,7 +45,7 @@ pub(crate) enum Voters {
 
 /// What the votes are about. Services, places and classes are given by their numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Subject {
+pub(crate) enum VoteSubject {
     /// The mean rank of the time in a service, or on the way to it from a caller.
     Time(u32, Option<u32>),
     /// The share of these times that is among the slowest.
@@ -61,54 +61,56 @@ pub(crate) enum Subject {
     Class(u32),
 }
 
-impl Subject {
+impl VoteSubject {
     /// The vote of a minute, given the mean over its spans.
     fn vote(self, each: f64) -> f64 {
         match self {
-            Subject::Calls(..) => each / (1.0 + each),
+            VoteSubject::Calls(..) => each / (1.0 + each),
             _ => each,
         }
     }
 
-    fn voters(self) -> Voters {
+    fn voters(self) -> VotingMinutes {
         match self {
-            Subject::Time(service, caller) | Subject::Slowest(service, caller) => {
-                Voters::Times(service, caller)
+            VoteSubject::Time(service, caller) | VoteSubject::Slowest(service, caller) => {
+                VotingMinutes::Times(service, caller)
             }
-            Subject::Failures | Subject::Class(_) => Voters::Requests,
-            Subject::FailuresAt(_) => Voters::AllVisits,
-            Subject::Calls(caller, _) => Voters::Visits(caller),
+            VoteSubject::Failures | VoteSubject::Class(_) => VotingMinutes::Requests,
+            VoteSubject::FailuresAt(_) => VotingMinutes::AllVisits,
+            VoteSubject::Calls(caller, _) => VotingMinutes::Visits(caller),
         }
     }
 
     /// The variance of a single value if the mean is `mean`.
     fn variance(self, mean: f64) -> f64 {
         match self {
-            Subject::Time(..) => 1.0 / 12.0,
-            Subject::Slowest(..) => SLOWEST * (1.0 - SLOWEST),
-            Subject::Calls(..) => mean * (1.0 - mean).powi(2),
-            Subject::Failures | Subject::FailuresAt(_) | Subject::Class(_) => mean * (1.0 - mean),
+            VoteSubject::Time(..) => 1.0 / 12.0,
+            VoteSubject::Slowest(..) => SLOWEST * (1.0 - SLOWEST),
+            VoteSubject::Calls(..) => mean * (1.0 - mean).powi(2),
+            VoteSubject::Failures | VoteSubject::FailuresAt(_) | VoteSubject::Class(_) => {
+                mean * (1.0 - mean)
+            }
         }
     }
 }
 
 /// The number of minutes that vote.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Turnout {
+pub(crate) struct VoterCount {
     minutes: f64,
     /// The sum over all minutes of 1/n, where n is the number of values in a minute.
     inverse: f64,
 }
 
-impl Summand for Turnout {
-    fn plus(self, other: Turnout) -> Turnout {
-        Turnout { minutes: self.minutes + other.minutes, inverse: self.inverse + other.inverse }
+impl Summand for VoterCount {
+    fn plus(self, other: VoterCount) -> VoterCount {
+        VoterCount { minutes: self.minutes + other.minutes, inverse: self.inverse + other.inverse }
     }
 }
 
 /// The votes of some minutes. Minutes without a value vote 0.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Votes {
+pub(crate) struct VoteSums {
     sum: f64,
     squares: f64,
     highest: f64,
@@ -116,13 +118,13 @@ pub(crate) struct Votes {
     minutes: f64,
 }
 
-impl Summand for Votes {
+impl Summand for VoteSums {
     #[inline]
-    fn plus(self, other: Votes) -> Votes {
+    fn plus(self, other: VoteSums) -> VoteSums {
         if self.minutes == 0.0 || other.minutes == 0.0 {
             return if self.minutes == 0.0 { other } else { self };
         }
-        Votes {
+        VoteSums {
             sum: self.sum + other.sum,
             squares: self.squares + other.squares,
             highest: self.highest.max(other.highest),
@@ -134,68 +136,72 @@ impl Summand for Votes {
 
 /// The votes on one side of a comparison.
 #[derive(Debug, Clone, Copy)]
-struct Side {
-    turnout: Turnout,
-    votes: Votes,
+struct SideVotes {
+    turnout: VoterCount,
+    votes: VoteSums,
 }
 
-impl Side {
+impl SideVotes {
     fn mean(&self) -> f64 {
         self.votes.sum / self.turnout.minutes
     }
 
     /// The sum of the squared differences between the votes and their mean.
-    fn apart(&self) -> f64 {
+    fn squared_deviations(&self) -> f64 {
         (self.votes.squares - self.votes.sum * self.mean()).max(0.0)
     }
 }
 
 /// The votes and the number of voters in some minutes.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Poll {
-    turnout: Sums<Voters, Turnout>,
-    votes: Sums<Subject, Votes>,
+pub(crate) struct VoteTotals {
+    turnout: KeyedSums<VotingMinutes, VoterCount>,
+    votes: KeyedSums<VoteSubject, VoteSums>,
 }
 
-impl Poll {
-    pub(crate) fn absorb(&mut self, other: &Poll) {
+impl VoteTotals {
+    pub(crate) fn absorb(&mut self, other: &VoteTotals) {
         self.turnout.absorb(&other.turnout);
         self.votes.absorb(&other.votes);
     }
 
     /// Only the votes on the share of requests that fail.
-    pub(crate) fn only_failures(&self) -> Poll {
-        let subject = Subject::Failures;
-        Poll { turnout: self.turnout.only(subject.voters()), votes: self.votes.only(subject) }
+    pub(crate) fn only_failures(&self) -> VoteTotals {
+        let subject = VoteSubject::Failures;
+        VoteTotals { turnout: self.turnout.only(subject.voters()), votes: self.votes.only(subject) }
     }
 
     /// The vote of a minute, given the number of values and their total for each subject.
-    pub(crate) fn of_minute(counts: &Sums<Voters, u64>, subjects: &Sums<Subject, f64>) -> Poll {
+    pub(crate) fn from_minute(
+        counts: &KeyedSums<VotingMinutes, u64>,
+        subjects: &KeyedSums<VoteSubject, f64>,
+    ) -> VoteTotals {
         let mut count_of = counts.cursor();
-        let vote = |(subject, sum): &(Subject, f64)| {
+        let vote = |(subject, sum): &(VoteSubject, f64)| {
             let count = count_of(subject.voters()).filter(|count| *count > 0)?;
             let vote = subject.vote(sum / float(count));
             let (squares, highest, lowest) = (vote * vote, vote, vote);
-            Some((*subject, Votes { sum: vote, squares, highest, lowest, minutes: 1.0 }))
+            Some((*subject, VoteSums { sum: vote, squares, highest, lowest, minutes: 1.0 }))
         };
-        let turnout = |(voters, count): &(Voters, u64)| {
-            (*count > 0).then(|| (*voters, Turnout { minutes: 1.0, inverse: 1.0 / float(*count) }))
+        let turnout = |(voters, count): &(VotingMinutes, u64)| {
+            (*count > 0)
+                .then(|| (*voters, VoterCount { minutes: 1.0, inverse: 1.0 / float(*count) }))
         };
-        Poll {
-            turnout: Sums::new(counts.entries().iter().filter_map(turnout).collect()),
-            votes: Sums::new(subjects.entries().iter().filter_map(vote).collect()),
+        VoteTotals {
+            turnout: KeyedSums::new(counts.entries().iter().filter_map(turnout).collect()),
+            votes: KeyedSums::new(subjects.entries().iter().filter_map(vote).collect()),
         }
     }
 
     /// The subjects that increased since the minutes before, by more than chance.
-    pub(crate) fn risen_since(&self, before: &Poll) -> BTreeSet<Subject> {
-        let voted = before.votes.beside(&self.votes).filter(|(_, [_, now])| now.minutes > 0.0);
+    pub(crate) fn risen_since(&self, before: &VoteTotals) -> BTreeSet<VoteSubject> {
+        let voted = before.votes.zip_by_key(&self.votes).filter(|(_, [_, now])| now.minutes > 0.0);
         let (voted, mut risen) = (Vec::from_iter(voted), BTreeSet::new());
         for of_a_kind in voted.chunk_by(|a, b| discriminant(&a.0) == discriminant(&b.0)) {
             let (mut of_before, mut of_now) = (before.turnout.cursor(), self.turnout.cursor());
             risen.extend(of_a_kind.iter().filter_map(|(subject, [earlier, now])| {
-                let earlier = Side { turnout: of_before(subject.voters())?, votes: *earlier };
-                let now = Side { turnout: of_now(subject.voters())?, votes: *now };
+                let earlier = SideVotes { turnout: of_before(subject.voters())?, votes: *earlier };
+                let now = SideVotes { turnout: of_now(subject.voters())?, votes: *now };
                 subject.stands_out((earlier, now), of_a_kind.len()).then_some(*subject)
             }));
         }
@@ -203,33 +209,34 @@ impl Poll {
     }
 }
 
-impl Subject {
+impl VoteSubject {
     /// Whether it rose by more than one of this many subjects would by chance.
-    fn stands_out(self, sides @ (before, now): (Side, Side), subjects: usize) -> bool {
+    fn stands_out(self, sides @ (before, now): (SideVotes, SideVotes), subjects: usize) -> bool {
         if now.mean() <= before.mean() {
             return false;
         }
         let tries = (1.0 + before.turnout.minutes / now.turnout.minutes) * float(subjects as u64);
         // Beyond x standard deviations, the probability is less than exp(-x²/2) / 2.
         let needed = (2.0 * (tries / (2.0 * CHANCE)).ln()).sqrt();
-        self.deviations(sides) >= needed || self.is_plain(sides)
+        self.z_score(sides) >= needed || self.is_plain(sides)
     }
 
     /// Whether the value in every one of several minutes is much higher than in any minute before.
-    fn is_plain(self, (before, now): (Side, Side)) -> bool {
+    fn is_plain(self, (before, now): (SideVotes, SideVotes)) -> bool {
         let is_unanimous = now.votes.minutes >= now.turnout.minutes
             && now.turnout.minutes > 1.0
             && now.votes.lowest > before.votes.highest;
         let risen = now.mean() - before.mean();
         let mean =
             (before.votes.sum + now.votes.sum) / (before.turnout.minutes + now.turnout.minutes);
-        let of_side = |Side { turnout, .. }: &Side| turnout.inverse / turnout.minutes.powi(2);
+        let of_side =
+            |SideVotes { turnout, .. }: &SideVotes| turnout.inverse / turnout.minutes.powi(2);
         let error = (self.variance(mean) * (of_side(&before) + of_side(&now))).sqrt();
         is_unanimous && risen >= PLAIN.max(PLAIN_DEVIATIONS * error)
     }
 
     /// The increase in standard deviations.
-    fn deviations(self, (before, now): (Side, Side)) -> f64 {
+    fn z_score(self, (before, now): (SideVotes, SideVotes)) -> f64 {
         let counts = (before.turnout.minutes, now.turnout.minutes);
         let minutes = counts.0 + counts.1;
         let risen = now.mean() - before.mean();
@@ -246,19 +253,19 @@ impl Subject {
             let assumed = ASSUMED.0 * ASSUMED.1 * by_chance;
             ((seen + assumed) / (freedom + ASSUMED.0)).max(by_chance)
         };
-        let all = variance(before.apart() + now.apart(), minutes - 2.0);
+        let all = variance(before.squared_deviations() + now.squared_deviations(), minutes - 2.0);
         let together = all * (1.0 / counts.0 + 1.0 / counts.1);
         // Many calm minutes before do not mean that those in question are calm.
-        let each = variance(before.apart(), counts.0 - 1.0) / counts.0
-            + variance(now.apart(), counts.1 - 1.0) / counts.1;
+        let each = variance(before.squared_deviations(), counts.0 - 1.0) / counts.0
+            + variance(now.squared_deviations(), counts.1 - 1.0) / counts.1;
         let error = together.max(each).sqrt().max(f64::MIN_POSITIVE);
-        normal(risen / error, minutes - 2.0 + ASSUMED.0)
+        student_to_normal(risen / error, minutes - 2.0 + ASSUMED.0)
     }
 }
 
 /// Converts a deviation of Student's distribution, whose variance is known from only a few minutes,
 /// to an equally improbable one of the normal distribution. This is Wallace's approximation.
-fn normal(deviation: f64, freedom: f64) -> f64 {
+fn student_to_normal(deviation: f64, freedom: f64) -> f64 {
     let scale = (8.0 * freedom + 1.0) / (8.0 * freedom + 3.0);
     scale * (freedom * (deviation * deviation / freedom).ln_1p()).sqrt()
 }
@@ -267,18 +274,18 @@ fn normal(deviation: f64, freedom: f64) -> f64 {
 mod tests {
     use super::*;
 
-    fn minutes(shares: &[f64]) -> Poll {
-        let mut sum = Poll::default();
+    fn minutes(shares: &[f64]) -> VoteTotals {
+        let mut sum = VoteTotals::default();
         for share in shares {
-            let counts = Sums::new(vec![(Voters::Requests, 100)]);
-            let failures = Sums::new(vec![(Subject::Failures, share * 100.0)]);
-            sum.absorb(&Poll::of_minute(&counts, &failures));
+            let counts = KeyedSums::new(vec![(VotingMinutes::Requests, 100)]);
+            let failures = KeyedSums::new(vec![(VoteSubject::Failures, share * 100.0)]);
+            sum.absorb(&VoteTotals::from_minute(&counts, &failures));
         }
         sum
     }
 
     fn has_risen(before: &[f64], now: &[f64]) -> bool {
-        minutes(now).risen_since(&minutes(before)).contains(&Subject::Failures)
+        minutes(now).risen_since(&minutes(before)).contains(&VoteSubject::Failures)
     }
 
     #[test]

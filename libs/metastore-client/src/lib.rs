@@ -3,12 +3,14 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_catalog::{CommandError, Incarnation, ObjectMeta, Outcome, Request, ShardId, View};
+use clew_catalog::{
+    CatalogRequest, CatalogView, CommandError, CommandOutcome, Incarnation, ObjectMeta, ShardId,
+};
 use clew_model::ErrorKind;
-use clew_node::rpc::{Channel, MESSAGE_BYTES_MAX};
-use clew_node::{Clock, Problem};
+use clew_net::rpc::{Channel, MESSAGE_BYTES_MAX};
 use clew_proto::metastore::v1::metastore_service_client::MetastoreServiceClient;
 use clew_proto::metastore::v1::{ApplyRequest, FlushesOf, ViewRequest, ViewResponse};
+use clew_runtime::{Clock, ServiceError};
 use tonic::{Response, Status};
 
 /// How long to wait for a response. The metastore itself gives up earlier.
@@ -19,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 pub enum ApplyError {
     /// It is unknown whether the command was applied. It may be sent again.
     #[error("the metastore: {0}")]
-    Metastore(#[from] Problem),
+    Metastore(#[from] ServiceError),
     #[error("the catalog refused: {0}")]
     Refused(#[from] CommandError),
 }
@@ -33,18 +35,18 @@ impl ApplyError {
     }
 
     /// The problem to report, with the code `refused` if the catalog refused the command.
-    pub fn into_problem(self, refused: &'static str) -> Problem {
+    pub fn into_problem(self, refused: &'static str) -> ServiceError {
         match self {
             ApplyError::Metastore(problem) => problem,
             ApplyError::Refused(refusal) => {
-                Problem::new(refusal.kind(), refused, refusal.to_string())
+                ServiceError::new(refusal.kind(), refused, refusal.to_string())
             }
         }
     }
 }
 
-impl From<ApplyError> for Problem {
-    fn from(error: ApplyError) -> Problem {
+impl From<ApplyError> for ServiceError {
+    fn from(error: ApplyError) -> ServiceError {
         error.into_problem("refused")
     }
 }
@@ -76,7 +78,7 @@ impl MetastoreClient {
     ///
     /// # Errors
     /// [`ApplyError`], which says whether the command may have been applied.
-    pub async fn apply<R: Request>(&self, request: R) -> Result<R::Answer, ApplyError> {
+    pub async fn apply<R: CatalogRequest>(&self, request: R) -> Result<R::Answer, ApplyError> {
         Ok(self.apply_at(request).await?.1)
     }
 
@@ -84,53 +86,56 @@ impl MetastoreClient {
     ///
     /// # Errors
     /// The same.
-    pub async fn apply_at<R: Request>(&self, request: R) -> Result<(u64, R::Answer), ApplyError> {
+    pub async fn apply_at<R: CatalogRequest>(
+        &self,
+        request: R,
+    ) -> Result<(u64, R::Answer), ApplyError> {
         let command = Bytes::from(request.into_command().encode(self.clock.now_unix()));
         let mut client = self.client.clone();
-        let answer = self.limited(Box::pin(client.apply(ApplyRequest { command }))).await?;
-        let outcome = Outcome::decode(&answer.outcome).map_err(unreadable)?;
+        let answer = self.call(Box::pin(client.apply(ApplyRequest { command }))).await?;
+        let outcome = CommandOutcome::decode(&answer.outcome).map_err(decode_error)?;
         Ok((answer.revision, R::answer(outcome)?))
     }
 
     /// Reads a part of the catalog.
     ///
     /// # Errors
-    /// [`Problem`] if the metastore is unavailable.
-    pub async fn read(&self, request: ViewRequest) -> Result<ViewResponse, Problem> {
+    /// [`ServiceError`] if the metastore is unavailable.
+    pub async fn read(&self, request: ViewRequest) -> Result<ViewResponse, ServiceError> {
         let mut client = self.client.clone();
-        self.limited(Box::pin(client.view(request))).await
+        self.call(Box::pin(client.view(request))).await
     }
 
     /// The shards, with the blocks of one tenant, or of all tenants.
     ///
     /// # Errors
-    /// [`Problem`] if the metastore is unavailable or its response is malformed.
-    pub async fn view(&self, tenant: Option<&str>) -> Result<View, Problem> {
+    /// [`ServiceError`] if the metastore is unavailable or its response is malformed.
+    pub async fn view(&self, tenant: Option<&str>) -> Result<CatalogView, ServiceError> {
         let tenants = tenant.map(str::to_owned).into_iter().collect();
         let answer = self.read(ViewRequest { tenants, ..ViewRequest::default() }).await?;
-        View::decode(&answer.view).map_err(unreadable)
+        CatalogView::decode(&answer.view).map_err(decode_error)
     }
 
     /// The shards and their watermarks, without any blocks.
     ///
     /// # Errors
-    /// [`Problem`] if the metastore is unavailable or its response is malformed.
-    pub async fn shards(&self) -> Result<View, Problem> {
+    /// [`ServiceError`] if the metastore is unavailable or its response is malformed.
+    pub async fn shards(&self) -> Result<CatalogView, ServiceError> {
         let request = ViewRequest { shards_only: true, ..ViewRequest::default() };
-        View::decode(&self.read(request).await?.view).map_err(unreadable)
+        CatalogView::decode(&self.read(request).await?.view).map_err(decode_error)
     }
 
     /// The objects flushed from the log of a shard `within` the last time, oldest first. The
     /// metastore measures the time.
     ///
     /// # Errors
-    /// [`Problem`] if the metastore is unavailable or its response is malformed.
+    /// [`ServiceError`] if the metastore is unavailable or its response is malformed.
     pub async fn flushes(
         &self,
         shard: ShardId,
         incarnation: Incarnation,
         within: Duration,
-    ) -> Result<Vec<ObjectMeta>, Problem> {
+    ) -> Result<Vec<ObjectMeta>, ServiceError> {
         let within = u64::try_from(within.as_nanos()).unwrap_or(u64::MAX);
         let flushes_of = FlushesOf {
             shard: shard.0,
@@ -141,20 +146,20 @@ impl MetastoreClient {
         let request = ViewRequest { flushes_of: Some(flushes_of), ..ViewRequest::default() };
         let answer = self.read(request).await?;
         let objects = answer.flushes.iter().map(|bytes| ObjectMeta::decode(bytes));
-        objects.collect::<Result<_, _>>().map_err(unreadable)
+        objects.collect::<Result<_, _>>().map_err(decode_error)
     }
 
     /// Waits for the response of the metastore to any call, but not forever.
     ///
     /// # Errors
-    /// [`Problem`] if the call fails or takes too long.
-    pub async fn limited<T>(
+    /// [`ServiceError`] if the call fails or takes too long.
+    pub async fn call<T>(
         &self,
         call: impl Future<Output = Result<Response<T>, Status>>,
-    ) -> Result<T, Problem> {
+    ) -> Result<T, ServiceError> {
         match self.clock.timeout(self.timeout, call).await {
             Some(answer) => Ok(answer?.into_inner()),
-            None => Err(Problem::new(
+            None => Err(ServiceError::new(
                 ErrorKind::Unavailable,
                 "metastore_silent",
                 "the metastore does not respond",
@@ -163,7 +168,7 @@ impl MetastoreClient {
     }
 }
 
-fn unreadable(error: impl std::fmt::Display) -> Problem {
+fn decode_error(error: impl std::fmt::Display) -> ServiceError {
     let message = format!("cannot read the response of the metastore: {error}");
-    Problem::new(ErrorKind::Internal, "metastore_answer", message)
+    ServiceError::new(ErrorKind::Internal, "metastore_answer", message)
 }

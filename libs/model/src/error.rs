@@ -5,7 +5,7 @@ use crate::wire::WireError;
 
 /// The caller's next step. A kind exists only where callers act differently.
 ///
-/// The mapping to HTTP and gRPC status codes lives in `clew_node::status`, nowhere else.
+/// The mapping to HTTP and gRPC status codes lives in `clew_runtime::error`, nowhere else.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum ErrorKind {
     /// The request can never succeed as it is: fix it.

@@ -12,10 +12,12 @@
 //!   idempotent.
 
 mod block;
+pub mod byte_reader;
 pub mod error;
 pub mod id;
+mod injected_bug;
+pub mod log_buckets;
 pub mod otlp;
-mod planted;
 pub mod tenant;
 pub mod time;
 pub mod trace;
@@ -24,7 +26,7 @@ pub mod wire;
 pub use block::TenantBlock;
 pub use error::{ErrorKind, ModelError};
 pub use id::{IdError, SpanId, TraceId};
-pub use planted::planted;
+pub use injected_bug::is_bug_injected;
 pub use tenant::{TenantError, TenantId};
-pub use time::{Period, UnixNanos};
+pub use time::{TimeInterval, UnixNanos};
 pub use trace::{Trace, TraceSummary};

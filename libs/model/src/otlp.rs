@@ -16,9 +16,10 @@ mod schema;
 pub use ignored::IgnoredFields;
 pub use json::{json_copy_len, json_to_protobuf, transcode_json};
 pub use request::{
-    RejectReason, Rejections, Scan, ScanLimits, mend_text, regroup, scan, unwrap_trace_response,
+    RejectReason, Rejections, ScanLimits, ScannedRequest, regroup, repair_utf8, scan,
+    unwrap_trace_response,
 };
-pub use sampled::{sender_weight, weight_of_state, whole_weight};
+pub use sampled::{round_weight, sender_weight, weight_from_trace_state};
 pub use to_json::{
     IdStyle, any_value_to_json, write_resource_spans_json, write_resource_spans_json_as,
 };

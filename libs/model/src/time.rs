@@ -28,22 +28,22 @@ impl UnixNanos {
 }
 
 /// The start and end of something, in nanoseconds since the epoch. Senders leave times out: a start
-/// of zero is unknown, and in [`Period::default`] both are.
+/// of zero is unknown, and in [`TimeInterval::default`] both are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Period {
+pub struct TimeInterval {
     /// Its first nanosecond; 0 if it is not known.
     pub start: u64,
     /// Its last nanosecond, never before the start.
     pub end: u64,
 }
 
-impl Period {
+impl TimeInterval {
     /// The period of a span that was sent with these times. Without a start it happened at its end;
     /// one whose clock ran backwards ends when it starts.
-    pub const fn of_span(start: u64, end: u64) -> Period {
+    pub const fn from_span_times(start: u64, end: u64) -> TimeInterval {
         match start {
-            0 => Period { start: end, end },
-            _ => Period { start, end: if end < start { start } else { end } },
+            0 => TimeInterval { start: end, end },
+            _ => TimeInterval { start, end: if end < start { start } else { end } },
         }
     }
 
@@ -61,19 +61,19 @@ impl Period {
 
     /// The shortest period that contains both, as far as they are known.
     #[must_use]
-    pub fn covering(self, other: Period) -> Period {
+    pub fn covering(self, other: TimeInterval) -> TimeInterval {
         match (self.is_known(), other.is_known()) {
             (false, _) => other,
             (_, false) => self,
-            _ => Period { start: self.start.min(other.start), end: self.end.max(other.end) },
+            _ => TimeInterval { start: self.start.min(other.start), end: self.end.max(other.end) },
         }
     }
 
     /// The period of a span of something that lasted as `whole`: a span without times is taken to
     /// have happened when that began.
     #[must_use]
-    pub const fn within(self, whole: Period) -> Period {
-        if self.is_known() { self } else { Period { start: whole.start, end: whole.start } }
+    pub const fn within(self, whole: TimeInterval) -> TimeInterval {
+        if self.is_known() { self } else { TimeInterval { start: whole.start, end: whole.start } }
     }
 }
 
@@ -83,12 +83,12 @@ mod tests {
 
     #[test]
     fn what_is_not_known_does_not_count() {
-        let all =
-            [(0, 0), (20, 90), (0, 100), (30, 10), (0, 0)].map(|(s, e)| Period::of_span(s, e));
-        let whole = all.into_iter().fold(Period::default(), Period::covering);
-        assert_eq!(whole, Period { start: 20, end: 100 });
+        let all = [(0, 0), (20, 90), (0, 100), (30, 10), (0, 0)]
+            .map(|(s, e)| TimeInterval::from_span_times(s, e));
+        let whole = all.into_iter().fold(TimeInterval::default(), TimeInterval::covering);
+        assert_eq!(whole, TimeInterval { start: 20, end: 100 });
         let within = all.map(|period| (period.within(whole).start, period.within(whole).nanos()));
         assert_eq!(within, [(20, 0), (20, 70), (100, 0), (30, 0), (20, 0)]);
-        assert!(!Period::default().covering(Period::default()).is_known());
+        assert!(!TimeInterval::default().covering(TimeInterval::default()).is_known());
     }
 }

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 pub(crate) use self::encode::{ResourceGroup, ScopeGroup, group_spans};
-pub use self::merge::{Version, is_preferred};
+pub use self::merge::{SpanVersion, is_preferred};
 pub use self::summary::{RootRank, SERVICE_NAME, ServiceStats, TraceSummary};
 use crate::TraceId;
 

@@ -3,6 +3,8 @@
 //! Source: the protobuf encoding specification (varints, tags, length-delimited fields). Groups
 //! (wire types 3 and 4) are refused: OTLP has none.
 
+use crate::byte_reader::{ByteReader, DecodeContext};
+
 /// Bytes that are not a protobuf message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum WireError {
@@ -28,7 +30,7 @@ pub enum WireError {
 
 /// The value of one field.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Value<'a> {
+pub enum WireValue<'a> {
     /// Wire type 0.
     Varint(u64),
     /// Wire type 1.
@@ -41,19 +43,19 @@ pub enum Value<'a> {
 
 /// One field of a message.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Field<'a> {
+pub struct ProtobufField<'a> {
     pub number: u32,
-    pub value: Value<'a>,
+    pub value: WireValue<'a>,
 }
 
-impl<'a> Field<'a> {
+impl<'a> ProtobufField<'a> {
     /// The value as bytes.
     ///
     /// # Errors
     /// [`WireError::WrongType`] for any other wire type.
     pub fn bytes(&self) -> Result<&'a [u8], WireError> {
         match self.value {
-            Value::Bytes(bytes) => Ok(bytes),
+            WireValue::Bytes(bytes) => Ok(bytes),
             _ => Err(WireError::WrongType(self.number)),
         }
     }
@@ -72,7 +74,7 @@ impl<'a> Field<'a> {
     /// [`WireError::WrongType`] for any other wire type.
     pub fn varint(&self) -> Result<u64, WireError> {
         match self.value {
-            Value::Varint(value) => Ok(value),
+            WireValue::Varint(value) => Ok(value),
             _ => Err(WireError::WrongType(self.number)),
         }
     }
@@ -83,7 +85,7 @@ impl<'a> Field<'a> {
     /// [`WireError::WrongType`] for any other wire type.
     pub fn fixed64(&self) -> Result<u64, WireError> {
         match self.value {
-            Value::Fixed64(value) => Ok(value),
+            WireValue::Fixed64(value) => Ok(value),
             _ => Err(WireError::WrongType(self.number)),
         }
     }
@@ -94,7 +96,7 @@ impl<'a> Field<'a> {
     /// [`WireError::WrongType`] for any other wire type.
     pub fn fixed32(&self) -> Result<u32, WireError> {
         match self.value {
-            Value::Fixed32(value) => Ok(value),
+            WireValue::Fixed32(value) => Ok(value),
             _ => Err(WireError::WrongType(self.number)),
         }
     }
@@ -102,19 +104,38 @@ impl<'a> Field<'a> {
 
 /// Reads the fields of one message in order.
 #[derive(Debug, Clone, Copy)]
-pub struct Reader<'a> {
-    rest: &'a [u8],
+pub struct ProtobufReader<'a> {
+    bytes: ByteReader<'a, ProtobufContext>,
 }
 
-impl<'a> Reader<'a> {
+#[derive(Debug, Clone, Copy)]
+struct ProtobufContext;
+
+impl DecodeContext for ProtobufContext {
+    type Error = WireError;
+
+    #[inline]
+    fn truncated(self) -> WireError {
+        WireError::Truncated
+    }
+
+    /// Varints are all that a protobuf reader can find corrupt.
+    #[inline]
+    fn corrupt(self, _: &'static str) -> WireError {
+        WireError::VarintTooLong
+    }
+}
+
+impl<'a> ProtobufReader<'a> {
     /// A reader of the message in `bytes`.
-    pub const fn new(bytes: &'a [u8]) -> Reader<'a> {
-        Reader { rest: bytes }
+    #[inline]
+    pub fn new(bytes: &'a [u8]) -> ProtobufReader<'a> {
+        ProtobufReader { bytes: ByteReader::new(ProtobufContext, bytes) }
     }
 
     /// The bytes not read yet. What a field took is the difference of two calls.
     pub const fn rest(&self) -> &'a [u8] {
-        self.rest
+        self.bytes.rest()
     }
 
     /// The next field, or `None` at the end of the message.
@@ -122,8 +143,8 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// [`WireError`] when the bytes are no field; the reader is then at an unspecified place.
     #[inline]
-    pub fn next_field(&mut self) -> Result<Option<Field<'a>>, WireError> {
-        if self.rest.is_empty() {
+    pub fn next_field(&mut self) -> Result<Option<ProtobufField<'a>>, WireError> {
+        if self.bytes.rest().is_empty() {
             return Ok(None);
         }
         let tag = self.varint()?;
@@ -132,16 +153,16 @@ impl<'a> Reader<'a> {
             return Err(WireError::BadTag);
         }
         let value = match tag & 7 {
-            0 => Value::Varint(self.varint()?),
-            1 => Value::Fixed64(u64::from_le_bytes(self.array()?)),
+            0 => WireValue::Varint(self.varint()?),
+            1 => WireValue::Fixed64(u64::from_le_bytes(self.bytes.array()?)),
             2 => {
                 let length = usize::try_from(self.varint()?).map_err(|_| WireError::Truncated)?;
-                Value::Bytes(self.take(length)?)
+                WireValue::Bytes(self.bytes.take(length)?)
             }
-            5 => Value::Fixed32(u32::from_le_bytes(self.array()?)),
+            5 => WireValue::Fixed32(u32::from_le_bytes(self.bytes.array()?)),
             _ => return Err(WireError::BadTag),
         };
-        Ok(Some(Field { number, value }))
+        Ok(Some(ProtobufField { number, value }))
     }
 
     /// Reads a number without a tag, as in a packed field.
@@ -150,49 +171,19 @@ impl<'a> Reader<'a> {
     /// It is cut off, or too long.
     #[inline]
     pub fn varint(&mut self) -> Result<u64, WireError> {
-        if let [byte, rest @ ..] = self.rest
-            && *byte < 0x80
-        {
-            self.rest = rest;
-            return Ok(u64::from(*byte));
-        }
-        let mut value = 0u64;
-        for (at, byte) in self.rest.iter().enumerate().take(10) {
-            value |= u64::from(byte & 0x7f) << (7 * at);
-            if byte & 0x80 == 0 {
-                self.rest = &self.rest[at + 1..];
-                return Ok(value);
-            }
-        }
-        Err(if self.rest.len() < 10 { WireError::Truncated } else { WireError::VarintTooLong })
-    }
-
-    #[inline]
-    fn take(&mut self, length: usize) -> Result<&'a [u8], WireError> {
-        if length > self.rest.len() {
-            return Err(WireError::Truncated);
-        }
-        let (taken, rest) = self.rest.split_at(length);
-        self.rest = rest;
-        Ok(taken)
-    }
-
-    #[inline]
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], WireError> {
-        let taken = self.take(N)?;
-        taken.try_into().map_err(|_| WireError::Truncated)
+        self.bytes.varint()
     }
 }
 
-impl<'a> Iterator for Reader<'a> {
-    type Item = Result<Field<'a>, WireError>;
+impl<'a> Iterator for ProtobufReader<'a> {
+    type Item = Result<ProtobufField<'a>, WireError>;
 
-    /// As [`Reader::next_field`]; after an error the iterator ends.
+    /// As [`ProtobufReader::next_field`]; after an error the iterator ends.
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         let item = self.next_field().transpose();
         if matches!(item, Some(Err(_))) {
-            self.rest = &[];
+            *self = ProtobufReader::new(&[]);
         }
         item
     }
@@ -295,14 +286,14 @@ mod tests {
             let mut bytes = Vec::new();
             put_varint(&mut bytes, value);
             prop_assert_eq!(bytes.len(), varint_len(value));
-            let mut reader = Reader::new(&bytes);
+            let mut reader = ProtobufReader::new(&bytes);
             prop_assert_eq!(reader.varint(), Ok(value));
-            prop_assert!(reader.rest.is_empty());
+            prop_assert!(reader.rest().is_empty());
         }
 
         #[test]
         fn any_bytes_end_without_panic(bytes: Vec<u8>) {
-            let fields = Reader::new(&bytes).count();
+            let fields = ProtobufReader::new(&bytes).count();
             prop_assert!(fields <= bytes.len());
         }
     }
@@ -314,11 +305,11 @@ mod tests {
         put_fixed64_field(&mut bytes, 2, 7);
         put_bytes_field(&mut bytes, 3, b"abc");
         put_fixed32_field(&mut bytes, 100, 9);
-        let fields: Vec<_> = Reader::new(&bytes).map(|f| f.unwrap()).collect();
-        assert_eq!(fields[0], Field { number: 1, value: Value::Varint(300) });
-        assert_eq!(fields[1], Field { number: 2, value: Value::Fixed64(7) });
-        assert_eq!(fields[2], Field { number: 3, value: Value::Bytes(b"abc") });
-        assert_eq!(fields[3], Field { number: 100, value: Value::Fixed32(9) });
+        let fields: Vec<_> = ProtobufReader::new(&bytes).map(|f| f.unwrap()).collect();
+        assert_eq!(fields[0], ProtobufField { number: 1, value: WireValue::Varint(300) });
+        assert_eq!(fields[1], ProtobufField { number: 2, value: WireValue::Fixed64(7) });
+        assert_eq!(fields[2], ProtobufField { number: 3, value: WireValue::Bytes(b"abc") });
+        assert_eq!(fields[3], ProtobufField { number: 100, value: WireValue::Fixed32(9) });
     }
 
     #[test]
@@ -336,11 +327,11 @@ mod tests {
 
     #[test]
     fn damaged_messages_are_errors() {
-        assert_eq!(Reader::new(&[0x0a, 5, 1]).next_field(), Err(WireError::Truncated));
-        assert_eq!(Reader::new(&[0x08]).next_field(), Err(WireError::Truncated));
-        assert_eq!(Reader::new(&[0x08, 0x80]).next_field(), Err(WireError::Truncated));
-        assert_eq!(Reader::new(&[0xff; 11]).next_field(), Err(WireError::VarintTooLong));
-        assert_eq!(Reader::new(&[0x0b]).next_field(), Err(WireError::BadTag));
-        assert_eq!(Reader::new(&[0x00, 0]).next_field(), Err(WireError::BadTag));
+        assert_eq!(ProtobufReader::new(&[0x0a, 5, 1]).next_field(), Err(WireError::Truncated));
+        assert_eq!(ProtobufReader::new(&[0x08]).next_field(), Err(WireError::Truncated));
+        assert_eq!(ProtobufReader::new(&[0x08, 0x80]).next_field(), Err(WireError::Truncated));
+        assert_eq!(ProtobufReader::new(&[0xff; 11]).next_field(), Err(WireError::VarintTooLong));
+        assert_eq!(ProtobufReader::new(&[0x0b]).next_field(), Err(WireError::BadTag));
+        assert_eq!(ProtobufReader::new(&[0x00, 0]).next_field(), Err(WireError::BadTag));
     }
 }

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use crate::budget::QueryBudget;
-use crate::error::Error;
+use crate::error::PromqlError;
 use crate::labels::{Labels, NAME};
-use crate::plan::{Grouping, Ranking};
-use crate::reduce::Reduce;
-use crate::row::{Row, RowBuilder, format_value};
+use crate::plan::{Grouping, RankingOperator};
+use crate::reduce::Reducer;
+use crate::row::{RowBuilder, SeriesRow, format_value};
 use crate::sort::{compare_values, sort_by_value};
 
 /// The work for each value that is sorted.
@@ -29,11 +29,11 @@ impl Grouping {
 
     fn groups(
         &self,
-        rows: Vec<Row>,
+        rows: Vec<SeriesRow>,
         budget: &mut QueryBudget,
-    ) -> Result<BTreeMap<Labels, Vec<Row>>, Error> {
-        budget.allocate(rows.iter().map(|row| Row::bytes_for(&row.labels, 0)).sum())?;
-        let mut groups: BTreeMap<Labels, Vec<Row>> = BTreeMap::new();
+    ) -> Result<BTreeMap<Labels, Vec<SeriesRow>>, PromqlError> {
+        budget.allocate(rows.iter().map(|row| SeriesRow::bytes_for(&row.labels, 0)).sum())?;
+        let mut groups: BTreeMap<Labels, Vec<SeriesRow>> = BTreeMap::new();
         for row in rows {
             groups.entry(self.labels(&row.labels)).or_default().push(row);
         }
@@ -43,12 +43,12 @@ impl Grouping {
 
 /// Returns one series per group. `parameters` has one entry for each time.
 pub(crate) fn aggregate(
-    reduce: Reduce,
+    reduce: Reducer,
     parameters: &[f64],
-    rows: Vec<Row>,
+    rows: Vec<SeriesRow>,
     grouping: &Grouping,
     budget: &mut QueryBudget,
-) -> Result<Vec<Row>, Error> {
+) -> Result<Vec<SeriesRow>, PromqlError> {
     budget.spend(rows.len() * parameters.len() * reduce.work())?;
     let mut here = Vec::new();
     let groups = grouping.groups(rows, budget)?.into_iter().map(|(labels, mut rows)| {
@@ -58,7 +58,7 @@ pub(crate) fn aggregate(
             here.extend(rows.iter().filter_map(|row| row.values[at]));
             rows[0].values[at] = (!here.is_empty()).then(|| reduce.of(&mut here, *parameter));
         }
-        Row { labels, values: rows.swap_remove(0).values }
+        SeriesRow { labels, values: rows.swap_remove(0).values }
     });
     Ok(groups.collect())
 }
@@ -66,23 +66,23 @@ pub(crate) fn aggregate(
 /// Keeps some series of each group at each time. If there is only one time, the highest or lowest
 /// ones are sorted by value.
 pub(crate) fn ranked(
-    ranking: Ranking,
+    ranking: RankingOperator,
     parameters: &[f64],
-    rows: Vec<Row>,
+    rows: Vec<SeriesRow>,
     grouping: &Grouping,
     budget: &mut QueryBudget,
-) -> Result<Vec<Row>, Error> {
+) -> Result<Vec<SeriesRow>, PromqlError> {
     budget.spend(rows.len() * parameters.len() * SORT_WORK)?;
     let descending = match ranking {
-        Ranking::Top => Some(true),
-        Ranking::Bottom => Some(false),
-        Ranking::Limit => None,
-        Ranking::LimitRatio => return Ok(sample_by_ratio(parameters, rows)),
+        RankingOperator::Top => Some(true),
+        RankingOperator::Bottom => Some(false),
+        RankingOperator::Limit => None,
+        RankingOperator::LimitRatio => return Ok(sample_by_ratio(parameters, rows)),
     };
     let mut kept = Vec::new();
     for mut rows in grouping.groups(rows, budget)?.into_values() {
         for (at, count) in parameters.iter().enumerate() {
-            let present = |(position, row): (usize, &Row)| Some((position, row.values[at]?));
+            let present = |(position, row): (usize, &SeriesRow)| Some((position, row.values[at]?));
             let mut order: Vec<(usize, f64)> =
                 rows.iter().enumerate().filter_map(present).collect();
             if let Some(descending) = descending {
@@ -97,31 +97,31 @@ pub(crate) fn ranked(
         if let (Some(descending), [_]) = (descending, parameters) {
             sort_by_value(descending, &mut rows);
         }
-        kept.extend(rows.into_iter().filter(Row::is_there));
+        kept.extend(rows.into_iter().filter(SeriesRow::is_there));
     }
     Ok(kept)
 }
 
 /// Keeps about this share of the series, always the same ones. A negative ratio `r` keeps those
 /// that `1 + r` does not.
-fn sample_by_ratio(ratios: &[f64], rows: Vec<Row>) -> Vec<Row> {
+fn sample_by_ratio(ratios: &[f64], rows: Vec<SeriesRow>) -> Vec<SeriesRow> {
     let rows = rows.into_iter().map(|row| {
         let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(&row.labels);
         let point = (hash >> 11) as f64 / (1u64 << 53) as f64;
         let is_kept = |ratio: f64| if ratio >= 0.0 { point < ratio } else { point >= 1.0 + ratio };
         row.filter_map(|at, value| is_kept(ratios[at]).then_some(value))
     });
-    rows.filter(Row::is_there).collect()
+    rows.filter(SeriesRow::is_there).collect()
 }
 
 /// Counts the series of each group that have the same value, which becomes the label `label`.
 pub(crate) fn count_values(
     label: &str,
-    rows: &[Row],
+    rows: &[SeriesRow],
     grouping: &Grouping,
     mut results: RowBuilder,
     budget: &mut QueryBudget,
-) -> Result<Vec<Row>, Error> {
+) -> Result<Vec<SeriesRow>, PromqlError> {
     let is_left_out =
         matches!(grouping, Grouping::Without(names) if names.iter().any(|name| name == label));
     for row in rows {

@@ -3,107 +3,114 @@
 use std::collections::HashMap;
 
 use crate::budget::QueryBudget;
-use crate::error::Error;
+use crate::error::PromqlError;
 use crate::labels::{Labels, NAME};
 use crate::math;
-use crate::plan::{Arithmetic, Comparison, Group, Matching, Operator, SetOperator};
-use crate::row::{Row, RowBuilder, Value, distinct, nameless};
+use crate::plan::{
+    ArithmeticOperator, BinaryOperator, ComparisonOperator, GroupModifier, SetOperator,
+    VectorMatching,
+};
+use crate::row::{PromqlValue, RowBuilder, SeriesRow, distinct, nameless};
 
 /// For each set of labels and each time, the index of the only series with these labels.
-type Only = HashMap<Labels, Vec<Option<u32>>>;
+type UniqueSeriesIndex = HashMap<Labels, Vec<Option<u32>>>;
 
 /// For each set of labels and each time, whether there is a series with these labels.
-type Presence = HashMap<Labels, Vec<bool>>;
+type SeriesPresence = HashMap<Labels, Vec<bool>>;
 
 /// Applies an operator to two values. `None` if a filter removes the value; otherwise a filter
 /// returns `kept`.
-fn apply(operator: Operator, left: f64, right: f64, kept: f64) -> Option<f64> {
+fn apply(operator: BinaryOperator, left: f64, right: f64, kept: f64) -> Option<f64> {
     match operator {
-        Operator::Arithmetic(arithmetic) => Some(arithmetic.of(left, right)),
-        Operator::Truth(comparison) => Some(f64::from(comparison.holds(left, right))),
-        Operator::Filter(comparison) => comparison.holds(left, right).then_some(kept),
+        BinaryOperator::Arithmetic(arithmetic) => Some(arithmetic.of(left, right)),
+        BinaryOperator::Truth(comparison) => Some(f64::from(comparison.holds(left, right))),
+        BinaryOperator::Filter(comparison) => comparison.holds(left, right).then_some(kept),
         // Set operators work on whole series, not on their values.
-        Operator::Set(_) => None,
+        BinaryOperator::Set(_) => None,
     }
 }
 
-impl Arithmetic {
+impl ArithmeticOperator {
     fn of(self, left: f64, right: f64) -> f64 {
         match self {
-            Arithmetic::Add => left + right,
-            Arithmetic::Subtract => left - right,
-            Arithmetic::Multiply => left * right,
-            Arithmetic::Divide => left / right,
-            Arithmetic::Remainder => left % right,
-            Arithmetic::Power => left.powf(right),
-            Arithmetic::Atan2 => left.atan2(right),
-            Arithmetic::Min => math::min(left, right),
-            Arithmetic::Max => math::max(left, right),
+            ArithmeticOperator::Add => left + right,
+            ArithmeticOperator::Subtract => left - right,
+            ArithmeticOperator::Multiply => left * right,
+            ArithmeticOperator::Divide => left / right,
+            ArithmeticOperator::Remainder => left % right,
+            ArithmeticOperator::Power => left.powf(right),
+            ArithmeticOperator::Atan2 => left.atan2(right),
+            ArithmeticOperator::Min => math::min(left, right),
+            ArithmeticOperator::Max => math::max(left, right),
         }
     }
 }
 
-impl Comparison {
+impl ComparisonOperator {
     #[allow(clippy::float_cmp, reason = "users compare as exactly as they ask")]
     fn holds(self, left: f64, right: f64) -> bool {
         match self {
-            Comparison::Equal => left == right,
-            Comparison::NotEqual => left != right,
-            Comparison::Greater => left > right,
-            Comparison::Less => left < right,
-            Comparison::GreaterOrEqual => left >= right,
-            Comparison::LessOrEqual => left <= right,
+            ComparisonOperator::Equal => left == right,
+            ComparisonOperator::NotEqual => left != right,
+            ComparisonOperator::Greater => left > right,
+            ComparisonOperator::Less => left < right,
+            ComparisonOperator::GreaterOrEqual => left >= right,
+            ComparisonOperator::LessOrEqual => left <= right,
         }
     }
 }
 
 /// Evaluates `left operator right`.
 pub(crate) fn binary(
-    operator: Operator,
-    left: Value,
-    right: Value,
-    matching: &Matching,
+    operator: BinaryOperator,
+    left: PromqlValue,
+    right: PromqlValue,
+    matching: &VectorMatching,
     results: RowBuilder,
     budget: &mut QueryBudget,
-) -> Result<Value, Error> {
+) -> Result<PromqlValue, PromqlError> {
     let rows = match (left, right) {
-        (Value::Scalar(left), Value::Scalar(right)) => {
+        (PromqlValue::Scalar(left), PromqlValue::Scalar(right)) => {
             let both = left.into_iter().zip(right);
             let value = |(left, right)| apply(operator, left, right, left).unwrap_or(f64::NAN);
-            return Ok(Value::Scalar(both.map(value).collect()));
+            return Ok(PromqlValue::Scalar(both.map(value).collect()));
         }
-        (Value::Vector(rows), Value::Scalar(numbers)) => {
+        (PromqlValue::Vector(rows), PromqlValue::Scalar(numbers)) => {
             each(rows, |at, value| apply(operator, value, numbers[at], value))
         }
-        (Value::Scalar(numbers), Value::Vector(rows)) => {
+        (PromqlValue::Scalar(numbers), PromqlValue::Vector(rows)) => {
             each(rows, |at, value| apply(operator, numbers[at], value, value))
         }
-        (Value::Vector(left), Value::Vector(right)) => {
-            return Ok(Value::Vector(match operator {
-                Operator::Set(operator) => set(operator, left, right, matching, budget)?,
+        (PromqlValue::Vector(left), PromqlValue::Vector(right)) => {
+            return Ok(PromqlValue::Vector(match operator {
+                BinaryOperator::Set(operator) => set(operator, left, right, matching, budget)?,
                 _ => joined(operator, left, right, matching, results, budget)?,
             }));
         }
-        _ => return Err(Error::Syntax("expected numbers or instant vectors".to_owned())),
+        _ => return Err(PromqlError::Syntax("expected numbers or instant vectors".to_owned())),
     };
-    let rows = if matches!(operator, Operator::Filter(_)) { rows } else { nameless(rows)? };
-    Ok(Value::Vector(rows))
+    let rows = if matches!(operator, BinaryOperator::Filter(_)) { rows } else { nameless(rows)? };
+    Ok(PromqlValue::Vector(rows))
 }
 
-fn each(rows: Vec<Row>, change: impl Fn(usize, f64) -> Option<f64>) -> Vec<Row> {
-    rows.into_iter().map(|row| row.filter_map(&change)).filter(Row::is_there).collect()
+fn each(rows: Vec<SeriesRow>, change: impl Fn(usize, f64) -> Option<f64>) -> Vec<SeriesRow> {
+    rows.into_iter().map(|row| row.filter_map(&change)).filter(SeriesRow::is_there).collect()
 }
 
-impl Matching {
+impl VectorMatching {
     /// The labels that series of both sides are matched by.
     fn key(&self, labels: &Labels) -> Labels {
         let named = |name: &str| self.labels.iter().any(|label| label == name);
         labels.kept(|name| if self.on { named(name) } else { name != NAME && !named(name) })
     }
 
-    fn presence(&self, rows: &[Row], budget: &mut QueryBudget) -> Result<Presence, Error> {
+    fn presence(
+        &self,
+        rows: &[SeriesRow],
+        budget: &mut QueryBudget,
+    ) -> Result<SeriesPresence, PromqlError> {
         budget.allocate(table_bytes::<bool>(rows))?;
-        let mut keys = Presence::new();
+        let mut keys = SeriesPresence::new();
         for row in rows {
             let there = keys.entry(self.key(&row.labels));
             let there = there.or_insert_with(|| vec![false; row.values.len()]);
@@ -114,13 +121,18 @@ impl Matching {
 
     /// For each key, the only one of `rows` with a value at each time. As in Prometheus, there may
     /// be several at times when `others` has no value at all.
-    fn only(&self, rows: &[Row], others: &[Row], budget: &mut QueryBudget) -> Result<Only, Error> {
+    fn only(
+        &self,
+        rows: &[SeriesRow],
+        others: &[SeriesRow],
+        budget: &mut QueryBudget,
+    ) -> Result<UniqueSeriesIndex, PromqlError> {
         budget.allocate(table_bytes::<Option<u32>>(rows))?;
         let mut is_needed = vec![false; others.first().map_or(0, |row| row.values.len())];
         for row in others {
             is_needed.iter_mut().zip(&row.values).for_each(|(any, value)| *any |= value.is_some());
         }
-        let mut keys = Only::new();
+        let mut keys = UniqueSeriesIndex::new();
         for (index, row) in (0..).zip(rows) {
             let only = keys.entry(self.key(&row.labels));
             let only = only.or_insert_with(|| vec![None; row.values.len()]);
@@ -136,19 +148,19 @@ impl Matching {
     /// Series with the value `fill` wherever `others` has a key that `rows` lacks.
     fn missing(
         &self,
-        rows: &[Row],
-        others: &[Row],
+        rows: &[SeriesRow],
+        others: &[SeriesRow],
         fill: Option<f64>,
         budget: &mut QueryBudget,
-    ) -> Result<Vec<Row>, Error> {
+    ) -> Result<Vec<SeriesRow>, PromqlError> {
         let Some(fill) = fill else { return Ok(Vec::new()) };
         let (present, mut missing) = (self.presence(rows, budget)?, Vec::new());
         for (labels, needed) in self.presence(others, budget)? {
-            budget.allocate(Row::bytes_for(&labels, needed.len()))?;
+            budget.allocate(SeriesRow::bytes_for(&labels, needed.len()))?;
             let present = present.get(&labels);
             let is_missing = |at: usize| needed[at] && present.is_none_or(|present| !present[at]);
             let values = (0..needed.len()).map(|at| is_missing(at).then_some(fill)).collect();
-            missing.push(Row { labels, values });
+            missing.push(SeriesRow { labels, values });
         }
         missing.sort_unstable_by(|a, b| a.labels.cmp(&b.labels));
         Ok(missing)
@@ -156,13 +168,14 @@ impl Matching {
 }
 
 /// The most memory of a table with a `T` for each key of `rows` and each time.
-fn table_bytes<T>(rows: &[Row]) -> usize {
-    let bytes = |row: &Row| Row::bytes_for(&row.labels, 0) + row.values.len() * size_of::<T>();
+fn table_bytes<T>(rows: &[SeriesRow]) -> usize {
+    let bytes =
+        |row: &SeriesRow| SeriesRow::bytes_for(&row.labels, 0) + row.values.len() * size_of::<T>();
     rows.iter().map(bytes).sum()
 }
 
-fn several(labels: &Labels) -> Error {
-    Error::Ambiguous(format!(
+fn several(labels: &Labels) -> PromqlError {
+    PromqlError::Ambiguous(format!(
         "several series match on one side, including {labels}: match by more labels, or use group_left or \
          group_right"
     ))
@@ -170,11 +183,11 @@ fn several(labels: &Labels) -> Error {
 
 fn set(
     operator: SetOperator,
-    mut left: Vec<Row>,
-    right: Vec<Row>,
-    matching: &Matching,
+    mut left: Vec<SeriesRow>,
+    right: Vec<SeriesRow>,
+    matching: &VectorMatching,
     budget: &mut QueryBudget,
-) -> Result<Vec<Row>, Error> {
+) -> Result<Vec<SeriesRow>, PromqlError> {
     if operator == SetOperator::Or {
         let more = filtered(right, &matching.presence(&left, budget)?, false, matching);
         left.extend(more);
@@ -186,7 +199,12 @@ fn set(
 
 /// Keeps the values of `rows` at times when there are others with the same key, or when there are
 /// none.
-fn filtered(rows: Vec<Row>, others: &Presence, with_others: bool, matching: &Matching) -> Vec<Row> {
+fn filtered(
+    rows: Vec<SeriesRow>,
+    others: &SeriesPresence,
+    with_others: bool,
+    matching: &VectorMatching,
+) -> Vec<SeriesRow> {
     let rows = rows.into_iter().map(|mut row| {
         let others = others.get(&matching.key(&row.labels));
         for (at, value) in row.values.iter_mut().enumerate() {
@@ -194,18 +212,18 @@ fn filtered(rows: Vec<Row>, others: &Presence, with_others: bool, matching: &Mat
         }
         row
     });
-    rows.filter(Row::is_there).collect()
+    rows.filter(SeriesRow::is_there).collect()
 }
 
 /// Arithmetic and comparisons between matching series.
 fn joined(
-    operator: Operator,
-    mut left: Vec<Row>,
-    mut right: Vec<Row>,
-    matching: &Matching,
+    operator: BinaryOperator,
+    mut left: Vec<SeriesRow>,
+    mut right: Vec<SeriesRow>,
+    matching: &VectorMatching,
     mut results: RowBuilder,
     budget: &mut QueryBudget,
-) -> Result<Vec<Row>, Error> {
+) -> Result<Vec<SeriesRow>, PromqlError> {
     let missing_left = matching.missing(&left, &right, matching.fill_left, budget)?;
     right.extend(matching.missing(&right, &left, matching.fill_right, budget)?);
     left.extend(missing_left);
@@ -213,7 +231,7 @@ fn joined(
     let (many, one) = if many_left { (left, right) } else { (right, left) };
     let ones = matching.only(&one, &many, budget)?;
     budget.allocate(table_bytes::<bool>(&one))?;
-    let mut matched = Presence::new();
+    let mut matched = SeriesPresence::new();
     for row in many {
         let key = matching.key(&row.labels);
         let Some(ones) = ones.get(&key) else { continue };
@@ -222,7 +240,7 @@ fn joined(
         let mut place = None;
         for (at, value) in row.values.iter().enumerate() {
             let (Some(value), Some(other)) = (*value, ones[at]) else { continue };
-            let Row { labels: other_labels, values: other_values } = &one[other as usize];
+            let SeriesRow { labels: other_labels, values: other_values } = &one[other as usize];
             let Some(counterpart) = other_values[at] else { continue };
             let (left, right) = if many_left { (value, counterpart) } else { (counterpart, value) };
             let Some(result) = apply(operator, left, right, left) else { continue };
@@ -239,7 +257,7 @@ fn joined(
             };
             place = Some((other, index));
             if results.value_mut(index, at).replace(result).is_some() {
-                return Err(Error::Ambiguous(format!(
+                return Err(PromqlError::Ambiguous(format!(
                     "several results have the labels {}: match by more labels",
                     labels()
                 )));
@@ -250,16 +268,21 @@ fn joined(
     Ok(results.finish())
 }
 
-fn result_labels(operator: Operator, matching: &Matching, many: &Labels, one: &Labels) -> Labels {
+fn result_labels(
+    operator: BinaryOperator,
+    matching: &VectorMatching,
+    many: &Labels,
+    one: &Labels,
+) -> Labels {
     let labels = match operator {
-        Operator::Filter(_) => many.clone(),
+        BinaryOperator::Filter(_) => many.clone(),
         _ => many.nameless(),
     };
     let named = |name: &str| matching.labels.iter().any(|label| label == name);
     match &matching.group {
         None if matching.on => labels.kept(named),
         None => labels.kept(|name| !named(name)),
-        Some(Group { labels: added, .. }) => added
+        Some(GroupModifier { labels: added, .. }) => added
             .iter()
             .fold(labels, |labels, name| labels.with(name.clone().into(), one.get(name).into())),
     }

@@ -1,12 +1,12 @@
 //! Limits the memory and the work of one query.
 //!
 //! Only the caller can reserve memory, and it may have to wait for it. So a step that needs more
-//! than is reserved stops before it allocates, with [`Error::MemoryNotReserved`]. The caller
+//! than is reserved stops before it allocates, with [`PromqlError::MemoryNotReserved`]. The caller
 //! reserves more, and runs the step again.
 
 use std::sync::{Arc, Weak};
 
-use crate::error::Error;
+use crate::error::PromqlError;
 
 /// Maximum work of a query, in units of about one operation on one value. This takes seconds.
 const WORK_MAX: usize = 2_000_000_000;
@@ -40,7 +40,7 @@ impl QueryBudget {
         self.used_bytes
     }
 
-    /// Makes steps fail with [`Error::Cancelled`] once the guard is dropped. It replaces any
+    /// Makes steps fail with [`PromqlError::Cancelled`] once the guard is dropped. It replaces any
     /// earlier guard.
     pub fn cancel_on_drop(&mut self) -> CancelGuard {
         let alive = Arc::new(());
@@ -49,15 +49,15 @@ impl QueryBudget {
     }
 
     /// Fails unless this many more bytes are reserved.
-    pub(crate) fn ensure(&self, bytes: usize) -> Result<(), Error> {
+    pub(crate) fn ensure(&self, bytes: usize) -> Result<(), PromqlError> {
         match self.used_bytes.saturating_add(bytes) {
-            bytes if bytes > self.reserved_bytes => Err(Error::MemoryNotReserved { bytes }),
+            bytes if bytes > self.reserved_bytes => Err(PromqlError::MemoryNotReserved { bytes }),
             _ => Ok(()),
         }
     }
 
     /// Accounts for memory that is about to be allocated.
-    pub(crate) fn allocate(&mut self, bytes: usize) -> Result<(), Error> {
+    pub(crate) fn allocate(&mut self, bytes: usize) -> Result<(), PromqlError> {
         self.ensure(bytes)?;
         self.used_bytes = self.used_bytes.saturating_add(bytes);
         Ok(())
@@ -73,18 +73,22 @@ impl QueryBudget {
     }
 
     /// Accounts for work that is about to be done.
-    pub(crate) fn spend(&mut self, work: usize) -> Result<(), Error> {
+    pub(crate) fn spend(&mut self, work: usize) -> Result<(), PromqlError> {
         self.work = self.work.saturating_add(work);
         if self.work > WORK_MAX {
             let hint = "use a longer step, a shorter range or fewer series";
-            return Err(Error::TooLarge { what: "operations on values", max: WORK_MAX, hint });
+            return Err(PromqlError::TooLarge {
+                what: "operations on values",
+                max: WORK_MAX,
+                hint,
+            });
         }
         self.check_cancelled()
     }
 
-    pub(crate) fn check_cancelled(&self) -> Result<(), Error> {
+    pub(crate) fn check_cancelled(&self) -> Result<(), PromqlError> {
         match &self.caller {
-            Some(caller) if caller.strong_count() == 0 => Err(Error::Cancelled),
+            Some(caller) if caller.strong_count() == 0 => Err(PromqlError::Cancelled),
             _ => Ok(()),
         }
     }
@@ -92,8 +96,8 @@ impl QueryBudget {
     /// Runs a step that keeps nothing if it fails, so that only its last attempt counts.
     pub(crate) fn attempt<T>(
         &mut self,
-        step: impl FnOnce(&mut QueryBudget) -> Result<T, Error>,
-    ) -> Result<T, Error> {
+        step: impl FnOnce(&mut QueryBudget) -> Result<T, PromqlError>,
+    ) -> Result<T, PromqlError> {
         let before = (self.used_bytes, self.work);
         step(self).inspect_err(|_| (self.used_bytes, self.work) = before)
     }

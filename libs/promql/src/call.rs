@@ -5,34 +5,34 @@ use std::f64::consts::PI;
 use promql_parser::parser::value::ValueType;
 use promql_parser::parser::{Call, Expr};
 
-use crate::compile::{Compiler, millis, unwrapped};
-use crate::error::Error;
-use crate::grid::Grid;
+use crate::compile::{PromqlCompiler, millis, unwrapped};
+use crate::error::PromqlError;
+use crate::grid::EvalGrid;
 use crate::histogram::HistogramFunction;
 use crate::labels::Labels;
 use crate::math::MathFunction;
 use crate::metric::all_metrics;
 use crate::objective::names_slo_series;
 use crate::over_time::RangeFunction;
-use crate::plan::{Arithmetic, MINUTE, Node, Window};
-use crate::reduce::Reduce;
+use crate::plan::{ArithmeticOperator, CounterWindow, MINUTE, PlanNode};
+use crate::reduce::Reducer;
 use crate::relabel::RelabelRule;
 use crate::row::format_value;
-use crate::selector::{Selector, certain_labels};
+use crate::selector::{SeriesSelector, certain_labels};
 
 /// The arguments of a call by their types, which the parser has checked.
 #[derive(Default)]
-struct Arguments {
+struct CallArguments {
     /// The argument with the series: an instant vector, or a range.
     series: Option<Expr>,
-    numbers: Vec<Node>,
+    numbers: Vec<PlanNode>,
     strings: Vec<String>,
 }
 
-impl Compiler {
-    pub(crate) fn call(&mut self, call: Call, grid: Grid) -> Result<Node, Error> {
+impl PromqlCompiler {
+    pub(crate) fn call(&mut self, call: Call, grid: EvalGrid) -> Result<PlanNode, PromqlError> {
         let name = call.func.name;
-        let mut arguments = Arguments::default();
+        let mut arguments = CallArguments::default();
         for argument in call.args.args {
             match unwrapped(*argument) {
                 Expr::StringLiteral(text) => arguments.strings.push(text.val),
@@ -42,7 +42,7 @@ impl Compiler {
                 series => arguments.series = Some(series),
             }
         }
-        let Arguments { series, numbers, strings } = arguments;
+        let CallArguments { series, numbers, strings } = arguments;
         match (series, RangeFunction::from_name(name)) {
             (Some(series), Some(function)) => self.range_function(function, series, numbers, grid),
             (Some(series), None) => self.vector_function(name, series, numbers, strings, grid),
@@ -51,26 +51,26 @@ impl Compiler {
     }
 
     /// A function that is called without series.
-    fn scalar_function(&self, name: &str, numbers: Vec<Node>) -> Result<Node, Error> {
-        let seconds = |millis: i64| Node::Number(millis as f64 / 1_000.0);
+    fn scalar_function(&self, name: &str, numbers: Vec<PlanNode>) -> Result<PlanNode, PromqlError> {
+        let seconds = |millis: i64| PlanNode::Number(millis as f64 / 1_000.0);
         let mut numbers = numbers.into_iter();
         Ok(match (name, numbers.next(), numbers.next()) {
-            ("time", ..) => Node::Time,
-            ("pi", ..) => Node::Number(PI),
+            ("time", ..) => PlanNode::Time,
+            ("pi", ..) => PlanNode::Number(PI),
             ("start", ..) => seconds(self.grid.first()),
             ("end", ..) => seconds(self.grid.last()),
             ("range", ..) => seconds(self.grid.last().saturating_sub(self.grid.first())),
             ("step", ..) => seconds(self.grid.step()),
-            ("vector", Some(number), _) => Node::ToVector(Box::new(number)),
-            ("min_of", Some(a), Some(b)) => Node::arithmetic(Arithmetic::Min, a, b),
-            ("max_of", Some(a), Some(b)) => Node::arithmetic(Arithmetic::Max, a, b),
+            ("vector", Some(number), _) => PlanNode::ToVector(Box::new(number)),
+            ("min_of", Some(a), Some(b)) => PlanNode::arithmetic(ArithmeticOperator::Min, a, b),
+            ("max_of", Some(a), Some(b)) => PlanNode::arithmetic(ArithmeticOperator::Max, a, b),
             _ => match MathFunction::from_name(name) {
                 Some(function @ MathFunction::Calendar(_)) => {
-                    let of = Box::new(Node::ToVector(Box::new(Node::Time)));
-                    Node::Math { function, parameters: Vec::new(), of }
+                    let of = Box::new(PlanNode::ToVector(Box::new(PlanNode::Time)));
+                    PlanNode::Math { function, parameters: Vec::new(), of }
                 }
                 // The parser lets `ln(0)` and `exp(NaN)` pass.
-                _ => return Err(Error::Syntax(format!("{name}() expects series"))),
+                _ => return Err(PromqlError::Syntax(format!("{name}() expects series"))),
             },
         })
     }
@@ -79,10 +79,10 @@ impl Compiler {
         &mut self,
         name: &str,
         series: Expr,
-        parameters: Vec<Node>,
+        parameters: Vec<PlanNode>,
         strings: Vec<String>,
-        grid: Grid,
-    ) -> Result<Node, Error> {
+        grid: EvalGrid,
+    ) -> Result<PlanNode, PromqlError> {
         let (labels, times) = match &series {
             Expr::VectorSelector(selector) => {
                 let times = self.modified(grid, selector.at.as_ref(), selector.offset.as_ref())?;
@@ -93,58 +93,65 @@ impl Compiler {
         };
         match (name, series.value_type()) {
             ("absent_over_time", _) => return self.absent_over_time(labels, series, grid),
-            (_, ValueType::Matrix) => return Err(Error::unsupported(format_args!("{name}()"))),
+            (_, ValueType::Matrix) => {
+                return Err(PromqlError::unsupported(format_args!("{name}()")));
+            }
             _ => {}
         }
         let of = self.boxed(series, grid)?;
         let descending = name.ends_with("_desc");
         Ok(match (name, strings.as_slice()) {
-            ("scalar", _) => Node::ToScalar(of),
-            ("absent", _) => Node::Absent { labels, of },
-            ("timestamp", _) => Node::Timestamp { of, times },
-            ("sort" | "sort_desc", _) => Node::Sorted { descending, labels: None, of },
+            ("scalar", _) => PlanNode::ToScalar(of),
+            ("absent", _) => PlanNode::Absent { labels, of },
+            ("timestamp", _) => PlanNode::Timestamp { of, times },
+            ("sort" | "sort_desc", _) => PlanNode::Sorted { descending, labels: None, of },
             ("sort_by_label" | "sort_by_label_desc", _) => {
-                Node::Sorted { descending, labels: Some(strings), of }
+                PlanNode::Sorted { descending, labels: Some(strings), of }
             }
             ("label_replace", [target, replacement, source, pattern]) => {
                 let (source, replacement) = (source.clone(), replacement.clone());
                 let regex = self.regexes.compile(pattern)?;
                 let rule = RelabelRule::Replace { source, regex, replacement };
-                Node::Relabel { target: label_name(target)?, rule, of }
+                PlanNode::Relabel { target: label_name(target)?, rule, of }
             }
             ("label_join", [target, separator, sources @ ..]) => {
                 let sources = sources.iter().map(|name| label_name(name));
                 let (sources, separator) = (sources.collect::<Result<_, _>>()?, separator.clone());
                 let rule = RelabelRule::Join { sources, separator };
-                Node::Relabel { target: label_name(target)?, rule, of }
+                PlanNode::Relabel { target: label_name(target)?, rule, of }
             }
             ("histogram_quantile", _) => {
-                Node::Histogram { function: HistogramFunction::Quantile, parameters, of }
+                PlanNode::Histogram { function: HistogramFunction::Quantile, parameters, of }
             }
             ("histogram_fraction", _) => {
-                Node::Histogram { function: HistogramFunction::Fraction, parameters, of }
+                PlanNode::Histogram { function: HistogramFunction::Fraction, parameters, of }
             }
             ("histogram_quantiles", [label]) => {
                 let quantiles = parameters.iter().map(quantile).collect::<Result<_, _>>()?;
                 let function =
                     HistogramFunction::Quantiles { label: label_name(label)?, quantiles };
-                Node::Histogram { function, parameters, of }
+                PlanNode::Histogram { function, parameters, of }
             }
             // These ignore all series but native histograms, and there are none.
             ("histogram_avg" | "histogram_count" | "histogram_sum", _)
-            | ("histogram_stddev" | "histogram_stdvar", _) => Node::Union(Vec::new()),
+            | ("histogram_stddev" | "histogram_stdvar", _) => PlanNode::Union(Vec::new()),
             _ => match MathFunction::from_name(name) {
-                Some(function) => Node::Math { function, parameters, of },
-                None => return Err(Error::unsupported(format_args!("{name}()"))),
+                Some(function) => PlanNode::Math { function, parameters, of },
+                None => return Err(PromqlError::unsupported(format_args!("{name}()"))),
             },
         })
     }
 
-    fn absent_over_time(&mut self, labels: Labels, range: Expr, grid: Grid) -> Result<Node, Error> {
+    fn absent_over_time(
+        &mut self,
+        labels: Labels,
+        range: Expr,
+        grid: EvalGrid,
+    ) -> Result<PlanNode, PromqlError> {
         // Unlike `present_over_time`, this keeps the names that tell series apart.
-        let last = RangeFunction::Reduce(Reduce::Last);
+        let last = RangeFunction::Reduce(Reducer::Last);
         let of = Box::new(self.range_function(last, range, Vec::new(), grid)?);
-        Ok(Node::Absent { labels, of })
+        Ok(PlanNode::Absent { labels, of })
     }
 
     /// The change of a counter is known exactly. Everything else is computed from samples.
@@ -152,62 +159,62 @@ impl Compiler {
         &mut self,
         function: RangeFunction,
         range: Expr,
-        parameters: Vec<Node>,
-        grid: Grid,
-    ) -> Result<Node, Error> {
+        parameters: Vec<PlanNode>,
+        grid: EvalGrid,
+    ) -> Result<PlanNode, PromqlError> {
         let mut parts = Vec::new();
-        let mut sampled = Window::Total;
+        let mut sampled = CounterWindow::Total;
         if let Expr::MatrixSelector(matrix) = &range
             && let Some(window) = exact_window(function, millis(matrix.range)?)
         {
             let selector = self.selector(&matrix.vs)?;
             let has_gauges = names_gauges(&selector);
             let times = self.modified(grid, matrix.vs.at.as_ref(), matrix.vs.offset.as_ref())?;
-            let exact = Node::WithoutName(Box::new(self.select(selector, times, window)));
+            let exact = PlanNode::WithoutName(Box::new(self.select(selector, times, window)));
             if !has_gauges {
                 return Ok(exact);
             }
             parts.push(exact);
-            sampled = Window::Gauge;
+            sampled = CounterWindow::Gauge;
         }
         let (of, samples) = self.range(range, sampled, grid)?;
-        let node = Node::OverTime { function, parameters, of: Box::new(of), samples };
+        let node = PlanNode::OverTime { function, parameters, of: Box::new(of), samples };
         if parts.is_empty() {
             return Ok(node);
         }
         parts.push(node);
-        Ok(Node::Union(parts))
+        Ok(PlanNode::Union(parts))
     }
 }
 
-fn exact_window(function: RangeFunction, range: i64) -> Option<Window> {
+fn exact_window(function: RangeFunction, range: i64) -> Option<CounterWindow> {
     match function {
-        RangeFunction::Rate => Some(Window::Rate(range)),
-        RangeFunction::Increase | RangeFunction::Delta => Some(Window::Rise(range)),
+        RangeFunction::Rate => Some(CounterWindow::Rate(range)),
+        RangeFunction::Increase | RangeFunction::Delta => Some(CounterWindow::Rise(range)),
         // The last minute is the latest change that rollups know.
-        RangeFunction::InstantRate => Some(Window::Rate(range.min(MINUTE))),
-        RangeFunction::InstantDelta => Some(Window::Rise(range.min(MINUTE))),
+        RangeFunction::InstantRate => Some(CounterWindow::Rate(range.min(MINUTE))),
+        RangeFunction::InstantDelta => Some(CounterWindow::Rise(range.min(MINUTE))),
         _ => None,
     }
 }
 
-fn names_gauges(selector: &Selector) -> bool {
+fn names_gauges(selector: &SeriesSelector) -> bool {
     names_slo_series(selector)
         || all_metrics().any(|metric| metric.is_gauge() && metric.is_named_by(selector))
 }
 
-pub(crate) fn label_name(name: &str) -> Result<String, Error> {
+pub(crate) fn label_name(name: &str) -> Result<String, PromqlError> {
     match name {
-        "" => Err(Error::InvalidArgument("the name of a label must not be empty".to_owned())),
+        "" => Err(PromqlError::InvalidArgument("the name of a label must not be empty".to_owned())),
         _ => Ok(name.to_owned()),
     }
 }
 
 /// A quantile, with its text as in OpenMetrics.
-fn quantile(node: &Node) -> Result<(f64, String), Error> {
+fn quantile(node: &PlanNode) -> Result<(f64, String), PromqlError> {
     match node {
-        Node::Number(value) if value.fract() == 0.0 => Ok((*value, format!("{value:.1}"))),
-        Node::Number(value) => Ok((*value, format_value(*value))),
-        _ => Err(Error::unsupported("a computed quantile in histogram_quantiles()")),
+        PlanNode::Number(value) if value.fract() == 0.0 => Ok((*value, format!("{value:.1}"))),
+        PlanNode::Number(value) => Ok((*value, format_value(*value))),
+        _ => Err(PromqlError::unsupported("a computed quantile in histogram_quantiles()")),
     }
 }

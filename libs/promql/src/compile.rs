@@ -10,16 +10,17 @@ use promql_parser::parser::{
 };
 
 use crate::call::label_name;
-use crate::error::Error;
-use crate::grid::Grid;
+use crate::error::PromqlError;
+use crate::grid::EvalGrid;
 use crate::guard;
 use crate::pattern::RegexCompiler;
 use crate::plan::{
-    Arithmetic, Comparison, Group, Grouping, MINUTE, Matching, Node, Operator, Plan, Ranking, Root,
-    Samples, Selection, SetOperator, Window,
+    ArithmeticOperator, BinaryOperator, ComparisonOperator, CounterWindow, GroupModifier, Grouping,
+    MINUTE, PlanNode, PlanRoot, PromqlPlan, RangeSamples, RankingOperator, SeriesSelection,
+    SetOperator, VectorMatching,
 };
-use crate::reduce::Reduce;
-use crate::selector::Selector;
+use crate::reduce::Reducer;
+use crate::selector::SeriesSelector;
 
 /// Maximum depth of nested expressions.
 const DEPTH_MAX: usize = 100;
@@ -30,82 +31,98 @@ const TIMES_MAX: usize = 100_000;
 /// Approximate memory of a plan for each of its expressions.
 const NODE_BYTES: usize = 512;
 
-pub(crate) fn plan(query: &str, grid: Grid) -> Result<Plan, Error> {
+pub(crate) fn plan(query: &str, grid: EvalGrid) -> Result<PromqlPlan, PromqlError> {
     let expr = unwrapped(guard::parse(query)?);
     let (selections, regexes) = (Vec::new(), RegexCompiler::default());
-    let mut compiler = Compiler { grid, regexes, selections, depth: 0, nodes: 0 };
+    let mut compiler = PromqlCompiler { grid, regexes, selections, depth: 0, nodes: 0 };
     let root = match (expr.value_type(), expr) {
         (ValueType::Matrix | ValueType::String, _) if !grid.is_instant() => {
             let message = "a range query must return a number or an instant vector: use a \
                            function such as rate(), or an instant query";
-            return Err(Error::Syntax(message.to_owned()));
+            return Err(PromqlError::Syntax(message.to_owned()));
         }
-        (_, Expr::StringLiteral(text)) => Root::String(text.val),
+        (_, Expr::StringLiteral(text)) => PlanRoot::String(text.val),
         (ValueType::Matrix, range) => {
-            let (node, samples) = compiler.range(range, Window::Total, grid)?;
-            Root::Range(node, samples.grid)
+            let (node, samples) = compiler.range(range, CounterWindow::Total, grid)?;
+            PlanRoot::Range(node, samples.grid)
         }
-        (_, expr) => Root::Instant(compiler.node(expr, grid)?),
+        (_, expr) => PlanRoot::Instant(compiler.node(expr, grid)?),
     };
     let bytes = 2 * (query.len() + compiler.nodes * NODE_BYTES) + compiler.regexes.bytes();
-    Ok(Plan { grid, root, selections: compiler.selections, bytes })
+    Ok(PromqlPlan { grid, root, selections: compiler.selections, bytes })
 }
 
-pub(crate) struct Compiler {
+pub(crate) struct PromqlCompiler {
     /// The times of the whole query.
-    pub(crate) grid: Grid,
+    pub(crate) grid: EvalGrid,
     pub(crate) regexes: RegexCompiler,
-    selections: Vec<Selection>,
+    selections: Vec<SeriesSelection>,
     depth: usize,
     nodes: usize,
 }
 
-impl Compiler {
+impl PromqlCompiler {
     /// Compiles an expression that is evaluated at the times of `grid`.
-    pub(crate) fn node(&mut self, expr: Expr, grid: Grid) -> Result<Node, Error> {
+    pub(crate) fn node(&mut self, expr: Expr, grid: EvalGrid) -> Result<PlanNode, PromqlError> {
         (self.depth, self.nodes) = (self.depth + 1, self.nodes + 1);
         if self.depth > DEPTH_MAX {
             let hint = "split it into several queries";
-            return Err(Error::TooLarge { what: "nested expressions", max: DEPTH_MAX, hint });
+            return Err(PromqlError::TooLarge { what: "nested expressions", max: DEPTH_MAX, hint });
         }
         let node = match expr {
-            Expr::NumberLiteral(number) => Ok(Node::Number(number.val)),
+            Expr::NumberLiteral(number) => Ok(PlanNode::Number(number.val)),
             Expr::Paren(inner) => self.node(*inner.expr, grid),
-            Expr::Unary(inner) => self
-                .node(*inner.expr, grid)
-                .map(|node| Node::arithmetic(Arithmetic::Multiply, Node::Number(-1.0), node)),
+            Expr::Unary(inner) => self.node(*inner.expr, grid).map(|node| {
+                PlanNode::arithmetic(ArithmeticOperator::Multiply, PlanNode::Number(-1.0), node)
+            }),
             Expr::VectorSelector(selector) => self.instant_selector(&selector, grid),
             Expr::Aggregate(aggregate) => self.aggregate(aggregate, grid),
             Expr::Binary(binary) => self.binary(binary, grid),
             Expr::Call(call) => self.call(call, grid),
             Expr::StringLiteral(_) | Expr::MatrixSelector(_) | Expr::Subquery(_) => {
-                Err(Error::Syntax("expected a number or an instant vector".to_owned()))
+                Err(PromqlError::Syntax("expected a number or an instant vector".to_owned()))
             }
-            Expr::Extension(_) => Err(Error::unsupported("this expression")),
+            Expr::Extension(_) => Err(PromqlError::unsupported("this expression")),
         };
         self.depth -= 1;
         node
     }
 
-    pub(crate) fn boxed(&mut self, expr: Expr, grid: Grid) -> Result<Box<Node>, Error> {
+    pub(crate) fn boxed(
+        &mut self,
+        expr: Expr,
+        grid: EvalGrid,
+    ) -> Result<Box<PlanNode>, PromqlError> {
         self.node(expr, grid).map(Box::new)
     }
 
-    fn instant_selector(&mut self, selector: &VectorSelector, grid: Grid) -> Result<Node, Error> {
+    fn instant_selector(
+        &mut self,
+        selector: &VectorSelector,
+        grid: EvalGrid,
+    ) -> Result<PlanNode, PromqlError> {
         let times = self.modified(grid, selector.at.as_ref(), selector.offset.as_ref())?;
         let selector = self.selector(selector)?;
-        Ok(self.select(selector, times, Window::Total))
+        Ok(self.select(selector, times, CounterWindow::Total))
     }
 
-    pub(crate) fn selector(&mut self, selector: &VectorSelector) -> Result<Selector, Error> {
-        Selector::compile(selector, &mut self.regexes)
+    pub(crate) fn selector(
+        &mut self,
+        selector: &VectorSelector,
+    ) -> Result<SeriesSelector, PromqlError> {
+        SeriesSelector::compile(selector, &mut self.regexes)
     }
 
     /// Series that a query selects several times are read once.
-    pub(crate) fn select(&mut self, selector: Selector, grid: Grid, window: Window) -> Node {
-        let selection = Selection { selector, grid, window };
+    pub(crate) fn select(
+        &mut self,
+        selector: SeriesSelector,
+        grid: EvalGrid,
+        window: CounterWindow,
+    ) -> PlanNode {
+        let selection = SeriesSelection { selector, grid, window };
         let known = self.selections.iter().position(|known| *known == selection);
-        Node::Selected(known.unwrap_or_else(|| {
+        PlanNode::Selected(known.unwrap_or_else(|| {
             self.selections.push(selection);
             self.selections.len() - 1
         }))
@@ -114,10 +131,10 @@ impl Compiler {
     /// The times at which series are read for the times of `grid`, given `@` and `offset`.
     pub(crate) fn modified(
         &self,
-        grid: Grid,
+        grid: EvalGrid,
         at: Option<&AtModifier>,
         by: Option<&Offset>,
-    ) -> Result<Grid, Error> {
+    ) -> Result<EvalGrid, PromqlError> {
         let grid = match at {
             None => grid,
             Some(AtModifier::Start) => grid.pinned(self.grid.first()),
@@ -132,9 +149,9 @@ impl Compiler {
     pub(crate) fn range(
         &mut self,
         range: Expr,
-        window: Window,
-        grid: Grid,
-    ) -> Result<(Node, Samples), Error> {
+        window: CounterWindow,
+        grid: EvalGrid,
+    ) -> Result<(PlanNode, RangeSamples), PromqlError> {
         match range {
             Expr::MatrixSelector(matrix) => {
                 let ends = self.modified(grid, matrix.vs.at.as_ref(), matrix.vs.offset.as_ref())?;
@@ -147,11 +164,15 @@ impl Compiler {
                 let samples = samples(ends, millis(range)?, step.map_or(Ok(MINUTE), millis)?)?;
                 Ok((self.node(*expr, samples.grid)?, samples))
             }
-            _ => Err(Error::Syntax("a range such as [5m] is needed".to_owned())),
+            _ => Err(PromqlError::Syntax("a range such as [5m] is needed".to_owned())),
         }
     }
 
-    fn aggregate(&mut self, aggregate: AggregateExpr, grid: Grid) -> Result<Node, Error> {
+    fn aggregate(
+        &mut self,
+        aggregate: AggregateExpr,
+        grid: EvalGrid,
+    ) -> Result<PlanNode, PromqlError> {
         let AggregateExpr { op, expr, param, modifier } = aggregate;
         let grouping = match modifier {
             None => Grouping::By(Vec::new()),
@@ -161,81 +182,86 @@ impl Compiler {
         let of = self.boxed(*expr, grid)?;
         let parameter = match param.map(|param| unwrapped(*param)) {
             Some(Expr::StringLiteral(label)) if op.id() == token::T_COUNT_VALUES => {
-                return Ok(Node::CountValues { label: label_name(&label.val)?, of, grouping });
+                return Ok(PlanNode::CountValues { label: label_name(&label.val)?, of, grouping });
             }
             Some(parameter) => self.boxed(parameter, grid)?,
-            None => Box::new(Node::Number(0.0)),
+            None => Box::new(PlanNode::Number(0.0)),
         };
         let ranking = match op.id() {
-            token::T_TOPK => Ranking::Top,
-            token::T_BOTTOMK => Ranking::Bottom,
-            token::T_LIMITK => Ranking::Limit,
-            token::T_LIMIT_RATIO => Ranking::LimitRatio,
+            token::T_TOPK => RankingOperator::Top,
+            token::T_BOTTOMK => RankingOperator::Bottom,
+            token::T_LIMITK => RankingOperator::Limit,
+            token::T_LIMIT_RATIO => RankingOperator::LimitRatio,
             _ => {
-                let reduce = Reduce::named(&op.to_string());
-                let reduce = reduce.ok_or_else(|| Error::unsupported(format_args!("{op}()")))?;
-                return Ok(Node::Aggregate { reduce, parameter, of, grouping });
+                let reduce = Reducer::named(&op.to_string());
+                let reduce =
+                    reduce.ok_or_else(|| PromqlError::unsupported(format_args!("{op}()")))?;
+                return Ok(PlanNode::Aggregate { reduce, parameter, of, grouping });
             }
         };
-        Ok(Node::Ranked { ranking, parameter, of, grouping })
+        Ok(PlanNode::Ranked { ranking, parameter, of, grouping })
     }
 
-    fn binary(&mut self, binary: BinaryExpr, grid: Grid) -> Result<Node, Error> {
+    fn binary(&mut self, binary: BinaryExpr, grid: EvalGrid) -> Result<PlanNode, PromqlError> {
         let BinaryExpr { op, lhs, rhs, modifier } = binary;
         let modifier = modifier.unwrap_or_default();
         let operator = operator(op, modifier.return_bool)?;
         let matching = Box::new(matching(modifier));
-        let is_join = !matches!(operator, Operator::Set(_))
+        let is_join = !matches!(operator, BinaryOperator::Set(_))
             && [&lhs, &rhs].iter().all(|side| side.value_type() == ValueType::Vector);
         if !is_join && matching.fill_left.or(matching.fill_right).is_some() {
             let message = "fill is only allowed in arithmetic and comparisons of two vectors";
-            return Err(Error::Syntax(message.to_owned()));
+            return Err(PromqlError::Syntax(message.to_owned()));
         }
         let (left, right) = (self.boxed(*lhs, grid)?, self.boxed(*rhs, grid)?);
-        Ok(Node::Binary { operator, left, right, matching })
+        Ok(PlanNode::Binary { operator, left, right, matching })
     }
 }
 
 /// The multiples of `step` in the ranges that end at `ends`.
-fn samples(ends: Grid, range: i64, step: i64) -> Result<Samples, Error> {
+fn samples(ends: EvalGrid, range: i64, step: i64) -> Result<RangeSamples, PromqlError> {
     let (start, end) = (ends.first().saturating_sub(range), ends.last());
     if ends.count() == 0 {
-        return Ok(Samples { grid: Grid::EMPTY, range, ends });
+        return Ok(RangeSamples { grid: EvalGrid::EMPTY, range, ends });
     }
     if end.abs_diff(start) / step.unsigned_abs() > TIMES_MAX as u64 {
         let hint = "use a longer step, or a shorter range";
-        return Err(Error::TooLarge { what: "steps in a range", max: TIMES_MAX, hint });
+        return Err(PromqlError::TooLarge { what: "steps in a range", max: TIMES_MAX, hint });
     }
-    Ok(Samples { grid: Grid::aligned(start, end, step).unwrap_or(Grid::EMPTY), range, ends })
-}
-
-fn operator(op: TokenType, truth: bool) -> Result<Operator, Error> {
-    let compare = |comparison| match truth {
-        true => Operator::Truth(comparison),
-        false => Operator::Filter(comparison),
-    };
-    Ok(match op.id() {
-        token::T_ADD => Operator::Arithmetic(Arithmetic::Add),
-        token::T_SUB => Operator::Arithmetic(Arithmetic::Subtract),
-        token::T_MUL => Operator::Arithmetic(Arithmetic::Multiply),
-        token::T_DIV => Operator::Arithmetic(Arithmetic::Divide),
-        token::T_MOD => Operator::Arithmetic(Arithmetic::Remainder),
-        token::T_POW => Operator::Arithmetic(Arithmetic::Power),
-        token::T_ATAN2 => Operator::Arithmetic(Arithmetic::Atan2),
-        token::T_EQLC => compare(Comparison::Equal),
-        token::T_NEQ => compare(Comparison::NotEqual),
-        token::T_GTR => compare(Comparison::Greater),
-        token::T_LSS => compare(Comparison::Less),
-        token::T_GTE => compare(Comparison::GreaterOrEqual),
-        token::T_LTE => compare(Comparison::LessOrEqual),
-        token::T_LAND => Operator::Set(SetOperator::And),
-        token::T_LOR => Operator::Set(SetOperator::Or),
-        token::T_LUNLESS => Operator::Set(SetOperator::Unless),
-        _ => return Err(Error::unsupported(format_args!("the operator {op}"))),
+    Ok(RangeSamples {
+        grid: EvalGrid::aligned(start, end, step).unwrap_or(EvalGrid::EMPTY),
+        range,
+        ends,
     })
 }
 
-fn matching(modifier: BinModifier) -> Matching {
+fn operator(op: TokenType, truth: bool) -> Result<BinaryOperator, PromqlError> {
+    let compare = |comparison| match truth {
+        true => BinaryOperator::Truth(comparison),
+        false => BinaryOperator::Filter(comparison),
+    };
+    Ok(match op.id() {
+        token::T_ADD => BinaryOperator::Arithmetic(ArithmeticOperator::Add),
+        token::T_SUB => BinaryOperator::Arithmetic(ArithmeticOperator::Subtract),
+        token::T_MUL => BinaryOperator::Arithmetic(ArithmeticOperator::Multiply),
+        token::T_DIV => BinaryOperator::Arithmetic(ArithmeticOperator::Divide),
+        token::T_MOD => BinaryOperator::Arithmetic(ArithmeticOperator::Remainder),
+        token::T_POW => BinaryOperator::Arithmetic(ArithmeticOperator::Power),
+        token::T_ATAN2 => BinaryOperator::Arithmetic(ArithmeticOperator::Atan2),
+        token::T_EQLC => compare(ComparisonOperator::Equal),
+        token::T_NEQ => compare(ComparisonOperator::NotEqual),
+        token::T_GTR => compare(ComparisonOperator::Greater),
+        token::T_LSS => compare(ComparisonOperator::Less),
+        token::T_GTE => compare(ComparisonOperator::GreaterOrEqual),
+        token::T_LTE => compare(ComparisonOperator::LessOrEqual),
+        token::T_LAND => BinaryOperator::Set(SetOperator::And),
+        token::T_LOR => BinaryOperator::Set(SetOperator::Or),
+        token::T_LUNLESS => BinaryOperator::Set(SetOperator::Unless),
+        _ => return Err(PromqlError::unsupported(format_args!("the operator {op}"))),
+    })
+}
+
+fn matching(modifier: BinModifier) -> VectorMatching {
     let (on, labels) = match modifier.matching {
         None => (false, Vec::new()),
         Some(LabelModifier::Include(labels)) => (true, labels.labels),
@@ -244,14 +270,14 @@ fn matching(modifier: BinModifier) -> Matching {
     let group = match modifier.card {
         VectorMatchCardinality::OneToOne | VectorMatchCardinality::ManyToMany => None,
         VectorMatchCardinality::ManyToOne(labels) => {
-            Some(Group { left: true, labels: labels.labels })
+            Some(GroupModifier { left: true, labels: labels.labels })
         }
         VectorMatchCardinality::OneToMany(labels) => {
-            Some(Group { left: false, labels: labels.labels })
+            Some(GroupModifier { left: false, labels: labels.labels })
         }
     };
     let (fill_left, fill_right) = (modifier.fill_values.lhs, modifier.fill_values.rhs);
-    Matching { on, labels, group, fill_left, fill_right }
+    VectorMatching { on, labels, group, fill_left, fill_right }
 }
 
 /// Removes parentheses around an expression.
@@ -263,25 +289,25 @@ pub(crate) fn unwrapped(mut expr: Expr) -> Expr {
 }
 
 /// Milliseconds since 1970.
-fn timestamp(time: SystemTime) -> Result<i64, Error> {
+fn timestamp(time: SystemTime) -> Result<i64, PromqlError> {
     let millis = match time.duration_since(SystemTime::UNIX_EPOCH) {
         Ok(after) => i64::try_from(after.as_millis()),
         Err(before) => i64::try_from(before.duration().as_millis()).map(|millis| -millis),
     };
-    millis.map_err(|_| Error::Syntax("the time after @ is out of range".to_owned()))
+    millis.map_err(|_| PromqlError::Syntax("the time after @ is out of range".to_owned()))
 }
 
-pub(crate) fn millis(duration: Duration) -> Result<i64, Error> {
+pub(crate) fn millis(duration: Duration) -> Result<i64, PromqlError> {
     match i64::try_from(duration.as_millis()) {
         Ok(millis) if millis > 0 => Ok(millis),
-        _ => Err(Error::Syntax(
+        _ => Err(PromqlError::Syntax(
             "invalid duration: it must be at least 1ms, and not thousands of years".into(),
         )),
     }
 }
 
 /// How much earlier series are read.
-fn offset(offset: Option<&Offset>) -> Result<i64, Error> {
+fn offset(offset: Option<&Offset>) -> Result<i64, PromqlError> {
     match offset {
         None => Ok(0),
         Some(Offset::Pos(by)) if by.is_zero() => Ok(0),
@@ -296,7 +322,7 @@ mod tests {
     use super::*;
 
     fn refused(query: &str) -> String {
-        plan(query, Grid::instant(0)).unwrap_err().to_string()
+        plan(query, EvalGrid::instant(0)).unwrap_err().to_string()
     }
 
     #[test]

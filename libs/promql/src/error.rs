@@ -3,7 +3,7 @@
 use clew_model::ErrorKind;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Error {
+pub enum PromqlError {
     /// The query is not valid PromQL.
     #[error("invalid PromQL query: {0}")]
     Syntax(String),
@@ -33,7 +33,7 @@ pub enum Error {
     Cancelled,
 }
 
-impl Error {
+impl PromqlError {
     /// How the caller should react.
     pub const fn kind(&self) -> ErrorKind {
         ErrorKind::Invalid
@@ -41,10 +41,10 @@ impl Error {
 
     /// Whether the query can be rejected without reading data.
     pub const fn is_in_text(&self) -> bool {
-        matches!(self, Error::Syntax(_) | Error::Unsupported(_))
+        matches!(self, PromqlError::Syntax(_) | PromqlError::Unsupported(_))
     }
 
-    pub(crate) fn unsupported(what: impl std::fmt::Display) -> Error {
-        Error::Unsupported(what.to_string())
+    pub(crate) fn unsupported(what: impl std::fmt::Display) -> PromqlError {
+        PromqlError::Unsupported(what.to_string())
     }
 }

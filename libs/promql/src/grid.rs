@@ -2,17 +2,17 @@
 
 /// Evenly spaced times, in milliseconds since 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Grid {
+pub struct EvalGrid {
     start: i64,
     step: i64,
     count: usize,
 }
 
-impl Grid {
-    pub(crate) const EMPTY: Grid = Grid { start: 0, step: 0, count: 0 };
+impl EvalGrid {
+    pub(crate) const EMPTY: EvalGrid = EvalGrid { start: 0, step: 0, count: 0 };
 
-    pub const fn instant(time: i64) -> Grid {
-        Grid { start: time, step: 0, count: 1 }
+    pub const fn instant(time: i64) -> EvalGrid {
+        EvalGrid { start: time, step: 0, count: 1 }
     }
 
     /// Whether these are the times of an instant query. A range query may have only one step, too.
@@ -25,18 +25,18 @@ impl Grid {
     }
 
     /// Every `step` from `start` up to and including `end`. `None` if that is empty.
-    pub fn range(start: i64, end: i64, step: i64) -> Option<Grid> {
+    pub fn range(start: i64, end: i64, step: i64) -> Option<EvalGrid> {
         if step <= 0 || end < start {
             return None;
         }
         let count = (end.checked_sub(start)? / step).checked_add(1)?;
-        Some(Grid { start, step, count: usize::try_from(count).ok()? })
+        Some(EvalGrid { start, step, count: usize::try_from(count).ok()? })
     }
 
     /// Every multiple of `step` that is greater than `after` and at most `until`.
-    pub(crate) fn aligned(after: i64, until: i64, step: i64) -> Option<Grid> {
+    pub(crate) fn aligned(after: i64, until: i64, step: i64) -> Option<EvalGrid> {
         let start = after.div_euclid(step).checked_add(1)?.checked_mul(step)?;
-        Grid::range(start, until, step)
+        EvalGrid::range(start, until, step)
     }
 
     pub const fn count(&self) -> usize {
@@ -67,13 +67,13 @@ impl Grid {
     }
 
     /// As many times, but all of them are `time`.
-    pub(crate) const fn pinned(&self, time: i64) -> Grid {
-        Grid { start: time, step: 0, count: self.count }
+    pub(crate) const fn pinned(&self, time: i64) -> EvalGrid {
+        EvalGrid { start: time, step: 0, count: self.count }
     }
 
     /// The same times, moved back by `by`.
-    pub(crate) const fn earlier(&self, by: i64) -> Grid {
-        Grid { start: self.start.saturating_sub(by), ..*self }
+    pub(crate) const fn earlier(&self, by: i64) -> EvalGrid {
+        EvalGrid { start: self.start.saturating_sub(by), ..*self }
     }
 }
 
@@ -83,14 +83,14 @@ mod tests {
 
     #[test]
     fn times_are_at_equal_distances() {
-        let times = |grid: Option<Grid>| grid.unwrap().times().collect::<Vec<_>>();
-        assert_eq!(times(Grid::range(5, 25, 10)), [5, 15, 25]);
-        assert_eq!(times(Grid::range(5, 24, 10)), [5, 15]);
-        assert_eq!(times(Some(Grid::instant(7))), [7]);
-        assert_eq!(times(Grid::aligned(10, 30, 10)), [20, 30]);
-        assert_eq!(times(Grid::aligned(-11, 9, 10)), [-10, 0]);
-        assert_eq!(Grid::range(5, 24, 10).unwrap().last(), 15);
-        assert_eq!((Grid::range(5, 4, 1), Grid::range(0, 1, 0)), (None, None));
-        assert_eq!(Grid::range(i64::MIN, i64::MAX, 1), None);
+        let times = |grid: Option<EvalGrid>| grid.unwrap().times().collect::<Vec<_>>();
+        assert_eq!(times(EvalGrid::range(5, 25, 10)), [5, 15, 25]);
+        assert_eq!(times(EvalGrid::range(5, 24, 10)), [5, 15]);
+        assert_eq!(times(Some(EvalGrid::instant(7))), [7]);
+        assert_eq!(times(EvalGrid::aligned(10, 30, 10)), [20, 30]);
+        assert_eq!(times(EvalGrid::aligned(-11, 9, 10)), [-10, 0]);
+        assert_eq!(EvalGrid::range(5, 24, 10).unwrap().last(), 15);
+        assert_eq!((EvalGrid::range(5, 4, 1), EvalGrid::range(0, 1, 0)), (None, None));
+        assert_eq!(EvalGrid::range(i64::MIN, i64::MAX, 1), None);
     }
 }

@@ -8,7 +8,7 @@ use promql_parser::parser::value::ValueType;
 use promql_parser::parser::{self, Expr, Function};
 use promql_parser::util::{escape_string, unquote_string};
 
-use crate::error::Error;
+use crate::error::PromqlError;
 use crate::pattern::RegexCompiler;
 
 /// Maximum number of tokens in a query.
@@ -21,11 +21,11 @@ const PATTERNS_MAX: usize = 32;
 const DURATION_CHARS_MAX: usize = 12;
 
 /// Parses a query.
-pub(crate) fn parse(text: &str) -> Result<Expr, Error> {
+pub(crate) fn parse(text: &str) -> Result<Expr, PromqlError> {
     let text = with_quotes(text);
     check(&text)?;
     register_holt_winters();
-    parser::parse(&text).map_err(Error::Syntax)
+    parser::parse(&text).map_err(PromqlError::Syntax)
 }
 
 /// Teaches the parser the name that `double_exponential_smoothing` has in Prometheus 2.
@@ -58,7 +58,7 @@ fn with_quotes(text: &str) -> Cow<'_, str> {
     Cow::Owned(written)
 }
 
-fn check(text: &str) -> Result<(), Error> {
+fn check(text: &str) -> Result<(), PromqlError> {
     let (mut rest, mut tokens, mut patterns) = (text, 0, 0);
     let (mut in_range, mut regexes) = (false, RegexCompiler::default());
     // The previous two tokens, the later one first.
@@ -67,7 +67,7 @@ fn check(text: &str) -> Result<(), Error> {
         tokens += 1;
         if tokens > TOKENS_MAX {
             let hint = "split it into several queries";
-            return Err(Error::TooLarge { what: "tokens", max: TOKENS_MAX, hint });
+            return Err(PromqlError::TooLarge { what: "tokens", max: TOKENS_MAX, hint });
         }
         if is_duration_after(before, in_range)
             && token.starts_with(|c: char| c.is_alphanumeric() || c == '.')
@@ -94,7 +94,7 @@ fn is_duration_after((last, earlier): (&str, &str), in_range: bool) -> bool {
         || matches!(last, "+" | "-") && offset(earlier)
 }
 
-fn check_duration(token: &str) -> Result<(), Error> {
+fn check_duration(token: &str) -> Result<(), PromqlError> {
     let known = |c: char| c.is_ascii_digit() || ".smhdwy".contains(c);
     match token.starts_with(|c: char| c.is_ascii_digit() || c == '.')
         && token.chars().all(known)
@@ -103,16 +103,22 @@ fn check_duration(token: &str) -> Result<(), Error> {
         true => Ok(()),
         false => {
             let shown: String = token.chars().take(20).collect();
-            Err(Error::Syntax(format!("invalid duration {shown:?}: use a form like 5m or 1h30m")))
+            Err(PromqlError::Syntax(format!(
+                "invalid duration {shown:?}: use a form like 5m or 1h30m"
+            )))
         }
     }
 }
 
 /// The parser compiles each expression with a limit that is too generous for all of them.
-fn check_pattern(token: &str, count: usize, regexes: &mut RegexCompiler) -> Result<(), Error> {
+fn check_pattern(
+    token: &str,
+    count: usize,
+    regexes: &mut RegexCompiler,
+) -> Result<(), PromqlError> {
     if count > PATTERNS_MAX {
         let hint = "combine them with |";
-        return Err(Error::TooLarge { what: "regular expressions", max: PATTERNS_MAX, hint });
+        return Err(PromqlError::TooLarge { what: "regular expressions", max: PATTERNS_MAX, hint });
     }
     regexes.compile(&unquote_string(token).unwrap_or_default()).map(drop)
 }
@@ -169,17 +175,20 @@ mod tests {
             assert!(parse(text).unwrap_err().to_string().contains("invalid duration"), "{text}");
         }
         let deep = format!("{}1{}", "(".repeat(100_000), ")".repeat(100_000));
-        assert!(matches!(parse(&deep), Err(Error::TooLarge { .. })));
-        assert!(matches!(parse(&format!("1{}", "+1".repeat(50_000))), Err(Error::TooLarge { .. })));
-        assert!(matches!(parse("a{b=~\"(\\\\w{100}){100}\"}"), Err(Error::TooLarge { .. })));
+        assert!(matches!(parse(&deep), Err(PromqlError::TooLarge { .. })));
+        assert!(matches!(
+            parse(&format!("1{}", "+1".repeat(50_000))),
+            Err(PromqlError::TooLarge { .. })
+        ));
+        assert!(matches!(parse("a{b=~\"(\\\\w{100}){100}\"}"), Err(PromqlError::TooLarge { .. })));
         // The same in forms that the parser rewrites first.
         for text in ["a{b=~`(\\w{10}){10}`}", "a{b=~\"(\\\\w{10}){10}{id}\"}"] {
-            assert!(matches!(parse(text), Err(Error::TooLarge { .. })), "{text}");
+            assert!(matches!(parse(text), Err(PromqlError::TooLarge { .. })), "{text}");
         }
         let large = ["b=~`\\w{12}`"; 9].join(",");
-        assert!(matches!(parse(&format!("a{{{large}}}")), Err(Error::TooLarge { .. })));
+        assert!(matches!(parse(&format!("a{{{large}}}")), Err(PromqlError::TooLarge { .. })));
         let many = vec!["b=~\"x\""; 33].join(",");
-        assert!(matches!(parse(&format!("a{{{many}}}")), Err(Error::TooLarge { .. })));
+        assert!(matches!(parse(&format!("a{{{many}}}")), Err(PromqlError::TooLarge { .. })));
     }
 
     #[test]

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use crate::budget::QueryBudget;
-use crate::error::Error;
-use crate::grid::Grid;
+use crate::error::PromqlError;
+use crate::grid::EvalGrid;
 use crate::labels::Labels;
-use crate::reading::check_values;
-use crate::row::{Parameters, Row, nameless};
+use crate::loader::check_values;
+use crate::row::{ScalarArguments, SeriesRow, nameless};
 
 /// The label with the upper bound of a bucket.
 pub(crate) const BOUND: &str = "le";
@@ -28,18 +28,21 @@ pub(crate) enum HistogramFunction {
 }
 
 /// Upper bounds in ascending order, each with the cumulative count at each time.
-type Buckets = Vec<(f64, Vec<Option<f64>>)>;
+type CumulativeBuckets = Vec<(f64, Vec<Option<f64>>)>;
 
 /// Upper bounds in ascending order, each with the cumulative count at one time.
-type Counts = [(f64, f64)];
+type BucketCounts = [(f64, f64)];
 
 /// Buckets, grouped by their other labels.
-pub(crate) struct Histograms(BTreeMap<Labels, Buckets>);
+pub(crate) struct HistogramGroups(BTreeMap<Labels, CumulativeBuckets>);
 
-impl Histograms {
-    pub(crate) fn new(rows: Vec<Row>, budget: &mut QueryBudget) -> Result<Histograms, Error> {
-        budget.allocate(rows.len() * 2 * size_of::<Row>())?;
-        let mut histograms: BTreeMap<Labels, Buckets> = BTreeMap::new();
+impl HistogramGroups {
+    pub(crate) fn new(
+        rows: Vec<SeriesRow>,
+        budget: &mut QueryBudget,
+    ) -> Result<HistogramGroups, PromqlError> {
+        budget.allocate(rows.len() * 2 * size_of::<SeriesRow>())?;
+        let mut histograms: BTreeMap<Labels, CumulativeBuckets> = BTreeMap::new();
         for row in rows {
             // A series without a bound is not a bucket.
             let Ok(bound) = row.labels.get(BOUND).parse::<f64>() else { continue };
@@ -47,26 +50,26 @@ impl Histograms {
             histograms.entry(labels).or_default().push((bound, row.values));
         }
         histograms.values_mut().for_each(|buckets| buckets.sort_by(|a, b| a.0.total_cmp(&b.0)));
-        Ok(Histograms(histograms))
+        Ok(HistogramGroups(histograms))
     }
 
     pub(crate) fn evaluate(
         &self,
         function: &HistogramFunction,
-        parameters: &Parameters,
-        grid: &Grid,
+        parameters: &ScalarArguments,
+        grid: &EvalGrid,
         values_max: usize,
         budget: &mut QueryBudget,
-    ) -> Result<Vec<Row>, Error> {
+    ) -> Result<Vec<SeriesRow>, PromqlError> {
         let mut rows = Vec::new();
         for (labels, buckets) in &self.0 {
-            let mut add = |labels: Labels, value: &dyn Fn(usize, &Counts) -> Option<f64>| {
+            let mut add = |labels: Labels, value: &dyn Fn(usize, &BucketCounts) -> Option<f64>| {
                 check_values((rows.len() + 1) * grid.count(), values_max)?;
-                budget.allocate(Row::bytes_for(&labels, grid.count()))?;
+                budget.allocate(SeriesRow::bytes_for(&labels, grid.count()))?;
                 budget.spend(buckets.len() * grid.count() * BUCKET_WORK)?;
                 let values = (0..grid.count()).map(|at| value(at, &counts_at(buckets, at)));
-                rows.push(Row { labels, values: values.collect() });
-                Ok::<(), Error>(())
+                rows.push(SeriesRow { labels, values: values.collect() });
+                Ok::<(), PromqlError>(())
             };
             match function {
                 HistogramFunction::Quantile => {
@@ -74,7 +77,7 @@ impl Histograms {
                 }
                 HistogramFunction::Fraction => add(labels.clone(), &|at, counts| {
                     let [lower, upper] = parameters.at(at);
-                    fraction_of(lower?, upper?, counts)
+                    histogram_fraction(lower?, upper?, counts)
                 })?,
                 HistogramFunction::Quantiles { label, quantiles } => {
                     for (quantile, text) in quantiles {
@@ -89,7 +92,7 @@ impl Histograms {
 }
 
 /// The bounds and counts at one time. Bounds such as `1` and `1.0` are the same bucket.
-fn counts_at(buckets: &Buckets, at: usize) -> Vec<(f64, f64)> {
+fn counts_at(buckets: &CumulativeBuckets, at: usize) -> Vec<(f64, f64)> {
     let present = buckets.iter().filter_map(|(bound, values)| Some((*bound, values[at]?)));
     let mut counts: Vec<(f64, f64)> = present.collect();
     counts.dedup_by(|next, kept| {
@@ -141,7 +144,7 @@ fn quantile_of(quantile: f64, buckets: &[(f64, f64)]) -> Option<f64> {
 }
 
 /// The share of observations between two values. They count as evenly distributed in a bucket.
-fn fraction_of(lower: f64, upper: f64, buckets: &[(f64, f64)]) -> Option<f64> {
+fn histogram_fraction(lower: f64, upper: f64, buckets: &[(f64, f64)]) -> Option<f64> {
     let (last_bound, total) = *buckets.last()?;
     if last_bound != f64::INFINITY || total == 0.0 || lower.is_nan() || upper.is_nan() {
         return Some(f64::NAN);

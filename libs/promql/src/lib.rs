@@ -1,10 +1,10 @@
 //! PromQL over [rollups](clew_rollup), as in Prometheus 3.
 //!
-//! - [`Plan::new`] parses a query. If something is not supported, the error names it.
-//! - A [`Reading`] lists the rollups that it [needs](Reading::wanted). It takes them one by one,
+//! - [`PromqlPlan::new`] parses a query. If something is not supported, the error names it.
+//! - A [`SeriesLoader`] lists the rollups that it [needs](SeriesLoader::wanted). It takes them one by one,
 //!   and keeps only the values that the steps of the query need.
-//! - [`Reading::finish`] evaluates the query.
-//! - An [`Objective`] adds the series and the alerts of an SLO.
+//! - [`SeriesLoader::finish`] evaluates the query.
+//! - An [`SloObjective`] adds the series and the alerts of an SLO.
 //! - A [`QueryBudget`] limits the work, and has the caller reserve memory before it is allocated.
 //!
 //! Counters are not sampled here. Their value is the sum of what happened in each minute, spread
@@ -24,6 +24,7 @@ mod guard;
 mod histogram;
 mod labels;
 mod listing;
+mod loader;
 mod math;
 mod metric;
 mod objective;
@@ -31,28 +32,27 @@ mod objective_set;
 mod over_time;
 mod pattern;
 mod plan;
-mod reading;
 mod reduce;
 mod relabel;
+mod rollup_selection;
 mod row;
 mod selector;
 mod series_set;
 mod sort;
 mod timeline;
-mod wanted;
 
 pub use self::budget::{CancelGuard, QueryBudget};
-pub use self::error::Error;
+pub use self::error::PromqlError;
 pub use self::format::format_query;
-pub use self::grid::Grid;
+pub use self::grid::EvalGrid;
 pub use self::labels::{Labels, NAME};
-pub use self::listing::{Listed, Listing};
+pub use self::listing::{LabelListing, ListingKind};
 pub use self::metric::{
-    CONNECTOR_PREFIX, METADATA, Metadata, exposed, exposed_with_connector_names,
+    CONNECTOR_PREFIX, METADATA, MetricMetadata, exposed, exposed_with_connector_names,
 };
-pub use self::objective::{AlertRule, BurnRateCondition, Indicator, Objective, Source};
-pub use self::plan::Plan;
-pub use self::reading::{Limits, Reading};
-pub use self::row::{Row, Value, format_value};
-pub use self::selector::{Condition, Selector};
-pub use self::wanted::between as rollups_between;
+pub use self::objective::{AlertRule, BurnRateCondition, Indicator, SloObjective, SloSource};
+pub use self::plan::PromqlPlan;
+pub use self::row::{PromqlValue, SeriesRow, format_value};
+pub use self::selector::{LabelMatcher, SeriesSelector};
+pub use loader::{PromqlLimits, SeriesLoader};
+pub use rollup_selection::between as rollups_between;

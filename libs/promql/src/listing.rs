@@ -2,16 +2,16 @@
 
 use std::collections::{BTreeSet, HashSet};
 
-use clew_rollup::{Rollup, Series, Wanted};
+use clew_rollup::{Rollup, RollupSelection, RollupSeries};
 
 use crate::budget::QueryBudget;
-use crate::error::Error;
+use crate::error::PromqlError;
 use crate::labels::{Labels, NAME};
-use crate::metric::{Metric, all_metrics, families_of, metrics_of};
-use crate::objective::{Objective, selects};
-use crate::reading::CACHED_SERIES_BYTES;
-use crate::selector::Selector;
-use crate::wanted;
+use crate::loader::CACHED_SERIES_BYTES;
+use crate::metric::{MetricDefinition, all_metrics, families_of, metrics_of};
+use crate::objective::{SloObjective, selects};
+use crate::rollup_selection;
+use crate::selector::SeriesSelector;
 
 /// Maximum number of series in rollups that are remembered, so as not to list them again.
 const SEEN_MAX: usize = 100_000;
@@ -21,7 +21,7 @@ const TEXT_BYTES: usize = 96;
 
 /// What to list.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Listed {
+pub enum ListingKind {
     /// All labels of each series.
     Series,
     /// The names of labels.
@@ -30,29 +30,29 @@ pub enum Listed {
     Values(String),
 }
 
-/// Every method that takes a budget may fail with [`Error::MemoryNotReserved`], and can then be
+/// Every method that takes a budget may fail with [`PromqlError::MemoryNotReserved`], and can then be
 /// called again.
 #[derive(Debug)]
-pub struct Listing {
-    listed: Listed,
-    selectors: Vec<Selector>,
+pub struct LabelListing {
+    listed: ListingKind,
+    selectors: Vec<SeriesSelector>,
     /// The metrics to list, each with the positions of the selectors that name it.
-    metrics: Vec<(&'static Metric, Vec<usize>)>,
-    seen: HashSet<Series>,
+    metrics: Vec<(&'static MetricDefinition, Vec<usize>)>,
+    seen: HashSet<RollupSeries>,
     series: BTreeSet<Labels>,
     texts: BTreeSet<String>,
     max: usize,
 }
 
-impl Listing {
+impl LabelListing {
     /// Lists up to `max` entries of the series that match any of `selectors`, or of all series if
     /// there are none.
-    pub fn new(listed: Listed, selectors: Vec<Selector>, max: usize) -> Listing {
-        let is_listed = |metric: &Metric| match &listed {
+    pub fn new(listed: ListingKind, selectors: Vec<SeriesSelector>, max: usize) -> LabelListing {
+        let is_listed = |metric: &MetricDefinition| match &listed {
             // Under an alias, all series would be listed twice.
-            Listed::Series => !metric.is_alias(),
-            Listed::Names => true,
-            Listed::Values(label) => {
+            ListingKind::Series => !metric.is_alias(),
+            ListingKind::Names => true,
+            ListingKind::Values(label) => {
                 !metric.is_alias() || label == NAME || metric.has_own_label(label)
             }
         };
@@ -64,20 +64,20 @@ impl Listing {
             is_meant.then_some((metric, named_by))
         });
         let (metrics, series, texts) = (metrics.collect(), BTreeSet::new(), BTreeSet::new());
-        Listing { listed, selectors, metrics, seen: HashSet::new(), series, texts, max }
+        LabelListing { listed, selectors, metrics, seen: HashSet::new(), series, texts, max }
     }
 
     /// The rollups needed for a list from `start` to `end`, in milliseconds since 1970.
-    pub fn wanted(&self, start: i64, end: i64, now: i64) -> Vec<Wanted> {
+    pub fn wanted(&self, start: i64, end: i64, now: i64) -> Vec<RollupSelection> {
         let is_meant = |name: &str| self.metrics.iter().any(|(metric, _)| metric.name == name);
-        wanted::between(&[start, end], now, families_of(is_meant))
+        rollup_selection::between(&[start, end], now, families_of(is_meant))
     }
 
     /// Adds the series of a rollup.
     ///
     /// # Errors
-    /// [`Error::TooLarge`] if it takes too much work.
-    pub fn add(&mut self, rollup: &Rollup, budget: &mut QueryBudget) -> Result<(), Error> {
+    /// [`PromqlError::TooLarge`] if it takes too much work.
+    pub fn add(&mut self, rollup: &Rollup, budget: &mut QueryBudget) -> Result<(), PromqlError> {
         for series in rollup.series() {
             if self.is_full() {
                 return Ok(());
@@ -97,7 +97,11 @@ impl Listing {
     }
 
     /// The listed series that a series of a rollup contributes to.
-    fn select(&self, series: &Series, budget: &mut QueryBudget) -> Result<Vec<Labels>, Error> {
+    fn select(
+        &self,
+        series: &RollupSeries,
+        budget: &mut QueryBudget,
+    ) -> Result<Vec<Labels>, PromqlError> {
         let mut selected = Vec::new();
         for (metric, named_by) in &self.metrics {
             if !metrics_of(series).iter().any(|own| own.name == metric.name) {
@@ -117,12 +121,12 @@ impl Listing {
     /// Adds the series of an SLO.
     ///
     /// # Errors
-    /// [`Error::MemoryNotReserved`].
+    /// [`PromqlError::MemoryNotReserved`].
     pub fn add_objective(
         &mut self,
-        objective: &Objective,
+        objective: &SloObjective,
         budget: &mut QueryBudget,
-    ) -> Result<(), Error> {
+    ) -> Result<(), PromqlError> {
         for (labels, _) in objective.series() {
             let is_meant = self.selectors.is_empty()
                 || self.selectors.iter().any(|selector| selects(selector, &labels));
@@ -133,7 +137,7 @@ impl Listing {
         Ok(())
     }
 
-    fn add_labels(&mut self, labels: Labels, budget: &mut QueryBudget) -> Result<(), Error> {
+    fn add_labels(&mut self, labels: Labels, budget: &mut QueryBudget) -> Result<(), PromqlError> {
         let mut add_text = |text: &str| {
             if !text.is_empty() && !self.texts.contains(text) {
                 budget.allocate(TEXT_BYTES + 2 * text.len())?;
@@ -142,10 +146,10 @@ impl Listing {
             Ok(())
         };
         match &self.listed {
-            Listed::Names => labels.iter().try_for_each(|(name, _)| add_text(name)),
-            Listed::Values(name) => add_text(labels.get(name)),
-            Listed::Series if self.series.contains(&labels) => Ok(()),
-            Listed::Series => {
+            ListingKind::Names => labels.iter().try_for_each(|(name, _)| add_text(name)),
+            ListingKind::Values(name) => add_text(labels.get(name)),
+            ListingKind::Series if self.series.contains(&labels) => Ok(()),
+            ListingKind::Series => {
                 budget.allocate(labels.bytes())?;
                 self.series.insert(labels);
                 Ok(())

@@ -64,7 +64,7 @@ impl MathFunction {
         let [first, second] = parameters;
         Some(match self {
             MathFunction::Unary(function) => function(value),
-            MathFunction::Calendar(part) => date_of(value).map_or(f64::NAN, part),
+            MathFunction::Calendar(part) => to_datetime(value).map_or(f64::NAN, part),
             MathFunction::Round => {
                 // Dividing by the inverse gives 0.3 rather than 0.30000000000000004.
                 let inverse = 1.0 / first.unwrap_or(1.0);
@@ -79,7 +79,7 @@ impl MathFunction {
 }
 
 #[allow(clippy::cast_possible_truncation, reason = "it saturates, and then there is no date")]
-fn date_of(seconds: f64) -> Option<DateTime<Utc>> {
+fn to_datetime(seconds: f64) -> Option<DateTime<Utc>> {
     DateTime::from_timestamp(seconds as i64, 0).filter(|_| !seconds.is_nan())
 }
 

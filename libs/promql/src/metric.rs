@@ -5,13 +5,16 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use clew_rollup::{Connection, Durations, Families, Family, Figures, Series, Service, Side};
+use clew_rollup::{
+    CallSide, ConnectionType, DurationHistogram, FamilySet, RollupSeries, SeriesFamily,
+    SeriesStats, ServiceIdentity,
+};
 
 use crate::budget::QueryBudget;
-use crate::error::Error;
+use crate::error::PromqlError;
 use crate::histogram::BOUND;
 use crate::labels::{Labels, NAME};
-use crate::selector::Selector;
+use crate::selector::SeriesSelector;
 
 const SECOND: f64 = 1e9;
 const MILLISECOND: f64 = 1e6;
@@ -26,13 +29,13 @@ const SERVICE_NAME: &str = "service_name";
 const LABELS_WORK: usize = 100;
 
 /// Upper bounds of a histogram's buckets in nanoseconds, without `+Inf`.
-type Bounds = &'static [u64];
+type BucketBounds = &'static [u64];
 
-const LATENCY: Bounds = &doubling::<14>(2_000_000);
-const CALL: Bounds = &doubling::<8>(100_000_000);
+const LATENCY: BucketBounds = &doubling::<14>(2_000_000);
+const CALL: BucketBounds = &doubling::<8>(100_000_000);
 
 /// The connector's default.
-const DURATION: Bounds = &from_millis([
+const DURATION: BucketBounds = &from_millis([
     2, 4, 6, 8, 10, 50, 100, 200, 400, 800, 1_000, 1_400, 2_000, 5_000, 10_000, 15_000,
 ]);
 
@@ -57,7 +60,7 @@ const fn doubling<const N: usize>(first: u64) -> [u64; N] {
 
 /// Metadata of a metric, as in the Prometheus API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Metadata {
+pub struct MetricMetadata {
     /// The name. For histograms, this is without `_bucket`, `_sum` and `_count`.
     pub name: &'static str,
     /// `counter`, `gauge` or `histogram`.
@@ -65,45 +68,45 @@ pub struct Metadata {
     pub help: &'static str,
 }
 
-pub const METADATA: [Metadata; 10] = [
-    Metadata { name: "traces_spanmetrics_calls_total", kind: "counter", help: "Spans." },
-    Metadata {
+pub const METADATA: [MetricMetadata; 10] = [
+    MetricMetadata { name: "traces_spanmetrics_calls_total", kind: "counter", help: "Spans." },
+    MetricMetadata {
         name: "traces_spanmetrics_size_total",
         kind: "counter",
         help: "Size of spans in bytes, encoded as OTLP.",
     },
-    Metadata {
+    MetricMetadata {
         name: "traces_spanmetrics_latency",
         kind: "histogram",
         help: "Durations of spans in seconds.",
     },
-    Metadata {
+    MetricMetadata {
         name: "traces_service_graph_request_total",
         kind: "counter",
         help: "Calls from one service to another.",
     },
-    Metadata {
+    MetricMetadata {
         name: "traces_service_graph_request_failed_total",
         kind: "counter",
         help: "Calls that failed on either side.",
     },
-    Metadata {
+    MetricMetadata {
         name: "traces_service_graph_request_server_seconds",
         kind: "histogram",
         help: "Durations of calls in seconds, measured by the called service.",
     },
-    Metadata {
+    MetricMetadata {
         name: "traces_service_graph_request_client_seconds",
         kind: "histogram",
         help: "Durations of calls in seconds, measured by the caller.",
     },
-    Metadata {
+    MetricMetadata {
         name: "traces_service_graph_connection_info",
         kind: "gauge",
         help: "1 while one service calls another.",
     },
-    Metadata { name: "traces_span_metrics_calls_total", kind: "counter", help: "Spans." },
-    Metadata {
+    MetricMetadata { name: "traces_span_metrics_calls_total", kind: "counter", help: "Spans." },
+    MetricMetadata {
         name: "traces_span_metrics_duration_milliseconds",
         kind: "histogram",
         help: "Durations of spans in milliseconds.",
@@ -112,7 +115,7 @@ pub const METADATA: [Metadata; 10] = [
 
 /// What a series counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Quantity {
+pub(crate) enum MetricQuantity {
     Count,
     Errors,
     Bytes,
@@ -123,156 +126,164 @@ pub(crate) enum Quantity {
     HalfErrors,
     /// Number of durations up to the bound at this index, or of all durations if the index is past
     /// the last bound.
-    UpTo(Bounds, usize),
+    UpTo(BucketBounds, usize),
 }
 
 /// A metric that is computed from some series of a rollup.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Metric {
+pub(crate) struct MetricDefinition {
     pub(crate) name: &'static str,
-    counts: Counts,
+    counts: QuantityCounts,
     /// The metric that counts the same. A selector that matches both, such as `{service="shop"}`,
     /// only gets that one, so that nothing counts twice.
     alias_of: Option<&'static str>,
 }
 
 #[derive(Debug, Clone, Copy)]
-enum Counts {
-    One(Quantity),
-    Buckets(Bounds),
+enum QuantityCounts {
+    One(MetricQuantity),
+    Buckets(BucketBounds),
     /// A gauge that is 1 while anything is counted.
     Presence,
 }
 
-const fn one(name: &'static str, quantity: Quantity) -> Metric {
-    Metric { name, counts: Counts::One(quantity), alias_of: None }
+const fn one(name: &'static str, quantity: MetricQuantity) -> MetricDefinition {
+    MetricDefinition { name, counts: QuantityCounts::One(quantity), alias_of: None }
 }
 
-const fn buckets(name: &'static str, bounds: Bounds) -> Metric {
-    Metric { name, counts: Counts::Buckets(bounds), alias_of: None }
+const fn buckets(name: &'static str, bounds: BucketBounds) -> MetricDefinition {
+    MetricDefinition { name, counts: QuantityCounts::Buckets(bounds), alias_of: None }
 }
 
-const fn alias(name: &'static str, counts: Counts, of: &'static str) -> Metric {
-    Metric { name, counts, alias_of: Some(of) }
+const fn alias(name: &'static str, counts: QuantityCounts, of: &'static str) -> MetricDefinition {
+    MetricDefinition { name, counts, alias_of: Some(of) }
 }
 
-const OPERATION: &[Metric] = &[
-    one("traces_spanmetrics_calls_total", Quantity::Count),
-    one("traces_spanmetrics_size_total", Quantity::Bytes),
-    one("traces_spanmetrics_latency_sum", Quantity::Seconds),
-    one("traces_spanmetrics_latency_count", Quantity::Count),
+const OPERATION: &[MetricDefinition] = &[
+    one("traces_spanmetrics_calls_total", MetricQuantity::Count),
+    one("traces_spanmetrics_size_total", MetricQuantity::Bytes),
+    one("traces_spanmetrics_latency_sum", MetricQuantity::Seconds),
+    one("traces_spanmetrics_latency_count", MetricQuantity::Count),
     buckets("traces_spanmetrics_latency_bucket", LATENCY),
     alias(
         "traces_span_metrics_calls_total",
-        Counts::One(Quantity::Count),
+        QuantityCounts::One(MetricQuantity::Count),
         "traces_spanmetrics_calls_total",
     ),
     alias(
         "traces_span_metrics_duration_milliseconds_sum",
-        Counts::One(Quantity::Milliseconds),
+        QuantityCounts::One(MetricQuantity::Milliseconds),
         "traces_spanmetrics_latency_sum",
     ),
     alias(
         "traces_span_metrics_duration_milliseconds_count",
-        Counts::One(Quantity::Count),
+        QuantityCounts::One(MetricQuantity::Count),
         "traces_spanmetrics_latency_count",
     ),
     alias(
         "traces_span_metrics_duration_milliseconds_bucket",
-        Counts::Buckets(DURATION),
+        QuantityCounts::Buckets(DURATION),
         "traces_spanmetrics_latency_bucket",
     ),
 ];
 
 /// Metrics from the server side of calls.
-const SERVED: &[Metric] = &[
-    one("traces_service_graph_request_total", Quantity::Count),
-    one("traces_service_graph_request_failed_total", Quantity::Errors),
-    one("traces_service_graph_request_server_seconds_sum", Quantity::Seconds),
-    one("traces_service_graph_request_server_seconds_count", Quantity::Count),
+const SERVED: &[MetricDefinition] = &[
+    one("traces_service_graph_request_total", MetricQuantity::Count),
+    one("traces_service_graph_request_failed_total", MetricQuantity::Errors),
+    one("traces_service_graph_request_server_seconds_sum", MetricQuantity::Seconds),
+    one("traces_service_graph_request_server_seconds_count", MetricQuantity::Count),
     buckets("traces_service_graph_request_server_seconds_bucket", CALL),
     alias(
         "traces_service_graph_connection_info",
-        Counts::Presence,
+        QuantityCounts::Presence,
         "traces_service_graph_request_total",
     ),
 ];
 
 /// Metrics from the client side of calls.
-const CALLED: &[Metric] = &[
-    one("traces_service_graph_request_client_seconds_sum", Quantity::Seconds),
-    one("traces_service_graph_request_client_seconds_count", Quantity::Count),
+const CALLED: &[MetricDefinition] = &[
+    one("traces_service_graph_request_client_seconds_sum", MetricQuantity::Seconds),
+    one("traces_service_graph_request_client_seconds_count", MetricQuantity::Count),
     buckets("traces_service_graph_request_client_seconds_bucket", CALL),
 ];
 
 /// Metrics from calls that exceeded the maximum number of series. These are counted for both sides
 /// together.
-const OTHER_CALLS: &[Metric] = &[
-    one("traces_service_graph_request_total", Quantity::HalfCount),
-    one("traces_service_graph_request_failed_total", Quantity::HalfErrors),
+const OTHER_CALLS: &[MetricDefinition] = &[
+    one("traces_service_graph_request_total", MetricQuantity::HalfCount),
+    one("traces_service_graph_request_failed_total", MetricQuantity::HalfErrors),
 ];
 
 /// The metrics that a series of a rollup contributes to.
-pub(crate) const fn metrics_of(series: &Series) -> &'static [Metric] {
+pub(crate) const fn metrics_of(series: &RollupSeries) -> &'static [MetricDefinition] {
     match series {
-        Series::Operation { .. } | Series::Other(Family::Operations) => OPERATION,
-        Series::Call { side: Side::Server, .. } => SERVED,
-        Series::Call { side: Side::Client, .. } => CALLED,
-        Series::Other(Family::Calls) => OTHER_CALLS,
-        Series::Request(_) | Series::Own { .. } | Series::Gap { .. } | Series::Other(_) => &[],
+        RollupSeries::Operation { .. } | RollupSeries::Other(SeriesFamily::Operations) => OPERATION,
+        RollupSeries::Call { side: CallSide::Server, .. } => SERVED,
+        RollupSeries::Call { side: CallSide::Client, .. } => CALLED,
+        RollupSeries::Other(SeriesFamily::Calls) => OTHER_CALLS,
+        RollupSeries::Request(_)
+        | RollupSeries::Own { .. }
+        | RollupSeries::Gap { .. }
+        | RollupSeries::Other(_) => &[],
     }
 }
 
 /// Every metric once.
-pub(crate) fn all_metrics() -> impl Iterator<Item = &'static Metric> {
+pub(crate) fn all_metrics() -> impl Iterator<Item = &'static MetricDefinition> {
     [OPERATION, SERVED, CALLED].into_iter().flatten()
 }
 
 /// The families of series that are needed for the metrics selected by `is_meant`.
-pub(crate) fn families_of(is_meant: impl Fn(&str) -> bool) -> Families {
-    let any = |metrics: &[&[Metric]]| metrics.concat().iter().any(|metric| is_meant(metric.name));
-    let operations = any(&[OPERATION]).then_some(Family::Operations);
-    let calls = any(&[SERVED, CALLED]).then_some(Family::Calls);
-    Families::of(&operations.into_iter().chain(calls).collect::<Vec<_>>())
+pub(crate) fn families_of(is_meant: impl Fn(&str) -> bool) -> FamilySet {
+    let any = |metrics: &[&[MetricDefinition]]| {
+        metrics.concat().iter().any(|metric| is_meant(metric.name))
+    };
+    let operations = any(&[OPERATION]).then_some(SeriesFamily::Operations);
+    let calls = any(&[SERVED, CALLED]).then_some(SeriesFamily::Calls);
+    FamilySet::from_slice(&operations.into_iter().chain(calls).collect::<Vec<_>>())
 }
 
 /// Whether any of the meant metrics has buckets.
 pub(crate) fn has_buckets(is_meant: impl Fn(&str) -> bool) -> bool {
-    all_metrics().any(|metric| matches!(metric.counts, Counts::Buckets(_)) && is_meant(metric.name))
+    all_metrics()
+        .any(|metric| matches!(metric.counts, QuantityCounts::Buckets(_)) && is_meant(metric.name))
 }
 
 /// The labels for a series of a rollup, without the metric's name.
-fn labels_of(series: &Series, is_connector: bool) -> Labels {
+fn labels_of(series: &RollupSeries, is_connector: bool) -> Labels {
     let (service_label, overflow_label) = match is_connector {
         true => (SERVICE_NAME, "otel_metric_overflow"),
         false => ("service", "metric_overflow"),
     };
-    let named = |service: &Service, name: &'static str, namespace: &'static str| {
+    let named = |service: &ServiceIdentity, name: &'static str, namespace: &'static str| {
         [(name, Arc::clone(&service.name)), (namespace, Arc::clone(&service.namespace))]
     };
     let pairs: Vec<(&'static str, Arc<str>)> = match series {
-        Series::Operation { service, name, kind, status } => {
+        RollupSeries::Operation { service, name, kind, status } => {
             let mut pairs = Vec::from(named(service, service_label, "service_namespace"));
             pairs.push(("span_name", Arc::clone(name)));
             pairs.push(("span_kind", Arc::from(kind_name(*kind))));
             pairs.push(("status_code", Arc::from(status_name(*status))));
             pairs
         }
-        Series::Call { client, server, connection, .. } => {
+        RollupSeries::Call { client, server, connection, .. } => {
             let mut pairs = Vec::from(named(client, "client", "client_service_namespace"));
             pairs.extend(named(server, "server", "server_service_namespace"));
             pairs.push(("connection_type", Arc::from(connection_name(*connection))));
             pairs
         }
-        Series::Other(_) => vec![(overflow_label, Arc::from("true"))],
-        Series::Request(_) | Series::Own { .. } | Series::Gap { .. } => Vec::new(),
+        RollupSeries::Other(_) => vec![(overflow_label, Arc::from("true"))],
+        RollupSeries::Request(_) | RollupSeries::Own { .. } | RollupSeries::Gap { .. } => {
+            Vec::new()
+        }
     };
     Labels::new(pairs.into_iter().map(|(name, value)| (Cow::Borrowed(name), value)))
 }
 
-impl Metric {
+impl MetricDefinition {
     pub(crate) const fn is_gauge(&self) -> bool {
-        matches!(self.counts, Counts::Presence)
+        matches!(self.counts, QuantityCounts::Presence)
     }
 
     pub(crate) const fn is_alias(&self) -> bool {
@@ -289,7 +300,7 @@ impl Metric {
     }
 
     /// Whether a selector asks for this metric, if its labels match.
-    pub(crate) fn is_named_by(&self, selector: &Selector) -> bool {
+    pub(crate) fn is_named_by(&self, selector: &SeriesSelector) -> bool {
         let is_singled_out = || match self.is_of_connector() {
             true => selector.mentions("span_metrics") || selector.requires(SERVICE_NAME),
             false => selector.mentions("connection_info"),
@@ -298,13 +309,13 @@ impl Metric {
             && self.alias_of.is_none_or(|original| !selector.names(original) || is_singled_out())
     }
 
-    /// Those of [`Metric::series`] that match a selector.
+    /// Those of [`MetricDefinition::series`] that match a selector.
     pub(crate) fn select(
         &self,
-        series: &Series,
-        selector: &Selector,
+        series: &RollupSeries,
+        selector: &SeriesSelector,
         budget: &mut QueryBudget,
-    ) -> Result<Vec<(Labels, Quantity)>, Error> {
+    ) -> Result<Vec<(Labels, MetricQuantity)>, PromqlError> {
         let work = LABELS_WORK + selector.match_work();
         budget.spend(work)?;
         // Most series are rejected here, before the labels of all their buckets are built.
@@ -318,18 +329,18 @@ impl Metric {
     }
 
     /// The series of this metric that a series of a rollup contributes to, and what each counts.
-    pub(crate) fn series(&self, series: &Series) -> Vec<(Labels, Quantity)> {
+    pub(crate) fn series(&self, series: &RollupSeries) -> Vec<(Labels, MetricQuantity)> {
         let named = labels_of(series, self.is_of_connector()).with(NAME.into(), self.name.into());
         let bounds = match self.counts {
-            Counts::One(quantity) => return vec![(named, quantity)],
-            Counts::Presence => return vec![(named, Quantity::Count)],
-            Counts::Buckets(bounds) => bounds,
+            QuantityCounts::One(quantity) => return vec![(named, quantity)],
+            QuantityCounts::Presence => return vec![(named, MetricQuantity::Count)],
+            QuantityCounts::Buckets(bounds) => bounds,
         };
         let unit = if self.is_of_connector() { MILLISECOND } else { SECOND };
         let of_bound = |at: usize| {
             let bound = bounds.get(at).map(|nanos| (*nanos as f64 / unit).to_string());
             let bound = bound.unwrap_or_else(|| "+Inf".to_owned());
-            (named.with(BOUND.into(), bound.into()), Quantity::UpTo(bounds, at))
+            (named.with(BOUND.into(), bound.into()), MetricQuantity::UpTo(bounds, at))
         };
         (0..=bounds.len()).map(of_bound).collect()
     }
@@ -354,39 +365,39 @@ const fn status_name(status: u8) -> &'static str {
     }
 }
 
-const fn connection_name(connection: Connection) -> &'static str {
+const fn connection_name(connection: ConnectionType) -> &'static str {
     match connection {
-        Connection::Direct => "",
-        Connection::Messaging => "messaging_system",
-        Connection::Database => "database",
-        Connection::Virtual => "virtual_node",
+        ConnectionType::Direct => "",
+        ConnectionType::Messaging => "messaging_system",
+        ConnectionType::Database => "database",
+        ConnectionType::Virtual => "virtual_node",
     }
 }
 
 /// The quantities of one series in one minute. Its histogram is read only once.
-pub(crate) struct Measured<'a> {
-    figures: &'a Figures,
-    histogram: Option<(Bounds, Vec<f64>)>,
+pub(crate) struct MinuteQuantities<'a> {
+    stats: &'a SeriesStats,
+    histogram: Option<(BucketBounds, Vec<f64>)>,
 }
 
-impl<'a> Measured<'a> {
-    pub(crate) const fn new(figures: &'a Figures) -> Measured<'a> {
-        Measured { figures, histogram: None }
+impl<'a> MinuteQuantities<'a> {
+    pub(crate) const fn new(stats: &'a SeriesStats) -> MinuteQuantities<'a> {
+        MinuteQuantities { stats, histogram: None }
     }
 
-    pub(crate) fn get(&mut self, quantity: Quantity) -> f64 {
-        let figures = self.figures;
+    pub(crate) fn get(&mut self, quantity: MetricQuantity) -> f64 {
+        let stats = self.stats;
         match quantity {
-            Quantity::Count => figures.count as f64,
-            Quantity::Errors => figures.errors as f64,
-            Quantity::Bytes => figures.bytes as f64,
-            Quantity::HalfCount => figures.count as f64 / 2.0,
-            Quantity::HalfErrors => figures.errors as f64 / 2.0,
-            Quantity::Seconds => figures.nanos as f64 / SECOND,
-            Quantity::Milliseconds => figures.nanos as f64 / MILLISECOND,
-            Quantity::UpTo(bounds, at) => {
+            MetricQuantity::Count => stats.count as f64,
+            MetricQuantity::Errors => stats.errors as f64,
+            MetricQuantity::Bytes => stats.bytes as f64,
+            MetricQuantity::HalfCount => stats.count as f64 / 2.0,
+            MetricQuantity::HalfErrors => stats.errors as f64 / 2.0,
+            MetricQuantity::Seconds => stats.nanos as f64 / SECOND,
+            MetricQuantity::Milliseconds => stats.nanos as f64 / MILLISECOND,
+            MetricQuantity::UpTo(bounds, at) => {
                 if self.histogram.as_ref().is_none_or(|(known, _)| *known != bounds) {
-                    self.histogram = Some((bounds, up_to(&figures.durations, bounds)));
+                    self.histogram = Some((bounds, up_to(&stats.durations, bounds)));
                 }
                 self.histogram.as_ref().map_or(0.0, |(_, counts)| counts[at])
             }
@@ -396,21 +407,24 @@ impl<'a> Measured<'a> {
 
 /// The series that are exposed for a series of a rollup, with the values of the counters after
 /// these figures.
-pub fn exposed(series: &Series, figures: &Figures) -> Vec<(Labels, f64)> {
-    measure(series, figures, |metric| !metric.is_alias())
+pub fn exposed(series: &RollupSeries, stats: &SeriesStats) -> Vec<(Labels, f64)> {
+    measure(series, stats, |metric| !metric.is_alias())
 }
 
 /// The series of [`exposed`], and also those with the names of the span metrics connector.
-pub fn exposed_with_connector_names(series: &Series, figures: &Figures) -> Vec<(Labels, f64)> {
-    measure(series, figures, |metric| !metric.is_alias() || metric.is_of_connector())
+pub fn exposed_with_connector_names(
+    series: &RollupSeries,
+    stats: &SeriesStats,
+) -> Vec<(Labels, f64)> {
+    measure(series, stats, |metric| !metric.is_alias() || metric.is_of_connector())
 }
 
 fn measure(
-    series: &Series,
-    figures: &Figures,
-    is_wanted: fn(&Metric) -> bool,
+    series: &RollupSeries,
+    stats: &SeriesStats,
+    is_wanted: fn(&MetricDefinition) -> bool,
 ) -> Vec<(Labels, f64)> {
-    let mut measured = Measured::new(figures);
+    let mut measured = MinuteQuantities::new(stats);
     let metrics = metrics_of(series).iter().filter(|metric| is_wanted(metric));
     let all = metrics.flat_map(|metric| metric.series(series));
     all.map(|(labels, quantity)| (labels, measured.get(quantity))).collect()
@@ -418,7 +432,7 @@ fn measure(
 
 /// The cumulative counts at each bound, and then the total. If a bound is within a bucket, its
 /// durations count as evenly distributed.
-fn up_to(durations: &Durations, bounds: &[u64]) -> Vec<f64> {
+fn up_to(durations: &DurationHistogram, bounds: &[u64]) -> Vec<f64> {
     let mut counts = vec![0.0; bounds.len() + 1];
     for (low, high, count) in durations.buckets() {
         let first = bounds.partition_point(|bound| *bound < low);
@@ -437,18 +451,18 @@ fn up_to(durations: &Durations, bounds: &[u64]) -> Vec<f64> {
 mod tests {
     use super::*;
 
-    fn service(name: &str, namespace: &str) -> Service {
-        Service { name: name.into(), namespace: namespace.into() }
+    fn service(name: &str, namespace: &str) -> ServiceIdentity {
+        ServiceIdentity { name: name.into(), namespace: namespace.into() }
     }
 
-    fn shown(series: &Series) -> Vec<String> {
-        let all = exposed(series, &Figures::default()).into_iter();
+    fn shown(series: &RollupSeries) -> Vec<String> {
+        let all = exposed(series, &SeriesStats::default()).into_iter();
         all.map(|(labels, _)| labels.to_string()).collect()
     }
 
     #[test]
     fn operations_have_the_names_that_grafana_asks_for() {
-        let series = Series::Operation {
+        let series = RollupSeries::Operation {
             service: service("shop", ""),
             name: "GET /".into(),
             kind: 2,
@@ -467,12 +481,12 @@ mod tests {
 
     #[test]
     fn the_names_of_the_connector_are_exposed_on_request() {
-        let (service, mut figures) = (service("shop", ""), Figures::default());
-        let series = Series::Operation { service, name: "GET /".into(), kind: 2, status: 0 };
-        figures.count(30_000_000, false, 0);
-        let all = exposed_with_connector_names(&series, &figures);
+        let (service, mut stats) = (service("shop", ""), SeriesStats::default());
+        let series = RollupSeries::Operation { service, name: "GET /".into(), kind: 2, status: 0 };
+        stats.count(30_000_000, false, 0);
+        let all = exposed_with_connector_names(&series, &stats);
         let (tempo, connector) = all.split_at(4 + 15);
-        assert_eq!((tempo, connector.len()), (exposed(&series, &figures).as_slice(), 3 + 17));
+        assert_eq!((tempo, connector.len()), (exposed(&series, &stats).as_slice(), 3 + 17));
         assert!(connector.iter().all(|(labels, _)| labels.get(SERVICE_NAME) == "shop"));
         let values: Vec<_> = connector.iter().map(|(labels, n)| (labels.get(BOUND), *n)).collect();
         assert_eq!(values[..3], [("", 1.0), ("", 30.0), ("", 1.0)]);
@@ -483,9 +497,14 @@ mod tests {
     fn each_call_is_counted_once_though_it_has_two_sides() {
         let of_side = |side| {
             let (client, server) = (service("a", "x"), service("b", ""));
-            shown(&Series::Call { client, server, connection: Connection::Database, side })
+            shown(&RollupSeries::Call {
+                client,
+                server,
+                connection: ConnectionType::Database,
+                side,
+            })
         };
-        let (served, called) = (of_side(Side::Server), of_side(Side::Client));
+        let (served, called) = (of_side(CallSide::Server), of_side(CallSide::Client));
         let labels = "client=\"a\", client_service_namespace=\"x\", connection_type=\"database\", \
                       server=\"b\"}";
         assert_eq!(
@@ -498,19 +517,19 @@ mod tests {
 
     #[test]
     fn what_had_no_room_is_served_as_a_sum() {
-        let other = |family| shown(&Series::Other(family));
+        let other = |family| shown(&RollupSeries::Other(family));
         let calls = "{__name__=\"traces_service_graph_request_total\", metric_overflow=\"true\"}";
-        assert_eq!(other(Family::Calls)[0], calls);
-        assert_eq!(other(Family::Operations).len(), 4 + 15);
-        assert_eq!(other(Family::Gaps), [""; 0]);
+        assert_eq!(other(SeriesFamily::Calls)[0], calls);
+        assert_eq!(other(SeriesFamily::Operations).len(), 4 + 15);
+        assert_eq!(other(SeriesFamily::Gaps), [""; 0]);
     }
 
     #[test]
     fn only_families_that_are_asked_for_are_read() {
         let of = |start: &'static str| families_of(move |name: &str| name.starts_with(start));
-        assert_eq!(of("traces_spanmetrics"), Families::of(&[Family::Operations]));
-        assert_eq!(of("traces_service"), Families::of(&[Family::Calls]));
-        assert_eq!(of("x"), Families::of(&[]));
+        assert_eq!(of("traces_spanmetrics"), FamilySet::from_slice(&[SeriesFamily::Operations]));
+        assert_eq!(of("traces_service"), FamilySet::from_slice(&[SeriesFamily::Calls]));
+        assert_eq!(of("x"), FamilySet::from_slice(&[]));
     }
 
     #[test]
@@ -526,20 +545,20 @@ mod tests {
 
     #[test]
     fn histograms_count_up_to_each_bound() {
-        let mut figures = Figures::default();
+        let mut stats = SeriesStats::default();
         for nanos in [1_000, 3_000_000, 1_000_000_000, 60_000_000_000] {
-            figures.count(nanos, false, 7);
+            stats.count(nanos, false, 7);
         }
-        let mut measured = Measured::new(&figures);
+        let mut measured = MinuteQuantities::new(&stats);
         let counts: Vec<f64> =
-            (0..=14).map(|at| measured.get(Quantity::UpTo(LATENCY, at))).collect();
+            (0..=14).map(|at| measured.get(MetricQuantity::UpTo(LATENCY, at))).collect();
         assert_eq!(counts, [1., 2., 2., 2., 2., 2., 2., 2., 2., 3., 3., 3., 3., 3., 4.]);
-        assert_eq!(measured.get(Quantity::UpTo(CALL, 8)), 4.0);
-        assert_eq!(measured.get(Quantity::Bytes), 28.0);
+        assert_eq!(measured.get(MetricQuantity::UpTo(CALL, 8)), 4.0);
+        assert_eq!(measured.get(MetricQuantity::Bytes), 28.0);
         // The buckets of the rollup are about 1 % wide, so the one with the bound is divided.
-        let mut figures = Figures::default();
-        (0..100).for_each(|_| figures.count(100_000_000, false, 0));
-        let here = Measured::new(&figures).get(Quantity::UpTo(CALL, 0));
+        let mut stats = SeriesStats::default();
+        (0..100).for_each(|_| stats.count(100_000_000, false, 0));
+        let here = MinuteQuantities::new(&stats).get(MetricQuantity::UpTo(CALL, 0));
         assert!(here > 0.0 && here < 100.0, "{here}");
     }
 }

@@ -6,10 +6,10 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use clew_rollup::{Figures, Series};
+use clew_rollup::{RollupSeries, SeriesStats};
 
 use crate::labels::{Labels, NAME};
-use crate::selector::Selector;
+use crate::selector::SeriesSelector;
 
 /// The metric that is 1 while an alert fires.
 const ALERTS: &str = "ALERTS";
@@ -23,21 +23,21 @@ const TOLERANCE: f64 = 1e-9;
 /// Decides which requests count, and which of them are good.
 pub trait Indicator: Send + Sync + Debug {
     /// Whether requests in a series of a rollup may count.
-    fn concerns(&self, series: &Series) -> bool;
+    fn concerns(&self, series: &RollupSeries) -> bool;
 
     /// The number of good requests and of all requests in the figures of a series.
-    fn count(&self, series: &Series, figures: &Figures) -> (u64, u64);
+    fn count(&self, series: &RollupSeries, stats: &SeriesStats) -> (u64, u64);
 }
 
 #[derive(Debug, Clone)]
-pub struct Objective {
+pub struct SloObjective {
     pub service: String,
     pub name: String,
     /// The promised share of good requests.
     pub target: f64,
     /// The window of the SLO, in minutes.
     pub minutes: u32,
-    pub source: Source,
+    pub source: SloSource,
     pub alert_rules: Vec<AlertRule>,
 }
 
@@ -61,15 +61,15 @@ pub struct BurnRateCondition {
 
 /// Where the requests of an SLO come from.
 #[derive(Debug, Clone)]
-pub enum Source {
+pub enum SloSource {
     Rollups(Arc<dyn Indicator>),
-    /// The caller [adds](crate::Reading::add_recorded) them under this key.
+    /// The caller [adds](crate::SeriesLoader::add_recorded) them under this key.
     Record(u64),
 }
 
 /// The value of a series. Windows are in minutes.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) enum Measure {
+pub(crate) enum SloMeasure {
     Constant(f64),
     /// The share of bad requests.
     ErrorRatio(u32),
@@ -82,36 +82,36 @@ pub(crate) enum Measure {
 }
 
 /// A series that depends on requests.
-struct Ratio {
+struct SloRatio {
     name: &'static str,
     /// The value of `sloth_window`, and the minutes. If not set, it is the window of the SLO.
     window: Option<(&'static str, u32)>,
-    measure: fn(u32) -> Measure,
+    measure: fn(u32) -> SloMeasure,
 }
 
 const fn ratio(
     name: &'static str,
     window: Option<(&'static str, u32)>,
-    measure: fn(u32) -> Measure,
-) -> Ratio {
-    Ratio { name, window, measure }
+    measure: fn(u32) -> SloMeasure,
+) -> SloRatio {
+    SloRatio { name, window, measure }
 }
 
-const RATIOS: [Ratio; 11] = [
-    ratio("slo:sli_error:ratio_rate5m", Some(("5m", 5)), Measure::ErrorRatio),
-    ratio("slo:sli_error:ratio_rate30m", Some(("30m", 30)), Measure::ErrorRatio),
-    ratio("slo:sli_error:ratio_rate1h", Some(("1h", 60)), Measure::ErrorRatio),
-    ratio("slo:sli_error:ratio_rate2h", Some(("2h", 120)), Measure::ErrorRatio),
-    ratio("slo:sli_error:ratio_rate6h", Some(("6h", 360)), Measure::ErrorRatio),
-    ratio("slo:sli_error:ratio_rate1d", Some(("1d", 1_440)), Measure::ErrorRatio),
-    ratio("slo:sli_error:ratio_rate3d", Some(("3d", 4_320)), Measure::ErrorRatio),
-    ratio("slo:sli_error:ratio_rate30d", Some(("30d", 43_200)), Measure::ErrorRatio),
-    ratio("slo:current_burn_rate:ratio", Some(("", 5)), Measure::BurnRate),
-    ratio("slo:period_burn_rate:ratio", None, Measure::BurnRate),
-    ratio("slo:period_error_budget_remaining:ratio", None, Measure::BudgetLeft),
+const RATIOS: [SloRatio; 11] = [
+    ratio("slo:sli_error:ratio_rate5m", Some(("5m", 5)), SloMeasure::ErrorRatio),
+    ratio("slo:sli_error:ratio_rate30m", Some(("30m", 30)), SloMeasure::ErrorRatio),
+    ratio("slo:sli_error:ratio_rate1h", Some(("1h", 60)), SloMeasure::ErrorRatio),
+    ratio("slo:sli_error:ratio_rate2h", Some(("2h", 120)), SloMeasure::ErrorRatio),
+    ratio("slo:sli_error:ratio_rate6h", Some(("6h", 360)), SloMeasure::ErrorRatio),
+    ratio("slo:sli_error:ratio_rate1d", Some(("1d", 1_440)), SloMeasure::ErrorRatio),
+    ratio("slo:sli_error:ratio_rate3d", Some(("3d", 4_320)), SloMeasure::ErrorRatio),
+    ratio("slo:sli_error:ratio_rate30d", Some(("30d", 43_200)), SloMeasure::ErrorRatio),
+    ratio("slo:current_burn_rate:ratio", Some(("", 5)), SloMeasure::BurnRate),
+    ratio("slo:period_burn_rate:ratio", None, SloMeasure::BurnRate),
+    ratio("slo:period_error_budget_remaining:ratio", None, SloMeasure::BudgetLeft),
 ];
 
-impl Objective {
+impl SloObjective {
     /// The labels of the series `name`.
     fn labels(&self, name: &'static str, more: &[(&'static str, &str)]) -> Labels {
         let id = format!("{}-{}", self.service, self.name);
@@ -126,7 +126,7 @@ impl Objective {
     }
 
     /// All its series.
-    pub(crate) fn series(&self) -> Vec<(Labels, Measure)> {
+    pub(crate) fn series(&self) -> Vec<(Labels, SloMeasure)> {
         let percent = format!("{:.10}", self.target * 100.0);
         let percent = percent.trim_end_matches('0').trim_end_matches('.');
         let about = [("sloth_mode", "clew"), ("sloth_objective", percent), ("sloth_spec", "clew")];
@@ -137,26 +137,26 @@ impl Objective {
             (self.labels(days, &[]), f64::from(self.minutes) / 1_440.0),
             (self.labels(info, &about), 1.0),
         ];
-        let constants = constants.map(|(labels, value)| (labels, Measure::Constant(value)));
-        let ratios = RATIOS.iter().map(|Ratio { name, window, measure }| {
+        let constants = constants.map(|(labels, value)| (labels, SloMeasure::Constant(value)));
+        let ratios = RATIOS.iter().map(|SloRatio { name, window, measure }| {
             let (label, minutes) = window.unwrap_or(("", self.minutes));
             (self.labels(name, &[("sloth_window", label)]), measure(minutes))
         });
         let alerts = self.alert_rules.iter().enumerate().map(|(position, rule)| {
             let labels = rule.labels.with(NAME.into(), ALERTS.into());
-            (labels.with("alertstate".into(), "firing".into()), Measure::Alert(position))
+            (labels.with("alertstate".into(), "firing".into()), SloMeasure::Alert(position))
         });
         constants.into_iter().chain(ratios).chain(alerts).collect()
     }
 
     /// The windows whose requests a value depends on.
-    pub(crate) fn windows(&self, measure: Measure) -> Vec<u32> {
+    pub(crate) fn windows(&self, measure: SloMeasure) -> Vec<u32> {
         match measure {
-            Measure::Constant(_) => Vec::new(),
-            Measure::ErrorRatio(minutes)
-            | Measure::BurnRate(minutes)
-            | Measure::BudgetLeft(minutes) => vec![minutes],
-            Measure::Alert(rule) => {
+            SloMeasure::Constant(_) => Vec::new(),
+            SloMeasure::ErrorRatio(minutes)
+            | SloMeasure::BurnRate(minutes)
+            | SloMeasure::BudgetLeft(minutes) => vec![minutes],
+            SloMeasure::Alert(rule) => {
                 let conditions = self.alert_rules[rule].conditions.iter();
                 conditions.flat_map(|one| [one.long_minutes, one.short_minutes]).collect()
             }
@@ -164,10 +164,10 @@ impl Objective {
     }
 
     /// `requests` returns the good requests and all requests in one of the
-    /// [windows](Objective::windows). Without any requests, there is no ratio.
+    /// [windows](SloObjective::windows). Without any requests, there is no ratio.
     pub(crate) fn value(
         &self,
-        measure: Measure,
+        measure: SloMeasure,
         requests: impl Fn(u32) -> (f64, f64),
     ) -> Option<f64> {
         let error_ratio = |minutes: u32| {
@@ -184,11 +184,11 @@ impl Objective {
                 && burns(short_minutes)
         };
         match measure {
-            Measure::Constant(value) => Some(value),
-            Measure::ErrorRatio(minutes) => error_ratio(minutes),
-            Measure::BurnRate(minutes) => burn_rate(minutes),
-            Measure::BudgetLeft(minutes) => Some(1.0 - burn_rate(minutes)?),
-            Measure::Alert(rule) => {
+            SloMeasure::Constant(value) => Some(value),
+            SloMeasure::ErrorRatio(minutes) => error_ratio(minutes),
+            SloMeasure::BurnRate(minutes) => burn_rate(minutes),
+            SloMeasure::BudgetLeft(minutes) => Some(1.0 - burn_rate(minutes)?),
+            SloMeasure::Alert(rule) => {
                 self.alert_rules[rule].conditions.iter().any(holds).then_some(1.0)
             }
         }
@@ -196,14 +196,14 @@ impl Objective {
 }
 
 /// Whether a selector can match any series of an SLO by its name.
-pub(crate) fn names_slo_series(selector: &Selector) -> bool {
+pub(crate) fn names_slo_series(selector: &SeriesSelector) -> bool {
     let mut names = CONSTANTS.into_iter().chain(RATIOS.iter().map(|ratio| ratio.name));
     selector.names(ALERTS) || names.any(|name| selector.names(name))
 }
 
 /// Whether a selector asks for a series of an SLO. Alerts have the label `service`, but
 /// `{service="shop"}` asks for metrics from spans, and must not read days of requests.
-pub(crate) fn selects(selector: &Selector, labels: &Labels) -> bool {
+pub(crate) fn selects(selector: &SeriesSelector, labels: &Labels) -> bool {
     let is_singled_out = || {
         !selector.names("traces_spanmetrics_calls_total")
             || selector.mentions(ALERTS)
@@ -216,42 +216,42 @@ pub(crate) fn selects(selector: &Selector, labels: &Labels) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use clew_rollup::{Rollup, Service};
+    use clew_rollup::{Rollup, ServiceIdentity};
 
     use super::*;
     use crate::plan::MINUTE;
-    use crate::{Grid, Limits, Plan, QueryBudget, Reading, Value};
+    use crate::{EvalGrid, PromqlLimits, PromqlPlan, PromqlValue, QueryBudget, SeriesLoader};
 
     /// Counts all spans. Those without an error are good.
     #[derive(Debug)]
     struct Spans;
 
     impl Indicator for Spans {
-        fn concerns(&self, series: &Series) -> bool {
-            matches!(series, Series::Operation { .. })
+        fn concerns(&self, series: &RollupSeries) -> bool {
+            matches!(series, RollupSeries::Operation { .. })
         }
 
-        fn count(&self, _: &Series, figures: &Figures) -> (u64, u64) {
-            (figures.count - figures.errors, figures.count)
+        fn count(&self, _: &RollupSeries, stats: &SeriesStats) -> (u64, u64) {
+            (stats.count - stats.errors, stats.count)
         }
     }
 
     /// The values of a query after ten minutes with 90 good and 10 bad requests each.
     fn values(query: &str) -> Vec<(String, f64)> {
         let mut rollup = Rollup::default();
-        let service = Service { name: "shop".into(), namespace: "".into() };
-        let series = Series::Operation { service, name: "x".into(), kind: 2, status: 0 };
+        let service = ServiceIdentity { name: "shop".into(), namespace: "".into() };
+        let series = RollupSeries::Operation { service, name: "x".into(), kind: 2, status: 0 };
         for minute in 1_000..1_010 {
-            let figures = rollup.figures(minute, &series);
-            (0..100).for_each(|at| figures.count(1_000, at < 10, 0));
+            let stats = rollup.stats_mut(minute, &series);
+            (0..100).for_each(|at| stats.count(1_000, at < 10, 0));
         }
         let now = 1_010 * MINUTE;
-        let objective = Objective {
+        let objective = SloObjective {
             service: "shop".to_owned(),
             name: "orders".to_owned(),
             target: 0.8,
             minutes: 1_440,
-            source: Source::Rollups(Arc::new(Spans)),
+            source: SloSource::Rollups(Arc::new(Spans)),
             // The burn rate is 0.5, and there are 1,000 requests.
             alert_rules: [("fires", 0.4, 1_000), ("slow", 0.5, 0), ("few", 0.4, 1_001)]
                 .map(|(name, factor, requests_min)| AlertRule {
@@ -268,14 +268,16 @@ mod tests {
                 })
                 .into(),
         };
-        let limits = Limits { series_max: 100, values_max: 1_000 };
-        let plan = Plan::new(query, Grid::instant(now)).unwrap();
+        let limits = PromqlLimits { series_max: 100, values_max: 1_000 };
+        let plan = PromqlPlan::new(query, EvalGrid::instant(now)).unwrap();
         let budget = &mut QueryBudget::new(usize::MAX);
-        let mut reading = Reading::new(&plan, &[objective], now, limits, budget).unwrap();
+        let mut reading = SeriesLoader::new(&plan, &[objective], now, limits, budget).unwrap();
         let is_read = |minute| reading.wanted().iter().any(|part| part.minutes.contains(&minute));
         assert!(!query.contains("\"shop\"") || is_read(1_009));
         reading.add(&rollup, 1, budget).unwrap();
-        let Value::Vector(rows) = reading.finish(budget).unwrap() else { panic!("no vector") };
+        let PromqlValue::Vector(rows) = reading.finish(budget).unwrap() else {
+            panic!("no vector")
+        };
         rows.iter().map(|row| (row.labels.to_string(), row.values[0].unwrap())).collect()
     }
 

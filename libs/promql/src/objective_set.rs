@@ -3,34 +3,34 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use clew_rollup::{Figures, Series};
+use clew_rollup::{RollupSeries, SeriesStats};
 
 use crate::budget::QueryBudget;
-use crate::error::Error;
-use crate::grid::Grid;
+use crate::error::PromqlError;
+use crate::grid::EvalGrid;
 use crate::labels::Labels;
-use crate::objective::{Measure, Objective, Source, names_slo_series, selects};
-use crate::plan::{MINUTE, Selection};
-use crate::reading::Usage;
-use crate::row::Row;
-use crate::timeline::{Counter, Timeline};
+use crate::loader::LimitUsage;
+use crate::objective::{SloMeasure, SloObjective, SloSource, names_slo_series, selects};
+use crate::plan::{MINUTE, SeriesSelection};
+use crate::row::SeriesRow;
+use crate::timeline::{CellIncreases, TimePartition};
 
 /// The work of matching all series of an SLO against a selector.
 const MATCH_WORK: usize = 1_000;
 
 /// Good requests, and all requests.
-type Requests = (f64, f64);
+type SloRequestCounts = (f64, f64);
 
 #[derive(Debug, Default)]
 pub(crate) struct ObjectiveSet {
     /// SLOs with the same windows in a selection share one.
-    timelines: Vec<Timeline>,
+    timelines: Vec<TimePartition>,
     objectives: Vec<SelectedObjective>,
 }
 
 #[derive(Debug)]
 struct SelectedObjective {
-    objective: Objective,
+    objective: SloObjective,
     matches: Vec<SelectionMatch>,
 }
 
@@ -38,21 +38,21 @@ struct SelectedObjective {
 #[derive(Debug)]
 struct SelectionMatch {
     selection: usize,
-    series: Vec<(Labels, Measure)>,
+    series: Vec<(Labels, SloMeasure)>,
     timeline: usize,
-    good: Counter,
-    total: Counter,
+    good: CellIncreases,
+    total: CellIncreases,
 }
 
 impl ObjectiveSet {
     pub(crate) fn new(
-        objectives: &[Objective],
-        selections: &[Selection],
-        usage: &mut Usage,
+        objectives: &[SloObjective],
+        selections: &[SeriesSelection],
+        usage: &mut LimitUsage,
         budget: &mut QueryBudget,
-    ) -> Result<ObjectiveSet, Error> {
+    ) -> Result<ObjectiveSet, PromqlError> {
         let mut set = ObjectiveSet::default();
-        let is_relevant = |(_, selection): &(usize, &Selection)| {
+        let is_relevant = |(_, selection): &(usize, &SeriesSelection)| {
             selection.window.reads(true) && names_slo_series(&selection.selector)
         };
         let selections: Vec<_> = selections.iter().enumerate().filter(is_relevant).collect();
@@ -62,10 +62,10 @@ impl ObjectiveSet {
         let mut timelines: BTreeMap<(usize, Vec<i64>), usize> = BTreeMap::new();
         for objective in objectives {
             let (all_series, mut matches) = (objective.series(), Vec::new());
-            for (selection, Selection { selector, grid, .. }) in selections.iter().copied() {
+            for (selection, SeriesSelection { selector, grid, .. }) in selections.iter().copied() {
                 budget.spend(MATCH_WORK)?;
                 let series = all_series.iter().filter(|(labels, _)| selects(selector, labels));
-                let series: Vec<(Labels, Measure)> = series.cloned().collect();
+                let series: Vec<(Labels, SloMeasure)> = series.cloned().collect();
                 if series.is_empty() {
                     continue;
                 }
@@ -78,8 +78,8 @@ impl ObjectiveSet {
                 let shared = &set.timelines[timeline];
                 let values = 2 * shared.edges().len() + series.len() * grid.count();
                 let label_bytes: usize = series.iter().map(|(labels, _)| labels.bytes()).sum();
-                usage.add_series(values, label_bytes + 2 * Counter::bytes(shared), budget)?;
-                let (good, total) = (Counter::new(shared), Counter::new(shared));
+                usage.add_series(values, label_bytes + 2 * CellIncreases::bytes(shared), budget)?;
+                let (good, total) = (CellIncreases::new(shared), CellIncreases::new(shared));
                 matches.push(SelectionMatch { selection, series, timeline, good, total });
             }
             if !matches.is_empty() {
@@ -90,10 +90,10 @@ impl ObjectiveSet {
     }
 
     /// The timelines that need rollups.
-    pub(crate) fn rollup_timelines(&self) -> impl Iterator<Item = &Timeline> {
+    pub(crate) fn rollup_timelines(&self) -> impl Iterator<Item = &TimePartition> {
         let mut is_needed = vec![false; self.timelines.len()];
         for SelectedObjective { objective, matches } in &self.objectives {
-            if matches!(objective.source, Source::Rollups(_)) {
+            if matches!(objective.source, SloSource::Rollups(_)) {
                 matches.iter().for_each(|found| is_needed[found.timeline] = true);
             }
         }
@@ -103,29 +103,34 @@ impl ObjectiveSet {
     }
 
     /// The SLOs for which requests in a series of a rollup may count.
-    pub(crate) fn concerned_with(&self, series: &Series) -> Vec<usize> {
+    pub(crate) fn concerned_with(&self, series: &RollupSeries) -> Vec<usize> {
         let is_concerned = |position: &usize| match &self.objectives[*position].objective.source {
-            Source::Rollups(indicator) => indicator.concerns(series),
-            Source::Record(_) => false,
+            SloSource::Rollups(indicator) => indicator.concerns(series),
+            SloSource::Record(_) => false,
         };
         (0..self.objectives.len()).filter(is_concerned).collect()
     }
 
     /// The good requests and all requests of an SLO in the figures of a series.
-    pub(crate) fn count(&self, objective: usize, series: &Series, figures: &Figures) -> (u64, u64) {
+    pub(crate) fn count(
+        &self,
+        objective: usize,
+        series: &RollupSeries,
+        stats: &SeriesStats,
+    ) -> (u64, u64) {
         match &self.objectives[objective].objective.source {
-            Source::Rollups(indicator) => indicator.count(series, figures),
-            Source::Record(_) => (0, 0),
+            SloSource::Rollups(indicator) => indicator.count(series, stats),
+            SloSource::Record(_) => (0, 0),
         }
     }
 
     /// Zero requests for each SLO.
-    pub(crate) fn no_requests(&self) -> Vec<Requests> {
+    pub(crate) fn no_requests(&self) -> Vec<SloRequestCounts> {
         vec![(0.0, 0.0); self.objectives.len()]
     }
 
     /// Adds the requests of each SLO in a period.
-    pub(crate) fn add(&mut self, requests: &[Requests], period: Range<i64>) {
+    pub(crate) fn add(&mut self, requests: &[SloRequestCounts], period: Range<i64>) {
         for (selected, requests) in self.objectives.iter_mut().zip(requests) {
             selected.add(&self.timelines, *requests, &period);
         }
@@ -138,7 +143,12 @@ impl ObjectiveSet {
         of_record.flat_map(|selected| &selected.matches).any(has_windows)
     }
 
-    pub(crate) fn add_recorded(&mut self, key: u64, requests: Requests, period: Range<i64>) {
+    pub(crate) fn add_recorded(
+        &mut self,
+        key: u64,
+        requests: SloRequestCounts,
+        period: Range<i64>,
+    ) {
         for selected in self.objectives.iter_mut().filter(|selected| selected.has_record(key)) {
             selected.add(&self.timelines, requests, &period);
         }
@@ -148,9 +158,9 @@ impl ObjectiveSet {
     pub(crate) fn rows(
         &self,
         selection: usize,
-        grid: &Grid,
+        grid: &EvalGrid,
         budget: &mut QueryBudget,
-    ) -> Result<Vec<Row>, Error> {
+    ) -> Result<Vec<SeriesRow>, PromqlError> {
         let mut rows = Vec::new();
         for SelectedObjective { objective, matches } in &self.objectives {
             let Some(found) = matches.iter().find(|found| found.selection == selection) else {
@@ -159,7 +169,7 @@ impl ObjectiveSet {
             let timeline = &self.timelines[found.timeline];
             let (good, total) = (found.good.totals(), found.total.totals());
             for (labels, measure) in &found.series {
-                budget.allocate(Row::bytes_for(labels, grid.count()))?;
+                budget.allocate(SeriesRow::bytes_for(labels, grid.count()))?;
                 budget.spend(30 * grid.count() * objective.windows(*measure).len())?;
                 let value_at = |time: i64| {
                     objective.value(*measure, |minutes| {
@@ -169,7 +179,9 @@ impl ObjectiveSet {
                     })
                 };
                 let values = grid.times().map(value_at).collect();
-                rows.extend(Some(Row { labels: labels.clone(), values }).filter(Row::is_there));
+                rows.extend(
+                    Some(SeriesRow { labels: labels.clone(), values }).filter(SeriesRow::is_there),
+                );
             }
         }
         Ok(rows)
@@ -178,13 +190,18 @@ impl ObjectiveSet {
 
 impl SelectedObjective {
     fn has_record(&self, key: u64) -> bool {
-        matches!(self.objective.source, Source::Record(own) if own == key)
+        matches!(self.objective.source, SloSource::Record(own) if own == key)
     }
 
-    fn add(&mut self, timelines: &[Timeline], (good, total): Requests, period: &Range<i64>) {
+    fn add(
+        &mut self,
+        timelines: &[TimePartition],
+        (good, total): SloRequestCounts,
+        period: &Range<i64>,
+    ) {
         if total > 0.0 {
             for found in &mut self.matches {
-                let shares = timelines[found.timeline].shares(period.clone());
+                let shares = timelines[found.timeline].overlaps(period.clone());
                 found.good.add(&shares, good);
                 found.total.add(&shares, total);
             }
@@ -193,7 +210,7 @@ impl SelectedObjective {
 }
 
 /// How long before the time of a value the windows of these series start and end.
-fn lookbacks(objective: &Objective, series: &[(Labels, Measure)]) -> Vec<i64> {
+fn lookbacks(objective: &SloObjective, series: &[(Labels, SloMeasure)]) -> Vec<i64> {
     let windows = series.iter().flat_map(|(_, measure)| objective.windows(*measure));
     let mut lookbacks: Vec<i64> =
         windows.flat_map(|minutes| [0, i64::from(minutes) * MINUTE]).collect();

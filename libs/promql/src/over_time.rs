@@ -3,16 +3,16 @@
 use std::ops::Range;
 
 use crate::budget::QueryBudget;
-use crate::error::Error;
-use crate::grid::Grid;
-use crate::plan::Samples;
-use crate::reduce::{Reduce, compensated_sum};
-use crate::row::{Parameters, Row};
+use crate::error::PromqlError;
+use crate::grid::EvalGrid;
+use crate::plan::RangeSamples;
+use crate::reduce::{Reducer, compensated_sum};
+use crate::row::{ScalarArguments, SeriesRow};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RangeFunction {
     /// A function of the values alone, without their times.
-    Reduce(Reduce),
+    Reduce(Reducer),
     Rate,
     Increase,
     Delta,
@@ -30,14 +30,14 @@ pub(crate) enum RangeFunction {
 }
 
 /// What a function computes one value from. Times are in seconds, relative to the end of the range.
-struct RangeSamples<'a> {
+struct WindowSamples<'a> {
     times: &'a [f64],
     values: &'a mut [f64],
 }
 
 /// The range that is evaluated at one time.
 #[derive(Debug, Clone, PartialEq)]
-struct Step {
+struct RangeWindow {
     /// The positions of its samples.
     samples: Range<usize>,
     /// Its end, in milliseconds since 1970.
@@ -66,25 +66,25 @@ impl RangeFunction {
             "ts_of_last_over_time" => RangeFunction::TimeOfLast,
             "ts_of_min_over_time" => RangeFunction::TimeOfMin,
             "ts_of_max_over_time" => RangeFunction::TimeOfMax,
-            _ => RangeFunction::Reduce(Reduce::named(name.strip_suffix("_over_time")?)?),
+            _ => RangeFunction::Reduce(Reducer::named(name.strip_suffix("_over_time")?)?),
         })
     }
 
     /// Whether the result is one of the values, so that the name of the metric still applies.
     pub(crate) const fn keeps_name(self) -> bool {
-        matches!(self, RangeFunction::Reduce(Reduce::First | Reduce::Last))
+        matches!(self, RangeFunction::Reduce(Reducer::First | Reducer::Last))
     }
 
     /// Evaluates the function for each row at each time of `grid`.
     pub(crate) fn evaluate(
         self,
-        parameters: &Parameters,
-        rows: Vec<Row>,
-        samples: &Samples,
-        grid: &Grid,
+        parameters: &ScalarArguments,
+        rows: Vec<SeriesRow>,
+        samples: &RangeSamples,
+        grid: &EvalGrid,
         budget: &mut QueryBudget,
-    ) -> Result<Vec<Row>, Error> {
-        budget.allocate(grid.count() * size_of::<Step>() + samples.grid.count() * 40)?;
+    ) -> Result<Vec<SeriesRow>, PromqlError> {
+        budget.allocate(grid.count() * size_of::<RangeWindow>() + samples.grid.count() * 40)?;
         // Each result replaces its samples.
         let added_values = rows.len() * grid.count().saturating_sub(samples.grid.count());
         budget.ensure(added_values * size_of::<Option<f64>>())?;
@@ -100,7 +100,7 @@ impl RangeFunction {
         let (mut times, mut values) = (Vec::new(), Vec::new());
         let mut results = Vec::with_capacity(rows.len());
         for row in rows {
-            budget.allocate(Row::bytes_for(&row.labels, steps.len()))?;
+            budget.allocate(SeriesRow::bytes_for(&row.labels, steps.len()))?;
             let mut result: Vec<Option<f64>> = Vec::with_capacity(steps.len());
             for (at, step) in steps.iter().enumerate() {
                 if is_repeated(at) {
@@ -117,22 +117,22 @@ impl RangeFunction {
                     let present = all.filter(|(_, value)| value.is_some());
                     times.extend(present.map(|(time, _)| seconds_between(step.end, *time)));
                 }
-                let samples = RangeSamples { times: &times, values: &mut values };
+                let samples = WindowSamples { times: &times, values: &mut values };
                 result.push(self.apply(samples, step, seconds));
             }
             budget.release(row.bytes());
-            results.push(Row { labels: row.labels, values: result });
+            results.push(SeriesRow { labels: row.labels, values: result });
         }
         Ok(results)
     }
 
     fn steps(
         self,
-        parameters: &Parameters,
+        parameters: &ScalarArguments,
         sample_times: &[i64],
-        samples: &Samples,
-        grid: &Grid,
-    ) -> Result<Vec<Step>, Error> {
+        samples: &RangeSamples,
+        grid: &EvalGrid,
+    ) -> Result<Vec<RangeWindow>, PromqlError> {
         let position = |time: i64| sample_times.partition_point(|sample| *sample <= time);
         let step = |(at, (time, end)): (usize, (i64, i64))| {
             let parameters = parameters.at(at);
@@ -141,20 +141,20 @@ impl RangeFunction {
                 && !parameters.iter().flatten().all(is_factor)
             {
                 let message = "the smoothing factor and the trend factor must be between 0 and 1";
-                return Err(Error::InvalidArgument(message.to_owned()));
+                return Err(PromqlError::InvalidArgument(message.to_owned()));
             }
             let is_predicted = self == RangeFunction::PredictLinear;
             let lag = if is_predicted { seconds_between(end, time) } else { 0.0 };
             // As in Prometheus 3, a range includes its end, but not its start.
             let samples = position(end.saturating_sub(samples.range))..position(end);
-            Ok(Step { samples, end, lag, parameters })
+            Ok(RangeWindow { samples, end, lag, parameters })
         };
         grid.times().zip(samples.ends.times()).enumerate().map(step).collect()
     }
 
     /// `range` is in seconds. `None` if there are too few samples.
-    fn apply(self, samples: RangeSamples<'_>, step: &Step, range: f64) -> Option<f64> {
-        let RangeSamples { times, values } = samples;
+    fn apply(self, samples: WindowSamples<'_>, step: &RangeWindow, range: f64) -> Option<f64> {
+        let WindowSamples { times, values } = samples;
         let last = values.len().checked_sub(1)?;
         let [first_parameter, second_parameter] = step.parameters;
         let pairs = || values.windows(2).map(|pair| (pair[0], pair[1]));

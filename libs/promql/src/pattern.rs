@@ -4,7 +4,7 @@ use promql_parser::label::{MatchOp, Matcher};
 use promql_parser::parser::token::T_EQL_REGEX;
 use regex::{Regex, RegexBuilder};
 
-use crate::error::Error;
+use crate::error::PromqlError;
 
 /// The library does not tell the size of an expression, only whether it fits a limit. So these
 /// limits are tried in turn.
@@ -24,7 +24,7 @@ pub(crate) struct RegexCompiler {
 impl RegexCompiler {
     /// Compiles an expression that must match a whole value. As in Prometheus 3, `.` also matches
     /// a line break.
-    pub(crate) fn compile(&mut self, pattern: &str) -> Result<Regex, Error> {
+    pub(crate) fn compile(&mut self, pattern: &str) -> Result<Regex, PromqlError> {
         let anchored = format!("^(?:{pattern})$");
         if let Some(regex) = self.compile_anchored(&anchored)? {
             return Ok(regex);
@@ -38,13 +38,13 @@ impl RegexCompiler {
         };
         regex.ok_or_else(|| {
             let shown: String = pattern.chars().take(100).collect();
-            Error::Syntax(format!("invalid regular expression {shown:?}"))
+            PromqlError::Syntax(format!("invalid regular expression {shown:?}"))
         })
     }
 
     /// `None` if the syntax is invalid.
-    fn compile_anchored(&mut self, pattern: &str) -> Result<Option<Regex>, Error> {
-        let too_large = |what, max| Error::TooLarge { what, max, hint: "use simpler ones" };
+    fn compile_anchored(&mut self, pattern: &str) -> Result<Option<Regex>, PromqlError> {
+        let too_large = |what, max| PromqlError::TooLarge { what, max, hint: "use simpler ones" };
         for size in SIZES {
             if self.compiled_bytes + size > TOTAL_BYTES_MAX {
                 return Err(too_large("bytes of compiled regular expressions", TOTAL_BYTES_MAX));

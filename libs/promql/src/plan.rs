@@ -1,15 +1,15 @@
 //! A compiled query: what to read, and how to evaluate it.
 
 use crate::compile;
-use crate::error::Error;
-use crate::grid::Grid;
+use crate::error::PromqlError;
+use crate::grid::EvalGrid;
 use crate::histogram::HistogramFunction;
 use crate::labels::Labels;
 use crate::math::MathFunction;
 use crate::over_time::RangeFunction;
-use crate::reduce::Reduce;
+use crate::reduce::Reducer;
 use crate::relabel::RelabelRule;
-use crate::selector::Selector;
+use crate::selector::SeriesSelector;
 
 pub(crate) const MINUTE: i64 = 60_000;
 
@@ -17,36 +17,36 @@ pub(crate) const MINUTE: i64 = 60_000;
 pub(crate) const ALIVE: i64 = 15 * MINUTE;
 
 #[derive(Debug, Clone)]
-pub struct Plan {
-    pub(crate) grid: Grid,
-    pub(crate) root: Root,
+pub struct PromqlPlan {
+    pub(crate) grid: EvalGrid,
+    pub(crate) root: PlanRoot,
     /// All distinct.
-    pub(crate) selections: Vec<Selection>,
+    pub(crate) selections: Vec<SeriesSelection>,
     /// Approximate size in memory.
     pub(crate) bytes: usize,
 }
 
 /// The outermost expression. Only here can there be a range or a string without a function.
 #[derive(Debug, Clone)]
-pub(crate) enum Root {
-    Instant(Node),
+pub(crate) enum PlanRoot {
+    Instant(PlanNode),
     /// An expression, and the times at which it is sampled.
-    Range(Node, Grid),
+    Range(PlanNode, EvalGrid),
     String(String),
 }
 
 /// Series that an expression reads.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Selection {
-    pub(crate) selector: Selector,
+pub(crate) struct SeriesSelection {
+    pub(crate) selector: SeriesSelector,
     /// The times at which they are read.
-    pub(crate) grid: Grid,
-    pub(crate) window: Window,
+    pub(crate) grid: EvalGrid,
+    pub(crate) window: CounterWindow,
 }
 
 /// What is read from a series.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Window {
+pub(crate) enum CounterWindow {
     /// The value itself. Counters start [`ALIVE`] before the first time at which the query reads
     /// any of them in this way.
     Total,
@@ -58,104 +58,108 @@ pub(crate) enum Window {
     Rate(i64),
 }
 
-impl Window {
+impl CounterWindow {
     /// Whether it applies to a gauge, or to a counter.
     pub(crate) const fn reads(self, is_gauge: bool) -> bool {
         match self {
-            Window::Total => true,
-            Window::Gauge => is_gauge,
-            Window::Rise(_) | Window::Rate(_) => !is_gauge,
+            CounterWindow::Total => true,
+            CounterWindow::Gauge => is_gauge,
+            CounterWindow::Rise(_) | CounterWindow::Rate(_) => !is_gauge,
         }
     }
 }
 
 #[derive(Debug, Clone)]
-pub(crate) enum Node {
+pub(crate) enum PlanNode {
     Number(f64),
     /// The time of evaluation in seconds.
     Time,
     /// One of the plan's selections.
     Selected(usize),
     /// The series without the name of their metric.
-    WithoutName(Box<Node>),
+    WithoutName(Box<PlanNode>),
     /// The series of all of these.
-    Union(Vec<Node>),
+    Union(Vec<PlanNode>),
     /// A series without labels, from a number.
-    ToVector(Box<Node>),
+    ToVector(Box<PlanNode>),
     /// The value of the only series.
-    ToScalar(Box<Node>),
+    ToScalar(Box<PlanNode>),
     /// Replaces each value by the time at which it was read.
     Timestamp {
-        of: Box<Node>,
-        times: Grid,
+        of: Box<PlanNode>,
+        times: EvalGrid,
     },
     Math {
         function: MathFunction,
-        parameters: Vec<Node>,
-        of: Box<Node>,
+        parameters: Vec<PlanNode>,
+        of: Box<PlanNode>,
     },
     OverTime {
         function: RangeFunction,
-        parameters: Vec<Node>,
-        of: Box<Node>,
-        samples: Samples,
+        parameters: Vec<PlanNode>,
+        of: Box<PlanNode>,
+        samples: RangeSamples,
     },
     Aggregate {
-        reduce: Reduce,
-        parameter: Box<Node>,
-        of: Box<Node>,
+        reduce: Reducer,
+        parameter: Box<PlanNode>,
+        of: Box<PlanNode>,
         grouping: Grouping,
     },
     /// Some series of each group.
     Ranked {
-        ranking: Ranking,
-        parameter: Box<Node>,
-        of: Box<Node>,
+        ranking: RankingOperator,
+        parameter: Box<PlanNode>,
+        of: Box<PlanNode>,
         grouping: Grouping,
     },
     CountValues {
         label: String,
-        of: Box<Node>,
+        of: Box<PlanNode>,
         grouping: Grouping,
     },
     /// Sorts by these labels, or else by value.
     Sorted {
         descending: bool,
         labels: Option<Vec<String>>,
-        of: Box<Node>,
+        of: Box<PlanNode>,
     },
     Histogram {
         function: HistogramFunction,
-        parameters: Vec<Node>,
-        of: Box<Node>,
+        parameters: Vec<PlanNode>,
+        of: Box<PlanNode>,
     },
     Relabel {
         target: String,
         rule: RelabelRule,
-        of: Box<Node>,
+        of: Box<PlanNode>,
     },
     Absent {
         labels: Labels,
-        of: Box<Node>,
+        of: Box<PlanNode>,
     },
     Binary {
-        operator: Operator,
-        left: Box<Node>,
-        right: Box<Node>,
-        matching: Box<Matching>,
+        operator: BinaryOperator,
+        left: Box<PlanNode>,
+        right: Box<PlanNode>,
+        matching: Box<VectorMatching>,
     },
 }
 
-impl Node {
-    pub(crate) fn arithmetic(arithmetic: Arithmetic, left: Node, right: Node) -> Node {
-        let (operator, matching) = (Operator::Arithmetic(arithmetic), Box::default());
-        Node::Binary { operator, left: Box::new(left), right: Box::new(right), matching }
+impl PlanNode {
+    pub(crate) fn arithmetic(
+        arithmetic: ArithmeticOperator,
+        left: PlanNode,
+        right: PlanNode,
+    ) -> PlanNode {
+        let (operator, matching) = (BinaryOperator::Arithmetic(arithmetic), Box::default());
+        PlanNode::Binary { operator, left: Box::new(left), right: Box::new(right), matching }
     }
 }
 
 /// `topk`, `bottomk`, `limitk` and `limit_ratio`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Ranking {
+pub(crate) enum RankingOperator {
     Top,
     Bottom,
     Limit,
@@ -164,13 +168,13 @@ pub(crate) enum Ranking {
 
 /// Values over time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Samples {
+pub(crate) struct RangeSamples {
     /// The times of the samples.
-    pub(crate) grid: Grid,
+    pub(crate) grid: EvalGrid,
     /// Length of each range, in milliseconds.
     pub(crate) range: i64,
     /// The end of the range for each time of evaluation.
-    pub(crate) ends: Grid,
+    pub(crate) ends: EvalGrid,
 }
 
 /// Which labels an aggregation keeps.
@@ -181,17 +185,17 @@ pub(crate) enum Grouping {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Operator {
-    Arithmetic(Arithmetic),
+pub(crate) enum BinaryOperator {
+    Arithmetic(ArithmeticOperator),
     /// Keeps values for which the comparison is true.
-    Filter(Comparison),
+    Filter(ComparisonOperator),
     /// 1 if the comparison is true, or else 0.
-    Truth(Comparison),
+    Truth(ComparisonOperator),
     Set(SetOperator),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Arithmetic {
+pub(crate) enum ArithmeticOperator {
     Add,
     Subtract,
     Multiply,
@@ -204,7 +208,7 @@ pub(crate) enum Arithmetic {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Comparison {
+pub(crate) enum ComparisonOperator {
     Equal,
     NotEqual,
     Greater,
@@ -222,11 +226,11 @@ pub(crate) enum SetOperator {
 
 /// How series of both sides are matched.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub(crate) struct Matching {
+pub(crate) struct VectorMatching {
     /// Whether to compare only these labels (`on`), or all others (`ignoring`).
     pub(crate) on: bool,
     pub(crate) labels: Vec<String>,
-    pub(crate) group: Option<Group>,
+    pub(crate) group: Option<GroupModifier>,
     /// The value of a series that is missing on the left side.
     pub(crate) fill_left: Option<f64>,
     pub(crate) fill_right: Option<f64>,
@@ -234,27 +238,27 @@ pub(crate) struct Matching {
 
 /// Many series on one side match one on the other.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Group {
+pub(crate) struct GroupModifier {
     /// Whether the left side has the many.
     pub(crate) left: bool,
     /// Labels to copy from the other side.
     pub(crate) labels: Vec<String>,
 }
 
-impl Plan {
+impl PromqlPlan {
     /// Parses a query for evaluation at the times of `grid`.
     ///
     /// # Errors
-    /// [`Error`] if the query is invalid or not supported.
-    pub fn new(query: &str, grid: Grid) -> Result<Plan, Error> {
+    /// [`PromqlError`] if the query is invalid or not supported.
+    pub fn new(query: &str, grid: EvalGrid) -> Result<PromqlPlan, PromqlError> {
         compile::plan(query, grid)
     }
 
-    pub const fn grid(&self) -> &Grid {
+    pub const fn grid(&self) -> &EvalGrid {
         &self.grid
     }
 
-    pub fn selectors(&self) -> impl Iterator<Item = &Selector> {
+    pub fn selectors(&self) -> impl Iterator<Item = &SeriesSelector> {
         self.selections.iter().map(|selection| &selection.selector)
     }
 }

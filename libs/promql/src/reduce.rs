@@ -1,7 +1,7 @@
 //! Reduces many values to one: those of several series at a time, or of one series over time.
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Reduce {
+pub(crate) enum Reducer {
     Sum,
     Average,
     Lowest,
@@ -18,23 +18,23 @@ pub(crate) enum Reduce {
     Last,
 }
 
-impl Reduce {
+impl Reducer {
     /// The function for the name of an aggregation, or of a function over time without
     /// `_over_time`.
-    pub(crate) fn named(name: &str) -> Option<Reduce> {
+    pub(crate) fn named(name: &str) -> Option<Reducer> {
         Some(match name {
-            "sum" => Reduce::Sum,
-            "avg" => Reduce::Average,
-            "min" => Reduce::Lowest,
-            "max" => Reduce::Highest,
-            "count" => Reduce::Count,
-            "group" | "present" => Reduce::Presence,
-            "stddev" => Reduce::Deviation,
-            "stdvar" => Reduce::Variance,
-            "quantile" => Reduce::Quantile,
-            "mad" => Reduce::MedianDeviation,
-            "first" => Reduce::First,
-            "last" => Reduce::Last,
+            "sum" => Reducer::Sum,
+            "avg" => Reducer::Average,
+            "min" => Reducer::Lowest,
+            "max" => Reducer::Highest,
+            "count" => Reducer::Count,
+            "group" | "present" => Reducer::Presence,
+            "stddev" => Reducer::Deviation,
+            "stdvar" => Reducer::Variance,
+            "quantile" => Reducer::Quantile,
+            "mad" => Reducer::MedianDeviation,
+            "first" => Reducer::First,
+            "last" => Reducer::Last,
             _ => return None,
         })
     }
@@ -42,32 +42,32 @@ impl Reduce {
     /// The work for each value.
     pub(crate) const fn work(self) -> usize {
         match self {
-            Reduce::Quantile | Reduce::MedianDeviation => 16,
+            Reducer::Quantile | Reducer::MedianDeviation => 16,
             _ => 4,
         }
     }
 
-    /// Reduces `values`, which must not be empty. `quantile` is only used by [`Reduce::Quantile`].
+    /// Reduces `values`, which must not be empty. `quantile` is only used by [`Reducer::Quantile`].
     pub(crate) fn of(self, values: &mut [f64], quantile: f64) -> f64 {
         let count = values.len() as f64;
         match self {
-            Reduce::Sum => compensated_sum(values.iter().copied()),
-            Reduce::Average => mean(values),
+            Reducer::Sum => compensated_sum(values.iter().copied()),
+            Reducer::Average => mean(values),
             // NaN loses against every number, as in Prometheus.
-            Reduce::Lowest => values.iter().copied().fold(f64::NAN, f64::min),
-            Reduce::Highest => values.iter().copied().fold(f64::NAN, f64::max),
-            Reduce::Count => count,
-            Reduce::Presence => 1.0,
-            Reduce::Deviation => variance(values).sqrt(),
-            Reduce::Variance => variance(values),
-            Reduce::Quantile => quantile_of(values, quantile),
-            Reduce::MedianDeviation => {
+            Reducer::Lowest => values.iter().copied().fold(f64::NAN, f64::min),
+            Reducer::Highest => values.iter().copied().fold(f64::NAN, f64::max),
+            Reducer::Count => count,
+            Reducer::Presence => 1.0,
+            Reducer::Deviation => variance(values).sqrt(),
+            Reducer::Variance => variance(values),
+            Reducer::Quantile => quantile_of(values, quantile),
+            Reducer::MedianDeviation => {
                 let median = quantile_of(values, 0.5);
                 values.iter_mut().for_each(|value| *value = (*value - median).abs());
                 quantile_of(values, 0.5)
             }
-            Reduce::First => values.first().copied().unwrap_or(f64::NAN),
-            Reduce::Last => values.last().copied().unwrap_or(f64::NAN),
+            Reducer::First => values.first().copied().unwrap_or(f64::NAN),
+            Reducer::Last => values.last().copied().unwrap_or(f64::NAN),
         }
     }
 }
@@ -123,17 +123,17 @@ mod tests {
 
     #[test]
     fn values_are_reduced_as_in_prometheus() {
-        let of = |reduce: Reduce| reduce.of(&mut [4.0, 1.0, 3.0, 2.0], 0.5);
-        assert_eq!(of(Reduce::Sum), 10.0);
-        assert_eq!(of(Reduce::Average), 2.5);
-        assert_eq!((of(Reduce::Lowest), of(Reduce::Highest)), (1.0, 4.0));
-        assert_eq!((of(Reduce::Count), of(Reduce::Presence)), (4.0, 1.0));
-        assert_eq!((of(Reduce::Variance), of(Reduce::Deviation)), (1.25, 1.25f64.sqrt()));
-        assert_eq!((of(Reduce::Quantile), of(Reduce::Last)), (2.5, 2.0));
-        let quantile = |quantile| Reduce::Quantile.of(&mut [1.0, 2.0], quantile);
+        let of = |reduce: Reducer| reduce.of(&mut [4.0, 1.0, 3.0, 2.0], 0.5);
+        assert_eq!(of(Reducer::Sum), 10.0);
+        assert_eq!(of(Reducer::Average), 2.5);
+        assert_eq!((of(Reducer::Lowest), of(Reducer::Highest)), (1.0, 4.0));
+        assert_eq!((of(Reducer::Count), of(Reducer::Presence)), (4.0, 1.0));
+        assert_eq!((of(Reducer::Variance), of(Reducer::Deviation)), (1.25, 1.25f64.sqrt()));
+        assert_eq!((of(Reducer::Quantile), of(Reducer::Last)), (2.5, 2.0));
+        let quantile = |quantile| Reducer::Quantile.of(&mut [1.0, 2.0], quantile);
         assert_eq!((quantile(1.0), quantile(0.0), quantile(0.25)), (2.0, 1.0, 1.25));
         assert_eq!((quantile(1.1), quantile(-0.1)), (f64::INFINITY, f64::NEG_INFINITY));
         assert!(quantile(f64::NAN).is_nan());
-        assert_eq!(Reduce::Lowest.of(&mut [f64::NAN, 2.0], 0.0), 2.0);
+        assert_eq!(Reducer::Lowest.of(&mut [f64::NAN, 2.0], 0.0), 2.0);
     }
 }

@@ -3,9 +3,9 @@
 use regex::Regex;
 
 use crate::budget::QueryBudget;
-use crate::error::Error;
+use crate::error::PromqlError;
 use crate::labels::Labels;
-use crate::row::{Row, distinct};
+use crate::row::{SeriesRow, distinct};
 
 /// Maximum length of a label's value. Nested calls could otherwise make it grow exponentially.
 const VALUE_BYTES_MAX: usize = 64 << 10;
@@ -24,15 +24,15 @@ impl RelabelRule {
     pub(crate) fn apply(
         &self,
         target: &str,
-        mut rows: Vec<Row>,
+        mut rows: Vec<SeriesRow>,
         budget: &mut QueryBudget,
-    ) -> Result<Vec<Row>, Error> {
+    ) -> Result<Vec<SeriesRow>, PromqlError> {
         for row in &mut rows {
             let bytes = self.longest_value(&row.labels);
             if bytes > VALUE_BYTES_MAX {
                 let hint = "join or repeat fewer labels";
                 let what = "bytes in the value of a label";
-                return Err(Error::TooLarge { what, max: VALUE_BYTES_MAX, hint });
+                return Err(PromqlError::TooLarge { what, max: VALUE_BYTES_MAX, hint });
             }
             budget.allocate(Labels::pair_bytes(target, bytes))?;
             budget.spend(MATCH_WORK * row.labels.bytes())?;

@@ -4,45 +4,47 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
 use crate::budget::QueryBudget;
-use crate::error::Error;
-use crate::grid::Grid;
+use crate::error::PromqlError;
+use crate::grid::EvalGrid;
 use crate::labels::Labels;
-use crate::reading::check_values;
+use crate::loader::check_values;
 
 /// A series, with its value at each time if it has one.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Row {
+pub struct SeriesRow {
     pub labels: Labels,
     /// One entry for each time.
     pub values: Vec<Option<f64>>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub enum Value {
+pub enum PromqlValue {
     /// A number for each time.
     Scalar(Vec<f64>),
     /// Series with distinct labels. Each has a value at some time.
-    Vector(Vec<Row>),
+    Vector(Vec<SeriesRow>),
     /// The result of an instant query such as `a[5m]`, with the times of its samples.
-    Matrix(Vec<Row>, Grid),
+    Matrix(Vec<SeriesRow>, EvalGrid),
     /// The result of an instant query that is a string.
     String(String),
 }
 
-impl Value {
+impl PromqlValue {
     /// Approximate size in memory.
     pub fn bytes(&self) -> usize {
         match self {
-            Value::Scalar(numbers) => size_of_val(numbers.as_slice()),
-            Value::Vector(rows) | Value::Matrix(rows, _) => rows.iter().map(Row::bytes).sum(),
-            Value::String(text) => text.len(),
+            PromqlValue::Scalar(numbers) => size_of_val(numbers.as_slice()),
+            PromqlValue::Vector(rows) | PromqlValue::Matrix(rows, _) => {
+                rows.iter().map(SeriesRow::bytes).sum()
+            }
+            PromqlValue::String(text) => text.len(),
         }
     }
 }
 
-impl Row {
+impl SeriesRow {
     /// Changes or removes values in place. `change` gets the index of the time.
-    pub(crate) fn filter_map(mut self, change: impl Fn(usize, f64) -> Option<f64>) -> Row {
+    pub(crate) fn filter_map(mut self, change: impl Fn(usize, f64) -> Option<f64>) -> SeriesRow {
         for (at, value) in self.values.iter_mut().enumerate() {
             *value = value.and_then(|value| change(at, value));
         }
@@ -55,12 +57,12 @@ impl Row {
     }
 
     pub(crate) fn bytes(&self) -> usize {
-        Row::bytes_for(&self.labels, self.values.len())
+        SeriesRow::bytes_for(&self.labels, self.values.len())
     }
 
     /// Approximate memory of a row with this many times.
     pub(crate) fn bytes_for(labels: &Labels, times: usize) -> usize {
-        2 * size_of::<Row>() + labels.bytes() + times * size_of::<Option<f64>>()
+        2 * size_of::<SeriesRow>() + labels.bytes() + times * size_of::<Option<f64>>()
     }
 }
 
@@ -74,9 +76,9 @@ pub fn format_value(value: f64) -> String {
 }
 
 /// The arguments of a function that are numbers, each with a value for every time.
-pub(crate) struct Parameters(pub(crate) Vec<Vec<f64>>);
+pub(crate) struct ScalarArguments(pub(crate) Vec<Vec<f64>>);
 
-impl Parameters {
+impl ScalarArguments {
     /// The first two at a time.
     pub(crate) fn at(&self, at: usize) -> [Option<f64>; 2] {
         [0, 1].map(|position| self.0.get(position).map(|values| values[at]))
@@ -87,7 +89,7 @@ impl Parameters {
 pub(crate) struct RowBuilder {
     times: usize,
     values_max: usize,
-    rows: Vec<Row>,
+    rows: Vec<SeriesRow>,
     positions: HashMap<Labels, usize>,
 }
 
@@ -97,13 +99,22 @@ impl RowBuilder {
     }
 
     /// The position of the series with these labels, which is created if it is new.
-    pub(crate) fn row(&mut self, labels: Labels, budget: &mut QueryBudget) -> Result<usize, Error> {
+    pub(crate) fn row(
+        &mut self,
+        labels: Labels,
+        budget: &mut QueryBudget,
+    ) -> Result<usize, PromqlError> {
         match self.positions.entry(labels) {
             Entry::Occupied(entry) => Ok(*entry.get()),
             Entry::Vacant(entry) => {
                 check_values((self.rows.len() + 1) * self.times, self.values_max)?;
-                budget.allocate(Row::bytes_for(entry.key(), self.times) + entry.key().bytes())?;
-                self.rows.push(Row { labels: entry.key().clone(), values: vec![None; self.times] });
+                budget.allocate(
+                    SeriesRow::bytes_for(entry.key(), self.times) + entry.key().bytes(),
+                )?;
+                self.rows.push(SeriesRow {
+                    labels: entry.key().clone(),
+                    values: vec![None; self.times],
+                });
                 Ok(*entry.insert(self.rows.len() - 1))
             }
         }
@@ -113,36 +124,36 @@ impl RowBuilder {
         &mut self.rows[row].values[at]
     }
 
-    pub(crate) fn finish(self) -> Vec<Row> {
+    pub(crate) fn finish(self) -> Vec<SeriesRow> {
         self.rows
     }
 }
 
 /// Removes the metric's name from rows whose values have changed their meaning.
-pub(crate) fn nameless(mut rows: Vec<Row>) -> Result<Vec<Row>, Error> {
+pub(crate) fn nameless(mut rows: Vec<SeriesRow>) -> Result<Vec<SeriesRow>, PromqlError> {
     rows.iter_mut().for_each(|row| row.labels = row.labels.nameless());
     distinct(rows)
 }
 
 /// Removes empty rows, and merges those with the same labels. These must not have values at the
 /// same time.
-pub(crate) fn distinct(mut rows: Vec<Row>) -> Result<Vec<Row>, Error> {
+pub(crate) fn distinct(mut rows: Vec<SeriesRow>) -> Result<Vec<SeriesRow>, PromqlError> {
     let mut positions = HashMap::with_capacity(rows.len());
     let labels = rows.iter().map(|row| &row.labels).enumerate();
     let firsts: Vec<usize> =
         labels.map(|(position, labels)| *positions.entry(labels).or_insert(position)).collect();
     for (position, first) in firsts.into_iter().enumerate().filter(|(own, first)| own != first) {
         let values = std::mem::take(&mut rows[position].values);
-        let Row { labels, values: merged } = &mut rows[first];
+        let SeriesRow { labels, values: merged } = &mut rows[first];
         for (known, value) in merged.iter_mut().zip(values) {
             if value.is_some_and(|value| known.replace(value).is_some()) {
-                return Err(Error::Ambiguous(format!(
+                return Err(PromqlError::Ambiguous(format!(
                     "several series have the labels {labels}: select one metric by its name, and \
                      keep the labels that tell its series apart"
                 )));
             }
         }
     }
-    rows.retain(Row::is_there);
+    rows.retain(SeriesRow::is_there);
     Ok(rows)
 }

@@ -3,14 +3,14 @@
 use promql_parser::label::{MatchOp, Matcher, Matchers};
 use promql_parser::parser::{Expr, VectorSelector};
 
-use crate::error::Error;
+use crate::error::PromqlError;
 use crate::guard;
 use crate::labels::{Labels, NAME};
 use crate::pattern::RegexCompiler;
 
 /// A name and conditions on labels, such as `calls_total{service="shop"}`.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Selector {
+pub struct SeriesSelector {
     name: Option<String>,
     /// A series matches if it meets all conditions of any of these.
     alternatives: Vec<Vec<Matcher>>,
@@ -20,9 +20,9 @@ pub struct Selector {
 
 /// A condition on a label.
 #[derive(Debug, Clone, Copy)]
-pub struct Condition<'a>(&'a Matcher);
+pub struct LabelMatcher<'a>(&'a Matcher);
 
-impl<'a> Condition<'a> {
+impl<'a> LabelMatcher<'a> {
     pub fn label(self) -> &'a str {
         &self.0.name
     }
@@ -48,32 +48,34 @@ impl<'a> Condition<'a> {
     }
 }
 
-impl Selector {
+impl SeriesSelector {
     /// The conditions on labels, or `None` if there are alternatives.
-    pub fn conditions(&self) -> Option<impl Iterator<Item = Condition<'_>>> {
+    pub fn conditions(&self) -> Option<impl Iterator<Item = LabelMatcher<'_>>> {
         let [matchers] = self.alternatives.as_slice() else { return None };
-        Some(matchers.iter().map(Condition))
+        Some(matchers.iter().map(LabelMatcher))
     }
 
     /// Parses a selector on its own.
     ///
     /// # Errors
-    /// [`Error`] if the text is anything else.
-    pub fn parse(text: &str) -> Result<Selector, Error> {
+    /// [`PromqlError`] if the text is anything else.
+    pub fn parse(text: &str) -> Result<SeriesSelector, PromqlError> {
         match guard::parse(text)? {
             Expr::VectorSelector(selector)
                 if selector.offset.is_none() && selector.at.is_none() =>
             {
-                Selector::compile(&selector, &mut RegexCompiler::default())
+                SeriesSelector::compile(&selector, &mut RegexCompiler::default())
             }
-            _ => Err(Error::Syntax("expected a series selector such as {service=\"a\"}".into())),
+            _ => Err(PromqlError::Syntax(
+                "expected a series selector such as {service=\"a\"}".into(),
+            )),
         }
     }
 
     pub(crate) fn compile(
         selector: &VectorSelector,
         regexes: &mut RegexCompiler,
-    ) -> Result<Selector, Error> {
+    ) -> Result<SeriesSelector, PromqlError> {
         let VectorSelector { name, matchers, .. } = selector;
         let mut alternatives = match matchers.or_matchers.is_empty() {
             true => vec![matchers.matchers.clone()],
@@ -87,7 +89,7 @@ impl Selector {
             }
         }
         bytes += regexes.bytes() - compiled_before;
-        Ok(Selector { name: name.clone(), alternatives, bytes })
+        Ok(SeriesSelector { name: name.clone(), alternatives, bytes })
     }
 
     /// Approximate size in memory.
@@ -184,19 +186,21 @@ mod tests {
             ("{__name__!=\"\"}", true),
             ("{service=\"x\" or kind=\"server\"}", true),
         ] {
-            let selector = Selector::parse(text).unwrap();
+            let selector = SeriesSelector::parse(text).unwrap();
             assert_eq!(selector.matches(&shop), expected, "{text}");
             assert!(selector.names("calls") || !expected, "{text}");
         }
-        assert!(!Selector::parse("{__name__=\"a\",service=\"b\"}").unwrap().names("c"));
+        assert!(!SeriesSelector::parse("{__name__=\"a\",service=\"b\"}").unwrap().names("c"));
         let statement = series(&[("span_name", "SELECT *\nFROM {table}")]);
-        assert!(Selector::parse("{span_name=~\"SELECT.+{table}\"}").unwrap().matches(&statement));
+        assert!(
+            SeriesSelector::parse("{span_name=~\"SELECT.+{table}\"}").unwrap().matches(&statement)
+        );
     }
 
     #[test]
     fn other_expressions_are_refused() {
         for text in ["", "1", "rate(a[1m])", "a offset 5m", "a[5m]", "{}", "a{b=~\"(\"}"] {
-            assert!(Selector::parse(text).is_err(), "{text}");
+            assert!(SeriesSelector::parse(text).is_err(), "{text}");
         }
     }
 }

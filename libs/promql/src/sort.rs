@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use crate::row::Row;
+use crate::row::SeriesRow;
 
 /// NaN comes last in both directions.
 pub(crate) fn compare_values(descending: bool, a: f64, b: f64) -> Ordering {
@@ -11,13 +11,13 @@ pub(crate) fn compare_values(descending: bool, a: f64, b: f64) -> Ordering {
 }
 
 /// Sorts rows by their first values.
-pub(crate) fn sort_by_value(descending: bool, rows: &mut [Row]) {
-    let value = |row: &Row| row.values.first().copied().flatten().unwrap_or(f64::NAN);
+pub(crate) fn sort_by_value(descending: bool, rows: &mut [SeriesRow]) {
+    let value = |row: &SeriesRow| row.values.first().copied().flatten().unwrap_or(f64::NAN);
     rows.sort_by(|a, b| compare_values(descending, value(a), value(b)));
 }
 
 /// Sorts rows by the values of these labels in natural order, and then by all labels.
-pub(crate) fn sort_by_labels(descending: bool, names: &[String], rows: &mut [Row]) {
+pub(crate) fn sort_by_labels(descending: bool, names: &[String], rows: &mut [SeriesRow]) {
     rows.sort_by(|a, b| {
         let (a, b) = if descending { (&b.labels, &a.labels) } else { (&a.labels, &b.labels) };
         let mut orders = names.iter().map(|name| chunks(a.get(name)).cmp(chunks(b.get(name))));

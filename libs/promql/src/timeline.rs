@@ -2,24 +2,24 @@
 
 use std::ops::Range;
 
-use crate::grid::Grid;
+use crate::grid::EvalGrid;
 
 /// Distinct times in milliseconds, in ascending order. There is a cell between any two of them.
 #[derive(Debug, Default)]
-pub(crate) struct Timeline {
+pub(crate) struct TimePartition {
     edges: Vec<i64>,
 }
 
 /// The cells that a period overlaps, each with the share of the period that lies in it.
-pub(crate) type Shares = Vec<(usize, f64)>;
+pub(crate) type CellOverlaps = Vec<(usize, f64)>;
 
-impl Timeline {
+impl TimePartition {
     /// The most memory for each edge, here and in what is derived from it: the shares of a period,
     /// the running totals of two counters, and the list of rollups to read.
     const EDGE_BYTES: usize = 48;
 
     /// The edges are `origin`, and each time of `grid` less each of `lookbacks`.
-    pub(crate) fn new(grid: &Grid, lookbacks: &[i64], origin: Option<i64>) -> Timeline {
+    pub(crate) fn new(grid: &EvalGrid, lookbacks: &[i64], origin: Option<i64>) -> TimePartition {
         let mut edges = Vec::with_capacity(grid.count() * lookbacks.len() + 1);
         edges.extend(origin);
         edges.extend(lookbacks.iter().flat_map(|lookback| grid.earlier(*lookback).times()));
@@ -27,16 +27,16 @@ impl Timeline {
         edges.sort();
         edges.dedup();
         edges.shrink_to_fit();
-        Timeline { edges }
+        TimePartition { edges }
     }
 
-    /// The most memory that [`Timeline::new`] needs.
-    pub(crate) const fn bytes_to_build(grid: &Grid, lookbacks: &[i64]) -> usize {
+    /// The most memory that [`TimePartition::new`] needs.
+    pub(crate) const fn bytes_to_build(grid: &EvalGrid, lookbacks: &[i64]) -> usize {
         (grid.count() * lookbacks.len() + 1) * 2 * size_of::<i64>()
     }
 
     pub(crate) const fn bytes(&self) -> usize {
-        self.edges.len() * Timeline::EDGE_BYTES
+        self.edges.len() * TimePartition::EDGE_BYTES
     }
 
     pub(crate) fn edges(&self) -> &[i64] {
@@ -48,7 +48,7 @@ impl Timeline {
         self.edges.partition_point(|edge| *edge < time)
     }
 
-    pub(crate) fn shares(&self, Range { start, end }: Range<i64>) -> Shares {
+    pub(crate) fn overlaps(&self, Range { start, end }: Range<i64>) -> CellOverlaps {
         let mut next = self.edges.partition_point(|edge| *edge <= start).max(1);
         let mut shares = Vec::new();
         while next < self.edges.len() && self.edges[next - 1] < end {
@@ -62,20 +62,20 @@ impl Timeline {
 
 /// The increase of a counter in each cell of a timeline.
 #[derive(Debug)]
-pub(crate) struct Counter {
+pub(crate) struct CellIncreases {
     increases: Vec<f64>,
     /// Whether anything was counted, even if it was zero.
     is_active: Vec<bool>,
 }
 
-impl Counter {
-    pub(crate) fn new(timeline: &Timeline) -> Counter {
+impl CellIncreases {
+    pub(crate) fn new(timeline: &TimePartition) -> CellIncreases {
         let cells = timeline.edges.len().saturating_sub(1);
-        Counter { increases: vec![0.0; cells], is_active: vec![false; cells] }
+        CellIncreases { increases: vec![0.0; cells], is_active: vec![false; cells] }
     }
 
-    pub(crate) const fn bytes(timeline: &Timeline) -> usize {
-        size_of::<Counter>() + timeline.edges.len() * (size_of::<f64>() + size_of::<bool>())
+    pub(crate) const fn bytes(timeline: &TimePartition) -> usize {
+        size_of::<CellIncreases>() + timeline.edges.len() * (size_of::<f64>() + size_of::<bool>())
     }
 
     /// Divides `value` among cells by their shares.

@@ -6,12 +6,15 @@
     reason = "a test that meets the unexpected has failed"
 )]
 
-use clew_promql::{Error, Grid, Limits, Listed, Listing, Plan, QueryBudget, Reading, Value};
-use clew_rollup::{Rollup, Series, Service};
+use clew_promql::{
+    EvalGrid, LabelListing, ListingKind, PromqlError, PromqlLimits, PromqlPlan, PromqlValue,
+    QueryBudget, SeriesLoader,
+};
+use clew_rollup::{Rollup, RollupSeries, ServiceIdentity};
 
 const MINUTE: i64 = 60_000;
 const NOW: i64 = 10_000 * MINUTE;
-const LIMITS: Limits = Limits { series_max: 10_000, values_max: 10_000_000 };
+const LIMITS: PromqlLimits = PromqlLimits { series_max: 10_000, values_max: 10_000_000 };
 const CALLS: &str = "traces_spanmetrics_calls_total";
 
 /// Twenty operations with different traffic in the last ten minutes.
@@ -19,10 +22,14 @@ fn rollup() -> Rollup {
     let mut rollup = Rollup::default();
     for (minute, operation) in (9_990..10_000).flat_map(|minute| (1..=20).map(move |n| (minute, n)))
     {
-        let service = Service { name: "shop".into(), namespace: "".into() };
-        let series =
-            Series::Operation { service, name: operation.to_string().into(), kind: 2, status: 0 };
-        (0..operation).for_each(|_| rollup.figures(minute, &series).count(1_000_000, false, 1));
+        let service = ServiceIdentity { name: "shop".into(), namespace: "".into() };
+        let series = RollupSeries::Operation {
+            service,
+            name: operation.to_string().into(),
+            kind: 2,
+            status: 0,
+        };
+        (0..operation).for_each(|_| rollup.stats_mut(minute, &series).count(1_000_000, false, 1));
     }
     rollup
 }
@@ -31,11 +38,11 @@ fn rollup() -> Rollup {
 fn retry<T>(
     budget: &mut QueryBudget,
     bytes_max: usize,
-    mut step: impl FnMut(&mut QueryBudget) -> Result<T, Error>,
-) -> Result<T, Error> {
+    mut step: impl FnMut(&mut QueryBudget) -> Result<T, PromqlError>,
+) -> Result<T, PromqlError> {
     loop {
         match step(budget) {
-            Err(Error::MemoryNotReserved { bytes }) if bytes <= bytes_max => {
+            Err(PromqlError::MemoryNotReserved { bytes }) if bytes <= bytes_max => {
                 budget.set_reserved_bytes(bytes);
             }
             result => return result,
@@ -43,11 +50,16 @@ fn retry<T>(
     }
 }
 
-fn evaluate(query: &str, grid: Grid, reserved: usize, bytes_max: usize) -> Result<Value, Error> {
+fn evaluate(
+    query: &str,
+    grid: EvalGrid,
+    reserved: usize,
+    bytes_max: usize,
+) -> Result<PromqlValue, PromqlError> {
     let (plan, budget, rollup) =
-        (Plan::new(query, grid)?, &mut QueryBudget::new(reserved), rollup());
+        (PromqlPlan::new(query, grid)?, &mut QueryBudget::new(reserved), rollup());
     let mut reading =
-        retry(budget, bytes_max, |budget| Reading::new(&plan, &[], NOW, LIMITS, budget))?;
+        retry(budget, bytes_max, |budget| SeriesLoader::new(&plan, &[], NOW, LIMITS, budget))?;
     retry(budget, bytes_max, |budget| reading.add(&rollup, 1, budget))?;
     retry(budget, bytes_max, |budget| reading.finish(budget))
 }
@@ -65,7 +77,7 @@ fn sum_of(terms: &[String]) -> String {
 
 #[test]
 fn repeated_steps_count_nothing_twice() {
-    let grid = Grid::range(NOW - 5 * MINUTE, NOW, MINUTE).unwrap();
+    let grid = EvalGrid::range(NOW - 5 * MINUTE, NOW, MINUTE).unwrap();
     for query in [
         format!("{CALLS} - {CALLS} offset 2m"),
         format!("count_values('n', max_over_time({CALLS}[3m]))"),
@@ -79,7 +91,7 @@ fn repeated_steps_count_nothing_twice() {
 
 #[test]
 fn every_way_to_grow_asks_for_memory_first() {
-    let minutes = Grid::range(NOW - 9 * MINUTE, NOW, 500).unwrap();
+    let minutes = EvalGrid::range(NOW - 9 * MINUTE, NOW, 500).unwrap();
     let selectors: Vec<String> = (1..=50).map(|at| format!("{CALLS} offset {at}s")).collect();
     let operands = (0..40).fold("vector(1)".to_owned(), |inner, _| format!("vector(1)+({inner})"));
     let changing = "count_values('t', vector(time()))";
@@ -87,27 +99,31 @@ fn every_way_to_grow_asks_for_memory_first() {
         format!("label_replace({inner}, 'span_name', '{}', 'span_name', '(.*)')", "$1".repeat(30))
     });
     for (query, grid) in [
-        (format!("max_over_time({}[1h:1s])", sum_of(&selectors)), Grid::instant(NOW)),
-        (format!("max_over_time(({operands})[1h:1s])"), Grid::instant(NOW)),
-        (format!("max_over_time(({CALLS} @ end())[1h:1s])"), Grid::instant(NOW)),
-        (format!("last_over_time({CALLS}[1h:1m])"), Grid::range(NOW, NOW + 9_999, 1).unwrap()),
+        (format!("max_over_time({}[1h:1s])", sum_of(&selectors)), EvalGrid::instant(NOW)),
+        (format!("max_over_time(({operands})[1h:1s])"), EvalGrid::instant(NOW)),
+        (format!("max_over_time(({CALLS} @ end())[1h:1s])"), EvalGrid::instant(NOW)),
+        (format!("last_over_time({CALLS}[1h:1m])"), EvalGrid::range(NOW, NOW + 9_999, 1).unwrap()),
         (changing.to_owned(), minutes),
         (format!("{CALLS} * on () group_left (t) count_values('t', minute())"), minutes),
         (
             format!("{long} or {}", long.replace(CALLS, "traces_spanmetrics_size_total")),
-            Grid::instant(NOW),
+            EvalGrid::instant(NOW),
         ),
     ] {
         let error = evaluate(&query, grid, 1 << 20, 1 << 20).map(|value| value.bytes());
-        assert!(matches!(error, Err(Error::MemoryNotReserved { .. })), "{query}: {error:?}");
+        assert!(matches!(error, Err(PromqlError::MemoryNotReserved { .. })), "{query}: {error:?}");
     }
 }
 
 #[test]
 fn selectors_without_series_and_repeated_ones_cost_little() {
     let unknown = format!("max_over_time({}[1d:1s])", sum_of(&vec!["a".to_owned(); 240]));
-    assert_eq!(evaluate(&unknown, Grid::instant(NOW), 16 << 20, 0), Ok(Value::Vector(Vec::new())));
-    let repeated = Plan::new(&sum_of(&vec![CALLS.to_owned(); 240]), Grid::instant(NOW)).unwrap();
+    assert_eq!(
+        evaluate(&unknown, EvalGrid::instant(NOW), 16 << 20, 0),
+        Ok(PromqlValue::Vector(Vec::new()))
+    );
+    let repeated =
+        PromqlPlan::new(&sum_of(&vec![CALLS.to_owned(); 240]), EvalGrid::instant(NOW)).unwrap();
     assert_eq!(repeated.selectors().count(), 1);
 }
 
@@ -116,9 +132,9 @@ fn limits_apply_however_much_memory_there_is() {
     let doubled = (0..30).fold(CALLS.to_owned(), |inner, _| {
         format!("label_join({inner}, 'service', '', 'service', 'service')")
     });
-    let grid = Grid::range(NOW - 10_000_000, NOW, 1_000).unwrap();
+    let grid = EvalGrid::range(NOW - 10_000_000, NOW, 1_000).unwrap();
     for (query, grid, part) in [
-        (doubled, Grid::instant(NOW), "bytes in the value of a label"),
+        (doubled, EvalGrid::instant(NOW), "bytes in the value of a label"),
         ("quantile_over_time(0.5, vector(1)[1d:1s])".to_owned(), grid, "operations on values"),
         ("count_values('t', vector(time()))".to_owned(), grid, "10000000 values"),
     ] {
@@ -130,19 +146,20 @@ fn limits_apply_however_much_memory_there_is() {
 #[test]
 fn a_query_ends_when_nobody_waits_for_it() {
     let (plan, mut budget) =
-        (Plan::new(CALLS, Grid::instant(NOW)).unwrap(), QueryBudget::new(1 << 20));
+        (PromqlPlan::new(CALLS, EvalGrid::instant(NOW)).unwrap(), QueryBudget::new(1 << 20));
     let guard = budget.cancel_on_drop();
-    let mut reading = Reading::new(&plan, &[], NOW, LIMITS, &mut budget).unwrap();
+    let mut reading = SeriesLoader::new(&plan, &[], NOW, LIMITS, &mut budget).unwrap();
     drop(guard);
-    assert_eq!(reading.add(&rollup(), 1, &mut budget), Err(Error::Cancelled));
-    assert_eq!(reading.finish(&mut budget), Err(Error::Cancelled));
+    assert_eq!(reading.add(&rollup(), 1, &mut budget), Err(PromqlError::Cancelled));
+    assert_eq!(reading.finish(&mut budget), Err(PromqlError::Cancelled));
 }
 
 #[test]
 fn lists_ask_for_memory_first() {
-    let (mut listing, rollup) = (Listing::new(Listed::Series, Vec::new(), 1_000), rollup());
+    let (mut listing, rollup) =
+        (LabelListing::new(ListingKind::Series, Vec::new(), 1_000), rollup());
     let budget = &mut QueryBudget::new(10_000);
-    assert!(matches!(listing.add(&rollup, budget), Err(Error::MemoryNotReserved { .. })));
+    assert!(matches!(listing.add(&rollup, budget), Err(PromqlError::MemoryNotReserved { .. })));
     retry(budget, usize::MAX, |budget| listing.add(&rollup, budget)).unwrap();
     assert_eq!(listing.into_series().count(), 20 * 19);
 }

@@ -7,37 +7,40 @@
     reason = "a test that meets the unexpected has failed"
 )]
 
-use clew_promql::{Error, Grid, Limits, Plan, QueryBudget, Reading, Row, Value, format_query};
+use clew_promql::{
+    EvalGrid, PromqlError, PromqlLimits, PromqlPlan, PromqlValue, QueryBudget, SeriesLoader,
+    SeriesRow, format_query,
+};
 
-const LIMITS: Limits = Limits { series_max: 100, values_max: 100_000 };
+const LIMITS: PromqlLimits = PromqlLimits { series_max: 100, values_max: 100_000 };
 
 /// The values 4, 1, 9, 1, 5 and 9, at 10 to 60 seconds.
 const GAUGE: &str = "((vector(4) and vector(time()) == 10) or (vector(9) and vector(time()) % 30 == 0) \
                      or (vector(5) and vector(time()) == 50) or vector(1))";
 
-fn evaluate(query: &str, grid: Grid) -> Result<Value, Error> {
+fn evaluate(query: &str, grid: EvalGrid) -> Result<PromqlValue, PromqlError> {
     let budget = &mut QueryBudget::new(usize::MAX);
-    Reading::new(&Plan::new(query, grid)?, &[], 0, LIMITS, budget)?.finish(budget)
+    SeriesLoader::new(&PromqlPlan::new(query, grid)?, &[], 0, LIMITS, budget)?.finish(budget)
 }
 
-fn show(query: &str, grid: Grid) -> String {
+fn show(query: &str, grid: EvalGrid) -> String {
     let join = |values: Vec<Option<f64>>| {
         let text = |value: Option<f64>| value.map_or("_".to_owned(), |value| value.to_string());
         values.into_iter().map(text).collect::<Vec<_>>().join(" ")
     };
     match evaluate(query, grid) {
-        Ok(Value::Scalar(values)) => join(values.into_iter().map(Some).collect()),
-        Ok(Value::Vector(rows) | Value::Matrix(rows, _)) => {
-            let line = |Row { labels, values }| format!("{labels} {}", join(values));
+        Ok(PromqlValue::Scalar(values)) => join(values.into_iter().map(Some).collect()),
+        Ok(PromqlValue::Vector(rows) | PromqlValue::Matrix(rows, _)) => {
+            let line = |SeriesRow { labels, values }| format!("{labels} {}", join(values));
             rows.into_iter().map(line).collect::<Vec<_>>().join("; ")
         }
-        Ok(Value::String(text)) => text,
+        Ok(PromqlValue::String(text)) => text,
         Err(error) => error.to_string(),
     }
 }
 
 fn instant(query: &str) -> String {
-    show(query, Grid::instant(60_000))
+    show(query, EvalGrid::instant(60_000))
 }
 
 /// Series with these values of one label.
@@ -123,7 +126,7 @@ fn series_are_sorted_limited_and_filled_in() {
 
 #[test]
 fn queries_know_their_range() {
-    let grid = Grid::range(10_000, 30_000, 10_000).unwrap();
+    let grid = EvalGrid::range(10_000, 30_000, 10_000).unwrap();
     for (query, expected) in [
         ("start()", "10 10 10"),
         ("end()", "30 30 30"),
@@ -153,7 +156,7 @@ fn invalid_arguments_are_named() {
         assert!(instant(query).contains(part), "{query}: {}", instant(query));
     }
     for query in ["a[5m]", "'text'"] {
-        let error = show(query, Grid::range(0, 0, 1).unwrap());
+        let error = show(query, EvalGrid::range(0, 0, 1).unwrap());
         assert!(error.contains("a range query must return"), "{error}");
     }
 }
@@ -162,13 +165,16 @@ fn invalid_arguments_are_named() {
 fn formatted_queries_stay_valid() {
     assert_eq!(format_query("sum(a{c='d'})by(b) # why").unwrap(), "sum by (b) (a{c=\"d\"})");
     let formatted = format_query("a * ignoring() group_left b").unwrap();
-    Plan::new(&formatted, Grid::instant(0)).unwrap();
+    PromqlPlan::new(&formatted, EvalGrid::instant(0)).unwrap();
     for open in ["(", "abs(", "sum("] {
         let nested = |depth| format!("{}a{}", open.repeat(depth), ")".repeat(depth));
         assert!(format_query(&nested(99)).is_ok());
-        assert!(evaluate(&nested(99), Grid::instant(0)).is_ok());
+        assert!(evaluate(&nested(99), EvalGrid::instant(0)).is_ok());
     }
-    assert!(matches!(format_query(&format!("a{}", "+a".repeat(900))), Err(Error::TooLarge { .. })));
+    assert!(matches!(
+        format_query(&format!("a{}", "+a".repeat(900))),
+        Err(PromqlError::TooLarge { .. })
+    ));
     let deepest = format!("{}a{}", "sum(".repeat(660), ")".repeat(660));
-    assert!(matches!(format_query(&deepest), Err(Error::TooLarge { .. })));
+    assert!(matches!(format_query(&deepest), Err(PromqlError::TooLarge { .. })));
 }

@@ -7,33 +7,39 @@
 )]
 
 use clew_promql::{
-    Error, Grid, Limits, Listed, Listing, Plan, QueryBudget, Reading, Selector, Value,
+    EvalGrid, LabelListing, ListingKind, PromqlError, PromqlLimits, PromqlPlan, PromqlValue,
+    QueryBudget, SeriesLoader, SeriesSelector,
 };
-use clew_rollup::{Connection, Rollup, Series, Service, Side};
+use clew_rollup::{CallSide, ConnectionType, Rollup, RollupSeries, ServiceIdentity};
 
 const MINUTE: i64 = 60_000;
-const LIMITS: Limits = Limits { series_max: 100, values_max: 100_000 };
+const LIMITS: PromqlLimits = PromqlLimits { series_max: 100, values_max: 100_000 };
 
-fn service(name: &str) -> Service {
-    Service { name: name.into(), namespace: "".into() }
+fn service(name: &str) -> ServiceIdentity {
+    ServiceIdentity { name: name.into(), namespace: "".into() }
 }
 
-fn operation(service_name: &str, name: &str, status: u8) -> Series {
-    Series::Operation { service: service(service_name), name: name.into(), kind: 2, status }
+fn operation(service_name: &str, name: &str, status: u8) -> RollupSeries {
+    RollupSeries::Operation { service: service(service_name), name: name.into(), kind: 2, status }
 }
 
-fn call(client: &str, server: &str) -> Series {
+fn call(client: &str, server: &str) -> RollupSeries {
     let (client, server) = (service(client), service(server));
-    Series::Call { client, server, connection: Connection::Direct, side: Side::Server }
+    RollupSeries::Call {
+        client,
+        server,
+        connection: ConnectionType::Direct,
+        side: CallSide::Server,
+    }
 }
 
 /// In minutes 0 to 59, the shop handles 60 requests to `GET /` and 6 to `GET /cart`, one of which
 /// fails. From minute 30 on, there is a second service.
 fn shop() -> Rollup {
     let mut rollup = Rollup::default();
-    let mut count = |minute, series: &Series, count: u64, nanos, failed| {
+    let mut count = |minute, series: &RollupSeries, count: u64, nanos, failed| {
         for _ in 0..count {
-            rollup.figures(minute, series).count(nanos, failed, 100);
+            rollup.stats_mut(minute, series).count(nanos, failed, 100);
         }
     };
     for minute in 0..60 {
@@ -49,9 +55,9 @@ fn shop() -> Rollup {
     rollup
 }
 
-fn evaluate(query: &str, grid: Grid, now: i64) -> Result<Value, Error> {
+fn evaluate(query: &str, grid: EvalGrid, now: i64) -> Result<PromqlValue, PromqlError> {
     let budget = &mut QueryBudget::new(usize::MAX);
-    let mut reading = Reading::new(&Plan::new(query, grid)?, &[], now, LIMITS, budget)?;
+    let mut reading = SeriesLoader::new(&PromqlPlan::new(query, grid)?, &[], now, LIMITS, budget)?;
     reading.add(&shop(), 1, budget)?;
     reading.finish(budget)
 }
@@ -63,9 +69,9 @@ fn rounded(value: f64) -> String {
 
 /// The result at the end of a minute, one line per series.
 fn at(minute: i64, query: &str) -> String {
-    match evaluate(query, Grid::instant(minute * MINUTE), 60 * MINUTE) {
-        Ok(Value::Scalar(values)) => rounded(values[0]),
-        Ok(Value::Vector(rows)) => {
+    match evaluate(query, EvalGrid::instant(minute * MINUTE), 60 * MINUTE) {
+        Ok(PromqlValue::Scalar(values)) => rounded(values[0]),
+        Ok(PromqlValue::Vector(rows)) => {
             let shown = rows
                 .iter()
                 .map(|row| format!("{} {}", row.labels, rounded(row.values[0].unwrap())));
@@ -77,9 +83,9 @@ fn at(minute: i64, query: &str) -> String {
 }
 
 fn over(first: i64, last: i64, query: &str) -> Vec<Option<f64>> {
-    let grid = Grid::range(first * MINUTE, last * MINUTE, MINUTE).unwrap();
+    let grid = EvalGrid::range(first * MINUTE, last * MINUTE, MINUTE).unwrap();
     match evaluate(query, grid, 60 * MINUTE).unwrap() {
-        Value::Vector(mut rows) if rows.len() == 1 => rows.remove(0).values,
+        PromqlValue::Vector(mut rows) if rows.len() == 1 => rows.remove(0).values,
         other => panic!("{query}: {other:?}"),
     }
 }
@@ -133,9 +139,9 @@ fn rates_are_exact_at_the_edges() {
         [None, None, Some(30.0), Some(60.0), Some(60.0)]
     );
     // Half a minute contains half of what was counted in it.
-    let half = Grid::instant(31 * MINUTE + MINUTE / 2);
+    let half = EvalGrid::instant(31 * MINUTE + MINUTE / 2);
     let value = |query: &str, now| match evaluate(query, half, now).unwrap() {
-        Value::Vector(rows) => rows[0].values[0].unwrap(),
+        PromqlValue::Vector(rows) => rows[0].values[0].unwrap(),
         other => panic!("{other:?}"),
     };
     let increase = format!("increase({calls}[1m])");
@@ -228,39 +234,39 @@ fn what_cannot_be_answered_says_why() {
 #[test]
 fn limits_are_kept() {
     let read = |query: &str, limits| {
-        let grid = Grid::range(0, 60 * MINUTE, MINUTE).unwrap();
-        let (plan, budget) = (Plan::new(query, grid)?, &mut QueryBudget::new(usize::MAX));
-        let mut reading = Reading::new(&plan, &[], 60 * MINUTE, limits, budget)?;
+        let grid = EvalGrid::range(0, 60 * MINUTE, MINUTE).unwrap();
+        let (plan, budget) = (PromqlPlan::new(query, grid)?, &mut QueryBudget::new(usize::MAX));
+        let mut reading = SeriesLoader::new(&plan, &[], 60 * MINUTE, limits, budget)?;
         reading.add(&shop(), 1, budget).map(|()| budget.used_bytes())
     };
     let histogram = "rate(traces_spanmetrics_latency_bucket{span_name=\"GET /\"}[1m])";
-    assert!(read(histogram, Limits { series_max: 2, ..LIMITS }).unwrap() > 0);
-    let error = read(histogram, Limits { series_max: 1, ..LIMITS }).unwrap_err();
+    assert!(read(histogram, PromqlLimits { series_max: 2, ..LIMITS }).unwrap() > 0);
+    let error = read(histogram, PromqlLimits { series_max: 1, ..LIMITS }).unwrap_err();
     assert!(error.to_string().contains("more than 1 series"), "{error}");
-    let error = read(histogram, Limits { values_max: 1_000, ..LIMITS }).unwrap_err();
+    let error = read(histogram, PromqlLimits { values_max: 1_000, ..LIMITS }).unwrap_err();
     assert!(error.to_string().contains("more than 1000 values"), "{error}");
 }
 
 #[test]
 fn series_are_listed() {
     let list = |listed, selectors: &[&str], max| {
-        let selectors = selectors.iter().map(|text| Selector::parse(text).unwrap());
-        let mut listing = Listing::new(listed, selectors.collect(), max);
+        let selectors = selectors.iter().map(|text| SeriesSelector::parse(text).unwrap());
+        let mut listing = LabelListing::new(listed, selectors.collect(), max);
         listing.add(&shop(), &mut QueryBudget::new(usize::MAX)).unwrap();
         listing
     };
     let selectors = ["traces_spanmetrics_calls_total", "{client=\"web\", le=\"+Inf\"}"];
-    let series = list(Listed::Series, &selectors, 100);
+    let series = list(ListingKind::Series, &selectors, 100);
     assert_eq!((series.is_full(), series.into_series().count()), (false, 5));
-    assert!(list(Listed::Series, &[], 3).is_full());
+    assert!(list(ListingKind::Series, &[], 3).is_full());
     let texts = |listed| {
         let listing = list(listed, &selectors, 100);
         listing.texts().map(str::to_owned).collect::<Vec<_>>()
     };
-    assert_eq!(texts(Listed::Values("span_name".to_owned())), ["GET /", "GET /cart"]);
+    assert_eq!(texts(ListingKind::Values("span_name".to_owned())), ["GET /", "GET /cart"]);
     let expected =
         ["__name__", "client", "le", "server", "service", "span_kind", "span_name", "status_code"];
-    assert_eq!(texts(Listed::Names), expected);
+    assert_eq!(texts(ListingKind::Names), expected);
 }
 
 #[test]
@@ -310,7 +316,7 @@ fn other_names_answer_only_queries_that_name_them() {
         assert_eq!(at(60, query), expected, "{query}");
     }
     let values = |label: &str| {
-        let mut listing = Listing::new(Listed::Values(label.to_owned()), Vec::new(), 100);
+        let mut listing = LabelListing::new(ListingKind::Values(label.to_owned()), Vec::new(), 100);
         listing.add(&shop(), &mut QueryBudget::new(usize::MAX)).unwrap();
         listing.texts().map(str::to_owned).collect::<Vec<_>>()
     };

@@ -12,16 +12,18 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clew_block::{
-    BlockMeta, BlockOptions, Footer, Heritage, Origin, SpanTable, TableRows, write_block,
+    BlockFooter, BlockMeta, BlockOptions, BlockOrigin, CompactionMeta, SpanTable, TablePrefix,
+    write_block,
 };
 use clew_loadtest::expect::SeriesClass;
-use clew_loadtest::workload::{DataSet, GENERATOR_VERSION, Wave};
+use clew_loadtest::workload::{DataSet, GENERATOR_VERSION, TraceWave};
 use clew_model::TenantId;
-use clew_node::Deps;
 use clew_proto::query::v1::MetricsRequest;
 use clew_query::{
-    BlockCache, BlockReader, BlockRef, Engine, MetricsPlan, QueryLimits, SpanSource, TableSource,
+    BlockCache, BlockLocation, BlockReader, MetricsPlan, QueryEngine, QueryLimits, SpanSource,
+    TableSource,
 };
+use clew_runtime::Deps;
 use clew_storage::Bucket;
 
 /// That of the server: much of what a query takes goes into memory.
@@ -54,7 +56,7 @@ async fn measure(traces: u64) -> Result<(), Box<dyn std::error::Error>> {
     };
     let deps = Deps::system(1);
     let (heads, blocks) = sources(&data_set, &deps).await?;
-    let engine = Engine::new(deps.tasks.clone(), QueryLimits::default());
+    let engine = QueryEngine::new(deps.tasks.clone(), QueryLimits::default());
     let mut out = std::io::stdout();
     writeln!(out, "{:34} {:>8} {:>8}", "CPU ms per query", "heads", "blocks")?;
     let wanted = std::env::args().nth(2).unwrap_or_default();
@@ -96,7 +98,7 @@ async fn sources(
     for part in 0..PARTS {
         let mut table = SpanTable::new(part);
         for number in waves * part / PARTS..waves * (part + 1) / PARTS {
-            let wave = Wave::new(&world, data_set, number);
+            let wave = TraceWave::new(&world, data_set, number);
             for request in 0..wave.requests.len() {
                 table.push(&Bytes::from(wave.encode_request(&world, request)))?;
             }
@@ -115,20 +117,20 @@ async fn put_block(
     bucket: &Bucket,
     key: &str,
     table: &SpanTable,
-) -> Result<BlockRef, Box<dyn std::error::Error>> {
+) -> Result<BlockLocation, Box<dyn std::error::Error>> {
     let meta = BlockMeta {
         tenant: TenantId::single(),
-        origin: Origin::default(),
+        origin: BlockOrigin::default(),
         lineage: vec![],
-        heritage: Heritage::default(),
+        compaction_meta: CompactionMeta::default(),
     };
-    let rows = [TableRows { table, rows_max: u32::MAX }];
+    let rows = [TablePrefix { table, rows_max: u32::MAX }];
     let block = write_block(&rows, &BlockOptions::default(), meta)?;
-    let (footer, length) = (Footer::parse(&block)?, block.len() as u64);
+    let (footer, length) = (BlockFooter::parse(&block)?, block.len() as u64);
     bucket.put_new(key, block.into()).await?;
-    Ok(BlockRef {
+    Ok(BlockLocation {
         object: Arc::from(key),
-        place: footer.place(length).ok_or("the block is cut off")?,
+        place: footer.block_range(length).ok_or("the block is cut off")?,
         shard: footer.origin.shard,
         flush: None,
         deleted: Arc::from([]),

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clew_model::Trace;
-use clew_node::Tasks;
 use clew_proto::query::v1::Inspected;
+use clew_runtime::TaskSpawner;
 
 use crate::QueryError;
 use crate::source::SpanSource;
@@ -52,7 +52,7 @@ impl Default for QueryLimits {
 impl QueryLimits {
     /// Maximum number of names or values in a response to a request for `limit`, where zero means
     /// no limit of its own.
-    pub(crate) fn tags(&self, limit: u32) -> usize {
+    pub(crate) fn tags_max(&self, limit: u32) -> usize {
         match limit {
             0 => self.tags_max,
             limit => usize::try_from(limit).unwrap_or(usize::MAX).min(self.tags_max),
@@ -70,16 +70,16 @@ pub struct SourceFailure {
 /// A response, and the sources that are missing from it. Whoever merges responses has to tell the
 /// user.
 #[derive(Debug, Clone)]
-pub struct Outcome<T> {
+pub struct LeafOutcome<T> {
     /// The result from the sources that could be read.
     pub response: T,
     /// The sources that failed.
     pub failed: Vec<SourceFailure>,
 }
 
-impl<T> Outcome<T> {
-    pub(crate) fn map<R>(self, change: impl FnOnce(T) -> R) -> Outcome<R> {
-        Outcome { response: change(self.response), failed: self.failed }
+impl<T> LeafOutcome<T> {
+    pub(crate) fn map<R>(self, change: impl FnOnce(T) -> R) -> LeafOutcome<R> {
+        LeafOutcome { response: change(self.response), failed: self.failed }
     }
 }
 
@@ -96,15 +96,15 @@ pub(crate) fn failures(
 
 /// Runs queries. Cheap to clone. If the future of a query is dropped, no further work is started.
 #[derive(Clone, Debug)]
-pub struct Engine {
-    pub(crate) tasks: Tasks,
+pub struct QueryEngine {
+    pub(crate) tasks: TaskSpawner,
     pub(crate) limits: Arc<QueryLimits>,
 }
 
-impl Engine {
+impl QueryEngine {
     /// An engine that runs CPU-heavy work on `tasks`.
-    pub fn new(tasks: Tasks, limits: QueryLimits) -> Engine {
-        Engine { tasks, limits: Arc::new(limits) }
+    pub fn new(tasks: TaskSpawner, limits: QueryLimits) -> QueryEngine {
+        QueryEngine { tasks, limits: Arc::new(limits) }
     }
 
     pub fn limits(&self) -> &QueryLimits {
@@ -113,7 +113,7 @@ impl Engine {
 }
 
 /// Counts what a query reads, and enforces its limits.
-pub(crate) struct Meter<'a> {
+pub(crate) struct QueryMeter<'a> {
     limits: &'a QueryLimits,
     sources: &'a [Arc<dyn SpanSource>],
     reads_before: (u64, u64),
@@ -122,17 +122,20 @@ pub(crate) struct Meter<'a> {
     counted: u64,
 }
 
-impl<'a> Meter<'a> {
-    pub(crate) fn new(limits: &'a QueryLimits, sources: &'a [Arc<dyn SpanSource>]) -> Meter<'a> {
-        let reads_before = reads(sources);
-        Meter { limits, sources, reads_before, inspected: Inspected::default(), counted: 0 }
+impl<'a> QueryMeter<'a> {
+    pub(crate) fn new(
+        limits: &'a QueryLimits,
+        sources: &'a [Arc<dyn SpanSource>],
+    ) -> QueryMeter<'a> {
+        let reads_before = read_totals(sources);
+        QueryMeter { limits, sources, reads_before, inspected: Inspected::default(), counted: 0 }
     }
 
     /// Records decoded traces.
     ///
     /// # Errors
     /// [`QueryError::TooMuch`].
-    pub(crate) fn decoded(&mut self, traces: &[Trace]) -> Result<(), QueryError> {
+    pub(crate) fn record_decoded(&mut self, traces: &[Trace]) -> Result<(), QueryError> {
         self.inspected.traces += traces.len() as u64;
         for trace in traces {
             self.inspected.spans += trace.spans.len() as u64;
@@ -150,17 +153,17 @@ impl<'a> Meter<'a> {
     }
 
     /// Records traces that were described by an index.
-    pub(crate) fn described(&mut self, traces: usize) {
+    pub(crate) fn record_described(&mut self, traces: usize) {
         self.inspected.traces += traces as u64;
     }
 
     /// Records traces that an index returned as candidates.
-    pub(crate) fn named(&mut self, traces: usize) {
+    pub(crate) fn record_candidates(&mut self, traces: usize) {
         self.inspected.candidates += traces as u64;
     }
 
     /// Records spans that were counted by an index.
-    pub(crate) fn counted(&mut self, spans: usize) {
+    pub(crate) fn record_counted(&mut self, spans: usize) {
         self.counted = self.counted.saturating_add(spans as u64);
     }
 
@@ -170,7 +173,7 @@ impl<'a> Meter<'a> {
 
     /// The totals so far.
     pub(crate) fn snapshot(&self) -> Inspected {
-        let (reads, read_bytes) = reads(self.sources);
+        let (reads, read_bytes) = read_totals(self.sources);
         Inspected {
             reads: reads.saturating_sub(self.reads_before.0),
             read_bytes: read_bytes.saturating_sub(self.reads_before.1),
@@ -181,7 +184,7 @@ impl<'a> Meter<'a> {
 }
 
 /// The number of reads, and the bytes that they returned.
-fn reads(sources: &[Arc<dyn SpanSource>]) -> (u64, u64) {
+fn read_totals(sources: &[Arc<dyn SpanSource>]) -> (u64, u64) {
     let sum = |of: fn(&dyn SpanSource) -> u64| sources.iter().map(|s| of(s.as_ref())).sum();
     (sum(|source| source.reads()), sum(|source| source.read_bytes()))
 }

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use clew_block::BlockError;
 use clew_model::ErrorKind;
-use clew_node::reads::Refused;
-use clew_node::tasks::TaskError;
-use clew_traceql::{EvalError, QueryError as ParseError};
+use clew_runtime::memory_budget::MemoryRefusal;
+use clew_runtime::tasks::TaskError;
+use clew_traceql::{EvalError, ParseError};
 
 /// Why a query failed, or one of its sources. Cheap to clone, because everyone who waited for the
 /// same read gets the same error.
@@ -32,7 +32,7 @@ pub enum QueryError {
     },
     /// There is not enough memory.
     #[error(transparent)]
-    Memory(#[from] Refused),
+    Memory(#[from] MemoryRefusal),
     /// A metrics query has too many groups.
     #[error(
         "the query has more than {limit} series (querier.query.series_max); group by fields with \
@@ -61,13 +61,13 @@ pub enum QueryError {
     },
     /// The object store returned an error.
     #[error("{source_name}: {error}")]
-    Storage { source_name: Arc<str>, error: Arc<clew_storage::Error> },
+    Storage { source_name: Arc<str>, error: Arc<clew_storage::BucketError> },
     /// A background task failed.
     #[error("part of the query did not finish: {0}")]
     Task(#[from] TaskError),
 }
 
-/// The [reason](QueryError::reason) of a query that has too many series.
+/// The [reason](ParseError::reason) of a query that has too many series.
 pub const TOO_MANY_SERIES: &str = "too_many_series";
 
 impl QueryError {
@@ -113,11 +113,11 @@ impl QueryError {
     ///
     /// # Errors
     /// The error, if it ends the query.
-    pub(crate) fn of_source(self) -> Result<QueryError, QueryError> {
+    pub(crate) fn into_source_error(self) -> Result<QueryError, QueryError> {
         if self.is_of_query() { Err(self) } else { Ok(self) }
     }
 
-    pub(crate) fn bad(field: &'static str, reason: impl Into<String>) -> QueryError {
+    pub(crate) fn bad_request(field: &'static str, reason: impl Into<String>) -> QueryError {
         QueryError::BadRequest { field, reason: reason.into() }
     }
 

@@ -3,11 +3,11 @@
 
 use std::ops::Bound;
 
-use clew_traceql::plan::{Condition, Field, Prefilter, Test};
+use clew_traceql::plan::{FieldCondition, Prefilter, ScopedField, ValuePredicate};
 
+use crate::eval::pipeline::{CompiledPipeline, PipelineFilter, TraceCondition};
 use crate::metrics::MetricsPlan;
-use crate::pipeline::{Leaf, Pipeline, TraceCondition};
-use crate::plan::{Matcher, SearchPlan};
+use crate::plan::{SearchPlan, TraceMatcher};
 
 /// Number of parts of a condition that are spelled out.
 const PARTS_MAX: usize = 8;
@@ -28,31 +28,31 @@ impl SearchPlan {
             }
         };
         match self.matcher() {
-            Matcher::Filter(_) => {
+            TraceMatcher::Filter(_) => {
                 for condition in &selection.conditions {
-                    lines.push(format!("look up spans: {}", of_prefilter(condition)));
+                    lines.push(format!("look up spans: {}", explain_prefilter(condition)));
                 }
                 lines.push(decides("this", selection.decisive));
             }
-            Matcher::Pipeline(pipeline) => {
-                lines.extend(of_filters(pipeline));
+            TraceMatcher::Pipeline(pipeline) => {
+                lines.extend(explain_filters(pipeline));
                 lines.push(decides("every filter", selection.decisive));
             }
-            Matcher::Tags(rules) if rules.is_empty() => {
+            TraceMatcher::Tags(rules) if rules.is_empty() => {
                 lines.push("all traces match".to_owned());
             }
-            Matcher::Tags(_) => {
+            TraceMatcher::Tags(_) => {
                 for condition in &selection.conditions {
-                    lines.push(format!("some span: {}", of_prefilter(condition)));
+                    lines.push(format!("some span: {}", explain_prefilter(condition)));
                 }
                 lines.push(decides("", false));
             }
         }
         let which = match &selection.fragment {
             Prefilter::All => "all".to_owned(),
-            fragment => format!("those with {}", of_prefilter(fragment)),
+            fragment => format!("those with {}", explain_prefilter(fragment)),
         };
-        let how = if self.takes_pieces() {
+        let how = if self.supports_partial_matches() {
             "evaluated as a whole, from the indexes if possible"
         } else {
             "gathered, and evaluated as a whole"
@@ -75,7 +75,7 @@ impl MetricsPlan {
         if self.is_empty() {
             return vec!["nothing can match, so nothing is read".to_owned()];
         }
-        let mut lines = of_filters(self.pipeline());
+        let mut lines = explain_filters(self.pipeline());
         if self.pipeline().is_indexed() {
             lines.push(
                 "if every filter can be looked up exactly and the index has the values, no span is decoded"
@@ -94,18 +94,18 @@ impl MetricsPlan {
 }
 
 /// The lookups for the filters of a pipeline, and the traces that are left.
-fn of_filters(pipeline: &Pipeline) -> Vec<String> {
-    let look_up = |(at, leaf): (usize, &Leaf)| {
-        format!("filter {}: look up spans: {}", at + 1, of_prefilter(&leaf.prefilter))
+fn explain_filters(pipeline: &CompiledPipeline) -> Vec<String> {
+    let look_up = |(at, leaf): (usize, &PipelineFilter)| {
+        format!("filter {}: look up spans: {}", at + 1, explain_prefilter(&leaf.prefilter))
     };
     let mut lines: Vec<String> = pipeline.filters().iter().enumerate().map(look_up).collect();
-    lines.push(format!("candidates: {}", of_traces(pipeline.condition())));
+    lines.push(format!("candidates: {}", explain_trace_condition(pipeline.condition())));
     lines
 }
 
-fn of_traces(condition: &TraceCondition) -> String {
+fn explain_trace_condition(condition: &TraceCondition) -> String {
     let joined = |parts: &[TraceCondition], word: &str| {
-        let parts: Vec<String> = parts.iter().map(of_traces).collect();
+        let parts: Vec<String> = parts.iter().map(explain_trace_condition).collect();
         format!("({})", parts.join(word))
     };
     match condition {
@@ -117,9 +117,9 @@ fn of_traces(condition: &TraceCondition) -> String {
     }
 }
 
-fn of_prefilter(prefilter: &Prefilter) -> String {
+fn explain_prefilter(prefilter: &Prefilter) -> String {
     let joined = |parts: &[Prefilter], word: &str| {
-        let mut shown: Vec<String> = parts.iter().take(PARTS_MAX).map(of_prefilter).collect();
+        let mut shown: Vec<String> = parts.iter().take(PARTS_MAX).map(explain_prefilter).collect();
         if parts.len() > PARTS_MAX {
             shown.push(format!("{} more", parts.len() - PARTS_MAX));
         }
@@ -128,31 +128,31 @@ fn of_prefilter(prefilter: &Prefilter) -> String {
     match prefilter {
         Prefilter::All => "every span".to_owned(),
         Prefilter::None => "no span".to_owned(),
-        Prefilter::Condition(condition) => of_condition(condition),
+        Prefilter::Condition(condition) => explain_condition(condition),
         Prefilter::And(parts) => joined(parts, " and "),
         Prefilter::Or(parts) => joined(parts, " or "),
     }
 }
 
-fn of_condition(condition: &Condition) -> String {
+fn explain_condition(condition: &FieldCondition) -> String {
     let field = match &condition.field {
-        Field::Attribute(scope, name) => format!("{}.{name}", scope.as_str()),
-        Field::Intrinsic(intrinsic) => intrinsic
+        ScopedField::Attribute(scope, name) => format!("{}.{name}", scope.as_str()),
+        ScopedField::Intrinsic(intrinsic) => intrinsic
             .scoped_name()
             .or_else(|| intrinsic.short_name())
             .unwrap_or_default()
             .to_owned(),
     };
     match &condition.test {
-        Test::Exists => format!("{field} exists"),
-        Test::Equals(value) => format!("{field} = {value}"),
-        Test::NumberRange(low, high) => format!("{field} in {}", range(low, high)),
-        Test::StringRange(low, high) => format!("{field} in {}", range(low, high)),
-        Test::Matches(regex) => format!("{field} matches {regex}"),
+        ValuePredicate::Exists => format!("{field} exists"),
+        ValuePredicate::Equals(value) => format!("{field} = {value}"),
+        ValuePredicate::NumberRange(low, high) => format!("{field} in {}", format_range(low, high)),
+        ValuePredicate::StringRange(low, high) => format!("{field} in {}", format_range(low, high)),
+        ValuePredicate::Matches(regex) => format!("{field} matches {regex}"),
     }
 }
 
-fn range<T: std::fmt::Debug>(low: &Bound<T>, high: &Bound<T>) -> String {
+fn format_range<T: std::fmt::Debug>(low: &Bound<T>, high: &Bound<T>) -> String {
     let low = match low {
         Bound::Included(value) => format!("[{value:?}"),
         Bound::Excluded(value) => format!("({value:?}"),

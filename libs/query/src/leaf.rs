@@ -10,35 +10,35 @@ use clew_proto::query::v1::leaf_response::Answer;
 use futures::stream::{self, StreamExt};
 
 use crate::QueryError;
-use crate::engine::{Engine, Outcome, SourceFailure};
-use crate::ids::{SplitSet, encode_ids};
+use crate::engine::{LeafOutcome, QueryEngine, SourceFailure};
 use crate::metrics::MetricsPlan;
 use crate::plan::SearchPlan;
 use crate::rollup::RollupPlan;
 use crate::source::SpanSource;
+use crate::split::split_set::{SplitSet, encode_ids};
 
 /// Encoding a smaller result takes less time than handing it to another thread.
 const SMALL_BYTES: u64 = 4096;
 
-impl Engine {
+impl QueryEngine {
     /// Answers a question from the sources.
     ///
     /// # Errors
     /// [`QueryError`] if the question is invalid or exceeds a limit.
-    pub async fn answer(
+    pub async fn execute(
         &self,
         sources: &[Arc<dyn SpanSource>],
         question: Question,
-    ) -> Result<Outcome<Answer>, QueryError> {
+    ) -> Result<LeafOutcome<Answer>, QueryError> {
         // Boxed, because the futures of some questions are large.
-        Box::pin(self.work_out(sources, question)).await
+        Box::pin(self.dispatch(sources, question)).await
     }
 
-    async fn work_out(
+    async fn dispatch(
         &self,
         sources: &[Arc<dyn SpanSource>],
         question: Question,
-    ) -> Result<Outcome<Answer>, QueryError> {
+    ) -> Result<LeafOutcome<Answer>, QueryError> {
         Ok(match question {
             Question::Search(request) => {
                 let plan = SearchPlan::from_request(&request)?;
@@ -56,29 +56,29 @@ impl Engine {
             }),
             Question::Metrics(request) => {
                 let plan = MetricsPlan::from_request(&request, self.limits.samples_max)?;
-                let Outcome { response, failed } = self.metrics(sources, &plan).await?;
+                let LeafOutcome { response, failed } = self.metrics(sources, &plan).await?;
                 // Heads often have nothing in the time range.
                 let response = match response.bytes() < SMALL_BYTES {
                     true => response.encode()?,
                     false => self.tasks.compute(move || response.encode()).await??,
                 };
-                Outcome { response: Answer::Metrics(response), failed }
+                LeafOutcome { response: Answer::Metrics(response), failed }
             }
             Question::Rollup(request) => {
                 let plan = RollupPlan::from_request(&request)?;
-                let Outcome { response, failed } = self.roll_up(sources, &plan).await?;
+                let LeafOutcome { response, failed } = self.roll_up(sources, &plan).await?;
                 let response = self.tasks.compute(move || response.encode()).await?;
-                Outcome { response: Answer::Rollup(response), failed }
+                LeafOutcome { response: Answer::Rollup(response), failed }
             }
         })
     }
 
     /// The traces that may also have spans elsewhere, in ascending order.
-    pub async fn split_ids(&self, sources: &[Arc<dyn SpanSource>]) -> Outcome<Vec<TraceId>> {
+    pub async fn split_ids(&self, sources: &[Arc<dyn SpanSource>]) -> LeafOutcome<Vec<TraceId>> {
         let mut lists = stream::iter(0..sources.len())
             .map(|at| async move { (at, sources[at].split_ids().await) })
             .buffer_unordered(self.limits.sources_at_once.max(1));
-        let mut outcome = Outcome { response: Vec::new(), failed: Vec::new() };
+        let mut outcome = LeafOutcome { response: Vec::new(), failed: Vec::new() };
         while let Some((at, list)) = lists.next().await {
             match list {
                 Ok(list) => outcome.response.extend(list),

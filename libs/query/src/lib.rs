@@ -1,9 +1,9 @@
 //! The query engine: runs the leaves of a query on their sources, and merges their responses.
 //!
 //! - [`SearchPlan`]: a search, parsed and compiled once, in TraceQL or as legacy tags.
-//! - [`Engine`]: [search](Engine::search), [fetch by ID](Engine::fetch), [names](Engine::tag_names)
-//!   and [values](Engine::tag_values) of attributes, [metrics](Engine::metrics) and
-//!   [rollups](Engine::roll_up) over [`SpanSource`]s. [`Engine::answer`] handles any of these
+//! - [`QueryEngine`]: [search](QueryEngine::search), [fetch by ID](QueryEngine::fetch), [names](QueryEngine::tag_names)
+//!   and [values](QueryEngine::tag_values) of attributes, [metrics](QueryEngine::metrics) and
+//!   [rollups](QueryEngine::roll_up) over [`SpanSource`]s. [`QueryEngine::execute`] handles any of these
 //!   requests from another process.
 //! - [`TableSource`] (a head) and [`BlockSource`] (a block in the bucket).
 //! - [`merge_search`], [`merge_tag_names`] and [`merge_tag_values`] merge the responses of leaves
@@ -11,65 +11,54 @@
 //!
 //! A trace that is stored in one source is evaluated there, as a whole. For traces that may have
 //! spans in several places, the set F, leaves return only the IDs. The root then asks all places
-//! what their indexes know about these traces, combines the [pieces](Engine::pieces) and
-//! [evaluates](judge_pieces) them. If that is not sufficient, it fetches the fragments from all
-//! places, [merges](merge_traces) them and [evaluates](Engine::search_traces) the result. So no
+//! what their indexes know about these traces, combines the [pieces](QueryEngine::partial_matches) and
+//! [evaluates](evaluate_split_traces) them. If that is not sufficient, it fetches the fragments from all
+//! places, [merges](merge_traces) them and [evaluates](QueryEngine::search_traces) the result. So no
 //! response depends on where spans happen to be stored, and every span counts once.
 //!
-//! If a source cannot be read, the query does not fail. The [`Outcome`] names the source, and the
+//! If a source cannot be read, the query does not fail. The [`LeafOutcome`] names the source, and the
 //! root tells the user that the response is partial.
 
-mod block;
-mod decisive;
 mod engine;
 mod error;
+mod eval;
 mod explain;
-mod fetch;
-mod found;
-mod ids;
 mod leaf;
-mod matches;
-mod merge;
+mod memory_size;
 mod metrics;
-mod outline;
-mod piece;
-mod pipeline;
 mod plan;
-mod prune;
 mod rollup;
 mod search;
 mod select;
-mod selection;
-mod senders;
 mod source;
-mod structure;
-mod table;
+mod split;
 mod tags;
-mod view;
-mod weight;
+mod trace;
 
-pub use block::{BlockCache, BlockReader, BlockRef, BlockSource, DiskCache, DiskCacheOptions};
-pub use engine::{Engine, Outcome, QueryLimits, SourceFailure};
+pub use engine::{LeafOutcome, QueryEngine, QueryLimits, SourceFailure};
 pub use error::{QueryError, TOO_MANY_SERIES};
-pub use fetch::{Fetched, add_weights, fetched_bytes};
-pub use found::{message_of, multiply_weights};
-pub use ids::{SplitSet, decode_ids, encode_ids};
-pub use matches::Matches;
-pub use merge::{merge_search, merge_traces};
-pub use metrics::{Measured, MetricsPlan, OfSource};
-pub use outline::Outline;
-pub use piece::judge_pieces;
+pub use eval::sample_weights::SampleWeightSource;
+pub use eval::trace_view::{SpanRef, TraceView, span_values};
+pub use memory_size::{response_bytes, traces_bytes};
+pub use metrics::{MetricsPlan, PartialMetrics, SourceMetrics};
 pub use plan::SearchPlan;
-pub use prune::Prune;
 pub use rollup::{
-    DELETED_NAME, DeletedNames, FoundSkeletons, OfIndex, RolledUp, RollupPlan, RollupSum,
+    DELETED_NAME, DeletedNames, IndexRollup, PartialRollup, RollupPlan, RollupSum, SourceSpanTrees,
     count_skeletons, count_trace,
 };
+pub use search::merge::{merge_search, merge_traces};
 pub use search::search_traces;
-pub use selection::{Candidate, Selected, Selection, TimeRange};
-pub use senders::Senders;
-pub use source::{Pieces, SourceInfo, SourceKind, SpanSource};
-pub use table::TableSource;
+pub use search::trace_match::{multiply_weights, to_any_value};
+pub use select::candidates::{CandidateTrace, SelectedTraces, TimeRange, TraceSelection};
+pub use source::block::{
+    BlockCache, BlockLocation, BlockReader, BlockSource, DiskCache, DiskCacheOptions,
+};
+pub use source::head::TableSource;
+pub use source::{PartialMatches, SourceInfo, SourceKind, SpanSource};
+pub use split::fetch::{FetchedTraces, add_weights, fetched_bytes};
+pub use split::partial_match::evaluate_split_traces;
+pub use split::split_set::{SplitSet, decode_ids, encode_ids};
 pub use tags::{TagField, merge_tag_names, merge_tag_values, tag_query_needs_traces};
-pub use view::{SpanRef, TraceView, span_values};
-pub use weight::{answer_bytes, traces_bytes};
+pub use trace::alignment::SpanAlignment;
+pub use trace::outline::TraceOutline;
+pub use trace::prune::SpanPruner;

@@ -7,49 +7,49 @@ use std::sync::Arc;
 
 use clew_model::TraceId;
 use clew_proto::query::v1::SearchRequest;
-use clew_traceql::ast::{self, Body, Query, SpansetExpr, Stage};
-use clew_traceql::eval::{Cursor, Filter, SpanValues};
-use clew_traceql::plan::{Field, Intrinsic, Prefilter, Test, prefilter};
+use clew_traceql::ast::{self, PipelineStage, Query, QueryBody, SpansetExpr};
+use clew_traceql::eval::{EventLinkCursor, SpanFilter, SpanValues};
+use clew_traceql::plan::{Intrinsic, Prefilter, ScopedField, ValuePredicate, prefilter};
 use clew_traceql::{CompareOp, FieldExpr, FieldRef, Static, referenced_fields};
 
-pub(crate) use self::legacy::TagRule;
+pub(crate) use self::legacy::TagMatcher;
 use crate::QueryError;
-use crate::decisive::decides;
-use crate::ids::{SplitSet, decode_ids};
-use crate::pipeline::{Pipeline, of_fragment};
+use crate::eval::index_filter::is_exact_prefilter;
+use crate::eval::pipeline::{CompiledPipeline, fragment_prefilter};
+use crate::eval::sample_weights::SampleWeightSource;
+use crate::select::candidates::{TimeRange, TraceSelection};
 use crate::select::is_unscoped;
-use crate::selection::{Selection, TimeRange};
-use crate::senders::Senders;
+use crate::split::split_set::{SplitSet, decode_ids};
 
 /// Decides whether a whole, merged trace matches.
-pub(crate) enum Matcher {
+pub(crate) enum TraceMatcher {
     /// A single `{ }` filter, which must match at least one span.
-    Filter(Filter),
+    Filter(SpanFilter),
     /// Any other TraceQL query.
-    Pipeline(Arc<Pipeline>),
+    Pipeline(Arc<CompiledPipeline>),
     /// Legacy tags: each rule must match some span. Without rules, every trace matches.
-    Tags(Vec<TagRule>),
+    Tags(Vec<TagMatcher>),
 }
 
 /// A field that is shown for matched spans.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Shown {
+pub(crate) struct ProjectedField {
     pub(crate) field: FieldRef,
     /// Whether the query asks for absence, so that absence is shown too.
     pub(crate) absence: bool,
 }
 
 #[derive(Clone)]
-pub struct SearchPlan(Arc<Inner>);
+pub struct SearchPlan(Arc<SearchPlanInner>);
 
-struct Inner {
-    matcher: Arc<Matcher>,
-    shown: Arc<[Shown]>,
-    selection: Arc<Selection>,
+struct SearchPlanInner {
+    matcher: Arc<TraceMatcher>,
+    shown: Arc<[ProjectedField]>,
+    selection: Arc<TraceSelection>,
     max_duration: u64,
     limit: usize,
     spans_per_spanset: usize,
-    senders: Senders,
+    senders: SampleWeightSource,
     empty: bool,
 }
 
@@ -67,7 +67,7 @@ impl SearchPlan {
     ///
     /// # Errors
     /// [`QueryError`] of kind invalid.
-    pub fn of_single_traces(query: &Query) -> Result<SearchPlan, QueryError> {
+    pub fn for_single_traces(query: &Query) -> Result<SearchPlan, QueryError> {
         let query = query.to_string();
         let request =
             SearchRequest { query, limit: 1, spans_per_spanset: 1, ..SearchRequest::default() };
@@ -77,18 +77,18 @@ impl SearchPlan {
     fn new(request: &SearchRequest, split: SplitSet) -> Result<SearchPlan, QueryError> {
         let limit = usize::try_from(request.limit).unwrap_or(usize::MAX);
         if limit == 0 {
-            return Err(QueryError::bad("limit", "must be greater than zero"));
+            return Err(QueryError::bad_request("limit", "must be greater than zero"));
         }
         let range = TimeRange::from_request(request.start_unix_nanos, request.end_unix_nanos);
         if range.start > range.end {
-            return Err(QueryError::bad("time range", "end is before start"));
+            return Err(QueryError::bad_request("time range", "end is before start"));
         }
         let (min, max) = (request.min_duration_nanos, request.max_duration_nanos);
         if max != 0 && max < min {
-            return Err(QueryError::bad("maxDuration", "is less than minDuration"));
+            return Err(QueryError::bad_request("maxDuration", "is less than minDuration"));
         }
-        let compiled = Compiled::of(request)?;
-        let selection = Selection {
+        let compiled = CompiledSearch::from_request(request)?;
+        let selection = TraceSelection {
             conditions: compiled.conditions,
             fragment: compiled.fragment,
             range,
@@ -99,7 +99,7 @@ impl SearchPlan {
             limit: if max == 0 { limit } else { usize::MAX },
             pipeline: compiled.pipeline,
         };
-        Ok(SearchPlan(Arc::new(Inner {
+        Ok(SearchPlan(Arc::new(SearchPlanInner {
             empty: selection.conditions.iter().any(|c| matches!(c, Prefilter::None))
                 || selection.pipeline.as_ref().is_some_and(|pipeline| pipeline.is_never()),
             matcher: Arc::new(compiled.matcher),
@@ -108,20 +108,20 @@ impl SearchPlan {
             max_duration: if max == 0 { u64::MAX } else { max },
             limit,
             spans_per_spanset: usize::try_from(request.spans_per_spanset).unwrap_or(usize::MAX),
-            senders: Senders::naming(&request.weight_attribute),
+            senders: SampleWeightSource::with_attribute(&request.weight_attribute),
         })))
     }
 
     /// The same search without the traces in another set F, which is known only after the cut.
     #[must_use]
     pub fn with_split(&self, ids: impl IntoIterator<Item = TraceId>) -> SearchPlan {
-        let mut selection = Selection::clone(&self.0.selection);
+        let mut selection = TraceSelection::clone(&self.0.selection);
         selection.split = ids.into_iter().collect();
         self.with_selection(selection)
     }
 
-    fn with_selection(&self, selection: Selection) -> SearchPlan {
-        SearchPlan(Arc::new(Inner {
+    fn with_selection(&self, selection: TraceSelection) -> SearchPlan {
+        SearchPlan(Arc::new(SearchPlanInner {
             matcher: Arc::clone(&self.0.matcher),
             shown: Arc::clone(&self.0.shown),
             selection: Arc::new(selection),
@@ -134,8 +134,8 @@ impl SearchPlan {
     }
 
     /// The same search, but sources return all matching traces and not only the newest.
-    pub(crate) fn without_cut(&self) -> SearchPlan {
-        let mut selection = Selection::clone(&self.0.selection);
+    pub(crate) fn without_limit(&self) -> SearchPlan {
+        let mut selection = TraceSelection::clone(&self.0.selection);
         selection.limit = usize::MAX;
         self.with_selection(selection)
     }
@@ -159,58 +159,61 @@ impl SearchPlan {
         &self.0.selection.split
     }
 
-    pub(crate) fn selection(&self) -> &Arc<Selection> {
+    pub(crate) fn selection(&self) -> &Arc<TraceSelection> {
         &self.0.selection
     }
 
     /// A test on the field that every span passes which an index found to match, if there is one.
-    pub(crate) fn test_on(&self, field: &Field) -> Option<&Test> {
-        fn of<'a>(condition: &'a Prefilter, field: &Field) -> Option<&'a Test> {
+    pub(crate) fn test_on(&self, field: &ScopedField) -> Option<&ValuePredicate> {
+        fn find_test<'a>(
+            condition: &'a Prefilter,
+            field: &ScopedField,
+        ) -> Option<&'a ValuePredicate> {
             match condition {
                 Prefilter::Condition(condition) if condition.field == *field => {
                     Some(&condition.test)
                 }
-                Prefilter::And(parts) => parts.iter().find_map(|part| of(part, field)),
+                Prefilter::And(parts) => parts.iter().find_map(|part| find_test(part, field)),
                 // An index only decides an unscoped attribute if no resource matches.
                 Prefilter::Or(parts)
                     if let [span, resource] = &**parts
                         && is_unscoped(span, resource) =>
                 {
-                    of(span, field)
+                    find_test(span, field)
                 }
                 _ => None,
             }
         }
-        self.0.selection.conditions.iter().find_map(|condition| of(condition, field))
+        self.0.selection.conditions.iter().find_map(|condition| find_test(condition, field))
     }
 
-    pub(crate) fn senders(&self) -> &Senders {
+    pub(crate) fn weight_source(&self) -> &SampleWeightSource {
         &self.0.senders
     }
 
-    pub(crate) fn matcher(&self) -> &Matcher {
+    pub(crate) fn matcher(&self) -> &TraceMatcher {
         &self.0.matcher
     }
 
     /// The event and the link that made a filter match a span, if it refers to any.
-    pub(crate) fn place(&self, span: &dyn SpanValues) -> Cursor {
+    pub(crate) fn matched_cursor(&self, span: &dyn SpanValues) -> EventLinkCursor {
         match self.matcher() {
             // Errors were already reported when the span was evaluated.
-            Matcher::Filter(filter) if filter.chooses() => {
-                filter.place(span).ok().flatten().unwrap_or_default()
+            TraceMatcher::Filter(filter) if filter.uses_events_or_links() => {
+                filter.matching_cursor(span).ok().flatten().unwrap_or_default()
             }
-            Matcher::Pipeline(pipeline) => pipeline.matched_cursor(span),
-            Matcher::Filter(_) | Matcher::Tags(_) => Cursor::default(),
+            TraceMatcher::Pipeline(pipeline) => pipeline.matched_cursor(span),
+            TraceMatcher::Filter(_) | TraceMatcher::Tags(_) => EventLinkCursor::default(),
         }
     }
 
     /// Whether split traces can be evaluated by what the indexes know about their pieces.
-    pub fn takes_pieces(&self) -> bool {
+    pub fn supports_partial_matches(&self) -> bool {
         let selection = self.selection();
         let looked_up = match self.matcher() {
-            Matcher::Filter(_) => selection.conditions.len() == 1,
-            Matcher::Pipeline(_) => true,
-            Matcher::Tags(_) => false,
+            TraceMatcher::Filter(_) => selection.conditions.len() == 1,
+            TraceMatcher::Pipeline(_) => true,
+            TraceMatcher::Tags(_) => false,
         };
         selection.decisive && looked_up
     }
@@ -218,27 +221,27 @@ impl SearchPlan {
     /// Number of filters whose matches a piece lists.
     pub(crate) fn filter_count(&self) -> usize {
         match self.matcher() {
-            Matcher::Filter(_) => 1,
-            Matcher::Pipeline(pipeline) => pipeline.filters().len(),
-            Matcher::Tags(_) => 0,
+            TraceMatcher::Filter(_) => 1,
+            TraceMatcher::Pipeline(pipeline) => pipeline.filters().len(),
+            TraceMatcher::Tags(_) => 0,
         }
     }
 
     /// Whether the result depends on relations between spans.
-    pub(crate) fn relates(&self) -> bool {
-        matches!(self.matcher(), Matcher::Pipeline(pipeline) if pipeline.relates())
+    pub(crate) fn is_structural(&self) -> bool {
+        matches!(self.matcher(), TraceMatcher::Pipeline(pipeline) if pipeline.is_structural())
     }
 
     /// The filters that shown spans pass, and whether the first spans that pass are the ones shown.
     pub(crate) fn shown_filters(&self) -> (&[usize], bool) {
         match self.matcher() {
-            Matcher::Filter(_) => (&[0], true),
-            Matcher::Pipeline(pipeline) => pipeline.result(),
-            Matcher::Tags(_) => (&[], true),
+            TraceMatcher::Filter(_) => (&[0], true),
+            TraceMatcher::Pipeline(pipeline) => pipeline.result_filters(),
+            TraceMatcher::Tags(_) => (&[], true),
         }
     }
 
-    pub(crate) fn shown(&self) -> &[Shown] {
+    pub(crate) fn shown(&self) -> &[ProjectedField] {
         &self.0.shown
     }
 
@@ -261,30 +264,30 @@ impl std::fmt::Debug for SearchPlan {
     }
 }
 
-struct Compiled {
-    matcher: Matcher,
+struct CompiledSearch {
+    matcher: TraceMatcher,
     conditions: Vec<Prefilter>,
     fragment: Prefilter,
-    shown: Vec<Shown>,
+    shown: Vec<ProjectedField>,
     decisive: bool,
-    pipeline: Option<Arc<Pipeline>>,
+    pipeline: Option<Arc<CompiledPipeline>>,
 }
 
-impl Compiled {
-    fn of(request: &SearchRequest) -> Result<Compiled, QueryError> {
+impl CompiledSearch {
+    fn from_request(request: &SearchRequest) -> Result<CompiledSearch, QueryError> {
         if !request.tags.is_empty() && !request.query.trim().is_empty() {
-            return Err(QueryError::bad("search", "use either tags or a query, not both"));
+            return Err(QueryError::bad_request("search", "use either tags or a query, not both"));
         }
         if request.query.trim().is_empty() {
-            let rules = request.tags.iter().map(|(key, value)| TagRule::new(key, value));
+            let rules = request.tags.iter().map(|(key, value)| TagMatcher::new(key, value));
             let rules = rules.collect::<Result<Vec<_>, _>>()?;
-            let conditions: Vec<_> = rules.iter().map(TagRule::prefilter).collect();
+            let conditions: Vec<_> = rules.iter().map(TagMatcher::prefilter).collect();
             // Every rule must match in some fragment, so any of them finds all split traces. But
             // all leaves must use the same one, and it must not depend on the whole trace.
             let fragment =
-                conditions.iter().map(of_fragment).find(|c| !matches!(c, Prefilter::All));
-            return Ok(Compiled {
-                matcher: Matcher::Tags(rules),
+                conditions.iter().map(fragment_prefilter).find(|c| !matches!(c, Prefilter::All));
+            return Ok(CompiledSearch {
+                matcher: TraceMatcher::Tags(rules),
                 fragment: fragment.unwrap_or(Prefilter::All),
                 conditions,
                 shown: Vec::new(),
@@ -293,31 +296,31 @@ impl Compiled {
             });
         }
         let query = clew_traceql::parse(&request.query)?;
-        let Body::Search(pipeline) = &query.body else {
+        let QueryBody::Search(pipeline) = &query.body else {
             let message =
                 "this is a metrics query, which returns time series: use /api/metrics/query_range";
-            return Err(QueryError::bad("q", message));
+            return Err(QueryError::bad_request("q", message));
         };
         let shown = shown_fields(&query, pipeline);
         let describable = shown.iter().all(|shown| is_of_span(&shown.field));
         if let Some(filter) = plain_filter(pipeline) {
             let condition = prefilter(filter);
-            return Ok(Compiled {
-                matcher: Matcher::Filter(Filter::new(filter)),
-                fragment: of_fragment(&condition),
-                decisive: describable && decides(&condition, filter),
+            return Ok(CompiledSearch {
+                matcher: TraceMatcher::Filter(SpanFilter::new(filter)),
+                fragment: fragment_prefilter(&condition),
+                decisive: describable && is_exact_prefilter(&condition, filter),
                 conditions: vec![condition],
                 shown,
                 pipeline: None,
             });
         }
-        let pipeline = Arc::new(Pipeline::new(pipeline));
-        Ok(Compiled {
+        let pipeline = Arc::new(CompiledPipeline::new(pipeline));
+        Ok(CompiledSearch {
             fragment: pipeline.condition().fragment(pipeline.filters()),
             conditions: Vec::new(),
             shown,
             decisive: describable && pipeline.is_indexed(),
-            matcher: Matcher::Pipeline(Arc::clone(&pipeline)),
+            matcher: TraceMatcher::Pipeline(Arc::clone(&pipeline)),
             pipeline: Some(pipeline),
         })
     }
@@ -338,20 +341,20 @@ fn is_of_span(field: &FieldRef) -> bool {
     }
 }
 
-fn shown_fields(query: &Query, pipeline: &ast::Pipeline) -> Vec<Shown> {
+fn shown_fields(query: &Query, pipeline: &ast::Pipeline) -> Vec<ProjectedField> {
     let mut absent = Vec::new();
-    for filter in filters_of(pipeline) {
-        asked_absent(filter, &mut absent);
+    for filter in collect_filters(pipeline) {
+        nil_compared_fields(filter, &mut absent);
     }
     let fields = referenced_fields(query).into_iter();
-    fields.map(|field| Shown { absence: absent.contains(&&field), field }).collect()
+    fields.map(|field| ProjectedField { absence: absent.contains(&&field), field }).collect()
 }
 
 /// The fields that the filter compares with nil for equality.
-fn asked_absent<'a>(filter: &'a FieldExpr, absent: &mut Vec<&'a FieldRef>) {
+fn nil_compared_fields<'a>(filter: &'a FieldExpr, absent: &mut Vec<&'a FieldRef>) {
     match filter {
         FieldExpr::And(parts) | FieldExpr::Or(parts) => {
-            parts.iter().for_each(|part| asked_absent(part, absent));
+            parts.iter().for_each(|part| nil_compared_fields(part, absent));
         }
         FieldExpr::Compare { op: CompareOp::Eq, left, right } => {
             match (left.as_ref(), right.as_ref()) {
@@ -366,9 +369,10 @@ fn asked_absent<'a>(filter: &'a FieldExpr, absent: &mut Vec<&'a FieldRef>) {
 
 /// The filter of a query that consists of a single one, apart from `select`.
 pub(crate) fn plain_filter(pipeline: &ast::Pipeline) -> Option<&FieldExpr> {
-    let mut stages = pipeline.stages.iter().filter(|stage| !matches!(stage, Stage::Select(_)));
+    let mut stages =
+        pipeline.stages.iter().filter(|stage| !matches!(stage, PipelineStage::Select(_)));
     match (stages.next(), stages.next()) {
-        (Some(Stage::Spanset(SpansetExpr::Filter(filter))), None) => {
+        (Some(PipelineStage::Spanset(SpansetExpr::Filter(filter))), None) => {
             let of_parent = filter.fields().iter().any(FieldRef::is_parent);
             (!of_parent).then_some(filter)
         }
@@ -377,21 +381,21 @@ pub(crate) fn plain_filter(pipeline: &ast::Pipeline) -> Option<&FieldExpr> {
 }
 
 /// All filters of a pipeline.
-fn filters_of(pipeline: &ast::Pipeline) -> Vec<&FieldExpr> {
-    fn of_spansets<'a>(spansets: &'a SpansetExpr, found: &mut Vec<&'a FieldExpr>) {
+fn collect_filters(pipeline: &ast::Pipeline) -> Vec<&FieldExpr> {
+    fn collect_spanset_filters<'a>(spansets: &'a SpansetExpr, found: &mut Vec<&'a FieldExpr>) {
         match spansets {
             SpansetExpr::Filter(filter) => found.push(filter),
-            SpansetExpr::Pipeline(pipeline) => found.extend(filters_of(pipeline)),
+            SpansetExpr::Pipeline(pipeline) => found.extend(collect_filters(pipeline)),
             SpansetExpr::Binary { left, right, .. } => {
-                of_spansets(left, found);
-                of_spansets(right, found);
+                collect_spanset_filters(left, found);
+                collect_spanset_filters(right, found);
             }
         }
     }
     let mut found = Vec::new();
     for stage in &pipeline.stages {
-        if let Stage::Spanset(spansets) = stage {
-            of_spansets(spansets, &mut found);
+        if let PipelineStage::Spanset(spansets) = stage {
+            collect_spanset_filters(spansets, &mut found);
         }
     }
     found

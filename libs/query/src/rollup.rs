@@ -2,13 +2,13 @@
 //!
 //! As with [metrics](crate::metrics), a leaf counts the traces that are stored entirely with it,
 //! and returns the IDs of traces in F that may count. The root counts each of these as a whole,
-//! from its [skeletons](count_skeletons) or else from its [spans](Engine::rollup_of). Only
+//! from its [skeletons](count_skeletons) or else from its [spans](QueryEngine::rollup_from_traces). Only
 //! `clew_rollup` decides how a trace counts, whether its spans come from an index or are decoded.
 
 mod deleted_names;
 mod plan;
 mod rows;
-mod skeletons;
+mod span_trees;
 mod spans;
 mod sum;
 
@@ -17,42 +17,42 @@ use std::sync::Arc;
 
 use clew_model::wire::WireError;
 use clew_model::{Trace, TraceId};
-use clew_node::reads;
 use clew_proto::query::v1::{Inspected, RollupResponse};
-use clew_rollup::{Rollup, SERIES_MAX, Wanted};
+use clew_rollup::{Rollup, RollupSelection, SERIES_MAX};
+use clew_runtime::memory_budget;
 use futures::stream::{self, StreamExt};
 
 pub use self::deleted_names::{DELETED_NAME, DeletedNames};
 pub use self::plan::RollupPlan;
-pub use self::rows::OfIndex;
+pub use self::rows::IndexRollup;
 pub(crate) use self::rows::roll_up;
-pub(crate) use self::skeletons::find_skeletons;
-pub use self::skeletons::{FoundSkeletons, count_skeletons};
+pub(crate) use self::span_trees::find_skeletons;
+pub use self::span_trees::{SourceSpanTrees, count_skeletons};
 pub use self::spans::count_trace;
 pub use self::sum::RollupSum;
 use crate::QueryError;
-use crate::engine::{Engine, Meter, Outcome, add_inspected, failures};
-use crate::ids::{decode_ids, encode_ids};
+use crate::engine::{LeafOutcome, QueryEngine, QueryMeter, add_inspected, failures};
+use crate::memory_size::traces_bytes;
 use crate::source::SpanSource;
-use crate::weight::traces_bytes;
+use crate::split::split_set::{decode_ids, encode_ids};
 
 /// A partial result.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct RolledUp {
+pub struct PartialRollup {
     pub rollup: Rollup,
     /// Traces in F that may count.
     pub split: Vec<TraceId>,
     pub inspected: Inspected,
 }
 
-impl RolledUp {
+impl PartialRollup {
     /// Approximate size in memory.
     pub fn bytes(&self) -> u64 {
         (self.rollup.bytes() + size_of_val::<[TraceId]>(&self.split)) as u64
     }
 
-    pub fn absorb(&mut self, other: RolledUp) {
-        self.rollup.absorb(other.rollup);
+    pub fn merge(&mut self, other: PartialRollup) {
+        self.rollup.merge(other.rollup);
         self.rollup.bound(SERIES_MAX);
         self.split.extend(other.split);
         add_inspected(&mut self.inspected, &other.inspected);
@@ -70,17 +70,18 @@ impl RolledUp {
     ///
     /// # Errors
     /// [`QueryError`] if the response is malformed.
-    pub fn decode(response: &RollupResponse) -> Result<RolledUp, QueryError> {
-        let rollup = Rollup::decode(&response.rollup, &Wanted::ALL);
-        Ok(RolledUp {
-            rollup: rollup.map_err(|e| QueryError::bad("the response of a leaf", e.to_string()))?,
+    pub fn decode(response: &RollupResponse) -> Result<PartialRollup, QueryError> {
+        let rollup = Rollup::decode(&response.rollup, &RollupSelection::ALL);
+        Ok(PartialRollup {
+            rollup: rollup
+                .map_err(|e| QueryError::bad_request("the response of a leaf", e.to_string()))?,
             split: decode_ids(&response.split_candidates)?,
             inspected: response.inspected.unwrap_or_default(),
         })
     }
 }
 
-impl Engine {
+impl QueryEngine {
     /// Counts the traces of the sources.
     ///
     /// # Errors
@@ -90,10 +91,10 @@ impl Engine {
         &self,
         sources: &[Arc<dyn SpanSource>],
         plan: &RollupPlan,
-    ) -> Result<Outcome<RolledUp>, QueryError> {
-        let mut meter = Meter::new(&self.limits, sources);
-        let (mut rolled_up, mut failed) = (RolledUp::default(), BTreeMap::new());
-        let (mut hold, sum) = (reads::hold(), RollupSum::default());
+    ) -> Result<LeafOutcome<PartialRollup>, QueryError> {
+        let mut meter = QueryMeter::new(&self.limits, sources);
+        let (mut rolled_up, mut failed) = (PartialRollup::default(), BTreeMap::new());
+        let (mut reservation, sum) = (memory_budget::new_reservation(), RollupSum::default());
         let range = plan.range();
         let is_asked = |at: &usize| {
             let info = sources[*at].info();
@@ -108,22 +109,22 @@ impl Engine {
             let rest =
                 async { self.complete(sources[at].as_ref(), plan, answer?, &mut meter).await };
             match rest.await {
-                Ok(RolledUp { rollup, split, .. }) => {
+                Ok(PartialRollup { rollup, split, .. }) => {
                     if !rollup.is_empty() || rollup.is_without_ids() {
                         let sum = sum.clone();
                         self.tasks.compute(move || sum.add(rollup)).await?;
                     }
                     rolled_up.split.extend(split);
-                    hold.set(sum.bytes() + rolled_up.bytes()).await?;
+                    reservation.set(sum.bytes() + rolled_up.bytes()).await?;
                 }
                 Err(error) => {
-                    failed.insert(at, error.of_source()?);
+                    failed.insert(at, error.into_source_error()?);
                 }
             }
         }
         drop(answers);
         (rolled_up.rollup, rolled_up.inspected) = (sum.take(), meter.finish());
-        Ok(Outcome { response: rolled_up, failed: failures(sources, failed) })
+        Ok(LeafOutcome { response: rolled_up, failed: failures(sources, failed) })
     }
 
     /// Decodes the traces of a source for which its index is not sufficient, and adds them to the
@@ -132,18 +133,20 @@ impl Engine {
         &self,
         source: &dyn SpanSource,
         plan: &RollupPlan,
-        OfIndex { rollup, undecided, split, spans }: OfIndex,
-        meter: &mut Meter<'_>,
-    ) -> Result<RolledUp, QueryError> {
-        meter.counted(spans);
-        let (mut part, mut hold) =
-            (RolledUp { rollup, split, ..RolledUp::default() }, reads::hold());
+        IndexRollup { rollup, undecided, split, spans }: IndexRollup,
+        meter: &mut QueryMeter<'_>,
+    ) -> Result<PartialRollup, QueryError> {
+        meter.record_counted(spans);
+        let (mut part, mut reservation) = (
+            PartialRollup { rollup, split, ..PartialRollup::default() },
+            memory_budget::new_reservation(),
+        );
         for ordinals in undecided.chunks(self.limits.batch_traces_max.max(1)) {
             let traces = source.fetch(ordinals).await?;
-            hold.set(traces_bytes(&traces)).await?;
-            meter.decoded(&traces)?;
+            reservation.set(traces_bytes(&traces)).await?;
+            meter.record_decoded(&traces)?;
             let rollup = self.count_decoded(traces, plan, &source.info().name).await?;
-            part.absorb(RolledUp { rollup, ..RolledUp::default() });
+            part.merge(PartialRollup { rollup, ..PartialRollup::default() });
         }
         Ok(part)
     }
@@ -152,15 +155,15 @@ impl Engine {
     ///
     /// # Errors
     /// [`QueryError`] if a trace is damaged or a limit is exceeded.
-    pub async fn rollup_of(
+    pub async fn rollup_from_traces(
         &self,
         traces: Vec<Trace>,
         plan: &RollupPlan,
-    ) -> Result<RolledUp, QueryError> {
-        let mut meter = Meter::new(&self.limits, &[]);
-        meter.decoded(&traces)?;
+    ) -> Result<PartialRollup, QueryError> {
+        let mut meter = QueryMeter::new(&self.limits, &[]);
+        meter.record_decoded(&traces)?;
         let rollup = self.count_decoded(traces, plan, &Arc::from("gathered traces")).await?;
-        Ok(RolledUp { rollup, split: Vec::new(), inspected: meter.finish() })
+        Ok(PartialRollup { rollup, split: Vec::new(), inspected: meter.finish() })
     }
 
     async fn count_decoded(
@@ -180,7 +183,7 @@ impl Engine {
 
 /// Counts whole, merged traces.
 pub(crate) fn count_traces(traces: &[Trace], plan: &RollupPlan) -> Result<Rollup, WireError> {
-    let mut counter = plan.counter();
+    let mut counter = plan.new_builder();
     for trace in traces {
         count_trace(trace, &mut counter)?;
     }

@@ -7,25 +7,28 @@
 //! For traces in F, only their IDs are returned. A whole trace starts no later than any of its
 //! fragments, so fragments that are older than the last match can be skipped.
 
+pub(crate) mod merge;
+pub(crate) mod trace_match;
+
 use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::sync::Arc;
 
 use clew_block::RowSet;
 use clew_model::{Trace, TraceId, UnixNanos};
-use clew_node::reads::{self, Hold};
 use clew_proto::common::v1::KeyValue;
 use clew_proto::query::v1::{FoundTrace, SearchResponse};
+use clew_runtime::memory_budget::{self, MemoryReservation};
 use futures::stream::{self, StreamExt};
 
+use self::trace_match::{TraceEvalError, add_attributes, evaluate_trace, multiply_weight};
 use crate::QueryError;
-use crate::engine::{Engine, Meter, Outcome, failures};
-use crate::found::{JudgeError, add_attributes, judge, multiply_weight};
-use crate::ids::{SplitSet, encode_ids, ids_of};
+use crate::engine::{LeafOutcome, QueryEngine, QueryMeter, failures};
+use crate::memory_size::{decoded_bytes, expected_bytes, found_bytes};
 use crate::plan::SearchPlan;
-use crate::selection::{Candidate, Rank, Selected};
+use crate::select::candidates::{CandidateTrace, SelectedTraces, TraceRank};
 use crate::source::SpanSource;
-use crate::weight::{decoded_bytes, expected_bytes, found_bytes};
+use crate::split::split_set::{SplitSet, encode_ids, trace_ids};
 
 /// Minimum number of traces that are evaluated in the first step.
 const FIRST_BATCH: usize = 16;
@@ -41,9 +44,9 @@ const BATCH_BYTES_MAX: u64 = 8 << 20;
 const DESCRIBED_MAX: usize = 50_000;
 
 /// Found traces by rank. Boxed, because entries are large.
-pub(crate) type Ranked = BTreeMap<Rank, Box<FoundTrace>>;
+pub(crate) type RankedTraces = BTreeMap<TraceRank, Box<FoundTrace>>;
 
-impl Engine {
+impl QueryEngine {
     /// The newest matching traces outside of F, up to the limit of the plan, and the IDs of traces
     /// in F with a fragment here that may match.
     ///
@@ -54,18 +57,18 @@ impl Engine {
         &self,
         sources: &[Arc<dyn SpanSource>],
         plan: &SearchPlan,
-    ) -> Result<Outcome<SearchResponse>, QueryError> {
+    ) -> Result<LeafOutcome<SearchResponse>, QueryError> {
         if plan.is_empty() {
-            return Ok(Outcome { response: SearchResponse::default(), failed: Vec::new() });
+            return Ok(LeafOutcome { response: SearchResponse::default(), failed: Vec::new() });
         }
-        let mut leaf = Leaf::new(self, sources, plan);
+        let mut leaf = LeafSearch::new(self, sources, plan);
         leaf.run().await?;
         if !leaf.short {
             return Ok(leaf.finish());
         }
         drop(leaf);
-        let plan = plan.without_cut();
-        let mut leaf = Leaf::new(self, sources, &plan);
+        let plan = plan.without_limit();
+        let mut leaf = LeafSearch::new(self, sources, &plan);
         leaf.run().await?;
         Ok(leaf.finish())
     }
@@ -90,14 +93,15 @@ impl Engine {
 /// # Errors
 /// [`QueryError`] if the query does not fit the data or a trace is damaged.
 pub fn search_traces(traces: &[Trace], plan: &SearchPlan) -> Result<SearchResponse, QueryError> {
-    let mut ranked = Ranked::new();
+    let mut ranked = RankedTraces::new();
     let mut response = SearchResponse::default();
     let mut inspected = clew_proto::query::v1::Inspected::default();
     for trace in traces {
         inspected.traces += 1;
         inspected.spans += trace.spans.len() as u64;
         inspected.bytes += crate::engine::trace_bytes(trace);
-        let found = judge(trace, plan).map_err(|error| of_judging(error, &gathered()))?;
+        let found = evaluate_trace(trace, plan)
+            .map_err(|error| to_query_error(error, &gathered_source_name()))?;
         if let Some(found) = found {
             drop(insert(&mut ranked, trace.id, found, plan.limit()));
         }
@@ -108,24 +112,24 @@ pub fn search_traces(traces: &[Trace], plan: &SearchPlan) -> Result<SearchRespon
 }
 
 /// The entries of the matching traces of one source.
-pub(crate) fn judge_all(
+pub(crate) fn evaluate_traces(
     traces: &[Trace],
     plan: &SearchPlan,
     source: &Arc<str>,
 ) -> Result<Vec<FoundTrace>, QueryError> {
-    let judged = traces.iter().map(|trace| judge(trace, plan).transpose());
-    judged.flatten().collect::<Result<_, _>>().map_err(|error| of_judging(error, source))
+    let judged = traces.iter().map(|trace| evaluate_trace(trace, plan).transpose());
+    judged.flatten().collect::<Result<_, _>>().map_err(|error| to_query_error(error, source))
 }
 
 /// Names traces from several sources in errors.
-fn gathered() -> Arc<str> {
+fn gathered_source_name() -> Arc<str> {
     Arc::from("gathered traces")
 }
 
-fn of_judging(error: JudgeError, source: &Arc<str>) -> QueryError {
+fn to_query_error(error: TraceEvalError, source: &Arc<str>) -> QueryError {
     match error {
-        JudgeError::Evaluate(error) => QueryError::Evaluate(error),
-        JudgeError::Damaged(error) => {
+        TraceEvalError::Evaluate(error) => QueryError::Evaluate(error),
+        TraceEvalError::Damaged(error) => {
             QueryError::Damaged { source_name: Arc::clone(source), reason: error.to_string() }
         }
     }
@@ -133,7 +137,7 @@ fn of_judging(error: JudgeError, source: &Arc<str>) -> QueryError {
 
 /// Inserts an entry, and returns the last one if there are now more than `limit`.
 pub(crate) fn insert(
-    ranked: &mut Ranked,
+    ranked: &mut RankedTraces,
     id: TraceId,
     found: FoundTrace,
     limit: usize,
@@ -144,39 +148,39 @@ pub(crate) fn insert(
 }
 
 /// A candidate that has not been evaluated. The greatest is next.
-struct Waiting {
-    candidate: Candidate,
+struct PendingCandidate {
+    candidate: CandidateTrace,
     source: usize,
 }
 
-impl Waiting {
-    fn rank(&self) -> Rank {
+impl PendingCandidate {
+    fn rank(&self) -> TraceRank {
         (Reverse(self.candidate.start), self.candidate.id)
     }
 }
 
-impl PartialEq for Waiting {
+impl PartialEq for PendingCandidate {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for Waiting {}
+impl Eq for PendingCandidate {}
 
-impl PartialOrd for Waiting {
+impl PartialOrd for PendingCandidate {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl Ord for Waiting {
+impl Ord for PendingCandidate {
     fn cmp(&self, other: &Self) -> Ordering {
         other.rank().cmp(&self.rank()).then_with(|| other.source.cmp(&self.source))
     }
 }
 
 /// What a source returned for a batch of candidates.
-enum Taken {
+enum CandidateBatchResult {
     /// Traces to evaluate.
     Fetched(Vec<Trace>),
     /// Entries of traces that definitely match, and the number of traces requested.
@@ -184,14 +188,14 @@ enum Taken {
 }
 
 /// A running search.
-struct Leaf<'a> {
-    engine: &'a Engine,
+struct LeafSearch<'a> {
+    engine: &'a QueryEngine,
     sources: &'a [Arc<dyn SpanSource>],
     plan: &'a SearchPlan,
-    meter: Meter<'a>,
+    meter: QueryMeter<'a>,
     /// Sources that have not been asked, in ascending order of their latest time.
     unasked: Vec<usize>,
-    waiting: BinaryHeap<Waiting>,
+    waiting: BinaryHeap<PendingCandidate>,
     /// Traces in F with fragments here that may match, and the latest possible start of each.
     split: BTreeMap<TraceId, UnixNanos>,
     /// The matching rows of each source whose index could decide.
@@ -202,26 +206,30 @@ struct Leaf<'a> {
     cut: BTreeSet<usize>,
     /// Whether one of these had fewer matches than candidates.
     short: bool,
-    ranked: Ranked,
+    ranked: RankedTraces,
     /// Size of these entries in memory.
     ranked_bytes: u64,
     /// Reserves memory for all of this.
-    hold: Hold,
+    reservation: MemoryReservation,
     failed: BTreeMap<usize, QueryError>,
     batch: usize,
     /// Number of traces that the next sources to ask should have in total.
     ask: u64,
 }
 
-impl<'a> Leaf<'a> {
-    fn new(engine: &'a Engine, sources: &'a [Arc<dyn SpanSource>], plan: &'a SearchPlan) -> Self {
+impl<'a> LeafSearch<'a> {
+    fn new(
+        engine: &'a QueryEngine,
+        sources: &'a [Arc<dyn SpanSource>],
+        plan: &'a SearchPlan,
+    ) -> Self {
         let mut unasked: Vec<usize> = (0..sources.len()).collect();
         unasked.sort_by_key(|at| (sources[*at].info().max_time, Reverse(*at)));
-        Leaf {
+        LeafSearch {
             engine,
             sources,
             plan,
-            meter: Meter::new(&engine.limits, sources),
+            meter: QueryMeter::new(&engine.limits, sources),
             unasked,
             waiting: BinaryHeap::new(),
             split: BTreeMap::new(),
@@ -229,9 +237,9 @@ impl<'a> Leaf<'a> {
             attributes: BTreeMap::new(),
             cut: BTreeSet::new(),
             short: false,
-            ranked: Ranked::new(),
+            ranked: RankedTraces::new(),
             ranked_bytes: 0,
-            hold: reads::hold(),
+            reservation: memory_budget::new_reservation(),
             failed: BTreeMap::new(),
             batch: plan.limit().max(FIRST_BATCH).min(engine.limits.batch_traces_max.max(1)),
             ask: (plan.limit() as u64).saturating_mul(FIRST_ASK),
@@ -242,11 +250,11 @@ impl<'a> Leaf<'a> {
         loop {
             let batch = self.next_batch();
             if !batch.is_empty() {
-                self.judge(batch).await?;
+                self.evaluate_candidates(batch).await?;
                 // There are few matches so far. Larger steps make better use of pages and threads.
                 self.batch = (self.batch * 2).min(self.engine.limits.batch_traces_max.max(1));
             } else if self.wants_more_sources() {
-                self.ask_sources().await?;
+                self.query_sources().await?;
             } else {
                 return Ok(());
             }
@@ -255,14 +263,14 @@ impl<'a> Leaf<'a> {
 
     /// Reserves memory for the current state, and for `more` bytes.
     async fn make_room(&mut self, more: u64) -> Result<(), QueryError> {
-        let waiting = self.waiting.len() * size_of::<Waiting>();
+        let waiting = self.waiting.len() * size_of::<PendingCandidate>();
         let split = self.split.len() * size_of::<(TraceId, UnixNanos)>();
         let kept = self.ranked_bytes.saturating_add((waiting + split) as u64);
-        Ok(self.hold.set(kept.saturating_add(more)).await?)
+        Ok(self.reservation.set(kept.saturating_add(more)).await?)
     }
 
     /// Memory needed to evaluate a candidate.
-    fn weight_of(&self, waiting: &Waiting) -> u64 {
+    fn candidate_bytes(&self, waiting: &PendingCandidate) -> u64 {
         let spans = waiting.candidate.spans;
         if self.matches.contains_key(&waiting.source) {
             expected_bytes(self.plan, spans)
@@ -272,7 +280,7 @@ impl<'a> Leaf<'a> {
     }
 
     /// The rank that a trace must beat to get into the response. `None` as long as there is room.
-    fn bar(&self) -> Option<Rank> {
+    fn threshold_rank(&self) -> Option<TraceRank> {
         if self.ranked.len() < self.plan.limit() {
             return None;
         }
@@ -280,12 +288,12 @@ impl<'a> Leaf<'a> {
     }
 
     /// The latest time of the sources that have not been asked.
-    fn horizon(&self) -> Option<UnixNanos> {
+    fn unread_time_max(&self) -> Option<UnixNanos> {
         self.unasked.last().map(|at| self.sources[*at].info().max_time)
     }
 
     fn wants_more_sources(&self) -> bool {
-        match (self.horizon(), self.bar()) {
+        match (self.unread_time_max(), self.threshold_rank()) {
             (None, _) => false,
             (Some(_), None) => true,
             (Some(latest), Some((Reverse(start), _))) => latest >= start,
@@ -293,8 +301,8 @@ impl<'a> Leaf<'a> {
     }
 
     /// The newest candidates that no remaining source can beat.
-    fn next_batch(&mut self) -> Vec<Waiting> {
-        let (horizon, bar) = (self.horizon(), self.bar());
+    fn next_batch(&mut self) -> Vec<PendingCandidate> {
+        let (horizon, bar) = (self.unread_time_max(), self.threshold_rank());
         let mut batch = Vec::new();
         let (mut decoded, mut spans, mut bytes) = (0, 0u64, 0u64);
         while let Some(next) = self.waiting.peek() {
@@ -310,7 +318,7 @@ impl<'a> Leaf<'a> {
                 break;
             }
             if let Some(next) = self.waiting.pop() {
-                bytes = bytes.saturating_add(self.weight_of(&next));
+                bytes = bytes.saturating_add(self.candidate_bytes(&next));
                 if !self.matches.contains_key(&next.source) {
                     decoded += 1;
                     spans += u64::from(next.candidate.spans);
@@ -324,11 +332,11 @@ impl<'a> Leaf<'a> {
     }
 
     /// Asks the sources with the latest times for their candidates.
-    async fn ask_sources(&mut self) -> Result<(), QueryError> {
+    async fn query_sources(&mut self) -> Result<(), QueryError> {
         let wave = self.engine.limits.sources_at_once.max(1);
         let asked = self.next_sources(wave);
         let (sources, plan) = (self.sources, self.plan);
-        let answers: Vec<(usize, Result<Selected, QueryError>)> = stream::iter(asked)
+        let answers: Vec<(usize, Result<SelectedTraces, QueryError>)> = stream::iter(asked)
             .map(|at| async move { (at, sources[at].select(plan.selection()).await) })
             .buffer_unordered(wave)
             .collect()
@@ -336,7 +344,7 @@ impl<'a> Leaf<'a> {
         for (source, answer) in answers {
             match answer {
                 Ok(selected) => self.take(source, selected),
-                Err(error) => self.fail(source, error.of_source()?),
+                Err(error) => self.fail(source, error.into_source_error()?),
             }
         }
         self.make_room(0).await
@@ -358,9 +366,10 @@ impl<'a> Leaf<'a> {
         self.unasked.split_off(self.unasked.len() - count)
     }
 
-    fn take(&mut self, source: usize, selected: Selected) {
-        self.meter.named(selected.whole.len() + selected.split.len());
-        let waiting = selected.whole.into_iter().map(|candidate| Waiting { candidate, source });
+    fn take(&mut self, source: usize, selected: SelectedTraces) {
+        self.meter.record_candidates(selected.whole.len() + selected.split.len());
+        let waiting =
+            selected.whole.into_iter().map(|candidate| PendingCandidate { candidate, source });
         self.waiting.extend(waiting);
         if let Some(matches) = selected.matches {
             self.matches.insert(source, matches);
@@ -379,8 +388,11 @@ impl<'a> Leaf<'a> {
         self.failed.entry(source).or_insert(error);
     }
 
-    async fn judge(&mut self, batch: Vec<Waiting>) -> Result<(), QueryError> {
-        let more = batch.iter().map(|waiting| self.weight_of(waiting)).sum();
+    async fn evaluate_candidates(
+        &mut self,
+        batch: Vec<PendingCandidate>,
+    ) -> Result<(), QueryError> {
+        let more = batch.iter().map(|waiting| self.candidate_bytes(waiting)).sum();
         self.make_room(more).await?;
         let mut by_source: BTreeMap<usize, Vec<u32>> = BTreeMap::new();
         for waiting in batch {
@@ -391,25 +403,30 @@ impl<'a> Leaf<'a> {
             let read = match matches.get(&at) {
                 Some(matches) => {
                     let found = sources[at].describe(plan, matches, &ordinals).await;
-                    found.map(|found| Taken::Described { found, asked: ordinals.len() })
+                    found.map(|found| CandidateBatchResult::Described {
+                        found,
+                        asked: ordinals.len(),
+                    })
                 }
-                None => sources[at].fetch(&ordinals).await.map(Taken::Fetched),
+                None => sources[at].fetch(&ordinals).await.map(CandidateBatchResult::Fetched),
             };
             (at, read)
         };
-        let taken: Vec<(usize, Result<Taken, QueryError>)> = stream::iter(by_source)
+        let taken: Vec<(usize, Result<CandidateBatchResult, QueryError>)> = stream::iter(by_source)
             .map(read)
             .buffer_unordered(self.engine.limits.sources_at_once.max(1))
             .collect()
             .await;
         for (source, taken) in taken {
             match taken {
-                Ok(Taken::Fetched(traces)) => self.judge_traces(source, traces).await?,
-                Ok(Taken::Described { found, asked }) => {
+                Ok(CandidateBatchResult::Fetched(traces)) => {
+                    self.evaluate_decoded(source, traces).await?
+                }
+                Ok(CandidateBatchResult::Described { found, asked }) => {
                     self.short |= found.len() < asked && self.cut.contains(&source);
                     self.take_described(found);
                 }
-                Err(error) => self.fail(source, error.of_source()?),
+                Err(error) => self.fail(source, error.into_source_error()?),
             }
         }
         self.make_room(0).await
@@ -424,7 +441,7 @@ impl<'a> Leaf<'a> {
     }
 
     fn take_described(&mut self, found: Vec<FoundTrace>) {
-        self.meter.described(found.len());
+        self.meter.record_described(found.len());
         for mut found in found {
             if let Some(id) = TraceId::from_wire(&found.trace_id) {
                 add_attributes(&mut found, self.attributes.remove(&id));
@@ -433,15 +450,21 @@ impl<'a> Leaf<'a> {
         }
     }
 
-    async fn judge_traces(&mut self, source: usize, traces: Vec<Trace>) -> Result<(), QueryError> {
-        self.meter.decoded(&traces)?;
-        let weights = self.sources[source].weights(&ids_of(&traces)).await;
+    async fn evaluate_decoded(
+        &mut self,
+        source: usize,
+        traces: Vec<Trace>,
+    ) -> Result<(), QueryError> {
+        self.meter.record_decoded(&traces)?;
+        let weights = self.sources[source].weights(&trace_ids(&traces)).await;
         let weights = weights.unwrap_or_default().into_iter().chain(std::iter::repeat(1));
         let plan = self.plan.clone();
-        let judged: Vec<(TraceId, Result<Option<FoundTrace>, JudgeError>)> = self
+        let judged: Vec<(TraceId, Result<Option<FoundTrace>, TraceEvalError>)> = self
             .engine
             .tasks
-            .compute(move || traces.iter().map(|trace| (trace.id, judge(trace, &plan))).collect())
+            .compute(move || {
+                traces.iter().map(|trace| (trace.id, evaluate_trace(trace, &plan))).collect()
+            })
             .await?;
         let name = &self.sources[source].info().name;
         for ((id, found), weight) in judged.into_iter().zip(weights) {
@@ -451,9 +474,9 @@ impl<'a> Leaf<'a> {
                     multiply_weight(&mut found, weight);
                     self.admit(id, found);
                 }
-                Err(JudgeError::Evaluate(error)) => return Err(QueryError::Evaluate(error)),
+                Err(TraceEvalError::Evaluate(error)) => return Err(QueryError::Evaluate(error)),
                 Err(damage) => {
-                    let error = of_judging(damage, name);
+                    let error = to_query_error(damage, name);
                     self.failed.entry(source).or_insert(error);
                 }
             }
@@ -461,15 +484,15 @@ impl<'a> Leaf<'a> {
         Ok(())
     }
 
-    fn finish(self) -> Outcome<SearchResponse> {
-        let bar = self.bar();
+    fn finish(self) -> LeafOutcome<SearchResponse> {
+        let bar = self.threshold_rank();
         let split: SplitSet = self
             .split
             .iter()
             .filter(|(id, start)| bar.is_none_or(|bar| (Reverse(**start), **id) < bar))
             .map(|(id, _)| *id)
             .collect();
-        Outcome {
+        LeafOutcome {
             response: SearchResponse {
                 traces: self.ranked.into_values().map(|found| *found).collect(),
                 split_candidates: encode_ids(split.ids()).into(),

@@ -1,9 +1,10 @@
 //! Finds the traces of one source that may match, from its index. Heads and blocks share this code.
 
+pub(crate) mod candidates;
 mod index;
 mod newest;
-mod passing;
-mod piece;
+mod partial_match;
+pub(crate) mod passing;
 mod pipeline;
 mod row_list;
 mod rows;
@@ -13,30 +14,33 @@ use std::sync::Arc;
 
 use clew_block::{BlockError, RowSet};
 use clew_model::UnixNanos;
-use clew_traceql::Filter;
+use clew_traceql::SpanFilter;
 
+use self::candidates::{CandidateTrace, SelectedTraces, TimeRange, TraceSelection};
 pub(crate) use self::index::{FilterRows, RowIndex, TraceRows};
-pub(crate) use self::passing::{Passing, passing};
-pub(crate) use self::piece::{CutPiece, CutPieces, cut_pieces};
+pub(crate) use self::partial_match::{PartialMatchDraft, PartialMatchDrafts, build_drafts};
+pub(crate) use self::passing::{PassingRows, passing};
 pub(crate) use self::rows::is_unscoped;
-use self::rows::{Found, Set, rows_of, split_traces, whole_traces};
-use crate::selection::{Candidate, Selected, Selection, TimeRange};
+use self::rows::{CandidateRows, OrdinalSet, condition_rows, split_traces, whole_traces};
 
 /// The traces of the source that may match.
-pub(crate) fn select(index: &impl RowIndex, selection: &Selection) -> Result<Selected, BlockError> {
+pub(crate) fn select(
+    index: &impl RowIndex,
+    selection: &TraceSelection,
+) -> Result<SelectedTraces, BlockError> {
     if let Some(pipeline) = &selection.pipeline {
         return pipeline::select(index, selection, pipeline);
     }
     let may_decide = selection.decisive && selection.conditions.len() == 1;
-    let mut whole = Set::All;
+    let mut whole = OrdinalSet::All;
     for condition in &selection.conditions {
-        let found = rows_of(index, condition)?;
+        let found = condition_rows(index, condition)?;
         let traces = match found.set {
-            Set::All => Set::All,
-            Set::Some(rows) if may_decide && found.exact => {
+            OrdinalSet::All => OrdinalSet::All,
+            OrdinalSet::Some(rows) if may_decide && found.exact => {
                 return select_exactly(index, selection, rows);
             }
-            Set::Some(rows) => Set::Some(index.traces_of(&rows)),
+            OrdinalSet::Some(rows) => OrdinalSet::Some(index.traces_of(&rows)),
         };
         whole = whole.intersect(traces);
         if whole.is_empty() {
@@ -45,26 +49,26 @@ pub(crate) fn select(index: &impl RowIndex, selection: &Selection) -> Result<Sel
     }
     let whole = whole_traces(index, selection, whole);
     let split = split_traces(index, selection)?;
-    Ok(Selected { whole, split, ..Selected::default() })
+    Ok(SelectedTraces { whole, split, ..SelectedTraces::default() })
 }
 
 /// The newest traces with any of the rows, all of which match.
 fn select_exactly(
     index: &impl RowIndex,
-    selection: &Selection,
+    selection: &TraceSelection,
     rows: RowSet,
-) -> Result<Selected, BlockError> {
+) -> Result<SelectedTraces, BlockError> {
     if rows.is_empty() {
-        return Ok(Selected::default());
+        return Ok(SelectedTraces::default());
     }
     let (whole, cut) = match newest::newest(index, selection, &rows) {
         Some(newest) => newest,
         None => {
-            let traces = Set::Some(index.traces_of(&rows));
+            let traces = OrdinalSet::Some(index.traces_of(&rows));
             let mut whole = whole_traces(index, selection, traces);
             let cut = whole.len() > selection.limit;
             if cut {
-                let rank = |candidate: &Candidate| (Reverse(candidate.start), candidate.id);
+                let rank = |candidate: &CandidateTrace| (Reverse(candidate.start), candidate.id);
                 whole.select_nth_unstable_by_key(selection.limit, rank);
                 whole.truncate(selection.limit);
             }
@@ -85,20 +89,26 @@ fn select_exactly(
         let here = ids.ids().iter().filter_map(|id| index.find(id));
         here.filter(|ordinal| index.has_row(*ordinal, &rows)).filter_map(candidate).collect()
     };
-    Ok(Selected { whole, split, matches: Some(Arc::new(rows)), cut, ..Selected::default() })
+    Ok(SelectedTraces {
+        whole,
+        split,
+        matches: Some(Arc::new(rows)),
+        cut,
+        ..SelectedTraces::default()
+    })
 }
 
 /// The rows that match a filter, or `None` if the index cannot decide it exactly.
 pub(crate) fn rows_passing(
     index: &impl RowIndex,
-    filter: &Filter,
+    filter: &SpanFilter,
 ) -> Result<Option<RowSet>, BlockError> {
     if filter.is_always() {
         return Ok(Some(RowSet::from_range(0..index.row_count())));
     }
-    let Found { set, exact } = rows_of(index, &filter.prefilter())?;
+    let CandidateRows { set, exact } = condition_rows(index, &filter.prefilter())?;
     Ok(match set {
-        Set::Some(rows) if exact => Some(rows),
+        OrdinalSet::Some(rows) if exact => Some(rows),
         _ => None,
     })
 }
@@ -107,11 +117,13 @@ pub(crate) fn rows_passing(
 /// cannot decide exactly.
 pub(crate) fn exact_rows(
     index: &impl RowIndex,
-    selection: &Selection,
+    selection: &TraceSelection,
 ) -> Result<Option<RowSet>, BlockError> {
     let mut exact: Option<RowSet> = None;
     for condition in &selection.conditions {
-        let Found { set: Set::Some(rows), exact: true } = rows_of(index, condition)? else {
+        let CandidateRows { set: OrdinalSet::Some(rows), exact: true } =
+            condition_rows(index, condition)?
+        else {
             return Ok(None);
         };
         match &mut exact {
@@ -120,12 +132,12 @@ pub(crate) fn exact_rows(
         }
     }
     let Some(mut rows) = exact else { return Ok(None) };
-    rows.subtract(&outside(index, &rows, selection.range));
+    rows.subtract(&rows_outside_range(index, &rows, selection.range));
     Ok(Some(rows))
 }
 
 /// At least those of the rows whose spans are outside of the range, and none within it.
-fn outside(index: &impl RowIndex, rows: &RowSet, range: TimeRange) -> RowSet {
+fn rows_outside_range(index: &impl RowIndex, rows: &RowSet, range: TimeRange) -> RowSet {
     let (mut outside, mut partly) = (RowSet::new(), RowSet::new());
     for trace in index.traces_of(rows).iter() {
         match index.candidate(trace) {

@@ -4,19 +4,22 @@
 //! finds a superset of the matching traces. It can also return whole fragments of traces, and list
 //! its attribute names and values.
 
+pub(crate) mod block;
+pub(crate) mod head;
+
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use clew_block::RowSet;
 use clew_model::{Trace, TraceId, UnixNanos};
 use clew_proto::query::v1::{FoundTrace, Piece};
-use clew_traceql::plan::Scope;
+use clew_traceql::plan::AttributeScope;
 use clew_traceql::value::Static;
 
-use crate::metrics::{MetricsPlan, OfSource};
+use crate::metrics::{MetricsPlan, SourceMetrics};
 use crate::plan::SearchPlan;
-use crate::rollup::{FoundSkeletons, OfIndex, RollupPlan, RollupSum};
-use crate::selection::{Selected, Selection};
+use crate::rollup::{IndexRollup, RollupPlan, RollupSum, SourceSpanTrees};
+use crate::select::candidates::{SelectedTraces, TraceSelection};
 use crate::tags::TagField;
 use crate::{QueryError, SplitSet};
 
@@ -46,7 +49,7 @@ pub struct SourceInfo {
 
 /// What one place knows about split traces.
 #[derive(Debug, Clone, Default)]
-pub struct Pieces {
+pub struct PartialMatches {
     /// What its index knows, with one piece per trace.
     pub pieces: Vec<Piece>,
     /// Traces that are there, but whose index is not sufficient.
@@ -69,7 +72,7 @@ pub trait SpanSource: Send + Sync {
     }
 
     /// A superset of the matching traces, in no particular order.
-    async fn select(&self, selection: &Arc<Selection>) -> Result<Selected, QueryError>;
+    async fn select(&self, selection: &Arc<TraceSelection>) -> Result<SelectedTraces, QueryError>;
 
     /// Creates search entries for the traces with these ordinals. `matches` contains their matching
     /// rows. Traces that the plan rejects are left out.
@@ -82,17 +85,21 @@ pub trait SpanSource: Send + Sync {
 
     /// What the index knows about the traces with these IDs, for a search that can be evaluated by
     /// pieces.
-    async fn pieces(&self, plan: &SearchPlan, ids: &[TraceId]) -> Result<Pieces, QueryError>;
+    async fn pieces(
+        &self,
+        plan: &SearchPlan,
+        ids: &[TraceId],
+    ) -> Result<PartialMatches, QueryError>;
 
     /// Runs a metrics query, except for traces that have to be decoded.
-    async fn measure(&self, plan: &MetricsPlan) -> Result<OfSource, QueryError>;
+    async fn measure(&self, plan: &MetricsPlan) -> Result<SourceMetrics, QueryError>;
 
     /// Counts spans, calls and requests, except for traces that have to be decoded. If nothing
     /// else can fail, the source may add its rollup to `sum` instead of returning it.
-    async fn roll_up(&self, plan: &RollupPlan, sum: &RollupSum) -> Result<OfIndex, QueryError>;
+    async fn roll_up(&self, plan: &RollupPlan, sum: &RollupSum) -> Result<IndexRollup, QueryError>;
 
     /// What rollups need of the traces with these IDs.
-    async fn skeletons(&self, ids: &SplitSet) -> Result<FoundSkeletons, QueryError>;
+    async fn skeletons(&self, ids: &SplitSet) -> Result<SourceSpanTrees, QueryError>;
 
     /// The traces with these ordinals in no particular order, each merged from all its spans here.
     async fn fetch(&self, ordinals: &[u32]) -> Result<Vec<Trace>, QueryError>;
@@ -109,7 +116,10 @@ pub trait SpanSource: Send + Sync {
     async fn split_ids(&self) -> Result<Vec<TraceId>, QueryError>;
 
     /// All attribute names with their scopes, or only those of `scope`.
-    async fn tag_names(&self, scope: Option<Scope>) -> Result<Vec<(Scope, Arc<str>)>, QueryError>;
+    async fn tag_names(
+        &self,
+        scope: Option<AttributeScope>,
+    ) -> Result<Vec<(AttributeScope, Arc<str>)>, QueryError>;
 
     /// All values of the field. Arrays count as their elements, and other compound values are left
     /// out. If there is a selection, its conditions must be equivalent to the filter, and only
@@ -117,6 +127,6 @@ pub trait SpanSource: Send + Sync {
     async fn tag_values(
         &self,
         field: &TagField,
-        within: Option<&Arc<Selection>>,
+        within: Option<&Arc<TraceSelection>>,
     ) -> Result<Option<Vec<Static>>, QueryError>;
 }

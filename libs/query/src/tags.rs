@@ -7,39 +7,39 @@ mod bounded;
 mod collect;
 mod field;
 mod names;
+mod restriction;
 mod values;
-mod within;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clew_model::{Trace, TraceId};
-use clew_node::reads;
 use clew_proto::query::v1::{
     Inspected, TagNamesRequest, TagNamesResponse, TagValuesRequest, TagValuesResponse,
 };
-use clew_traceql::plan::Scope;
+use clew_runtime::memory_budget;
+use clew_traceql::plan::AttributeScope;
 use futures::stream::{self, StreamExt};
 
-use self::collect::Collect;
+use self::collect::TagCollector;
 pub use self::field::TagField;
-pub(crate) use self::field::{long_value, values_of};
-use self::names::NameSet;
+pub(crate) use self::field::{long_value, visit_values};
+use self::names::TagNameSet;
 pub use self::names::merge_tag_names;
-use self::values::ValueSet;
+pub use self::restriction::tag_query_needs_traces;
+use self::restriction::{TagFilter, TagRestriction, TagSpanSelector};
+use self::values::TagValueSet;
 pub use self::values::merge_tag_values;
-pub use self::within::tag_query_needs_traces;
-use self::within::{Judge, Restriction, TagFilter};
 use crate::QueryError;
-use crate::engine::{Engine, Meter, Outcome, failures};
-use crate::found::JudgeError;
-use crate::ids::{SplitSet, decode_ids, encode_ids};
-use crate::selection::Candidate;
+use crate::engine::{LeafOutcome, QueryEngine, QueryMeter, failures};
+use crate::eval::trace_view::{TraceView, span_values};
+use crate::memory_size::decoded_bytes;
+use crate::search::trace_match::TraceEvalError;
+use crate::select::candidates::CandidateTrace;
 use crate::source::SpanSource;
-use crate::view::{TraceView, span_values};
-use crate::weight::decoded_bytes;
+use crate::split::split_set::{SplitSet, decode_ids, encode_ids};
 
-impl Engine {
+impl QueryEngine {
     /// The names of the attributes on the sources' spans.
     ///
     /// # Errors
@@ -48,12 +48,12 @@ impl Engine {
         &self,
         sources: &[Arc<dyn SpanSource>],
         request: &TagNamesRequest,
-    ) -> Result<Outcome<TagNamesResponse>, QueryError> {
+    ) -> Result<LeafOutcome<TagNamesResponse>, QueryError> {
         let names = self.names(request)?;
-        let split = split_of(&request.split_ids)?;
-        let restriction = restriction_of_names(request, split);
+        let split = decode_split_set(&request.split_ids)?;
+        let restriction = names_restriction(request, split);
         let collected = self.collect(sources, &restriction, names).await?;
-        Ok(collected.map(|Collected { set, split, inspected }| TagNamesResponse {
+        Ok(collected.map(|CollectedTags { set, split, inspected }| TagNamesResponse {
             split_candidates: encode_ids(split.ids()).into(),
             ..set.into_response(inspected)
         }))
@@ -63,27 +63,26 @@ impl Engine {
     /// request.
     ///
     /// # Errors
-    /// Those of [`Engine::tag_names`], or an error if a trace is damaged.
-    pub async fn tag_names_of(
+    /// Those of [`QueryEngine::tag_names`], or an error if a trace is damaged.
+    pub async fn tag_names_from_traces(
         &self,
         traces: Vec<Trace>,
         request: &TagNamesRequest,
     ) -> Result<TagNamesResponse, QueryError> {
         let names = self.names(request)?;
-        let restriction = restriction_of_names(request, SplitSet::default());
+        let restriction = names_restriction(request, SplitSet::default());
         let (names, inspected) = self.collect_from(traces, &restriction, names).await?;
         Ok(names.into_response(inspected))
     }
 
-    fn names(&self, request: &TagNamesRequest) -> Result<NameSet, QueryError> {
+    fn names(&self, request: &TagNamesRequest) -> Result<TagNameSet, QueryError> {
         let scope = match request.scope.as_str() {
             "" => None,
-            word => Some(
-                Scope::from_word(word)
-                    .ok_or_else(|| QueryError::bad("scope", format!("unknown scope {word}")))?,
-            ),
+            word => Some(AttributeScope::from_word(word).ok_or_else(|| {
+                QueryError::bad_request("scope", format!("unknown scope {word}"))
+            })?),
         };
-        Ok(NameSet::new(scope, request.limit, &self.limits))
+        Ok(TagNameSet::new(scope, request.limit, &self.limits))
     }
 
     /// The values of a field on the sources' spans.
@@ -94,17 +93,18 @@ impl Engine {
         &self,
         sources: &[Arc<dyn SpanSource>],
         request: &TagValuesRequest,
-    ) -> Result<Outcome<TagValuesResponse>, QueryError> {
+    ) -> Result<LeafOutcome<TagValuesResponse>, QueryError> {
         let field = TagField::parse(&request.tag)?;
-        let restriction = restriction_of_values(request, &field, split_of(&request.split_ids)?);
+        let restriction =
+            values_restriction(request, &field, decode_split_set(&request.split_ids)?);
         let values =
-            ValueSet::new(Some(field.clone()), request.limit, request.bytes_max, &self.limits);
+            TagValueSet::new(Some(field.clone()), request.limit, request.bytes_max, &self.limits);
         if !field.has_values() {
             let response = values.into_response(Inspected::default());
-            return Ok(Outcome { response, failed: Vec::new() });
+            return Ok(LeafOutcome { response, failed: Vec::new() });
         }
         let collected = self.collect(sources, &restriction, values).await?;
-        Ok(collected.map(|Collected { set, split, inspected }| TagValuesResponse {
+        Ok(collected.map(|CollectedTags { set, split, inspected }| TagValuesResponse {
             split_candidates: encode_ids(split.ids()).into(),
             ..set.into_response(inspected)
         }))
@@ -114,28 +114,28 @@ impl Engine {
     /// request.
     ///
     /// # Errors
-    /// Those of [`Engine::tag_values`], or an error if a trace is damaged.
-    pub async fn tag_values_of(
+    /// Those of [`QueryEngine::tag_values`], or an error if a trace is damaged.
+    pub async fn tag_values_from_traces(
         &self,
         traces: Vec<Trace>,
         request: &TagValuesRequest,
     ) -> Result<TagValuesResponse, QueryError> {
         let field = TagField::parse(&request.tag)?;
-        let restriction = restriction_of_values(request, &field, SplitSet::default());
-        let values = ValueSet::new(Some(field), request.limit, request.bytes_max, &self.limits);
+        let restriction = values_restriction(request, &field, SplitSet::default());
+        let values = TagValueSet::new(Some(field), request.limit, request.bytes_max, &self.limits);
         let (values, inspected) = self.collect_from(traces, &restriction, values).await?;
         Ok(values.into_response(inspected))
     }
 
     /// Collects from whole traces.
-    async fn collect_from<C: Collect>(
+    async fn collect_from<C: TagCollector>(
         &self,
         traces: Vec<Trace>,
-        restriction: &Restriction,
+        restriction: &TagRestriction,
         mut set: C,
     ) -> Result<(C, Inspected), QueryError> {
-        let mut meter = Meter::new(&self.limits, &[]);
-        meter.decoded(&traces)?;
+        let mut meter = QueryMeter::new(&self.limits, &[]);
+        meter.record_decoded(&traces)?;
         let Some(filter) = &restriction.filter else { return Ok((set, meter.finish())) };
         let (judge, range) = (filter.judge.clone(), restriction.range);
         let set = self.tasks.compute(move || {
@@ -145,12 +145,12 @@ impl Engine {
                     collect_matching(&[trace], &judge, &mut set)?;
                 }
             }
-            Ok::<C, JudgeError>(set)
+            Ok::<C, TraceEvalError>(set)
         });
         match set.await? {
             Ok(set) => Ok((set, meter.finish())),
-            Err(JudgeError::Evaluate(error)) => Err(QueryError::Evaluate(error)),
-            Err(JudgeError::Damaged(error)) => Err(QueryError::Damaged {
+            Err(TraceEvalError::Evaluate(error)) => Err(QueryError::Evaluate(error)),
+            Err(TraceEvalError::Damaged(error)) => Err(QueryError::Damaged {
                 source_name: Arc::from("gathered traces"),
                 reason: error.to_string(),
             }),
@@ -159,13 +159,13 @@ impl Engine {
 
     /// Collects from every source in the time range: from its index if that is sufficient, or else
     /// from decoded spans.
-    async fn collect<C: Collect>(
+    async fn collect<C: TagCollector>(
         &self,
         sources: &[Arc<dyn SpanSource>],
-        restriction: &Restriction,
+        restriction: &TagRestriction,
         mut set: C,
-    ) -> Result<Outcome<Collected<C>>, QueryError> {
-        let mut meter = Meter::new(&self.limits, sources);
+    ) -> Result<LeafOutcome<CollectedTags<C>>, QueryError> {
+        let mut meter = QueryMeter::new(&self.limits, sources);
         let mut failed = BTreeMap::new();
         let mut split: Vec<TraceId> = Vec::new();
         let filter = restriction.filter.as_ref();
@@ -176,13 +176,17 @@ impl Engine {
             has_pieces || restriction.range.overlaps(info.min_time, info.max_time)
         });
         let parts: Vec<_> = inside.map(|at| (at, set.fresh())).collect();
-        let mut answers = stream::iter(parts)
-            .map(|(at, part)| async move { (at, ask_index(part, &sources[at], filter).await) })
-            .buffered(self.limits.sources_at_once.max(1));
+        let mut answers =
+            stream::iter(parts)
+                .map(|(at, part)| async move {
+                    (at, collect_from_index(part, &sources[at], filter).await)
+                })
+                .buffered(self.limits.sources_at_once.max(1));
         while let Some((at, answer)) = answers.next().await {
             let part = match (answer, filter) {
                 (Ok(None), Some(filter)) => {
-                    let spans = Spans { engine: self, source: sources[at].as_ref(), filter };
+                    let spans =
+                        MatchingSpanScan { engine: self, source: sources[at].as_ref(), filter };
                     let collected = spans.collect(set.fresh(), &mut meter, &mut split).await?;
                     collected.map(Some)
                 }
@@ -191,44 +195,44 @@ impl Engine {
             match part {
                 Ok(part) => part.into_iter().for_each(|part| set.absorb(part)),
                 Err(error) => {
-                    failed.insert(at, error.of_source()?);
+                    failed.insert(at, error.into_source_error()?);
                 }
             }
         }
         drop(answers);
         let split = split.into_iter().collect();
-        let response = Collected { set, split, inspected: meter.finish() };
-        Ok(Outcome { response, failed: failures(sources, failed) })
+        let response = CollectedTags { set, split, inspected: meter.finish() };
+        Ok(LeafOutcome { response, failed: failures(sources, failed) })
     }
 }
 
 /// The merged set, and the traces that the root has to gather.
-struct Collected<C> {
+struct CollectedTags<C> {
     set: C,
     split: SplitSet,
     inspected: Inspected,
 }
 
-fn split_of(ids: &[u8]) -> Result<SplitSet, QueryError> {
+fn decode_split_set(ids: &[u8]) -> Result<SplitSet, QueryError> {
     Ok(decode_ids(ids)?.into_iter().collect())
 }
 
-fn restriction_of_names(request: &TagNamesRequest, split: SplitSet) -> Restriction {
+fn names_restriction(request: &TagNamesRequest, split: SplitSet) -> TagRestriction {
     let (start, end) = (request.start_unix_nanos, request.end_unix_nanos);
-    Restriction::new(&request.query, None, (start, end), split)
+    TagRestriction::new(&request.query, None, (start, end), split)
 }
 
-fn restriction_of_values(
+fn values_restriction(
     request: &TagValuesRequest,
     field: &TagField,
     split: SplitSet,
-) -> Restriction {
+) -> TagRestriction {
     let (start, end) = (request.start_unix_nanos, request.end_unix_nanos);
-    Restriction::new(&request.query, Some(field), (start, end), split)
+    TagRestriction::new(&request.query, Some(field), (start, end), split)
 }
 
 /// Collects from the index of a source. `None` if spans have to be decoded.
-async fn ask_index<C: Collect>(
+async fn collect_from_index<C: TagCollector>(
     mut part: C,
     source: &Arc<dyn SpanSource>,
     filter: Option<&TagFilter>,
@@ -242,18 +246,18 @@ async fn ask_index<C: Collect>(
 }
 
 /// The spans of one source that match a filter.
-struct Spans<'a> {
-    engine: &'a Engine,
+struct MatchingSpanScan<'a> {
+    engine: &'a QueryEngine,
     source: &'a dyn SpanSource,
     filter: &'a TagFilter,
 }
 
-impl Spans<'_> {
+impl MatchingSpanScan<'_> {
     /// The outer error belongs to the query, the inner one to the source.
-    async fn collect<C: Collect>(
+    async fn collect<C: TagCollector>(
         &self,
         mut set: C,
-        meter: &mut Meter<'_>,
+        meter: &mut QueryMeter<'_>,
         split: &mut Vec<TraceId>,
     ) -> Result<Result<C, QueryError>, QueryError> {
         let mut candidates = match self.source.select(&self.filter.selection).await {
@@ -265,18 +269,18 @@ impl Spans<'_> {
         };
         candidates.sort_unstable_by_key(|c| (std::cmp::Reverse(c.start), c.id));
         let mut rest = candidates.as_slice();
-        let mut hold = reads::hold();
+        let mut reservation = memory_budget::new_reservation();
         while !rest.is_empty() {
-            let (batch, after) = rest.split_at(self.batch_of(rest));
+            let (batch, after) = rest.split_at(self.batch_len(rest));
             rest = after;
             let spans = batch.iter().map(|candidate| u64::from(candidate.spans)).sum();
-            hold.set(decoded_bytes(spans)).await?;
+            reservation.set(decoded_bytes(spans)).await?;
             let ordinals: Vec<u32> = batch.iter().map(|candidate| candidate.ordinal).collect();
             let traces = match self.source.fetch(&ordinals).await {
                 Ok(traces) => traces,
-                Err(error) => return Ok(Err(error.of_source()?)),
+                Err(error) => return Ok(Err(error.into_source_error()?)),
             };
-            meter.decoded(&traces)?;
+            meter.record_decoded(&traces)?;
             let judge = self.filter.judge.clone();
             let collected = self.engine.tasks.compute(move || {
                 let done = collect_matching(&traces, &judge, &mut set);
@@ -286,8 +290,8 @@ impl Spans<'_> {
             set = back;
             match done {
                 Ok(()) => {}
-                Err(JudgeError::Evaluate(error)) => return Err(QueryError::Evaluate(error)),
-                Err(JudgeError::Damaged(error)) => {
+                Err(TraceEvalError::Evaluate(error)) => return Err(QueryError::Evaluate(error)),
+                Err(TraceEvalError::Damaged(error)) => {
                     let source_name = Arc::clone(&self.source.info().name);
                     return Ok(Err(QueryError::Damaged { source_name, reason: error.to_string() }));
                 }
@@ -296,7 +300,7 @@ impl Spans<'_> {
         Ok(Ok(set))
     }
 
-    fn batch_of(&self, candidates: &[Candidate]) -> usize {
+    fn batch_len(&self, candidates: &[CandidateTrace]) -> usize {
         let limits = &self.engine.limits;
         let mut spans = 0u64;
         let fitting = candidates.iter().take(limits.batch_traces_max).take_while(|candidate| {
@@ -310,9 +314,9 @@ impl Spans<'_> {
 
 fn collect_matching(
     traces: &[Trace],
-    judge: &Judge,
-    set: &mut impl Collect,
-) -> Result<(), JudgeError> {
+    judge: &TagSpanSelector,
+    set: &mut impl TagCollector,
+) -> Result<(), TraceEvalError> {
     for trace in traces {
         let view = TraceView::new(trace)?;
         for at in judge.spans(&view)? {

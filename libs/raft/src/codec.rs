@@ -10,10 +10,11 @@ use bytes::{Buf, Bytes};
 use openraft::{CommittedLeaderId, EntryPayload, Membership};
 use prost::Message;
 
-use crate::error::Error;
+use crate::error::RaftGroupError;
 use crate::ids::NodeAddr;
 use crate::types::{
-    Command, RaftEntry, RaftLogId, RaftMembership, RaftVote, SnapshotMeta, StoredMembership,
+    EntryPayloadCommand, RaftEntry, RaftLogId, RaftMembership, RaftVote, SnapshotMeta,
+    StoredMembership,
 };
 
 const FRAME_VERSION: u8 = 1;
@@ -132,25 +133,25 @@ pub(crate) fn frame(message: &impl Message) -> Vec<u8> {
 pub(crate) fn unframe<M: Message + Default>(
     what: &'static str,
     mut record: Bytes,
-) -> Result<M, Error> {
+) -> Result<M, RaftGroupError> {
     if record.len() < FRAME_HEAD_BYTES {
-        return Err(Error::corrupt(what, format!("only {} bytes", record.len())));
+        return Err(RaftGroupError::corrupt(what, format!("only {} bytes", record.len())));
     }
     let version = record.get_u8();
     let crc = record.get_u32_le();
     if version != FRAME_VERSION {
-        return Err(Error::corrupt(what, format!("unknown version {version}")));
+        return Err(RaftGroupError::corrupt(what, format!("unknown version {version}")));
     }
     if crc32c::crc32c(&record) != crc && !cfg!(fuzzing) {
-        return Err(Error::corrupt(what, "checksum mismatch"));
+        return Err(RaftGroupError::corrupt(what, "checksum mismatch"));
     }
-    M::decode(record).map_err(|error| Error::corrupt(what, error))
+    M::decode(record).map_err(|error| RaftGroupError::corrupt(what, error))
 }
 
 /// Checks a number that openraft computes with.
-fn bounded(what: &'static str, number: u64) -> Result<u64, Error> {
+fn bounded(what: &'static str, number: u64) -> Result<u64, RaftGroupError> {
     if number > NUMBER_MAX {
-        return Err(Error::corrupt(what, format!("number out of range: {number}")));
+        return Err(RaftGroupError::corrupt(what, format!("number out of range: {number}")));
     }
     Ok(number)
 }
@@ -159,13 +160,13 @@ pub(crate) fn log_id_to_msg(id: RaftLogId) -> LogIdMsg {
     LogIdMsg { term: id.leader_id.term, leader: id.leader_id.node_id, index: id.index }
 }
 
-pub(crate) fn log_id_from_msg(msg: &LogIdMsg) -> Result<RaftLogId, Error> {
+pub(crate) fn log_id_from_msg(msg: &LogIdMsg) -> Result<RaftLogId, RaftGroupError> {
     let term = bounded("log id", msg.term)?;
     let index = bounded("log id", msg.index)?;
     Ok(RaftLogId::new(CommittedLeaderId::new(term, msg.leader), index))
 }
 
-pub(crate) fn log_id_option(msg: &Option<LogIdMsg>) -> Result<Option<RaftLogId>, Error> {
+pub(crate) fn log_id_option(msg: &Option<LogIdMsg>) -> Result<Option<RaftLogId>, RaftGroupError> {
     msg.as_ref().map(log_id_from_msg).transpose()
 }
 
@@ -177,7 +178,7 @@ pub(crate) fn vote_to_msg(vote: &RaftVote) -> VoteMsg {
     }
 }
 
-pub(crate) fn vote_from_msg(msg: &VoteMsg) -> Result<RaftVote, Error> {
+pub(crate) fn vote_from_msg(msg: &VoteMsg) -> Result<RaftVote, RaftGroupError> {
     let term = bounded("vote", msg.term)?;
     Ok(match msg.committed {
         true => RaftVote::new_committed(term, msg.candidate),
@@ -189,7 +190,9 @@ pub(crate) fn removed_to_msg(replica: u64, last: Option<RaftLogId>) -> RemovedMs
     RemovedMsg { replica, last: last.map(log_id_to_msg) }
 }
 
-pub(crate) fn removed_from_msg(msg: RemovedMsg) -> Result<(u64, Option<RaftLogId>), Error> {
+pub(crate) fn removed_from_msg(
+    msg: RemovedMsg,
+) -> Result<(u64, Option<RaftLogId>), RaftGroupError> {
     Ok((msg.replica, log_id_option(&msg.last)?))
 }
 
@@ -202,20 +205,20 @@ pub(crate) fn membership_to_msg(membership: &RaftMembership) -> MembershipMsg {
     }
 }
 
-pub(crate) fn membership_from_msg(msg: MembershipMsg) -> Result<RaftMembership, Error> {
+pub(crate) fn membership_from_msg(msg: MembershipMsg) -> Result<RaftMembership, RaftGroupError> {
     let voters: usize = msg.configs.iter().map(|config| config.replicas.len()).sum();
     if msg.configs.len() > CONFIGS_MAX || msg.members.len() > MEMBERS_MAX || voters > MEMBERS_MAX {
-        return Err(Error::corrupt("membership", "too many members"));
+        return Err(RaftGroupError::corrupt("membership", "too many members"));
     }
     if msg.members.iter().any(|member| member.addr.len() > ADDR_BYTES_MAX) {
-        return Err(Error::corrupt("membership", "an address is too long"));
+        return Err(RaftGroupError::corrupt("membership", "an address is too long"));
     }
     let configs: Vec<BTreeSet<u64>> =
         msg.configs.into_iter().map(|config| config.replicas.into_iter().collect()).collect();
     let members: BTreeMap<u64, NodeAddr> =
         msg.members.into_iter().map(|member| (member.replica, NodeAddr(member.addr))).collect();
     if configs.iter().flatten().any(|voter| !members.contains_key(voter)) {
-        return Err(Error::corrupt("membership", "a voter is not a member"));
+        return Err(RaftGroupError::corrupt("membership", "a voter is not a member"));
     }
     Ok(Membership::new(configs, members))
 }
@@ -229,7 +232,7 @@ pub(crate) fn stored_membership_to_msg(stored: &StoredMembership) -> StoredMembe
 
 pub(crate) fn stored_membership_from_msg(
     msg: StoredMembershipMsg,
-) -> Result<StoredMembership, Error> {
+) -> Result<StoredMembership, RaftGroupError> {
     let log_id = log_id_option(&msg.log_id)?;
     let membership = membership_from_msg(msg.membership.unwrap_or_default())?;
     Ok(StoredMembership::new(log_id, membership))
@@ -243,9 +246,9 @@ pub(crate) fn snapshot_meta_to_msg(meta: &SnapshotMeta) -> SnapshotMetaMsg {
     }
 }
 
-pub(crate) fn snapshot_meta_from_msg(msg: SnapshotMetaMsg) -> Result<SnapshotMeta, Error> {
+pub(crate) fn snapshot_meta_from_msg(msg: SnapshotMetaMsg) -> Result<SnapshotMeta, RaftGroupError> {
     if msg.snapshot_id.len() > SNAPSHOT_ID_BYTES_MAX {
-        return Err(Error::corrupt("snapshot", "its id is too long"));
+        return Err(RaftGroupError::corrupt("snapshot", "its id is too long"));
     }
     Ok(SnapshotMeta {
         last_log_id: log_id_option(&msg.last_log_id)?,
@@ -258,8 +261,8 @@ pub(crate) fn entry_to_msg(entry: &RaftEntry) -> EntryMsg {
     let payload = match &entry.payload {
         EntryPayload::Blank => PayloadMsg::Blank(true),
         EntryPayload::Normal(command) => match command {
-            Command::Data(data) => PayloadMsg::Data(data.clone()),
-            Command::Flushed(id) => PayloadMsg::Flushed(log_id_to_msg((*id).into())),
+            EntryPayloadCommand::Data(data) => PayloadMsg::Data(data.clone()),
+            EntryPayloadCommand::Flushed(id) => PayloadMsg::Flushed(log_id_to_msg((*id).into())),
         },
         EntryPayload::Membership(membership) => {
             PayloadMsg::Membership(membership_to_msg(membership))
@@ -268,22 +271,22 @@ pub(crate) fn entry_to_msg(entry: &RaftEntry) -> EntryMsg {
     EntryMsg { log_id: Some(log_id_to_msg(entry.log_id)), payload: Some(payload) }
 }
 
-pub(crate) fn entry_from_msg(msg: EntryMsg) -> Result<RaftEntry, Error> {
+pub(crate) fn entry_from_msg(msg: EntryMsg) -> Result<RaftEntry, RaftGroupError> {
     let Some(log_id) = log_id_option(&msg.log_id)? else {
-        return Err(Error::corrupt("log entry", "it has no log id"));
+        return Err(RaftGroupError::corrupt("log entry", "it has no log id"));
     };
     let payload = match msg.payload {
         Some(PayloadMsg::Blank(_)) => EntryPayload::Blank,
-        Some(PayloadMsg::Data(data)) => EntryPayload::Normal(Command::Data(data)),
+        Some(PayloadMsg::Data(data)) => EntryPayload::Normal(EntryPayloadCommand::Data(data)),
         Some(PayloadMsg::Flushed(id)) => {
             let id = log_id_from_msg(&id)?;
-            EntryPayload::Normal(Command::Flushed(id.into()))
+            EntryPayload::Normal(EntryPayloadCommand::Flushed(id.into()))
         }
         Some(PayloadMsg::Membership(membership)) => {
             EntryPayload::Membership(membership_from_msg(membership)?)
         }
         // An unknown kind must not be skipped: replicas would diverge.
-        None => return Err(Error::corrupt("log entry", "its kind is unknown")),
+        None => return Err(RaftGroupError::corrupt("log entry", "its kind is unknown")),
     };
     Ok(RaftEntry { log_id, payload })
 }
@@ -293,8 +296,8 @@ pub(crate) fn entry_bytes(entry: &RaftEntry) -> usize {
     const OVERHEAD: usize = 128;
     let payload = match &entry.payload {
         EntryPayload::Normal(command) => match command {
-            Command::Data(data) => data.len(),
-            Command::Flushed(_) => 0,
+            EntryPayloadCommand::Data(data) => data.len(),
+            EntryPayloadCommand::Flushed(_) => 0,
         },
         EntryPayload::Blank | EntryPayload::Membership(_) => 0,
     };
@@ -323,8 +326,8 @@ pub(crate) mod tests {
         let data = prop::collection::vec(any::<u8>(), 0..200);
         let payload = prop_oneof![
             Just(EntryPayload::Blank),
-            data.prop_map(|d| EntryPayload::Normal(Command::Data(d.into()))),
-            log_id().prop_map(|i| EntryPayload::Normal(Command::Flushed(i.into()))),
+            data.prop_map(|d| EntryPayload::Normal(EntryPayloadCommand::Data(d.into()))),
+            log_id().prop_map(|i| EntryPayload::Normal(EntryPayloadCommand::Flushed(i.into()))),
             membership().prop_map(EntryPayload::Membership),
         ];
         (log_id(), payload).prop_map(|(log_id, payload)| RaftEntry { log_id, payload })
@@ -386,7 +389,7 @@ pub(crate) mod tests {
     fn the_format_is_pinned() {
         let entry = RaftEntry {
             log_id: RaftLogId::new(CommittedLeaderId::new(3, 7), 300),
-            payload: EntryPayload::Normal(Command::Data(Bytes::from_static(b"abc"))),
+            payload: EntryPayload::Normal(EntryPayloadCommand::Data(Bytes::from_static(b"abc"))),
         };
         let record = frame(&entry_to_msg(&entry));
         let body = [0x0a, 7, 0x08, 3, 0x10, 7, 0x18, 0xac, 0x02, 0x1a, 3, b'a', b'b', b'c'];

@@ -7,9 +7,9 @@ use crate::ids::{GroupId, LogId, NodeAddr, ReplicaId};
 /// Why a call to a group, its log store or its host failed.
 ///
 /// A failed proposal is *unknown*, not undone: it may still be committed later. Only after
-/// [`Error::Overloaded`], [`Error::TooLarge`] or [`Error::Invalid`] was it never made.
+/// [`RaftGroupError::Overloaded`], [`RaftGroupError::TooLarge`] or [`RaftGroupError::Invalid`] was it never made.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Error {
+pub enum RaftGroupError {
     /// Another replica leads, or none is known to.
     #[error("not the leader of {group}: the leader is {}", leader_text(.leader))]
     NotLeader {
@@ -112,39 +112,43 @@ fn leader_text(leader: &Option<(ReplicaId, NodeAddr)>) -> String {
     }
 }
 
-impl Error {
+impl RaftGroupError {
     /// What the caller should do.
     pub fn kind(&self) -> ErrorKind {
         match self {
-            Error::NotLeader { .. }
-            | Error::NoQuorum { .. }
-            | Error::Unconfirmed { .. }
-            | Error::Unreachable { .. }
-            | Error::Stopped { .. }
-            | Error::StoreFailed(_)
-            | Error::LogMissing(_)
-            | Error::Closed => ErrorKind::Unavailable,
-            Error::Overloaded { .. } => ErrorKind::Overloaded,
-            Error::TooLarge { .. } | Error::Invalid(_) | Error::Unable(_) => ErrorKind::Invalid,
-            Error::Purged { .. } | Error::NotOpen(_) => ErrorKind::NotFound,
-            Error::Members(_) | Error::AlreadyOpen(_) => ErrorKind::Conflict,
-            Error::WrongReplica { .. } => ErrorKind::Fenced,
-            Error::Corrupt { .. } => ErrorKind::Corrupt,
-            Error::Database(_) => ErrorKind::Internal,
+            RaftGroupError::NotLeader { .. }
+            | RaftGroupError::NoQuorum { .. }
+            | RaftGroupError::Unconfirmed { .. }
+            | RaftGroupError::Unreachable { .. }
+            | RaftGroupError::Stopped { .. }
+            | RaftGroupError::StoreFailed(_)
+            | RaftGroupError::LogMissing(_)
+            | RaftGroupError::Closed => ErrorKind::Unavailable,
+            RaftGroupError::Overloaded { .. } => ErrorKind::Overloaded,
+            RaftGroupError::TooLarge { .. }
+            | RaftGroupError::Invalid(_)
+            | RaftGroupError::Unable(_) => ErrorKind::Invalid,
+            RaftGroupError::Purged { .. } | RaftGroupError::NotOpen(_) => ErrorKind::NotFound,
+            RaftGroupError::Members(_) | RaftGroupError::AlreadyOpen(_) => ErrorKind::Conflict,
+            RaftGroupError::WrongReplica { .. } => ErrorKind::Fenced,
+            RaftGroupError::Corrupt { .. } => ErrorKind::Corrupt,
+            RaftGroupError::Database(_) => ErrorKind::Internal,
         }
     }
 
-    pub(crate) fn corrupt(what: &'static str, reason: impl ToString) -> Error {
-        Error::Corrupt { what, reason: reason.to_string() }
+    pub(crate) fn corrupt(what: &'static str, reason: impl ToString) -> RaftGroupError {
+        RaftGroupError::Corrupt { what, reason: reason.to_string() }
     }
 }
 
 #[cfg(feature = "rocksdb")]
-impl From<rocksdb::Error> for Error {
-    fn from(error: rocksdb::Error) -> Error {
+impl From<rocksdb::Error> for RaftGroupError {
+    fn from(error: rocksdb::Error) -> RaftGroupError {
         match error.kind() {
-            rocksdb::ErrorKind::Corruption => Error::corrupt("log database", error.into_string()),
-            _ => Error::Database(error.into_string()),
+            rocksdb::ErrorKind::Corruption => {
+                RaftGroupError::corrupt("log database", error.into_string())
+            }
+            _ => RaftGroupError::Database(error.into_string()),
         }
     }
 }

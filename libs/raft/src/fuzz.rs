@@ -7,9 +7,9 @@ use openraft::raft::{AppendEntriesRequest, VoteRequest};
 use openraft::{CommittedLeaderId, EntryPayload, Membership};
 
 use crate::codec::{self, EntryMsg};
-use crate::types::{Command, RaftEntry, RaftLogId, RaftVote};
-use crate::wire::{Answer, Call, Request};
-use crate::{Error, ReplicaId, ShardState};
+use crate::types::{EntryPayloadCommand, RaftEntry, RaftLogId, RaftVote};
+use crate::wire::{RaftCall, RaftRequest, RaftResponse};
+use crate::{RaftGroupError, ReplicaId, ShardState};
 
 /// Decodes `data` as every kind of message and record.
 ///
@@ -18,8 +18,8 @@ use crate::{Error, ReplicaId, ShardState};
 pub fn check_codecs(data: &[u8]) {
     use codec::{frame, unframe};
     let data = Bytes::copy_from_slice(data);
-    round_trip(&data, |bytes| Ok(Request::decode(bytes)?.encode()));
-    round_trip(&data, |bytes| Ok(Answer::decode(bytes)?.encode()));
+    round_trip(&data, |bytes| Ok(RaftRequest::decode(bytes)?.encode()));
+    round_trip(&data, |bytes| Ok(RaftResponse::decode(bytes)?.encode()));
     round_trip(&data, |bytes| Ok(ShardState::decode(bytes)?.encode().into()));
     round_trip(&data, |bytes| {
         let entry = codec::entry_from_msg(unframe("log entry", bytes)?)?;
@@ -35,7 +35,7 @@ pub fn check_codecs(data: &[u8]) {
     });
 }
 
-fn round_trip(data: &Bytes, recode: fn(Bytes) -> Result<Bytes, Error>) {
+fn round_trip(data: &Bytes, recode: fn(Bytes) -> Result<Bytes, RaftGroupError>) {
     if let Ok(encoded) = recode(data.clone()) {
         assert_eq!(recode(encoded.clone()).ok(), Some(encoded));
     }
@@ -46,8 +46,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let id = |index| RaftLogId::new(CommittedLeaderId::new(4, 2), index);
     let payloads = [
         EntryPayload::Blank,
-        EntryPayload::Normal(Command::Data(Bytes::from_static(b"data"))),
-        EntryPayload::Normal(Command::Flushed(id(1).into())),
+        EntryPayload::Normal(EntryPayloadCommand::Data(Bytes::from_static(b"data"))),
+        EntryPayload::Normal(EntryPayloadCommand::Flushed(id(1).into())),
         EntryPayload::Membership(Membership::new(vec![BTreeSet::from([1, 2])], None)),
     ];
     let entries = (2..).zip(payloads).map(|(at, payload)| RaftEntry { log_id: id(at), payload });
@@ -55,7 +55,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let records: Vec<EntryMsg> = entries.iter().map(codec::entry_to_msg).collect();
     let (vote, last) = (RaftVote::new_committed(4, 2), Some(id(1)));
     let append = AppendEntriesRequest { vote, prev_log_id: last, entries, leader_commit: last };
-    let calls = [Call::Append(append), Call::Vote(VoteRequest::new(vote, last))];
-    let requests = calls.map(|call| Request { to: ReplicaId(1), call }.encode().to_vec());
+    let calls = [RaftCall::Append(append), RaftCall::Vote(VoteRequest::new(vote, last))];
+    let requests = calls.map(|call| RaftRequest { to: ReplicaId(1), call }.encode().to_vec());
     records.iter().map(codec::frame).chain(requests).collect()
 }

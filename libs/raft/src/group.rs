@@ -1,4 +1,4 @@
-//! The handles of an open replica: [`Group`] for a state machine, [`ShardGroup`] for a shard's log.
+//! The handles of an open replica: [`RaftGroup`] for a state machine, [`ShardGroup`] for a shard's log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -11,41 +11,41 @@ use openraft::metrics::RaftDataMetrics;
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
-use crate::ending::Ending;
-use crate::error::Error;
-use crate::host::Registry;
+use crate::error::RaftGroupError;
+use crate::exit::ReplicaExit;
+use crate::host::ReplicaRegistry;
 use crate::ids::{GroupId, LogId, NodeAddr, ReplicaId};
 use crate::leadership::Leadership;
 use crate::machine::StateMachine;
-use crate::member::{CommittedEntry, GroupStatus, Member, Members};
+use crate::replica::{CommittedEntry, GroupMembers, GroupStatus, Replica};
 use crate::shard::ShardState;
-use crate::types::{Command, Raft};
+use crate::types::{EntryPayloadCommand, Raft};
 
 /// A handle to this process's replica of a group; cheap to clone.
 ///
-/// The replica runs until [`Group::shutdown`] (or that of its [`Host`](crate::Host)), whether
+/// The replica runs until [`RaftGroup::shutdown`] (or that of its [`RaftHost`](crate::RaftHost)), whether
 /// handles exist or not.
-pub struct Group<S> {
-    member: Arc<Member>,
+pub struct RaftGroup<S> {
+    member: Arc<Replica>,
     state: Arc<RwLock<S>>,
-    registry: Weak<Registry>,
+    registry: Weak<ReplicaRegistry>,
 }
 
 /// A handle to this process's replica of a shard.
-pub type ShardGroup = Group<ShardState>;
+pub type ShardGroup = RaftGroup<ShardState>;
 
 /// What a committed command gave.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Proposed<R> {
+pub struct ProposalResult<R> {
     /// Where the command stands in the log.
     pub log_id: LogId,
     /// What applying it gave.
     pub response: R,
 }
 
-impl<S> Clone for Group<S> {
+impl<S> Clone for RaftGroup<S> {
     fn clone(&self) -> Self {
-        Group {
+        RaftGroup {
             member: Arc::clone(&self.member),
             state: Arc::clone(&self.state),
             registry: Weak::clone(&self.registry),
@@ -53,19 +53,19 @@ impl<S> Clone for Group<S> {
     }
 }
 
-impl<S> fmt::Debug for Group<S> {
+impl<S> fmt::Debug for RaftGroup<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Group({}, {})", self.member.group, self.member.replica)
     }
 }
 
-impl<S> Group<S> {
+impl<S> RaftGroup<S> {
     pub(crate) fn new(
-        member: Arc<Member>,
+        member: Arc<Replica>,
         state: Arc<RwLock<S>>,
-        registry: Weak<Registry>,
-    ) -> Group<S> {
-        Group { member, state, registry }
+        registry: Weak<ReplicaRegistry>,
+    ) -> RaftGroup<S> {
+        RaftGroup { member, state, registry }
     }
 
     pub fn id(&self) -> GroupId {
@@ -83,8 +83,8 @@ impl<S> Group<S> {
 
     /// How this replica has ended; `None` while it runs. Its disk is in the same state as after a
     /// crash, so the replica can be opened again.
-    pub fn ending(&self) -> Option<Ending> {
-        self.member.ending()
+    pub fn exit_reason(&self) -> Option<ReplicaExit> {
+        self.member.exit_reason()
     }
 
     /// The index of the last entry that is committed and applied on this replica. The channel
@@ -98,8 +98,8 @@ impl<S> Group<S> {
     /// Concurrent callers share one exchange with the other replicas.
     ///
     /// # Errors
-    /// [`Error::NotLeader`], [`Error::NoQuorum`], [`Error::Stopped`].
-    pub async fn read_index(&self) -> Result<u64, Error> {
+    /// [`RaftGroupError::NotLeader`], [`RaftGroupError::NoQuorum`], [`RaftGroupError::Stopped`].
+    pub async fn read_index(&self) -> Result<u64, RaftGroupError> {
         self.member.read_index().await
     }
 
@@ -108,20 +108,20 @@ impl<S> Group<S> {
     /// carries data.
     ///
     /// # Errors
-    /// [`Error::Purged`] if entries behind `from_exclusive` are purged; go on from there.
+    /// [`RaftGroupError::Purged`] if entries behind `from_exclusive` are purged; go on from there.
     pub async fn read_committed(
         &self,
         from_exclusive: u64,
         bytes_max: usize,
-    ) -> Result<Vec<CommittedEntry>, Error> {
+    ) -> Result<Vec<CommittedEntry>, RaftGroupError> {
         self.member.read_committed(from_exclusive, bytes_max).await
     }
 
     /// The id of the committed entry at `index`, if this replica still has it.
     ///
     /// # Errors
-    /// [`Error::Stopped`], [`Error::Database`].
-    pub async fn committed_id(&self, index: u64) -> Result<Option<LogId>, Error> {
+    /// [`RaftGroupError::Stopped`], [`RaftGroupError::Database`].
+    pub async fn committed_id(&self, index: u64) -> Result<Option<LogId>, RaftGroupError> {
         self.member.committed_id(index).await
     }
 
@@ -130,12 +130,14 @@ impl<S> Group<S> {
     /// majority for good.
     ///
     /// # Errors
-    /// [`Error::Database`].
-    pub async fn unapplied(&self) -> Result<Vec<(u64, Bytes)>, Error> {
+    /// [`RaftGroupError::Database`].
+    pub async fn unapplied(&self) -> Result<Vec<(u64, Bytes)>, RaftGroupError> {
         let applied = *self.member.applied().borrow();
         let entries = self.member.log.entries(applied.saturating_add(1), u64::MAX, None).await?;
         let data = entries.into_iter().filter_map(|entry| match entry.payload {
-            EntryPayload::Normal(Command::Data(data)) => Some((entry.log_id.index, data)),
+            EntryPayload::Normal(EntryPayloadCommand::Data(data)) => {
+                Some((entry.log_id.index, data))
+            }
             _ => None,
         });
         Ok(data.collect())
@@ -147,7 +149,7 @@ impl<S> Group<S> {
     }
 
     /// The members in force here.
-    pub fn members(&self) -> Members {
+    pub fn members(&self) -> GroupMembers {
         self.member.members()
     }
 
@@ -155,16 +157,20 @@ impl<S> Group<S> {
     /// it has nearly caught up. Call on the leader.
     ///
     /// # Errors
-    /// [`Error::Members`] if a change is under way; as [`Group::read_index`] otherwise.
-    pub async fn add_learner(&self, replica: ReplicaId, addr: NodeAddr) -> Result<(), Error> {
+    /// [`RaftGroupError::Members`] if a change is under way; as [`RaftGroup::read_index`] otherwise.
+    pub async fn add_learner(
+        &self,
+        replica: ReplicaId,
+        addr: NodeAddr,
+    ) -> Result<(), RaftGroupError> {
         self.member.add_learner(replica, addr).await
     }
 
     /// Removes a replica that has no vote. Call on the leader.
     ///
     /// # Errors
-    /// As [`Group::add_learner`].
-    pub async fn remove_learner(&self, replica: ReplicaId) -> Result<(), Error> {
+    /// As [`RaftGroup::add_learner`].
+    pub async fn remove_learner(&self, replica: ReplicaId) -> Result<(), RaftGroupError> {
         self.member.remove_learner(replica).await
     }
 
@@ -172,28 +178,32 @@ impl<S> Group<S> {
     /// learners; voters that are not among them leave the group. Call on the leader.
     ///
     /// # Errors
-    /// As [`Group::add_learner`].
-    pub async fn set_voters(&self, voters: &BTreeSet<ReplicaId>) -> Result<(), Error> {
+    /// As [`RaftGroup::add_learner`].
+    pub async fn set_voters(&self, voters: &BTreeSet<ReplicaId>) -> Result<(), RaftGroupError> {
         self.member.set_voters(voters).await
     }
 
     /// Hands the leadership to another voter, for `timeout` at most. Meanwhile, for about a second,
-    /// proposals wait, and then get [`Error::NotLeader`]. Nothing is lost if it fails; this replica
+    /// proposals wait, and then get [`RaftGroupError::NotLeader`]. Nothing is lost if it fails; this replica
     /// may then continue to lead.
     ///
     /// # Errors
-    /// [`Error::NotLeader`] if this replica does not lead, [`Error::Members`] if the other one has
-    /// no vote or did not take over in time, [`Error::Stopped`].
-    pub async fn hand_over(&self, to: ReplicaId, timeout: Duration) -> Result<(), Error> {
-        self.member.hand_over(to, timeout).await
+    /// [`RaftGroupError::NotLeader`] if this replica does not lead, [`RaftGroupError::Members`] if the other one has
+    /// no vote or did not take over in time, [`RaftGroupError::Stopped`].
+    pub async fn transfer_leadership(
+        &self,
+        to: ReplicaId,
+        timeout: Duration,
+    ) -> Result<(), RaftGroupError> {
+        self.member.transfer_leadership(to, timeout).await
     }
 
     /// Completes once the entry at `index` is applied here, so that what a leader's
-    /// [`Group::read_index`] confirmed can be read from this replica.
+    /// [`RaftGroup::read_index`] confirmed can be read from this replica.
     ///
     /// # Errors
-    /// [`Error::Stopped`].
-    pub async fn wait_applied(&self, index: u64) -> Result<(), Error> {
+    /// [`RaftGroupError::Stopped`].
+    pub async fn wait_applied(&self, index: u64) -> Result<(), RaftGroupError> {
         self.member.wait_applied(index).await
     }
 
@@ -205,25 +215,28 @@ impl<S> Group<S> {
     /// Whether the group has begun here: it has a log or has voted.
     ///
     /// # Errors
-    /// [`Error::Stopped`].
-    pub async fn has_begun(&self) -> Result<bool, Error> {
+    /// [`RaftGroupError::Stopped`].
+    pub async fn has_begun(&self) -> Result<bool, RaftGroupError> {
         self.member.raft.is_initialized().await.map_err(|fatal| self.member.fatal(&fatal))
     }
 
     /// Makes the first members of a new group. Only one replica of it may, and only once.
     ///
     /// # Errors
-    /// [`Error::Members`] if the group has begun, or this replica is not among `voters`.
-    pub async fn begin(&self, voters: BTreeMap<ReplicaId, NodeAddr>) -> Result<(), Error> {
-        self.member.begin(voters).await
+    /// [`RaftGroupError::Members`] if the group has begun, or this replica is not among `voters`.
+    pub async fn initialize(
+        &self,
+        voters: BTreeMap<ReplicaId, NodeAddr>,
+    ) -> Result<(), RaftGroupError> {
+        self.member.initialize(voters).await
     }
 
     /// Runs for leader, if this replica votes. For a planned hand-over the leader turns its
     /// heartbeats off for a lease before.
     ///
     /// # Errors
-    /// [`Error::LogMissing`], [`Error::Stopped`].
-    pub async fn elect(&self) -> Result<(), Error> {
+    /// [`RaftGroupError::LogMissing`], [`RaftGroupError::Stopped`].
+    pub async fn elect(&self) -> Result<(), RaftGroupError> {
         self.member.elect().await
     }
 
@@ -246,38 +259,39 @@ impl<S> Group<S> {
     }
 }
 
-impl<S: StateMachine> Group<S> {
+impl<S: StateMachine> RaftGroup<S> {
     /// Proposes a command and waits until it is committed and applied on this replica, for
-    /// `timeout` at most. A failed call is unknown, not undone: see [`Error`].
+    /// `timeout` at most. A failed call is unknown, not undone: see [`RaftGroupError`].
     ///
     /// # Errors
-    /// [`Error::NotLeader`], [`Error::Unconfirmed`], [`Error::Overloaded`], [`Error::TooLarge`],
-    /// [`Error::Stopped`].
+    /// [`RaftGroupError::NotLeader`], [`RaftGroupError::Unconfirmed`], [`RaftGroupError::Overloaded`], [`RaftGroupError::TooLarge`],
+    /// [`RaftGroupError::Stopped`].
     pub async fn propose(
         &self,
         command: Bytes,
         timeout: Duration,
-    ) -> Result<Proposed<S::Response>, Error> {
-        let (log_id, reply) = self.member.propose(Command::Data(command), timeout).await?;
-        let response = reply.downcast().ok_or(Error::Closed)?;
-        Ok(Proposed { log_id, response })
+    ) -> Result<ProposalResult<S::Response>, RaftGroupError> {
+        let (log_id, reply) =
+            self.member.propose(EntryPayloadCommand::Data(command), timeout).await?;
+        let response = reply.downcast().ok_or(RaftGroupError::Closed)?;
+        Ok(ProposalResult { log_id, response })
     }
 
-    /// Looks at the state as applied here; call [`Group::read_index`] before for the latest. Keep
+    /// Looks at the state as applied here; call [`RaftGroup::read_index`] before for the latest. Keep
     /// it short: applying waits.
     pub fn with_state<R>(&self, look: impl FnOnce(&S) -> R) -> R {
         look(&self.state.read())
     }
 }
 
-impl Group<ShardState> {
+impl RaftGroup<ShardState> {
     /// Appends a payload to the shard's log and waits until it is committed, for `timeout` at most.
-    /// A failed call is unknown, not undone: see [`Error`].
+    /// A failed call is unknown, not undone: see [`RaftGroupError`].
     ///
     /// # Errors
-    /// As [`Group::propose`].
-    pub async fn append(&self, payload: Bytes, timeout: Duration) -> Result<LogId, Error> {
-        let (log_id, _) = self.member.propose(Command::Data(payload), timeout).await?;
+    /// As [`RaftGroup::propose`].
+    pub async fn append(&self, payload: Bytes, timeout: Duration) -> Result<LogId, RaftGroupError> {
+        let (log_id, _) = self.member.propose(EntryPayloadCommand::Data(payload), timeout).await?;
         Ok(log_id)
     }
 
@@ -286,9 +300,13 @@ impl Group<ShardState> {
     /// somebody else was faster. Call it on the leader.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if `upto` is not a committed entry of this log; as [`Group::propose`]
+    /// [`RaftGroupError::Invalid`] if `upto` is not a committed entry of this log; as [`RaftGroup::propose`]
     /// otherwise.
-    pub async fn flushed(&self, upto: LogId, timeout: Duration) -> Result<LogId, Error> {
+    pub async fn advance_watermark(
+        &self,
+        upto: LogId,
+        timeout: Duration,
+    ) -> Result<LogId, RaftGroupError> {
         if let Some(watermark) = self.watermark()
             && watermark >= upto
         {
@@ -296,11 +314,13 @@ impl Group<ShardState> {
         }
         let found = self.member.committed_id(upto.index).await?;
         if found != Some(upto) {
-            return Err(Error::Invalid(format!("this log has no committed entry {upto}")));
+            return Err(RaftGroupError::Invalid(format!("this log has no committed entry {upto}")));
         }
-        let (_, reply) = self.member.propose(Command::Flushed(upto), timeout).await?;
-        let watermark: Option<LogId> = reply.downcast().ok_or(Error::Closed)?;
-        watermark.ok_or_else(|| Error::Invalid(format!("there is nothing to flush up to {upto}")))
+        let (_, reply) = self.member.propose(EntryPayloadCommand::Flushed(upto), timeout).await?;
+        let watermark: Option<LogId> = reply.downcast().ok_or(RaftGroupError::Closed)?;
+        watermark.ok_or_else(|| {
+            RaftGroupError::Invalid(format!("there is nothing to flush up to {upto}"))
+        })
     }
 
     /// The last entry that is in registered objects, as far as it is applied here. Purged is never
@@ -343,8 +363,8 @@ pub(crate) async fn purge_behind_watermark(
 }
 
 #[cfg(test)]
-impl<S> Group<S> {
-    pub(crate) fn member(&self) -> &Member {
+impl<S> RaftGroup<S> {
+    pub(crate) fn member(&self) -> &Replica {
         &self.member
     }
 }

@@ -6,23 +6,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_node::Deps;
+use clew_runtime::Deps;
 use openraft::error::{InitializeError, RaftError};
 use openraft::storage::RaftStateMachine;
 use openraft::{Config, SnapshotPolicy};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
-use crate::error::Error;
-use crate::group::{Group, ShardGroup, purge_behind_watermark};
-use crate::handover::HandOverTimes;
+use crate::error::RaftGroupError;
+use crate::group::{RaftGroup, ShardGroup, purge_behind_watermark};
 use crate::ids::{GroupId, NodeAddr, ReplicaId};
-use crate::log::{CommittedId, GroupLog, LogLimits, LogStorage};
-use crate::machine::{Machine, StateMachine};
-use crate::member::{Member, Parts};
+use crate::leader_transfer::LeaderTransferTimeouts;
+use crate::log::{CommittedIdStorage, GroupLog, LogLimits, LogStorage};
+use crate::machine::{StateMachine, StateMachineAdapter};
+use crate::replica::{Replica, ReplicaParts};
 use crate::shard::ShardMachine;
 use crate::store::LogStore;
-use crate::transport::{Network, Transport};
+use crate::transport::{PeerClientFactory, Transport};
 use crate::types::{Raft, Types};
 
 /// The limits and times of a group. The same on every replica.
@@ -87,7 +87,7 @@ impl GroupOptions {
     }
 
     /// What is wrong with such a heartbeat.
-    pub fn heartbeat_problem(heartbeat: Duration) -> Option<String> {
+    pub fn heartbeat_error(heartbeat: Duration) -> Option<String> {
         let allowed = GroupOptions::HEARTBEAT_MIN..=GroupOptions::HEARTBEAT_MAX;
         (!allowed.contains(&heartbeat)).then(|| {
             format!("invalid value {heartbeat:?}: use {:?} to {:?}", allowed.start(), allowed.end())
@@ -111,37 +111,37 @@ pub struct GroupSpec {
 
 /// The replicas that are open, by group.
 #[derive(Default)]
-pub(crate) struct Registry {
-    members: RwLock<BTreeMap<GroupId, Slot>>,
+pub(crate) struct ReplicaRegistry {
+    members: RwLock<BTreeMap<GroupId, ReplicaSlot>>,
 }
 
-enum Slot {
+enum ReplicaSlot {
     /// Taken by an `open` on its way.
     Opening,
-    Open(Arc<Member>),
+    Open(Arc<Replica>),
 }
 
-impl Registry {
-    fn reserve(self: &Arc<Self>, group: GroupId) -> Result<Reservation, Error> {
+impl ReplicaRegistry {
+    fn reserve(self: &Arc<Self>, group: GroupId) -> Result<ReplicaSlotGuard, RaftGroupError> {
         let mut members = self.members.write();
         if members.contains_key(&group) {
-            return Err(Error::AlreadyOpen(group));
+            return Err(RaftGroupError::AlreadyOpen(group));
         }
-        members.insert(group, Slot::Opening);
-        Ok(Reservation { registry: Arc::clone(self), group, kept: false })
+        members.insert(group, ReplicaSlot::Opening);
+        Ok(ReplicaSlotGuard { registry: Arc::clone(self), group, kept: false })
     }
 
-    fn get(&self, group: GroupId) -> Result<Arc<Member>, Error> {
+    fn get(&self, group: GroupId) -> Result<Arc<Replica>, RaftGroupError> {
         match self.members.read().get(&group) {
-            Some(Slot::Open(member)) => Ok(Arc::clone(member)),
-            Some(Slot::Opening) | None => Err(Error::NotOpen(group)),
+            Some(ReplicaSlot::Open(member)) => Ok(Arc::clone(member)),
+            Some(ReplicaSlot::Opening) | None => Err(RaftGroupError::NotOpen(group)),
         }
     }
 
     /// Removes the replica, unless another one has taken its place.
-    pub(crate) fn forget(&self, member: &Arc<Member>) {
+    pub(crate) fn forget(&self, member: &Arc<Replica>) {
         let mut members = self.members.write();
-        if let Some(Slot::Open(open)) = members.get(&member.group)
+        if let Some(ReplicaSlot::Open(open)) = members.get(&member.group)
             && Arc::ptr_eq(open, member)
         {
             members.remove(&member.group);
@@ -150,20 +150,20 @@ impl Registry {
 }
 
 /// A group's place in the registry while it opens; freed if that fails or is abandoned.
-struct Reservation {
-    registry: Arc<Registry>,
+struct ReplicaSlotGuard {
+    registry: Arc<ReplicaRegistry>,
     group: GroupId,
     kept: bool,
 }
 
-impl Reservation {
-    fn fill(mut self, member: &Arc<Member>) {
+impl ReplicaSlotGuard {
+    fn fill(mut self, member: &Arc<Replica>) {
         self.kept = true;
-        self.registry.members.write().insert(self.group, Slot::Open(Arc::clone(member)));
+        self.registry.members.write().insert(self.group, ReplicaSlot::Open(Arc::clone(member)));
     }
 }
 
-impl Drop for Reservation {
+impl Drop for ReplicaSlotGuard {
     fn drop(&mut self) {
         if !self.kept {
             self.registry.members.write().remove(&self.group);
@@ -173,23 +173,23 @@ impl Drop for Reservation {
 
 /// The replicas of this process. Cheap to clone.
 #[derive(Clone)]
-pub struct Host {
+pub struct RaftHost {
     store: Arc<LogStore>,
     transport: Arc<dyn Transport>,
     deps: Deps,
-    registry: Arc<Registry>,
+    registry: Arc<ReplicaRegistry>,
 }
 
-impl std::fmt::Debug for Host {
+impl std::fmt::Debug for RaftHost {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_list().entries(self.registry.members.read().keys()).finish()
     }
 }
 
-impl Host {
+impl RaftHost {
     /// A host without open replicas.
-    pub fn new(store: Arc<LogStore>, transport: Arc<dyn Transport>, deps: Deps) -> Host {
-        Host { store, transport, deps, registry: Arc::default() }
+    pub fn new(store: Arc<LogStore>, transport: Arc<dyn Transport>, deps: Deps) -> RaftHost {
+        RaftHost { store, transport, deps, registry: Arc::default() }
     }
 
     /// The log store underneath.
@@ -201,45 +201,48 @@ impl Host {
     /// group. A group with a single voter has a leader soon after.
     ///
     /// # Errors
-    /// [`Error::AlreadyOpen`]; [`Error::WrongReplica`] if the disk holds another one;
-    /// [`Error::Invalid`] if the bootstrap leaves this replica out; [`Error::Corrupt`];
-    /// [`Error::Stopped`] if it fails while starting.
+    /// [`RaftGroupError::AlreadyOpen`]; [`RaftGroupError::WrongReplica`] if the disk holds another one;
+    /// [`RaftGroupError::Invalid`] if the bootstrap leaves this replica out; [`RaftGroupError::Corrupt`];
+    /// [`RaftGroupError::Stopped`] if it fails while starting.
     pub async fn open<S: StateMachine>(
         &self,
         spec: GroupSpec,
         state: S,
-    ) -> Result<Group<S>, Error> {
+    ) -> Result<RaftGroup<S>, RaftGroupError> {
         let place = self.prepare(&spec).await?;
         let state = Arc::new(RwLock::new(state));
         let machine =
-            Machine::open(Arc::clone(&self.store), spec.group, Arc::clone(&state)).await?;
-        let reached = machine.reached();
+            StateMachineAdapter::open(Arc::clone(&self.store), spec.group, Arc::clone(&state))
+                .await?;
+        let reached = machine.applied_index();
         let config = Config {
             snapshot_policy: SnapshotPolicy::LogsSinceLast(spec.options.snapshot_entries.max(1)),
             max_in_snapshot_log_to_keep: spec.options.kept_entries,
             ..config(&spec)
         };
-        let member = self.start(&spec, config, machine, reached, CommittedId::Kept).await?;
+        let member = self.start(&spec, config, machine, reached, CommittedIdStorage::Kept).await?;
         place.fill(&member);
         let joined = self.join(&spec, &member).await;
-        self.or_close(&member, joined).await?;
-        Ok(Group::new(member, state, Arc::downgrade(&self.registry)))
+        self.close_on_error(&member, joined).await?;
+        Ok(RaftGroup::new(member, state, Arc::downgrade(&self.registry)))
     }
 
     /// Opens a replica of a shard.
     ///
     /// # Errors
-    /// As [`Host::open`].
-    pub async fn open_shard(&self, spec: GroupSpec) -> Result<ShardGroup, Error> {
+    /// As [`RaftHost::open`].
+    pub async fn open_shard(&self, spec: GroupSpec) -> Result<ShardGroup, RaftGroupError> {
         let place = self.prepare(&spec).await?;
         let machine = ShardMachine::open(Arc::clone(&self.store), spec.group)?;
-        let (state, reached, watermark) = (machine.state(), machine.reached(), machine.watermark());
+        let (state, reached, watermark) =
+            (machine.state(), machine.applied_index(), machine.watermark());
         let config = Config {
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: 0,
             ..config(&spec)
         };
-        let member = self.start(&spec, config, machine, reached, CommittedId::NotNeeded).await?;
+        let member =
+            self.start(&spec, config, machine, reached, CommittedIdStorage::NotNeeded).await?;
         place.fill(&member);
         // A crash may have come between the watermark and the purge; openraft does not resume it.
         let unpurged = *watermark.borrow();
@@ -251,13 +254,17 @@ impl Host {
             self.join(&spec, &member).await
         };
         let joined = joined.await;
-        self.or_close(&member, joined).await?;
+        self.close_on_error(&member, joined).await?;
         self.deps.tasks.spawn(purge_behind_watermark(member.raft.clone(), watermark));
-        Ok(Group::new(member, state, Arc::downgrade(&self.registry)))
+        Ok(RaftGroup::new(member, state, Arc::downgrade(&self.registry)))
     }
 
     /// Closes a replica that was not opened to the end, so that it can be opened again.
-    async fn or_close(&self, member: &Arc<Member>, joined: Result<(), Error>) -> Result<(), Error> {
+    async fn close_on_error(
+        &self,
+        member: &Arc<Replica>,
+        joined: Result<(), RaftGroupError>,
+    ) -> Result<(), RaftGroupError> {
         if joined.is_err() {
             member.shutdown().await;
             self.registry.forget(member);
@@ -265,11 +272,14 @@ impl Host {
         joined
     }
 
-    async fn prepare(&self, spec: &GroupSpec) -> Result<Reservation, Error> {
+    async fn prepare(&self, spec: &GroupSpec) -> Result<ReplicaSlotGuard, RaftGroupError> {
         if let Some(voters) = &spec.bootstrap
             && !voters.contains_key(&spec.replica)
         {
-            return Err(Error::Invalid(format!("{} is not one of the first voters", spec.replica)));
+            return Err(RaftGroupError::Invalid(format!(
+                "{} is not one of the first voters",
+                spec.replica
+            )));
         }
         let place = self.registry.reserve(spec.group)?;
         self.store.claim(spec.group, spec.replica).await?;
@@ -282,23 +292,25 @@ impl Host {
         config: Config,
         machine: M,
         applied: watch::Receiver<u64>,
-        committed: CommittedId,
-    ) -> Result<Arc<Member>, Error> {
+        committed: CommittedIdStorage,
+    ) -> Result<Arc<Replica>, RaftGroupError> {
         let (group, options) = (spec.group, &spec.options);
         let removed = self.store.removed(group)?.filter(|removed| removed.replica == spec.replica);
         // The member begins to run once it has its log back.
         let config = Config { enable_elect: removed.is_none(), ..config };
-        let config = config.validate().map_err(|error| Error::Invalid(error.to_string()))?;
+        let config =
+            config.validate().map_err(|error| RaftGroupError::Invalid(error.to_string()))?;
         let limits = LogLimits {
             tail_bytes_max: options.tail_bytes_max,
             replicate_bytes_max: options.replicate_bytes_max,
         };
         let log = GroupLog::open(Arc::clone(&self.store), group, limits)?;
         let storage = LogStorage::new(Arc::clone(&log), Some(applied.clone()), committed);
-        let network = Network { transport: Arc::clone(&self.transport), group };
+        let network = PeerClientFactory { transport: Arc::clone(&self.transport), group };
         let raft = Raft::new(spec.replica.0, Arc::new(config), network, storage, machine).await;
-        let raft = raft.map_err(|fatal| Error::Stopped { group, reason: fatal.to_string() })?;
-        let parts = Parts {
+        let raft =
+            raft.map_err(|fatal| RaftGroupError::Stopped { group, reason: fatal.to_string() })?;
+        let parts = ReplicaParts {
             group,
             replica: spec.replica,
             raft,
@@ -307,15 +319,18 @@ impl Host {
             applied,
             proposals_max: options.proposals_max,
             transport: Arc::clone(&self.transport),
-            times: HandOverTimes { heartbeat: options.heartbeat, lease: options.election_max },
+            times: LeaderTransferTimeouts {
+                heartbeat: options.heartbeat,
+                lease: options.election_max,
+            },
             payload_bytes_max: options.payload_bytes_max,
             snapshot_bytes_max: options.snapshot_bytes_max,
         };
-        Ok(Member::new(parts, &self.deps))
+        Ok(Replica::new(parts, &self.deps))
     }
 
     /// Makes a new group's first membership, and a lone voter lead without waiting for a timer.
-    async fn join(&self, spec: &GroupSpec, member: &Arc<Member>) -> Result<(), Error> {
+    async fn join(&self, spec: &GroupSpec, member: &Arc<Replica>) -> Result<(), RaftGroupError> {
         let is_begun = member.raft.is_initialized().await.map_err(|fatal| member.fatal(&fatal))?;
         let is_new = !is_begun && !member.was_removed();
         if let Some(voters) = spec.bootstrap.as_ref().filter(|_| is_new) {
@@ -324,7 +339,9 @@ impl Host {
             match member.raft.initialize(voters).await {
                 // Not allowed means that a log has come from a peer meanwhile.
                 Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
-                Err(RaftError::APIError(error)) => return Err(Error::Members(error.to_string())),
+                Err(RaftError::APIError(error)) => {
+                    return Err(RaftGroupError::Members(error.to_string()));
+                }
                 Err(RaftError::Fatal(fatal)) => return Err(member.fatal(&fatal)),
             }
         }
@@ -339,9 +356,9 @@ impl Host {
     /// Answers a request that a peer's [`Transport`] has brought.
     ///
     /// # Errors
-    /// [`Error::NotOpen`], [`Error::WrongReplica`], [`Error::LogMissing`], [`Error::Corrupt`],
-    /// [`Error::Stopped`].
-    pub async fn handle(&self, group: GroupId, request: Bytes) -> Result<Bytes, Error> {
+    /// [`RaftGroupError::NotOpen`], [`RaftGroupError::WrongReplica`], [`RaftGroupError::LogMissing`], [`RaftGroupError::Corrupt`],
+    /// [`RaftGroupError::Stopped`].
+    pub async fn handle(&self, group: GroupId, request: Bytes) -> Result<Bytes, RaftGroupError> {
         let member = self.registry.get(group)?;
         member.handle(request).await
     }
@@ -350,9 +367,9 @@ impl Host {
     /// return to its group. Until its log is complete again, it neither votes nor leads.
     ///
     /// # Errors
-    /// [`Error::AlreadyOpen`]; [`Error::Corrupt`] if it can not be told how far the log went, which
-    /// then stays; [`Error::StoreFailed`].
-    pub async fn remove(&self, group: GroupId) -> Result<(), Error> {
+    /// [`RaftGroupError::AlreadyOpen`]; [`RaftGroupError::Corrupt`] if it can not be told how far the log went, which
+    /// then stays; [`RaftGroupError::StoreFailed`].
+    pub async fn remove(&self, group: GroupId) -> Result<(), RaftGroupError> {
         // Held so that nobody opens the group meanwhile.
         let _place = self.registry.reserve(group)?;
         self.store.remove(group).await
@@ -360,9 +377,9 @@ impl Host {
 
     /// Stops all replicas. Close the store afterwards.
     pub async fn shutdown(&self) {
-        let members: Vec<Arc<Member>> = {
+        let members: Vec<Arc<Replica>> = {
             let members = self.registry.members.read();
-            members.values().filter_map(Slot::member).collect()
+            members.values().filter_map(ReplicaSlot::member).collect()
         };
         for member in &members {
             member.shutdown().await;
@@ -371,11 +388,11 @@ impl Host {
     }
 }
 
-impl Slot {
-    fn member(&self) -> Option<Arc<Member>> {
+impl ReplicaSlot {
+    fn member(&self) -> Option<Arc<Replica>> {
         match self {
-            Slot::Opening => None,
-            Slot::Open(member) => Some(Arc::clone(member)),
+            ReplicaSlot::Opening => None,
+            ReplicaSlot::Open(member) => Some(Arc::clone(member)),
         }
     }
 }

@@ -13,7 +13,7 @@ pub struct Leadership {
     /// The leader, once a majority has elected it; `None` during an election.
     pub leader: Option<ReplicaId>,
     /// Whether that is this replica. It may have been superseded without knowing:
-    /// [`Group::read_index`](crate::Group::read_index) finds out.
+    /// [`RaftGroup::read_index`](crate::RaftGroup::read_index) finds out.
     pub is_leader: bool,
 }
 

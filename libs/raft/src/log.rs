@@ -13,11 +13,11 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::codec::{self, EntryMsg, LogIdMsg};
-use crate::error::Error;
+use crate::error::RaftGroupError;
 use crate::ids::GroupId;
 use crate::runtime;
-use crate::store::keys::{self, Record};
-use crate::store::{LogStore, Op, Sync};
+use crate::store::keys::{self, MetaKey};
+use crate::store::{LogStore, SyncMode, WriteOp};
 use crate::types::{RaftEntry, RaftLogId, RaftVote, StorageError, StorageIOError, Types};
 
 /// How much of a log is held and sent at once.
@@ -34,19 +34,19 @@ pub(crate) struct GroupLog {
     store: Arc<LogStore>,
     group: GroupId,
     limits: LogLimits,
-    state: Mutex<State>,
+    state: Mutex<GroupLogState>,
 }
 
 /// The ends of the log and its newest entries. The tail has no holes and ends with the last entry.
 #[derive(Default)]
-struct State {
+struct GroupLogState {
     purged: Option<RaftLogId>,
     last: Option<RaftLogId>,
     tail: VecDeque<RaftEntry>,
     tail_bytes: usize,
 }
 
-impl State {
+impl GroupLogState {
     fn push(&mut self, entries: Vec<RaftEntry>, tail_bytes_max: usize) {
         for entry in entries {
             self.last = Some(entry.log_id);
@@ -124,10 +124,10 @@ impl GroupLog {
         store: Arc<LogStore>,
         group: GroupId,
         limits: LogLimits,
-    ) -> Result<Arc<GroupLog>, Error> {
+    ) -> Result<Arc<GroupLog>, RaftGroupError> {
         let purged = purged(&store, group)?;
         let last = end(&store, group)?;
-        let state = State { purged, last, ..State::default() };
+        let state = GroupLogState { purged, last, ..GroupLogState::default() };
         Ok(Arc::new(GroupLog { store, group, limits, state: Mutex::new(state) }))
     }
 
@@ -148,7 +148,7 @@ impl GroupLog {
         start: u64,
         end: u64,
         bytes_max: Option<usize>,
-    ) -> Result<Vec<RaftEntry>, Error> {
+    ) -> Result<Vec<RaftEntry>, RaftGroupError> {
         let mut budget = ReadLimit::new(bytes_max);
         let (start, end) = {
             let state = self.state.lock();
@@ -172,8 +172,8 @@ impl GroupLog {
         start: u64,
         end: u64,
         budget: &mut ReadLimit,
-    ) -> Result<Vec<RaftEntry>, Error> {
-        let (start, end) = (keys::entry(self.group, start), keys::entry(self.group, end));
+    ) -> Result<Vec<RaftEntry>, RaftGroupError> {
+        let (start, end) = (keys::entry_key(self.group, start), keys::entry_key(self.group, end));
         let mut entries = Vec::new();
         self.store.read(|disk| {
             disk.scan(keys::LOG, &start, &end, &mut |key, value| {
@@ -188,18 +188,18 @@ impl GroupLog {
         Ok(entries)
     }
 
-    async fn append(&self, entries: Vec<RaftEntry>) -> Result<(), Error> {
-        let ops = entries.iter().map(|entry| Op::Put {
+    async fn append(&self, entries: Vec<RaftEntry>) -> Result<(), RaftGroupError> {
+        let ops = entries.iter().map(|entry| WriteOp::Put {
             family: keys::LOG,
-            key: keys::entry(self.group, entry.log_id.index),
+            key: keys::entry_key(self.group, entry.log_id.index),
             value: codec::frame(&codec::entry_to_msg(entry)),
         });
-        self.store.write(ops.collect(), Sync::Yes).await?;
+        self.store.write(ops.collect(), SyncMode::Yes).await?;
         self.state.lock().push(entries, self.limits.tail_bytes_max);
         Ok(())
     }
 
-    async fn truncate(self: &Arc<Self>, since: u64) -> Result<(), Error> {
+    async fn truncate(self: &Arc<Self>, since: u64) -> Result<(), RaftGroupError> {
         let last = match since.checked_sub(1) {
             Some(index) => {
                 let kept = self.entries(index, since, None).await?;
@@ -207,17 +207,17 @@ impl GroupLog {
             }
             None => None,
         };
-        let start = keys::entry(self.group, since);
+        let start = keys::entry_key(self.group, since);
         let (_, end) = keys::group_range(self.group);
         self.store
-            .write(vec![Op::DeleteRange { family: keys::LOG, start, end }], Sync::Yes)
+            .write(vec![WriteOp::DeleteRange { family: keys::LOG, start, end }], SyncMode::Yes)
             .await?;
         self.state.lock().truncate(since, last);
         Ok(())
     }
 
     /// Deletes the entries up to `upto`; the marker and the deletion are one write.
-    async fn purge(self: &Arc<Self>, upto: RaftLogId) -> Result<(), Error> {
+    async fn purge(self: &Arc<Self>, upto: RaftLogId) -> Result<(), RaftGroupError> {
         // Before the write, so that a reader who finds nothing knows why.
         let purged = {
             let mut state = self.state.lock();
@@ -228,22 +228,23 @@ impl GroupLog {
         // Starts where the last purge ended, not at 0. With thousands of deleted ranges that
         // overlap, the database slows down, and may even stop for minutes.
         let deleted = purged.filter(|purged| *purged < upto);
-        let start = keys::entry(self.group, deleted.map_or(0, |purged| purged.index + 1));
-        let end = keys::entry(self.group, upto.index + 1);
+        let start = keys::entry_key(self.group, deleted.map_or(0, |purged| purged.index + 1));
+        let end = keys::entry_key(self.group, upto.index + 1);
         let marker = codec::frame(&codec::log_id_to_msg(upto));
         let ops = vec![
-            Op::put_record(self.group, Record::Purged, marker),
-            Op::DeleteRange { family: keys::LOG, start, end },
+            WriteOp::put_record(self.group, MetaKey::Purged, marker),
+            WriteOp::DeleteRange { family: keys::LOG, start, end },
         ];
         // Synced, since files are unlinked next: without the marker the log would have a hole.
-        self.store.write(ops, Sync::Yes).await?;
+        self.store.write(ops, SyncMode::Yes).await?;
         let store = Arc::clone(&self.store);
-        let (first, last) = (keys::entry(self.group, 0), keys::entry(self.group, upto.index));
+        let (first, last) =
+            (keys::entry_key(self.group, 0), keys::entry_key(self.group, upto.index));
         runtime::blocking(move || store.drop_files(first, last)).await
     }
 
-    fn committed(&self) -> Result<Option<RaftLogId>, Error> {
-        let Some(record) = self.store.record(self.group, Record::Committed)? else {
+    fn committed(&self) -> Result<Option<RaftLogId>, RaftGroupError> {
+        let Some(record) = self.store.record(self.group, MetaKey::Committed)? else {
             return Ok(None);
         };
         let id = codec::log_id_from_msg(&codec::unframe::<LogIdMsg>("committed id", record)?)?;
@@ -251,24 +252,24 @@ impl GroupLog {
     }
 }
 
-fn purged(store: &LogStore, group: GroupId) -> Result<Option<RaftLogId>, Error> {
-    let Some(record) = store.record(group, Record::Purged)? else { return Ok(None) };
+fn purged(store: &LogStore, group: GroupId) -> Result<Option<RaftLogId>, RaftGroupError> {
+    let Some(record) = store.record(group, MetaKey::Purged)? else { return Ok(None) };
     Ok(Some(codec::log_id_from_msg(&codec::unframe::<LogIdMsg>("purge marker", record)?)?))
 }
 
 /// Where the group's log on disk ends, whether its last entry is still there or purged.
-pub(crate) fn end(store: &LogStore, group: GroupId) -> Result<Option<RaftLogId>, Error> {
+pub(crate) fn end(store: &LogStore, group: GroupId) -> Result<Option<RaftLogId>, RaftGroupError> {
     let (start, end) = keys::group_range(group);
     let newest = store.read(|disk| disk.last(keys::LOG, &start, &end))?;
     let newest = newest.map(|(key, value)| decode(&key, &value)).transpose()?;
     Ok(newest.map(|entry| entry.log_id).max(purged(store, group)?))
 }
 
-fn decode(key: &[u8], value: &[u8]) -> Result<RaftEntry, Error> {
+fn decode(key: &[u8], value: &[u8]) -> Result<RaftEntry, RaftGroupError> {
     let msg: EntryMsg = codec::unframe("log entry", Bytes::copy_from_slice(value))?;
     let entry = codec::entry_from_msg(msg)?;
     if keys::entry_index(key) != Some(entry.log_id.index) {
-        return Err(Error::corrupt(
+        return Err(RaftGroupError::corrupt(
             "log entry",
             format!("it is at the wrong position: {}", entry.log_id),
         ));
@@ -280,12 +281,12 @@ fn decode(key: &[u8], value: &[u8]) -> Result<RaftEntry, Error> {
 pub(crate) struct LogStorage {
     log: Arc<GroupLog>,
     gate: Option<watch::Receiver<u64>>,
-    committed: CommittedId,
+    committed: CommittedIdStorage,
 }
 
 /// Whether the id of the last committed entry is kept on disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum CommittedId {
+pub(crate) enum CommittedIdStorage {
     /// The state machine starts from an old snapshot and replays up to it.
     Kept,
     /// The state machine persists where it is.
@@ -299,7 +300,7 @@ impl LogStorage {
     pub(crate) fn new(
         log: Arc<GroupLog>,
         gate: Option<watch::Receiver<u64>>,
-        committed: CommittedId,
+        committed: CommittedIdStorage,
     ) -> LogStorage {
         LogStorage { log, gate, committed }
     }
@@ -308,11 +309,11 @@ impl LogStorage {
 /// Reads a log on behalf of a replication task.
 pub(crate) struct LogReader(Arc<GroupLog>);
 
-fn read_error(error: Error) -> StorageError {
+fn read_error(error: RaftGroupError) -> StorageError {
     StorageIOError::read_logs(&error).into()
 }
 
-fn write_error(error: Error) -> StorageError {
+fn write_error(error: RaftGroupError) -> StorageError {
     StorageIOError::write_logs(&error).into()
 }
 
@@ -374,8 +375,8 @@ impl RaftLogStorage<Types> for LogStorage {
 
     async fn save_vote(&mut self, vote: &RaftVote) -> Result<(), StorageError> {
         let value = codec::frame(&codec::vote_to_msg(vote));
-        let op = Op::put_record(self.log.group, Record::Vote, value);
-        let written = self.log.store.write(vec![op], Sync::Yes).await;
+        let op = WriteOp::put_record(self.log.group, MetaKey::Vote, value);
+        let written = self.log.store.write(vec![op], SyncMode::Yes).await;
         written.map_err(|error| StorageIOError::write_vote(&error).into())
     }
 
@@ -387,16 +388,18 @@ impl RaftLogStorage<Types> for LogStorage {
     }
 
     async fn save_committed(&mut self, committed: Option<RaftLogId>) -> Result<(), StorageError> {
-        let (CommittedId::Kept, Some(id)) = (self.committed, committed) else { return Ok(()) };
+        let (CommittedIdStorage::Kept, Some(id)) = (self.committed, committed) else {
+            return Ok(());
+        };
         let value = codec::frame(&codec::log_id_to_msg(id));
-        let op = Op::put_record(self.log.group, Record::Committed, value);
+        let op = WriteOp::put_record(self.log.group, MetaKey::Committed, value);
         self.log.store.write_later(vec![op]).map_err(write_error)
     }
 
     async fn read_committed(&mut self) -> Result<Option<RaftLogId>, StorageError> {
         match self.committed {
-            CommittedId::Kept => self.log.committed().map_err(read_error),
-            CommittedId::NotNeeded => Ok(None),
+            CommittedIdStorage::Kept => self.log.committed().map_err(read_error),
+            CommittedIdStorage::NotNeeded => Ok(None),
         }
     }
 
@@ -419,7 +422,9 @@ impl RaftLogStorage<Types> for LogStorage {
         if let Some(gate) = &mut self.gate
             && gate.wait_for(|reached| *reached >= upto.index).await.is_err()
         {
-            return Err(write_error(Error::Invalid("the state machine has stopped".to_owned())));
+            return Err(write_error(RaftGroupError::Invalid(
+                "the state machine has stopped".to_owned(),
+            )));
         }
         self.log.purge(upto).await.map_err(write_error)
     }

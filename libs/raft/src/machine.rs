@@ -10,13 +10,13 @@ use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
-use crate::error::Error;
+use crate::error::RaftGroupError;
 use crate::ids::{GroupId, LogId};
 use crate::runtime;
 use crate::store::LogStore;
 use crate::types::{
-    Command, RaftEntry, RaftLogId, Reply, Snapshot, SnapshotMeta, StorageError, StorageIOError,
-    StoredMembership, Types,
+    ApplyResponse, EntryPayloadCommand, RaftEntry, RaftLogId, Snapshot, SnapshotMeta, StorageError,
+    StorageIOError, StoredMembership, Types,
 };
 
 /// What a group replicates into, on every replica the same.
@@ -34,21 +34,21 @@ pub trait StateMachine: Send + Sync + 'static {
     /// Replaces the state by that of a snapshot.
     ///
     /// # Errors
-    /// [`Error::Corrupt`] if the bytes are not a snapshot; the replica stops.
-    fn restore(&mut self, snapshot: &[u8]) -> Result<(), Error>;
+    /// [`RaftGroupError::Corrupt`] if the bytes are not a snapshot; the replica stops.
+    fn restore(&mut self, snapshot: &[u8]) -> Result<(), RaftGroupError>;
 
     /// Whether this process can continue with the state; checked after each command and snapshot.
     /// If not, the replica stops, and another release can continue from here.
     ///
     /// # Errors
-    /// [`Error::Unable`] with the reason.
-    fn check(&self) -> Result<(), Error> {
+    /// [`RaftGroupError::Unable`] with the reason.
+    fn check(&self) -> Result<(), RaftGroupError> {
         Ok(())
     }
 }
 
 /// A [`StateMachine`] under openraft's control.
-pub(crate) struct Machine<S> {
+pub(crate) struct StateMachineAdapter<S> {
     store: Arc<LogStore>,
     group: GroupId,
     state: Arc<RwLock<S>>,
@@ -59,13 +59,13 @@ pub(crate) struct Machine<S> {
     saving: Arc<tokio::sync::Mutex<()>>,
 }
 
-impl<S: StateMachine> Machine<S> {
+impl<S: StateMachine> StateMachineAdapter<S> {
     /// Loads the last snapshot into `state`; openraft replays the log behind it.
     pub(crate) async fn open(
         store: Arc<LogStore>,
         group: GroupId,
         state: Arc<RwLock<S>>,
-    ) -> Result<Machine<S>, Error> {
+    ) -> Result<StateMachineAdapter<S>, RaftGroupError> {
         let (from, to) = (Arc::clone(&store), Arc::clone(&state));
         let meta = runtime::blocking(move || match from.load_snapshot(group)? {
             Some((meta, bytes)) => {
@@ -76,7 +76,7 @@ impl<S: StateMachine> Machine<S> {
             None => Ok(SnapshotMeta::default()),
         })
         .await?;
-        Ok(Machine {
+        Ok(StateMachineAdapter {
             store,
             group,
             state,
@@ -88,26 +88,26 @@ impl<S: StateMachine> Machine<S> {
     }
 
     /// The index up to which the state is current.
-    pub(crate) fn reached(&self) -> watch::Receiver<u64> {
+    pub(crate) fn applied_index(&self) -> watch::Receiver<u64> {
         self.reached.subscribe()
     }
 
     #[allow(clippy::result_large_err, reason = "what the traits of openraft return")]
-    fn apply_one(&mut self, entry: RaftEntry) -> Result<Reply, StorageError> {
+    fn apply_one(&mut self, entry: RaftEntry) -> Result<ApplyResponse, StorageError> {
         let log_id = entry.log_id;
         self.applied = Some(log_id);
         let reply = match entry.payload {
-            EntryPayload::Blank => Reply::none(),
+            EntryPayload::Blank => ApplyResponse::none(),
             EntryPayload::Normal(command) => match command {
-                Command::Data(data) => {
-                    Reply::new(self.state.write().apply(entry.log_id.into(), data))
+                EntryPayloadCommand::Data(data) => {
+                    ApplyResponse::new(self.state.write().apply(entry.log_id.into(), data))
                 }
                 // Only shard groups propose it.
-                Command::Flushed(_) => Reply::none(),
+                EntryPayloadCommand::Flushed(_) => ApplyResponse::none(),
             },
             EntryPayload::Membership(membership) => {
                 self.membership = StoredMembership::new(Some(entry.log_id), membership);
-                Reply::none()
+                ApplyResponse::none()
             }
         };
         self.state.read().check().map_err(|error| StorageIOError::apply(log_id, &error))?;
@@ -115,8 +115,8 @@ impl<S: StateMachine> Machine<S> {
     }
 }
 
-impl<S: StateMachine> RaftStateMachine<Types> for Machine<S> {
-    type SnapshotBuilder = Builder;
+impl<S: StateMachine> RaftStateMachine<Types> for StateMachineAdapter<S> {
+    type SnapshotBuilder = MachineSnapshotBuilder;
 
     async fn applied_state(
         &mut self,
@@ -125,7 +125,7 @@ impl<S: StateMachine> RaftStateMachine<Types> for Machine<S> {
     }
 
     #[allow(clippy::result_large_err, reason = "what the traits of openraft return")]
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<Reply>, StorageError>
+    async fn apply<I>(&mut self, entries: I) -> Result<Vec<ApplyResponse>, StorageError>
     where
         I: IntoIterator<Item = RaftEntry> + OptionalSend,
         I::IntoIter: OptionalSend,
@@ -136,14 +136,14 @@ impl<S: StateMachine> RaftStateMachine<Types> for Machine<S> {
     }
 
     /// The state is taken here, between two applies; what is left to the builder is the disk.
-    async fn get_snapshot_builder(&mut self) -> Builder {
+    async fn get_snapshot_builder(&mut self) -> MachineSnapshotBuilder {
         let state = Arc::clone(&self.state);
         let meta = SnapshotMeta {
             last_log_id: self.applied,
             last_membership: self.membership.clone(),
             snapshot_id: snapshot_id(self.applied),
         };
-        Builder {
+        MachineSnapshotBuilder {
             store: Arc::clone(&self.store),
             group: self.group,
             saving: Arc::clone(&self.saving),
@@ -161,7 +161,8 @@ impl<S: StateMachine> RaftStateMachine<Types> for Machine<S> {
         meta: &SnapshotMeta,
         snapshot: Box<Cursor<Vec<u8>>>,
     ) -> Result<(), StorageError> {
-        let failed = |error: Error| StorageIOError::write_snapshot(Some(meta.signature()), &error);
+        let failed =
+            |error: RaftGroupError| StorageIOError::write_snapshot(Some(meta.signature()), &error);
         let state = Arc::clone(&self.state);
         let bytes = snapshot.into_inner();
         let restored = runtime::blocking(move || {
@@ -192,17 +193,17 @@ pub(crate) fn snapshot_id(last: Option<RaftLogId>) -> String {
     last.map_or_else(|| "empty".to_owned(), |id| LogId::from(id).to_string())
 }
 
-/// Saves a state that was taken from a [`Machine`].
-pub(crate) struct Builder {
+/// Saves a state that was taken from a [`StateMachineAdapter`].
+pub(crate) struct MachineSnapshotBuilder {
     store: Arc<LogStore>,
     group: GroupId,
     saving: Arc<tokio::sync::Mutex<()>>,
     meta: SnapshotMeta,
-    bytes: Result<Vec<u8>, Error>,
+    bytes: Result<Vec<u8>, RaftGroupError>,
 }
 
-impl Builder {
-    async fn build(&mut self) -> Result<Snapshot, Error> {
+impl MachineSnapshotBuilder {
+    async fn build(&mut self) -> Result<Snapshot, RaftGroupError> {
         let bytes = std::mem::replace(&mut self.bytes, Ok(Vec::new()))?;
         let saving = self.saving.lock().await;
         // A newer one may have been installed meanwhile.
@@ -215,7 +216,7 @@ impl Builder {
     }
 }
 
-impl RaftSnapshotBuilder<Types> for Builder {
+impl RaftSnapshotBuilder<Types> for MachineSnapshotBuilder {
     async fn build_snapshot(&mut self) -> Result<Snapshot, StorageError> {
         let signature = Some(self.meta.signature());
         let built = self.build().await;

@@ -7,15 +7,15 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use clew_model::ErrorKind;
-use clew_node::rpc::Pool;
-use clew_node::{Clock, Problem};
+use clew_net::rpc::ChannelPool;
 use clew_proto::raft::v1::raft_service_client::RaftServiceClient;
 use clew_proto::raft::v1::raft_service_server::{RaftService, RaftServiceServer};
 use clew_proto::raft::v1::{CallRequest, CallResponse};
+use clew_runtime::{Clock, ServiceError};
 use tonic::{Request, Response, Status};
 
-use crate::error::Error;
-use crate::host::Host;
+use crate::error::RaftGroupError;
+use crate::host::RaftHost;
 use crate::ids::{GroupId, NodeAddr};
 use crate::transport::Transport;
 use crate::wire::MESSAGE_BYTES_MAX;
@@ -28,38 +28,39 @@ const FRAMING_BYTES: usize = 1 << 10;
 pub const MESSAGE_DEADLINE: Duration = Duration::from_secs(30);
 
 /// Finds the `host:port` of a replica's node, if it is known now.
-pub type Addresses = Arc<dyn Fn(GroupId, &NodeAddr) -> Option<String> + Send + Sync>;
+pub type AddressResolver = Arc<dyn Fn(GroupId, &NodeAddr) -> Option<String> + Send + Sync>;
 
 /// Sends messages to the replicas of other processes.
 #[derive(Clone)]
-pub struct Peers {
-    pool: Pool,
-    addresses: Addresses,
+pub struct PeerTransport {
+    pool: ChannelPool,
+    addresses: AddressResolver,
     clock: Clock,
 }
 
-impl Peers {
+impl PeerTransport {
     /// A transport over the connections of `pool`.
-    pub fn new(pool: Pool, addresses: Addresses, clock: Clock) -> Peers {
-        Peers { pool, addresses, clock }
+    pub fn new(pool: ChannelPool, addresses: AddressResolver, clock: Clock) -> PeerTransport {
+        PeerTransport { pool, addresses, clock }
     }
 }
 
-impl std::fmt::Debug for Peers {
+impl std::fmt::Debug for PeerTransport {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Peers")
     }
 }
 
 #[async_trait]
-impl Transport for Peers {
+impl Transport for PeerTransport {
     async fn send(
         &self,
         target: &NodeAddr,
         group: GroupId,
         request: Bytes,
-    ) -> Result<Bytes, Error> {
-        let unreachable = |reason: String| Error::Unreachable { target: target.clone(), reason };
+    ) -> Result<Bytes, RaftGroupError> {
+        let unreachable =
+            |reason: String| RaftGroupError::Unreachable { target: target.clone(), reason };
         let addr = (self.addresses)(group, target)
             .ok_or_else(|| unreachable("its address is unknown".to_owned()))?;
         let channel = self.pool.get(&addr).map_err(|problem| unreachable(problem.message))?;
@@ -78,11 +79,11 @@ impl Transport for Peers {
 
 /// Hands the messages of other processes to the replicas of this one.
 #[derive(Debug, Clone)]
-pub struct PeerServer(Host);
+pub struct PeerServer(RaftHost);
 
 impl PeerServer {
     /// The gRPC service over the replicas of `host`.
-    pub fn server(host: Host) -> RaftServiceServer<PeerServer> {
+    pub fn server(host: RaftHost) -> RaftServiceServer<PeerServer> {
         RaftServiceServer::new(PeerServer(host))
             .max_decoding_message_size(MESSAGE_BYTES_MAX + FRAMING_BYTES)
             .max_encoding_message_size(MESSAGE_BYTES_MAX + FRAMING_BYTES)
@@ -94,12 +95,13 @@ impl RaftService for PeerServer {
     async fn call(&self, request: Request<CallRequest>) -> Result<Response<CallResponse>, Status> {
         let CallRequest { group, message } = request.into_inner();
         let Some(group) = GroupId::from_bytes(&group) else {
-            let problem = Problem::new(ErrorKind::Invalid, "raft_group", "unknown kind of group");
+            let problem =
+                ServiceError::new(ErrorKind::Invalid, "raft_group", "unknown kind of group");
             return Err(problem.into());
         };
         let answer = self.0.handle(group, message).await.map_err(|error| {
             tracing::debug!(%group, %error, "refused a message from another node");
-            Status::from(Problem::new(error.kind(), "raft", error.to_string()))
+            Status::from(ServiceError::new(error.kind(), "raft", error.to_string()))
         })?;
         Ok(Response::new(CallResponse { message: answer }))
     }

@@ -4,11 +4,11 @@
 
 use std::time::Duration;
 
-use clew_node::{Process, Rng, process};
+use clew_runtime::{Process, Rng, process};
 use openraft::{AsyncRuntime, OptionalSend, TokioInstant, TokioRuntime};
 use rand_core::RngCore;
 
-use crate::error::Error;
+use crate::error::RaftGroupError;
 
 /// Starts the log's writer: a thread of its own, since it spends its life in synced writes.
 #[cfg(feature = "rocksdb")]
@@ -16,25 +16,25 @@ use crate::error::Error;
 pub(crate) fn start_thread(
     name: &str,
     work: impl FnOnce() + Send + 'static,
-) -> Result<std::thread::JoinHandle<()>, Error> {
+) -> Result<std::thread::JoinHandle<()>, RaftGroupError> {
     let builder = std::thread::Builder::new().name(name.to_owned());
-    builder
-        .spawn(work)
-        .map_err(|error| Error::Database(format!("cannot start a thread for {name}: {error}")))
+    builder.spawn(work).map_err(|error| {
+        RaftGroupError::Database(format!("cannot start a thread for {name}: {error}"))
+    })
 }
 
 /// Runs a read of the database on a blocking thread; in a simulation here and now. Not on the
 /// shared compute pool: an index build there must not delay replication.
 #[allow(clippy::disallowed_methods, reason = "replication must not queue behind heavy work")]
 pub(crate) async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, Error> + Send + 'static,
-) -> Result<T, Error> {
+    work: impl FnOnce() -> Result<T, RaftGroupError> + Send + 'static,
+) -> Result<T, RaftGroupError> {
     if Process::current().is_some() {
         return work();
     }
     match tokio::task::spawn_blocking(work).await {
         Ok(result) => result,
-        Err(error) => Err(Error::Database(format!("a read was interrupted: {error}"))),
+        Err(error) => Err(RaftGroupError::Database(format!("a read was interrupted: {error}"))),
     }
 }
 
@@ -49,9 +49,9 @@ pub(crate) fn detach(future: impl Future<Output = ()> + Send + 'static) {
 /// What openraft runs on: tokio, but for tasks, which belong to the process of the task that starts
 /// them, and for chance, which is the process's.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Runtime;
+pub(crate) struct RaftRuntime;
 
-impl AsyncRuntime for Runtime {
+impl AsyncRuntime for RaftRuntime {
     type JoinError = <TokioRuntime as AsyncRuntime>::JoinError;
     type JoinHandle<T: OptionalSend + 'static> = <TokioRuntime as AsyncRuntime>::JoinHandle<T>;
     type Sleep = <TokioRuntime as AsyncRuntime>::Sleep;
@@ -59,7 +59,7 @@ impl AsyncRuntime for Runtime {
     type TimeoutError = <TokioRuntime as AsyncRuntime>::TimeoutError;
     type Timeout<R, T: Future<Output = R> + OptionalSend> =
         <TokioRuntime as AsyncRuntime>::Timeout<R, T>;
-    type ThreadLocalRng = Dice;
+    type ThreadLocalRng = ElectionRng;
     type OneshotSender<T: OptionalSend> = <TokioRuntime as AsyncRuntime>::OneshotSender<T>;
     type OneshotReceiverError = <TokioRuntime as AsyncRuntime>::OneshotReceiverError;
     type OneshotReceiver<T: OptionalSend> = <TokioRuntime as AsyncRuntime>::OneshotReceiver<T>;
@@ -98,8 +98,8 @@ impl AsyncRuntime for Runtime {
         TokioRuntime::is_panic(join_error)
     }
 
-    fn thread_rng() -> Dice {
-        Dice(Process::current().map_or_else(Rng::from_os, |process| process.rng()))
+    fn thread_rng() -> ElectionRng {
+        ElectionRng(Process::current().map_or_else(Rng::from_os, |process| process.rng()))
     }
 
     fn oneshot<T: OptionalSend>() -> (Self::OneshotSender<T>, Self::OneshotReceiver<T>) {
@@ -108,9 +108,9 @@ impl AsyncRuntime for Runtime {
 }
 
 /// Chance for openraft, which draws an election timeout once per replica and start.
-pub(crate) struct Dice(Rng);
+pub(crate) struct ElectionRng(Rng);
 
-impl RngCore for Dice {
+impl RngCore for ElectionRng {
     fn next_u32(&mut self) -> u32 {
         u32::try_from(self.0.next_u64() >> 32).unwrap_or(u32::MAX)
     }

@@ -11,21 +11,21 @@ use std::io::Cursor;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clew_model::planted;
+use clew_model::inject_bug;
 use openraft::storage::RaftStateMachine;
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
 use crate::codec::{self, LogIdMsg, StoredMembershipMsg};
-use crate::error::Error;
+use crate::error::RaftGroupError;
 use crate::ids::{GroupId, LogId};
 use crate::machine::snapshot_id;
-use crate::store::keys::Record;
-use crate::store::{LogStore, Op, Sync};
+use crate::store::keys::MetaKey;
+use crate::store::{LogStore, SyncMode, WriteOp};
 use crate::types::{
-    Command, RaftEntry, RaftLogId, Reply, Snapshot, SnapshotMeta, StorageError, StorageIOError,
-    StoredMembership, Types,
+    ApplyResponse, EntryPayloadCommand, RaftEntry, RaftLogId, Snapshot, SnapshotMeta, StorageError,
+    StorageIOError, StoredMembership, Types,
 };
 
 /// Where a replica of a shard stands.
@@ -53,19 +53,19 @@ impl ShardState {
         self.watermark.map(LogId::from)
     }
 
-    fn apply(&mut self, entry: RaftEntry) -> Reply {
+    fn apply(&mut self, entry: RaftEntry) -> ApplyResponse {
         self.applied = Some(entry.log_id);
         match entry.payload {
-            EntryPayload::Blank => Reply::none(),
+            EntryPayload::Blank => ApplyResponse::none(),
             EntryPayload::Membership(membership) => {
                 self.memberships.push(StoredMembership::new(Some(entry.log_id), membership));
-                Reply::none()
+                ApplyResponse::none()
             }
             EntryPayload::Normal(command) => match command {
-                Command::Data(_) => Reply::none(),
-                Command::Flushed(id) => {
+                EntryPayloadCommand::Data(_) => ApplyResponse::none(),
+                EntryPayloadCommand::Flushed(id) => {
                     self.flushed(id.into(), entry.log_id);
-                    Reply::new(self.watermark())
+                    ApplyResponse::new(self.watermark())
                 }
             },
         }
@@ -88,10 +88,8 @@ impl ShardState {
 
     fn at_watermark(&self) -> Option<ShardState> {
         let watermark = self.watermark?;
-        let in_force = match planted("bug::members_of_now") {
-            true => self.memberships.last(),
-            false => self.memberships.first(),
-        };
+        let in_force = self.memberships.first();
+        inject_bug!("bug::members_of_now", let in_force = self.memberships.last());
         Some(ShardState {
             applied: Some(watermark),
             watermark: Some(watermark),
@@ -117,7 +115,7 @@ impl ShardState {
         })
     }
 
-    pub(crate) fn decode(bytes: Bytes) -> Result<ShardState, Error> {
+    pub(crate) fn decode(bytes: Bytes) -> Result<ShardState, RaftGroupError> {
         let msg: ShardStateMsg = codec::unframe("shard state", bytes)?;
         let memberships = msg.memberships.into_iter().map(codec::stored_membership_from_msg);
         let state = ShardState {
@@ -126,10 +124,13 @@ impl ShardState {
             memberships: memberships.collect::<Result<_, _>>()?,
         };
         if state.watermark > state.applied {
-            return Err(Error::corrupt("shard state", "its watermark is above its last entry"));
+            return Err(RaftGroupError::corrupt(
+                "shard state",
+                "its watermark is above its last entry",
+            ));
         }
         if state.memberships.last().is_some_and(|last| *last.log_id() > state.applied) {
-            return Err(Error::corrupt(
+            return Err(RaftGroupError::corrupt(
                 "shard state",
                 "it has members that are newer than its last entry",
             ));
@@ -148,8 +149,11 @@ pub(crate) struct ShardMachine {
 }
 
 impl ShardMachine {
-    pub(crate) fn open(store: Arc<LogStore>, group: GroupId) -> Result<ShardMachine, Error> {
-        let state = match store.record(group, Record::Shard)? {
+    pub(crate) fn open(
+        store: Arc<LogStore>,
+        group: GroupId,
+    ) -> Result<ShardMachine, RaftGroupError> {
+        let state = match store.record(group, MetaKey::Shard)? {
             Some(record) => ShardState::decode(record)?,
             None => ShardState::default(),
         };
@@ -166,7 +170,7 @@ impl ShardMachine {
         Arc::clone(&self.state)
     }
 
-    pub(crate) fn reached(&self) -> watch::Receiver<u64> {
+    pub(crate) fn applied_index(&self) -> watch::Receiver<u64> {
         self.reached.subscribe()
     }
 
@@ -174,8 +178,8 @@ impl ShardMachine {
         self.watermark.subscribe()
     }
 
-    fn save(&self) -> Op {
-        Op::put_record(self.group, Record::Shard, self.state.read().encode())
+    fn save(&self) -> WriteOp {
+        WriteOp::put_record(self.group, MetaKey::Shard, self.state.read().encode())
     }
 
     fn publish(&self) {
@@ -197,7 +201,7 @@ impl RaftStateMachine<Types> for ShardMachine {
         Ok((state.applied, state.current_membership()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<Reply>, StorageError>
+    async fn apply<I>(&mut self, entries: I) -> Result<Vec<ApplyResponse>, StorageError>
     where
         I: IntoIterator<Item = RaftEntry> + OptionalSend,
         I::IntoIter: OptionalSend,
@@ -226,15 +230,18 @@ impl RaftStateMachine<Types> for ShardMachine {
         meta: &SnapshotMeta,
         snapshot: Box<Cursor<Vec<u8>>>,
     ) -> Result<(), StorageError> {
-        let failed = |error: Error| StorageIOError::write_snapshot(Some(meta.signature()), &error);
+        let failed =
+            |error: RaftGroupError| StorageIOError::write_snapshot(Some(meta.signature()), &error);
         let state = ShardState::decode(snapshot.into_inner().into()).map_err(failed)?;
         if state.applied != meta.last_log_id || state.current_membership() != meta.last_membership {
-            return Err(
-                failed(Error::corrupt("shard state", "it does not match its description")).into()
-            );
+            return Err(failed(RaftGroupError::corrupt(
+                "shard state",
+                "it does not match its description",
+            ))
+            .into());
         }
         *self.state.write() = state;
-        self.store.write(vec![self.save()], Sync::Yes).await.map_err(failed)?;
+        self.store.write(vec![self.save()], SyncMode::Yes).await.map_err(failed)?;
         self.publish();
         Ok(())
     }
@@ -250,7 +257,7 @@ pub(crate) struct WatermarkSnapshot(Option<Snapshot>);
 impl RaftSnapshotBuilder<Types> for WatermarkSnapshot {
     async fn build_snapshot(&mut self) -> Result<Snapshot, StorageError> {
         self.0.take().ok_or_else(|| {
-            let error = Error::corrupt("shard state", "purged without a watermark");
+            let error = RaftGroupError::corrupt("shard state", "purged without a watermark");
             StorageIOError::read_snapshot(None, &error).into()
         })
     }

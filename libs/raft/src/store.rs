@@ -1,4 +1,4 @@
-//! The one log database of a process: every group's entries, votes and markers on one [`Disk`] with
+//! The one log database of a process: every group's entries, votes and markers on one [`KeyValueStore`] with
 //! one write-ahead log, so that what was written earlier is never newer than what was written
 //! later. The disk is RocksDB's (`rocks`), or one in memory that a simulation can crash
 //! (`simulated`).
@@ -10,10 +10,10 @@
 
 mod disk;
 pub(crate) mod keys;
-mod plant;
 mod removed;
 #[cfg(feature = "rocksdb")]
 mod rocks;
+mod seed_group;
 #[cfg(feature = "test-support")]
 mod simulated;
 pub(crate) mod snapshots;
@@ -25,18 +25,18 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use bytes::Bytes;
-use clew_node::Deps;
+use clew_runtime::Deps;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{mpsc, oneshot, watch};
 
-pub(crate) use self::disk::Disk;
-use self::keys::Record;
-pub(crate) use self::removed::Removed;
+pub(crate) use self::disk::KeyValueStore;
+use self::keys::MetaKey;
+pub(crate) use self::removed::RemovedReplica;
 #[cfg(feature = "test-support")]
 pub use self::simulated::SimulatedDisk;
-use self::writer::{Job, Meters};
-pub(crate) use self::writer::{Op, Sync};
-use crate::error::Error;
+use self::writer::{LogWriterMetrics, WriteJob};
+pub(crate) use self::writer::{SyncMode, WriteOp};
+use crate::error::RaftGroupError;
 use crate::ids::{GroupId, ReplicaId};
 #[cfg(feature = "rocksdb")]
 use crate::runtime;
@@ -73,17 +73,17 @@ impl Default for LogOptions {
 
 /// The log database. One per process.
 pub struct LogStore {
-    inner: Arc<Inner>,
-    queue: Mutex<Option<mpsc::UnboundedSender<Job>>>,
+    inner: Arc<LogStoreInner>,
+    queue: Mutex<Option<mpsc::UnboundedSender<WriteJob>>>,
     writer: Mutex<Option<JoinHandle<()>>>,
 }
 
 /// What the handle and the writer share.
-struct Inner {
+struct LogStoreInner {
     /// `None` once closed, so that the directory's lock is free when `close` returns.
-    disk: RwLock<Option<Box<dyn Disk>>>,
+    disk: RwLock<Option<Box<dyn KeyValueStore>>>,
     failed: watch::Sender<Option<String>>,
-    meters: Meters,
+    meters: LogWriterMetrics,
     #[cfg(test)]
     fail_next_write: std::sync::atomic::AtomicBool,
 }
@@ -92,11 +92,16 @@ impl LogStore {
     /// Opens the database in `path`, or makes it, and starts its writer.
     ///
     /// # Errors
-    /// [`Error::Corrupt`] if synced data is damaged, [`Error::Database`] if it can not be opened
+    /// [`RaftGroupError::Corrupt`] if synced data is damaged, [`RaftGroupError::Database`] if it can not be opened
     /// (it may be open in another process).
     #[cfg(feature = "rocksdb")]
-    pub fn open(path: &Path, options: &LogOptions, deps: &Deps) -> Result<Arc<LogStore>, Error> {
-        let (store, mut jobs) = LogStore::over(Box::new(rocks::Rocks::open(path, options)?), deps);
+    pub fn open(
+        path: &Path,
+        options: &LogOptions,
+        deps: &Deps,
+    ) -> Result<Arc<LogStore>, RaftGroupError> {
+        let (store, mut jobs) =
+            LogStore::with_disk(Box::new(rocks::RocksDbStore::open(path, options)?), deps);
         let worker = Arc::clone(&store.inner);
         let thread = runtime::start_thread("clew-raft-log", move || worker.run(&mut jobs))?;
         *store.writer.lock() = Some(thread);
@@ -107,17 +112,20 @@ impl LogStore {
     #[cfg(feature = "test-support")]
     pub fn simulated(disk: &SimulatedDisk, deps: &Deps) -> Arc<LogStore> {
         let opened = disk.open();
-        let (store, jobs) = LogStore::over(Box::new(opened.clone()), deps);
+        let (store, jobs) = LogStore::with_disk(Box::new(opened.clone()), deps);
         let (worker, clock) = (Arc::clone(&store.inner), deps.clock.clone());
         deps.tasks.spawn(async move { worker.run_simulated(jobs, opened, clock).await });
         store
     }
 
-    fn over(disk: Box<dyn Disk>, deps: &Deps) -> (Arc<LogStore>, mpsc::UnboundedReceiver<Job>) {
-        let inner = Arc::new(Inner {
+    fn with_disk(
+        disk: Box<dyn KeyValueStore>,
+        deps: &Deps,
+    ) -> (Arc<LogStore>, mpsc::UnboundedReceiver<WriteJob>) {
+        let inner = Arc::new(LogStoreInner {
             disk: RwLock::new(Some(disk)),
             failed: watch::Sender::new(None),
-            meters: Meters::new(deps),
+            meters: LogWriterMetrics::new(deps),
             #[cfg(test)]
             fail_next_write: std::sync::atomic::AtomicBool::new(false),
         });
@@ -130,13 +138,13 @@ impl LogStore {
     /// The groups that have a replica on this disk.
     ///
     /// # Errors
-    /// [`Error::Database`], [`Error::Corrupt`], or [`Error::Closed`].
-    pub fn groups_on_disk(&self) -> Result<Vec<(GroupId, ReplicaId)>, Error> {
+    /// [`RaftGroupError::Database`], [`RaftGroupError::Corrupt`], or [`RaftGroupError::Closed`].
+    pub fn groups_on_disk(&self) -> Result<Vec<(GroupId, ReplicaId)>, RaftGroupError> {
         self.read(|disk| {
             let mut found = Vec::new();
-            let (start, end) = keys::everything();
+            let (start, end) = keys::full_range();
             disk.scan(keys::META, &start, &end, &mut |key, value| {
-                if let Some(group) = keys::record_group(key, Record::Replica) {
+                if let Some(group) = keys::record_group(key, MetaKey::Replica) {
                     found.push((group, replica_from_bytes(value)?));
                 }
                 Ok(true)
@@ -164,57 +172,65 @@ impl LogStore {
     /// Reads from the database.
     pub(crate) fn read<T>(
         &self,
-        work: impl FnOnce(&dyn Disk) -> Result<T, Error>,
-    ) -> Result<T, Error> {
-        work(self.inner.disk.read().as_deref().ok_or(Error::Closed)?)
+        work: impl FnOnce(&dyn KeyValueStore) -> Result<T, RaftGroupError>,
+    ) -> Result<T, RaftGroupError> {
+        work(self.inner.disk.read().as_deref().ok_or(RaftGroupError::Closed)?)
     }
 
     /// Queues a write and waits until it is done (and on disk, if synced).
-    pub(crate) async fn write(&self, ops: Vec<Op>, sync: Sync) -> Result<(), Error> {
+    pub(crate) async fn write(
+        &self,
+        ops: Vec<WriteOp>,
+        sync: SyncMode,
+    ) -> Result<(), RaftGroupError> {
         let (done, written) = oneshot::channel();
-        self.submit(Job { ops, sync, done: Some(done) })?;
-        written.await.map_err(|_| Error::Closed)?
+        self.submit(WriteJob { ops, sync, done: Some(done) })?;
+        written.await.map_err(|_| RaftGroupError::Closed)?
     }
 
     /// Queues a write that nobody waits for and a crash may lose. It is ordered before every write
     /// queued later.
-    pub(crate) fn write_later(&self, ops: Vec<Op>) -> Result<(), Error> {
-        self.submit(Job { ops, sync: Sync::No, done: None })
+    pub(crate) fn write_later(&self, ops: Vec<WriteOp>) -> Result<(), RaftGroupError> {
+        self.submit(WriteJob { ops, sync: SyncMode::No, done: None })
     }
 
-    fn submit(&self, job: Job) -> Result<(), Error> {
+    fn submit(&self, job: WriteJob) -> Result<(), RaftGroupError> {
         if let Some(reason) = self.inner.failed.borrow().as_ref() {
-            return Err(Error::StoreFailed(reason.clone()));
+            return Err(RaftGroupError::StoreFailed(reason.clone()));
         }
         let queue = self.queue.lock();
-        let queue = queue.as_ref().ok_or(Error::Closed)?;
-        queue.send(job).map_err(|_| Error::Closed)
+        let queue = queue.as_ref().ok_or(RaftGroupError::Closed)?;
+        queue.send(job).map_err(|_| RaftGroupError::Closed)
     }
 
     /// The value of one of a group's records.
-    pub(crate) fn record(&self, group: GroupId, record: Record) -> Result<Option<Bytes>, Error> {
-        self.read(|disk| disk.get(keys::META, &keys::record(group, record)))
+    pub(crate) fn record(
+        &self,
+        group: GroupId,
+        record: MetaKey,
+    ) -> Result<Option<Bytes>, RaftGroupError> {
+        self.read(|disk| disk.get(keys::META, &keys::meta_key(group, record)))
     }
 
     /// Drops everything of a group that is not open but what is `kept`, in one write.
-    async fn drop_group(&self, group: GroupId, kept: Vec<Op>) -> Result<(), Error> {
+    async fn drop_group(&self, group: GroupId, kept: Vec<WriteOp>) -> Result<(), RaftGroupError> {
         let (start, end) = keys::group_range(group);
-        let ranges = keys::FAMILIES.map(|family| Op::DeleteRange {
+        let ranges = keys::FAMILIES.map(|family| WriteOp::DeleteRange {
             family,
             start: start.clone(),
             end: end.clone(),
         });
-        self.write(ranges.into_iter().chain(kept).collect(), Sync::Yes).await?;
+        self.write(ranges.into_iter().chain(kept).collect(), SyncMode::Yes).await?;
         self.drop_files(start, end)
     }
 
     /// Deletes the files of the log that are inside a deleted range, so that compactions need not
     /// read them again. The deletion must be synced first, because a file is gone at once. Unlike
     /// the end of a deletion, `last` belongs to the range: a file that ends with it is deleted.
-    pub(crate) fn drop_files(&self, start: Vec<u8>, last: Vec<u8>) -> Result<(), Error> {
+    pub(crate) fn drop_files(&self, start: Vec<u8>, last: Vec<u8>) -> Result<(), RaftGroupError> {
         let dropped = self.read(|disk| disk.drop_files(keys::LOG, &start, &last));
         if let Err(error) = &dropped
-            && *error != Error::Closed
+            && *error != RaftGroupError::Closed
         {
             self.inner.fail(error);
         }
@@ -240,8 +256,9 @@ impl std::fmt::Debug for LogStore {
     }
 }
 
-fn replica_from_bytes(bytes: &[u8]) -> Result<ReplicaId, Error> {
-    let bytes = bytes.try_into().map_err(|_| Error::corrupt("replica id", "not 8 bytes"))?;
+fn replica_from_bytes(bytes: &[u8]) -> Result<ReplicaId, RaftGroupError> {
+    let bytes =
+        bytes.try_into().map_err(|_| RaftGroupError::corrupt("replica id", "not 8 bytes"))?;
     Ok(ReplicaId(u64::from_be_bytes(bytes)))
 }
 

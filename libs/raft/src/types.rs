@@ -8,18 +8,18 @@ use bytes::Bytes;
 use openraft::CommittedLeaderId;
 
 use crate::ids::{LogId, NodeAddr, ReplicaId};
-use crate::runtime::Runtime;
+use crate::runtime::RaftRuntime;
 
 openraft::declare_raft_types!(
     /// openraft's type configuration.
     pub(crate) Types:
-        D = Command,
-        R = Reply,
+        D = EntryPayloadCommand,
+        R = ApplyResponse,
         NodeId = u64,
         Node = NodeAddr,
         Entry = openraft::Entry<Types>,
         SnapshotData = std::io::Cursor<Vec<u8>>,
-        AsyncRuntime = Runtime,
+        AsyncRuntime = RaftRuntime,
 );
 
 pub(crate) type Raft = openraft::Raft<Types>;
@@ -35,7 +35,7 @@ pub(crate) type StorageIOError = openraft::StorageIOError<u64>;
 
 /// What an entry asks the state machine to do.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Command {
+pub(crate) enum EntryPayloadCommand {
     /// Opaque bytes of the group's owner.
     Data(Bytes),
     /// Everything up to this entry is in flushed objects.
@@ -43,15 +43,15 @@ pub(crate) enum Command {
 }
 
 /// The state machine's answer, its type erased on the way through openraft.
-pub(crate) struct Reply(Option<Box<dyn Any + Send + Sync>>);
+pub(crate) struct ApplyResponse(Option<Box<dyn Any + Send + Sync>>);
 
-impl Reply {
-    pub(crate) fn none() -> Reply {
-        Reply(None)
+impl ApplyResponse {
+    pub(crate) fn none() -> ApplyResponse {
+        ApplyResponse(None)
     }
 
-    pub(crate) fn new<T: Send + Sync + 'static>(value: T) -> Reply {
-        Reply(Some(Box::new(value)))
+    pub(crate) fn new<T: Send + Sync + 'static>(value: T) -> ApplyResponse {
+        ApplyResponse(Some(Box::new(value)))
     }
 
     pub(crate) fn downcast<T: 'static>(self) -> Option<T> {
@@ -59,7 +59,7 @@ impl Reply {
     }
 }
 
-impl fmt::Debug for Reply {
+impl fmt::Debug for ApplyResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(if self.0.is_some() { "Reply(some)" } else { "Reply(none)" })
     }

@@ -10,7 +10,7 @@ use openraft::raft::{
 use prost::Message;
 
 use crate::codec::{self, EntryMsg, LogIdMsg, SnapshotMetaMsg, VoteMsg};
-use crate::error::Error;
+use crate::error::RaftGroupError;
 use crate::ids::ReplicaId;
 use crate::types::{RaftVote, Types};
 
@@ -22,13 +22,13 @@ pub const MESSAGE_BYTES_MAX: usize = 56 << 20;
 
 /// A request with the replica it is meant for: an address may have passed to another one.
 #[derive(Debug)]
-pub(crate) struct Request {
+pub(crate) struct RaftRequest {
     pub(crate) to: ReplicaId,
-    pub(crate) call: Call,
+    pub(crate) call: RaftCall,
 }
 
 #[derive(Debug)]
-pub(crate) enum Call {
+pub(crate) enum RaftCall {
     Append(AppendEntriesRequest<Types>),
     Vote(VoteRequest<u64>),
     Snapshot(InstallSnapshotRequest<Types>),
@@ -38,7 +38,7 @@ pub(crate) enum Call {
     },
 }
 
-pub(crate) enum Answer {
+pub(crate) enum RaftResponse {
     Append(AppendEntriesResponse<u64>),
     Vote(VoteResponse<u64>),
     Snapshot(Result<InstallSnapshotResponse<u64>, InstallSnapshotError>),
@@ -59,7 +59,7 @@ enum CallMsg {
     #[prost(message, tag = "2")]
     Append(AppendMsg),
     #[prost(message, tag = "3")]
-    Vote(AskVoteMsg),
+    Vote(RequestVoteMsg),
     #[prost(message, tag = "4")]
     Snapshot(SnapshotChunkMsg),
     #[prost(bool, tag = "5")]
@@ -79,7 +79,7 @@ struct AppendMsg {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-struct AskVoteMsg {
+struct RequestVoteMsg {
     #[prost(message, optional, tag = "1")]
     vote: Option<VoteMsg>,
     #[prost(message, optional, tag = "2")]
@@ -101,13 +101,13 @@ struct SnapshotChunkMsg {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-struct AnswerMsg {
-    #[prost(oneof = "AnswerKindMsg", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
-    answer: Option<AnswerKindMsg>,
+struct ResponseMsg {
+    #[prost(oneof = "ResponseKindMsg", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
+    answer: Option<ResponseKindMsg>,
 }
 
 #[derive(Clone, PartialEq, prost::Oneof)]
-enum AnswerKindMsg {
+enum ResponseKindMsg {
     #[prost(bool, tag = "1")]
     Appended(bool),
     #[prost(message, tag = "2")]
@@ -117,7 +117,7 @@ enum AnswerKindMsg {
     #[prost(message, tag = "4")]
     HigherVote(VoteMsg),
     #[prost(message, tag = "5")]
-    Vote(VotedMsg),
+    Vote(VoteResponseMsg),
     #[prost(message, tag = "6")]
     Snapshot(VoteMsg),
     #[prost(message, tag = "7")]
@@ -127,7 +127,7 @@ enum AnswerKindMsg {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-struct VotedMsg {
+struct VoteResponseMsg {
     #[prost(message, optional, tag = "1")]
     vote: Option<VoteMsg>,
     #[prost(bool, tag = "2")]
@@ -146,62 +146,62 @@ struct MismatchMsg {
     got: u64,
 }
 
-impl Request {
+impl RaftRequest {
     pub(crate) fn encode(&self) -> Bytes {
         let call = match &self.call {
-            Call::Append(append) => CallMsg::Append(AppendMsg {
+            RaftCall::Append(append) => CallMsg::Append(AppendMsg {
                 vote: Some(codec::vote_to_msg(&append.vote)),
                 previous: append.prev_log_id.map(codec::log_id_to_msg),
                 entries: append.entries.iter().map(codec::entry_to_msg).collect(),
                 committed: append.leader_commit.map(codec::log_id_to_msg),
             }),
-            Call::Vote(vote) => CallMsg::Vote(AskVoteMsg {
+            RaftCall::Vote(vote) => CallMsg::Vote(RequestVoteMsg {
                 vote: Some(codec::vote_to_msg(&vote.vote)),
                 last: vote.last_log_id.map(codec::log_id_to_msg),
             }),
-            Call::Snapshot(chunk) => CallMsg::Snapshot(SnapshotChunkMsg {
+            RaftCall::Snapshot(chunk) => CallMsg::Snapshot(SnapshotChunkMsg {
                 vote: Some(codec::vote_to_msg(&chunk.vote)),
                 meta: Some(codec::snapshot_meta_to_msg(&chunk.meta)),
                 offset: chunk.offset,
                 data: chunk.data.clone(),
                 done: chunk.done,
             }),
-            Call::Lead { now } => CallMsg::Lead(*now),
+            RaftCall::Lead { now } => CallMsg::Lead(*now),
         };
         encode(&RequestMsg { to: self.to.0, call: Some(call) })
     }
 
-    pub(crate) fn decode(bytes: Bytes) -> Result<Request, Error> {
+    pub(crate) fn decode(bytes: Bytes) -> Result<RaftRequest, RaftGroupError> {
         let msg: RequestMsg = decode("request", bytes)?;
         let call = match msg.call {
-            Some(CallMsg::Append(append)) => Call::Append(append_from_msg(append)?),
+            Some(CallMsg::Append(append)) => RaftCall::Append(append_from_msg(append)?),
             Some(CallMsg::Vote(ask)) => {
                 let last = codec::log_id_option(&ask.last)?;
-                Call::Vote(VoteRequest::new(vote(ask.vote)?, last))
+                RaftCall::Vote(VoteRequest::new(vote(ask.vote)?, last))
             }
-            Some(CallMsg::Snapshot(chunk)) => Call::Snapshot(InstallSnapshotRequest {
+            Some(CallMsg::Snapshot(chunk)) => RaftCall::Snapshot(InstallSnapshotRequest {
                 vote: vote(chunk.vote)?,
                 meta: codec::snapshot_meta_from_msg(chunk.meta.unwrap_or_default())?,
                 offset: chunk.offset,
                 data: chunk.data,
                 done: chunk.done,
             }),
-            Some(CallMsg::Lead(now)) => Call::Lead { now },
-            None => return Err(Error::corrupt("request", "its kind is unknown")),
+            Some(CallMsg::Lead(now)) => RaftCall::Lead { now },
+            None => return Err(RaftGroupError::corrupt("request", "its kind is unknown")),
         };
-        Ok(Request { to: ReplicaId(msg.to), call })
+        Ok(RaftRequest { to: ReplicaId(msg.to), call })
     }
 }
 
 /// openraft relies on entries without gaps right after the previous one and does not check it.
-fn append_from_msg(msg: AppendMsg) -> Result<AppendEntriesRequest<Types>, Error> {
+fn append_from_msg(msg: AppendMsg) -> Result<AppendEntriesRequest<Types>, RaftGroupError> {
     let prev_log_id = codec::log_id_option(&msg.previous)?;
     let first = prev_log_id.map_or(0, |previous| previous.index + 1);
     let mut entries = Vec::with_capacity(msg.entries.len());
     for (next, entry) in (first..).zip(msg.entries) {
         let entry = codec::entry_from_msg(entry)?;
         if entry.log_id.index != next {
-            return Err(Error::corrupt("append request", "its entries have gaps"));
+            return Err(RaftGroupError::corrupt("append request", "its entries have gaps"));
         }
         entries.push(entry);
     }
@@ -213,69 +213,77 @@ fn append_from_msg(msg: AppendMsg) -> Result<AppendEntriesRequest<Types>, Error>
     })
 }
 
-impl Answer {
+impl RaftResponse {
     pub(crate) fn encode(&self) -> Bytes {
         let answer = match self {
-            Answer::Append(AppendEntriesResponse::Success)
-            | Answer::Append(AppendEntriesResponse::PartialSuccess(None)) => {
-                AnswerKindMsg::Appended(true)
+            RaftResponse::Append(AppendEntriesResponse::Success)
+            | RaftResponse::Append(AppendEntriesResponse::PartialSuccess(None)) => {
+                ResponseKindMsg::Appended(true)
             }
-            Answer::Append(AppendEntriesResponse::PartialSuccess(Some(upto))) => {
-                AnswerKindMsg::AppendedUpTo(codec::log_id_to_msg(*upto))
+            RaftResponse::Append(AppendEntriesResponse::PartialSuccess(Some(upto))) => {
+                ResponseKindMsg::AppendedUpTo(codec::log_id_to_msg(*upto))
             }
-            Answer::Append(AppendEntriesResponse::Conflict) => AnswerKindMsg::Conflict(true),
-            Answer::Append(AppendEntriesResponse::HigherVote(vote)) => {
-                AnswerKindMsg::HigherVote(codec::vote_to_msg(vote))
+            RaftResponse::Append(AppendEntriesResponse::Conflict) => {
+                ResponseKindMsg::Conflict(true)
             }
-            Answer::Vote(voted) => AnswerKindMsg::Vote(VotedMsg {
+            RaftResponse::Append(AppendEntriesResponse::HigherVote(vote)) => {
+                ResponseKindMsg::HigherVote(codec::vote_to_msg(vote))
+            }
+            RaftResponse::Vote(voted) => ResponseKindMsg::Vote(VoteResponseMsg {
                 vote: Some(codec::vote_to_msg(&voted.vote)),
                 granted: voted.vote_granted,
                 last: voted.last_log_id.map(codec::log_id_to_msg),
             }),
-            Answer::Snapshot(Ok(answer)) => {
-                AnswerKindMsg::Snapshot(codec::vote_to_msg(&answer.vote))
+            RaftResponse::Snapshot(Ok(answer)) => {
+                ResponseKindMsg::Snapshot(codec::vote_to_msg(&answer.vote))
             }
-            Answer::Snapshot(Err(InstallSnapshotError::SnapshotMismatch(mismatch))) => {
-                AnswerKindMsg::SnapshotMismatch(MismatchMsg {
+            RaftResponse::Snapshot(Err(InstallSnapshotError::SnapshotMismatch(mismatch))) => {
+                ResponseKindMsg::SnapshotMismatch(MismatchMsg {
                     snapshot_id: mismatch.expect.id.clone(),
                     expected: mismatch.expect.offset,
                     got: mismatch.got.offset,
                 })
             }
-            Answer::Willing(willing) => AnswerKindMsg::Willing(*willing),
+            RaftResponse::Willing(willing) => ResponseKindMsg::Willing(*willing),
         };
-        encode(&AnswerMsg { answer: Some(answer) })
+        encode(&ResponseMsg { answer: Some(answer) })
     }
 
-    pub(crate) fn decode(bytes: Bytes) -> Result<Answer, Error> {
-        let msg: AnswerMsg = decode("answer", bytes)?;
+    pub(crate) fn decode(bytes: Bytes) -> Result<RaftResponse, RaftGroupError> {
+        let msg: ResponseMsg = decode("answer", bytes)?;
         let answer = match msg.answer {
-            Some(AnswerKindMsg::Appended(_)) => Answer::Append(AppendEntriesResponse::Success),
-            Some(AnswerKindMsg::AppendedUpTo(upto)) => {
+            Some(ResponseKindMsg::Appended(_)) => {
+                RaftResponse::Append(AppendEntriesResponse::Success)
+            }
+            Some(ResponseKindMsg::AppendedUpTo(upto)) => {
                 let upto = codec::log_id_from_msg(&upto)?;
-                Answer::Append(AppendEntriesResponse::PartialSuccess(Some(upto)))
+                RaftResponse::Append(AppendEntriesResponse::PartialSuccess(Some(upto)))
             }
-            Some(AnswerKindMsg::Conflict(_)) => Answer::Append(AppendEntriesResponse::Conflict),
-            Some(AnswerKindMsg::HigherVote(higher)) => {
-                Answer::Append(AppendEntriesResponse::HigherVote(codec::vote_from_msg(&higher)?))
+            Some(ResponseKindMsg::Conflict(_)) => {
+                RaftResponse::Append(AppendEntriesResponse::Conflict)
             }
-            Some(AnswerKindMsg::Vote(voted)) => {
+            Some(ResponseKindMsg::HigherVote(higher)) => RaftResponse::Append(
+                AppendEntriesResponse::HigherVote(codec::vote_from_msg(&higher)?),
+            ),
+            Some(ResponseKindMsg::Vote(voted)) => {
                 let last = codec::log_id_option(&voted.last)?;
-                Answer::Vote(VoteResponse::new(vote(voted.vote)?, last, voted.granted))
+                RaftResponse::Vote(VoteResponse::new(vote(voted.vote)?, last, voted.granted))
             }
-            Some(AnswerKindMsg::Snapshot(vote)) => {
-                Answer::Snapshot(Ok(InstallSnapshotResponse { vote: codec::vote_from_msg(&vote)? }))
+            Some(ResponseKindMsg::Snapshot(vote)) => {
+                RaftResponse::Snapshot(Ok(InstallSnapshotResponse {
+                    vote: codec::vote_from_msg(&vote)?,
+                }))
             }
-            Some(AnswerKindMsg::SnapshotMismatch(mismatch)) => {
+            Some(ResponseKindMsg::SnapshotMismatch(mismatch)) => {
                 let segment = |offset| openraft::SnapshotSegmentId {
                     id: mismatch.snapshot_id.clone(),
                     offset,
                 };
                 let (expect, got) = (segment(mismatch.expected), segment(mismatch.got));
-                Answer::Snapshot(Err(SnapshotMismatch { expect, got }.into()))
+                RaftResponse::Snapshot(Err(SnapshotMismatch { expect, got }.into()))
             }
-            Some(AnswerKindMsg::Willing(willing)) => Answer::Willing(willing),
-            None => return Err(Error::corrupt("answer", "its kind is unknown")),
+            Some(ResponseKindMsg::Willing(willing)) => RaftResponse::Willing(willing),
+            None => return Err(RaftGroupError::corrupt("answer", "its kind is unknown")),
         };
         Ok(answer)
     }
@@ -284,17 +292,17 @@ impl Answer {
 /// Splits openraft's answer to a snapshot chunk into what the sender must hear and what stops the
 /// replica.
 #[allow(clippy::result_large_err, reason = "openraft's own error, turned into ours right away")]
-pub(crate) fn snapshot_answer(
+pub(crate) fn snapshot_response(
     result: Result<InstallSnapshotResponse<u64>, RaftError<u64, InstallSnapshotError>>,
-) -> Result<Answer, openraft::error::Fatal<u64>> {
+) -> Result<RaftResponse, openraft::error::Fatal<u64>> {
     match result {
-        Ok(answer) => Ok(Answer::Snapshot(Ok(answer))),
-        Err(RaftError::APIError(error)) => Ok(Answer::Snapshot(Err(error))),
+        Ok(answer) => Ok(RaftResponse::Snapshot(Ok(answer))),
+        Err(RaftError::APIError(error)) => Ok(RaftResponse::Snapshot(Err(error))),
         Err(RaftError::Fatal(fatal)) => Err(fatal),
     }
 }
 
-fn vote(msg: Option<VoteMsg>) -> Result<RaftVote, Error> {
+fn vote(msg: Option<VoteMsg>) -> Result<RaftVote, RaftGroupError> {
     codec::vote_from_msg(&msg.unwrap_or_default())
 }
 
@@ -306,18 +314,18 @@ fn encode(msg: &impl Message) -> Bytes {
     Bytes::from(bytes)
 }
 
-fn decode<M: Message + Default>(what: &'static str, mut bytes: Bytes) -> Result<M, Error> {
+fn decode<M: Message + Default>(what: &'static str, mut bytes: Bytes) -> Result<M, RaftGroupError> {
     if bytes.len() > MESSAGE_BYTES_MAX {
-        return Err(Error::TooLarge { bytes: bytes.len(), bytes_max: MESSAGE_BYTES_MAX });
+        return Err(RaftGroupError::TooLarge { bytes: bytes.len(), bytes_max: MESSAGE_BYTES_MAX });
     }
     if bytes.is_empty() {
-        return Err(Error::corrupt(what, "it is empty"));
+        return Err(RaftGroupError::corrupt(what, "it is empty"));
     }
     let version = bytes.get_u8();
     if version != WIRE_VERSION {
-        return Err(Error::corrupt(what, format!("unknown version {version}")));
+        return Err(RaftGroupError::corrupt(what, format!("unknown version {version}")));
     }
-    M::decode(bytes).map_err(|error| Error::corrupt(what, error))
+    M::decode(bytes).map_err(|error| RaftGroupError::corrupt(what, error))
 }
 
 #[cfg(test)]
@@ -329,14 +337,14 @@ mod tests {
     use crate::codec::tests::{entry, log_id};
     use crate::types::{RaftEntry, RaftLogId};
 
-    fn append(previous: Option<RaftLogId>, entries: Vec<RaftEntry>) -> Request {
+    fn append(previous: Option<RaftLogId>, entries: Vec<RaftEntry>) -> RaftRequest {
         let append = AppendEntriesRequest {
             vote: RaftVote::new_committed(4, 2),
             prev_log_id: previous,
             entries,
             leader_commit: previous,
         };
-        Request { to: ReplicaId(9), call: Call::Append(append) }
+        RaftRequest { to: ReplicaId(9), call: RaftCall::Append(append) }
     }
 
     proptest! {
@@ -348,9 +356,9 @@ mod tests {
             for (entry, index) in entries.iter_mut().zip(first..) {
                 entry.log_id.index = index;
             }
-            let request = Request::decode(append(previous, entries.clone()).encode()).unwrap();
+            let request = RaftRequest::decode(append(previous, entries.clone()).encode()).unwrap();
             prop_assert_eq!(request.to, ReplicaId(9));
-            let Call::Append(decoded) = request.call else { panic!("not an append") };
+            let RaftCall::Append(decoded) = request.call else { panic!("not an append") };
             prop_assert_eq!(decoded.vote, RaftVote::new_committed(4, 2));
             prop_assert_eq!(decoded.prev_log_id, previous);
             prop_assert_eq!(decoded.leader_commit, previous);
@@ -363,8 +371,8 @@ mod tests {
             if let Some(version) = bytes.first_mut() {
                 *version = WIRE_VERSION;
             }
-            let _ = Request::decode(bytes.clone().into());
-            let _ = Answer::decode(bytes.into());
+            let _ = RaftRequest::decode(bytes.clone().into());
+            let _ = RaftResponse::decode(bytes.into());
         }
     }
 
@@ -375,17 +383,17 @@ mod tests {
             payload: EntryPayload::Blank,
         };
         let previous = Some(entry(4).log_id);
-        assert!(Request::decode(append(previous, vec![entry(5), entry(6)]).encode()).is_ok());
-        assert!(Request::decode(append(previous, vec![entry(5), entry(7)]).encode()).is_err());
-        assert!(Request::decode(append(previous, vec![entry(6)]).encode()).is_err());
-        assert!(Request::decode(append(None, vec![entry(1)]).encode()).is_err());
+        assert!(RaftRequest::decode(append(previous, vec![entry(5), entry(6)]).encode()).is_ok());
+        assert!(RaftRequest::decode(append(previous, vec![entry(5), entry(7)]).encode()).is_err());
+        assert!(RaftRequest::decode(append(previous, vec![entry(6)]).encode()).is_err());
+        assert!(RaftRequest::decode(append(None, vec![entry(1)]).encode()).is_err());
     }
 
     #[test]
     fn answers_round_trip() {
         let vote = RaftVote::new(3, 1);
         let id = RaftLogId::new(openraft::CommittedLeaderId::new(1, 1), 5);
-        let through = |answer: Answer| Answer::decode(answer.encode()).unwrap();
+        let through = |answer: RaftResponse| RaftResponse::decode(answer.encode()).unwrap();
         for append in [
             AppendEntriesResponse::Success,
             AppendEntriesResponse::PartialSuccess(Some(id)),
@@ -393,16 +401,20 @@ mod tests {
             AppendEntriesResponse::HigherVote(vote),
         ] {
             let text = append.to_string();
-            let Answer::Append(decoded) = through(Answer::Append(append)) else { panic!("{text}") };
+            let RaftResponse::Append(decoded) = through(RaftResponse::Append(append)) else {
+                panic!("{text}")
+            };
             assert_eq!(decoded.to_string(), text);
         }
         let voted = VoteResponse::new(vote, Some(id), true);
-        let Answer::Vote(decoded) = through(Answer::Vote(voted.clone())) else { panic!() };
+        let RaftResponse::Vote(decoded) = through(RaftResponse::Vote(voted.clone())) else {
+            panic!()
+        };
         assert_eq!(decoded, voted);
         let segment = |offset| openraft::SnapshotSegmentId { id: "s".to_owned(), offset };
         let mismatch = SnapshotMismatch { expect: segment(0), got: segment(7) };
-        let Answer::Snapshot(Err(InstallSnapshotError::SnapshotMismatch(decoded))) =
-            through(Answer::Snapshot(Err(mismatch.clone().into())))
+        let RaftResponse::Snapshot(Err(InstallSnapshotError::SnapshotMismatch(decoded))) =
+            through(RaftResponse::Snapshot(Err(mismatch.clone().into())))
         else {
             panic!()
         };

@@ -1,6 +1,6 @@
 //! Removes secrets and personal data from spans before they are stored.
 //!
-//! A [`RuleSet`] has the rules of all tenants. [`Rules::apply`] rewrites an OTLP request:
+//! A [`RedactionRuleSet`] has the rules of all tenants. [`TenantRedactionRules::apply`] rewrites an OTLP request:
 //! - `drop`, `hash` and `cut` are about attributes of some name, wherever they are: in resources,
 //!   scopes, spans, events, links, and inside other attributes. The first rule with a matching name
 //!   decides.
@@ -15,6 +15,6 @@ mod rewrite;
 mod rule;
 mod rules;
 
-pub use rewrite::{Counts, GROWTH_MAX, Redacted};
-pub use rule::RuleError;
-pub use rules::{KEY_BYTES_MIN, RULES_MAX, RuleSet, Rules};
+pub use rewrite::{GROWTH_MAX, RedactedRequest, RedactionCounts};
+pub use rule::RedactionRuleError;
+pub use rules::{KEY_BYTES_MIN, RULES_MAX, RedactionRuleSet, TenantRedactionRules};

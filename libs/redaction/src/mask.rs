@@ -8,7 +8,7 @@ use crate::presets::{CARD_NUMBERS, TOKENS, URL_PASSWORDS};
 
 /// How a match of an expression leads to a secret.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Matcher {
+pub(crate) enum SecretMatcher {
     /// The match is the secret or, if the expression has groups, the first group that matches.
     Always,
     /// The same if a function agrees.
@@ -20,7 +20,7 @@ pub(crate) enum Matcher {
 /// Hides what some expressions match.
 #[derive(Debug)]
 pub(crate) struct Mask {
-    patterns: Vec<(Regex, Matcher)>,
+    patterns: Vec<(Regex, SecretMatcher)>,
     /// All expressions together. Most texts have no secret, and one pass shows that.
     any: RegexSet,
     /// Whether it also hides attributes whose names say that they are credentials.
@@ -33,7 +33,7 @@ impl Mask {
     pub(crate) fn read(text: &str) -> Result<(Mask, &str), String> {
         if let Some(rest) = text.strip_prefix('/') {
             let end = rest.rfind('/').ok_or("end the expression with `/`")?;
-            let mask = Mask::compile(&[(&rest[..end], Matcher::Always)])?;
+            let mask = Mask::compile(&[(&rest[..end], SecretMatcher::Always)])?;
             if mask.any.is_match("") {
                 return Err(
                     "the expression matches everywhere: it must not match an empty text".into()
@@ -55,7 +55,7 @@ impl Mask {
         Ok((mask, rest.trim()))
     }
 
-    fn compile(patterns: &[(&str, Matcher)]) -> Result<Mask, String> {
+    fn compile(patterns: &[(&str, SecretMatcher)]) -> Result<Mask, String> {
         let compiled = patterns.iter().map(|(text, matcher)| Ok((Regex::new(text)?, *matcher)));
         Ok(Mask {
             patterns: compiled.collect::<Result<_, _>>().map_err(describe)?,
@@ -75,9 +75,11 @@ impl Mask {
                 let Some(whole) = found.get(0) else { break };
                 let group = found.iter().skip(1).flatten().next().unwrap_or(whole);
                 let secret = match matcher {
-                    Matcher::Always => Some(group.range()),
-                    Matcher::Checked(is_secret) => is_secret(group.as_str()).then(|| group.range()),
-                    Matcher::Followed(find) => find(text, whole.range()),
+                    SecretMatcher::Always => Some(group.range()),
+                    SecretMatcher::Checked(is_secret) => {
+                        is_secret(group.as_str()).then(|| group.range())
+                    }
+                    SecretMatcher::Followed(find) => find(text, whole.range()),
                 };
                 if let Some(secret) = secret.filter(|secret| !secret.is_empty()) {
                     from = whole.end().max(secret.end);

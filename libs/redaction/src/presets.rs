@@ -7,13 +7,13 @@
 mod connection_string;
 mod url;
 
-use crate::mask::Matcher::{self, Always, Checked, Followed};
+use crate::mask::SecretMatcher::{self, Always, Checked, Followed};
 
 /// Expressions, each with what to do about its matches.
-pub(crate) type Patterns = &'static [(&'static str, Matcher)];
+pub(crate) type PresetPatterns = &'static [(&'static str, SecretMatcher)];
 
 /// Texts that look like credentials.
-pub(crate) const TOKENS: Patterns = &[
+pub(crate) const TOKENS: PresetPatterns = &[
     // The value of an `Authorization` header, alone and within a longer text. Some schemes are also
     // ordinary words, as in `Token expired`.
     (r"(?i)^\s*bearer\s+(\S+)\s*$", Always),
@@ -55,7 +55,7 @@ pub(crate) const TOKENS: Patterns = &[
 ];
 
 /// Passwords in URLs and in connection strings.
-pub(crate) const URL_PASSWORDS: Patterns = &[
+pub(crate) const URL_PASSWORDS: PresetPatterns = &[
     (url::SCHEME_END, Followed(url::find_password)),
     (url::SCHEME_END, Followed(url::find_token)),
     (connection_string::PASSWORD_KEY, Followed(connection_string::find_password)),
@@ -65,7 +65,7 @@ pub(crate) const URL_PASSWORDS: Patterns = &[
 ];
 
 /// Numbers with as many digits as payment cards have, together or in groups.
-pub(crate) const CARD_NUMBERS: Patterns = &[(
+pub(crate) const CARD_NUMBERS: PresetPatterns = &[(
     r"(?-u)\b(?:[2-6][0-9]{12,18}|[2-6][0-9]{3}(?:[ -][0-9]{4}){3}|3[0-9]{3}[ -][0-9]{6}[ -][0-9]{5})\b",
     Checked(is_card_number),
 )];

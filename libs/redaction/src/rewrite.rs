@@ -6,11 +6,13 @@ use std::ops::Range;
 use aws_lc_rs::hmac;
 use clew_model::id::to_hex;
 use clew_model::otlp::request::VALUE_DEPTH_MAX;
-use clew_model::wire::{Field, Reader, Value, begin_message, end_message, put_bytes_field};
+use clew_model::wire::{
+    ProtobufField, ProtobufReader, WireValue, begin_message, end_message, put_bytes_field,
+};
 
 use crate::presets::{find_credential_start, is_credential_header};
-use crate::rule::Action;
-use crate::rules::Rules;
+use crate::rule::RedactionAction;
+use crate::rules::TenantRedactionRules;
 
 /// A rewritten request is at most so many times as long as before.
 pub const GROWTH_MAX: usize = 3;
@@ -33,16 +35,16 @@ const VALUE: u32 = 2;
 
 /// A request without what the rules remove.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Redacted {
+pub struct RedactedRequest {
     /// The encoded request.
     pub body: Vec<u8>,
     /// What was done.
-    pub counts: Counts,
+    pub counts: RedactionCounts,
 }
 
 /// How often something was removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Counts {
+pub struct RedactionCounts {
     /// Attributes that were dropped.
     pub dropped: u64,
     /// Attributes with a hash in the place of their value.
@@ -53,27 +55,28 @@ pub struct Counts {
     pub masked: u64,
 }
 
-impl Counts {
+impl RedactionCounts {
     /// Each number with the word that rules begin with.
     pub fn by_action(&self) -> [(&'static str, u64); 4] {
         [("drop", self.dropped), ("hash", self.hashed), ("cut", self.cut), ("mask", self.masked)]
     }
 }
 
-impl Rules {
+impl TenantRedactionRules {
     /// The encoded request in `body` without what the rules remove; nothing if they remove nothing.
-    pub fn apply(&self, body: &[u8]) -> Option<Redacted> {
-        let mut rewriter = Rewriter { rules: self, counts: Counts::default(), places: Vec::new() };
+    pub fn apply(&self, body: &[u8]) -> Option<RedactedRequest> {
+        let mut rewriter =
+            RequestRedactor { rules: self, counts: RedactionCounts::default(), places: Vec::new() };
         let mut out = Vec::with_capacity(body.len());
-        rewriter.message(body, Message::Request, &mut out);
+        rewriter.message(body, OtlpMessageKind::Request, &mut out);
         let counts = rewriter.counts;
-        (counts != Counts::default()).then_some(Redacted { body: out, counts })
+        (counts != RedactionCounts::default()).then_some(RedactedRequest { body: out, counts })
     }
 }
 
 /// The messages of a request that have attributes or texts, or others that do.
 #[derive(Debug, Clone, Copy)]
-enum Message {
+enum OtlpMessageKind {
     Request,
     ResourceSpans,
     Resource,
@@ -87,8 +90,8 @@ enum Message {
 }
 
 /// What a field holds.
-enum Part {
-    Message(Message),
+enum FieldRole {
+    Message(OtlpMessageKind),
     Attribute,
     Text,
     TraceState,
@@ -104,70 +107,72 @@ struct TextOptions {
     is_credential: bool,
 }
 
-impl Message {
-    fn part(self, number: u32) -> Part {
+impl OtlpMessageKind {
+    fn part(self, number: u32) -> FieldRole {
         match (self, number) {
-            (Message::Request, 1) => Part::Message(Message::ResourceSpans),
-            (Message::ResourceSpans, 1) => Part::Message(Message::Resource),
-            (Message::Resource, 3) => Part::Message(Message::EntityRef),
+            (OtlpMessageKind::Request, 1) => FieldRole::Message(OtlpMessageKind::ResourceSpans),
+            (OtlpMessageKind::ResourceSpans, 1) => FieldRole::Message(OtlpMessageKind::Resource),
+            (OtlpMessageKind::Resource, 3) => FieldRole::Message(OtlpMessageKind::EntityRef),
             // Old senders have them in field 1000.
-            (Message::ResourceSpans, 2 | 1_000) => Part::Message(Message::ScopeSpans),
-            (Message::ScopeSpans, 1) => Part::Message(Message::Scope),
-            (Message::ScopeSpans, 2) => Part::Message(Message::Span),
-            (Message::Span, 11) => Part::Message(Message::Event),
-            (Message::Span, 13) => Part::Message(Message::Link),
-            (Message::Span, 15) => Part::Message(Message::Status),
-            (Message::Resource, 1)
-            | (Message::Scope | Message::Event, 3)
-            | (Message::Span, 9)
-            | (Message::Link, 4) => Part::Attribute,
-            (Message::ResourceSpans | Message::ScopeSpans, 3)
-            | (Message::EntityRef, 1..=4)
-            | (Message::Scope, 1 | 2)
-            | (Message::Span, 5)
-            | (Message::Event | Message::Status, 2) => Part::Text,
-            (Message::Span | Message::Link, 3) => Part::TraceState,
-            _ => Part::Other,
+            (OtlpMessageKind::ResourceSpans, 2 | 1_000) => {
+                FieldRole::Message(OtlpMessageKind::ScopeSpans)
+            }
+            (OtlpMessageKind::ScopeSpans, 1) => FieldRole::Message(OtlpMessageKind::Scope),
+            (OtlpMessageKind::ScopeSpans, 2) => FieldRole::Message(OtlpMessageKind::Span),
+            (OtlpMessageKind::Span, 11) => FieldRole::Message(OtlpMessageKind::Event),
+            (OtlpMessageKind::Span, 13) => FieldRole::Message(OtlpMessageKind::Link),
+            (OtlpMessageKind::Span, 15) => FieldRole::Message(OtlpMessageKind::Status),
+            (OtlpMessageKind::Resource, 1)
+            | (OtlpMessageKind::Scope | OtlpMessageKind::Event, 3)
+            | (OtlpMessageKind::Span, 9)
+            | (OtlpMessageKind::Link, 4) => FieldRole::Attribute,
+            (OtlpMessageKind::ResourceSpans | OtlpMessageKind::ScopeSpans, 3)
+            | (OtlpMessageKind::EntityRef, 1..=4)
+            | (OtlpMessageKind::Scope, 1 | 2)
+            | (OtlpMessageKind::Span, 5)
+            | (OtlpMessageKind::Event | OtlpMessageKind::Status, 2) => FieldRole::Text,
+            (OtlpMessageKind::Span | OtlpMessageKind::Link, 3) => FieldRole::TraceState,
+            _ => FieldRole::Other,
         }
     }
 }
 
-struct Rewriter<'r> {
-    rules: &'r Rules,
-    counts: Counts,
+struct RequestRedactor<'r> {
+    rules: &'r TenantRedactionRules,
+    counts: RedactionCounts,
     /// The secrets in the current text. It is kept for its memory.
     places: Vec<Range<usize>>,
 }
 
-impl Rewriter<'_> {
-    fn message(&mut self, raw: &[u8], message: Message, out: &mut Vec<u8>) {
+impl RequestRedactor<'_> {
+    fn message(&mut self, raw: &[u8], message: OtlpMessageKind, out: &mut Vec<u8>) {
         copy(raw, out, |number, content, out| {
             match message.part(number) {
-                Part::Message(inner) => {
+                FieldRole::Message(inner) => {
                     let start = begin_message(out, number);
                     self.message(content, inner, out);
                     end_message(out, start);
                 }
-                Part::Attribute => self.attribute(number, content, DEPTH_MAX, out),
-                Part::Text => self.text(number, content, TextOptions::default(), out),
-                Part::TraceState => self.trace_state(number, content, out),
-                Part::Other => return false,
+                FieldRole::Attribute => self.attribute(number, content, DEPTH_MAX, out),
+                FieldRole::Text => self.text(number, content, TextOptions::default(), out),
+                FieldRole::TraceState => self.trace_state(number, content, out),
+                FieldRole::Other => return false,
             }
             true
         });
     }
 
     fn attribute(&mut self, number: u32, raw: &[u8], depth_left: u32, out: &mut Vec<u8>) {
-        let name = name_of(raw);
+        let name = attribute_key(raw);
         let action = self.rules.action(&name);
-        if action == Some(Action::Drop) {
+        if action == Some(RedactionAction::Drop) {
             self.counts.dropped += 1;
             return;
         }
         let start = begin_message(out, number);
-        let hashed = if action == Some(Action::Hash) { shown(raw) } else { None };
+        let hashed = if action == Some(RedactionAction::Hash) { hash_input(raw) } else { None };
         let length = match action {
-            Some(Action::Cut(length)) => Some(length),
+            Some(RedactionAction::Cut(length)) => Some(length),
             _ => None,
         };
         let hides_headers = self.rules.masks.iter().any(|mask| mask.hides_headers);
@@ -310,11 +315,11 @@ fn is_sampling_state(member: &str) -> bool {
 
 /// Copies a message, except for the fields that `change` has written in another way.
 fn copy(raw: &[u8], out: &mut Vec<u8>, mut change: impl FnMut(u32, &[u8], &mut Vec<u8>) -> bool) {
-    let mut reader = Reader::new(raw);
+    let mut reader = ProtobufReader::new(raw);
     loop {
         let before = reader.rest();
         let is_changed = match reader.next_field() {
-            Ok(Some(Field { number, value: Value::Bytes(content) })) => {
+            Ok(Some(ProtobufField { number, value: WireValue::Bytes(content) })) => {
                 change(number, content, out)
             }
             Ok(Some(_)) => false,
@@ -328,8 +333,8 @@ fn copy(raw: &[u8], out: &mut Vec<u8>, mut change: impl FnMut(u32, &[u8], &mut V
 }
 
 /// The name of an attribute: as everywhere, the last one if there are several.
-fn name_of(raw: &[u8]) -> Cow<'_, str> {
-    let names = Reader::new(raw).flatten().filter(|field| field.number == KEY);
+fn attribute_key(raw: &[u8]) -> Cow<'_, str> {
+    let names = ProtobufReader::new(raw).flatten().filter(|field| field.number == KEY);
     names
         .filter_map(|field| field.bytes().ok())
         .last()
@@ -338,14 +343,14 @@ fn name_of(raw: &[u8]) -> Cow<'_, str> {
 
 /// What of an attribute is hashed: texts and whole numbers as people write them, so that anybody
 /// with the key can calculate it. Nothing if it has no value.
-fn shown(raw: &[u8]) -> Option<Cow<'_, [u8]>> {
-    let values = Reader::new(raw).flatten().filter(|field| field.number == VALUE);
+fn hash_input(raw: &[u8]) -> Option<Cow<'_, [u8]>> {
+    let values = ProtobufReader::new(raw).flatten().filter(|field| field.number == VALUE);
     let values = values.filter_map(|field| field.bytes().ok());
     let (value, last) =
-        values.filter_map(|raw| Some((raw, Reader::new(raw).flatten().last()?))).last()?;
+        values.filter_map(|raw| Some((raw, ProtobufReader::new(raw).flatten().last()?))).last()?;
     Some(match (last.number, last.value) {
-        (1, Value::Bytes(text)) => Cow::Borrowed(text),
-        (3, Value::Varint(number)) => Cow::Owned(number.cast_signed().to_string().into_bytes()),
+        (1, WireValue::Bytes(text)) => Cow::Borrowed(text),
+        (3, WireValue::Varint(number)) => Cow::Owned(number.cast_signed().to_string().into_bytes()),
         _ => Cow::Borrowed(value),
     })
 }

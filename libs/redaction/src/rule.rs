@@ -9,7 +9,7 @@ use crate::rules::{KEY_BYTES_MIN, RULES_MAX};
 
 /// Why rules are refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum RuleError {
+pub enum RedactionRuleError {
     /// A text that is not a rule.
     #[error("invalid rule {rule:?}: {reason}")]
     Invalid {
@@ -31,7 +31,7 @@ pub enum RuleError {
 
 /// What happens to attributes of some name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Action {
+pub(crate) enum RedactionAction {
     Drop,
     Hash,
     /// Keeps so many characters.
@@ -40,79 +40,79 @@ pub(crate) enum Action {
 
 /// What a rule does.
 #[derive(Debug)]
-pub(crate) enum What {
+pub(crate) enum RuleEffect {
     /// Something with the attributes that this expression matches.
-    Named(String, Action),
+    Named(String, RedactionAction),
     /// Hides parts of texts.
     Mask(Arc<Mask>),
 }
 
 /// See the [module](self).
 #[derive(Debug)]
-pub(crate) struct Rule {
+pub(crate) struct RedactionRule {
     /// Whose spans; nothing for all.
     pub(crate) tenant: Option<TenantId>,
-    pub(crate) what: What,
+    pub(crate) what: RuleEffect,
 }
 
-impl Rule {
+impl RedactionRule {
     /// Reads `drop NAME`, `hash NAME`, `cut NAME to LENGTH` or `mask SECRETS`, each with `for
     /// TENANT` or not.
-    pub(crate) fn parse(text: &str) -> Result<Rule, RuleError> {
+    pub(crate) fn parse(text: &str) -> Result<RedactionRule, RedactionRuleError> {
         let text = text.trim();
         read(text).map_err(|reason| {
             let rule = text.chars().take(200).collect();
-            RuleError::Invalid { rule, reason }
+            RedactionRuleError::Invalid { rule, reason }
         })
     }
 }
 
-fn read(text: &str) -> Result<Rule, String> {
-    let (verb, rest) = word(text);
+fn read(text: &str) -> Result<RedactionRule, String> {
+    let (verb, rest) = split_word(text);
     let (what, rest) = match verb {
         "mask" => {
             let (mask, rest) = Mask::read(rest)?;
-            (What::Mask(Arc::new(mask)), rest)
+            (RuleEffect::Mask(Arc::new(mask)), rest)
         }
-        "drop" => named(rest, Action::Drop)?,
-        "hash" => named(rest, Action::Hash)?,
+        "drop" => parse_name_pattern(rest, RedactionAction::Drop)?,
+        "hash" => parse_name_pattern(rest, RedactionAction::Hash)?,
         "cut" => {
-            let (name, rest) = word(rest);
-            let (length, rest) = match word(rest) {
-                ("to", rest) => word(rest),
+            let (name, rest) = split_word(rest);
+            let (length, rest) = match split_word(rest) {
+                ("to", rest) => split_word(rest),
                 _ => ("", rest),
             };
             let length = length.parse().ok().filter(|length| *length > 0);
             let length = length
                 .ok_or("say how many characters to keep, as in `cut db.query.text to 500`")?;
-            (named(name, Action::Cut(length))?.0, rest)
+            (parse_name_pattern(name, RedactionAction::Cut(length))?.0, rest)
         }
         _ => return Err("begin with `drop`, `hash`, `cut` or `mask`".to_owned()),
     };
-    let tenant = match word(rest) {
+    let tenant = match split_word(rest) {
         ("", _) => None,
         ("for", "") => return Err("name a tenant after `for`".to_owned()),
-        ("for", rest) => match word(rest) {
+        ("for", rest) => match split_word(rest) {
             (tenant, "") => Some(TenantId::parse(tenant).map_err(|error| error.to_string())?),
             (_, more) => return Err(format!("unexpected `{more}` at the end")),
         },
         (more, _) => return Err(format!("unexpected `{more}`: only `for TENANT` can follow")),
     };
-    Ok(Rule { tenant, what })
+    Ok(RedactionRule { tenant, what })
 }
 
 /// The name of attributes, in which `*` stands for any text.
-fn named(text: &str, action: Action) -> Result<(What, &str), String> {
-    let (name, rest) = word(text);
+fn parse_name_pattern(text: &str, action: RedactionAction) -> Result<(RuleEffect, &str), String> {
+    let (name, rest) = split_word(text);
     if name.is_empty() {
         return Err("name an attribute, as in `drop http.request.header.*`".to_owned());
     }
     let expression = regex::escape(name).replace("\\*", ".*");
-    Ok((What::Named(format!("(?is)^{expression}$"), action), rest))
+    Ok((RuleEffect::Named(format!("(?is)^{expression}$"), action), rest))
 }
 
 /// The first word and what follows it.
-fn word(text: &str) -> (&str, &str) {
+fn split_word(text: &str) -> (&str, &str) {
     let text = text.trim_start();
     let (word, rest) = text.split_once(char::is_whitespace).unwrap_or((text, ""));
     (word, rest.trim())

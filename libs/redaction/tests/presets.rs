@@ -5,12 +5,13 @@ use std::sync::LazyLock;
 
 use clew_model::TenantId;
 use clew_model::otlp::{ScanLimits, json_to_protobuf};
-use clew_redaction::RuleSet;
+use clew_redaction::RedactionRuleSet;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-static RULES: LazyLock<RuleSet> = LazyLock::new(|| {
-    RuleSet::parse(&["mask tokens", "mask url-passwords", "mask card-numbers"], "").unwrap()
+static RULES: LazyLock<RedactionRuleSet> = LazyLock::new(|| {
+    RedactionRuleSet::parse(&["mask tokens", "mask url-passwords", "mask card-numbers"], "")
+        .unwrap()
 });
 
 fn encode(request: &Value) -> Vec<u8> {
@@ -28,7 +29,7 @@ fn with_attribute(key: &str, value: &str) -> Value {
 #[track_caller]
 fn assert_redacted(before: &Value, after: &Value) {
     let body = encode(before);
-    let rules = RULES.of(&TenantId::parse("a").unwrap()).unwrap();
+    let rules = RULES.for_tenant(&TenantId::parse("a").unwrap()).unwrap();
     let redacted = rules.apply(&body).map_or(body, |redacted| redacted.body);
     assert_eq!(String::from_utf8_lossy(&redacted), String::from_utf8_lossy(&encode(after)));
 }

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use clew_model::TenantId;
 use clew_model::otlp::{ScanLimits, json_to_protobuf};
-use clew_redaction::{Counts, GROWTH_MAX, RuleError, RuleSet};
+use clew_redaction::{GROWTH_MAX, RedactionCounts, RedactionRuleError, RedactionRuleSet};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
@@ -29,17 +29,18 @@ fn text(name: &str, value: &str) -> Value {
 }
 
 /// The attributes after some rules, compared in the encoded request.
-fn check(rules: &[&str], before: &Value, after: &Value, counts: Counts) {
-    let rules = RuleSet::parse(rules, KEY).unwrap();
-    let redacted = rules.of(&tenant("a")).unwrap().apply(&request(before)).unwrap();
+fn check(rules: &[&str], before: &Value, after: &Value, counts: RedactionCounts) {
+    let rules = RedactionRuleSet::parse(rules, KEY).unwrap();
+    let redacted = rules.for_tenant(&tenant("a")).unwrap().apply(&request(before)).unwrap();
     assert_eq!(redacted.body, request(after), "{before}");
     assert_eq!(redacted.counts, counts);
 }
 
 /// What is left of a text.
-fn masked(rules: &RuleSet, before: &str) -> String {
+fn masked(rules: &RedactionRuleSet, before: &str) -> String {
     let body = request(&json!([text("x", before)]));
-    let body = rules.of(&tenant("a")).unwrap().apply(&body).map_or(body, |redacted| redacted.body);
+    let body =
+        rules.for_tenant(&tenant("a")).unwrap().apply(&body).map_or(body, |redacted| redacted.body);
     let all = String::from_utf8_lossy(&body).into_owned();
     // The name of the attribute, and the tags and lengths of its value, come before.
     let start = all.rfind("\n\u{1}x\u{12}").unwrap();
@@ -66,7 +67,7 @@ fn names_decide_what_happens_and_the_first_rule_counts() {
         { "key": "user.none" },
         text("other", "http.header"),
     ]);
-    check(&rules, &before, &after, Counts { dropped: 1, hashed: 2, cut: 1, masked: 0 });
+    check(&rules, &before, &after, RedactionCounts { dropped: 1, hashed: 2, cut: 1, masked: 0 });
 }
 
 #[test]
@@ -86,7 +87,7 @@ fn attributes_inside_others_are_found() {
         &["mask tokens", "drop cookie"],
         &before,
         &after,
-        Counts { dropped: 1, masked: 1, ..Counts::default() },
+        RedactionCounts { dropped: 1, masked: 1, ..RedactionCounts::default() },
     );
 }
 
@@ -111,8 +112,9 @@ fn all_texts_of_a_request_are_masked() {
     let encoded = |request: Value| {
         json_to_protobuf(request.to_string().as_bytes(), &ScanLimits::default()).unwrap()
     };
-    let rules = RuleSet::parse(&["mask /secret/"], "").unwrap();
-    let redacted = rules.of(&tenant("a")).unwrap().apply(&encoded(request("secret"))).unwrap();
+    let rules = RedactionRuleSet::parse(&["mask /secret/"], "").unwrap();
+    let redacted =
+        rules.for_tenant(&tenant("a")).unwrap().apply(&encoded(request("secret"))).unwrap();
     assert_eq!(redacted.body, encoded(request("***")));
     assert_eq!(redacted.counts.masked, 8);
 }
@@ -150,21 +152,29 @@ fn presets_find_secrets_and_leave_the_rest() {
         ("mask card-numbers", "order 41111111111111110000000", "order 41111111111111110000000"),
         ("mask /id=([0-9]+)|é/", "id=17 é id=x", "id=*** *** id=x"),
     ] {
-        let rules = RuleSet::parse(&[rule], "").unwrap();
+        let rules = RedactionRuleSet::parse(&[rule], "").unwrap();
         assert_eq!(masked(&rules, before), after, "{rule}");
     }
 }
 
 #[test]
 fn rules_of_a_tenant_add_to_those_for_all() {
-    let rules = RuleSet::parse(&["drop a", "cut a to 1 for shop", "drop b for shop"], "").unwrap();
+    let rules =
+        RedactionRuleSet::parse(&["drop a", "cut a to 1 for shop", "drop b for shop"], "").unwrap();
     let request = request(&json!([text("a", "xyz"), text("b", "xyz")]));
-    let counts = |name| rules.of(&tenant(name)).unwrap().apply(&request).unwrap().counts;
-    assert_eq!(counts("other"), Counts { dropped: 1, ..Counts::default() });
-    assert_eq!(counts("shop"), Counts { dropped: 1, cut: 1, ..Counts::default() });
-    let only = RuleSet::parse(&["drop b for shop"], "").unwrap();
-    assert!(only.of(&tenant("other")).is_none() && only.of(&tenant("shop")).is_some());
-    assert!(RuleSet::parse::<&str>(&[], "").unwrap().of(&tenant("shop")).is_none());
+    let counts = |name| rules.for_tenant(&tenant(name)).unwrap().apply(&request).unwrap().counts;
+    assert_eq!(counts("other"), RedactionCounts { dropped: 1, ..RedactionCounts::default() });
+    assert_eq!(
+        counts("shop"),
+        RedactionCounts { dropped: 1, cut: 1, ..RedactionCounts::default() }
+    );
+    let only = RedactionRuleSet::parse(&["drop b for shop"], "").unwrap();
+    assert!(
+        only.for_tenant(&tenant("other")).is_none() && only.for_tenant(&tenant("shop")).is_some()
+    );
+    assert!(
+        RedactionRuleSet::parse::<&str>(&[], "").unwrap().for_tenant(&tenant("shop")).is_none()
+    );
 }
 
 #[test]
@@ -183,11 +193,14 @@ fn wrong_rules_say_what_is_right() {
         ("mask /(/", "unclosed group"),
         ("mask /a*/", "matches everywhere"),
     ] {
-        let error = RuleSet::parse(&[rule], KEY).unwrap_err().to_string();
+        let error = RedactionRuleSet::parse(&[rule], KEY).unwrap_err().to_string();
         assert!(error.contains(told), "{rule}: {error}");
     }
-    assert_eq!(RuleSet::parse(&["hash x"], "short").unwrap_err(), RuleError::Key);
-    assert_eq!(RuleSet::parse(&["drop x"; 1_001], "").unwrap_err(), RuleError::TooMany(1_001));
+    assert_eq!(RedactionRuleSet::parse(&["hash x"], "short").unwrap_err(), RedactionRuleError::Key);
+    assert_eq!(
+        RedactionRuleSet::parse(&["drop x"; 1_001], "").unwrap_err(),
+        RedactionRuleError::TooMany(1_001)
+    );
 }
 
 fn any_value() -> impl Strategy<Value = Value> {
@@ -210,12 +223,13 @@ fn any_value() -> impl Strategy<Value = Value> {
 }
 
 // Reading rules takes longer than using them.
-static SOME: LazyLock<RuleSet> = LazyLock::new(|| {
-    RuleSet::parse(&["hash a*", "drop b", "cut c to 1", "mask /[a-c]/"], KEY).unwrap()
+static SOME: LazyLock<RedactionRuleSet> = LazyLock::new(|| {
+    RedactionRuleSet::parse(&["hash a*", "drop b", "cut c to 1", "mask /[a-c]/"], KEY).unwrap()
 });
-static ALL: LazyLock<RuleSet> =
-    LazyLock::new(|| RuleSet::parse(&["hash *", "mask /./"], KEY).unwrap());
-static TOKENS: LazyLock<RuleSet> = LazyLock::new(|| RuleSet::parse(&["mask tokens"], "").unwrap());
+static ALL: LazyLock<RedactionRuleSet> =
+    LazyLock::new(|| RedactionRuleSet::parse(&["hash *", "mask /./"], KEY).unwrap());
+static TOKENS: LazyLock<RedactionRuleSet> =
+    LazyLock::new(|| RedactionRuleSet::parse(&["mask tokens"], "").unwrap());
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(128))]
@@ -226,7 +240,7 @@ proptest! {
     ) {
         let pair = |(key, value): &(String, Value)| json!({ "key": key, "value": value });
         let body = request(&values.iter().map(pair).collect());
-        let rules = SOME.of(&tenant("a")).unwrap();
+        let rules = SOME.for_tenant(&tenant("a")).unwrap();
         if let Some(redacted) = rules.apply(&body) {
             prop_assert!(redacted.body.len() <= GROWTH_MAX * body.len());
             let scan = |body: Vec<u8>| clew_model::otlp::scan(&body.into(), &ScanLimits::default()).unwrap();
@@ -239,7 +253,7 @@ proptest! {
 
     #[test]
     fn any_bytes_are_rewritten_within_limits(body in prop::collection::vec(any::<u8>(), 0..200)) {
-        if let Some(redacted) = ALL.of(&tenant("a")).unwrap().apply(&body) {
+        if let Some(redacted) = ALL.for_tenant(&tenant("a")).unwrap().apply(&body) {
             prop_assert!(redacted.body.len() <= GROWTH_MAX * body.len());
         }
     }

@@ -9,8 +9,8 @@
 //! - [`MapGeneration`]: the shards that exist from some point on. A cluster has one or several live
 //!   generations ([`ShardMap`]); writers use the newest, readers the union.
 //! - [`Ring`]: a generation prepared for quick look-ups; [`Ring::tenant`] gives the part of it that
-//!   a tenant uses, and [`TenantRing::places`] the places of a trace.
-//! - [`Placement`]: the live nodes prepared for the question which of them hold a shard.
+//!   a tenant uses, and [`TenantRing::candidate_shards`] the places of a trace.
+//! - [`ReplicaPlacer`]: the live nodes prepared for the question which of them hold a shard.
 
 pub mod hash;
 mod map;
@@ -21,5 +21,5 @@ mod table;
 
 pub use map::{MapError, MapGeneration, MapShard, SHARDS_MAX, ShardId, ShardMap};
 pub use node::{NODE_ID_BYTES_MAX, NodeId, NodeIdError};
-pub use placement::{Candidate, Placement, place_replicas};
-pub use ring::{Places, Ring, TenantRing};
+pub use placement::{CandidateNode, ReplicaPlacer, place_replicas};
+pub use ring::{CandidateShards, Ring, TenantRing};

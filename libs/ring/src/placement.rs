@@ -21,7 +21,7 @@ const SHARD_SEED: u64 = 0x636c_6577_2d73_6864;
 
 /// A node that can hold replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Candidate {
+pub struct CandidateNode {
     /// Its name.
     pub node: NodeId,
     /// Its failure zone; empty when unknown.
@@ -32,15 +32,15 @@ pub struct Candidate {
 
 /// The live nodes prepared for placing many shards.
 #[derive(Debug)]
-pub struct Placement<'a> {
-    ring: StaticHashRing<'a, RingKey, &'a Candidate, RingPoints>,
+pub struct ReplicaPlacer<'a> {
+    ring: StaticHashRing<'a, RingKey, &'a CandidateNode, RingPoints>,
 }
 
-impl<'a> Placement<'a> {
+impl<'a> ReplicaPlacer<'a> {
     /// Prepares these nodes; of several with one name the first counts.
-    pub fn new(nodes: &'a [Candidate]) -> Placement<'a> {
+    pub fn new(nodes: &'a [CandidateNode]) -> ReplicaPlacer<'a> {
         let largest = nodes.iter().map(|node| u64::from(node.capacity)).max().unwrap_or(1).max(1);
-        let quantity = |node: &Candidate| {
+        let quantity = |node: &CandidateNode| {
             let capacity = u64::from(node.capacity.max(1));
             let units = if largest > CAPACITY_MAX {
                 (capacity * CAPACITY_MAX).div_ceil(largest)
@@ -51,13 +51,13 @@ impl<'a> Placement<'a> {
         };
         let mut names = BTreeSet::new();
         let unique = nodes.iter().filter(|node| names.insert(&node.node));
-        let ring_node = |node: &'a Candidate| Node {
+        let ring_node = |node: &'a CandidateNode| Node {
             key: RingKey(hash(NODE_SEED, node.node.as_str().as_bytes())),
             value: node,
             quantity: quantity(node),
         };
         let ring_nodes: Vec<_> = unique.map(ring_node).collect();
-        Placement { ring: StaticHashRing::new(RingPoints, ring_nodes.into_iter()) }
+        ReplicaPlacer { ring: StaticHashRing::new(RingPoints, ring_nodes.into_iter()) }
     }
 
     /// The nodes for the `count` replicas of `shard`, starting with the preferred leader. The nodes
@@ -65,15 +65,16 @@ impl<'a> Placement<'a> {
     /// `count` if there are fewer nodes.
     pub fn replicas(&self, shard: ShardId, count: usize) -> Vec<NodeId> {
         let item = RingKey(hash(SHARD_SEED, &shard.0.to_le_bytes()));
-        let order: Vec<&Candidate> = self.ring.calc_candidates(&item).map(|n| n.value).collect();
+        let order: Vec<&CandidateNode> =
+            self.ring.calc_candidates(&item).map(|n| n.value).collect();
         let mut zones = BTreeSet::new();
-        let (first, second): (Vec<&Candidate>, Vec<&Candidate>) =
+        let (first, second): (Vec<&CandidateNode>, Vec<&CandidateNode>) =
             order.into_iter().partition(|node| node.zone.is_empty() || zones.insert(&node.zone));
         first.into_iter().chain(second).take(count).map(|node| node.node.clone()).collect()
     }
 }
 
-/// The nodes that hold the replicas of one shard: see [`Placement::replicas`].
-pub fn place_replicas(shard: ShardId, nodes: &[Candidate], count: usize) -> Vec<NodeId> {
-    Placement::new(nodes).replicas(shard, count)
+/// The nodes that hold the replicas of one shard: see [`ReplicaPlacer::replicas`].
+pub fn place_replicas(shard: ShardId, nodes: &[CandidateNode], count: usize) -> Vec<NodeId> {
+    ReplicaPlacer::new(nodes).replicas(shard, count)
 }

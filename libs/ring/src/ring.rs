@@ -6,7 +6,7 @@ use clew_model::{TenantId, TraceId};
 
 use crate::hash::hash;
 use crate::map::{MapGeneration, MapShard, ShardId};
-use crate::table::Table;
+use crate::table::RingTable;
 
 /// How many places a trace has, shards permitting: its home and two fallbacks.
 const PLACES: usize = 3;
@@ -15,18 +15,18 @@ const TENANT_SEED: u64 = 0x636c_6577_2d74_6e74;
 
 /// The shards a trace may be in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Places {
+pub struct CandidateShards {
     /// Where its spans go.
     pub home: ShardId,
     shards: [ShardId; PLACES],
     count: usize,
 }
 
-impl Places {
-    fn new(shards: [ShardId; PLACES]) -> Places {
+impl CandidateShards {
+    fn new(shards: [ShardId; PLACES]) -> CandidateShards {
         // Unused fallbacks repeat the home.
         let count = 1 + shards[1..].iter().take_while(|shard| **shard != shards[0]).count();
-        Places { home: shards[0], shards, count }
+        CandidateShards { home: shards[0], shards, count }
     }
 
     /// Where they go when the home has no leader, in order; fewer than two in a small cluster.
@@ -44,21 +44,21 @@ impl Places {
 #[derive(Debug, Clone)]
 pub struct Ring {
     map: Arc<MapGeneration>,
-    all: Arc<Table>,
+    all: Arc<RingTable>,
 }
 
 /// The part of a generation that a tenant uses, prepared for look-ups. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct TenantRing {
     seed: u64,
-    table: Arc<Table>,
+    table: Arc<RingTable>,
     shards: Arc<[ShardId]>,
 }
 
 impl Ring {
     /// Prepares a generation: up to a microsecond for each of 256 points per shard.
     pub fn new(map: Arc<MapGeneration>) -> Ring {
-        let all = Arc::new(Table::new(map.shards(), &[]));
+        let all = Arc::new(RingTable::new(map.shards(), &[]));
         Ring { map, all }
     }
 
@@ -84,21 +84,26 @@ impl Ring {
         let (homes, extra) = owned.split_at(shard_count.min(owned.len()));
         let mut shards: Vec<ShardId> = owned.iter().map(|shard| shard.shard).collect();
         shards.sort();
-        let table = Arc::new(Table::new(homes, extra));
+        let table = Arc::new(RingTable::new(homes, extra));
         TenantRing { seed, table, shards: shards.into() }
     }
 
     /// The places of one trace, for a caller that looks up one: see [`Ring::tenant`] for many.
-    pub fn places(&self, tenant: &TenantId, trace: TraceId, shard_count: usize) -> Places {
-        self.tenant(tenant, shard_count).places(trace)
+    pub fn candidate_shards(
+        &self,
+        tenant: &TenantId,
+        trace: TraceId,
+        shard_count: usize,
+    ) -> CandidateShards {
+        self.tenant(tenant, shard_count).candidate_shards(trace)
     }
 }
 
 impl TenantRing {
     /// The places of a trace. Does not allocate; a few tens of nanoseconds.
-    pub fn places(&self, trace: TraceId) -> Places {
+    pub fn candidate_shards(&self, trace: TraceId) -> CandidateShards {
         let item = hash(self.seed, &trace.0);
-        Places::new(self.table.get(item).unwrap_or([ShardId(0); PLACES]))
+        CandidateShards::new(self.table.get(item).unwrap_or([ShardId(0); PLACES]))
     }
 
     /// Every shard that a trace of the tenant may be in, ascending: a search asks these.

@@ -23,7 +23,7 @@ const LOOK_AHEAD: usize = 16;
 const POINT_SEED: u64 = 0x636c_6577_2d72_6e67;
 
 /// The shards of an arc, the first one its owner. At most 3, unused ones repeat the owner.
-pub(crate) type Arc3 = [ShardId; 3];
+pub(crate) type ArcShards = [ShardId; 3];
 
 /// A key of a ring: the hash of what it stands for. Items are placed at exactly this hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,7 +41,7 @@ pub(crate) struct RingPoints;
 
 impl RingHash for RingPoints {
     fn hash_item<T: Hash>(&self, item: &T) -> u64 {
-        let mut last = LastWord(0);
+        let mut last = PassThroughHasher(0);
         item.hash(&mut last);
         last.finish()
     }
@@ -56,9 +56,9 @@ fn point(key: u64, sequence: u64) -> u64 {
 }
 
 /// A hasher that returns the last word written to it: [`RingKey`] is hashed already.
-struct LastWord(u64);
+struct PassThroughHasher(u64);
 
-impl Hasher for LastWord {
+impl Hasher for PassThroughHasher {
     fn finish(&self) -> u64 {
         self.0
     }
@@ -86,19 +86,19 @@ fn shard_ring<'a>(shards: &[MapShard]) -> ShardRing<'a> {
 
 /// A flattened ring.
 #[derive(Debug)]
-pub(crate) struct Table {
+pub(crate) struct RingTable {
     /// Where each arc ends, ascending; an item belongs to the first arc that ends at or after it.
     ends: Vec<u64>,
-    arcs: Vec<Arc3>,
+    arcs: Vec<ArcShards>,
     /// For each value of the top bits of a hash, the first arc that may hold it.
     starts: Vec<u32>,
     shift: u32,
 }
 
-impl Table {
+impl RingTable {
     /// Flattens the ring of `shards`, which are not empty; fallbacks of an arc come from the ring,
     /// then from `extra` when there are too few.
-    pub(crate) fn new(shards: &[MapShard], extra: &[MapShard]) -> Table {
+    pub(crate) fn new(shards: &[MapShard], extra: &[MapShard]) -> RingTable {
         let ring = shard_ring(shards);
         let points = |shard: &MapShard| {
             let key = shard_key(shard.shard).0;
@@ -115,25 +115,25 @@ impl Table {
             u32::try_from(arc).unwrap_or(u32::MAX)
         };
         let starts = (0..1u64 << bits).map(first).collect();
-        Table { starts, ends, arcs, shift }
+        RingTable { starts, ends, arcs, shift }
     }
 
     /// The shards of the item with this hash, in order; nothing for a table without shards.
-    pub(crate) fn get(&self, item: u64) -> Option<Arc3> {
+    pub(crate) fn get(&self, item: u64) -> Option<ArcShards> {
         // Past the last point the ring starts again.
-        self.arcs.get(self.arc_of(item)?).or_else(|| self.arcs.first()).copied()
+        self.arcs.get(self.arc_index(item)?).or_else(|| self.arcs.first()).copied()
     }
 
     /// The first `count` different shards clockwise from the item with this hash.
     pub(crate) fn walk(&self, item: u64, count: usize) -> Vec<ShardId> {
-        let (before, after) = self.arcs.split_at(self.arc_of(item).unwrap_or(0));
+        let (before, after) = self.arcs.split_at(self.arc_index(item).unwrap_or(0));
         let mut seen = BTreeSet::new();
         let owners = after.iter().chain(before).map(|arc| arc[0]);
         owners.filter(|owner| seen.insert(*owner)).take(count).collect()
     }
 
     /// The number of the arc that the hash lies on; one too many past the last point.
-    fn arc_of(&self, item: u64) -> Option<usize> {
+    fn arc_index(&self, item: u64) -> Option<usize> {
         let top = usize::try_from(item >> self.shift).ok()?;
         let mut arc = usize::try_from(*self.starts.get(top)?).ok()?;
         while self.ends.get(arc).is_some_and(|end| *end < item) {
@@ -143,7 +143,7 @@ impl Table {
     }
 }
 
-fn arc(ring: &ShardRing<'_>, end: u64, extra: &[MapShard]) -> Arc3 {
+fn arc(ring: &ShardRing<'_>, end: u64, extra: &[MapShard]) -> ArcShards {
     let candidates = ring.calc_candidates(&RingKey(end)).map(|node| node.value).take(LOOK_AHEAD);
     // Each candidate costs the ring time, so no more are asked for than are needed.
     let mut candidates = candidates.chain(extra.iter().copied());
@@ -184,7 +184,7 @@ mod tests {
         #[test]
         fn the_table_says_what_the_ring_says(count in 1..40u32, items: [u64; 16]) {
             let shards = shards(count);
-            let (table, ring) = (Table::new(&shards, &[]), shard_ring(&shards));
+            let (table, ring) = (RingTable::new(&shards, &[]), shard_ring(&shards));
             let edges = [0, 1, u64::MAX, table.ends[0], table.ends[0] + 1];
             for item in items.into_iter().chain(edges) {
                 let from_ring: Vec<ShardId> = ring

@@ -27,7 +27,7 @@ fn tenant(name: &str) -> TenantId {
     TenantId::parse(name).unwrap()
 }
 
-fn numbers(places: Places) -> Vec<u32> {
+fn numbers(places: CandidateShards) -> Vec<u32> {
     places.all().iter().map(|shard| shard.0).collect()
 }
 
@@ -35,7 +35,7 @@ fn numbers(places: Places) -> Vec<u32> {
 fn places_are_the_same_in_every_release() {
     let answers = |ring: &Ring, name: &str, count| {
         let tenant = ring.tenant(&tenant(name), count);
-        (1..=4).map(|n| numbers(tenant.places(trace(n)))).collect::<Vec<_>>()
+        (1..=4).map(|n| numbers(tenant.candidate_shards(trace(n)))).collect::<Vec<_>>()
     };
     let [all, few, grouped] = [
         answers(&ring(12), "single-tenant", 0),
@@ -64,7 +64,7 @@ fn replicas_are_the_same_in_every_release() {
     );
 }
 
-fn nodes(zones_and_capacities: &[(u32, u32)]) -> Vec<Candidate> {
+fn nodes(zones_and_capacities: &[(u32, u32)]) -> Vec<CandidateNode> {
     zones_and_capacities
         .iter()
         .zip(0..)
@@ -72,15 +72,15 @@ fn nodes(zones_and_capacities: &[(u32, u32)]) -> Vec<Candidate> {
         .collect()
 }
 
-fn node(number: u32, zone: u32, capacity: u32) -> Candidate {
+fn node(number: u32, zone: u32, capacity: u32) -> CandidateNode {
     let node = NodeId::parse(&format!("ingester-{number}")).unwrap();
     let zone = if zone == 0 { String::new() } else { format!("zone-{zone}") };
-    Candidate { node, zone, capacity }
+    CandidateNode { node, zone, capacity }
 }
 
 #[test]
 fn one_shard_is_everyones_home() {
-    let places = ring(1).places(&tenant("a"), trace(9), 3);
+    let places = ring(1).candidate_shards(&tenant("a"), trace(9), 3);
     assert_eq!(places.home, ShardId(0));
     assert_eq!(places.fallbacks(), []);
     assert_eq!(place_replicas(ShardId(0), &[], 3), []);
@@ -93,7 +93,7 @@ fn shards_get_like_shares_of_the_traces() {
         let mut counts = vec![0u32; shards as usize];
         let each = 2_000;
         for n in 0..u64::from(shards * each) {
-            counts[tenant.places(trace(n)).home.0 as usize] += 1;
+            counts[tenant.candidate_shards(trace(n)).home.0 as usize] += 1;
         }
         let (least, most) = (*counts.iter().min().unwrap(), *counts.iter().max().unwrap());
         assert!(least > each * 7 / 10 && most < each * 13 / 10, "{shards}: {least}..{most}");
@@ -106,7 +106,7 @@ fn a_new_shard_takes_only_its_share() {
     let single = TenantId::single();
     let (before, after) = (before.tenant(&single, 0), after.tenant(&single, 0));
     let moved: Vec<_> = (0..20_000)
-        .map(|n| (before.places(trace(n)).home, after.places(trace(n)).home))
+        .map(|n| (before.candidate_shards(trace(n)).home, after.candidate_shards(trace(n)).home))
         .filter(|(old, new)| old != new)
         .collect();
     assert!(moved.iter().all(|(_, new)| *new == ShardId(8)));
@@ -118,13 +118,14 @@ fn fallbacks_leave_the_homes_group() {
     let ring = grouped(12, 4);
     let tenant = ring.tenant(&TenantId::single(), 0);
     for n in 0..2_000 {
-        let groups: BTreeSet<u32> = tenant.places(trace(n)).all().iter().map(|s| s.0 / 4).collect();
+        let groups: BTreeSet<u32> =
+            tenant.candidate_shards(trace(n)).all().iter().map(|s| s.0 / 4).collect();
         assert_eq!(groups.len(), 3);
     }
     // With two groups the second fallback shares one, and is still another shard.
     let tenant = grouped(4, 2).tenant(&TenantId::single(), 0);
     for n in 0..200 {
-        let places = tenant.places(trace(n));
+        let places = tenant.candidate_shards(trace(n));
         assert_ne!(places.fallbacks()[0].0 / 2, places.home.0 / 2);
         assert_eq!(places.all().len(), 3);
     }
@@ -149,12 +150,12 @@ proptest! {
         prop_assert_eq!(owned.len(), wanted);
         let mut homes = BTreeSet::new();
         for id in ids {
-            let places = tenant.places(trace(id));
+            let places = tenant.candidate_shards(trace(id));
             let different: BTreeSet<ShardId> = places.all().iter().copied().collect();
             prop_assert_eq!(different.len(), all.min(3));
             prop_assert!(different.is_subset(&owned));
             prop_assert_eq!(places.all()[0], places.home);
-            prop_assert_eq!(ring.places(&owner, trace(id), count), places);
+            prop_assert_eq!(ring.candidate_shards(&owner, trace(id), count), places);
             homes.insert(places.home);
         }
         prop_assert!(count == 0 || homes.len() <= count);
@@ -181,8 +182,8 @@ proptest! {
         order.sort_unstable();
         let single = TenantId::single();
         prop_assert_eq!(
-            shuffled.places(&single, trace(id), 0),
-            ring(9).places(&single, trace(id), 0)
+            shuffled.candidate_shards(&single, trace(id), 0),
+            ring(9).candidate_shards(&single, trace(id), 0)
         );
     }
 
@@ -207,10 +208,10 @@ proptest! {
     #[test]
     fn a_joining_node_moves_few_replicas(count in 3..20u32, zoned: bool) {
         let zone = |n: u32| if zoned { 1 + n % 3 } else { 0 };
-        let before: Vec<Candidate> = (0..count).map(|n| node(n, zone(n), 1)).collect();
+        let before: Vec<CandidateNode> = (0..count).map(|n| node(n, zone(n), 1)).collect();
         let mut after = before.clone();
         after.push(node(count, zone(count), 1));
-        let (before, after) = (Placement::new(&before), Placement::new(&after));
+        let (before, after) = (ReplicaPlacer::new(&before), ReplicaPlacer::new(&after));
         let joined = NodeId::parse(&format!("ingester-{count}")).unwrap();
         for shard in 0..100 {
             let old: BTreeSet<NodeId> = before.replicas(ShardId(shard), 3).into_iter().collect();
@@ -224,9 +225,9 @@ proptest! {
 
 #[test]
 fn capacity_weighs() {
-    let nodes: Vec<Candidate> =
+    let nodes: Vec<CandidateNode> =
         (0..8).map(|n| node(n, 0, if n == 0 { 4_000 } else { 1_000 })).collect();
-    let placement = Placement::new(&nodes);
+    let placement = ReplicaPlacer::new(&nodes);
     let mut leads = BTreeMap::new();
     for shard in 0..4_000 {
         *leads.entry(placement.replicas(ShardId(shard), 1)[0].clone()).or_insert(0u32) += 1;

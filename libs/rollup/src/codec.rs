@@ -15,12 +15,12 @@ mod part;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-pub(crate) use self::input::{Input, folded, unfolded};
+pub(crate) use self::input::{RollupInput, unzigzag, zigzag};
 use self::names::{has_duplicates, put_names, read_series};
-use self::part::{Columns, Part, room_for};
-use crate::cells::Cells;
-use crate::keys::{Key, Keys, Shape};
-use crate::{Family, Figures, Minute, Rollup, Series, Wanted};
+use self::part::{RollupPart, StatsColumns, preallocate_minutes};
+use crate::cells::SeriesCells;
+use crate::keys::{SeriesKey, SeriesKeys, SeriesShape};
+use crate::{Minute, Rollup, RollupSelection, RollupSeries, SeriesFamily, SeriesStats};
 
 /// Versions 1 and 2 were never released.
 const VERSION: u8 = 3;
@@ -37,7 +37,7 @@ const PART_CELLS: usize = 2048;
 /// A rollup that cannot be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the rollup is damaged: {0}")]
-pub struct Damaged(pub(crate) &'static str);
+pub struct RollupDecodeError(pub(crate) &'static str);
 
 impl Rollup {
     /// Encodes the rollup. Each of `steps` is a number of minutes that are combined into one, and 1
@@ -47,8 +47,8 @@ impl Rollup {
         let mut out = vec![VERSION, u8::from(self.without_ids)];
         let numbers = put_names(&mut out, &self.keys);
         let Some((first, longer)) = steps.split_first() else { return out };
-        for family in Family::ALL {
-            let is_calls = family == Family::Calls;
+        for family in SeriesFamily::ALL {
+            let is_calls = family == SeriesFamily::Calls;
             let shortest = self.parts(family, *first, is_calls, &numbers);
             out.extend_from_slice(&shortest);
             let mut shorter = self.count_steps(*first);
@@ -72,35 +72,41 @@ impl Rollup {
         steps.len()
     }
 
-    fn of_family<'a>(
+    fn family_cells<'a>(
         &self,
-        cells: &'a Cells,
-        family: Family,
-    ) -> impl Iterator<Item = (u32, &'a Figures)> {
+        cells: &'a SeriesCells,
+        family: SeriesFamily,
+    ) -> impl Iterator<Item = (u32, &'a SeriesStats)> {
         let keys = self.keys.all();
         cells.iter().filter(move |(number, _)| keys[*number as usize].shape.family() == family)
     }
 
     /// The figures of a family, with this many minutes combined into one.
-    fn coarser(&self, family: Family, step: u32) -> BTreeMap<Minute, Cells> {
-        let mut coarser: BTreeMap<Minute, Cells> = BTreeMap::new();
+    fn downsample(&self, family: SeriesFamily, step: u32) -> BTreeMap<Minute, SeriesCells> {
+        let mut coarser: BTreeMap<Minute, SeriesCells> = BTreeMap::new();
         for (minute, cells) in &self.minutes {
             let known = coarser.entry(minute - minute % step).or_default();
-            for (number, figures) in self.of_family(cells, family) {
-                known.figures(number).absorb(figures);
+            for (number, stats) in self.family_cells(cells, family) {
+                known.stats_mut(number).merge(stats);
             }
         }
         coarser
     }
 
     /// Encodes the figures of a family. `numbers` has the encoded number of each series.
-    fn parts(&self, family: Family, step: u32, has_plain_sums: bool, numbers: &[u64]) -> Vec<u8> {
-        let coarser = (step > 1).then(|| self.coarser(family, step));
-        let (mut columns, mut out) = (Columns::new(has_plain_sums), Vec::new());
+    fn parts(
+        &self,
+        family: SeriesFamily,
+        step: u32,
+        has_plain_sums: bool,
+        numbers: &[u64],
+    ) -> Vec<u8> {
+        let coarser = (step > 1).then(|| self.downsample(family, step));
+        let (mut columns, mut out) = (StatsColumns::new(has_plain_sums), Vec::new());
         for (minute, cells) in coarser.as_ref().unwrap_or(&self.minutes) {
-            let here = self.of_family(cells, family);
+            let here = self.family_cells(cells, family);
             let mut here: Vec<_> =
-                here.map(|(number, figures)| (numbers[number as usize], figures)).collect();
+                here.map(|(number, stats)| (numbers[number as usize], stats)).collect();
             here.sort_unstable_by_key(|(number, _)| *number);
             if !here.is_empty() {
                 columns.put_minute(*minute, &here, family);
@@ -113,39 +119,40 @@ impl Rollup {
         out
     }
 
-    /// The count of all [overflow series](Series::Other) in an encoded rollup.
+    /// The count of all [overflow series](RollupSeries::Other) in an encoded rollup.
     ///
     /// # Errors
-    /// [`Damaged`].
-    pub fn overflow(bytes: &[u8]) -> Result<u64, Damaged> {
-        let Header { keys, .. } = Header::read(&mut Input(bytes))?;
-        if !keys.iter().any(|key| matches!(key.shape, Shape::Other(_))) {
+    /// [`RollupDecodeError`].
+    pub fn overflow(bytes: &[u8]) -> Result<u64, RollupDecodeError> {
+        let RollupHeader { keys, .. } = RollupHeader::read(&mut RollupInput(bytes))?;
+        if !keys.iter().any(|key| matches!(key.shape, SeriesShape::Other(_))) {
             return Ok(0);
         }
-        let is_overflow = |series: &Series| matches!(series, Series::Other(_));
-        let rollup = Rollup::decode(bytes, &Wanted::ALL)?;
+        let is_overflow = |series: &RollupSeries| matches!(series, RollupSeries::Other(_));
+        let rollup = Rollup::decode(bytes, &RollupSelection::ALL)?;
         let all = rollup.minutes().flat_map(|(_, cells)| cells);
-        let counts =
-            all.filter(|(series, _)| is_overflow(series)).map(|(_, figures)| figures.count);
+        let counts = all.filter(|(series, _)| is_overflow(series)).map(|(_, stats)| stats.count);
         Ok(counts.fold(0, u64::saturating_add))
     }
 
     /// Decodes the requested part of a rollup.
     ///
     /// # Errors
-    /// [`Damaged`].
-    pub fn decode(bytes: &[u8], wanted: &Wanted) -> Result<Rollup, Damaged> {
-        let mut input = Input(bytes);
-        let Header { without_ids, names, keys } = Header::read(&mut input)?;
+    /// [`RollupDecodeError`].
+    pub fn decode(bytes: &[u8], wanted: &RollupSelection) -> Result<Rollup, RollupDecodeError> {
+        let mut input = RollupInput(bytes);
+        let RollupHeader { without_ids, names, keys } = RollupHeader::read(&mut input)?;
         let mut parts = Vec::new();
         while !input.0.is_empty() {
-            parts.push(Part::take(&mut input)?);
+            parts.push(RollupPart::take(&mut input)?);
         }
         let mut chosen = Vec::new();
-        for family in Family::ALL.into_iter().filter(|family| wanted.families.has(*family)) {
+        for family in
+            SeriesFamily::ALL.into_iter().filter(|family| wanted.families.contains(*family))
+        {
             let of_family = parts.iter().filter(|part| part.family == family.number());
             // The longest steps that fit or, if minutes were dropped, the shortest that are left.
-            let rank = |part: &Part<'_>| match part.fits(wanted) {
+            let rank = |part: &RollupPart<'_>| match part.fits(wanted) {
                 true => (1, part.step),
                 false => (0, u64::MAX - part.step),
             };
@@ -153,52 +160,52 @@ impl Rollup {
             let best = of_family.filter(|part| Some(rank(part)) == best);
             chosen.extend(best.map(|part| (family, part)));
         }
-        let mut minutes = room_for(chosen.iter().map(|(_, part)| *part), wanted)?;
-        let mut found = Found::among(keys);
+        let mut minutes = preallocate_minutes(chosen.iter().map(|(_, part)| *part), wanted)?;
+        let mut found = SeriesRenumbering::among(keys);
         for (family, part) in chosen {
             part.read(family, wanted, &mut found, &mut minutes)?;
         }
-        Ok(Rollup { keys: Keys::of_distinct(names, found.keys), minutes, without_ids })
+        Ok(Rollup { keys: SeriesKeys::from_distinct(names, found.keys), minutes, without_ids })
     }
 }
 
 /// What precedes the parts.
-struct Header {
+struct RollupHeader {
     without_ids: bool,
     names: Vec<Arc<str>>,
-    keys: Vec<Key>,
+    keys: Vec<SeriesKey>,
 }
 
-impl Header {
-    fn read(input: &mut Input<'_>) -> Result<Header, Damaged> {
+impl RollupHeader {
+    fn read(input: &mut RollupInput<'_>) -> Result<RollupHeader, RollupDecodeError> {
         if input.byte()? != VERSION {
-            return Err(Damaged("unknown version"));
+            return Err(RollupDecodeError("unknown version"));
         }
         let without_ids = input.byte()? != 0;
         let names = (0..input.count()?).map(|_| input.text()).collect::<Result<Vec<_>, _>>()?;
         if !names.is_sorted_by(|a, b| a < b) && has_duplicates(&names) {
-            return Err(Damaged("duplicate string"));
+            return Err(RollupDecodeError("duplicate string"));
         }
-        Ok(Header { without_ids, keys: read_series(input, names.len())?, names })
+        Ok(RollupHeader { without_ids, keys: read_series(input, names.len())?, names })
     }
 }
 
 /// Numbers the series that have figures in the minutes that are read.
-struct Found {
-    encoded: Vec<Key>,
+struct SeriesRenumbering {
+    encoded: Vec<SeriesKey>,
     numbers: Vec<Option<u32>>,
-    keys: Vec<Key>,
+    keys: Vec<SeriesKey>,
 }
 
-impl Found {
-    fn among(encoded: Vec<Key>) -> Found {
+impl SeriesRenumbering {
+    fn among(encoded: Vec<SeriesKey>) -> SeriesRenumbering {
         let (numbers, keys) = (vec![None; encoded.len()], Vec::with_capacity(encoded.len()));
-        Found { encoded, numbers, keys }
+        SeriesRenumbering { encoded, numbers, keys }
     }
 
     /// `None` if there is no series of this family at this position.
     #[inline]
-    fn number(&mut self, position: u64, family: Family) -> Option<u32> {
+    fn number(&mut self, position: u64, family: SeriesFamily) -> Option<u32> {
         let at = usize::try_from(position).ok()?;
         let number = self.numbers.get_mut(at)?;
         if number.is_none() {
@@ -210,8 +217,8 @@ impl Found {
     }
 }
 
-const SHORT: Damaged = Damaged("unexpected end");
-const OUT_OF_RANGE: Damaged = Damaged("a duration is out of range");
+const SHORT: RollupDecodeError = RollupDecodeError("unexpected end");
+const OUT_OF_RANGE: RollupDecodeError = RollupDecodeError("a duration is out of range");
 
 #[cfg(test)]
 mod tests;

@@ -1,70 +1,75 @@
 //! Families of series, to select some of them.
 
-use crate::series::Series;
+use crate::series::RollupSeries;
 
 /// What a series is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Family {
-    /// [`Series::Operation`].
+pub enum SeriesFamily {
+    /// [`RollupSeries::Operation`].
     Operations,
-    /// [`Series::Call`].
+    /// [`RollupSeries::Call`].
     Calls,
-    /// [`Series::Request`].
+    /// [`RollupSeries::Request`].
     Requests,
-    /// [`Series::Own`].
+    /// [`RollupSeries::Own`].
     OwnTimes,
-    /// [`Series::Gap`].
+    /// [`RollupSeries::Gap`].
     Gaps,
 }
 
-impl Family {
-    pub const ALL: [Family; 5] =
-        [Family::Operations, Family::Calls, Family::Requests, Family::OwnTimes, Family::Gaps];
+impl SeriesFamily {
+    pub const ALL: [SeriesFamily; 5] = [
+        SeriesFamily::Operations,
+        SeriesFamily::Calls,
+        SeriesFamily::Requests,
+        SeriesFamily::OwnTimes,
+        SeriesFamily::Gaps,
+    ];
 
     /// The family's number in storage and messages.
     pub(crate) const fn number(self) -> u8 {
         match self {
-            Family::Operations => 0,
-            Family::Calls => 1,
-            Family::Requests => 2,
-            Family::OwnTimes => 3,
-            Family::Gaps => 4,
+            SeriesFamily::Operations => 0,
+            SeriesFamily::Calls => 1,
+            SeriesFamily::Requests => 2,
+            SeriesFamily::OwnTimes => 3,
+            SeriesFamily::Gaps => 4,
         }
     }
 }
 
-impl Series {
-    pub const fn family(&self) -> Family {
+impl RollupSeries {
+    pub const fn family(&self) -> SeriesFamily {
         match self {
-            Series::Operation { .. } => Family::Operations,
-            Series::Call { .. } => Family::Calls,
-            Series::Request(_) => Family::Requests,
-            Series::Own { .. } => Family::OwnTimes,
-            Series::Gap { .. } => Family::Gaps,
-            Series::Other(family) => *family,
+            RollupSeries::Operation { .. } => SeriesFamily::Operations,
+            RollupSeries::Call { .. } => SeriesFamily::Calls,
+            RollupSeries::Request(_) => SeriesFamily::Requests,
+            RollupSeries::Own { .. } => SeriesFamily::OwnTimes,
+            RollupSeries::Gap { .. } => SeriesFamily::Gaps,
+            RollupSeries::Other(family) => *family,
         }
     }
 }
 
 /// A set of families.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Families(u32);
+pub struct FamilySet(u32);
 
-impl Families {
-    pub const ALL: Families = Families(0b1_1111);
+impl FamilySet {
+    pub const ALL: FamilySet = FamilySet(0b1_1111);
 
-    pub const NONE: Families = Families(0);
+    pub const NONE: FamilySet = FamilySet(0);
 
     #[must_use]
-    pub const fn without(self, family: Family) -> Families {
-        Families(self.0 & !(1 << family.number()))
+    pub const fn without(self, family: SeriesFamily) -> FamilySet {
+        FamilySet(self.0 & !(1 << family.number()))
     }
 
-    pub fn of(families: &[Family]) -> Families {
-        Families(families.iter().fold(0, |bits, family| bits | (1 << family.number())))
+    pub fn from_slice(families: &[SeriesFamily]) -> FamilySet {
+        FamilySet(families.iter().fold(0, |bits, family| bits | (1 << family.number())))
     }
 
-    pub const fn has(self, family: Family) -> bool {
+    pub const fn contains(self, family: SeriesFamily) -> bool {
         self.0 & (1 << family.number()) != 0
     }
 
@@ -74,8 +79,8 @@ impl Families {
     }
 
     /// The set from a number. Families that this release does not know are ignored.
-    pub const fn from_bits(bits: u32) -> Families {
-        Families(bits & Families::ALL.0)
+    pub const fn from_bits(bits: u32) -> FamilySet {
+        FamilySet(bits & FamilySet::ALL.0)
     }
 }
 
@@ -85,10 +90,11 @@ mod tests {
 
     #[test]
     fn families_are_told_apart() {
-        assert_eq!(Families::of(&Family::ALL), Families::ALL);
-        let some = Families::of(&[Family::Calls, Family::Gaps]);
-        let found: Vec<Family> = Family::ALL.into_iter().filter(|one| some.has(*one)).collect();
-        assert_eq!(found, [Family::Calls, Family::Gaps]);
-        assert_eq!(Families::from_bits(some.bits() | (1 << 20)), some);
+        assert_eq!(FamilySet::from_slice(&SeriesFamily::ALL), FamilySet::ALL);
+        let some = FamilySet::from_slice(&[SeriesFamily::Calls, SeriesFamily::Gaps]);
+        let found: Vec<SeriesFamily> =
+            SeriesFamily::ALL.into_iter().filter(|one| some.contains(*one)).collect();
+        assert_eq!(found, [SeriesFamily::Calls, SeriesFamily::Gaps]);
+        assert_eq!(FamilySet::from_bits(some.bits() | (1 << 20)), some);
     }
 }

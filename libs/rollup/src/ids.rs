@@ -24,7 +24,7 @@ pub fn without_ids(name: &str) -> Cow<'_, str> {
 
 /// A regular expression that matches all names that become `name`, and `name` itself. `None` if it
 /// has no `*`.
-pub fn pattern_of(name: &str) -> Option<String> {
+pub fn id_pattern(name: &str) -> Option<String> {
     name.contains('*').then(|| {
         let mut pattern = String::with_capacity(name.len() + 8);
         for character in name.chars() {
@@ -60,8 +60,8 @@ impl Rollup {
             Cow::Owned(plain) => Arc::from(plain),
         });
         for cells in self.minutes.values_mut() {
-            for (series, figures) in std::mem::take(cells).into_each() {
-                cells.add(numbers[series as usize], figures);
+            for (series, stats) in std::mem::take(cells).into_each() {
+                cells.add(numbers[series as usize], stats);
             }
         }
     }
@@ -75,7 +75,7 @@ impl Rollup {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Parent, Span};
+    use crate::{RollupParent, RollupSpan};
 
     #[test]
     fn words_that_look_like_ids_are_replaced() {
@@ -91,19 +91,21 @@ mod tests {
             assert_eq!(without_ids(name), plain);
             assert_eq!(without_ids(plain), plain);
         }
-        assert_eq!(pattern_of("GET /a.b/*/c").unwrap(), r"GET /a\.b/.+/c");
-        assert_eq!(pattern_of("GET /"), None);
+        assert_eq!(id_pattern("GET /a.b/*/c").unwrap(), r"GET /a\.b/.+/c");
+        assert_eq!(id_pattern("GET /"), None);
     }
 
     /// Two requests of different users.
     fn counted(replaces_ids: bool) -> Rollup {
-        let mut counter = crate::Counter::new(crate::Wanted::ALL).replacing_ids(replaces_ids);
+        let mut counter =
+            crate::RollupBuilder::new(crate::RollupSelection::ALL).replacing_ids(replaces_ids);
         for name in ["GET /user/8123", "GET /user/77"] {
             let (service, name) = (counter.service("shop 24", ""), counter.operation(name));
-            let (kind, status, parent) = (2, 0, Parent::Root);
+            let (kind, status, parent) = (2, 0, RollupParent::Root);
             let (start, nanos, bytes, peer) = (7, 1000, 100, None);
-            let span = Span { service, name, kind, status, start, nanos, bytes, parent, peer };
-            counter.trace(&[span]);
+            let span =
+                RollupSpan { service, name, kind, status, start, nanos, bytes, parent, peer };
+            counter.add_trace(&[span]);
         }
         counter.take()
     }
@@ -119,12 +121,12 @@ mod tests {
         assert_eq!(later, plain);
         // A sum has one kind of names, no matter which part had them.
         let mut sums = [raw.clone(), plain.clone()];
-        sums[0].absorb(plain.clone());
-        sums[1].absorb(raw.clone());
+        sums[0].merge(plain.clone());
+        sums[1].merge(raw.clone());
         assert_eq!(sums[0], sums[1]);
         sums[0].subtract(&raw);
         assert_eq!(sums[0], plain);
-        let stored = Rollup::decode(&plain.encode(&[1]), &crate::Wanted::ALL).unwrap();
+        let stored = Rollup::decode(&plain.encode(&[1]), &crate::RollupSelection::ALL).unwrap();
         assert_eq!((&stored, stored.is_without_ids()), (&plain, true));
     }
 }

@@ -4,29 +4,29 @@
 use std::hash::{Hash, Hasher};
 use std::sync::{Arc, OnceLock};
 
-use crate::numbers::Numbers;
-use crate::{Class, Connection, Family, Series, Service, Side};
+use crate::interner::Interner;
+use crate::{CallSide, ConnectionType, RequestClass, RollupSeries, SeriesFamily, ServiceIdentity};
 
 /// What a series has apart from its names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Shape {
+pub(crate) enum SeriesShape {
     Operation { kind: u8, status: u8 },
-    Call { connection: Connection, side: Side },
+    Call { connection: ConnectionType, side: CallSide },
     Request,
     Own,
     Gap,
-    Other(Family),
+    Other(SeriesFamily),
 }
 
-impl Shape {
-    pub(crate) const fn family(self) -> Family {
+impl SeriesShape {
+    pub(crate) const fn family(self) -> SeriesFamily {
         match self {
-            Shape::Operation { .. } => Family::Operations,
-            Shape::Call { .. } => Family::Calls,
-            Shape::Request => Family::Requests,
-            Shape::Own => Family::OwnTimes,
-            Shape::Gap => Family::Gaps,
-            Shape::Other(family) => family,
+            SeriesShape::Operation { .. } => SeriesFamily::Operations,
+            SeriesShape::Call { .. } => SeriesFamily::Calls,
+            SeriesShape::Request => SeriesFamily::Requests,
+            SeriesShape::Own => SeriesFamily::OwnTimes,
+            SeriesShape::Gap => SeriesFamily::Gaps,
+            SeriesShape::Other(family) => family,
         }
     }
 
@@ -34,8 +34,8 @@ impl Shape {
     #[inline]
     const fn number(self) -> u32 {
         match self {
-            Shape::Operation { kind, status } => u32::from_le_bytes([kind, status, 0, 0]),
-            Shape::Call { connection, side } => (connection as u32) << 1 | side as u32,
+            SeriesShape::Operation { kind, status } => u32::from_le_bytes([kind, status, 0, 0]),
+            SeriesShape::Call { connection, side } => (connection as u32) << 1 | side as u32,
             _ => 0,
         }
     }
@@ -43,36 +43,36 @@ impl Shape {
     #[inline]
     const fn count_names(self) -> usize {
         match self {
-            Shape::Operation { .. } => 3,
-            Shape::Call { .. } => 4,
-            Shape::Request => 2,
-            Shape::Own => 5,
-            Shape::Gap => 7,
-            Shape::Other(_) => 0,
+            SeriesShape::Operation { .. } => 3,
+            SeriesShape::Call { .. } => 4,
+            SeriesShape::Request => 2,
+            SeriesShape::Own => 5,
+            SeriesShape::Gap => 7,
+            SeriesShape::Other(_) => 0,
         }
     }
 
     /// The positions of the names of operations among all names.
     const fn operations(self) -> &'static [usize] {
         match self {
-            Shape::Operation { .. } => &[2],
-            Shape::Request => &[1],
-            Shape::Own => &[1, 4],
-            Shape::Gap => &[1, 6],
-            Shape::Call { .. } | Shape::Other(_) => &[],
+            SeriesShape::Operation { .. } => &[2],
+            SeriesShape::Request => &[1],
+            SeriesShape::Own => &[1, 4],
+            SeriesShape::Gap => &[1, 6],
+            SeriesShape::Call { .. } | SeriesShape::Other(_) => &[],
         }
     }
 }
 
-/// A series with the numbers of its names, in the order of the fields of [`Series`].
+/// A series with the numbers of its names, in the order of the fields of [`RollupSeries`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Key {
-    pub(crate) shape: Shape,
+pub(crate) struct SeriesKey {
+    pub(crate) shape: SeriesShape,
     /// Unused entries are zero.
     names: [u32; 7],
 }
 
-impl Hash for Key {
+impl Hash for SeriesKey {
     #[inline]
     fn hash<H: Hasher>(&self, state: &mut H) {
         let [a, b, c, d, e, f, g] = self.names;
@@ -82,25 +82,25 @@ impl Hash for Key {
     }
 }
 
-impl Key {
+impl SeriesKey {
     /// Takes as many names as the shape needs.
     #[inline]
-    pub(crate) fn new(shape: Shape, names: impl IntoIterator<Item = u32>) -> Key {
+    pub(crate) fn new(shape: SeriesShape, names: impl IntoIterator<Item = u32>) -> SeriesKey {
         let mut names = names.into_iter();
-        Key::from_fn(shape, |_| names.next().unwrap_or(0))
+        SeriesKey::from_fn(shape, |_| names.next().unwrap_or(0))
     }
 
     /// Calls `name` for each name that the shape has.
     #[inline(always)]
-    pub(crate) fn from_fn(shape: Shape, mut name: impl FnMut(usize) -> u32) -> Key {
+    pub(crate) fn from_fn(shape: SeriesShape, mut name: impl FnMut(usize) -> u32) -> SeriesKey {
         let count = shape.count_names();
-        Key { shape, names: std::array::from_fn(|at| if at < count { name(at) } else { 0 }) }
+        SeriesKey { shape, names: std::array::from_fn(|at| if at < count { name(at) } else { 0 }) }
     }
 
     /// The same series with other numbers for its names.
     #[inline(always)]
-    fn renumbered(self, mut number: impl FnMut(u32) -> u32) -> Key {
-        Key::from_fn(self.shape, |at| number(self.names[at]))
+    fn renumbered(self, mut number: impl FnMut(u32) -> u32) -> SeriesKey {
+        SeriesKey::from_fn(self.shape, |at| number(self.names[at]))
     }
 
     #[inline]
@@ -108,23 +108,27 @@ impl Key {
         &self.names[..self.shape.count_names()]
     }
 
-    fn of(series: &Series, number: impl FnMut(&Arc<str>) -> u32) -> Key {
-        let key = |shape, names: &[&Arc<str>]| Key::new(shape, names.iter().copied().map(number));
+    fn from_series(series: &RollupSeries, number: impl FnMut(&Arc<str>) -> u32) -> SeriesKey {
+        let key =
+            |shape, names: &[&Arc<str>]| SeriesKey::new(shape, names.iter().copied().map(number));
         match series {
-            &Series::Operation { ref service, ref name, kind, status } => {
-                key(Shape::Operation { kind, status }, &[&service.name, &service.namespace, name])
-            }
-            &Series::Call { ref client, ref server, connection, side } => key(
-                Shape::Call { connection, side },
+            &RollupSeries::Operation { ref service, ref name, kind, status } => key(
+                SeriesShape::Operation { kind, status },
+                &[&service.name, &service.namespace, name],
+            ),
+            &RollupSeries::Call { ref client, ref server, connection, side } => key(
+                SeriesShape::Call { connection, side },
                 &[&client.name, &client.namespace, &server.name, &server.namespace],
             ),
-            Series::Request(class) => key(Shape::Request, &[&class.service, &class.operation]),
-            Series::Own { class, service, operation } => key(
-                Shape::Own,
+            RollupSeries::Request(class) => {
+                key(SeriesShape::Request, &[&class.service, &class.operation])
+            }
+            RollupSeries::Own { class, service, operation } => key(
+                SeriesShape::Own,
                 &[&class.service, &class.operation, &service.name, &service.namespace, operation],
             ),
-            Series::Gap { class, client, server, operation } => key(
-                Shape::Gap,
+            RollupSeries::Gap { class, client, server, operation } => key(
+                SeriesShape::Gap,
                 &[
                     &class.service,
                     &class.operation,
@@ -135,46 +139,48 @@ impl Key {
                     operation,
                 ],
             ),
-            Series::Other(family) => key(Shape::Other(*family), &[]),
+            RollupSeries::Other(family) => key(SeriesShape::Other(*family), &[]),
         }
     }
 
-    fn series(&self, names: &Numbers<Arc<str>>) -> Series {
+    fn series(&self, names: &Interner<Arc<str>>) -> RollupSeries {
         let name = |at: usize| Arc::clone(&names[self.names[at]]);
-        let service = |at: usize| Service { name: name(at), namespace: name(at + 1) };
-        let class = || Class { service: name(0), operation: name(1) };
+        let service = |at: usize| ServiceIdentity { name: name(at), namespace: name(at + 1) };
+        let class = || RequestClass { service: name(0), operation: name(1) };
         match self.shape {
-            Shape::Operation { kind, status } => {
-                Series::Operation { service: service(0), name: name(2), kind, status }
+            SeriesShape::Operation { kind, status } => {
+                RollupSeries::Operation { service: service(0), name: name(2), kind, status }
             }
-            Shape::Call { connection, side } => {
-                Series::Call { client: service(0), server: service(2), connection, side }
+            SeriesShape::Call { connection, side } => {
+                RollupSeries::Call { client: service(0), server: service(2), connection, side }
             }
-            Shape::Request => Series::Request(class()),
-            Shape::Own => Series::Own { class: class(), service: service(2), operation: name(4) },
-            Shape::Gap => {
+            SeriesShape::Request => RollupSeries::Request(class()),
+            SeriesShape::Own => {
+                RollupSeries::Own { class: class(), service: service(2), operation: name(4) }
+            }
+            SeriesShape::Gap => {
                 let (client, server) = (service(2), service(4));
-                Series::Gap { class: class(), client, server, operation: name(6) }
+                RollupSeries::Gap { class: class(), client, server, operation: name(6) }
             }
-            Shape::Other(family) => Series::Other(family),
+            SeriesShape::Other(family) => RollupSeries::Other(family),
         }
     }
 }
 
 /// The series of a rollup, numbered.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Keys {
-    names: Numbers<Arc<str>>,
-    keys: Numbers<Key>,
+pub(crate) struct SeriesKeys {
+    names: Interner<Arc<str>>,
+    keys: Interner<SeriesKey>,
     /// The same series with their names, once somebody has asked for them.
-    series: OnceLock<Vec<Series>>,
+    series: OnceLock<Vec<RollupSeries>>,
 }
 
-impl Keys {
+impl SeriesKeys {
     /// Both lists must be free of duplicates, and the keys may only refer to these names.
-    pub(crate) fn of_distinct(names: Vec<Arc<str>>, keys: Vec<Key>) -> Keys {
-        let (names, keys) = (Numbers::of_distinct(names), Numbers::of_distinct(keys));
-        Keys { names, keys, series: OnceLock::new() }
+    pub(crate) fn from_distinct(names: Vec<Arc<str>>, keys: Vec<SeriesKey>) -> SeriesKeys {
+        let (names, keys) = (Interner::from_distinct(names), Interner::from_distinct(keys));
+        SeriesKeys { names, keys, series: OnceLock::new() }
     }
 
     /// Some may not belong to any series.
@@ -182,56 +188,56 @@ impl Keys {
         self.names.all()
     }
 
-    pub(crate) fn all(&self) -> &[Key] {
+    pub(crate) fn all(&self) -> &[SeriesKey] {
         self.keys.all()
     }
 
-    pub(crate) fn series(&self) -> &[Series] {
+    pub(crate) fn series(&self) -> &[RollupSeries] {
         self.series.get_or_init(|| self.all().iter().map(|key| key.series(&self.names)).collect())
     }
 
     /// The number of a series, which is added if necessary.
-    pub(crate) fn number(&mut self, series: &Series) -> u32 {
+    pub(crate) fn intern(&mut self, series: &RollupSeries) -> u32 {
         self.series.take();
-        let key = Key::of(series, |name| self.names.number(Arc::clone(name)));
-        self.keys.number(key)
+        let key = SeriesKey::from_series(series, |name| self.names.intern(Arc::clone(name)));
+        self.keys.intern(key)
     }
 
     /// The same for keys that refer to another list of names.
     pub(crate) fn import(
         &mut self,
         names: &[Arc<str>],
-        keys: impl Iterator<Item = Key>,
+        keys: impl Iterator<Item = SeriesKey>,
     ) -> Vec<u32> {
         self.series.take();
         let (mut known, mut keys) = (vec![None; names.len()], Vec::from_iter(keys));
         for key in &mut keys {
             *key = key.renumbered(|name| {
-                let number = || self.names.number(Arc::clone(&names[name as usize]));
+                let number = || self.names.intern(Arc::clone(&names[name as usize]));
                 *known[name as usize].get_or_insert_with(number)
             });
         }
         // In a loop of their own, the cache misses of several lookups overlap.
-        keys.into_iter().map(|key| self.keys.number(key)).collect()
+        keys.into_iter().map(|key| self.keys.intern(key)).collect()
     }
 
     /// The same for all series of another rollup.
-    pub(crate) fn import_all(&mut self, other: &Keys) -> Vec<u32> {
+    pub(crate) fn import_all(&mut self, other: &SeriesKeys) -> Vec<u32> {
         self.import(other.names(), other.all().iter().copied())
     }
 
     /// The numbers that the series of another rollup have here, if any.
-    pub(crate) fn find_all(&mut self, other: &Keys) -> Vec<Option<u32>> {
+    pub(crate) fn find_all(&mut self, other: &SeriesKeys) -> Vec<Option<u32>> {
         // No key has this number.
         let own = |name| self.names.find::<Arc<str>>(name).unwrap_or(u32::MAX);
         let names: Vec<u32> = other.names().iter().map(own).collect();
-        let own = |key: &Key| key.renumbered(|name| names[name as usize]);
+        let own = |key: &SeriesKey| key.renumbered(|name| names[name as usize]);
         other.all().iter().map(|key| self.keys.find(&own(key))).collect()
     }
 
     /// The number of the overflow series of a family.
-    pub(crate) fn find_other(&mut self, family: Family) -> Option<u32> {
-        self.keys.find(&Key::new(Shape::Other(family), []))
+    pub(crate) fn find_other(&mut self, family: SeriesFamily) -> Option<u32> {
+        self.keys.find(&SeriesKey::new(SeriesShape::Other(family), []))
     }
 
     /// Removes unused series. Returns a map from old to new series numbers.
@@ -239,7 +245,7 @@ impl Keys {
         self.series.take();
         let (mut keys, mut each) = (std::mem::take(&mut self.keys).into_all(), is_used.iter());
         keys.retain(|_| each.next() == Some(&true));
-        self.keys = Numbers::of_distinct(keys);
+        self.keys = Interner::from_distinct(keys);
         let mut kept = 0;
         let number = |is_used: &bool| {
             kept += u32::from(*is_used);
@@ -261,7 +267,7 @@ impl Keys {
         let renamed = old.names().iter().map(rename);
         let names: Vec<Arc<str>> = old.names().iter().cloned().chain(renamed).collect();
         let offset = u32::try_from(old.names().len()).unwrap_or(u32::MAX);
-        let renamed = |mut key: Key| {
+        let renamed = |mut key: SeriesKey| {
             key.shape.operations().iter().for_each(|at| key.names[*at] += offset);
             key
         };
@@ -271,6 +277,6 @@ impl Keys {
     /// Approximate size in memory, once the series have their names.
     pub(crate) fn bytes(&self) -> usize {
         let names = self.names().iter().map(|name| 2 * size_of::<Arc<str>>() + name.len());
-        self.all().len() * size_of::<(Key, Series)>() + names.sum::<usize>()
+        self.all().len() * size_of::<(SeriesKey, RollupSeries)>() + names.sum::<usize>()
     }
 }

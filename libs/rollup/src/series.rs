@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use crate::families::Family;
+use crate::families::SeriesFamily;
 
 /// A service, identified by attributes of its resource.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct Service {
+pub struct ServiceIdentity {
     /// `service.name`.
     pub name: Arc<str>,
     /// `service.namespace`, or empty if there is none.
@@ -16,7 +16,7 @@ pub struct Service {
 /// Requests of one kind, which enter the system through the same operation. Both names are empty if
 /// the root span is missing.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct Class {
+pub struct RequestClass {
     /// The service of the root span.
     pub service: Arc<str>,
     /// The name of the root span.
@@ -25,7 +25,7 @@ pub struct Class {
 
 /// How two services are connected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Connection {
+pub enum ConnectionType {
     /// One calls the other.
     Direct,
     /// One sends messages that the other receives.
@@ -36,26 +36,26 @@ pub enum Connection {
     Virtual,
 }
 
-impl Connection {
+impl ConnectionType {
     /// The number in storage and messages.
     pub(crate) const fn number(self) -> u64 {
         match self {
-            Connection::Direct => 0,
-            Connection::Messaging => 1,
-            Connection::Database => 2,
-            Connection::Virtual => 3,
+            ConnectionType::Direct => 0,
+            ConnectionType::Messaging => 1,
+            ConnectionType::Database => 2,
+            ConnectionType::Virtual => 3,
         }
     }
 
-    pub(crate) fn numbered(number: u64) -> Option<Connection> {
-        use Connection::{Database, Direct, Messaging, Virtual};
+    pub(crate) fn from_number(number: u64) -> Option<ConnectionType> {
+        use ConnectionType::{Database, Direct, Messaging, Virtual};
         [Direct, Messaging, Database, Virtual].into_iter().find(|kind| kind.number() == number)
     }
 }
 
 /// Which side measured a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Side {
+pub enum CallSide {
     /// The caller, including network and queues.
     Client,
     /// The called service.
@@ -63,10 +63,10 @@ pub enum Side {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Series {
+pub enum RollupSeries {
     /// Spans of an operation. They count when they start.
     Operation {
-        service: Service,
+        service: ServiceIdentity,
         name: Arc<str>,
         /// The kind, as a number of OTLP.
         kind: u8,
@@ -76,20 +76,20 @@ pub enum Series {
     /// Calls from one service to another, once per side. They count when they start. A call failed
     /// if it did on either side. If only one side has a span, it counts for both.
     Call {
-        client: Service,
-        server: Service,
-        connection: Connection,
+        client: ServiceIdentity,
+        server: ServiceIdentity,
+        connection: ConnectionType,
         /// The side that measured the durations.
-        side: Side,
+        side: CallSide,
     },
     /// Whole requests, from the start to the end of their root span.
-    Request(Class),
+    Request(RequestClass),
     /// Visits to a service during requests, with the time spent in the service itself: from the
     /// start to the end of its entry span, without the time during which any of its calls was open.
     /// A visit failed if its entry span did although none of its calls did.
     Own {
-        class: Class,
-        service: Service,
+        class: RequestClass,
+        service: ServiceIdentity,
         /// The name of the entry span.
         operation: Arc<str>,
     },
@@ -97,13 +97,13 @@ pub enum Series {
     /// gap failed if the client's span did although the server's did not. If the server is not
     /// instrumented, the whole call is a gap, so that a slow database shows up here.
     Gap {
-        class: Class,
-        client: Service,
+        class: RequestClass,
+        client: ServiceIdentity,
         /// The called service. Its name is empty if the client's span does not say.
-        server: Service,
+        server: ServiceIdentity,
         /// The name of the server's span or, if there is none, of the client's.
         operation: Arc<str>,
     },
     /// The sum of all series of a family that exceeded the limit of a minute.
-    Other(Family),
+    Other(SeriesFamily),
 }

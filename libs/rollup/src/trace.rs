@@ -6,25 +6,25 @@
 
 use clew_model::otlp::view::{kind, status};
 
-use crate::counter::{ClassNumber, Numbered};
-use crate::{Connection, Counter, Family, ServiceNumber, TextNumber};
+use crate::builder::{InternedSeries, RequestClassId};
+use crate::{ConnectionType, RollupBuilder, SeriesFamily, ServiceId, StringId};
 
 /// Attributes of a client's span that may name a server which is not instrumented. The first one
 /// with a string that is not empty counts. If a span has the same attribute several times, the
 /// smallest value counts.
-pub const PEER_ATTRIBUTES: [(&str, Connection); 8] = [
-    ("db.namespace", Connection::Database),
-    ("db.name", Connection::Database),
-    ("db.system.name", Connection::Database),
-    ("db.system", Connection::Database),
-    ("messaging.destination.name", Connection::Messaging),
-    ("messaging.system", Connection::Messaging),
-    ("peer.service", Connection::Virtual),
-    ("server.address", Connection::Virtual),
+pub const PEER_ATTRIBUTES: [(&str, ConnectionType); 8] = [
+    ("db.namespace", ConnectionType::Database),
+    ("db.name", ConnectionType::Database),
+    ("db.system.name", ConnectionType::Database),
+    ("db.system", ConnectionType::Database),
+    ("messaging.destination.name", ConnectionType::Messaging),
+    ("messaging.system", ConnectionType::Messaging),
+    ("peer.service", ConnectionType::Virtual),
+    ("server.address", ConnectionType::Virtual),
 ];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Parent {
+pub enum RollupParent {
     /// The span has no parent.
     Root,
     /// The parent did not arrive.
@@ -35,16 +35,16 @@ pub enum Parent {
 
 /// A server that is not instrumented, as described by the client's span.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Peer {
-    pub connection: Connection,
-    pub name: TextNumber,
+pub struct UninstrumentedPeer {
+    pub connection: ConnectionType,
+    pub name: StringId,
 }
 
 /// The properties of a span that rollups depend on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Span {
-    pub service: ServiceNumber,
-    pub name: TextNumber,
+pub struct RollupSpan {
+    pub service: ServiceId,
+    pub name: StringId,
     /// The kind, as a number of OTLP.
     pub kind: u8,
     /// The status code, as a number of OTLP.
@@ -55,19 +55,19 @@ pub struct Span {
     pub nanos: u64,
     /// Size encoded as OTLP.
     pub bytes: u64,
-    pub parent: Parent,
-    /// Only for spans that [call](Span::calls) a service.
-    pub peer: Option<Peer>,
+    pub parent: RollupParent,
+    /// Only for spans that [call](RollupSpan::is_call) a service.
+    pub peer: Option<UninstrumentedPeer>,
 }
 
-impl Span {
+impl RollupSpan {
     /// Whether the span stands for a call to another service, or for sending a message.
-    pub const fn calls(&self) -> bool {
-        Span::is_call(self.kind as u32)
+    pub const fn is_call(&self) -> bool {
+        RollupSpan::is_call_kind(self.kind as u32)
     }
 
     /// The same for a span kind as a number of OTLP.
-    pub const fn is_call(kind: u32) -> bool {
+    pub const fn is_call_kind(kind: u32) -> bool {
         kind == CLIENT as u32 || kind == PRODUCER as u32
     }
 
@@ -80,9 +80,9 @@ impl Span {
     }
 
     /// Whether `child` begins another visit.
-    fn hands_over_to(&self, child: &Span) -> bool {
+    fn starts_new_visit(&self, child: &RollupSpan) -> bool {
         let is_served = child.kind == SERVER || child.kind == CONSUMER;
-        self.service != child.service || (self.calls() && is_served)
+        self.service != child.service || (self.is_call() && is_served)
     }
 }
 
@@ -99,12 +99,12 @@ const fn number(number: i32) -> u8 {
 
 /// Working memory for the current trace. It is reused, because most traces are small.
 #[derive(Debug, Default)]
-pub(crate) struct Walk {
+pub(crate) struct TraceWalker {
     /// The visit that each span belongs to, or one of the marks below.
     visit_of: Vec<u32>,
-    visits: Vec<Visit>,
+    visits: Vec<SpanVisit>,
     /// One entry for each span.
-    callers: Vec<Caller>,
+    callers: Vec<CallerState>,
     /// When visits waited for calls: the number of the visit, start and end.
     waits: Vec<(u32, u64, u64)>,
     path: Vec<usize>,
@@ -118,14 +118,14 @@ const ON_PATH: u32 = u32::MAX - 1;
 const ASTRAY: u32 = u32::MAX - 2;
 
 #[derive(Debug, Clone, Copy)]
-struct Visit {
+struct SpanVisit {
     entry: usize,
-    class: ClassNumber,
+    class: RequestClassId,
     call_failed: bool,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
-struct Caller {
+struct CallerState {
     /// Number of entry spans directly below.
     servers: u32,
     /// Total duration of those that the caller waited for.
@@ -134,18 +134,18 @@ struct Caller {
     covers: bool,
 }
 
-impl Walk {
+impl TraceWalker {
     /// The visit of a span, unless its parents form a cycle.
     fn visit(&self, at: usize) -> Option<u32> {
         self.visit_of.get(at).copied().filter(|visit| *visit < ASTRAY)
     }
 
     /// Marks a span and its ancestors in the same visit as having a call below them.
-    fn cover(&mut self, spans: &[Span], from: usize) {
+    fn cover(&mut self, spans: &[RollupSpan], from: usize) {
         let mut at = from;
         while !std::mem::replace(&mut self.callers[at].covers, true) {
             match spans[at].parent {
-                Parent::Span(above) if self.visit(above as usize) == self.visit(from) => {
+                RollupParent::Span(above) if self.visit(above as usize) == self.visit(from) => {
                     at = above as usize;
                 }
                 _ => return,
@@ -154,18 +154,23 @@ impl Walk {
     }
 }
 
-impl Counter {
+impl RollupBuilder {
     /// Counts a whole trace. The spans may be in any order, but there must be no duplicates.
-    pub fn trace(&mut self, spans: &[Span]) {
+    pub fn add_trace(&mut self, spans: &[RollupSpan]) {
         self.trace += 1;
-        if self.is_wanted(Family::Operations) {
+        if self.is_wanted(SeriesFamily::Operations) {
             for span in spans {
-                let Span { service, name, kind, status, start, nanos, bytes, .. } = *span;
-                let series = Numbered::Operation { service, name, kind, status };
+                let RollupSpan { service, name, kind, status, start, nanos, bytes, .. } = *span;
+                let series = InternedSeries::Operation { service, name, kind, status };
                 self.count(start, series, nanos, span.failed(), bytes);
             }
         }
-        let more = [Family::Calls, Family::Requests, Family::OwnTimes, Family::Gaps];
+        let more = [
+            SeriesFamily::Calls,
+            SeriesFamily::Requests,
+            SeriesFamily::OwnTimes,
+            SeriesFamily::Gaps,
+        ];
         if !more.into_iter().any(|family| self.is_wanted(family)) {
             return;
         }
@@ -178,7 +183,7 @@ impl Counter {
     }
 
     /// Finds the visit of every span, by walking up to the first span whose visit is known.
-    fn find_visits(&mut self, spans: &[Span], walk: &mut Walk) {
+    fn find_visits(&mut self, spans: &[RollupSpan], walk: &mut TraceWalker) {
         walk.visits.clear();
         walk.visit_of.clear();
         walk.visit_of.resize(spans.len(), UNSEEN);
@@ -200,7 +205,9 @@ impl Counter {
                 walk.visit_of[at] = ON_PATH;
                 walk.path.push(at);
                 match spans[at].parent {
-                    Parent::Span(parent) if (parent as usize) < spans.len() => at = parent as usize,
+                    RollupParent::Span(parent) if (parent as usize) < spans.len() => {
+                        at = parent as usize
+                    }
                     _ => break,
                 }
             }
@@ -208,16 +215,16 @@ impl Counter {
                 walk.visit_of[at] = match above {
                     None => {
                         let class = match spans[at].parent {
-                            Parent::Root => self.class(spans[at].service, spans[at].name),
+                            RollupParent::Root => self.class(spans[at].service, spans[at].name),
                             _ => orphans,
                         };
-                        begin(&mut walk.visits, at, class)
+                        begin_visit(&mut walk.visits, at, class)
                     }
                     Some(above) => match walk.visit(above) {
                         None => ASTRAY,
-                        Some(visit) if spans[above].hands_over_to(&spans[at]) => {
+                        Some(visit) if spans[above].starts_new_visit(&spans[at]) => {
                             let class = walk.visits[visit as usize].class;
-                            begin(&mut walk.visits, at, class)
+                            begin_visit(&mut walk.visits, at, class)
                         }
                         Some(visit) => visit,
                     },
@@ -228,10 +235,10 @@ impl Counter {
     }
 
     /// The class of spans that no root leads to: that of the trace's first root.
-    fn main_class(&mut self, spans: &[Span]) -> ClassNumber {
-        let roots = spans.iter().filter(|span| span.parent == Parent::Root);
-        let order = |a: &&Span, b: &&Span| {
-            a.start.cmp(&b.start).then_with(|| self.names_of_root(a).cmp(&self.names_of_root(b)))
+    fn main_class(&mut self, spans: &[RollupSpan]) -> RequestClassId {
+        let roots = spans.iter().filter(|span| span.parent == RollupParent::Root);
+        let order = |a: &&RollupSpan, b: &&RollupSpan| {
+            a.start.cmp(&b.start).then_with(|| self.root_names(a).cmp(&self.root_names(b)))
         };
         let first = roots.min_by(order).copied();
         match first {
@@ -240,32 +247,32 @@ impl Counter {
         }
     }
 
-    fn names_of_root(&self, root: &Span) -> (&str, &str) {
-        (self.text_of(self.names_of(root.service).0), self.text_of(root.name))
+    fn root_names(&self, root: &RollupSpan) -> (&str, &str) {
+        (self.resolve_text(self.service_names(root.service).0), self.resolve_text(root.name))
     }
 
     /// Counts requests and calls, and records how long visits waited.
-    fn count_calls(&mut self, spans: &[Span], walk: &mut Walk) {
+    fn count_calls(&mut self, spans: &[RollupSpan], walk: &mut TraceWalker) {
         walk.waits.clear();
         walk.callers.clear();
-        walk.callers.resize(spans.len(), Caller::default());
+        walk.callers.resize(spans.len(), CallerState::default());
         for (at, span) in spans.iter().enumerate() {
             let Some(visit) = walk.visit(at) else { continue };
             let is_entry = walk.visits[visit as usize].entry == at;
             match span.parent {
-                Parent::Root if self.is_wanted(Family::Requests) => {
-                    let series = Numbered::Request(walk.visits[visit as usize].class);
+                RollupParent::Root if self.is_wanted(SeriesFamily::Requests) => {
+                    let series = InternedSeries::Request(walk.visits[visit as usize].class);
                     self.count(span.start, series, span.nanos, span.failed(), 0);
                 }
-                Parent::Span(caller) if is_entry && (caller as usize) < spans.len() => {
+                RollupParent::Span(caller) if is_entry && (caller as usize) < spans.len() => {
                     self.count_served_call(spans, caller as usize, at, walk);
                 }
-                Parent::Span(above) if !is_entry && span.calls() => {
+                RollupParent::Span(above) if !is_entry && span.is_call() => {
                     walk.cover(spans, above as usize);
                 }
                 _ => {}
             }
-            if span.calls() {
+            if span.is_call() {
                 walk.waits.push((visit, span.start, span.end()));
                 walk.visits[visit as usize].call_failed |= span.failed();
             }
@@ -273,13 +280,19 @@ impl Counter {
     }
 
     /// Counts a call to an instrumented server.
-    fn count_served_call(&mut self, spans: &[Span], caller: usize, server: usize, walk: &mut Walk) {
+    fn count_served_call(
+        &mut self,
+        spans: &[RollupSpan],
+        caller: usize,
+        server: usize,
+        walk: &mut TraceWalker,
+    ) {
         let (client, served) = (&spans[caller], &spans[server]);
         let is_message = served.kind == CONSUMER || client.kind == PRODUCER;
         let visit = walk.visit_of[caller];
         // If only the server's span reports a call, it also counts for the client's side.
-        let call = if client.calls() { client } else { served };
-        if client.calls() {
+        let call = if client.is_call() { client } else { served };
+        if client.is_call() {
             let caller = &mut walk.callers[caller];
             caller.servers += 1;
             if !is_message {
@@ -292,7 +305,8 @@ impl Counter {
             walk.visits[visit as usize].call_failed |= served.failed();
         }
         walk.cover(spans, caller);
-        let connection = if is_message { Connection::Messaging } else { Connection::Direct };
+        let connection =
+            if is_message { ConnectionType::Messaging } else { ConnectionType::Direct };
         let failed = call.failed() || served.failed();
         let between = (client.service, served.service);
         self.count_call(call.start, between, connection, (call.nanos, served.nanos), failed);
@@ -300,27 +314,27 @@ impl Counter {
 
     /// Counts the part of calls that is not spent in the servers, and calls to servers that are not
     /// instrumented.
-    fn count_gaps(&mut self, spans: &[Span], walk: &Walk) {
-        if !self.is_wanted(Family::Calls) && !self.is_wanted(Family::Gaps) {
+    fn count_gaps(&mut self, spans: &[RollupSpan], walk: &TraceWalker) {
+        if !self.is_wanted(SeriesFamily::Calls) && !self.is_wanted(SeriesFamily::Gaps) {
             return;
         }
         for (at, span) in spans.iter().enumerate() {
             let Some(visit) = walk.visit(at) else { continue };
-            let Visit { entry, .. } = walk.visits[visit as usize];
-            if let Parent::Span(caller) = span.parent
+            let SpanVisit { entry, .. } = walk.visits[visit as usize];
+            if let RollupParent::Span(caller) = span.parent
                 && entry == at
-                && let Some(client) = spans.get(caller as usize).filter(|client| client.calls())
+                && let Some(client) = spans.get(caller as usize).filter(|client| client.is_call())
                 && let Some(visit) = walk.visit(caller as usize)
             {
-                let Caller { servers, served, .. } = walk.callers[caller as usize];
+                let CallerState { servers, served, .. } = walk.callers[caller as usize];
                 // If a call has several servers, they share the remaining time.
                 let gap = client.nanos.saturating_sub(served) / u64::from(servers.max(1));
                 let failed = client.failed() && !span.failed();
                 let class = walk.visits[visit as usize].class;
                 self.count_gap(client, class, span.service, span.name, gap, failed);
             }
-            let Caller { servers, covers, .. } = walk.callers[at];
-            if span.calls() && servers == 0 && !covers {
+            let CallerState { servers, covers, .. } = walk.callers[at];
+            if span.is_call() && servers == 0 && !covers {
                 let peer = span.peer.map(|peer| (peer, self.service_named(peer.name)));
                 if let Some((peer, server)) = peer {
                     let (between, sides) = ((span.service, server), (span.nanos, span.nanos));
@@ -336,22 +350,22 @@ impl Counter {
 
     fn count_gap(
         &mut self,
-        client: &Span,
-        class: ClassNumber,
-        server: ServiceNumber,
-        operation: TextNumber,
+        client: &RollupSpan,
+        class: RequestClassId,
+        server: ServiceId,
+        operation: StringId,
         nanos: u64,
         failed: bool,
     ) {
-        if self.is_wanted(Family::Gaps) {
-            let series = Numbered::Gap { class, client: client.service, server, operation };
+        if self.is_wanted(SeriesFamily::Gaps) {
+            let series = InternedSeries::Gap { class, client: client.service, server, operation };
             self.count(client.start, series, nanos, failed, 0);
         }
     }
 
     /// Counts the time of each visit during which it did not wait for a call.
-    fn count_own_times(&mut self, spans: &[Span], walk: &mut Walk) {
-        if !self.is_wanted(Family::OwnTimes) {
+    fn count_own_times(&mut self, spans: &[RollupSpan], walk: &mut TraceWalker) {
+        if !self.is_wanted(SeriesFamily::OwnTimes) {
             return;
         }
         walk.waits.sort_unstable();
@@ -369,8 +383,11 @@ impl Counter {
                     until = end;
                 }
             }
-            let series =
-                Numbered::Own { class: visit.class, service: entry.service, operation: entry.name };
+            let series = InternedSeries::Own {
+                class: visit.class,
+                service: entry.service,
+                operation: entry.name,
+            };
             let failed = entry.failed() && !visit.call_failed;
             self.count(entry.start, series, entry.nanos.saturating_sub(waited), failed, 0);
         }
@@ -378,8 +395,8 @@ impl Counter {
 }
 
 /// Adds a visit, and returns its number.
-fn begin(visits: &mut Vec<Visit>, entry: usize, class: ClassNumber) -> u32 {
-    visits.push(Visit { entry, class, call_failed: false });
+fn begin_visit(visits: &mut Vec<SpanVisit>, entry: usize, class: RequestClassId) -> u32 {
+    visits.push(SpanVisit { entry, class, call_failed: false });
     u32::try_from(visits.len() - 1).unwrap_or(ASTRAY)
 }
 

@@ -1,10 +1,10 @@
 //! Chooses a share so that what stays of a day fits into a number of bytes.
 //!
 //! Traces are judged in batches. [`DailyUsage`] gives a batch its part of the day's bytes, and
-//! [`Budget`] turns that into a share.
+//! [`SamplingBudget`] turns that into a share.
 
-use crate::rule::Rule;
-use crate::share::Share;
+use crate::keep_ratio::KeepRatio;
+use crate::rule::SamplingRule;
 
 /// The smallest share in percent: with less, weights would say nothing.
 const PERCENT_MIN: f64 = 0.01;
@@ -36,16 +36,16 @@ impl DailyUsage {
 
 /// The spans of a batch, by how much of them stays. Those that were removed earlier count, too.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
-pub struct Budget {
+pub struct SamplingBudget {
     /// Those that stay by rules with a share.
     kept: f64,
     /// Those of which the budget decides.
     open: f64,
 }
 
-impl Budget {
+impl SamplingBudget {
     /// Notes a trace to which `rule` applies, if one does. It stands for `weight` traces.
-    pub fn add(&mut self, rule: Option<&Rule>, spans: u32, weight: f32) {
+    pub fn add(&mut self, rule: Option<&SamplingRule>, spans: u32, weight: f32) {
         let (stored, arrived) = (f64::from(spans), f64::from(spans) * f64::from(weight.max(1.0)));
         match rule {
             Some(rule) if rule.is_budgeted => self.open += arrived,
@@ -55,12 +55,12 @@ impl Budget {
     }
 
     /// The share of the traces of which the budget decides, if that many `spans` may stay in all.
-    pub fn share(&self, spans: f64) -> Share {
+    pub fn share(&self, spans: f64) -> KeepRatio {
         if self.open <= 0.0 {
-            return Share::ALL;
+            return KeepRatio::ALL;
         }
         let ratio = (spans - self.kept) / self.open;
-        Share::percent((100.0 * ratio).clamp(PERCENT_MIN, 100.0)).unwrap_or(Share::ALL)
+        KeepRatio::percent((100.0 * ratio).clamp(PERCENT_MIN, 100.0)).unwrap_or(KeepRatio::ALL)
     }
 }
 
@@ -71,8 +71,8 @@ mod tests {
     #[test]
     fn what_stays_fits() {
         let rules = ["keep all", "keep 50% after 6h", "keep some after 6h"];
-        let [all, half, some] = rules.map(|rule| Rule::parse(rule).unwrap());
-        let mut budget = Budget::default();
+        let [all, half, some] = rules.map(|rule| SamplingRule::parse(rule).unwrap());
+        let mut budget = SamplingBudget::default();
         budget.add(Some(&all), 100, 1.0);
         budget.add(Some(&half), 100, 1.0);
         budget.add(None, 50, 1.0);
@@ -83,7 +83,7 @@ mod tests {
         {
             assert!((percent(spans) - expected).abs() < 1e-6, "{spans}: {}", percent(spans));
         }
-        assert_eq!(Budget::default().share(1.0), Share::ALL);
+        assert_eq!(SamplingBudget::default().share(1.0), KeepRatio::ALL);
     }
 
     /// The bytes that stay of each hour, with a byte for each trace and rules that apply after 6h.

@@ -1,11 +1,11 @@
-//! Sorts traces into kinds of requests, so that [the floor](crate::Floor) can keep some of each.
+//! Sorts traces into kinds of requests, so that [the floor](crate::SamplingFloor) can keep some of each.
 
 use std::borrow::Cow;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use clew_rollup::without_ids;
 
-use crate::facts::Facts;
+use crate::facts::WholeTraceFacts;
 
 const HOUR_NANOS: u64 = 3_600_000_000_000;
 
@@ -18,7 +18,7 @@ const PATTERN_SEGMENTS: usize = 2;
 /// The fields are hashes. In their order, the classes of a service are adjacent, and among these
 /// the classes of a pattern.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Class {
+pub struct TraceClass {
     /// The service and the hour.
     pub(crate) service: u32,
     /// What names have in common that may differ in an ID which is not recognised as one, like
@@ -27,9 +27,9 @@ pub struct Class {
     operation: u64,
 }
 
-impl Class {
+impl TraceClass {
     /// The class of a trace; nothing if its root is missing.
-    pub fn of(facts: &Facts<'_>) -> Option<Class> {
+    pub fn from_trace(facts: &WholeTraceFacts<'_>) -> Option<TraceClass> {
         let (service, name) = facts.root?;
         let (mut pattern, mut operation) = (DefaultHasher::new(), DefaultHasher::new());
         let mut count = 0;
@@ -46,7 +46,7 @@ impl Class {
         (without_ids(service), facts.start / HOUR_NANOS).hash(&mut service_hour);
         #[allow(clippy::cast_possible_truncation, reason = "a part of a hash is a hash")]
         let (service, pattern) = (service_hour.finish() as u32, pattern.finish() as u32);
-        Some(Class { service, pattern, operation: operation.finish() })
+        Some(TraceClass { service, pattern, operation: operation.finish() })
     }
 }
 
@@ -65,27 +65,31 @@ fn split_name(name: &str) -> impl Iterator<Item = Cow<'_, str>> {
 mod tests {
     use super::*;
 
-    const FACTS: Facts<'static> =
-        Facts { start: 1, duration: 1, errors: false, root: Some(("shop", "GET /")) };
+    const FACTS: WholeTraceFacts<'static> =
+        WholeTraceFacts { start: 1, duration: 1, errors: false, root: Some(("shop", "GET /")) };
 
     #[test]
     fn a_class_is_an_hour_of_alike_requests() {
-        let class = Class::of(&FACTS);
-        assert_eq!(class, Class::of(&Facts { start: 2, duration: 9, ..FACTS }));
+        let class = TraceClass::from_trace(&FACTS);
+        assert_eq!(
+            class,
+            TraceClass::from_trace(&WholeTraceFacts { start: 2, duration: 9, ..FACTS })
+        );
         for other in [
-            Facts { start: HOUR_NANOS, ..FACTS },
-            Facts { errors: true, ..FACTS },
-            Facts { root: Some(("shop", "GET /cart")), ..FACTS },
-            Facts { root: Some(("cart", "GET /")), ..FACTS },
+            WholeTraceFacts { start: HOUR_NANOS, ..FACTS },
+            WholeTraceFacts { errors: true, ..FACTS },
+            WholeTraceFacts { root: Some(("shop", "GET /cart")), ..FACTS },
+            WholeTraceFacts { root: Some(("cart", "GET /")), ..FACTS },
         ] {
-            assert_ne!(class, Class::of(&other));
+            assert_ne!(class, TraceClass::from_trace(&other));
         }
-        assert_eq!(Class::of(&Facts { root: None, ..FACTS }), None);
+        assert_eq!(TraceClass::from_trace(&WholeTraceFacts { root: None, ..FACTS }), None);
     }
 
     #[test]
     fn ids_in_names_make_no_difference() {
-        let class = |name| Class::of(&Facts { root: Some(("shop", name)), ..FACTS });
+        let class =
+            |name| TraceClass::from_trace(&WholeTraceFacts { root: Some(("shop", name)), ..FACTS });
         for (one, other, is_same) in [
             ("GET /user/8123", "GET /user/7", true),
             ("GET /t/4bf92f35-77b3-4da6-a3ce-929d0e0e4736/log", "GET /t/deadbe12/log", true),

@@ -3,13 +3,13 @@
 //! Decoding the spans of a trace costs much more than looking at these facts, and most traces are
 //! judged by rules about errors and durations.
 
-use clew_traceql::ast::{Body, Pipeline, SpansetExpr, SpansetOp, Stage};
+use clew_traceql::ast::{Pipeline, PipelineStage, QueryBody, SpansetExpr, SpansetOp};
 use clew_traceql::plan::Intrinsic;
-use clew_traceql::{CompareOp, FieldExpr, FieldRef, Query, Static, Status};
+use clew_traceql::{CompareOp, FieldExpr, FieldRef, Query, SpanStatus, Static};
 
 /// Facts about a whole trace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Facts<'a> {
+pub struct WholeTraceFacts<'a> {
     /// When it began, in nanoseconds since the epoch.
     pub start: u64,
     /// How long it took, in nanoseconds.
@@ -21,21 +21,22 @@ pub struct Facts<'a> {
 }
 
 /// Whether a trace with these facts matches the query; nothing if only its spans tell.
-pub fn judge(query: &Query, facts: &Facts<'_>) -> Option<bool> {
+pub fn evaluate(query: &Query, facts: &WholeTraceFacts<'_>) -> Option<bool> {
     match &query.body {
-        Body::Search(pipeline) => pipeline_matches(pipeline, facts),
-        Body::Metrics(_) => None,
+        QueryBody::Search(pipeline) => pipeline_matches(pipeline, facts),
+        QueryBody::Metrics(_) => None,
     }
 }
 
-fn pipeline_matches(pipeline: &Pipeline, facts: &Facts<'_>) -> Option<bool> {
-    let mut stages = pipeline.stages.iter().filter(|stage| !matches!(stage, Stage::Select(_)));
-    let Some(Stage::Spanset(first)) = stages.next() else { return None };
+fn pipeline_matches(pipeline: &Pipeline, facts: &WholeTraceFacts<'_>) -> Option<bool> {
+    let mut stages =
+        pipeline.stages.iter().filter(|stage| !matches!(stage, PipelineStage::Select(_)));
+    let Some(PipelineStage::Spanset(first)) = stages.next() else { return None };
     // Later stages only take spans away.
     spansets_match(first, facts).filter(|matches| !matches || stages.next().is_none())
 }
 
-fn spansets_match(spansets: &SpansetExpr, facts: &Facts<'_>) -> Option<bool> {
+fn spansets_match(spansets: &SpansetExpr, facts: &WholeTraceFacts<'_>) -> Option<bool> {
     match spansets {
         SpansetExpr::Filter(filter) => Some(some_span(filter, facts)?.matches),
         SpansetExpr::Pipeline(pipeline) => pipeline_matches(pipeline, facts),
@@ -52,28 +53,31 @@ fn spansets_match(spansets: &SpansetExpr, facts: &Facts<'_>) -> Option<bool> {
 
 /// What is known of the spans of a trace.
 #[derive(Debug, Clone, Copy)]
-struct Known {
+struct KnownSpanFields {
     /// Whether one of them matches.
     matches: bool,
     /// Whether all of them match, or none does.
     alike: bool,
 }
 
-fn some_span(filter: &FieldExpr, facts: &Facts<'_>) -> Option<Known> {
+fn some_span(filter: &FieldExpr, facts: &WholeTraceFacts<'_>) -> Option<KnownSpanFields> {
     match filter {
-        FieldExpr::Literal(Static::Bool(matches)) => Some(Known { matches: *matches, alike: true }),
+        FieldExpr::Literal(Static::Bool(matches)) => {
+            Some(KnownSpanFields { matches: *matches, alike: true })
+        }
         FieldExpr::And(terms) => {
             let known: Vec<_> = terms.iter().map(|term| some_span(term, facts)).collect();
             let matches = all(known.iter().map(|known| known.map(|known| known.matches)))?;
             // Two spans may each match one of the terms, and none both.
             let single = known.iter().flatten().filter(|known| !known.alike).count();
-            (!matches || single <= 1).then_some(Known { matches, alike: !matches || single == 0 })
+            (!matches || single <= 1)
+                .then_some(KnownSpanFields { matches, alike: !matches || single == 0 })
         }
         FieldExpr::Or(terms) => {
             let known: Vec<_> = terms.iter().map(|term| some_span(term, facts)).collect();
             let matches = any(known.iter().map(|known| known.map(|known| known.matches)))?;
             let alike = known.iter().flatten().any(|known| known.matches && known.alike);
-            Some(Known { matches, alike: !matches || alike })
+            Some(KnownSpanFields { matches, alike: !matches || alike })
         }
         FieldExpr::Compare { op, left, right } => match (left.as_ref(), right.as_ref()) {
             (
@@ -90,12 +94,12 @@ fn compared(
     intrinsic: Intrinsic,
     op: CompareOp,
     value: &Static,
-    facts: &Facts<'_>,
-) -> Option<Known> {
-    let of_trace = |matches| Some(Known { matches, alike: true });
+    facts: &WholeTraceFacts<'_>,
+) -> Option<KnownSpanFields> {
+    let of_trace = |matches| Some(KnownSpanFields { matches, alike: true });
     match (intrinsic, op, value) {
-        (Intrinsic::Status, CompareOp::Eq, Static::Status(Status::Error)) => {
-            Some(Known { matches: facts.errors, alike: !facts.errors })
+        (Intrinsic::Status, CompareOp::Eq, Static::Status(SpanStatus::Error)) => {
+            Some(KnownSpanFields { matches: facts.errors, alike: !facts.errors })
         }
         (Intrinsic::TraceDuration, _, Static::Duration(limit)) => {
             let duration = i64::try_from(facts.duration).unwrap_or(i64::MAX);
@@ -111,7 +115,7 @@ fn compared(
         // No span takes longer than its trace.
         (Intrinsic::Duration, CompareOp::Gt | CompareOp::Ge, Static::Duration(limit)) => {
             let is_short = i64::try_from(facts.duration).is_ok_and(|duration| duration < *limit);
-            is_short.then_some(Known { matches: false, alike: true })
+            is_short.then_some(KnownSpanFields { matches: false, alike: true })
         }
         (Intrinsic::RootService, CompareOp::Eq, Static::String(name)) => {
             of_trace(facts.root.is_some_and(|(service, _)| *service == **name))
@@ -148,9 +152,13 @@ mod tests {
     #[test]
     fn facts_tell_what_they_can() {
         const SECOND: u64 = 1_000_000_000;
-        let fine =
-            Facts { start: 1, duration: SECOND, errors: false, root: Some(("shop", "GET /")) };
-        let failed = Facts { errors: true, ..fine };
+        let fine = WholeTraceFacts {
+            start: 1,
+            duration: SECOND,
+            errors: false,
+            root: Some(("shop", "GET /")),
+        };
+        let failed = WholeTraceFacts { errors: true, ..fine };
         let (yes, no, unknown) = (Some(true), Some(false), None);
         for (query, of_fine, of_failed) in [
             ("{}", yes, yes),
@@ -170,11 +178,11 @@ mod tests {
             ("{ trace:duration > 500ms } | select(name)", yes, yes),
         ] {
             let parsed = clew_traceql::parse(query).unwrap();
-            assert_eq!(judge(&parsed, &fine), of_fine, "{query}");
-            assert_eq!(judge(&parsed, &failed), of_failed, "{query}, with errors");
+            assert_eq!(evaluate(&parsed, &fine), of_fine, "{query}");
+            assert_eq!(evaluate(&parsed, &failed), of_failed, "{query}, with errors");
         }
-        let headless = Facts { root: None, ..fine };
+        let headless = WholeTraceFacts { root: None, ..fine };
         let query = clew_traceql::parse("{ trace:rootService = `` }").unwrap();
-        assert_eq!(judge(&query, &headless), no);
+        assert_eq!(evaluate(&query, &headless), no);
     }
 }

@@ -1,4 +1,4 @@
-//! Keeps rare requests from vanishing: of every [`Class`], some traces stay whatever their share.
+//! Keeps rare requests from vanishing: of every [`TraceClass`], some traces stay whatever their share.
 //!
 //! IDs in names can make every request a rare one, so there is a cap for each service. The patterns
 //! of names take turns below it, so that a pattern with IDs does not crowd out the others.
@@ -6,15 +6,15 @@
 //! The floor keeps a trace by raising its share to the highest draw with which it would still have
 //! been chosen. This does not depend on the trace's own draw, so weights stay right on average.
 
-use crate::classes::Class;
-use crate::share::{Draw, Share};
+use crate::classes::TraceClass;
+use crate::keep_ratio::{KeepRatio, TraceHash};
 
 /// The cap of a service grows by one for this many of its traces.
 const TRACES_PER_EXTRA: f64 = 100.0;
 
 /// How many traces stay although their share is too small.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Floor {
+pub struct SamplingFloor {
     /// So many traces of each class stay.
     pub traces_per_class: usize,
     /// For each service and hour, the floor adds at most as many traces as it would for this many
@@ -27,25 +27,27 @@ pub struct Floor {
 pub struct FloorCandidate {
     /// Identifies the trace for the caller.
     pub index: usize,
-    pub class: Class,
-    pub draw: Draw,
+    pub class: TraceClass,
+    pub draw: TraceHash,
     /// The share of its rule, until the floor raises it.
-    pub share: Share,
+    pub share: KeepRatio,
     /// How many traces it stands for so far.
     pub weight: f32,
 }
 
-impl Floor {
+impl SamplingFloor {
     /// Raises the shares of rare requests. Each trace must be listed once. Reorders the list.
     pub fn raise_shares(&self, traces: &mut [FloorCandidate]) {
         traces.sort_unstable_by_key(|trace| (trace.class, trace.draw));
         for service in traces.chunk_by_mut(|a, b| a.class.service == b.class.service) {
             let cutoff = self.find_cutoff(service);
             for pattern in service.chunk_by_mut(has_same_pattern) {
-                let cap = cutoff.map_or(Share::ALL, |at| cap_share(&self.added_draws(pattern), at));
+                let cap =
+                    cutoff.map_or(KeepRatio::ALL, |at| cap_share(&self.added_draws(pattern), at));
                 for class in pattern.chunk_by_mut(has_same_class) {
                     let next = class.get(self.traces_per_class);
-                    let share = next.map_or(Share::ALL, |next| Share::below(next.draw)).min(cap);
+                    let share =
+                        next.map_or(KeepRatio::ALL, |next| KeepRatio::below(next.draw)).min(cap);
                     for trace in class.iter_mut().take(self.traces_per_class) {
                         trace.share = trace.share.max(share);
                     }
@@ -55,23 +57,23 @@ impl Floor {
     }
 
     /// The draws of the traces of a pattern that only the floor would keep, ascending.
-    fn added_draws(&self, pattern: &[FloorCandidate]) -> Vec<Draw> {
+    fn added_draws(&self, pattern: &[FloorCandidate]) -> Vec<TraceHash> {
         let classes = pattern.chunk_by(has_same_class);
         let lowest = classes.flat_map(|class| class.iter().take(self.traces_per_class));
-        let added = lowest.filter(|trace| !trace.share.has(trace.draw));
-        let mut draws: Vec<Draw> = added.map(|trace| trace.draw).collect();
+        let added = lowest.filter(|trace| !trace.share.keeps(trace.draw));
+        let mut draws: Vec<TraceHash> = added.map(|trace| trace.draw).collect();
         draws.sort_unstable();
         draws
     }
 
     /// The first trace that exceeds the cap of a service: its rank in its pattern, and its draw.
-    fn find_cutoff(&self, service: &[FloorCandidate]) -> Option<(usize, Draw)> {
+    fn find_cutoff(&self, service: &[FloorCandidate]) -> Option<(usize, TraceHash)> {
         let traces: f64 = service.iter().map(|trace| f64::from(trace.weight)).sum();
         #[allow(clippy::cast_possible_truncation, reason = "a part of a number of traces")]
         let extra = (traces / TRACES_PER_EXTRA) as usize;
         let cap = self.classes_per_service.saturating_mul(self.traces_per_class);
         let patterns = service.chunk_by(has_same_pattern);
-        let mut ranked: Vec<(usize, Draw)> = patterns
+        let mut ranked: Vec<(usize, TraceHash)> = patterns
             .flat_map(|pattern| self.added_draws(pattern).into_iter().enumerate())
             .collect();
         ranked.sort_unstable();
@@ -80,11 +82,11 @@ impl Floor {
 }
 
 /// The share that keeps those `draws` of a pattern that come before the cutoff.
-fn cap_share(draws: &[Draw], (rank, cutoff): (usize, Draw)) -> Share {
+fn cap_share(draws: &[TraceHash], (rank, cutoff): (usize, TraceHash)) -> KeepRatio {
     match draws.get(rank) {
-        None => Share::ALL,
-        Some(draw) if *draw >= cutoff => Share::below(*draw),
-        Some(_) => Share::below(draws.get(rank + 1).map_or(cutoff, |next| cutoff.min(*next))),
+        None => KeepRatio::ALL,
+        Some(draw) if *draw >= cutoff => KeepRatio::below(*draw),
+        Some(_) => KeepRatio::below(draws.get(rank + 1).map_or(cutoff, |next| cutoff.min(*next))),
     }
 }
 
@@ -102,7 +104,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::Facts;
+    use crate::WholeTraceFacts;
 
     /// A word of letters, which is not recognised as an ID.
     fn word(number: usize) -> String {
@@ -110,17 +112,23 @@ mod tests {
     }
 
     /// The weight of each trace, by its index in `names`; nothing if it goes.
-    fn sample(floor: Floor, names: &[String], percent: f64, seed: u64) -> Vec<Option<f32>> {
+    fn sample(floor: SamplingFloor, names: &[String], percent: f64, seed: u64) -> Vec<Option<f32>> {
         let candidate = |(index, name): (usize, &String)| {
-            let facts = Facts { start: 1, duration: 1, errors: false, root: Some(("shop", name)) };
+            let facts = WholeTraceFacts {
+                start: 1,
+                duration: 1,
+                errors: false,
+                root: Some(("shop", name)),
+            };
             let id = TraceId((u128::from(seed) << 64 | index as u128).to_be_bytes());
-            let (class, share) = (Class::of(&facts).unwrap(), Share::percent(percent).unwrap());
-            FloorCandidate { index, class, draw: Draw::of(&id), share, weight: 1.0 }
+            let (class, share) =
+                (TraceClass::from_trace(&facts).unwrap(), KeepRatio::percent(percent).unwrap());
+            FloorCandidate { index, class, draw: TraceHash::from_trace_id(&id), share, weight: 1.0 }
         };
         let mut traces: Vec<_> = names.iter().enumerate().map(candidate).collect();
         floor.raise_shares(&mut traces);
         traces.sort_by_key(|trace| trace.index);
-        let weight = |t: &FloorCandidate| t.share.has(t.draw).then(|| t.share.weight(t.draw));
+        let weight = |t: &FloorCandidate| t.share.keeps(t.draw).then(|| t.share.weight(t.draw));
         traces.iter().map(weight).collect()
     }
 
@@ -133,7 +141,7 @@ mod tests {
         ) {
             let of_class = |(class, count): (usize, &usize)| vec![word(class); *count];
             let names: Vec<String> = counts.iter().enumerate().flat_map(of_class).collect();
-            let floor = Floor { traces_per_class: least, classes_per_service: 4 };
+            let floor = SamplingFloor { traces_per_class: least, classes_per_service: 4 };
             let mut weights = sample(floor, &names, 1e-12, seed).into_iter();
             for count in counts {
                 let kept = weights.by_ref().take(count).flatten().count();
@@ -147,7 +155,7 @@ mod tests {
         let rare = (0..20).map(|number| format!("POST /admin/{}", word(number)));
         let users = (0..2_980).map(|number| format!("GET /user/{}", word(number)));
         let names: Vec<String> = rare.chain(users).collect();
-        let floor = Floor { traces_per_class: 1, classes_per_service: 50 };
+        let floor = SamplingFloor { traces_per_class: 1, classes_per_service: 50 };
         let weights = sample(floor, &names, 1e-12, 1);
         assert_eq!(weights[..20], [Some(1.0); 20]);
         assert_eq!(weights.iter().flatten().count(), 50 + 30);
@@ -157,7 +165,7 @@ mod tests {
     #[test]
     fn weights_add_up_to_what_there_was() {
         const ROUNDS: u32 = 1_000;
-        let floor = Floor { traces_per_class: 5, classes_per_service: 3 };
+        let floor = SamplingFloor { traces_per_class: 5, classes_per_service: 3 };
         for (count, classes) in [(3u32, 1), (30, 1), (150, 1), (90, 90), (90, 30)] {
             let name =
                 |at: usize| format!("GET /{}/{}", word(at % classes % 2), word(at % classes));

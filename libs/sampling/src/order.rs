@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use crate::rule::Rule;
+use crate::rule::SamplingRule;
 
 /// What the author of some rules should know about them.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -41,10 +41,10 @@ pub enum RuleWarning {
 }
 
 /// What is wrong with the place of the rule with that index, if anything is.
-pub(crate) fn check_order(rules: &[Arc<Rule>], index: usize) -> Option<RuleWarning> {
+pub(crate) fn check_order(rules: &[Arc<SamplingRule>], index: usize) -> Option<RuleWarning> {
     let (earlier, rest) = rules.split_at_checked(index)?;
     let (keep_all, later) = rest.split_first().filter(|(rule, _)| !rule.removes())?;
-    let is_peer = |rule: &&Arc<Rule>| rule.tenant == keep_all.tenant;
+    let is_peer = |rule: &&Arc<SamplingRule>| rule.tenant == keep_all.tenant;
     let rule = keep_all.text().to_owned();
     if !rules.iter().filter(is_peer).any(|rule| rule.removes()) {
         // With `for`, it exempts its tenant from the other rules.
@@ -52,8 +52,8 @@ pub(crate) fn check_order(rules: &[Arc<Rule>], index: usize) -> Option<RuleWarni
         let has_removals = rules.iter().any(|rule| rule.removes());
         return (is_exception && has_removals).then_some(RuleWarning::WithoutTenant { rule });
     }
-    let protects_from = |removing: &Arc<Rule>| {
-        let decides_first = |first: &Arc<Rule>| {
+    let protects_from = |removing: &Arc<SamplingRule>| {
+        let decides_first = |first: &Arc<SamplingRule>| {
             first.removes()
                 && first.after <= removing.after
                 && (first.when.is_none() || first.when == keep_all.when)
@@ -79,20 +79,20 @@ mod tests {
     use clew_model::TenantId;
 
     use super::*;
-    use crate::{Facts, RuleSet, Share, judge};
+    use crate::{KeepRatio, SamplingRuleSet, WholeTraceFacts, evaluate};
 
     const ERRORS: &str = "keep all when { status = error }";
     const TENTH: &str = "keep 10% after 6h";
     const SHORT: &str = "keep none after 2h when { trace:duration < 1s }";
 
     /// Whether all short, failed traces of the tenant `shop` stay for a week.
-    fn keeps_errors(rules: &RuleSet) -> bool {
-        let rules = rules.of(&TenantId::parse("shop").unwrap());
-        let facts = Facts { start: 1, duration: 1, errors: true, root: None };
+    fn keeps_errors(rules: &SamplingRuleSet) -> bool {
+        let rules = rules.for_tenant(&TenantId::parse("shop").unwrap());
+        let facts = WholeTraceFacts { start: 1, duration: 1, errors: true, root: None };
         (0..7 * 24).all(|hours| {
-            let matches = |_, query: &_| Ok::<_, Infallible>(judge(query, &facts).unwrap());
-            let Ok(rule) = rules.first(Duration::from_secs(3_600 * hours), matches);
-            rules.share(rule) == Share::ALL
+            let matches = |_, query: &_| Ok::<_, Infallible>(evaluate(query, &facts).unwrap());
+            let Ok(rule) = rules.first_match(Duration::from_secs(3_600 * hours), matches);
+            rules.share(rule) == KeepRatio::ALL
         })
     }
 
@@ -108,7 +108,7 @@ mod tests {
             &["keep 10% after 6h for shop", "keep all for shop when { status = error }"],
             &[ERRORS, "keep 10% after 6h for shop"],
         ] {
-            let rules = RuleSet::parse(texts).unwrap();
+            let rules = SamplingRuleSet::parse(texts).unwrap();
             assert!(keeps_errors(&rules), "{texts:?}");
             let [warning] = rules.warnings() else { panic!("{:?}", rules.warnings()) };
             assert!(warning.to_string().contains("is applied first"), "{warning}");
@@ -125,14 +125,14 @@ mod tests {
             (&["keep 1% after 3d", ERRORS, TENTH], false),
             (&[ERRORS, TENTH, "keep none after 2h for shop"], false),
         ] {
-            let rules = RuleSet::parse(texts).unwrap();
+            let rules = SamplingRuleSet::parse(texts).unwrap();
             assert_eq!((keeps_errors(&rules), rules.warnings()), (keeps, &[][..]), "{texts:?}");
         }
     }
 
     #[test]
     fn keep_all_for_the_rest_does_not_turn_sampling_off() {
-        let rules = RuleSet::parse(&[SHORT, "keep all"]).unwrap();
+        let rules = SamplingRuleSet::parse(&[SHORT, "keep all"]).unwrap();
         assert!(!keeps_errors(&rules));
         assert_eq!(rules.warnings(), [RuleWarning::Redundant { rule: "keep all".to_owned() }]);
     }

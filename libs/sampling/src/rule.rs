@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use clew_model::TenantId;
 use clew_model::time::parse_duration;
-use clew_traceql::ast::Body;
+use clew_traceql::ast::QueryBody;
 use clew_traceql::{Query, parse};
 
-use crate::share::Share;
+use crate::keep_ratio::KeepRatio;
 
 /// Why rules are refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum RuleError {
+pub enum SamplingRuleError {
     /// A text that is not a rule.
     #[error("invalid rule {rule:?}: {reason}")]
     Invalid {
@@ -59,10 +59,10 @@ pub enum RuleError {
 
 /// Which share of some traces stays, from some age on.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Rule {
+pub struct SamplingRule {
     text: String,
     /// How much stays; at most, if it is budgeted.
-    pub share: Share,
+    pub share: KeepRatio,
     /// As much stays as a budget allows.
     pub is_budgeted: bool,
     /// How old the traces are at least.
@@ -73,16 +73,16 @@ pub struct Rule {
     pub when: Option<Query>,
 }
 
-impl Rule {
+impl SamplingRule {
     /// Reads `keep SHARE [after AGE] [for TENANT] [when QUERY]`.
     ///
     /// # Errors
-    /// [`RuleError::Invalid`] naming what to write instead.
-    pub fn parse(text: &str) -> Result<Rule, RuleError> {
+    /// [`SamplingRuleError::Invalid`] naming what to write instead.
+    pub fn parse(text: &str) -> Result<SamplingRule, SamplingRuleError> {
         let text = text.trim();
         read(text).map_err(|reason| {
             let rule = text.chars().take(200).collect();
-            RuleError::Invalid { rule, reason }
+            SamplingRuleError::Invalid { rule, reason }
         })
     }
 
@@ -93,19 +93,19 @@ impl Rule {
 
     /// Whether traces are removed by it.
     pub fn removes(&self) -> bool {
-        self.share < Share::ALL || self.is_budgeted
+        self.share < KeepRatio::ALL || self.is_budgeted
     }
 }
 
-fn read(text: &str) -> Result<Rule, String> {
+fn read(text: &str) -> Result<SamplingRule, String> {
     let (head, query) = match text.find(" when ") {
         Some(at) => (&text[..at], Some(text[at + " when ".len()..].trim())),
         None => (text, None),
     };
     let mut words = head.split_whitespace().peekable();
     let (share, is_budgeted) = match (words.next(), words.next()) {
-        (Some("keep"), Some("some")) => (Share::ALL, true),
-        (Some("keep"), Some(share)) => (share_of(share)?, false),
+        (Some("keep"), Some("some")) => (KeepRatio::ALL, true),
+        (Some("keep"), Some(share)) => (parse_share(share)?, false),
         _ => return Err("begin with `keep all`, `keep none` or a share, as in `keep 10%`".into()),
     };
     let (mut after, mut tenant) = (None, None);
@@ -121,7 +121,7 @@ fn read(text: &str) -> Result<Rule, String> {
                 }) {
                     age.extend([" ", more]);
                 }
-                after = Some(age_of(&age)?);
+                after = Some(parse_age(&age)?);
             }
             "for" if tenant.is_none() => {
                 tenant = Some(TenantId::parse(value).map_err(|error| error.to_string())?);
@@ -130,20 +130,20 @@ fn read(text: &str) -> Result<Rule, String> {
             _ => return Err(format!("unexpected `{word}`: use `after`, `for` or `when`")),
         }
     }
-    if (share < Share::ALL || is_budgeted) && after.is_none() {
+    if (share < KeepRatio::ALL || is_budgeted) && after.is_none() {
         return Err("add the age at which traces are removed, such as `after 6h`".into());
     }
-    let when = query.map(query_of).transpose()?;
+    let when = query.map(parse_query).transpose()?;
     let (text, after) = (text.to_owned(), after.unwrap_or_default());
-    Ok(Rule { text, share, is_budgeted, after, tenant, when })
+    Ok(SamplingRule { text, share, is_budgeted, after, tenant, when })
 }
 
-fn share_of(text: &str) -> Result<Share, String> {
+fn parse_share(text: &str) -> Result<KeepRatio, String> {
     let percent = || text.strip_suffix('%')?.parse().ok();
     match text {
-        "all" => Ok(Share::ALL),
-        "none" => Ok(Share::NONE),
-        _ => percent().and_then(Share::percent).ok_or_else(|| {
+        "all" => Ok(KeepRatio::ALL),
+        "none" => Ok(KeepRatio::NONE),
+        _ => percent().and_then(KeepRatio::percent).ok_or_else(|| {
             format!(
                 "invalid share `{text}`: use `all`, `none`, `some`, or up to 100%, as in `0.5%`"
             )
@@ -151,23 +151,25 @@ fn share_of(text: &str) -> Result<Share, String> {
     }
 }
 
-fn query_of(text: &str) -> Result<Query, String> {
+fn parse_query(text: &str) -> Result<Query, String> {
     let query = parse(text).map_err(|error| error.to_string())?;
     match query.body {
-        Body::Search(_) => Ok(query),
-        Body::Metrics(_) => Err("the query makes time series: use one that finds traces".into()),
+        QueryBody::Search(_) => Ok(query),
+        QueryBody::Metrics(_) => {
+            Err("the query makes time series: use one that finds traces".into())
+        }
     }
 }
 
 /// An age in whole seconds, such as `90m`, `1d12h` or `30 days`.
-fn age_of(text: &str) -> Result<Duration, String> {
+fn parse_age(text: &str) -> Result<Duration, String> {
     let is_valid =
         |age: &Duration| (1..=AGE_MAX).contains(&age.as_secs()) && age.subsec_nanos() == 0;
     let age = parse_duration(text).ok().filter(is_valid);
     age.ok_or_else(|| format!("invalid age `{text}`: use a form like `90m`, `6h` or `3d`"))
 }
 
-/// An age as [`Rule::parse`] reads it.
+/// An age as [`SamplingRule::parse`] reads it.
 pub(crate) fn age_text(age: Duration) -> String {
     match age.as_secs() {
         seconds if seconds % 3_600 == 0 => format!("{}h", seconds / 3_600),
@@ -179,7 +181,7 @@ pub(crate) fn age_text(age: Duration) -> String {
 /// The highest age in seconds: a hundred years.
 const AGE_MAX: u64 = 100 * 365 * 86_400;
 
-impl std::fmt::Display for Rule {
+impl std::fmt::Display for SamplingRule {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&self.text)
     }
@@ -192,24 +194,28 @@ mod tests {
     #[test]
     fn a_rule_says_how_much_of_what_stays_from_when_on() {
         let rule =
-            Rule::parse(" keep 10% after 1d12h for shop when { name = \"a when b\" } ").unwrap();
-        assert_eq!(rule.share, Share::percent(10.0).unwrap());
+            SamplingRule::parse(" keep 10% after 1d12h for shop when { name = \"a when b\" } ")
+                .unwrap();
+        assert_eq!(rule.share, KeepRatio::percent(10.0).unwrap());
         assert_eq!(rule.after, Duration::from_secs(36 * 3_600));
         assert_eq!(rule.tenant, Some(TenantId::parse("shop").unwrap()));
         assert_eq!(rule.when, Some(parse("{ name = \"a when b\" }").unwrap()));
-        assert_eq!(Rule::parse(rule.text()), Ok(rule));
-        let rule = Rule::parse("keep some after 90m").unwrap();
+        assert_eq!(SamplingRule::parse(rule.text()), Ok(rule));
+        let rule = SamplingRule::parse("keep some after 90m").unwrap();
         assert!(rule.is_budgeted && rule.removes());
         assert_eq!(age_text(rule.after), "90m");
-        let rule = Rule::parse("keep all when {status=error}").unwrap();
-        assert_eq!((rule.share, rule.after, rule.removes()), (Share::ALL, Duration::ZERO, false));
+        let rule = SamplingRule::parse("keep all when {status=error}").unwrap();
+        assert_eq!(
+            (rule.share, rule.after, rule.removes()),
+            (KeepRatio::ALL, Duration::ZERO, false)
+        );
     }
 
     #[test]
     fn ages_are_written_like_all_durations() {
         for (age, hours) in [("2.5d", 60), ("30 days", 720), ("1 day 12 hours", 36), ("1d 1h", 25)]
         {
-            let rule = Rule::parse(&format!("keep none after {age} for shop")).unwrap();
+            let rule = SamplingRule::parse(&format!("keep none after {age} for shop")).unwrap();
             assert_eq!(rule.after, Duration::from_secs(hours * 3_600), "{age}");
             assert_eq!(rule.tenant, Some(TenantId::parse("shop").unwrap()));
         }
@@ -238,7 +244,7 @@ mod tests {
             ("keep all when { name = }", "parse error at line 1, col 10"),
             ("keep all when {} | rate()", "use one that finds traces"),
         ] {
-            let error = Rule::parse(text).unwrap_err().to_string();
+            let error = SamplingRule::parse(text).unwrap_err().to_string();
             assert!(error.contains(expected), "{text}: {error}");
         }
     }

@@ -5,18 +5,18 @@ use std::time::Duration;
 
 use clew_model::TenantId;
 
+use crate::keep_ratio::KeepRatio;
 use crate::order::{RuleWarning, check_order};
-use crate::rule::{Rule, RuleError, age_text};
-use crate::share::Share;
+use crate::rule::{SamplingRule, SamplingRuleError, age_text};
 
 /// The most rules that there may be.
 pub const RULES_MAX: usize = 1_000;
 
 /// See the [module](self).
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct RuleSet {
+pub struct SamplingRuleSet {
     /// In the order in which they apply.
-    rules: Vec<Arc<Rule>>,
+    rules: Vec<Arc<SamplingRule>>,
     /// The first so many rules have no tenant, but apply to tenants with rules of their own, too.
     shared: usize,
     warnings: Vec<RuleWarning>,
@@ -24,20 +24,20 @@ pub struct RuleSet {
 
 /// The rules of a tenant, in order.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Rules(Vec<Arc<Rule>>);
+pub struct TenantSamplingRules(Vec<Arc<SamplingRule>>);
 
-impl RuleSet {
+impl SamplingRuleSet {
     /// Reads rules, one from each text. A `keep all` that could have no effect where it stands is
-    /// moved to the front, with a [warning](RuleSet::warnings).
+    /// moved to the front, with a [warning](SamplingRuleSet::warnings).
     ///
     /// # Errors
-    /// [`RuleError`] for the first text that is not a rule, and for a rule that never applies.
-    pub fn parse<T: AsRef<str>>(texts: &[T]) -> Result<RuleSet, RuleError> {
+    /// [`SamplingRuleError`] for the first text that is not a rule, and for a rule that never applies.
+    pub fn parse<T: AsRef<str>>(texts: &[T]) -> Result<SamplingRuleSet, SamplingRuleError> {
         if texts.len() > RULES_MAX {
-            return Err(RuleError::TooMany { count: texts.len(), limit: RULES_MAX });
+            return Err(SamplingRuleError::TooMany { count: texts.len(), limit: RULES_MAX });
         }
-        let rules = texts.iter().map(|text| Rule::parse(text.as_ref()).map(Arc::new));
-        let rules: Vec<Arc<Rule>> = rules.collect::<Result<_, _>>()?;
+        let rules = texts.iter().map(|text| SamplingRule::parse(text.as_ref()).map(Arc::new));
+        let rules: Vec<Arc<SamplingRule>> = rules.collect::<Result<_, _>>()?;
         let (mut shared, mut exceptions, mut others) = (Vec::new(), Vec::new(), Vec::new());
         let mut warnings = Vec::new();
         for (at, rule) in rules.iter().enumerate() {
@@ -50,23 +50,27 @@ impl RuleSet {
             warnings.extend(warning);
             if let Some(front) = front {
                 // It cannot bring back what was removed at a lower age.
-                let mut exception = Rule::clone(rule);
+                let mut exception = SamplingRule::clone(rule);
                 exception.after = Duration::ZERO;
                 front.push(Arc::new(exception));
                 continue;
             }
-            let hides = |earlier: &&Arc<Rule>| {
+            let hides = |earlier: &&Arc<SamplingRule>| {
                 earlier.tenant == rule.tenant
                     && earlier.after <= rule.after
                     && (earlier.when.is_none() || earlier.when == rule.when)
             };
             if let Some(earlier) = rules.iter().take(at).find(hides) {
                 let (rule, earlier) = (rule.text().to_owned(), earlier.text().to_owned());
-                return Err(RuleError::Hidden { rule, earlier });
+                return Err(SamplingRuleError::Hidden { rule, earlier });
             }
             others.push(Arc::clone(rule));
         }
-        Ok(RuleSet { shared: shared.len(), rules: [shared, exceptions, others].concat(), warnings })
+        Ok(SamplingRuleSet {
+            shared: shared.len(),
+            rules: [shared, exceptions, others].concat(),
+            warnings,
+        })
     }
 
     /// What the author of the rules should know about them.
@@ -75,18 +79,18 @@ impl RuleSet {
     }
 
     /// The rules that name the tenant or, if there are none, those that name nobody.
-    pub fn of(&self, tenant: &TenantId) -> Rules {
-        let Rules(named) = self.naming(Some(tenant));
+    pub fn for_tenant(&self, tenant: &TenantId) -> TenantSamplingRules {
+        let TenantSamplingRules(named) = self.naming(Some(tenant));
         if named.is_empty() {
             return self.naming(None);
         }
-        Rules(self.rules.iter().take(self.shared).cloned().chain(named).collect())
+        TenantSamplingRules(self.rules.iter().take(self.shared).cloned().chain(named).collect())
     }
 
     /// The rules that name this tenant, or nobody.
-    pub fn naming(&self, tenant: Option<&TenantId>) -> Rules {
+    pub fn naming(&self, tenant: Option<&TenantId>) -> TenantSamplingRules {
         let rules = self.rules.iter().filter(|rule| rule.tenant.as_ref() == tenant);
-        Rules(rules.cloned().collect())
+        TenantSamplingRules(rules.cloned().collect())
     }
 
     /// The tenants that have rules of their own.
@@ -99,7 +103,7 @@ impl RuleSet {
     }
 
     /// The lowest age from which on traces are removed.
-    pub fn youngest(&self) -> Option<&Rule> {
+    pub fn min_age(&self) -> Option<&SamplingRule> {
         let rules = self.rules.iter().filter(|rule| rule.removes());
         rules.min_by_key(|rule| rule.after).map(Arc::as_ref)
     }
@@ -107,20 +111,23 @@ impl RuleSet {
     /// Whether the rules can work if all parts of a trace arrive within `horizon`.
     ///
     /// # Errors
-    /// [`RuleError::Early`], and [`RuleError::NoBudget`] if they need a budget that is not there.
-    pub fn check(&self, horizon: Duration, has_budget: bool) -> Result<(), RuleError> {
+    /// [`SamplingRuleError::Early`], and [`SamplingRuleError::NoBudget`] if they need a budget that is not there.
+    pub fn check(&self, horizon: Duration, has_budget: bool) -> Result<(), SamplingRuleError> {
         let least = horizon.saturating_mul(2);
-        if let Some(rule) = self.youngest().filter(|rule| rule.after < least) {
-            return Err(RuleError::Early { rule: rule.text().to_owned(), least: age_text(least) });
+        if let Some(rule) = self.min_age().filter(|rule| rule.after < least) {
+            return Err(SamplingRuleError::Early {
+                rule: rule.text().to_owned(),
+                least: age_text(least),
+            });
         }
         match self.rules.iter().find(|rule| rule.is_budgeted && !has_budget) {
-            Some(rule) => Err(RuleError::NoBudget { rule: rule.text().to_owned() }),
+            Some(rule) => Err(SamplingRuleError::NoBudget { rule: rule.text().to_owned() }),
             None => Ok(()),
         }
     }
 
     /// All rules, in the order in which they apply.
-    pub fn iter(&self) -> impl Iterator<Item = &Arc<Rule>> {
+    pub fn iter(&self) -> impl Iterator<Item = &Arc<SamplingRule>> {
         self.rules.iter()
     }
 
@@ -130,14 +137,14 @@ impl RuleSet {
     }
 }
 
-impl Rules {
+impl TenantSamplingRules {
     /// The rules.
-    pub fn iter(&self) -> impl Iterator<Item = &Arc<Rule>> {
+    pub fn iter(&self) -> impl Iterator<Item = &Arc<SamplingRule>> {
         self.0.iter()
     }
 
     /// The rule with that number.
-    pub fn get(&self, number: usize) -> Option<&Rule> {
+    pub fn get(&self, number: usize) -> Option<&SamplingRule> {
         self.0.get(number).map(Arc::as_ref)
     }
 
@@ -155,7 +162,7 @@ impl Rules {
     ///
     /// # Errors
     /// Those of `matches`.
-    pub fn first<E>(
+    pub fn first_match<E>(
         &self,
         age: Duration,
         mut matches: impl FnMut(usize, &clew_traceql::Query) -> Result<bool, E>,
@@ -173,8 +180,8 @@ impl Rules {
     }
 
     /// What stays by a rule; everything without one.
-    pub fn share(&self, rule: Option<usize>) -> Share {
-        rule.and_then(|at| self.0.get(at)).map_or(Share::ALL, |rule| rule.share)
+    pub fn share(&self, rule: Option<usize>) -> KeepRatio {
+        rule.and_then(|at| self.0.get(at)).map_or(KeepRatio::ALL, |rule| rule.share)
     }
 }
 
@@ -186,7 +193,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::{Draw, Facts, judge};
+    use crate::{TraceHash, WholeTraceFacts, evaluate};
 
     const EXAMPLE: [&str; 5] = [
         "keep all when { status = error }",
@@ -202,13 +209,13 @@ mod tests {
 
     #[test]
     fn a_tenant_with_rules_of_its_own_has_no_others() {
-        let rules = RuleSet::parse(&EXAMPLE).unwrap();
-        assert_eq!(rules.of(&tenant("shop")).iter().count(), 4);
+        let rules = SamplingRuleSet::parse(&EXAMPLE).unwrap();
+        assert_eq!(rules.for_tenant(&tenant("shop")).iter().count(), 4);
         let hours = |hours: u64| Duration::from_secs(3_600 * hours);
-        assert_eq!(rules.of(&tenant("shop")).ages(), [hours(6), hours(72)]);
-        assert_eq!(rules.of(&tenant("noisy")).ages(), [hours(1)]);
+        assert_eq!(rules.for_tenant(&tenant("shop")).ages(), [hours(6), hours(72)]);
+        assert_eq!(rules.for_tenant(&tenant("noisy")).ages(), [hours(1)]);
         assert_eq!(rules.tenants(), [tenant("noisy")]);
-        assert_eq!(rules.youngest().unwrap().text(), EXAMPLE[4]);
+        assert_eq!(rules.min_age().unwrap().text(), EXAMPLE[4]);
     }
 
     #[test]
@@ -220,22 +227,26 @@ mod tests {
             (["keep all when {name=`a`}", "keep 1% after 3d when { name = `b` }"], false),
             (["keep all", "keep 1% after 3d for shop"], false),
         ] {
-            let error = RuleSet::parse(&rules).err();
-            let is_hidden = matches!(error, Some(RuleError::Hidden { .. }));
+            let error = SamplingRuleSet::parse(&rules).err();
+            let is_hidden = matches!(error, Some(SamplingRuleError::Hidden { .. }));
             assert_eq!(is_hidden, hidden, "{rules:?}: {error:?}");
         }
         let many = vec!["keep all"; RULES_MAX + 1];
-        assert!(matches!(RuleSet::parse(&many), Err(RuleError::TooMany { .. })));
+        assert!(matches!(SamplingRuleSet::parse(&many), Err(SamplingRuleError::TooMany { .. })));
     }
 
     #[test]
     fn rules_that_cannot_work_are_refused() {
         let hour = Duration::from_secs(3_600);
-        let check =
-            |rule: &str, has_budget| RuleSet::parse(&[rule]).unwrap().check(hour, has_budget);
+        let check = |rule: &str, has_budget| {
+            SamplingRuleSet::parse(&[rule]).unwrap().check(hour, has_budget)
+        };
         let error = check("keep 10% after 1h", true).unwrap_err().to_string();
         assert!(error.contains("wait at least 2h"), "{error}");
-        assert!(matches!(check("keep some after 6h", false), Err(RuleError::NoBudget { .. })));
+        assert!(matches!(
+            check("keep some after 6h", false),
+            Err(SamplingRuleError::NoBudget { .. })
+        ));
         assert_eq!(check("keep some after 6h", true), Ok(()));
         assert_eq!(check("keep 10% after 2h", false), Ok(()));
     }
@@ -248,15 +259,15 @@ mod tests {
             (errors, seconds) in (any::<bool>(), 0u64..4),
             mut hours in prop::collection::vec(0u64..100, 2..6),
         ) {
-            let rules = RuleSet::parse(&EXAMPLE).unwrap().of(&tenant("shop"));
-            let facts = Facts { start: 1, duration: seconds * 1_000_000_000, errors, root: None };
-            let draw = Draw::of(&TraceId(id));
+            let rules = SamplingRuleSet::parse(&EXAMPLE).unwrap().for_tenant(&tenant("shop"));
+            let facts = WholeTraceFacts { start: 1, duration: seconds * 1_000_000_000, errors, root: None };
+            let draw = TraceHash::from_trace_id(&TraceId(id));
             hours.sort_unstable();
             let stays = |hours: &u64| {
                 let age = Duration::from_secs(3_600 * hours);
-                let matches = |_, query: &_| Ok::<_, Infallible>(judge(query, &facts).unwrap());
-                let Ok(rule) = rules.first(age, matches);
-                rules.share(rule).has(draw)
+                let matches = |_, query: &_| Ok::<_, Infallible>(evaluate(query, &facts).unwrap());
+                let Ok(rule) = rules.first_match(age, matches);
+                rules.share(rule).keeps(draw)
             };
             let stay: Vec<bool> = hours.iter().map(stays).collect();
             prop_assert!(stay.is_sorted_by(|before, after| before >= after), "{:?}", stay);

@@ -11,14 +11,16 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
-use clew_node::{Rng, Stop};
+use clew_runtime::{Rng, StopToken};
 use parking_lot::Mutex;
 use serde_json::Value;
 
-use crate::counts::Count;
-use crate::http_client::{HttpClient, Reply, encoded};
-use crate::journal::Journal;
-use crate::ledger::{Deletion, Fate, GroupIndex, Ledger, SPANS, Trace, TraceIndex};
+use crate::counts::CountQuery;
+use crate::http_client::{SimHttpClient, SimHttpResponse, percent_encode};
+use crate::journal::EventJournal;
+use crate::ledger::{
+    DeletionState, GroupIndex, LedgerTrace, SPANS, SimLedger, SpanAckState, TraceIndex,
+};
 use crate::sampled::SAMPLED;
 
 /// How long a client waits for an answer.
@@ -26,7 +28,7 @@ pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(30);
 
 /// What the actors have seen, for the report.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Tally {
+pub(crate) struct ActorStats {
     pub(crate) batches_acked: u64,
     pub(crate) batches_given_up: u64,
     pub(crate) reads_complete: u64,
@@ -45,22 +47,22 @@ pub(crate) struct Tally {
 /// What all actors share. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Actors {
-    pub(crate) client: HttpClient,
-    pub(crate) ledger: Ledger,
-    pub(crate) journal: Journal,
+    pub(crate) client: SimHttpClient,
+    pub(crate) ledger: SimLedger,
+    pub(crate) journal: EventJournal,
     pub(crate) rng: Rng,
     pub(crate) distributors: Vec<String>,
     pub(crate) queriers: Vec<String>,
-    pub(crate) tally: Arc<Mutex<Tally>>,
-    pub(crate) haste: Haste,
+    pub(crate) tally: Arc<Mutex<ActorStats>>,
+    pub(crate) haste: SpeedUpFlag,
 }
 
 /// Whether clients do everything ten times as often, for moments in which that reveals the most.
 /// Clones share the value.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Haste(Arc<AtomicBool>);
+pub(crate) struct SpeedUpFlag(Arc<AtomicBool>);
 
-impl Haste {
+impl SpeedUpFlag {
     const FACTOR: u64 = 10;
 
     /// Hurries clients from their next pause on, or no more.
@@ -69,7 +71,7 @@ impl Haste {
     }
 
     fn factor(&self) -> u64 {
-        if self.0.load(Ordering::Relaxed) { Haste::FACTOR } else { 1 }
+        if self.0.load(Ordering::Relaxed) { SpeedUpFlag::FACTOR } else { 1 }
     }
 }
 
@@ -100,8 +102,12 @@ impl Actors {
     }
 
     /// Reads traces by id until `stop`.
-    pub(crate) async fn read(self, stop: Stop) {
-        while stop.or(self.client.clock.sleep(self.pause(100, 3_000))).await.is_some() {
+    pub(crate) async fn read(self, stop: StopToken) {
+        while stop
+            .run_until_stopped(self.client.clock.sleep(self.pause(100, 3_000)))
+            .await
+            .is_some()
+        {
             let count = self.ledger.len() as u64;
             if count == 0 {
                 continue;
@@ -113,11 +119,18 @@ impl Actors {
             };
             let index = usize::try_from(count - 1 - back).unwrap_or(0);
             if self.rng.below(20) == 0
-                && stop.or(self.peep(index, self.pick(&self.queriers))).await.is_none()
+                && stop
+                    .run_until_stopped(self.peep(index, self.pick(&self.queriers)))
+                    .await
+                    .is_none()
             {
                 return;
             }
-            if stop.or(self.read_one(index, self.pick(&self.queriers))).await.is_none() {
+            if stop
+                .run_until_stopped(self.read_one(index, self.pick(&self.queriers)))
+                .await
+                .is_none()
+            {
                 return;
             }
         }
@@ -129,7 +142,8 @@ impl Actors {
         let path = format!("/api/v2/traces/{}", before.hex());
         let reply = self.client.get(querier, &path, before.tenant, ANSWER_MAX).await;
         let after = self.ledger.trace(index);
-        let is_absent = |reply: &Reply| reply.status == 404 && before.acked().is_empty();
+        let is_absent =
+            |reply: &SimHttpResponse| reply.status == 404 && before.acked_spans().is_empty();
         if before.may_be_sampled() {
             return self.check_sampled(&before, reply.as_ref());
         }
@@ -141,27 +155,32 @@ impl Actors {
             return false;
         };
         let id = before.hex();
-        let found = spans_of(&reply.json());
+        let found = list_spans(&reply.json());
         for (span, times) in &found {
             if *times > 1 {
                 self.journal
                     .violation("P3", format_args!("span {span:016x} of {id} {times} times"));
             }
             let fate = after.spans.iter().position(|known| known == span).map(|at| after.fates[at]);
-            if fate.is_none_or(|fate| fate == Fate::Unsent) {
+            if fate.is_none_or(|fate| fate == SpanAckState::Unsent) {
                 self.journal.violation("P3", format_args!("nobody sent span {span:016x} of {id}"));
             }
         }
         // Who asked for a deletion in between may have got it.
-        let acked = if after.deletion == Deletion::None { before.acked() } else { after.acked() };
-        if before.deletion == Deletion::Done && !found.is_empty() && reply.partial.is_none() {
+        let acked = if after.deletion == DeletionState::None {
+            before.acked_spans()
+        } else {
+            after.acked_spans()
+        };
+        if before.deletion == DeletionState::Done && !found.is_empty() && reply.partial.is_none() {
             let count = found.len();
             self.journal.violation("D1", format_args!("{count} spans of {id} were deleted"));
         }
         let lost: Vec<_> = acked.iter().filter(|span| !found.contains_key(*span)).collect();
         let partial = reply.partial.is_some();
         let (there, of) = (found.len(), acked.len());
-        self.journal.note(format_args!("read {id} via {querier}: {there}, {of} acked, {partial}"));
+        self.journal
+            .record(format_args!("read {id} via {querier}: {there}, {of} acked, {partial}"));
         if partial {
             self.tally.lock().reads_partial += 1;
             return false;
@@ -178,8 +197,12 @@ impl Actors {
     }
 
     /// Searches until `stop`.
-    pub(crate) async fn search(self, stop: Stop) {
-        while stop.or(self.client.clock.sleep(self.pause(1_000, 12_000))).await.is_some() {
+    pub(crate) async fn search(self, stop: StopToken) {
+        while stop
+            .run_until_stopped(self.client.clock.sleep(self.pause(1_000, 12_000)))
+            .await
+            .is_some()
+        {
             let count = self.ledger.groups();
             if count == 0 {
                 continue;
@@ -188,20 +211,20 @@ impl Actors {
             let group = usize::try_from(group).unwrap_or(0);
             let querier = self.pick(&self.queriers);
             let kind = self.rng.below(QUERIES);
-            if self.ledger.tenant_of(group) == SAMPLED {
+            if self.ledger.group_tenant(group) == SAMPLED {
                 continue;
             }
-            if stop.or(self.ask_one(group, kind, querier)).await.is_none() {
+            if stop.run_until_stopped(self.query_group(group, kind, querier)).await.is_none() {
                 return;
             }
         }
     }
 
     /// Asks about a group and checks the answer; gives whether it was complete.
-    pub(crate) async fn ask_one(&self, group: GroupIndex, kind: u64, querier: &str) -> bool {
+    pub(crate) async fn query_group(&self, group: GroupIndex, kind: u64, querier: &str) -> bool {
         match kind {
-            COUNT => self.count_one(group, Count::Group, querier).await,
-            COUNT_ALL => self.count_one(group, Count::Tenant, querier).await,
+            COUNT => self.count_one(group, CountQuery::Group, querier).await,
+            COUNT_ALL => self.count_one(group, CountQuery::Tenant, querier).await,
             kind => self.search_one(group, kind, querier).await,
         }
     }
@@ -211,8 +234,8 @@ impl Actors {
     async fn search_one(&self, group: GroupIndex, kind: u64, querier: &str) -> bool {
         let before = self.ledger.group(group);
         let query = query(kind, group);
-        let path = format!("/api/search?limit=1000&spss=1&q={}", encoded(&query));
-        let tenant = self.ledger.tenant_of(group);
+        let path = format!("/api/search?limit=1000&spss=1&q={}", percent_encode(&query));
+        let tenant = self.ledger.group_tenant(group);
         let reply = self.client.get(querier, &path, tenant, ANSWER_MAX).await;
         let after = self.ledger.group(group);
         let Some(reply) = reply.filter(|reply| reply.status == 200) else {
@@ -220,19 +243,21 @@ impl Actors {
             return false;
         };
         let partial = reply.partial.is_some();
-        let found = traces_of(&reply);
+        let found = count_traces(&reply);
         let there = found.len();
-        self.journal.note(format_args!("search {query} via {querier}: {there} traces, {partial}"));
+        self.journal
+            .record(format_args!("search {query} via {querier}: {there} traces, {partial}"));
         for (id, times) in &found {
             if *times > 1 {
                 self.journal
                     .violation("P3", format_args!("trace {id:032x} {times} times: {query}"));
             }
             let known = after.iter().find(|trace| trace.id == *id);
-            let was_deleted = |trace: &Trace| trace.id == *id && trace.deletion == Deletion::Done;
+            let was_deleted =
+                |trace: &LedgerTrace| trace.id == *id && trace.deletion == DeletionState::Done;
             if before.iter().any(was_deleted) && !partial {
                 self.journal.violation("D1", format_args!("{id:032x} was deleted: {query}"));
-            } else if !known.is_some_and(Trace::was_sent_whole) {
+            } else if !known.is_some_and(LedgerTrace::was_sent_whole) {
                 let elsewhere = self.ledger.find(*id).is_some();
                 self.journal.violation(
                     "P3",
@@ -247,7 +272,8 @@ impl Actors {
             return false;
         }
         self.tally.lock().searches_complete += 1;
-        let is_kept = |(before, after): &(&Trace, &Trace)| before.is_whole() && after.is_whole();
+        let is_kept =
+            |(before, after): &(&LedgerTrace, &LedgerTrace)| before.is_whole() && after.is_whole();
         for (trace, _) in before.iter().zip(&after).filter(is_kept) {
             if !found.contains_key(&trace.id) {
                 let id = trace.hex();
@@ -259,11 +285,16 @@ impl Actors {
 
     /// Has the spans of a group, or all of its tenant, counted by their names, and compares the
     /// counts with the ledger; gives whether the answer was complete.
-    pub(crate) async fn count_one(&self, group: GroupIndex, how: Count, querier: &str) -> bool {
-        let tenant = self.ledger.tenant_of(group);
+    pub(crate) async fn count_one(
+        &self,
+        group: GroupIndex,
+        how: CountQuery,
+        querier: &str,
+    ) -> bool {
+        let tenant = self.ledger.group_tenant(group);
         let known = || match how {
-            Count::Group => self.ledger.group(group),
-            Count::Tenant | Count::Promql => self.ledger.of_tenant(tenant),
+            CountQuery::Group => self.ledger.group(group),
+            CountQuery::Tenant | CountQuery::Promql => self.ledger.tenant_traces(tenant),
         };
         let before = known();
         let (query, path) = how.request(group, self.client.clock.now_unix().0);
@@ -275,18 +306,18 @@ impl Actors {
         };
         let partial = reply.partial.is_some();
         let counts = how.read(&reply.json());
-        self.journal.note(format_args!("count {query} via {querier}: {counts:?}, {partial}"));
+        self.journal.record(format_args!("count {query} via {querier}: {counts:?}, {partial}"));
         for (at, name) in NAMES.iter().enumerate() {
             let found = counts.get(*name).copied().unwrap_or(0);
             // What was deleted before is gone; what is being deleted may be.
             // Traces that began during the query may count, too.
             let possible = after.iter().enumerate().filter(|(nth, trace)| {
-                let was_deleted = |before: &Trace| before.deletion == Deletion::Done;
-                trace.fates[at] != Fate::Unsent
+                let was_deleted = |before: &LedgerTrace| before.deletion == DeletionState::Done;
+                trace.fates[at] != SpanAckState::Unsent
                     && (partial || !before.get(*nth).is_some_and(was_deleted))
             });
             let certain = before.iter().zip(&after).filter(|(before, after)| {
-                before.fates[at] == Fate::Acked && after.deletion == Deletion::None
+                before.fates[at] == SpanAckState::Acked && after.deletion == DeletionState::None
             });
             let (most, least) = (possible.count(), certain.count());
             if found > most {
@@ -307,9 +338,13 @@ impl Actors {
     }
 
     /// Has traces of a tenant deleted now and then, until `stop`.
-    pub(crate) async fn delete(self, tenant: usize, stop: Stop) {
-        while stop.or(self.client.clock.sleep(self.millis(5_000, 40_000))).await.is_some() {
-            if stop.or(self.delete_some(tenant)).await.is_none() {
+    pub(crate) async fn delete(self, tenant: usize, stop: StopToken) {
+        while stop
+            .run_until_stopped(self.client.clock.sleep(self.millis(5_000, 40_000)))
+            .await
+            .is_some()
+        {
+            if stop.run_until_stopped(self.delete_some(tenant)).await.is_none() {
                 return;
             }
         }
@@ -321,19 +356,19 @@ impl Actors {
         let settled = u64::try_from(SETTLED.as_nanos()).unwrap_or(u64::MAX);
         let from = usize::try_from(self.rng.below(self.ledger.len().max(1) as u64)).unwrap_or(0);
         let count = usize::try_from(1 + self.rng.below(DELETED_MAX)).unwrap_or(1);
-        let traces = self.ledger.settled(tenant, now.saturating_sub(settled), from, count);
+        let traces = self.ledger.settled_traces(tenant, now.saturating_sub(settled), from, count);
         if traces.is_empty() {
             return;
         }
         let ids: Vec<String> = traces.iter().map(|at| self.ledger.trace(*at).hex()).collect();
         let path = format!("/api/deletions?traceID={}", ids.join("&traceID="));
-        self.ledger.deleted(&traces, Deletion::Unknown);
+        self.ledger.record_deletion(&traces, DeletionState::Unknown);
         let querier = self.pick(&self.queriers);
         let asked = self.client.post_json(querier, &path, tenant, Bytes::new(), ANSWER_MAX);
         let status = asked.await.map_or(0, |reply| reply.status);
-        self.journal.note(format_args!("delete {} via {querier}: {status}", ids.join(",")));
+        self.journal.record(format_args!("delete {} via {querier}: {status}", ids.join(",")));
         if status == 200 {
-            self.ledger.deleted(&traces, Deletion::Done);
+            self.ledger.record_deletion(&traces, DeletionState::Done);
             self.tally.lock().deleted += traces.len() as u64;
         }
     }
@@ -345,7 +380,7 @@ impl Actors {
         let reply = self.client.get(querier, &path, trace.tenant + 1, ANSWER_MAX).await;
         if let Some(reply) = reply
             && reply.status == 200
-            && !spans_of(&reply.json()).is_empty()
+            && !list_spans(&reply.json()).is_empty()
         {
             let id = trace.hex();
             self.journal.violation("P6", format_args!("{id} is shown to another tenant"));
@@ -370,7 +405,7 @@ fn query(kind: u64, group: usize) -> String {
 }
 
 /// How often each span is in a trace.
-pub(crate) fn spans_of(answer: &Value) -> BTreeMap<u64, usize> {
+pub(crate) fn list_spans(answer: &Value) -> BTreeMap<u64, usize> {
     let mut found = BTreeMap::new();
     let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
     for resource in list(&answer["trace"]["resourceSpans"]) {
@@ -386,7 +421,7 @@ pub(crate) fn spans_of(answer: &Value) -> BTreeMap<u64, usize> {
 }
 
 /// How often each trace is among those found.
-fn traces_of(reply: &Reply) -> BTreeMap<u128, usize> {
+fn count_traces(reply: &SimHttpResponse) -> BTreeMap<u128, usize> {
     let mut found = BTreeMap::new();
     for trace in reply.json()["traces"].as_array().cloned().unwrap_or_default() {
         let id = u128::from_str_radix(trace["traceID"].as_str().unwrap_or_default(), 16);

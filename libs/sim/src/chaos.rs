@@ -5,19 +5,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use clew_catalog::{BucketMark, ClusterId};
-use clew_node::rpc::Channel;
-use clew_node::{Process, Rng};
-use clew_storage::simulated::{SimulatedStore, Weather as BucketWeather};
+use clew_catalog::{BucketMarker, ClusterId};
+use clew_net::rpc::Channel;
+use clew_runtime::{Process, Rng};
+use clew_storage::simulated::{SimulatedStore, StorageFaultRates as BucketWeather};
 use clew_wiring::Role;
 use parking_lot::Mutex;
 
-use crate::actors::Haste;
-use crate::aimed::Aimed;
-use crate::cluster::Cluster;
-use crate::journal::Journal;
-use crate::network::{Name, Weather};
-use crate::node::Node;
+use crate::actors::SpeedUpFlag;
+use crate::cluster::SimCluster;
+use crate::journal::EventJournal;
+use crate::network::{HostName, NetworkFaultRates};
+use crate::node::SimNode;
+use crate::targeted_faults::TargetedFault;
 
 /// Faults of nodes at the same time.
 const DOWN_MAX: usize = 3;
@@ -37,9 +37,9 @@ const LOOKS_MAX: usize = 80;
 
 /// The one who does harm. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Chaos {
-    pub(crate) cluster: Arc<Cluster>,
-    pub(crate) journal: Journal,
+pub(crate) struct FaultInjector {
+    pub(crate) cluster: Arc<SimCluster>,
+    pub(crate) journal: EventJournal,
     pub(crate) rng: Rng,
     /// What its tasks belong to, so that they end with it.
     pub(crate) process: Process,
@@ -50,27 +50,27 @@ pub(crate) struct Chaos {
     pub(crate) metastore: Channel,
     /// Whether there are more shards already.
     pub(crate) has_grown: Arc<Mutex<bool>>,
-    pub(crate) haste: Haste,
+    pub(crate) haste: SpeedUpFlag,
     /// How many faults have begun, or were left out.
     pub(crate) begun: Arc<AtomicU64>,
     /// Most faults are of this kind, if there is one.
-    pub(crate) favoured: Option<Aimed>,
+    pub(crate) favoured: Option<TargetedFault>,
 }
 
-impl Chaos {
+impl FaultInjector {
     pub(crate) fn millis(&self, min: u64, max: u64) -> Duration {
         Duration::from_millis(min + self.rng.below(max - min + 1))
     }
 
-    fn any_node(&self) -> Node {
+    fn any_node(&self) -> SimNode {
         self.any(self.cluster.present().collect())
     }
 
-    fn any_with(&self, role: Role) -> Node {
-        self.any(self.cluster.of(role).collect())
+    fn any_with(&self, role: Role) -> SimNode {
+        self.any(self.cluster.nodes_with_role(role).collect())
     }
 
-    fn any(&self, nodes: Vec<&Node>) -> Node {
+    fn any(&self, nodes: Vec<&SimNode>) -> SimNode {
         let at = usize::try_from(self.rng.below(nodes.len() as u64)).unwrap_or(0);
         nodes[at].clone()
     }
@@ -85,12 +85,12 @@ impl Chaos {
         loop {
             self.sleep(self.millis(500, 6_000)).await;
             let lot = self.rng.below(100);
-            let own = Chaos { rng: Rng::seeded(self.rng.next_u64()), ..self.clone() };
+            let own = FaultInjector { rng: Rng::seeded(self.rng.next_u64()), ..self.clone() };
             let number = self.begun.fetch_add(1, Ordering::Relaxed);
             if only.as_ref().is_some_and(|only| !only.contains(&number)) {
                 continue;
             }
-            self.journal.note(format_args!("fault {number}"));
+            self.journal.record(format_args!("fault {number}"));
             self.process.spawn(async move { Box::pin(own.once(lot)).await });
         }
     }
@@ -138,16 +138,16 @@ impl Chaos {
         if self.down() >= DOWN_MAX || running.process.is_paused() {
             return;
         }
-        self.journal.note(format_args!("pause {}", node.name));
+        self.journal.record(format_args!("pause {}", node.name));
         running.process.pause();
         self.sleep(self.millis(300, 15_000)).await;
-        self.journal.note(format_args!("resume {}", node.name));
+        self.journal.record(format_args!("resume {}", node.name));
         running.process.resume();
     }
 
     /// Cuts a node off, or a part of the cluster from the other, in one direction or in both.
     async fn cut(&self) {
-        let names: Vec<Name> = self.cluster.present().map(|node| node.name.clone()).collect();
+        let names: Vec<HostName> = self.cluster.present().map(|node| node.name.clone()).collect();
         let alone = self.any_node().name;
         let is_split = self.rng.below(3) == 0;
         let here: Vec<bool> = names
@@ -161,13 +161,13 @@ impl Chaos {
         };
         let shown: Vec<&str> =
             names.iter().zip(&here).filter(|(_, here)| **here).map(|(n, _)| &**n).collect();
-        self.journal.note(format_args!("cut off {} ({there}, {back})", shown.join(",")));
+        self.journal.record(format_args!("cut off {} ({there}, {back})", shown.join(",")));
         let set = |cut: bool| {
             for (a, a_here) in names.iter().zip(&here) {
                 for (b, _) in names.iter().zip(&here).filter(|(_, b_here)| *b_here != a_here) {
                     let wanted = if *a_here { there } else { back };
                     if wanted {
-                        self.cluster.outside.network.set_cut(a, b, cut);
+                        self.cluster.http_client.network.set_cut(a, b, cut);
                     }
                 }
             }
@@ -175,11 +175,11 @@ impl Chaos {
         set(true);
         self.sleep(self.millis(500, 15_000)).await;
         set(false);
-        self.journal.note(format_args!("mended {}", shown.join(",")));
+        self.journal.record(format_args!("mended {}", shown.join(",")));
     }
 
     async fn network_weather(&self) {
-        let weather = Weather {
+        let weather = NetworkFaultRates {
             delay_min: Duration::from_millis(1),
             delay_max: self.millis(2, 60),
             slow: self.rng.below(100),
@@ -187,11 +187,11 @@ impl Chaos {
             lost: self.rng.below(40),
             doubled: self.rng.below(100),
         };
-        self.journal.note(format_args!("network: {weather:?}"));
-        self.cluster.outside.network.set_weather(weather);
+        self.journal.record(format_args!("network: {weather:?}"));
+        self.cluster.http_client.network.set_weather(weather);
         self.sleep(self.millis(2_000, 20_000)).await;
-        self.cluster.outside.network.set_weather(Weather::FINE);
-        self.journal.note(format_args!("network: fine"));
+        self.cluster.http_client.network.set_weather(NetworkFaultRates::FINE);
+        self.journal.record(format_args!("network: fine"));
     }
 
     async fn bucket_weather(&self) {
@@ -205,35 +205,35 @@ impl Chaos {
             stall: self.millis(1_000, 20_000),
             truncates: self.rng.below(100),
         };
-        self.journal.note(format_args!("bucket: {weather:?}"));
-        self.cluster.outside.store.set_weather(weather);
+        self.journal.record(format_args!("bucket: {weather:?}"));
+        self.cluster.http_client.store.set_weather(weather);
         self.sleep(self.millis(2_000, 20_000)).await;
-        self.cluster.outside.store.set_weather(BucketWeather::FINE);
-        self.journal.note(format_args!("bucket: fine"));
+        self.cluster.http_client.store.set_weather(BucketWeather::FINE);
+        self.journal.record(format_args!("bucket: fine"));
     }
 
     /// A node finds another bucket where its own should be: an empty one, as below a mount that is
     /// missing, or somebody else's. Some start so, to others it comes back so after it was away.
     async fn other_bucket(&self) {
-        let is_used = |node: &&Node| node.roles != [Role::Distributor];
-        let nodes: Vec<Node> = self.cluster.present().filter(is_used).cloned().collect();
+        let is_used = |node: &&SimNode| node.roles != [Role::Distributor];
+        let nodes: Vec<SimNode> = self.cluster.present().filter(is_used).cloned().collect();
         let at = usize::try_from(self.rng.below(nodes.len() as u64)).unwrap_or(0);
         let node = &nodes[at];
-        let (store, other) = (&self.cluster.outside.store, SimulatedStore::default());
+        let (store, other) = (&self.cluster.http_client.store, SimulatedStore::default());
         // A new cluster cannot know that the first bucket it sees is the wrong one.
-        let is_empty = self.rng.below(2) == 0 && store.size_of(BucketMark::KEY).is_some();
+        let is_empty = self.rng.below(2) == 0 && store.size_of(BucketMarker::KEY).is_some();
         if !is_empty {
-            let mark = BucketMark { cluster: ClusterId([7; 16]) };
-            other.insert(BucketMark::KEY, mark.encode().into());
+            let mark = BucketMarker { cluster: ClusterId([7; 16]) };
+            other.insert(BucketMarker::KEY, mark.encode().into());
         }
         let restarts = self.rng.below(2) == 0 && self.down() < DOWN_MAX;
-        self.journal.note(format_args!("{} loses its bucket", node.name));
+        self.journal.record(format_args!("{} loses its bucket", node.name));
         store.hide_from(&node.name);
         if restarts {
             self.cluster.crash(node).await;
         }
         self.sleep(BETWEEN_BUCKETS).await;
-        self.journal.note(format_args!("{} finds another one, empty: {is_empty}", node.name));
+        self.journal.record(format_args!("{} finds another one, empty: {is_empty}", node.name));
         store.mislead(&node.name, &other);
         if restarts {
             self.cluster.start(node);
@@ -242,7 +242,7 @@ impl Chaos {
         store.hide_from(&node.name);
         self.sleep(BETWEEN_BUCKETS).await;
         store.show_to(&node.name);
-        self.journal.note(format_args!("{} has its bucket back", node.name));
+        self.journal.record(format_args!("{} has its bucket back", node.name));
     }
 
     /// A wall clock jumps: by up to two seconds, or as after a dead battery. Mostly that of a
@@ -255,15 +255,15 @@ impl Chaos {
         };
         let range = u64::try_from(most - least).unwrap_or(0);
         let millis = least + i64::try_from(self.rng.below(range)).unwrap_or(0);
-        self.journal.note(format_args!("clock of {} off by {millis} ms", node.name));
+        self.journal.record(format_args!("clock of {} off by {millis} ms", node.name));
         node.skew.set(millis * 1_000_000);
     }
 
     /// Restarts the nodes of a role in order, one after the other.
     async fn rolling(&self) {
         let role = self.any_node().roles[0];
-        self.journal.note(format_args!("rolling restart of {role:?}"));
-        let nodes: Vec<Node> = self.cluster.of(role).cloned().collect();
+        self.journal.record(format_args!("rolling restart of {role:?}"));
+        let nodes: Vec<SimNode> = self.cluster.nodes_with_role(role).cloned().collect();
         for node in nodes {
             self.cluster.stop(&node).await;
             self.sleep(self.millis(100, 2_000)).await;
@@ -274,20 +274,20 @@ impl Chaos {
 
     fn failing_sync(&self) {
         let node = self.any_node();
-        self.journal.note(format_args!("the next sync of {} fails", node.name));
+        self.journal.record(format_args!("the next sync of {} fails", node.name));
         node.disk.fail_next_sync();
     }
 
     async fn slow_disk(&self) {
         let node = self.any_node();
         let (min, max) = (self.millis(1, 50), self.millis(50, 1_500));
-        self.journal.note(format_args!("disk of {}: up to {max:?}", node.name));
+        self.journal.record(format_args!("disk of {}: up to {max:?}", node.name));
         node.disk.set_sync_time(min, max);
         self.sleep(self.millis(1_000, 15_000)).await;
         usual_disk(&node);
     }
 
-    pub(crate) fn may_lose(&self, node: &Node) -> bool {
+    pub(crate) fn may_lose(&self, node: &SimNode) -> bool {
         let wipes = self.wipes.lock();
         let (is_member, has_shards) = (node.runs(Role::Metastore), node.runs(Role::Ingester));
         (is_member || has_shards)
@@ -295,7 +295,7 @@ impl Chaos {
             && (!has_shards || wipes.0 < WIPES_MAX)
     }
 
-    pub(crate) fn count_loss(&self, node: &Node) {
+    pub(crate) fn count_loss(&self, node: &SimNode) {
         let mut wipes = self.wipes.lock();
         wipes.0 += usize::from(node.runs(Role::Ingester));
         wipes.1 += usize::from(node.runs(Role::Metastore));
@@ -323,13 +323,13 @@ impl Chaos {
     /// Ends all of it: everything runs again as it should.
     pub(crate) async fn end(&self) {
         self.process.kill().await;
-        self.journal.note(format_args!("everything heals"));
+        self.journal.record(format_args!("everything heals"));
         self.haste.set(false);
-        self.cluster.outside.network.mend();
-        self.cluster.outside.network.set_weather(Weather::FINE);
-        self.cluster.outside.store.set_weather(BucketWeather::FINE);
-        self.cluster.outside.store.show_to_all();
-        let present: Vec<Node> = self.cluster.present().cloned().collect();
+        self.cluster.http_client.network.mend();
+        self.cluster.http_client.network.set_weather(NetworkFaultRates::FINE);
+        self.cluster.http_client.store.set_weather(BucketWeather::FINE);
+        self.cluster.http_client.store.show_to_all();
+        let present: Vec<SimNode> = self.cluster.present().cloned().collect();
         for node in &present {
             usual_disk(node);
             node.skew.set(0);
@@ -345,6 +345,6 @@ impl Chaos {
     }
 }
 
-fn usual_disk(node: &Node) {
+fn usual_disk(node: &SimNode) {
     node.disk.set_sync_time(Duration::from_micros(200), Duration::from_millis(3));
 }

@@ -5,93 +5,103 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_catalog::{ReplicaId, State};
-use clew_node::rpc::{Channel, Pool};
-use clew_node::{Clock, Problem, Rng};
+use clew_catalog::{CatalogState, ReplicaId};
+use clew_net::rpc::{Channel, ChannelPool};
+use clew_runtime::{Clock, Rng, ServiceError};
 use clew_wiring::Role;
 use parking_lot::Mutex;
 use tempfile::TempDir;
 
-use crate::journal::Journal;
-use crate::layout::Layout;
-use crate::network::Name;
-use crate::node::{Node, Outside, Running};
-use crate::planted;
-use crate::time::Skew;
+use crate::injected_bugs;
+use crate::journal::EventJournal;
+use crate::layout::ClusterLayout;
+use crate::network::HostName;
+use crate::node::{NodeEnvironment, RunningProcess, SimNode};
+use crate::time::ClockSkew;
 
 /// Leaders of one process that openraft may end because they are superseded. It takes a rare
 /// coincidence; one that happens again and again is a defect.
 const SUPERSEDED_MAX: u64 = 2;
 
 /// The nodes, those that run and those that do not.
-pub(crate) struct Cluster {
-    pub(crate) outside: Outside,
-    pub(crate) nodes: Vec<Node>,
+pub(crate) struct SimCluster {
+    pub(crate) http_client: NodeEnvironment,
+    pub(crate) nodes: Vec<SimNode>,
     pub(crate) clock: Clock,
-    journal: Journal,
+    journal: EventJournal,
     rng: Rng,
-    running: Mutex<BTreeMap<Name, Running>>,
+    running: Mutex<BTreeMap<HostName, RunningProcess>>,
     /// Nodes that are not part of the cluster now.
-    absent: Mutex<BTreeSet<Name>>,
+    absent: Mutex<BTreeSet<HostName>>,
     /// Replicas that have lost their disks.
     wiped: Mutex<BTreeSet<ReplicaId>>,
     _folder: TempDir,
 }
 
-impl Cluster {
+impl SimCluster {
     /// The nodes of a layout, none of which runs.
     pub(crate) fn new(
-        layout: Layout,
-        outside: Outside,
+        layout: ClusterLayout,
+        http_client: NodeEnvironment,
         clock: Clock,
-        journal: Journal,
+        journal: EventJournal,
         rng: Rng,
-    ) -> std::io::Result<Cluster> {
+    ) -> std::io::Result<SimCluster> {
         let folder = tempfile::tempdir()?;
         let mut nodes = Vec::new();
         let mut absent = BTreeSet::new();
         for group in layout.groups() {
             for at in 0..group.count + group.spares {
-                let name: Name = format!("{}-{at}", group.name).into();
+                let name: HostName = format!("{}-{at}", group.name).into();
                 let own = folder.path().join(&*name);
                 std::fs::create_dir_all(&own)?;
                 if at >= group.count {
                     absent.insert(name.clone());
                 }
-                nodes.push(Node {
+                nodes.push(SimNode {
                     name,
                     roles: group.roles,
                     zone: format!("zone-{}", at % 3),
-                    disk: planted::disk(Rng::seeded(rng.next_u64())),
+                    disk: injected_bugs::disk(Rng::seeded(rng.next_u64())),
                     folder: own,
-                    skew: Skew::default(),
+                    skew: ClockSkew::default(),
                 });
             }
         }
         let (running, wiped) = (Mutex::default(), Mutex::default());
         let absent = Mutex::new(absent);
-        Ok(Cluster { outside, nodes, clock, journal, rng, running, absent, wiped, _folder: folder })
+        Ok(SimCluster {
+            http_client,
+            nodes,
+            clock,
+            journal,
+            rng,
+            running,
+            absent,
+            wiped,
+            _folder: folder,
+        })
     }
 
     /// The nodes of a role that are part of the cluster.
-    pub(crate) fn of(&self, role: Role) -> impl Iterator<Item = &Node> {
+    pub(crate) fn nodes_with_role(&self, role: Role) -> impl Iterator<Item = &SimNode> {
         self.present().filter(move |node| node.runs(role))
     }
 
     /// The nodes that are part of the cluster, whether they run or not.
-    pub(crate) fn present(&self) -> impl Iterator<Item = &Node> {
+    pub(crate) fn present(&self) -> impl Iterator<Item = &SimNode> {
         let absent = self.absent.lock().clone();
         self.nodes.iter().filter(move |node| !absent.contains(&node.name))
     }
 
     /// The nodes that are not.
-    pub(crate) fn absent(&self) -> Vec<Node> {
+    pub(crate) fn absent(&self) -> Vec<SimNode> {
         let absent = self.absent.lock();
         self.nodes.iter().filter(|node| absent.contains(&node.name)).cloned().collect()
     }
 
     /// Makes a node part of the cluster, or no part of it any more.
-    pub(crate) fn set_absent(&self, node: &Node, is_absent: bool) {
+    pub(crate) fn set_absent(&self, node: &SimNode, is_absent: bool) {
         let mut absent = self.absent.lock();
         match is_absent {
             true => absent.insert(node.name.clone()),
@@ -100,36 +110,36 @@ impl Cluster {
     }
 
     /// The way of a client to the metastore.
-    pub(crate) fn metastore(&self, from: &Name) -> Result<Channel, Problem> {
-        let pool = Pool::over(self.outside.network.connector(from));
-        let members = self.of(Role::Metastore).map(|node| pool.get(&node.rpc_addr()));
-        Ok(Channel::first_of(members.collect::<Result<_, _>>()?))
+    pub(crate) fn metastore(&self, from: &HostName) -> Result<Channel, ServiceError> {
+        let pool = ChannelPool::with_connector(self.http_client.network.connector(from));
+        let members = self.nodes_with_role(Role::Metastore).map(|node| pool.get(&node.rpc_addr()));
+        Ok(Channel::with_failover(members.collect::<Result<_, _>>()?))
     }
 
     /// The process of a node, if it runs.
-    pub(crate) fn running(&self, node: &Node) -> Option<Running> {
+    pub(crate) fn running(&self, node: &SimNode) -> Option<RunningProcess> {
         self.running.lock().get(&node.name).cloned()
     }
 
     /// Starts a node that does not run.
-    pub(crate) fn start(&self, node: &Node) {
+    pub(crate) fn start(&self, node: &SimNode) {
         let mut running = self.running.lock();
         if !running.contains_key(&node.name) {
-            self.journal.note(format_args!("start {}", node.name));
-            let started = Running::start(node, &self.outside, &self.rng);
+            self.journal.record(format_args!("start {}", node.name));
+            let started = RunningProcess::start(node, &self.http_client, &self.rng);
             running.insert(node.name.clone(), started);
         }
     }
 
     /// Ends a node where it is; what was not synced may be gone.
-    pub(crate) async fn crash(&self, node: &Node) {
+    pub(crate) async fn crash(&self, node: &SimNode) {
         let Some(running) = self.running.lock().remove(&node.name) else { return };
-        self.journal.note(format_args!("crash {}", node.name));
+        self.journal.record(format_args!("crash {}", node.name));
         self.end(node, &running).await;
     }
 
-    async fn end(&self, node: &Node, running: &Running) {
-        self.outside.network.remove(&node.name);
+    async fn end(&self, node: &SimNode, running: &RunningProcess) {
+        self.http_client.network.remove(&node.name);
         node.disk.crash();
         running.process.kill().await;
         if let Some(panic) = running.process.panicked() {
@@ -157,9 +167,9 @@ impl Cluster {
     }
 
     /// Stops a node in order, within reason.
-    pub(crate) async fn stop(&self, node: &Node) {
+    pub(crate) async fn stop(&self, node: &SimNode) {
         let Some(running) = self.running(node) else { return };
-        self.journal.note(format_args!("stop {}", node.name));
+        self.journal.record(format_args!("stop {}", node.name));
         running.leave();
         for _ in 0..80 {
             if running.probe.lock().ended.is_some() {
@@ -168,17 +178,17 @@ impl Cluster {
             self.clock.sleep(Duration::from_millis(500)).await;
         }
         // Somebody else may have ended it meanwhile.
-        let is_same = |now: &Running| Arc::ptr_eq(&now.probe, &running.probe);
+        let is_same = |now: &RunningProcess| Arc::ptr_eq(&now.probe, &running.probe);
         if self.running(node).is_some_and(|now| is_same(&now)) {
             self.running.lock().remove(&node.name);
-            self.journal.note(format_args!("stopped {}", node.name));
+            self.journal.record(format_args!("stopped {}", node.name));
             self.end(node, &running).await;
         }
     }
 
     /// Takes the disk of a node that does not run away.
-    pub(crate) fn wipe(&self, node: &Node) {
-        self.journal.note(format_args!("wipe {}", node.name));
+    pub(crate) fn wipe(&self, node: &SimNode) {
+        self.journal.record(format_args!("wipe {}", node.name));
         node.disk.wipe();
         if let Err(error) = empty(&node.folder) {
             self.journal.violation("harness", format_args!("{error}"));
@@ -217,23 +227,25 @@ impl Cluster {
     }
 
     /// Whether a node runs and has finished starting.
-    pub(crate) fn is_well(&self, node: &Node) -> bool {
+    pub(crate) fn is_well(&self, node: &SimNode) -> bool {
         self.running(node)
             .is_some_and(|running| !running.process.is_paused() && running.probe.lock().ready)
     }
 
     /// Looks at the catalog of the member that has applied most.
-    pub(crate) fn newest<R>(&self, look: impl FnOnce(&State) -> R) -> Option<R> {
+    pub(crate) fn newest<R>(&self, look: impl FnOnce(&CatalogState) -> R) -> Option<R> {
         let members = self.members();
-        let newest = members.iter().max_by_key(|(_, member)| member.inspect(State::revision))?;
+        let newest =
+            members.iter().max_by_key(|(_, member)| member.inspect(CatalogState::revision))?;
         Some(newest.1.inspect(look))
     }
 
     /// The members of the metastore that run.
-    pub(crate) fn members(&self) -> Vec<(Name, clew_metastore::Metastore)> {
+    pub(crate) fn members(&self) -> Vec<(HostName, clew_metastore::Metastore)> {
         let running = self.running.lock();
-        let member =
-            |(name, running): (&Name, &Running)| Some((name.clone(), running.metastore()?));
+        let member = |(name, running): (&HostName, &RunningProcess)| {
+            Some((name.clone(), running.metastore()?))
+        };
         running.iter().filter_map(member).collect()
     }
 
@@ -250,7 +262,7 @@ impl Cluster {
                 Some(Ok(())) if all => "it left".to_owned(),
                 Some(Ok(())) | None => continue,
             };
-            self.journal.note(format_args!("{} ended: {failed}", node.name));
+            self.journal.record(format_args!("{} ended: {failed}", node.name));
             self.crash(node).await;
             self.start(node);
         }
@@ -268,7 +280,7 @@ impl Cluster {
 fn empty(folder: &Path) -> std::io::Result<()> {
     for file in std::fs::read_dir(folder)? {
         let file = file?.path();
-        if !planted::outlives_its_disk(&file) {
+        if !injected_bugs::outlives_its_disk(&file) {
             std::fs::remove_file(file)?;
         }
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::http_client::encoded;
+use crate::http_client::percent_encode;
 use crate::ledger::GroupIndex;
 
 /// The last whole minute there is, because the clocks of senders may say anything.
@@ -13,7 +13,7 @@ const LAST_MINUTE: u32 = u32::MAX - u32::MAX % 60;
 const YEAR_SECONDS: u32 = 365 * 24 * 60 * 60;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Count {
+pub(crate) enum CountQuery {
     /// The spans of a group. Indexes answer this, because rollups know nothing of groups.
     Group,
     /// All spans of its tenant, in whole minutes and without exemplars, so that blocks use rollups.
@@ -22,25 +22,25 @@ pub(crate) enum Count {
     Promql,
 }
 
-impl Count {
+impl CountQuery {
     /// The query and the path of its request.
     pub(crate) fn request(self, group: GroupIndex, now_nanos: u64) -> (String, String) {
         let range = format!("start=60&end={LAST_MINUTE}");
         let (query, path) = match self {
-            Count::Group => (
+            CountQuery::Group => (
                 format!("{{ .group = \"g{group}\" }} | count_over_time() by (name)"),
                 format!("/api/metrics/query?{range}&q="),
             ),
-            Count::Tenant => (
+            CountQuery::Tenant => (
                 "{} | count_over_time() by (name) with (exemplars=false)".to_owned(),
                 format!("/api/metrics/query_range?{range}&step={YEAR_SECONDS}&q="),
             ),
-            Count::Promql => (
+            CountQuery::Promql => (
                 "sum by (span_name) (increase(traces_spanmetrics_calls_total[1d]))".to_owned(),
                 format!("/prometheus/api/v1/query?time={}&query=", now_nanos / 1_000_000_000 + 60),
             ),
         };
-        let path = path + &encoded(&query);
+        let path = path + &percent_encode(&query);
         (query, path)
     }
 
@@ -51,19 +51,20 @@ impl Count {
         reason = "a value that is not a count differs from the expected one anyway"
     )]
     pub(crate) fn read(self, answer: &Value) -> BTreeMap<String, usize> {
-        let is_promql = self == Count::Promql;
+        let is_promql = self == CountQuery::Promql;
         let series = if is_promql { &answer["data"]["result"] } else { &answer["series"] };
         let series = series.as_array().into_iter().flatten();
-        let counts = series.filter_map(if is_promql { of_promql } else { of_traceql });
+        let counts =
+            series.filter_map(if is_promql { parse_promql_sample } else { parse_traceql_sample });
         counts.map(|(name, count)| (name.to_owned(), count.round() as usize)).collect()
     }
 }
 
-fn of_promql(series: &Value) -> Option<(&str, f64)> {
+fn parse_promql_sample(series: &Value) -> Option<(&str, f64)> {
     Some((series["metric"]["span_name"].as_str()?, series["value"][1].as_str()?.parse().ok()?))
 }
 
-fn of_traceql(series: &Value) -> Option<(&str, f64)> {
+fn parse_traceql_sample(series: &Value) -> Option<(&str, f64)> {
     let total = match series["samples"].as_array() {
         Some(samples) => samples.iter().filter_map(|sample| sample["value"].as_f64()).sum(),
         None => series["value"].as_f64()?,

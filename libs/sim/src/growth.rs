@@ -4,16 +4,17 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clew_catalog::{
-    AddGeneration, ForgetNode, ForgetOutcome, NodeState, ReplicaId, Request, SetNodeState, State,
+    AddGeneration, CatalogRequest, CatalogState, ForgetNode, ForgetOutcome, NodeState, ReplicaId,
+    SetNodeState,
 };
 use clew_metastore_client::MetastoreClient;
 use clew_model::ErrorKind;
-use clew_node::Problem;
 use clew_ring::NodeId;
+use clew_runtime::ServiceError;
 use clew_wiring::Role;
 
-use crate::chaos::Chaos;
-use crate::node::Node;
+use crate::chaos::FaultInjector;
+use crate::node::SimNode;
 
 /// Ingesters that stay: a shard needs three.
 const INGESTERS_MIN: usize = 3;
@@ -30,7 +31,7 @@ const LOOK: Duration = Duration::from_millis(500);
 /// How often it is looked whether a node that is drained is empty.
 const LOOKS_MAX: usize = 120;
 
-impl Chaos {
+impl FaultInjector {
     pub(crate) async fn change(&self) {
         match self.rng.below(5) {
             0 | 1 => self.join().await,
@@ -41,13 +42,13 @@ impl Chaos {
 
     /// A node joins that was not there, with an empty disk.
     async fn join(&self) {
-        let Some(node) = self.any_of(self.cluster.absent()) else { return };
-        self.journal.note(format_args!("{} joins", node.name));
+        let Some(node) = self.pick_node(self.cluster.absent()) else { return };
+        self.journal.record(format_args!("{} joins", node.name));
         self.cluster.set_absent(&node, false);
         self.cluster.start(&node);
     }
 
-    fn any_of(&self, nodes: Vec<Node>) -> Option<Node> {
+    fn pick_node(&self, nodes: Vec<SimNode>) -> Option<SimNode> {
         let at = self.rng.below(u64::try_from(nodes.len()).ok().filter(|count| *count > 0)?);
         nodes.into_iter().nth(usize::try_from(at).ok()?)
     }
@@ -55,19 +56,19 @@ impl Chaos {
     /// A node is drained, leaves and is forgotten.
     async fn leave(&self) {
         let may_leave = |role: Role, min: usize| {
-            let there: Vec<Node> = self.cluster.of(role).cloned().collect();
+            let there: Vec<SimNode> = self.cluster.nodes_with_role(role).cloned().collect();
             if there.len() > min { there } else { Vec::new() }
         };
         let mut able = may_leave(Role::Ingester, INGESTERS_MIN);
         able.extend(may_leave(Role::Compactor, 1));
         able.retain(|node| !node.runs(Role::Metastore));
-        let Some(node) = self.any_of(able) else { return };
+        let Some(node) = self.pick_node(able) else { return };
         // One at a time, and never when others are in trouble: a drain needs all that stay.
         if self.down() > 0 || self.is_any_draining() {
             return;
         }
         let Ok(id) = NodeId::parse(&node.name) else { return };
-        self.journal.note(format_args!("{} is drained", node.name));
+        self.journal.record(format_args!("{} is drained", node.name));
         let drain = || SetNodeState { node: id.clone(), state: NodeState::Draining };
         if self.order(drain).await.is_none() {
             return;
@@ -80,7 +81,7 @@ impl Chaos {
         }
         let stays = || SetNodeState { node: id.clone(), state: NodeState::Active };
         if !self.is_empty(&node) {
-            self.journal.note(format_args!("{} stays", node.name));
+            self.journal.record(format_args!("{} stays", node.name));
             self.order(stays).await;
             return;
         }
@@ -91,7 +92,7 @@ impl Chaos {
                 self.cluster.crash(&node).await;
                 self.cluster.wipe(&node);
                 self.cluster.set_absent(&node, true);
-                self.journal.note(format_args!("{} has left", node.name));
+                self.journal.record(format_args!("{} has left", node.name));
             }
             Some(ForgetOutcome::HoldsReplicas) | None => {
                 self.cluster.start(&node);
@@ -101,12 +102,12 @@ impl Chaos {
     }
 
     fn is_any_draining(&self) -> bool {
-        let draining = |state: &State| state.nodes().any(|n| n.state == NodeState::Draining);
+        let draining = |state: &CatalogState| state.nodes().any(|n| n.state == NodeState::Draining);
         self.cluster.newest(draining).unwrap_or(true)
     }
 
     /// Whether nothing is on a node, nor shall be.
-    fn is_empty(&self, node: &Node) -> bool {
+    fn is_empty(&self, node: &SimNode) -> bool {
         let looked = self.cluster.newest(|state| {
             let own: BTreeSet<ReplicaId> = state
                 .replicas()
@@ -127,24 +128,24 @@ impl Chaos {
         if std::mem::replace(&mut *self.has_grown.lock(), true) {
             return;
         }
-        let newest = |state: &State| state.generations().last().map(|last| last.map.clone());
+        let newest = |state: &CatalogState| state.generations().last().map(|last| last.map.clone());
         let Some(map) = self.cluster.newest(newest).flatten() else { return };
         let count = u32::try_from(map.shards().len()).unwrap_or(u32::MAX);
         let (after, shard_count) = (map.generation(), count.saturating_add(MORE_SHARDS));
-        self.journal.note(format_args!("{shard_count} shards"));
+        self.journal.record(format_args!("{shard_count} shards"));
         self.order(|| AddGeneration { after, shard_count }).await;
     }
 
     /// Has the metastore do something, however often it must be asked.
-    async fn order<R: Request>(&self, request: impl Fn() -> R) -> Option<R::Answer> {
+    async fn order<R: CatalogRequest>(&self, request: impl Fn() -> R) -> Option<R::Answer> {
         for _ in 0..ATTEMPTS {
             let catalog = MetastoreClient::new(self.metastore.clone(), self.cluster.clock.clone());
-            let asked = async { catalog.apply(request()).await.map_err(Problem::from) };
+            let asked = async { catalog.apply(request()).await.map_err(ServiceError::from) };
             match self.cluster.clock.timeout(LOOK * 10, asked).await {
                 Some(Ok(answer)) => return Some(answer),
-                Some(Err(Problem { kind: ErrorKind::Unavailable, .. })) | None => {}
+                Some(Err(ServiceError { kind: ErrorKind::Unavailable, .. })) | None => {}
                 Some(Err(problem)) => {
-                    self.journal.note(format_args!("an order was refused: {problem}"));
+                    self.journal.record(format_args!("an order was refused: {problem}"));
                 }
             }
             self.sleep(LOOK).await;
@@ -154,7 +155,7 @@ impl Chaos {
 
     /// Who is being drained stays.
     pub(crate) async fn end_drains(&self) {
-        let draining = |state: &State| {
+        let draining = |state: &CatalogState| {
             let draining = state.nodes().filter(|node| node.state == NodeState::Draining);
             draining.map(|node| node.node.clone()).collect::<Vec<NodeId>>()
         };

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_node::Clock;
+use clew_runtime::Clock;
 use http_body_util::BodyExt;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 
-use crate::network::{Name, Network};
+use crate::network::{HostName, SimNetwork};
 
 const TENANT_HEADER: &str = "x-scope-orgid";
 
@@ -19,14 +19,14 @@ fn tenant_name(tenant: usize) -> String {
 
 /// What came back.
 #[derive(Debug, Clone)]
-pub(crate) struct Reply {
+pub(crate) struct SimHttpResponse {
     pub(crate) status: u16,
     /// What it says it lacks.
     pub(crate) partial: Option<String>,
     pub(crate) body: Bytes,
 }
 
-impl Reply {
+impl SimHttpResponse {
     /// The body as JSON; null if it is none.
     pub(crate) fn json(&self) -> Value {
         serde_json::from_slice(&self.body).unwrap_or_default()
@@ -40,13 +40,13 @@ impl Reply {
 
 /// A client of the cluster. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct HttpClient {
-    pub(crate) name: Name,
-    pub(crate) network: Network,
+pub(crate) struct SimHttpClient {
+    pub(crate) name: HostName,
+    pub(crate) network: SimNetwork,
     pub(crate) clock: Clock,
 }
 
-impl HttpClient {
+impl SimHttpClient {
     /// Asks as a tenant.
     pub(crate) async fn get(
         &self,
@@ -54,7 +54,7 @@ impl HttpClient {
         path: &str,
         tenant: usize,
         limit: Duration,
-    ) -> Option<Reply> {
+    ) -> Option<SimHttpResponse> {
         let request = http::Request::get(path).header(TENANT_HEADER, tenant_name(tenant));
         self.send(addr, request.body(Bytes::new()).ok()?, limit).await
     }
@@ -67,7 +67,7 @@ impl HttpClient {
         tenant: usize,
         body: Bytes,
         limit: Duration,
-    ) -> Option<Reply> {
+    ) -> Option<SimHttpResponse> {
         let request = http::Request::post(path)
             .header(TENANT_HEADER, tenant_name(tenant))
             .header("content-type", "application/json");
@@ -81,7 +81,7 @@ impl HttpClient {
         tenant: usize,
         body: Bytes,
         limit: Duration,
-    ) -> Option<Reply> {
+    ) -> Option<SimHttpResponse> {
         let request = http::Request::put(path).header(TENANT_HEADER, tenant_name(tenant));
         self.send(addr, request.body(body).ok()?, limit).await
     }
@@ -108,7 +108,7 @@ impl HttpClient {
         addr: &str,
         request: http::Request<Bytes>,
         limit: Duration,
-    ) -> Option<Reply> {
+    ) -> Option<SimHttpResponse> {
         let call = async {
             let answer = self.network.call(&self.name, addr, request).await.ok()?;
             let (head, body) = answer.into_parts();
@@ -116,13 +116,13 @@ impl HttpClient {
             let partial = head.headers.get("x-clew-partial");
             let partial =
                 partial.map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
-            Some(Reply { status: head.status.as_u16(), partial, body })
+            Some(SimHttpResponse { status: head.status.as_u16(), partial, body })
         };
         self.clock.timeout(limit, call).await.flatten()
     }
 }
 
 /// A value in a query string.
-pub(crate) fn encoded(text: &str) -> String {
+pub(crate) fn percent_encode(text: &str) -> String {
     utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
 }

@@ -2,25 +2,25 @@
 //! that a client can see for itself (P1 to P4, P9) are checked by the actors.
 
 mod bucket;
-mod calm;
 mod grace;
 mod history;
 mod leaders;
 mod purge;
+mod revision_rate;
 mod spans;
 mod tiling;
 mod watermark;
 
 use std::collections::BTreeMap;
 
-use clew_catalog::State;
+use clew_catalog::CatalogState;
 
-use crate::cluster::Cluster;
-use crate::journal::Journal;
-use crate::network::Name;
+use crate::cluster::SimCluster;
+use crate::journal::EventJournal;
+use crate::network::HostName;
 
 /// A rule about the catalog of one member of the metastore.
-trait Rule: Send {
+trait Invariant: Send {
     /// Names the rule.
     fn id(&self) -> &'static str;
 
@@ -32,42 +32,42 @@ trait Rule: Send {
     /// (I1).
     fn check(
         &mut self,
-        member: &Name,
-        state: &State,
+        member: &HostName,
+        state: &CatalogState,
         is_newest: bool,
-        cluster: &Cluster,
+        cluster: &SimCluster,
     ) -> Result<(), String>;
 }
 
 /// All rules, with what they remember.
-pub(crate) struct Rules {
-    rules: Vec<Box<dyn Rule>>,
+pub(crate) struct Invariants {
+    rules: Vec<Box<dyn Invariant>>,
     newest: u64,
     /// The revision that each member had when it was seen last.
-    seen: BTreeMap<Name, u64>,
+    seen: BTreeMap<HostName, u64>,
 }
 
-impl Rules {
-    pub(crate) fn new() -> Rules {
-        let rules: Vec<Box<dyn Rule>> = vec![
-            Box::<history::OneHistory>::default(),
-            Box::<watermark::OnlyGrows>::default(),
-            Box::new(tiling::FlushesTile),
-            Box::new(bucket::ListedIsThere),
-            Box::new(purge::PurgedIsFlushed),
-            Box::new(grace::ReadIsThere),
-            Box::<spans::NotMoreThanFlushed>::default(),
-            Box::<calm::NotKeptBusy>::default(),
-            Box::<leaders::OneLeader>::default(),
+impl Invariants {
+    pub(crate) fn new() -> Invariants {
+        let rules: Vec<Box<dyn Invariant>> = vec![
+            Box::<history::StateMachineSafety>::default(),
+            Box::<watermark::MonotonicWatermark>::default(),
+            Box::new(tiling::ContiguousFlushes),
+            Box::new(bucket::ListedObjectsExist),
+            Box::new(purge::PurgeAfterFlush),
+            Box::new(grace::ReadObjectsExist),
+            Box::<spans::SpanCountBound>::default(),
+            Box::<revision_rate::RevisionRateLimit>::default(),
+            Box::<leaders::ElectionSafety>::default(),
         ];
-        Rules { rules, newest: 0, seen: BTreeMap::new() }
+        Invariants { rules, newest: 0, seen: BTreeMap::new() }
     }
 
     /// Checks every rule on every member that runs.
-    pub(crate) fn check(&mut self, cluster: &Cluster, journal: &Journal) {
+    pub(crate) fn check(&mut self, cluster: &SimCluster, journal: &EventJournal) {
         let members = cluster.members();
         for (_, member) in &members {
-            self.newest = self.newest.max(member.inspect(State::revision));
+            self.newest = self.newest.max(member.inspect(CatalogState::revision));
         }
         // One that comes back may have something else under the same number.
         self.seen.retain(|name, _| members.iter().any(|(here, _)| here == name));
@@ -77,7 +77,8 @@ impl Rules {
                 let revision = state.revision();
                 let is_newest = wanted.take_if(|newest| *newest == revision).is_some();
                 let is_known = self.seen.insert(name.clone(), revision) == Some(revision);
-                let looks = |rule: &&mut Box<dyn Rule>| !(is_known && rule.sees_catalog_only());
+                let looks =
+                    |rule: &&mut Box<dyn Invariant>| !(is_known && rule.sees_catalog_only());
                 for rule in self.rules.iter_mut().filter(looks) {
                     if let Err(what) = rule.check(&name, state, is_newest, cluster) {
                         journal.violation(rule.id(), format_args!("{name}: {what}"));

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use clew_node::Clock;
+use clew_runtime::Clock;
 use parking_lot::Mutex;
 
 /// Events kept for the report of a failure.
@@ -18,9 +18,9 @@ const KEPT: usize = 400;
 
 /// How often tasks of a run have run. Clones are the same count.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Polls(Arc<AtomicU64>);
+pub(crate) struct PollCounter(Arc<AtomicU64>);
 
-impl Polls {
+impl PollCounter {
     /// Counts one; for the hooks of a runtime, of which there may be none.
     #[cfg_attr(not(tokio_unstable), expect(dead_code, reason = "nobody tells of polls"))]
     pub(crate) fn count(&self) {
@@ -34,41 +34,41 @@ impl Polls {
 
 /// The events of a run. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Journal(Arc<Inner>);
+pub(crate) struct EventJournal(Arc<EventJournalInner>);
 
-struct Inner {
+struct EventJournalInner {
     clock: Clock,
-    polls: Polls,
+    polls: PollCounter,
     shows: bool,
-    state: Mutex<State>,
+    state: Mutex<EventJournalState>,
 }
 
-struct State {
+struct EventJournalState {
     hash: u64,
     count: u64,
     kept: VecDeque<String>,
     violations: Vec<String>,
 }
 
-impl Journal {
+impl EventJournal {
     /// An empty journal; `shows` prints every event as it comes.
-    pub(crate) fn new(clock: Clock, polls: Polls, shows: bool) -> Journal {
-        let state = State {
+    pub(crate) fn new(clock: Clock, polls: PollCounter, shows: bool) -> EventJournal {
+        let state = EventJournalState {
             hash: 0xcbf2_9ce4_8422_2325,
             count: 0,
             kept: VecDeque::new(),
             violations: Vec::new(),
         };
-        Journal(Arc::new(Inner { clock, polls, shows, state: Mutex::new(state) }))
+        EventJournal(Arc::new(EventJournalInner { clock, polls, shows, state: Mutex::new(state) }))
     }
 
     /// Notes an event.
-    pub(crate) fn note(&self, event: Arguments<'_>) {
+    pub(crate) fn record(&self, event: Arguments<'_>) {
         self.write(event, true);
     }
 
     /// Notes an event that is part of the hash and of no interest to people.
-    pub(crate) fn note_quietly(&self, event: Arguments<'_>) {
+    pub(crate) fn record_quietly(&self, event: Arguments<'_>) {
         self.write(event, false);
     }
 
@@ -77,15 +77,15 @@ impl Journal {
         let at = self.0.clock.monotonic();
         let mut state = self.0.state.lock();
         state.count += 1;
-        Hashing(&mut state.hash).write(&self.0.polls.get().to_le_bytes());
+        HashingWriter(&mut state.hash).write(&self.0.polls.get().to_le_bytes());
         // Writing into a hash or a text cannot fail.
         if !is_kept && !self.0.shows {
-            let _ = write!(Hashing(&mut state.hash), "{} {event}", Stamp(at));
+            let _ = write!(HashingWriter(&mut state.hash), "{} {event}", ElapsedDisplay(at));
             return;
         }
         let mut line = String::with_capacity(80);
-        let _ = write!(line, "{} {event}", Stamp(at));
-        let _ = Hashing(&mut state.hash).write_str(&line);
+        let _ = write!(line, "{} {event}", ElapsedDisplay(at));
+        let _ = HashingWriter(&mut state.hash).write_str(&line);
         if self.0.shows {
             eprintln!("{line}");
         }
@@ -99,8 +99,8 @@ impl Journal {
 
     /// Notes that a promise was broken: `id` names it.
     pub(crate) fn violation(&self, id: &str, what: Arguments<'_>) {
-        self.note(format_args!("VIOLATION {id}: {what}"));
-        let at = Stamp(self.0.clock.monotonic());
+        self.record(format_args!("VIOLATION {id}: {what}"));
+        let at = ElapsedDisplay(self.0.clock.monotonic());
         self.0.state.lock().violations.push(format!("{id} at {at}: {what}"));
     }
 
@@ -127,9 +127,9 @@ impl Journal {
 }
 
 /// Text that only counts. FNV-1a: what matters is that equal courses are equal, on every machine.
-struct Hashing<'a>(&'a mut u64);
+struct HashingWriter<'a>(&'a mut u64);
 
-impl Hashing<'_> {
+impl HashingWriter<'_> {
     fn write(&mut self, bytes: &[u8]) {
         for byte in bytes {
             *self.0 = (*self.0 ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3);
@@ -137,16 +137,16 @@ impl Hashing<'_> {
     }
 }
 
-impl std::fmt::Write for Hashing<'_> {
+impl std::fmt::Write for HashingWriter<'_> {
     fn write_str(&mut self, text: &str) -> std::fmt::Result {
         self.write(text.as_bytes());
         Ok(())
     }
 }
 
-struct Stamp(Duration);
+struct ElapsedDisplay(Duration);
 
-impl std::fmt::Display for Stamp {
+impl std::fmt::Display for ElapsedDisplay {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{:4}.{:06}", self.0.as_secs(), self.0.subsec_micros())
     }

@@ -1,13 +1,13 @@
 //! The nodes that a simulated cluster consists of, and their settings.
 
 use clew_compactor::SamplingConfig;
-use clew_model::planted;
-use clew_node::config::{AutoBytes, Bytes, HumanDuration};
+use clew_model::is_bug_injected;
+use clew_runtime::units::{AutoBytes, ByteSize, HumanDuration};
 use clew_wiring::{Config, Role};
 
 /// How the roles are spread over processes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub enum Layout {
+pub enum ClusterLayout {
     /// Each process has one role.
     Separate,
     /// Three processes have all roles, and a few others have one.
@@ -17,7 +17,7 @@ pub enum Layout {
 }
 
 /// Nodes with the same roles.
-pub(crate) struct Group {
+pub(crate) struct NodeGroup {
     pub(crate) name: &'static str,
     pub(crate) roles: &'static [Role],
     pub(crate) count: usize,
@@ -25,31 +25,33 @@ pub(crate) struct Group {
     pub(crate) spares: usize,
 }
 
-impl Layout {
+impl ClusterLayout {
     /// The layout that a seed has by default.
-    pub fn of(seed: u64) -> Layout {
+    pub fn for_seed(seed: u64) -> ClusterLayout {
         match seed % 8 {
-            3 | 7 => Layout::Combined,
-            5 => Layout::Single,
-            _ => Layout::Separate,
+            3 | 7 => ClusterLayout::Combined,
+            5 => ClusterLayout::Single,
+            _ => ClusterLayout::Separate,
         }
     }
 
-    pub(crate) fn groups(self) -> &'static [Group] {
+    pub(crate) fn groups(self) -> &'static [NodeGroup] {
         match self {
-            Layout::Separate => &[
-                Group { name: "meta", roles: &[Role::Metastore], count: 3, spares: 0 },
-                Group { name: "ing", roles: &[Role::Ingester], count: 4, spares: 1 },
-                Group { name: "dist", roles: &[Role::Distributor], count: 2, spares: 0 },
-                Group { name: "query", roles: &[Role::Querier], count: 2, spares: 0 },
-                Group { name: "comp", roles: &[Role::Compactor], count: 2, spares: 1 },
+            ClusterLayout::Separate => &[
+                NodeGroup { name: "meta", roles: &[Role::Metastore], count: 3, spares: 0 },
+                NodeGroup { name: "ing", roles: &[Role::Ingester], count: 4, spares: 1 },
+                NodeGroup { name: "dist", roles: &[Role::Distributor], count: 2, spares: 0 },
+                NodeGroup { name: "query", roles: &[Role::Querier], count: 2, spares: 0 },
+                NodeGroup { name: "comp", roles: &[Role::Compactor], count: 2, spares: 1 },
             ],
-            Layout::Combined => &[
-                Group { name: "all", roles: &Role::ALL, count: 3, spares: 0 },
-                Group { name: "ing", roles: &[Role::Ingester], count: 1, spares: 1 },
-                Group { name: "query", roles: &[Role::Querier], count: 1, spares: 0 },
+            ClusterLayout::Combined => &[
+                NodeGroup { name: "all", roles: &Role::ALL, count: 3, spares: 0 },
+                NodeGroup { name: "ing", roles: &[Role::Ingester], count: 1, spares: 1 },
+                NodeGroup { name: "query", roles: &[Role::Querier], count: 1, spares: 0 },
             ],
-            Layout::Single => &[Group { name: "all", roles: &Role::ALL, count: 1, spares: 0 }],
+            ClusterLayout::Single => {
+                &[NodeGroup { name: "all", roles: &Role::ALL, count: 1, spares: 0 }]
+            }
         }
     }
 
@@ -64,35 +66,35 @@ impl Layout {
 
 /// The settings of a simulated cluster: what takes an hour in production takes a minute here. How
 /// often raft's leaders show that they are alive is production's, or the least that it allows.
-pub(crate) fn settings(layout: Layout, shards: u32, heartbeat: HumanDuration) -> Config {
-    let metastore = clew_metastore::Config {
+pub(crate) fn settings(layout: ClusterLayout, shards: u32, heartbeat: HumanDuration) -> Config {
+    let metastore = clew_metastore::MetastoreConfig {
         members: layout.members(),
         shards,
         snapshot_commands: 60,
         raft_heartbeat: heartbeat,
         dead_after: HumanDuration::seconds(20),
-        ..clew_metastore::Config::default()
+        ..clew_metastore::MetastoreConfig::default()
     };
-    let mut ingester = clew_ingester::Config::default();
+    let mut ingester = clew_ingester::IngesterConfig::default();
     ingester.flush.spans_max = 400;
     ingester.flush.age_max = HumanDuration::seconds(12);
     ingester.flush.zstd_level = 1;
     ingester.raft_heartbeat = heartbeat;
-    let querier = clew_querier::Config {
+    let querier = clew_querier::QuerierConfig {
         view_age_max: HumanDuration::seconds(10),
         query_timeout: HumanDuration::seconds(20),
         concurrent_queries_max: crate::noisy::AT_ONCE,
         cache_bytes: AutoBytes::Bytes(64 << 20),
-        filter_cache_bytes: Bytes::mebi(64),
-        ..clew_querier::Config::default()
+        filter_cache_bytes: ByteSize::mebi(64),
+        ..clew_querier::QuerierConfig::default()
     };
-    let compactor = clew_compactor::Config {
+    let compactor = clew_compactor::CompactorConfig {
         poll_interval: HumanDuration::seconds(2),
         lease: HumanDuration::seconds(10),
         fan_in: 4,
         window: HumanDuration::seconds(40),
         settle: HumanDuration::seconds(5),
-        grace: HumanDuration::seconds(if planted("bug::no_grace") { 0 } else { 60 }),
+        grace: HumanDuration::seconds(if is_bug_injected("bug::no_grace") { 0 } else { 60 }),
         orphan_interval: HumanDuration::seconds(20),
         zstd_level: 1,
         sampling: SamplingConfig {
@@ -100,7 +102,7 @@ pub(crate) fn settings(layout: Layout, shards: u32, heartbeat: HumanDuration) ->
             traces_per_hour_min: 0,
             ..SamplingConfig::default()
         },
-        ..clew_compactor::Config::default()
+        ..clew_compactor::CompactorConfig::default()
     };
     Config {
         multitenancy_enabled: true,

@@ -20,7 +20,7 @@ pub(crate) type GroupIndex = usize;
 
 /// What is known of a span.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Fate {
+pub(crate) enum SpanAckState {
     /// Never sent.
     Unsent,
     /// On its way, or given up: it may be stored.
@@ -31,7 +31,7 @@ pub(crate) enum Fate {
 
 /// What is known of a trace's deletion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Deletion {
+pub(crate) enum DeletionState {
     /// Nobody asked for it.
     None,
     /// Asked for, and it may have happened, in part too.
@@ -42,73 +42,73 @@ pub(crate) enum Deletion {
 
 /// A trace as its sender knows it.
 #[derive(Debug, Clone)]
-pub(crate) struct Trace {
+pub(crate) struct LedgerTrace {
     pub(crate) id: u128,
     pub(crate) tenant: usize,
-    pub(crate) deletion: Deletion,
+    pub(crate) deletion: DeletionState,
     /// When the last of it was sent, by the sender's clock; nothing while some is still to be sent.
     pub(crate) ended_unix_nanos: Option<u64>,
     pub(crate) spans: [u64; SPANS],
-    pub(crate) fates: [Fate; SPANS],
+    pub(crate) fates: [SpanAckState; SPANS],
     /// When it began, by the sender's clock.
     pub(crate) began_unix_nanos: u64,
 }
 
-impl Trace {
+impl LedgerTrace {
     /// Its id as people write it.
     pub(crate) fn hex(&self) -> String {
         format!("{:032x}", self.id)
     }
 
-    fn count(&self, fate: Fate) -> usize {
+    fn count(&self, fate: SpanAckState) -> usize {
         self.fates.iter().filter(|known| **known >= fate).count()
     }
 
     /// Whether every span was acknowledged, and none may be deleted.
     pub(crate) fn is_whole(&self) -> bool {
-        self.count(Fate::Acked) == SPANS && self.deletion == Deletion::None
+        self.count(SpanAckState::Acked) == SPANS && self.deletion == DeletionState::None
     }
 
     /// Whether every span was sent at least.
     pub(crate) fn was_sent_whole(&self) -> bool {
-        self.count(Fate::Unknown) == SPANS
+        self.count(SpanAckState::Unknown) == SPANS
     }
 
     /// The spans that have to be there.
-    pub(crate) fn acked(&self) -> BTreeSet<u64> {
-        if self.deletion != Deletion::None {
+    pub(crate) fn acked_spans(&self) -> BTreeSet<u64> {
+        if self.deletion != DeletionState::None {
             return BTreeSet::new();
         }
         let spans = self.spans.iter().zip(self.fates);
-        spans.filter(|(_, fate)| *fate == Fate::Acked).map(|(span, _)| *span).collect()
+        spans.filter(|(_, fate)| *fate == SpanAckState::Acked).map(|(span, _)| *span).collect()
     }
 }
 
 /// Traces of one tenant that are searched for together.
 #[derive(Debug, Clone)]
-pub(crate) struct Group {
+pub(crate) struct TraceGroup {
     pub(crate) tenant: usize,
     pub(crate) traces: Vec<TraceIndex>,
 }
 
 /// Everything that was ever sent. Cheap to clone.
 #[derive(Clone, Default)]
-pub(crate) struct Ledger(Arc<Mutex<Book>>);
+pub(crate) struct SimLedger(Arc<Mutex<SimLedgerState>>);
 
 #[derive(Default)]
-struct Book {
-    traces: Vec<Trace>,
+struct SimLedgerState {
+    traces: Vec<LedgerTrace>,
     by_id: BTreeMap<u128, TraceIndex>,
-    groups: Vec<Group>,
+    groups: Vec<TraceGroup>,
     /// The group that takes the next trace, by tenant.
     open: BTreeMap<usize, GroupIndex>,
     /// The group of each trace.
     group_of: Vec<GroupIndex>,
 }
 
-impl Ledger {
+impl SimLedger {
     /// Notes a trace of which nothing was sent yet.
-    pub(crate) fn add(&self, trace: Trace) -> TraceIndex {
+    pub(crate) fn add(&self, trace: LedgerTrace) -> TraceIndex {
         let mut book = self.0.lock();
         let index = book.traces.len();
         book.by_id.insert(trace.id, index);
@@ -117,7 +117,7 @@ impl Ledger {
         let open = book.open.get(&tenant).copied();
         let group = open.filter(|group| book.groups[*group].traces.len() < GROUP);
         let group = group.unwrap_or_else(|| {
-            book.groups.push(Group { tenant, traces: Vec::new() });
+            book.groups.push(TraceGroup { tenant, traces: Vec::new() });
             book.groups.len() - 1
         });
         book.open.insert(tenant, group);
@@ -128,15 +128,15 @@ impl Ledger {
 
     /// Notes that spans are on their way.
     pub(crate) fn sent(&self, pieces: &[(TraceIndex, usize)]) {
-        self.set(pieces, Fate::Unknown);
+        self.set(pieces, SpanAckState::Unknown);
     }
 
     /// Notes that spans were acknowledged.
-    pub(crate) fn acked(&self, pieces: &[(TraceIndex, usize)]) {
-        self.set(pieces, Fate::Acked);
+    pub(crate) fn record_acked(&self, pieces: &[(TraceIndex, usize)]) {
+        self.set(pieces, SpanAckState::Acked);
     }
 
-    fn set(&self, pieces: &[(TraceIndex, usize)], fate: Fate) {
+    fn set(&self, pieces: &[(TraceIndex, usize)], fate: SpanAckState) {
         let mut book = self.0.lock();
         for (trace, span) in pieces {
             let known = &mut book.traces[*trace].fates[*span];
@@ -144,7 +144,7 @@ impl Ledger {
         }
     }
 
-    pub(crate) fn trace(&self, index: TraceIndex) -> Trace {
+    pub(crate) fn trace(&self, index: TraceIndex) -> LedgerTrace {
         self.0.lock().traces[index].clone()
     }
 
@@ -163,35 +163,35 @@ impl Ledger {
     }
 
     /// Whose a search group is.
-    pub(crate) fn tenant_of(&self, group: GroupIndex) -> usize {
+    pub(crate) fn group_tenant(&self, group: GroupIndex) -> usize {
         self.0.lock().groups[group].tenant
     }
 
     /// The search group of a trace.
-    pub(crate) fn group_of(&self, trace: TraceIndex) -> GroupIndex {
+    pub(crate) fn trace_group(&self, trace: TraceIndex) -> GroupIndex {
         self.0.lock().group_of[trace]
     }
 
     /// The traces of a search group.
-    pub(crate) fn group(&self, group: GroupIndex) -> Vec<Trace> {
+    pub(crate) fn group(&self, group: GroupIndex) -> Vec<LedgerTrace> {
         let book = self.0.lock();
         book.groups[group].traces.iter().map(|index| book.traces[*index].clone()).collect()
     }
 
     /// The traces of a tenant.
-    pub(crate) fn of_tenant(&self, tenant: usize) -> Vec<Trace> {
+    pub(crate) fn tenant_traces(&self, tenant: usize) -> Vec<LedgerTrace> {
         let book = self.0.lock();
         book.traces.iter().filter(|trace| trace.tenant == tenant).cloned().collect()
     }
 
     /// Notes that nothing more of a trace will be sent.
-    pub(crate) fn ended(&self, trace: TraceIndex, now_unix_nanos: u64) {
+    pub(crate) fn record_ended(&self, trace: TraceIndex, now_unix_nanos: u64) {
         self.0.lock().traces[trace].ended_unix_nanos = Some(now_unix_nanos);
     }
 
     /// Traces of a tenant that ended before a time, all of them acknowledged: what may be deleted
     /// without a late copy bringing it back. At most `count`, beginning with the one at `from`.
-    pub(crate) fn settled(
+    pub(crate) fn settled_traces(
         &self,
         tenant: usize,
         before_unix_nanos: u64,
@@ -199,7 +199,7 @@ impl Ledger {
         count: usize,
     ) -> Vec<TraceIndex> {
         let book = self.0.lock();
-        let is_settled = |trace: &Trace| {
+        let is_settled = |trace: &LedgerTrace| {
             trace.tenant == tenant
                 && trace.is_whole()
                 && trace.ended_unix_nanos.is_some_and(|ended| ended < before_unix_nanos)
@@ -209,7 +209,7 @@ impl Ledger {
     }
 
     /// Notes what is known of the deletion of traces.
-    pub(crate) fn deleted(&self, traces: &[TraceIndex], deletion: Deletion) {
+    pub(crate) fn record_deletion(&self, traces: &[TraceIndex], deletion: DeletionState) {
         let mut book = self.0.lock();
         for trace in traces {
             book.traces[*trace].deletion = deletion;
@@ -218,6 +218,6 @@ impl Ledger {
 
     /// How many spans were acknowledged.
     pub(crate) fn acked_spans(&self) -> usize {
-        self.0.lock().traces.iter().map(|trace| trace.count(Fate::Acked)).sum()
+        self.0.lock().traces.iter().map(|trace| trace.count(SpanAckState::Acked)).sum()
     }
 }

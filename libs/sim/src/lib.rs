@@ -2,7 +2,7 @@
 //! clock, a network, disks and a bucket that misbehave, and clients that remember what they were
 //! promised.
 //!
-//! Nothing waits for real time. A seed always gives the same run ([`Report::hash`]), as long as the
+//! Nothing waits for real time. A seed always gives the same run ([`SimReport::hash`]), as long as the
 //! random choices of tokio are seeded as well: build with `--cfg tokio_unstable`.
 //!
 //! A run has two phases. In *chaos*, nodes crash, pause and lose their disks, links break, requests
@@ -12,12 +12,12 @@
 #![cfg(feature = "simulation")]
 
 mod actors;
-mod aimed;
 mod chaos;
 mod cluster;
 mod counts;
 mod growth;
 mod http_client;
+mod injected_bugs;
 mod invariants;
 mod journal;
 mod layout;
@@ -26,7 +26,6 @@ mod network;
 mod node;
 mod noisy;
 mod outage;
-mod planted;
 mod raft_link;
 mod restore;
 mod run;
@@ -34,9 +33,10 @@ mod sampled;
 mod shrink;
 mod slo;
 mod stalled;
+mod targeted_faults;
 mod time;
 
-pub use layout::Layout;
-pub use planted::{PLANTED, WITHIN};
-pub use run::{Options, Report, run};
+pub use injected_bugs::{PLANTED, WITHIN};
+pub use layout::ClusterLayout;
+pub use run::{SimOptions, SimReport, run};
 pub use shrink::smallest;

@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use clap::Parser;
-use clew_sim::{Layout, Options, PLANTED, Report, run, smallest};
+
+use clew_sim::{ClusterLayout, PLANTED, SimOptions, SimReport, run, smallest};
 
 // As in production; a sixth of the time is spent on memory.
 #[global_allocator]
@@ -14,7 +15,7 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// Simulates a whole cluster under many seeds, and checks every promise.
 #[derive(Parser)]
-struct Args {
+struct SimArgs {
     /// How many seeds to run.
     #[arg(long, default_value_t = 50)]
     seeds: u64,
@@ -26,7 +27,7 @@ struct Args {
     seed: Option<u64>,
     /// Of the faults of a seed only these happen, by number, as 3,17; or none.
     #[arg(long, value_name = "NUMBERS", value_parser = faults)]
-    only: Option<Faults>,
+    only: Option<FaultNumbers>,
     /// Leaves out faults of the seed, which fails, as long as it still breaks the same rule.
     #[arg(long, requires = "seed")]
     shrink: bool,
@@ -35,7 +36,7 @@ struct Args {
     seconds: u64,
     /// How the roles are spread over processes. By default, the seed decides.
     #[arg(long, value_enum)]
-    layout: Option<Layout>,
+    layout: Option<ClusterLayout>,
     /// Four shards rather than sixteen.
     #[arg(long)]
     small: bool,
@@ -59,15 +60,15 @@ struct Args {
 
 /// Numbers of faults.
 #[derive(Debug, Clone)]
-struct Faults(BTreeSet<u64>);
+struct FaultNumbers(BTreeSet<u64>);
 
-fn faults(text: &str) -> Result<Faults, std::num::ParseIntError> {
+fn faults(text: &str) -> Result<FaultNumbers, std::num::ParseIntError> {
     let numbers = text.split(',').filter(|number| *number != "none");
-    Ok(Faults(numbers.map(|number| number.trim().parse()).collect::<Result<_, _>>()?))
+    Ok(FaultNumbers(numbers.map(|number| number.trim().parse()).collect::<Result<_, _>>()?))
 }
 
 fn main() -> ExitCode {
-    let args = Args::parse();
+    let args = SimArgs::parse();
     if let Some(level) = args.log {
         tracing_subscriber::fmt()
             .with_max_level(level)
@@ -75,10 +76,10 @@ fn main() -> ExitCode {
             .with_writer(std::io::stderr)
             .init();
     }
-    let options = |seed, shows| Options {
+    let options = |seed, shows| SimOptions {
         seed,
         chaos: Duration::from_secs(args.seconds),
-        layout: args.layout.unwrap_or(Layout::of(seed)),
+        layout: args.layout.unwrap_or(ClusterLayout::for_seed(seed)),
         shards: if args.small { 4 } else { 16 },
         shows,
         planted: args.planted.clone(),
@@ -125,7 +126,7 @@ fn main() -> ExitCode {
 }
 
 /// Runs seeds until one notices the defect that is planted.
-fn plant(args: &Args, options: &impl Fn(u64, bool) -> Options) -> ExitCode {
+fn plant(args: &SimArgs, options: &impl Fn(u64, bool) -> SimOptions) -> ExitCode {
     for seed in args.from..args.from.saturating_add(args.seeds) {
         if show(&run(&options(seed, false)), true) != ExitCode::SUCCESS {
             return ExitCode::SUCCESS;
@@ -136,7 +137,7 @@ fn plant(args: &Args, options: &impl Fn(u64, bool) -> Options) -> ExitCode {
 }
 
 /// Runs a seed that fails with fewer and fewer faults, and says which of them are needed.
-fn shrink(options: &Options) -> ExitCode {
+fn shrink(options: &SimOptions) -> ExitCode {
     let report = run(options);
     let first = report.as_ref().ok().and_then(|report| {
         let rule = report.violations.first()?.split(' ').next()?.to_owned();
@@ -148,7 +149,7 @@ fn shrink(options: &Options) -> ExitCode {
         say("nothing is broken: there is nothing to shrink");
         return ExitCode::FAILURE;
     };
-    let with = |faults: &[u64]| Options {
+    let with = |faults: &[u64]| SimOptions {
         only: Some(faults.iter().copied().collect()),
         ..options.clone()
     };
@@ -169,7 +170,7 @@ fn shrink(options: &Options) -> ExitCode {
 }
 
 /// A table in Markdown of the planted defects.
-fn table(args: &Args, options: &impl Fn(u64, bool) -> Options) -> ExitCode {
+fn table(args: &SimArgs, options: &impl Fn(u64, bool) -> SimOptions) -> ExitCode {
     let mut missed = 0;
     say("| defect | found by | rule | seed |");
     say("|---|---|---|---|");
@@ -177,7 +178,8 @@ fn table(args: &Args, options: &impl Fn(u64, bool) -> Options) -> ExitCode {
         let planted = Some(name.to_owned());
         let mut seeds = args.from..args.from.saturating_add(args.seeds);
         let found = seeds.find_map(|seed| {
-            let report = run(&Options { planted: planted.clone(), ..options(seed, false) }).ok()?;
+            let report =
+                run(&SimOptions { planted: planted.clone(), ..options(seed, false) }).ok()?;
             Some((seed, report.violations.first()?.clone()))
         });
         match found {
@@ -199,7 +201,7 @@ fn say(text: &str) {
     println!("{text}");
 }
 
-fn show(report: &std::io::Result<Report>, with_events: bool) -> ExitCode {
+fn show(report: &std::io::Result<SimReport>, with_events: bool) -> ExitCode {
     let report = match report {
         Ok(report) => report,
         Err(error) => {
@@ -207,7 +209,8 @@ fn show(report: &std::io::Result<Report>, with_events: bool) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let Report { seed, hash, events, clock, next_random, violations, last, done, faults } = report;
+    let SimReport { seed, hash, events, clock, next_random, violations, last, done, faults } =
+        report;
     let clock = clock.as_secs_f64();
     say(&format!(
         "seed {seed}: {} in {clock:.3} s, {faults} faults, {events} events, hash {hash:016x}, next {next_random:016x}; {done}",

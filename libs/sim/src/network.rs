@@ -13,9 +13,9 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::Body;
 use bytes::Bytes;
-use clew_node::rpc::{Channel, Connect};
-use clew_node::{Clock, Process, Rng};
-use clew_raft::{GroupId, Host};
+use clew_net::rpc::{Channel, Connector};
+use clew_raft::{GroupId, RaftHost};
+use clew_runtime::{Clock, Process, Rng};
 use futures::StreamExt;
 use http_body_util::{BodyExt, StreamBody};
 use parking_lot::Mutex;
@@ -23,19 +23,19 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::AbortHandle;
 use tower::ServiceExt;
 
-use crate::journal::Journal;
+use crate::journal::EventJournal;
 
 /// Who a process is, to the network.
-pub(crate) type Name = Arc<str>;
+pub(crate) type HostName = Arc<str>;
 
-type Frame = hyper::body::Frame<Bytes>;
+type BodyFrame = hyper::body::Frame<Bytes>;
 
 /// How often an open connection looks whether its link is cut.
 const KEEP_ALIVE: Duration = Duration::from_secs(3);
 
 /// What goes wrong with messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Weather {
+pub(crate) struct NetworkFaultRates {
     /// The shortest time on the way.
     pub(crate) delay_min: Duration,
     /// The longest, mostly.
@@ -50,9 +50,9 @@ pub(crate) struct Weather {
     pub(crate) doubled: u64,
 }
 
-impl Weather {
+impl NetworkFaultRates {
     /// Nothing goes wrong.
-    pub(crate) const FINE: Weather = Weather {
+    pub(crate) const FINE: NetworkFaultRates = NetworkFaultRates {
         delay_min: Duration::from_millis(1),
         delay_max: Duration::from_millis(3),
         slow: 0,
@@ -64,93 +64,99 @@ impl Weather {
 
 /// The network. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Network(Arc<Inner>);
+pub(crate) struct SimNetwork(Arc<SimNetworkInner>);
 
-struct Inner {
+struct SimNetworkInner {
     clock: Clock,
     rng: Rng,
-    journal: Journal,
-    state: Mutex<State>,
+    journal: EventJournal,
+    state: Mutex<SimNetworkState>,
 }
 
-struct State {
-    servers: BTreeMap<String, Server>,
+struct SimNetworkState {
+    servers: BTreeMap<String, SimServer>,
     /// Who takes messages of raft groups.
-    hosts: BTreeMap<String, (Name, Process, Host)>,
+    hosts: BTreeMap<String, (HostName, Process, RaftHost)>,
     /// Links that are cut, by direction.
-    cut: BTreeSet<(Name, Name)>,
+    cut: BTreeSet<(HostName, HostName)>,
     /// Links on which the pieces of long answers wait.
-    held: BTreeSet<(Name, Name)>,
-    weather: Weather,
+    held: BTreeSet<(HostName, HostName)>,
+    weather: NetworkFaultRates,
 }
 
 #[derive(Clone)]
-struct Server {
-    name: Name,
+struct SimServer {
+    name: HostName,
     process: Process,
     router: Router,
 }
 
 /// A request that got no answer, and no word whether it arrived.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Broken(pub(crate) &'static str);
+pub(crate) struct BrokenConnection(pub(crate) &'static str);
 
 /// Ends a request's work on the server when its client goes away.
-struct Working(AbortHandle);
+struct RequestAbortGuard(AbortHandle);
 
-impl Drop for Working {
+impl Drop for RequestAbortGuard {
     fn drop(&mut self) {
         self.0.abort();
     }
 }
 
 /// What a server has said.
-struct Answer {
+struct SimResponse {
     head: http::response::Parts,
-    body: AnswerBody,
+    body: SimResponseBody,
 }
 
-enum AnswerBody {
-    Whole(Vec<Frame>),
-    Stream(mpsc::UnboundedReceiver<Frame>),
+enum SimResponseBody {
+    Whole(Vec<BodyFrame>),
+    Stream(mpsc::UnboundedReceiver<BodyFrame>),
 }
 
-impl Network {
+impl SimNetwork {
     /// A network without processes.
-    pub(crate) fn new(clock: Clock, rng: Rng, journal: Journal) -> Network {
-        let state = State {
+    pub(crate) fn new(clock: Clock, rng: Rng, journal: EventJournal) -> SimNetwork {
+        let state = SimNetworkState {
             servers: BTreeMap::new(),
             hosts: BTreeMap::new(),
             cut: BTreeSet::new(),
             held: BTreeSet::new(),
-            weather: Weather::FINE,
+            weather: NetworkFaultRates::FINE,
         };
-        Network(Arc::new(Inner { clock, rng, journal, state: Mutex::new(state) }))
+        SimNetwork(Arc::new(SimNetworkInner { clock, rng, journal, state: Mutex::new(state) }))
     }
 
     /// Lets a process answer at an address.
-    pub(crate) fn serve(&self, addr: String, name: Name, process: Process, router: Router) {
-        self.0.state.lock().servers.insert(addr, Server { name, process, router });
+    pub(crate) fn serve(&self, addr: String, name: HostName, process: Process, router: Router) {
+        self.0.state.lock().servers.insert(addr, SimServer { name, process, router });
     }
 
     /// Lets a process take messages of raft groups at an address.
-    pub(crate) fn serve_raft(&self, addr: String, name: Name, process: Process, host: Host) {
+    pub(crate) fn serve_raft(
+        &self,
+        addr: String,
+        name: HostName,
+        process: Process,
+        host: RaftHost,
+    ) {
         self.0.state.lock().hosts.insert(addr, (name, process, host));
     }
 
     /// Takes a process off the network.
-    pub(crate) fn remove(&self, name: &Name) {
+    pub(crate) fn remove(&self, name: &HostName) {
         let mut state = self.0.state.lock();
         state.servers.retain(|_, server| server.name != *name);
         state.hosts.retain(|_, (server, ..)| server != name);
     }
 
-    pub(crate) fn set_weather(&self, weather: Weather) {
+    pub(crate) fn set_weather(&self, weather: NetworkFaultRates) {
         self.0.state.lock().weather = weather;
     }
 
     /// Cuts the way from one to another, or mends it.
-    pub(crate) fn set_cut(&self, from: &Name, to: &Name, cut: bool) {
+    pub(crate) fn set_cut(&self, from: &HostName, to: &HostName, cut: bool) {
         let link = (from.clone(), to.clone());
         let mut state = self.0.state.lock();
         match cut {
@@ -160,7 +166,7 @@ impl Network {
     }
 
     /// Lets the pieces of long answers wait on their way from one to another, or go on.
-    pub(crate) fn set_held(&self, from: &Name, to: &Name, held: bool) {
+    pub(crate) fn set_held(&self, from: &HostName, to: &HostName, held: bool) {
         let link = (from.clone(), to.clone());
         let mut state = self.0.state.lock();
         match held {
@@ -177,7 +183,7 @@ impl Network {
     }
 
     /// How a process connects to others.
-    pub(crate) fn connector(&self, from: &Name) -> Connect {
+    pub(crate) fn connector(&self, from: &HostName) -> Connector {
         let (network, from) = (self.clone(), from.clone());
         Arc::new(move |addr| {
             let (network, from, addr) = (network.clone(), from.clone(), addr.to_owned());
@@ -191,14 +197,16 @@ impl Network {
 
     async fn call_grpc(
         &self,
-        from: &Name,
+        from: &HostName,
         addr: &str,
         request: http::Request<tonic::body::Body>,
     ) -> http::Response<tonic::body::Body> {
         let (head, body) = request.into_parts();
         let collected = body.collect().await.map(|body| body.to_bytes()).unwrap_or_default();
-        let limit =
-            head.headers.get("grpc-timeout").and_then(|limit| limit_of(limit.to_str().ok()?));
+        let limit = head
+            .headers
+            .get("grpc-timeout")
+            .and_then(|limit| parse_grpc_timeout(limit.to_str().ok()?));
         let request = http::Request::from_parts(head, collected);
         let call = self.call(from, addr, request);
         let answer = match limit {
@@ -207,7 +215,7 @@ impl Network {
         };
         match answer {
             Some(Ok(answer)) => answer.map(tonic::body::Body::new),
-            Some(Err(Broken(why))) => tonic::Status::unavailable(why).into_http(),
+            Some(Err(BrokenConnection(why))) => tonic::Status::unavailable(why).into_http(),
             None => tonic::Status::cancelled("Timeout expired").into_http(),
         }
     }
@@ -215,21 +223,21 @@ impl Network {
     /// Sends a request and waits for the answer.
     pub(crate) async fn call(
         &self,
-        from: &Name,
+        from: &HostName,
         addr: &str,
         request: http::Request<Bytes>,
-    ) -> Result<http::Response<Body>, Broken> {
+    ) -> Result<http::Response<Body>, BrokenConnection> {
         let path = request.uri().path().to_owned();
         let bytes = request.body().len();
         let Some(to) = self.0.state.lock().servers.get(addr).map(|server| server.name.clone())
         else {
             self.0.clock.sleep(Duration::from_millis(1)).await;
-            return Err(Broken("connection refused"));
+            return Err(BrokenConnection("connection refused"));
         };
         self.travel(from, &to).await?;
         let server = self.0.state.lock().servers.get(addr).cloned();
-        let server = server.ok_or(Broken("connection reset"))?;
-        self.0.journal.note_quietly(format_args!("{from} > {to} {path} {bytes}"));
+        let server = server.ok_or(BrokenConnection("connection reset"))?;
+        self.0.journal.record_quietly(format_args!("{from} > {to} {path} {bytes}"));
         if self.chance(|weather| weather.doubled) {
             self.deliver_again(&server, &request);
         }
@@ -238,19 +246,19 @@ impl Network {
         let (work, answer) = self.start(&server, request, is_stream, (&to, from));
         let answer = self.wait(answer, (from, &to)).await?;
         self.travel(&to, from).await?;
-        self.0.journal.note_quietly(format_args!("{from} < {to} {path} {}", answer.head.status));
+        self.0.journal.record_quietly(format_args!("{from} < {to} {path} {}", answer.head.status));
         let body = match answer.body {
-            AnswerBody::Whole(frames) => {
+            SimResponseBody::Whole(frames) => {
                 let frames = frames.into_iter().map(Ok::<_, Infallible>);
                 Body::new(StreamBody::new(futures::stream::iter(frames)))
             }
-            AnswerBody::Stream(frames) => {
+            SimResponseBody::Stream(frames) => {
                 let state = Some((frames, work));
                 let frames = futures::stream::unfold(state, |state| async move {
                     let (mut frames, work) = state?;
                     Some(match frames.recv().await {
                         Some(frame) => (Ok(frame), Some((frames, work))),
-                        None => (Err(Broken("the stream broke")), None),
+                        None => (Err(BrokenConnection("the stream broke")), None),
                     })
                 });
                 Body::new(StreamBody::new(frames.boxed()))
@@ -262,14 +270,14 @@ impl Network {
     /// Sends a request whose body stops behind `begun`, and waits for the answer; gives its status.
     pub(crate) async fn stall(
         &self,
-        from: &Name,
+        from: &HostName,
         addr: &str,
         request: http::Request<()>,
         begun: Bytes,
-    ) -> Result<u16, Broken> {
+    ) -> Result<u16, BrokenConnection> {
         let server = self.0.state.lock().servers.get(addr).cloned();
-        let server = server.ok_or(Broken("connection refused"))?;
-        let begun = futures::stream::iter([Ok::<_, Infallible>(Frame::data(begun))]);
+        let server = server.ok_or(BrokenConnection("connection refused"))?;
+        let begun = futures::stream::iter([Ok::<_, Infallible>(BodyFrame::data(begun))]);
         let body = Body::new(StreamBody::new(begun.chain(futures::stream::pending())));
         let to = server.name.clone();
         let (_work, answer) = self.start(&server, request.map(|()| body), false, (&to, from));
@@ -280,21 +288,21 @@ impl Network {
     /// with less work, since two thirds of all messages are of this kind.
     pub(crate) async fn call_raft(
         &self,
-        from: &Name,
+        from: &HostName,
         addr: &str,
         group: GroupId,
         message: Bytes,
-    ) -> Result<Result<Bytes, clew_raft::Error>, Broken> {
+    ) -> Result<Result<Bytes, clew_raft::RaftGroupError>, BrokenConnection> {
         let bytes = message.len();
         let known = self.0.state.lock().hosts.get(addr).cloned();
         let Some((to, ..)) = known else {
             self.0.clock.sleep(Duration::from_millis(1)).await;
-            return Err(Broken("connection refused"));
+            return Err(BrokenConnection("connection refused"));
         };
         self.travel(from, &to).await?;
         let known = self.0.state.lock().hosts.get(addr).cloned();
-        let (to, process, host) = known.ok_or(Broken("connection reset"))?;
-        self.0.journal.note_quietly(format_args!("{from} > {to} {group} {bytes}"));
+        let (to, process, host) = known.ok_or(BrokenConnection("connection reset"))?;
+        self.0.journal.record_quietly(format_args!("{from} > {to} {group} {bytes}"));
         if self.chance(|weather| weather.doubled) {
             let (host, clock) = (host.clone(), self.0.clock.clone());
             let (message, delay) = (message.clone(), self.delay());
@@ -308,10 +316,10 @@ impl Network {
             // The caller may have gone.
             let _ = done.send(host.handle(group, message).await);
         });
-        let _work = Working(work.abort_handle());
+        let _work = RequestAbortGuard(work.abort_handle());
         let answer = self.wait(answer, (from, &to)).await?;
         self.travel(&to, from).await?;
-        self.0.journal.note_quietly(format_args!("{from} < {to} {group}"));
+        self.0.journal.record_quietly(format_args!("{from} < {to} {group}"));
         Ok(answer)
     }
 
@@ -319,14 +327,14 @@ impl Network {
     async fn wait<T>(
         &self,
         mut answer: oneshot::Receiver<T>,
-        (from, to): (&Name, &Name),
-    ) -> Result<T, Broken> {
+        (from, to): (&HostName, &HostName),
+    ) -> Result<T, BrokenConnection> {
         loop {
             match self.0.clock.timeout(KEEP_ALIVE, &mut answer).await {
                 Some(Ok(answer)) => return Ok(answer),
-                Some(Err(_)) => return Err(Broken("connection reset")),
+                Some(Err(_)) => return Err(BrokenConnection("connection reset")),
                 None if self.is_cut(from, to) || self.is_cut(to, from) => {
-                    return Err(Broken("keep-alive timed out"));
+                    return Err(BrokenConnection("keep-alive timed out"));
                 }
                 None => {}
             }
@@ -336,11 +344,11 @@ impl Network {
     /// Starts the work on a request in the server's process.
     fn start(
         &self,
-        server: &Server,
+        server: &SimServer,
         request: http::Request<Body>,
         is_stream: bool,
-        (to, from): (&Name, &Name),
-    ) -> (Working, oneshot::Receiver<Answer>) {
+        (to, from): (&HostName, &HostName),
+    ) -> (RequestAbortGuard, oneshot::Receiver<SimResponse>) {
         let (done, answer) = oneshot::channel();
         let router = server.router.clone();
         let (network, to, from) = (self.clone(), to.clone(), from.clone());
@@ -356,23 +364,23 @@ impl Network {
                     frames.push(frame);
                 }
                 // The client may have gone.
-                let _ = done.send(Answer { head, body: AnswerBody::Whole(frames) });
+                let _ = done.send(SimResponse { head, body: SimResponseBody::Whole(frames) });
                 return;
             }
             let (frames, stream) = mpsc::unbounded_channel();
-            let _ = done.send(Answer { head, body: AnswerBody::Stream(stream) });
+            let _ = done.send(SimResponse { head, body: SimResponseBody::Stream(stream) });
             network.stream(body, frames, &to, &from).await;
         });
-        (Working(work.abort_handle()), answer)
+        (RequestAbortGuard(work.abort_handle()), answer)
     }
 
     /// Brings the pieces of an answer to the client, until the link is cut.
     async fn stream(
         &self,
         mut body: Body,
-        frames: mpsc::UnboundedSender<Frame>,
-        from: &Name,
-        to: &Name,
+        frames: mpsc::UnboundedSender<BodyFrame>,
+        from: &HostName,
+        to: &HostName,
     ) {
         loop {
             let next = self.0.clock.timeout(KEEP_ALIVE, body.frame()).await;
@@ -395,7 +403,7 @@ impl Network {
     }
 
     /// Delivers a copy of a request later on; nobody hears of its answer.
-    fn deliver_again(&self, server: &Server, request: &http::Request<Bytes>) {
+    fn deliver_again(&self, server: &SimServer, request: &http::Request<Bytes>) {
         let mut again = http::Request::new(request.body().clone());
         *again.uri_mut() = request.uri().clone();
         *again.method_mut() = request.method().clone();
@@ -408,17 +416,17 @@ impl Network {
     }
 
     /// One message's way over a link.
-    async fn travel(&self, from: &Name, to: &Name) -> Result<(), Broken> {
+    async fn travel(&self, from: &HostName, to: &HostName) -> Result<(), BrokenConnection> {
         let lost = self.chance(|weather| weather.lost);
         if lost || self.is_cut(from, to) {
             let after = KEEP_ALIVE.mul_f64(0.7 + f64::from(self.below(130)) / 100.0);
             self.0.clock.sleep(after).await;
-            return Err(Broken("keep-alive timed out"));
+            return Err(BrokenConnection("keep-alive timed out"));
         }
         self.0.clock.sleep(self.delay()).await;
         if self.is_cut(from, to) {
             self.0.clock.sleep(KEEP_ALIVE).await;
-            return Err(Broken("keep-alive timed out"));
+            return Err(BrokenConnection("keep-alive timed out"));
         }
         Ok(())
     }
@@ -434,7 +442,7 @@ impl Network {
         delay
     }
 
-    fn chance(&self, thousandths: impl Fn(&Weather) -> u64) -> bool {
+    fn chance(&self, thousandths: impl Fn(&NetworkFaultRates) -> u64) -> bool {
         let wanted = thousandths(&self.0.state.lock().weather);
         wanted > 0 && self.0.rng.below(1_000) < wanted
     }
@@ -443,22 +451,22 @@ impl Network {
         u32::try_from(self.0.rng.below(bound)).unwrap_or(0)
     }
 
-    fn is_cut(&self, from: &Name, to: &Name) -> bool {
+    fn is_cut(&self, from: &HostName, to: &HostName) -> bool {
         let state = self.0.state.lock();
         !state.cut.is_empty() && state.cut.contains(&(from.clone(), to.clone()))
     }
 }
 
-impl std::fmt::Display for Broken {
+impl std::fmt::Display for BrokenConnection {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(self.0)
     }
 }
 
-impl std::error::Error for Broken {}
+impl std::error::Error for BrokenConnection {}
 
 /// The time in a header `grpc-timeout`, as the gRPC protocol has it: a number and a unit.
-fn limit_of(text: &str) -> Option<Duration> {
+fn parse_grpc_timeout(text: &str) -> Option<Duration> {
     let unit = text.chars().last()?;
     let number: u64 = text.strip_suffix(unit)?.parse().ok()?;
     Some(match unit {

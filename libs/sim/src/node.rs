@@ -4,17 +4,19 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use axum::Router;
-use clew_node::rpc::Pool;
-use clew_node::{Clock, CpuTime, Deps, Metrics, Process, ReadBudget, Rng, Stop, Tasks};
+use clew_net::rpc::ChannelPool;
 use clew_raft::{LogStore, SimulatedDisk};
+use clew_runtime::{
+    Clock, CpuTime, Deps, MemoryBudget, MetricsRegistry, Process, Rng, StopToken, TaskSpawner,
+};
 use clew_storage::Bucket;
 use clew_storage::simulated::SimulatedStore;
-use clew_wiring::{Config, Error, Platform, Role, Server, Stages};
+use clew_wiring::{Config, Platform, Role, Server, ShutdownStages, StartupError};
 use parking_lot::Mutex;
 
-use crate::network::{Name, Network};
+use crate::network::{HostName, SimNetwork};
 use crate::raft_link::RaftLink;
-use crate::time::{NoProcessorTime, Skew, clock};
+use crate::time::{ClockSkew, ZeroThreadClock, clock};
 
 /// Cores that every node says it has.
 const CORES: usize = 4;
@@ -24,9 +26,9 @@ const MEMORY: u64 = 1 << 30;
 
 /// What is outside of a node and outlives its processes.
 #[derive(Clone)]
-pub(crate) struct Outside {
+pub(crate) struct NodeEnvironment {
     pub(crate) began: tokio::time::Instant,
-    pub(crate) network: Network,
+    pub(crate) network: SimNetwork,
     pub(crate) store: SimulatedStore,
     /// What the settings of all nodes have in common.
     pub(crate) settings: Config,
@@ -34,17 +36,17 @@ pub(crate) struct Outside {
 
 /// A node, whether its process runs or not.
 #[derive(Clone)]
-pub(crate) struct Node {
-    pub(crate) name: Name,
+pub(crate) struct SimNode {
+    pub(crate) name: HostName,
     pub(crate) roles: &'static [Role],
     pub(crate) zone: String,
     pub(crate) disk: SimulatedDisk,
     /// For the few small files next to the log.
     pub(crate) folder: PathBuf,
-    pub(crate) skew: Skew,
+    pub(crate) skew: ClockSkew,
 }
 
-impl Node {
+impl SimNode {
     /// Where other nodes reach it.
     pub(crate) fn rpc_addr(&self) -> String {
         format!("{}:9095", self.name)
@@ -64,8 +66,8 @@ impl Node {
         self.roles.contains(&role)
     }
 
-    fn config(&self, outside: &Outside) -> Config {
-        let mut config = outside.settings.clone();
+    fn config(&self, http_client: &NodeEnvironment) -> Config {
+        let mut config = http_client.settings.clone();
         config.roles = self.roles.to_vec();
         config.data_dir = self.folder.display().to_string();
         config.rpc_addr = self.rpc_addr();
@@ -74,43 +76,44 @@ impl Node {
         config
     }
 
-    fn deps(&self, outside: &Outside, rng: Rng) -> Deps {
-        let (clock, metrics) = (clock(outside.began, self.skew.clone()), Metrics::new());
+    fn deps(&self, http_client: &NodeEnvironment, rng: Rng) -> Deps {
+        let (clock, metrics) =
+            (clock(http_client.began, self.skew.clone()), MetricsRegistry::new());
         Deps {
             memory: MEMORY,
-            reads: ReadBudget::new(MEMORY / 4, CORES * 4, &clock, &metrics),
+            reads: MemoryBudget::new(MEMORY / 4, CORES * 4, &clock, &metrics),
             clock,
             rng,
-            tasks: Tasks::new(CORES * 2),
-            cpu: CpuTime::new(NoProcessorTime, &metrics),
+            tasks: TaskSpawner::new(CORES * 2),
+            cpu: CpuTime::new(ZeroThreadClock, &metrics),
             metrics,
         }
     }
 
-    fn platform(&self, outside: &Outside, config: &Config, deps: &Deps) -> Platform {
+    fn platform(&self, http_client: &NodeEnvironment, config: &Config, deps: &Deps) -> Platform {
         let (network, from, clock) =
-            (outside.network.clone(), self.name.clone(), deps.clock.clone());
+            (http_client.network.clone(), self.name.clone(), deps.clock.clone());
         Platform {
             cores: CORES,
-            pool: Pool::over(network.connector(&from)),
+            pool: ChannelPool::with_connector(network.connector(&from)),
             transport: Box::new(move |addresses| {
                 let (network, from, clock) = (network.clone(), from.clone(), clock.clone());
                 Arc::new(RaftLink { network, from, addresses, clock })
             }),
             log: config.has_log().then(|| LogStore::simulated(&self.disk, deps)),
             disk: None,
-            bucket: Bucket::simulated(&outside.store, &self.name, deps),
-            outside: None,
-            stages: Stages::default(),
+            bucket: Bucket::simulated(&http_client.store, &self.name, deps),
+            http_client: None,
+            stages: ShutdownStages::default(),
         }
     }
 }
 
 /// What is known of a process from outside.
 #[derive(Default)]
-pub(crate) struct Probe {
+pub(crate) struct ProcessProbe {
     pub(crate) server: Option<Arc<Server>>,
-    pub(crate) metrics: Option<Metrics>,
+    pub(crate) metrics: Option<MetricsRegistry>,
     pub(crate) ready: bool,
     /// Why it ended by itself.
     pub(crate) ended: Option<Result<(), String>>,
@@ -118,22 +121,29 @@ pub(crate) struct Probe {
 
 /// A process of a node.
 #[derive(Clone)]
-pub(crate) struct Running {
+pub(crate) struct RunningProcess {
     pub(crate) process: Process,
-    pub(crate) probe: Arc<Mutex<Probe>>,
-    leave: Stop,
+    pub(crate) probe: Arc<Mutex<ProcessProbe>>,
+    leave: StopToken,
 }
 
-impl Running {
+impl RunningProcess {
     /// Starts a process on a node. `rng` is all the chance it has.
-    pub(crate) fn start(node: &Node, outside: &Outside, rng: &Rng) -> Running {
+    pub(crate) fn start(
+        node: &SimNode,
+        http_client: &NodeEnvironment,
+        rng: &Rng,
+    ) -> RunningProcess {
         let process = Process::new(Rng::seeded(rng.next_u64()));
-        let running =
-            Running { process: process.clone(), probe: Arc::default(), leave: Stop::new() };
-        let (node, outside, own) = (node.clone(), outside.clone(), running.clone());
+        let running = RunningProcess {
+            process: process.clone(),
+            probe: Arc::default(),
+            leave: StopToken::new(),
+        };
+        let (node, http_client, own) = (node.clone(), http_client.clone(), running.clone());
         process.spawn(async move {
             let probe = own.probe.clone();
-            let ended = Box::pin(run(node, outside, own)).await;
+            let ended = Box::pin(run(node, http_client, own)).await;
             probe.lock().ended = Some(ended.map_err(|error| error.to_string()));
         });
         running
@@ -143,7 +153,7 @@ impl Running {
         self.probe.lock().server.as_ref()?.metastore().cloned()
     }
 
-    pub(crate) fn ingester(&self) -> Option<clew_ingester::Handle> {
+    pub(crate) fn ingester(&self) -> Option<clew_ingester::IngesterHandle> {
         self.probe.lock().server.as_ref()?.ingester().cloned()
     }
 
@@ -175,13 +185,17 @@ impl Running {
     }
 }
 
-async fn run(node: Node, outside: Outside, own: Running) -> Result<(), Error> {
-    let (config, deps) = (node.config(&outside), node.deps(&outside, own.process.rng()));
+async fn run(
+    node: SimNode,
+    http_client: NodeEnvironment,
+    own: RunningProcess,
+) -> Result<(), StartupError> {
+    let (config, deps) = (node.config(&http_client), node.deps(&http_client, own.process.rng()));
     own.probe.lock().metrics = Some(deps.metrics.clone());
-    let platform = node.platform(&outside, &config, &deps);
+    let platform = node.platform(&http_client, &config, &deps);
     let server = Arc::new(clew_wiring::build(config.clone(), deps, platform).await?);
     own.probe.lock().server = Some(server.clone());
-    let network = &outside.network;
+    let network = &http_client.network;
     let serve = |addr, router: Option<Router>| {
         if let Some(router) = router {
             network.serve(addr, node.name.clone(), own.process.clone(), router);
@@ -212,5 +226,5 @@ async fn run(node: Node, outside: Outside, own: Running) -> Result<(), Error> {
 
 /// The wall clock that clients have.
 pub(crate) fn outside_clock(began: tokio::time::Instant) -> Clock {
-    clock(began, Skew::default())
+    clock(began, ClockSkew::default())
 }

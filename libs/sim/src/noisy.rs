@@ -43,7 +43,7 @@ impl Actors {
         };
         let (answers, (status, delayed_by)) = futures::join!(noise, quiet);
         let answered = answers.into_iter().filter(|is_good| *is_good).count();
-        self.journal.note(format_args!(
+        self.journal.record(format_args!(
             "a search at {querier} is answered {status} after {delayed_by} of {answered} others"
         ));
         if status != 200 || delayed_by > ENDED_MAX {

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use crate::actors::writer::FLUSHED;
 use crate::actors::{Actors, QUERIES};
-use crate::chaos::Chaos;
-use crate::cluster::Cluster;
-use crate::counts::Count;
+use crate::chaos::FaultInjector;
+use crate::cluster::SimCluster;
+use crate::counts::CountQuery;
 use crate::ledger::{GroupIndex, SPANS, TraceIndex};
-use crate::node::Node;
+use crate::node::SimNode;
 
 /// The trace horizon of simulated clusters. Some second halves of traces arrive later.
 pub(crate) const HORIZON: Duration = Duration::from_secs(30);
@@ -27,18 +27,18 @@ const TRACES: usize = 16;
 const ATTEMPTS: usize = 120;
 const PAUSE: Duration = Duration::from_millis(500);
 
-impl Chaos {
+impl FaultInjector {
     /// An outage in the middle of other faults, while clients go on writing.
     pub(crate) async fn outage(&self) {
         let duration = HORIZON + self.millis(6_000, 20_000);
-        self.journal.note(format_args!("all nodes are down for {duration:?}"));
+        self.journal.record(format_args!("all nodes are down for {duration:?}"));
         self.cluster.power_cycle(duration).await;
     }
 }
 
-impl Cluster {
+impl SimCluster {
     async fn power_cycle(&self, down_for: Duration) {
-        let nodes: Vec<Node> = self.present().cloned().collect();
+        let nodes: Vec<SimNode> = self.present().cloned().collect();
         for node in &nodes {
             self.crash(node).await;
         }
@@ -51,10 +51,10 @@ impl Actors {
     /// Half of each trace is flushed before an outage. The rest, and a retry of one span, are in the
     /// log during the outage for some traces, and arrive after it for others. A third set is sent
     /// whole before it, and again when its filters are no longer recent.
-    pub(crate) async fn check_long_outage(&self, cluster: &Cluster) {
+    pub(crate) async fn check_long_outage(&self, cluster: &SimCluster) {
         let [replayed, queued, repeated]: [Vec<TraceIndex>; 3] =
             std::array::from_fn(|_| (0..TRACES).map(|_| self.new_trace(TENANT)).collect());
-        let group = self.ledger.group_of(replayed[0]);
+        let group = self.ledger.trace_group(replayed[0]);
         self.send_spans(TENANT, &replayed, 2..SPANS).await;
         self.send_spans(TENANT, &queued, 2..SPANS).await;
         self.send_spans(TENANT, &repeated, 0..SPANS).await;
@@ -73,14 +73,14 @@ impl Actors {
     }
 
     /// Checks the searches and counts of a group, as soon as their responses are complete.
-    async fn check_group(&self, group: GroupIndex, cluster: &Cluster) {
+    async fn check_group(&self, group: GroupIndex, cluster: &SimCluster) {
         for _ in 0..ATTEMPTS {
             cluster.supervise(true).await;
             let querier = self.pick(&self.queriers);
             let mut is_complete = cluster.present().all(|node| cluster.is_well(node))
-                && self.count_one(group, Count::Promql, querier).await;
+                && self.count_one(group, CountQuery::Promql, querier).await;
             for kind in 0..QUERIES {
-                is_complete = is_complete && self.ask_one(group, kind, querier).await;
+                is_complete = is_complete && self.query_group(group, kind, querier).await;
             }
             if is_complete {
                 return;

@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_catalog::{
-    BackupKey, Request, ResumeRetention, SetSampling, SetTenant, TenantSampling, TenantSettings,
+    BackupKey, CatalogRequest, ResumeRetention, SetSampling, SetTenant, TenantSampling,
+    TenantSettings,
 };
 use clew_metastore_client::MetastoreClient;
 use clew_model::TenantId;
-use clew_node::rpc::{Channel, Pool};
+use clew_net::rpc::{Channel, ChannelPool};
 use clew_proto::metastore::v1::catalog_service_client::CatalogServiceClient;
 use clew_proto::metastore::v1::restore_request::Source;
 use clew_proto::metastore::v1::{BackupRequest, RestoreRequest};
@@ -16,8 +17,8 @@ use clew_wiring::Role;
 use serde_json::json;
 
 use crate::actors::{ANSWER_MAX, Actors};
-use crate::cluster::Cluster;
-use crate::layout::Layout;
+use crate::cluster::SimCluster;
+use crate::layout::ClusterLayout;
 use crate::sampled::SAMPLED;
 
 /// A tenant that nothing else writes for, whose retention is extended after the backup.
@@ -39,14 +40,14 @@ const ATTEMPTS: usize = 90;
 const BACKUP_DELAY_MAX: Duration = Duration::from_secs(10);
 
 /// In other layouts, the disks of the metastore also hold the logs of shards.
-pub(crate) fn has_restore(seed: u64, layout: Layout) -> bool {
-    layout == Layout::Separate && seed % 2 == 1
+pub(crate) fn has_restore(seed: u64, layout: ClusterLayout) -> bool {
+    layout == ClusterLayout::Separate && seed % 2 == 1
 }
 
 /// An operator who loses the metastore of a healthy cluster. This ends a run, because the other
 /// rules expect one history of the catalog.
 pub(crate) struct RestoreScenario<'a> {
-    pub(crate) cluster: &'a Cluster,
+    pub(crate) cluster: &'a SimCluster,
     pub(crate) actors: &'a Actors,
     pub(crate) metastore: &'a Channel,
 }
@@ -75,7 +76,7 @@ impl RestoreScenario<'_> {
             self.write_traces(tenant).await?;
         }
         clock.sleep(BACKUP_DELAY_MAX).await;
-        let stored = self.cluster.outside.store.sizes();
+        let stored = self.cluster.http_client.store.sizes();
         let newest = stored.keys().filter_map(|key| BackupKey::parse(key)).max();
         if newest.is_none_or(|newest| newest.revision < changed) {
             return Err("no backup followed a change of settings".to_owned());
@@ -97,21 +98,23 @@ impl RestoreScenario<'_> {
 
     /// Empties the disks of all members, and restores a backup.
     async fn restore(&self, backup: String) -> Result<(), String> {
-        let members = || self.cluster.of(Role::Metastore);
+        let members = || self.cluster.nodes_with_role(Role::Metastore);
         for node in members() {
             self.cluster.crash(node).await;
         }
         members().for_each(|node| self.cluster.wipe(node));
         members().for_each(|node| self.cluster.start(node));
         let first = members().next().ok_or("the metastore has no members")?;
-        let pool = Pool::over(self.cluster.outside.network.connector(&self.actors.client.name));
+        let pool = ChannelPool::with_connector(
+            self.cluster.http_client.network.connector(&self.actors.client.name),
+        );
         let channel = pool.get(&first.rpc_addr()).map_err(|problem| problem.to_string())?;
         let request =
             RestoreRequest { source: Some(Source::Backup(backup)), ..RestoreRequest::default() };
         let restore =
             async || CatalogServiceClient::new(channel.clone()).restore(request.clone()).await.ok();
         let answer = self.retry("a restore", restore).await?.into_inner();
-        self.actors.journal.note(format_args!("restored revision {}", answer.revision));
+        self.actors.journal.record(format_args!("restored revision {}", answer.revision));
         if answer.done {
             Ok(())
         } else {
@@ -173,7 +176,7 @@ impl RestoreScenario<'_> {
         self.apply(SetTenant { tenant: tenant_id(RETAINED)?, settings }).await
     }
 
-    async fn apply<R: Request + Clone>(&self, request: R) -> Result<R::Answer, String> {
+    async fn apply<R: CatalogRequest + Clone>(&self, request: R) -> Result<R::Answer, String> {
         let catalog = MetastoreClient::new(self.metastore.clone(), self.cluster.clock.clone());
         self.retry("a change of the catalog", async || catalog.apply(request.clone()).await.ok())
             .await

@@ -5,27 +5,27 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use clew_catalog::{ObjectKey, State};
-use clew_node::config::HumanDuration;
-use clew_node::rpc::Channel;
-use clew_node::{Process, Rng, Stop};
+use clew_catalog::{CatalogState, ObjectKey};
+use clew_net::rpc::Channel;
 use clew_raft::GroupOptions;
+use clew_runtime::units::HumanDuration;
+use clew_runtime::{Process, Rng, StopToken};
 use clew_storage::simulated::SimulatedStore;
 use clew_wiring::Role;
 use parking_lot::Mutex;
 
-use crate::actors::{Actors, Haste, QUERIES, Tally};
-use crate::chaos::Chaos;
-use crate::cluster::Cluster;
-use crate::counts::Count;
-use crate::http_client::HttpClient;
-use crate::invariants::Rules;
-use crate::journal::{Journal, Polls};
-use crate::layout::{Layout, settings};
-use crate::ledger::Ledger;
-use crate::network::{Name, Network};
-use crate::node::{Node, Outside, outside_clock};
-use crate::planted::shown_by;
+use crate::actors::{ActorStats, Actors, QUERIES, SpeedUpFlag};
+use crate::chaos::FaultInjector;
+use crate::cluster::SimCluster;
+use crate::counts::CountQuery;
+use crate::http_client::SimHttpClient;
+use crate::injected_bugs::shown_by;
+use crate::invariants::Invariants;
+use crate::journal::{EventJournal, PollCounter};
+use crate::layout::{ClusterLayout, settings};
+use crate::ledger::SimLedger;
+use crate::network::{HostName, SimNetwork};
+use crate::node::{NodeEnvironment, SimNode, outside_clock};
 use crate::restore::{RestoreScenario, has_restore};
 use crate::sampled::SAMPLED;
 use crate::slo::has_slo;
@@ -55,10 +55,10 @@ const USUAL_HEARTBEAT: u64 = 10;
 /// heartbeats, which cost time and show little.
 const SLOW_HEARTBEAT: HumanDuration = HumanDuration(GroupOptions::HEARTBEAT_MAX);
 
-fn heartbeat(options: &Options) -> HumanDuration {
+fn heartbeat(options: &SimOptions) -> HumanDuration {
     // Some planted defects need elections to be noticed.
     if options.seed.is_multiple_of(USUAL_HEARTBEAT) || options.planted.is_some() {
-        clew_ingester::Config::default().raft_heartbeat
+        clew_ingester::IngesterConfig::default().raft_heartbeat
     } else {
         SLOW_HEARTBEAT
     }
@@ -73,12 +73,12 @@ const ENTRIES_LEFT_MAX: usize = 24;
 
 /// What to run.
 #[derive(Debug, Clone)]
-pub struct Options {
+pub struct SimOptions {
     /// Where all chance comes from.
     pub seed: u64,
     /// How long things go wrong, in virtual time.
     pub chaos: Duration,
-    pub layout: Layout,
+    pub layout: ClusterLayout,
     /// With fewer shards, more happens to each.
     pub shards: u32,
     /// Whether every event is printed.
@@ -89,14 +89,14 @@ pub struct Options {
     pub only: Option<BTreeSet<u64>>,
 }
 
-impl Options {
+impl SimOptions {
     /// The usual run of a seed.
-    pub fn of(seed: u64) -> Options {
+    pub fn for_seed(seed: u64) -> SimOptions {
         let chaos = Duration::from_secs(180);
-        Options {
+        SimOptions {
             seed,
             chaos,
-            layout: Layout::of(seed),
+            layout: ClusterLayout::for_seed(seed),
             shards: 16,
             shows: false,
             planted: None,
@@ -107,7 +107,7 @@ impl Options {
 
 /// What came of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Report {
+pub struct SimReport {
     pub seed: u64,
     /// The hash of all events in order, each with how often tasks had run by then.
     pub hash: u64,
@@ -131,10 +131,10 @@ pub struct Report {
 ///
 /// # Errors
 /// When it could not begin.
-pub fn run(options: &Options) -> std::io::Result<Report> {
+pub fn run(options: &SimOptions) -> std::io::Result<SimReport> {
     let mut builder = tokio::runtime::Builder::new_current_thread();
     builder.enable_time().start_paused(true);
-    let polls = Polls::default();
+    let polls = PollCounter::default();
     #[cfg(tokio_unstable)]
     {
         let polls = polls.clone();
@@ -152,40 +152,42 @@ pub fn run(options: &Options) -> std::io::Result<Report> {
     report
 }
 
-async fn simulate(options: &Options, polls: Polls) -> std::io::Result<Report> {
+async fn simulate(options: &SimOptions, polls: PollCounter) -> std::io::Result<SimReport> {
     #[allow(clippy::disallowed_methods, reason = "the beginning of virtual time")]
     let began = tokio::time::Instant::now();
     let clock = outside_clock(began);
     let rng = Rng::seeded(options.seed);
     let fork = || Rng::seeded(rng.next_u64());
-    let journal = Journal::new(clock.clone(), polls, options.shows);
-    let network = Network::new(clock.clone(), fork(), journal.clone());
-    let outside = Outside {
+    let journal = EventJournal::new(clock.clone(), polls, options.shows);
+    let network = SimNetwork::new(clock.clone(), fork(), journal.clone());
+    let http_client = NodeEnvironment {
         began,
         network: network.clone(),
         store: SimulatedStore::default(),
         settings: settings(options.layout, options.shards, heartbeat(options)),
     };
-    let cluster = Cluster::new(options.layout, outside, clock.clone(), journal.clone(), fork())?;
+    let cluster =
+        SimCluster::new(options.layout, http_client, clock.clone(), journal.clone(), fork())?;
     let cluster = Arc::new(cluster);
-    let name: Name = "client".into();
+    let name: HostName = "client".into();
     let actors = Actors {
-        client: HttpClient { name, network, clock: clock.clone() },
-        ledger: Ledger::default(),
+        client: SimHttpClient { name, network, clock: clock.clone() },
+        ledger: SimLedger::default(),
         journal: journal.clone(),
         rng: fork(),
-        distributors: cluster.of(Role::Distributor).map(Node::otlp_addr).collect(),
-        queriers: cluster.of(Role::Querier).map(Node::http_addr).collect(),
+        distributors: cluster.nodes_with_role(Role::Distributor).map(SimNode::otlp_addr).collect(),
+        queriers: cluster.nodes_with_role(Role::Querier).map(SimNode::http_addr).collect(),
         tally: Arc::default(),
-        haste: Haste::default(),
+        haste: SpeedUpFlag::default(),
     };
     let metastore = cluster.metastore(&actors.client.name).map_err(std::io::Error::other)?;
-    let mut scene = Scene { cluster, actors, journal, metastore, rules: Rules::new(), clock };
+    let mut scene =
+        Simulation { cluster, actors, journal, metastore, rules: Invariants::new(), clock };
     let faults = scene.play(options, &fork).await;
     let done = scene.summary();
     scene.cluster.end_all().await;
     let (hash, events) = scene.journal.hash();
-    Ok(Report {
+    Ok(SimReport {
         seed: options.seed,
         hash,
         events,
@@ -199,32 +201,33 @@ async fn simulate(options: &Options, polls: Polls) -> std::io::Result<Report> {
 }
 
 /// A run under way.
-struct Scene {
-    cluster: Arc<Cluster>,
+struct Simulation {
+    cluster: Arc<SimCluster>,
     actors: Actors,
-    journal: Journal,
+    journal: EventJournal,
     metastore: Channel,
-    rules: Rules,
-    clock: clew_node::Clock,
+    rules: Invariants,
+    clock: clew_runtime::Clock,
 }
 
-impl Scene {
+impl Simulation {
     /// Returns the number of faults.
-    async fn play(&mut self, options: &Options, fork: &impl Fn() -> Rng) -> u64 {
+    async fn play(&mut self, options: &SimOptions, fork: &impl Fn() -> Rng) -> u64 {
         for node in self.cluster.present() {
             self.cluster.start(node);
         }
-        let together = |scene: &Scene| scene.cluster.present().all(|n| scene.cluster.is_well(n));
+        let together =
+            |scene: &Simulation| scene.cluster.present().all(|n| scene.cluster.is_well(n));
         if !self.steps(BEGIN_MAX, together).await {
             let late: Vec<&str> = self.late().iter().map(|node| &*node.name).collect();
             self.journal.violation("start", format_args!("not there: {}", late.join(",")));
             return 0;
         }
-        self.journal.note(format_args!("the cluster has come together"));
+        self.journal.record(format_args!("the cluster has come together"));
         if has_slo(options.seed) {
             self.actors.set_slo().await;
         }
-        let (clients, stop) = (Process::new(fork()), Stop::new());
+        let (clients, stop) = (Process::new(fork()), StopToken::new());
         let with = |rng| Actors { rng, ..self.actors.clone() };
         for tenant in 0..TENANTS {
             clients.spawn(with(fork()).write(tenant, WRITE_PAUSE_MAX, stop.clone()));
@@ -233,7 +236,7 @@ impl Scene {
             clients.spawn(with(fork()).delete(tenant, stop.clone()));
         }
         clients.spawn(with(fork()).stall(0, stop.clone()));
-        let chaos = Chaos {
+        let chaos = FaultInjector {
             cluster: self.cluster.clone(),
             journal: self.journal.clone(),
             rng: fork(),
@@ -273,19 +276,19 @@ impl Scene {
             self.check_the_end(options).await;
         }
         if self.journal.is_clean() && has_restore(options.seed, options.layout) {
-            let Scene { cluster, actors, metastore, .. } = &*self;
+            let Simulation { cluster, actors, metastore, .. } = &*self;
             Box::pin(RestoreScenario { cluster, actors, metastore }.check()).await;
         }
         faults
     }
 
-    fn late(&self) -> Vec<&Node> {
+    fn late(&self) -> Vec<&SimNode> {
         self.cluster.present().filter(|node| !self.cluster.is_well(node)).collect()
     }
 
     /// Lets time pass, checking every rule at each step; until something is broken, `is_enough`
     /// says so, or the time is over. Gives whether it was enough.
-    async fn steps(&mut self, time: Duration, is_enough: impl Fn(&Scene) -> bool) -> bool {
+    async fn steps(&mut self, time: Duration, is_enough: impl Fn(&Simulation) -> bool) -> bool {
         let until = self.clock.monotonic() + time;
         while self.clock.monotonic() < until && self.journal.is_clean() {
             self.clock.sleep(STEP).await;
@@ -299,7 +302,7 @@ impl Scene {
     }
 
     /// What has to be true when nothing has gone wrong for long enough.
-    async fn check_the_end(&mut self, options: &Options) {
+    async fn check_the_end(&mut self, options: &SimOptions) {
         let late: Vec<&str> = self.late().iter().map(|node| &*node.name).collect();
         if !late.is_empty() {
             self.journal.violation("heal", format_args!("not well: {}", late.join(",")));
@@ -328,9 +331,9 @@ impl Scene {
         for tenant in 0..TENANTS {
             self.actors.delete_some(tenant).await;
             let mut groups = 0..self.actors.ledger.groups();
-            if let Some(group) = groups.find(|at| self.actors.ledger.tenant_of(*at) == tenant) {
+            if let Some(group) = groups.find(|at| self.actors.ledger.group_tenant(*at) == tenant) {
                 let querier = self.actors.pick(&self.actors.queriers);
-                for how in [Count::Tenant, Count::Promql] {
+                for how in [CountQuery::Tenant, CountQuery::Promql] {
                     self.actors.count_one(group, how, querier).await;
                 }
             }
@@ -357,13 +360,13 @@ impl Scene {
             }
         }
         for group in 0..self.actors.ledger.groups() {
-            if self.actors.ledger.tenant_of(group) == SAMPLED {
+            if self.actors.ledger.group_tenant(group) == SAMPLED {
                 continue;
             }
             for kind in 0..QUERIES {
                 let mut complete = false;
                 for attempt in 0..LAST_ATTEMPTS {
-                    complete = self.actors.ask_one(group, kind, querier(group + attempt)).await;
+                    complete = self.actors.query_group(group, kind, querier(group + attempt)).await;
                     if complete {
                         break;
                     }
@@ -380,7 +383,7 @@ impl Scene {
 
     /// The bucket holds what the catalog lists and nothing else.
     fn check_bucket(&self) {
-        let there = self.cluster.outside.store.sizes();
+        let there = self.cluster.http_client.store.sizes();
         let listed = self.cluster.newest(|state| {
             let live = state.objects().map(|object| object.key.to_string());
             let dead = state.dead().map(|dead| dead.object.key.to_string());
@@ -406,7 +409,7 @@ impl Scene {
 
     /// What is in objects is not in logs.
     fn check_logs(&self) {
-        for node in self.cluster.of(Role::Ingester) {
+        for node in self.cluster.nodes_with_role(Role::Ingester) {
             let groups = self.cluster.running(node).and_then(|running| {
                 let server = running.probe.lock().server.clone()?;
                 Some(
@@ -431,11 +434,11 @@ impl Scene {
     /// Every member has the same catalog.
     fn check_members(&self) {
         let members = self.cluster.members();
-        let states = members.iter().map(|(_, member)| member.inspect(State::revision));
+        let states = members.iter().map(|(_, member)| member.inspect(CatalogState::revision));
         let revisions: Vec<u64> = states.collect();
         let (least, most) = (revisions.iter().min(), revisions.iter().max());
         // A command may be on its way.
-        if members.len() < self.cluster.of(Role::Metastore).count()
+        if members.len() < self.cluster.nodes_with_role(Role::Metastore).count()
             || most.zip(least).is_some_and(|(most, least)| most - least > 5)
         {
             self.journal.violation("heal", format_args!("members are at {revisions:?}"));
@@ -443,7 +446,7 @@ impl Scene {
     }
 
     fn summary(&self) -> String {
-        let Tally {
+        let ActorStats {
             batches_acked,
             batches_given_up,
             reads_complete,

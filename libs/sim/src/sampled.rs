@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
-use crate::actors::{ANSWER_MAX, Actors, spans_of};
-use crate::http_client::Reply;
-use crate::ledger::{Fate, SPANS, Trace, TraceIndex};
+use crate::actors::{ANSWER_MAX, Actors, list_spans};
+use crate::http_client::SimHttpResponse;
+use crate::ledger::{LedgerTrace, SPANS, SpanAckState, TraceIndex};
 
 /// The tenant, which no other rule of a run is about.
 pub(crate) const SAMPLED: usize = 2;
@@ -27,11 +27,11 @@ const PAUSE_NANOS: u64 = 90 * 60 * 1_000_000_000;
 /// Without faults, a second half that is sent within this time is stored before the rules apply.
 const IN_TIME: Duration = Duration::from_secs(80);
 
-impl Trace {
+impl LedgerTrace {
     /// Whether the rules remove the trace, or cannot tell because its root may never have arrived.
     pub(crate) fn may_be_sampled(&self) -> bool {
         self.tenant == SAMPLED
-            && (self.spans[0] >> 63 == 1 || !self.acked().contains(&self.spans[0]))
+            && (self.spans[0] >> 63 == 1 || !self.acked_spans().contains(&self.spans[0]))
     }
 
     /// Whether its second half happens long after the first, and makes a rule keep both.
@@ -55,7 +55,11 @@ impl Actors {
     /// Checks a response about a trace that rules may remove. Returns whether it was complete.
     ///
     /// The halves go when each has reached the age, so only a half is indivisible at all times.
-    pub(crate) fn check_sampled(&self, trace: &Trace, reply: Option<&Reply>) -> bool {
+    pub(crate) fn check_sampled(
+        &self,
+        trace: &LedgerTrace,
+        reply: Option<&SimHttpResponse>,
+    ) -> bool {
         let Some(found) = count_spans(reply) else { return false };
         if found == 0 && trace.is_whole() {
             self.tally.lock().sampled += 1;
@@ -70,7 +74,7 @@ impl Actors {
     pub(crate) fn find_open_traces(&self) -> Vec<TraceIndex> {
         let is_open = |index: &TraceIndex| {
             let trace = self.ledger.trace(*index);
-            trace.is_continued() && trace.fates[2] == Fate::Unsent
+            trace.is_continued() && trace.fates[2] == SpanAckState::Unsent
         };
         (0..self.ledger.len()).filter(is_open).collect()
     }
@@ -103,11 +107,11 @@ impl Actors {
 }
 
 /// How many spans a response has, if it is complete.
-fn count_spans(reply: Option<&Reply>) -> Option<usize> {
+fn count_spans(reply: Option<&SimHttpResponse>) -> Option<usize> {
     let reply = reply.filter(|reply| reply.partial.is_none())?;
     match reply.status {
         404 => Some(0),
-        200 => Some(spans_of(&reply.json()).len()),
+        200 => Some(list_spans(&reply.json()).len()),
         _ => None,
     }
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde_json::json;
 
 use crate::actors::{ANSWER_MAX, Actors};
-use crate::ledger::{Deletion, Fate, Trace};
+use crate::ledger::{DeletionState, LedgerTrace, SpanAckState};
 
 const TENANT: usize = 0;
 
@@ -35,11 +35,13 @@ impl Actors {
 
     /// Checks the SLO of a healthy cluster. Deleting traces stands in for their expiry.
     pub(crate) async fn check_slo(&self) {
-        let traces = self.ledger.of_tenant(TENANT);
-        let is_stored =
-            |trace: &&Trace| trace.fates[0] == Fate::Acked && trace.deletion == Deletion::None;
+        let traces = self.ledger.tenant_traces(TENANT);
+        let is_stored = |trace: &&LedgerTrace| {
+            trace.fates[0] == SpanAckState::Acked && trace.deletion == DeletionState::None
+        };
         let least = traces.iter().filter(is_stored).count() as u64;
-        let most = traces.iter().filter(|trace| trace.fates[0] != Fate::Unsent).count() as u64;
+        let most =
+            traces.iter().filter(|trace| trace.fates[0] != SpanAckState::Unsent).count() as u64;
         let before = self.slo_requests(self.pick(&self.queriers)).await;
         if !before.is_some_and(|count| (least..=most).contains(&count)) {
             let message = format_args!("the SLO has {before:?} requests, not {least} to {most}");

@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use clew_model::UnixNanos;
-use clew_node::Clock;
-use clew_node::clock::TimeSource;
-use clew_node::cpu::ThreadClock;
+use clew_runtime::Clock;
+use clew_runtime::clock::TimeSource;
+use clew_runtime::cpu::ThreadClock;
 use futures::future::BoxFuture;
 
 /// When every simulation begins.
@@ -16,9 +16,9 @@ const EPOCH: u64 = 1_800_000_000_000_000_000;
 
 /// How far a node's wall clock is off, in nanoseconds. Clones are the same clock.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Skew(Arc<AtomicI64>);
+pub(crate) struct ClockSkew(Arc<AtomicI64>);
 
-impl Skew {
+impl ClockSkew {
     pub(crate) fn set(&self, nanos: i64) {
         self.0.store(nanos, Ordering::Relaxed);
     }
@@ -30,11 +30,11 @@ impl Skew {
 
 struct NodeTime {
     began: tokio::time::Instant,
-    skew: Skew,
+    skew: ClockSkew,
 }
 
 /// The clock of a node; made inside of the simulation's runtime.
-pub(crate) fn clock(began: tokio::time::Instant, skew: Skew) -> Clock {
+pub(crate) fn clock(began: tokio::time::Instant, skew: ClockSkew) -> Clock {
     Clock::new(NodeTime { began, skew })
 }
 
@@ -55,9 +55,9 @@ impl TimeSource for NodeTime {
 }
 
 /// Processor time is real, so it has no place here.
-pub(crate) struct NoProcessorTime;
+pub(crate) struct ZeroThreadClock;
 
-impl ThreadClock for NoProcessorTime {
+impl ThreadClock for ZeroThreadClock {
     fn thread_time(&self) -> Duration {
         Duration::ZERO
     }

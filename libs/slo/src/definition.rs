@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use clew_rollup::{Figures, Series};
+use clew_rollup::{RollupSeries, SeriesStats};
 
-use crate::history::{MINUTES_MAX, Outcome};
-use crate::selection::Selection;
+use crate::history::{MINUTES_MAX, RequestCounts};
+use crate::selection::RequestFilter;
 
 /// What users of a service may count on.
 #[derive(Debug, Clone, PartialEq)]
@@ -19,9 +19,9 @@ pub struct Slo {
     /// The tenant whose spans count, if the document names one.
     pub tenant: Option<String>,
     /// Every request that counts.
-    pub total: Selection,
+    pub total: RequestFilter,
     /// Those of them that are good.
-    pub good: Selection,
+    pub good: RequestFilter,
     /// The share of good ones that is promised, between 0 and 1.
     pub target: f64,
     /// The time over which it is promised.
@@ -38,7 +38,7 @@ impl Slo {
         1.0 - self.target
     }
 
-    /// Whether rollups cannot answer it, so that it needs a [`Record`](crate::Record).
+    /// Whether rollups cannot answer it, so that it needs a [`RecordedHistory`](crate::RecordedHistory).
     pub const fn needs_spans(&self) -> bool {
         self.total.needs_spans() || self.good.needs_spans()
     }
@@ -57,14 +57,14 @@ impl Slo {
     }
 
     /// Whether requests in a series of rollups may count.
-    pub fn concerns(&self, series: &Series) -> bool {
+    pub fn concerns(&self, series: &RollupSeries) -> bool {
         self.total.concerns(series)
     }
 
     /// The requests in the figures of a series.
-    pub fn count(&self, series: &Series, figures: &Figures) -> Outcome {
-        let total = self.total.count(series, figures);
-        Outcome { good: self.good.count(series, figures).min(total), total }
+    pub fn count(&self, series: &RollupSeries, stats: &SeriesStats) -> RequestCounts {
+        let total = self.total.count(series, stats);
+        RequestCounts { good: self.good.count(series, stats).min(total), total }
     }
 
     /// Its window in minutes.

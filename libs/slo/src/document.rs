@@ -6,9 +6,9 @@ use clew_model::time::parse_duration;
 use serde_json::{Map, Value};
 
 use crate::definition::Slo;
-use crate::error::Error;
+use crate::error::SloError;
 use crate::history::MINUTES_MAX;
-use crate::selection::{Selection, good_of, of_service};
+use crate::selection::{RequestFilter, good_filter, service_filter};
 use crate::target::{TargetUnit, parse_target};
 
 /// With fewer requests in the long window there is no alert, unless the SLO says otherwise.
@@ -26,19 +26,19 @@ const CALENDAR_UNITS: [(char, u32); 2] = [('M', 30), ('Q', 90)];
 /// that comes back does.
 ///
 /// # Errors
-/// [`Error`] for the first part that cannot be used.
-pub fn read_one(name: &str, document: &Value) -> Result<(Slo, Value), Error> {
+/// [`SloError`] for the first part that cannot be used.
+pub fn read_one(name: &str, document: &Value) -> Result<(Slo, Value), SloError> {
     let Some(fields) = document.as_object() else {
-        return Err(Error::new("the document", "use a mapping, such as `target: 99.9`"));
+        return Err(SloError::new("the document", "use a mapping, such as `target: 99.9`"));
     };
     let mut fields = fields.clone();
     let named = fields.insert("name".to_owned(), Value::from(name));
     if named.is_some_and(|named| named != name) {
-        return Err(Error::new("name", format!("use {name:?} as in the path, or leave it out")));
+        return Err(SloError::new("name", format!("use {name:?} as in the path, or leave it out")));
     }
     let document = Value::Object(fields);
-    let object = Object::of(&document, String::new())?;
-    object.only(&SLO_KEYS)?;
+    let object = DocumentMapping::from_value(&document, String::new())?;
+    object.deny_unknown_keys(&SLO_KEYS)?;
     let slo = object.slo(None)?;
     Ok((slo, document))
 }
@@ -57,43 +57,46 @@ pub(crate) const SLO_KEYS: [&str; 10] = [
     "requests_min",
 ];
 
-pub(crate) fn checked_window(window: Duration, place: &str) -> Result<Duration, Error> {
+pub(crate) fn checked_window(window: Duration, place: &str) -> Result<Duration, SloError> {
     let minutes = window.as_secs() / 60;
     match (1..=u64::from(MINUTES_MAX)).contains(&minutes) {
         true => Ok(window),
-        false => Err(Error::new(place, "use a duration from 1m to 90d")),
+        false => Err(SloError::new(place, "use a duration from 1m to 90d")),
     }
 }
 
 /// A mapping with its place in the document.
-pub(crate) struct Object<'a> {
+pub(crate) struct DocumentMapping<'a> {
     place: String,
     pub(crate) fields: &'a Map<String, Value>,
 }
 
-impl<'a> Object<'a> {
-    pub(crate) fn of(value: &'a Value, place: String) -> Result<Object<'a>, Error> {
+impl<'a> DocumentMapping<'a> {
+    pub(crate) fn from_value(
+        value: &'a Value,
+        place: String,
+    ) -> Result<DocumentMapping<'a>, SloError> {
         match value.as_object() {
-            Some(fields) => Ok(Object { place, fields }),
-            None => Err(Error::new(place, "use a mapping, such as `name: checkout`")),
+            Some(fields) => Ok(DocumentMapping { place, fields }),
+            None => Err(SloError::new(place, "use a mapping, such as `name: checkout`")),
         }
     }
 
     /// The SLO that it describes.
-    pub(crate) fn slo(&self, tenant: Option<String>) -> Result<Slo, Error> {
-        let name = self.needed("name")?;
+    pub(crate) fn slo(&self, tenant: Option<String>) -> Result<Slo, SloError> {
+        let name = self.required_text("name")?;
         let service = self.text("service")?;
         let filter = match (self.text("filter")?, &service) {
             (Some(filter), _) => filter,
             (None, Some(service)) => {
                 let (namespace, operation) = (self.text("namespace")?, self.text("operation")?);
-                of_service(service, namespace.as_deref(), operation.as_deref())
+                service_filter(service, namespace.as_deref(), operation.as_deref())
             }
             (None, None) => return Err(self.error("service", "give a service or a filter")),
         };
-        let total = Selection::parse(&filter).map_err(|error| self.error("filter", error))?;
+        let total = RequestFilter::parse(&filter).map_err(|error| self.error("filter", error))?;
         let limit = self.duration("faster_than")?;
-        let good = good_of(&total, limit).map_err(|error| self.error("filter", error))?;
+        let good = good_filter(&total, limit).map_err(|error| self.error("filter", error))?;
         let window = self.window("window")?.unwrap_or(WINDOW);
         let (target, note) = self.target("target", TargetUnit::PercentOrRatio)?;
         Ok(Slo {
@@ -103,7 +106,7 @@ impl<'a> Object<'a> {
             total,
             good,
             target,
-            window: checked_window(window, &self.place("window"))?,
+            window: checked_window(window, &self.key_path("window"))?,
             requests_min: match self.text("requests_min")? {
                 None => REQUESTS_MIN,
                 Some(text) => text.trim().replace('_', "").parse().map_err(|_| {
@@ -116,22 +119,22 @@ impl<'a> Object<'a> {
     }
 
     /// The mapping under a key.
-    pub(crate) fn object(&self, key: &str) -> Result<Object<'a>, Error> {
+    pub(crate) fn object(&self, key: &str) -> Result<DocumentMapping<'a>, SloError> {
         match self.fields.get(key) {
-            Some(value) => Object::of(value, self.place(key)),
+            Some(value) => DocumentMapping::from_value(value, self.key_path(key)),
             None => Err(self.error(key, "missing")),
         }
     }
 
-    pub(crate) fn place(&self, key: &str) -> String {
+    pub(crate) fn key_path(&self, key: &str) -> String {
         if self.place.is_empty() { key.to_owned() } else { format!("{}.{key}", self.place) }
     }
 
-    pub(crate) fn error(&self, key: &str, message: impl Into<String>) -> Error {
-        Error::new(self.place(key), message)
+    pub(crate) fn error(&self, key: &str, message: impl Into<String>) -> SloError {
+        SloError::new(self.key_path(key), message)
     }
 
-    pub(crate) fn only(&self, known: &[&str]) -> Result<(), Error> {
+    pub(crate) fn deny_unknown_keys(&self, known: &[&str]) -> Result<(), SloError> {
         match self.fields.keys().find(|key| !known.contains(&key.as_str())) {
             None => Ok(()),
             Some(key) => Err(self.error(key, format!("unknown key; use {}", known.join(", ")))),
@@ -144,7 +147,7 @@ impl<'a> Object<'a> {
     }
 
     /// A scalar as text.
-    pub(crate) fn text(&self, key: &str) -> Result<Option<String>, Error> {
+    pub(crate) fn text(&self, key: &str) -> Result<Option<String>, SloError> {
         match self.fields.get(key) {
             None | Some(Value::Null) => Ok(None),
             Some(Value::String(text)) => Ok(Some(text.clone())),
@@ -153,7 +156,7 @@ impl<'a> Object<'a> {
         }
     }
 
-    pub(crate) fn needed(&self, key: &str) -> Result<String, Error> {
+    pub(crate) fn required_text(&self, key: &str) -> Result<String, SloError> {
         let text = self.text(key)?.filter(|text| !text.trim().is_empty());
         text.ok_or_else(|| self.error(key, "missing"))
     }
@@ -163,17 +166,17 @@ impl<'a> Object<'a> {
         &self,
         key: &str,
         unit: TargetUnit,
-    ) -> Result<(f64, Option<String>), Error> {
-        parse_target(&self.needed(key)?, unit).map_err(|message| self.error(key, message))
+    ) -> Result<(f64, Option<String>), SloError> {
+        parse_target(&self.required_text(key)?, unit).map_err(|message| self.error(key, message))
     }
 
-    fn duration(&self, key: &str) -> Result<Option<Duration>, Error> {
+    fn duration(&self, key: &str) -> Result<Option<Duration>, SloError> {
         let duration = self.text(key)?.map(|text| parse_duration(&text)).transpose();
         duration.map_err(|error| self.error(key, error.to_string()))
     }
 
     /// A duration, which may also be in months or quarters.
-    pub(crate) fn window(&self, key: &str) -> Result<Option<Duration>, Error> {
+    pub(crate) fn window(&self, key: &str) -> Result<Option<Duration>, SloError> {
         let text = self.text(key)?.unwrap_or_default();
         let days = CALENDAR_UNITS.iter().find_map(|(unit, days)| {
             text.trim()

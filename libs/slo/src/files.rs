@@ -6,9 +6,9 @@ use clew_model::TenantId;
 use serde_json::Value;
 
 use crate::definition::Slo;
-use crate::document::{Object, SLO_KEYS};
-use crate::error::Error;
-use crate::openslo::{self, Definitions, Rejection};
+use crate::document::{DocumentMapping, SLO_KEYS};
+use crate::error::SloError;
+use crate::openslo::{self, OpenSloDefinitions, OpenSloRejection};
 
 /// Maximum number of SLOs in a file.
 const SLOS_MAX: usize = 1_000;
@@ -19,14 +19,14 @@ pub struct SloFile {
     /// The SLOs that can be used.
     pub slos: Vec<Slo>,
     /// Mistakes, each of which costs an SLO or a document.
-    pub errors: Vec<Diagnostic>,
+    pub errors: Vec<SloFileDiagnostic>,
     /// Documents that are valid, but were skipped.
-    pub warnings: Vec<Diagnostic>,
+    pub warnings: Vec<SloFileDiagnostic>,
 }
 
 /// A message for the author of a file.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Diagnostic {
+pub struct SloFileDiagnostic {
     /// The only tenant that it concerns, if that is known.
     pub tenant: Option<String>,
     /// The place in the file, and what is the matter.
@@ -36,7 +36,7 @@ pub struct Diagnostic {
 /// Reads files, each given as the values of its YAML documents. OpenSLO documents may refer to
 /// those in other files. With `multitenancy`, each SLO needs a tenant.
 pub fn read_files(files: &[Vec<Value>], multitenancy: bool) -> Vec<SloFile> {
-    let definitions = Definitions::new(files);
+    let definitions = OpenSloDefinitions::new(files);
     let mut names = HashSet::new();
     let read = |(file, documents): (usize, &Vec<Value>)| {
         let mut reader = FileReader { multitenancy, names: &mut names, read: SloFile::default() };
@@ -72,12 +72,12 @@ struct FileReader<'a> {
 
 impl FileReader<'_> {
     /// Adds a document in Clew's own format.
-    fn add_own(&mut self, document: &Value, place: &str) -> Result<(), Error> {
+    fn add_own(&mut self, document: &Value, place: &str) -> Result<(), SloError> {
         if !document.is_object() {
-            return Err(Error::new("the document", "use a mapping with the list `slos`"));
+            return Err(SloError::new("the document", "use a mapping with the list `slos`"));
         }
-        let document = Object::of(document, String::new())?;
-        document.only(&["tenant", "slos"])?;
+        let document = DocumentMapping::from_value(document, String::new())?;
+        document.deny_unknown_keys(&["tenant", "slos"])?;
         let default_tenant = document.text("tenant")?;
         let list = match document.fields.get("slos") {
             Some(Value::Array(list)) => list.as_slice(),
@@ -87,12 +87,13 @@ impl FileReader<'_> {
         };
         for (at, value) in list.iter().enumerate() {
             let mut tenant = default_tenant.clone();
-            let added = Object::of(value, format!("slos[{at}]")).and_then(|entry| {
-                tenant = entry.text("tenant")?.or(tenant.take());
-                entry.only(&[["tenant"].as_slice(), &SLO_KEYS].concat())?;
-                let advice = "set it here, or for the whole file next to `slos`";
-                self.add(entry.slo(tenant.clone())?, &entry.place("tenant"), advice)
-            });
+            let added =
+                DocumentMapping::from_value(value, format!("slos[{at}]")).and_then(|entry| {
+                    tenant = entry.text("tenant")?.or(tenant.take());
+                    entry.deny_unknown_keys(&[["tenant"].as_slice(), &SLO_KEYS].concat())?;
+                    let advice = "set it here, or for the whole file next to `slos`";
+                    self.add(entry.slo(tenant.clone())?, &entry.key_path("tenant"), advice)
+                });
             if let Err(error) = added {
                 self.read.errors.push(diagnostic(place, tenant, &error));
             }
@@ -104,14 +105,14 @@ impl FileReader<'_> {
         &mut self,
         document: &Value,
         place: &str,
-        definitions: &Definitions<'_>,
+        definitions: &OpenSloDefinitions<'_>,
         file: usize,
     ) {
         let place = match (document["kind"].as_str(), document["metadata"]["name"].as_str()) {
             (Some(kind), Some(name)) => format!("{kind} {name}: "),
             _ => place.to_owned(),
         };
-        let tenant = openslo::tenant_of(document);
+        let tenant = openslo::document_tenant(document);
         match openslo::read(document, definitions, file) {
             Ok(slos) => {
                 for slo in slos {
@@ -122,32 +123,32 @@ impl FileReader<'_> {
                     }
                 }
             }
-            Err(Rejection::Invalid(error)) => {
+            Err(OpenSloRejection::Invalid(error)) => {
                 self.read.errors.push(diagnostic(&place, tenant, &error));
             }
-            Err(Rejection::Unsupported(error)) => {
+            Err(OpenSloRejection::Unsupported(error)) => {
                 self.read.warnings.push(diagnostic(&format!("skipped {place}"), tenant, &error));
             }
         }
     }
 
-    fn add(&mut self, slo: Slo, tenant_key: &str, advice: &str) -> Result<(), Error> {
+    fn add(&mut self, slo: Slo, tenant_key: &str, advice: &str) -> Result<(), SloError> {
         match slo.tenant.as_deref().map(TenantId::parse) {
             None if self.multitenancy => {
                 let message = format!("{:?} needs a tenant with multitenancy: {advice}", slo.name);
-                return Err(Error::new(tenant_key, message));
+                return Err(SloError::new(tenant_key, message));
             }
             Some(Err(error)) if self.multitenancy => {
-                return Err(Error::new(tenant_key, error.to_string()));
+                return Err(SloError::new(tenant_key, error.to_string()));
             }
             _ => {}
         }
         if self.read.slos.len() >= SLOS_MAX {
-            return Err(Error::new(slo.name, format!("a file can have {SLOS_MAX} SLOs")));
+            return Err(SloError::new(slo.name, format!("a file can have {SLOS_MAX} SLOs")));
         }
         if !self.names.insert((slo.tenant.clone(), slo.service.clone(), slo.name.clone())) {
             let message = format!("the service {:?} has several SLOs with this name", slo.service);
-            return Err(Error::new(slo.name, message));
+            return Err(SloError::new(slo.name, message));
         }
         self.read.slos.push(slo);
         Ok(())
@@ -155,9 +156,9 @@ impl FileReader<'_> {
 }
 
 /// Nobody can ask as a tenant with an invalid name, so a message for one is for all.
-fn diagnostic(place: &str, tenant: Option<String>, error: &Error) -> Diagnostic {
+fn diagnostic(place: &str, tenant: Option<String>, error: &SloError) -> SloFileDiagnostic {
     let tenant = tenant.filter(|name| TenantId::parse(name).is_ok());
-    Diagnostic { tenant, message: format!("{place}{error}") }
+    SloFileDiagnostic { tenant, message: format!("{place}{error}") }
 }
 
 /// The SLOs of one file, or its first error.

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 
-use clew_rollup::{Figures, Minute, Rollup, Series};
+use clew_rollup::{Minute, Rollup, RollupSeries, SeriesStats};
 
 use crate::definition::Slo;
 
@@ -33,21 +33,21 @@ const STEPS_MAX: u32 = 240;
 
 /// Requests that were good, and all of them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Outcome {
+pub struct RequestCounts {
     /// Good requests.
     pub good: u64,
     /// All requests.
     pub total: u64,
 }
 
-impl Outcome {
+impl RequestCounts {
     /// The share of requests that were not good; nothing without requests.
     pub fn error_ratio(self) -> Option<f64> {
         let bad = self.total.saturating_sub(self.good);
         (self.total > 0).then(|| bad as f64 / self.total as f64)
     }
 
-    fn add(&mut self, other: Outcome) {
+    fn add(&mut self, other: RequestCounts) {
         self.good = self.good.saturating_add(other.good);
         self.total = self.total.saturating_add(other.total);
     }
@@ -55,7 +55,7 @@ impl Outcome {
 
 /// Minutes that have to be counted.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Part {
+pub struct MinuteRange {
     /// The first minute.
     pub start: Minute,
     /// The minute after the last one.
@@ -66,36 +66,36 @@ pub struct Part {
 
 /// A rollup, series by series: whether a series concerns an SLO is found out only once.
 #[derive(Debug)]
-pub struct BySeries<'a>(HashMap<&'a Series, Vec<(Minute, &'a Figures)>>);
+pub struct RollupBySeries<'a>(HashMap<&'a RollupSeries, Vec<(Minute, &'a SeriesStats)>>);
 
-impl<'a> BySeries<'a> {
+impl<'a> RollupBySeries<'a> {
     /// What there is in `rollup`.
-    pub fn of(rollup: &'a Rollup) -> BySeries<'a> {
-        let mut all: HashMap<&Series, Vec<(Minute, &Figures)>> = HashMap::new();
+    pub fn from_rollup(rollup: &'a Rollup) -> RollupBySeries<'a> {
+        let mut all: HashMap<&RollupSeries, Vec<(Minute, &SeriesStats)>> = HashMap::new();
         for (minute, series) in rollup.minutes() {
-            for (series, figures) in series {
-                all.entry(series).or_default().push((minute, figures));
+            for (series, stats) in series {
+                all.entry(series).or_default().push((minute, stats));
             }
         }
-        BySeries(all)
+        RollupBySeries(all)
     }
 }
 
 /// See the [module](self).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct History {
+pub struct SloHistory {
     /// What happened in each step, by its first minute, for each of [`LEVELS`].
-    pub(crate) steps: [BTreeMap<Minute, Outcome>; LEVELS.len()],
+    pub(crate) steps: [BTreeMap<Minute, RequestCounts>; LEVELS.len()],
     /// The minute at which it ends; 0 if nothing was read yet.
     pub(crate) until: Minute,
     /// When all steps of the first level were read.
     pub(crate) read_at: Minute,
 }
 
-impl History {
+impl SloHistory {
     /// Goes on until the beginning of a minute. Every part that this returns has to be
-    /// [counted](History::count) then.
-    pub fn advance(&mut self, slo: &Slo, until: Minute) -> Vec<Part> {
+    /// [counted](SloHistory::count) then.
+    pub fn advance(&mut self, slo: &Slo, until: Minute) -> Vec<MinuteRange> {
         // Another caller may have looked at the clock a little earlier.
         let until =
             if self.until.saturating_sub(until) <= 1 { until.max(self.until) } else { until };
@@ -109,7 +109,7 @@ impl History {
             let from = if is_due { levels[0].start } else { recent };
             divide(from..until, 1, &mut parts);
         } else {
-            *self = History::default();
+            *self = SloHistory::default();
             for (range, (step, _)) in levels.iter().zip(LEVELS) {
                 divide(range.clone(), step, &mut parts);
             }
@@ -125,11 +125,11 @@ impl History {
     }
 
     /// Counts the rollup of a part.
-    pub fn count(&mut self, slo: &Slo, part: &Part, rollup: &BySeries<'_>) {
+    pub fn count(&mut self, slo: &Slo, part: &MinuteRange, rollup: &RollupBySeries<'_>) {
         let Some(level) = LEVELS.iter().position(|(step, _)| *step == part.step) else { return };
         for (series, minutes) in rollup.0.iter().filter(|(series, _)| slo.concerns(series)) {
-            for (minute, figures) in minutes {
-                let here = slo.count(series, figures);
+            for (minute, stats) in minutes {
+                let here = slo.count(series, stats);
                 if here.total > 0 {
                     self.steps[level].entry(*minute).or_default().add(here);
                 }
@@ -150,9 +150,9 @@ impl History {
     }
 
     /// The requests of the last minutes. A window that begins within a step has all of it.
-    pub fn last(&self, minutes: u32) -> Outcome {
+    pub fn last(&self, minutes: u32) -> RequestCounts {
         let from = self.until.saturating_sub(minutes);
-        let mut sum = Outcome::default();
+        let mut sum = RequestCounts::default();
         for (steps, (length, _)) in self.steps.iter().zip(LEVELS) {
             let within = steps.range((from + 1).saturating_sub(length)..);
             within.for_each(|(_, outcome)| sum.add(*outcome));
@@ -161,7 +161,7 @@ impl History {
     }
 
     /// The first minute, the length and the requests of every step that has any.
-    pub fn steps(&self) -> impl Iterator<Item = (Minute, u32, Outcome)> {
+    pub fn steps(&self) -> impl Iterator<Item = (Minute, u32, RequestCounts)> {
         self.steps.iter().zip(LEVELS).flat_map(|(steps, (length, _))| {
             steps.iter().map(move |(minute, outcome)| (*minute, length, *outcome))
         })
@@ -192,18 +192,18 @@ pub(crate) fn levels(window: u32, until: Minute) -> [Range<Minute>; LEVELS.len()
 }
 
 /// Adds `range` in parts of a bounded number of steps.
-fn divide(range: Range<Minute>, step: u32, parts: &mut Vec<Part>) {
+fn divide(range: Range<Minute>, step: u32, parts: &mut Vec<MinuteRange>) {
     let length = step * STEPS_MAX;
     let starts = range.clone().step_by(length as usize);
     parts.extend(starts.map(|start| {
         let end = start.saturating_add(length).min(range.end);
-        Part { start, end, step }
+        MinuteRange { start, end, step }
     }));
 }
 
 #[cfg(test)]
 mod tests {
-    use clew_rollup::{Series, Service};
+    use clew_rollup::{RollupSeries, ServiceIdentity};
     use serde_json::json;
 
     use super::*;
@@ -217,24 +217,24 @@ mod tests {
     }
 
     /// What a querier answers.
-    fn rollup(traffic: &Traffic, part: &Part) -> Rollup {
+    fn rollup(traffic: &Traffic, part: &MinuteRange) -> Rollup {
         let mut rollup = Rollup::default();
         for (minute, (total, bad)) in traffic.range(part.start..part.end) {
             for (status, count) in [(0, total - bad), (2, *bad)] {
-                let service = Service { name: "shop".into(), namespace: "".into() };
-                let series = Series::Operation { service, name: "x".into(), kind: 2, status };
-                let figures = rollup.figures(minute - minute % part.step, &series);
-                (0..count).for_each(|_| figures.count(1_000, status == 2, 0));
+                let service = ServiceIdentity { name: "shop".into(), namespace: "".into() };
+                let series = RollupSeries::Operation { service, name: "x".into(), kind: 2, status };
+                let stats = rollup.stats_mut(minute - minute % part.step, &series);
+                (0..count).for_each(|_| stats.count(1_000, status == 2, 0));
             }
         }
         rollup
     }
 
-    fn look(history: &mut History, traffic: &Traffic, until: Minute) -> Vec<Part> {
+    fn look(history: &mut SloHistory, traffic: &Traffic, until: Minute) -> Vec<MinuteRange> {
         let slo = slo();
         let parts = history.advance(&slo, until);
         for part in &parts {
-            history.count(&slo, part, &BySeries::of(&rollup(traffic, part)));
+            history.count(&slo, part, &RollupBySeries::from_rollup(&rollup(traffic, part)));
         }
         parts
     }
@@ -244,10 +244,10 @@ mod tests {
         let first = 20_000 * 60 + 17;
         let requests = |at: u32| (u64::from(at % 7), u64::from(at % 7 / 5));
         let traffic: Traffic = (0..3_000).map(|at| (first - 2_500 + at, requests(at))).collect();
-        let mut history = History::default();
+        let mut history = SloHistory::default();
         for after in [0, 1, 1, 14, 59, 61, 200, 359, 499] {
             look(&mut history, &traffic, first + after);
-            let mut new = History::default();
+            let mut new = SloHistory::default();
             look(&mut new, &traffic, first + after);
             assert_eq!(history.steps, new.steps, "after {after} minutes");
         }
@@ -263,18 +263,19 @@ mod tests {
 
     #[test]
     fn little_is_read_again() {
-        let (mut history, mut traffic) = (History::default(), Traffic::new());
+        let (mut history, mut traffic) = (SloHistory::default(), Traffic::new());
         let now = 29_000_000;
-        let read = |parts: Vec<Part>| parts.iter().map(|part| part.end - part.start).sum::<u32>();
+        let read =
+            |parts: Vec<MinuteRange>| parts.iter().map(|part| part.end - part.start).sum::<u32>();
         assert!(read(look(&mut history, &traffic, now)) >= 30 * DAY);
         assert_eq!(read(look(&mut history, &traffic, now + 1)), ARRIVING + 1);
         assert_eq!(history.since(), None);
         // Spans arrive late: soon in one case, much later in the other.
         traffic.extend([(now - 10, (3, 1)), (now - 100, (5, 0))]);
         look(&mut history, &traffic, now + 2);
-        assert_eq!(history.last(360), Outcome { good: 2, total: 3 });
+        assert_eq!(history.last(360), RequestCounts { good: 2, total: 3 });
         look(&mut history, &traffic, now + 60);
-        assert_eq!(history.last(360), Outcome { good: 7, total: 8 });
+        assert_eq!(history.last(360), RequestCounts { good: 7, total: 8 });
         assert_eq!(history.since(), Some(now - 100));
         // A clock that was wrong for a while.
         assert!(read(look(&mut history, &traffic, now - 5_000)) >= 30 * DAY);

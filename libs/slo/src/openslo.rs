@@ -7,11 +7,11 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::definition::Slo;
-use crate::document::{Object, REQUESTS_MIN, WINDOW, WINDOW_MAX, checked_window};
-use crate::error::Error;
+use crate::document::{DocumentMapping, REQUESTS_MIN, WINDOW, WINDOW_MAX, checked_window};
+use crate::error::SloError;
 use crate::files::objects_in;
-use crate::selection::Selection;
-use crate::target::{TargetUnit, percent_of};
+use crate::selection::RequestFilter;
+use crate::target::{TargetUnit, to_percent};
 
 const VERSION: &str = "openslo/v1";
 
@@ -20,23 +20,23 @@ const OTHER_KINDS: [&str; 6] =
     ["SLI", "DataSource", "Service", "AlertPolicy", "AlertCondition", "AlertNotificationTarget"];
 
 /// Why a document gives no SLO.
-pub(crate) enum Rejection {
-    Invalid(Error),
+pub(crate) enum OpenSloRejection {
+    Invalid(SloError),
     /// It may be valid, but is not for Clew.
-    Unsupported(Error),
+    Unsupported(SloError),
 }
 
-impl From<Error> for Rejection {
-    fn from(error: Error) -> Rejection {
-        Rejection::Invalid(error)
+impl From<SloError> for OpenSloRejection {
+    fn from(error: SloError) -> OpenSloRejection {
+        OpenSloRejection::Invalid(error)
     }
 }
 
 /// The documents of all files by kind and name, each with the number of its file.
-pub(crate) struct Definitions<'a>(HashMap<(String, String), Vec<(usize, &'a Value)>>);
+pub(crate) struct OpenSloDefinitions<'a>(HashMap<(String, String), Vec<(usize, &'a Value)>>);
 
-impl<'a> Definitions<'a> {
-    pub(crate) fn new(files: &'a [Vec<Value>]) -> Definitions<'a> {
+impl<'a> OpenSloDefinitions<'a> {
+    pub(crate) fn new(files: &'a [Vec<Value>]) -> OpenSloDefinitions<'a> {
         let mut all: HashMap<_, Vec<_>> = HashMap::new();
         for (file, documents) in files.iter().enumerate() {
             for document in objects_in(documents) {
@@ -48,18 +48,18 @@ impl<'a> Definitions<'a> {
                 }
             }
         }
-        Definitions(all)
+        OpenSloDefinitions(all)
     }
 
     /// The `spec` of the document that the value of `key` names. One in the same file is preferred.
     fn resolve(
         &self,
-        from: &Object<'_>,
+        from: &DocumentMapping<'_>,
         key: &str,
         kind: &str,
         file: usize,
-    ) -> Result<Object<'a>, Error> {
-        let name = from.needed(key)?;
+    ) -> Result<DocumentMapping<'a>, SloError> {
+        let name = from.required_text(key)?;
         let all = self.0.get(&(kind.to_owned(), name.clone())).map_or(&[][..], Vec::as_slice);
         let local = all.iter().find(|(of, _)| *of == file);
         let Some((_, found)) = local.or(all.first()) else {
@@ -70,12 +70,12 @@ impl<'a> Definitions<'a> {
                 from.error(key, format!("other files define the {kind} {name:?} differently"))
             );
         }
-        Object::of(&found["spec"], format!("{kind} {name}: spec"))
+        DocumentMapping::from_value(&found["spec"], format!("{kind} {name}: spec"))
     }
 }
 
 /// The tenant in the metadata of a document. A label may be a list.
-pub(crate) fn tenant_of(document: &Value) -> Option<String> {
+pub(crate) fn document_tenant(document: &Value) -> Option<String> {
     let metadata = &document["metadata"];
     let label = match &metadata["labels"]["tenant"] {
         Value::Array(list) if list.len() == 1 => &list[0],
@@ -87,20 +87,21 @@ pub(crate) fn tenant_of(document: &Value) -> Option<String> {
 /// The SLOs of one document in the file with the number `file`.
 pub(crate) fn read(
     value: &Value,
-    definitions: &Definitions<'_>,
+    definitions: &OpenSloDefinitions<'_>,
     file: usize,
-) -> Result<Vec<Slo>, Rejection> {
-    let document = Object::of(value, String::new())?;
-    if !document.needed("apiVersion")?.eq_ignore_ascii_case(VERSION) {
+) -> Result<Vec<Slo>, OpenSloRejection> {
+    let document = DocumentMapping::from_value(value, String::new())?;
+    if !document.required_text("apiVersion")?.eq_ignore_ascii_case(VERSION) {
         return Err(unsupported(&document, "apiVersion", &format!("Clew reads only {VERSION}")));
     }
-    match document.needed("kind")?.as_str() {
+    match document.required_text("kind")?.as_str() {
         kind if kind.eq_ignore_ascii_case("SLO") => {}
         kind if OTHER_KINDS.contains(&kind) => return Ok(Vec::new()),
         _ => return Err(unsupported(&document, "kind", "not a kind of OpenSLO")),
     }
     let spec = document.object("spec")?;
-    let indicator_in = |object: &Object<'_>| Indicator::read(object, definitions, file);
+    let indicator_in =
+        |object: &DocumentMapping<'_>| OpenSloIndicator::read(object, definitions, file);
     // This comes first, so that SLOs for other tools are skipped whatever else they contain.
     let shared = indicator_in(&spec)?;
     let method = spec.text("budgetingMethod")?;
@@ -108,21 +109,22 @@ pub(crate) fn read(
         let message = format!("{method} is not supported; use Occurrences");
         return Err(unsupported(&spec, "budgetingMethod", &message));
     }
-    let name = document.object("metadata")?.needed("name")?;
+    let name = document.object("metadata")?.required_text("name")?;
     let objectives = list(&spec, "objectives");
     if objectives.is_empty() {
         return Err(spec.error("objectives", "use a list with at least one entry").into());
     }
     let mut slos = Vec::new();
     for (at, objective) in objectives.iter().enumerate() {
-        let objective = Object::of(objective, spec.place(&format!("objectives[{at}]")))?;
+        let objective =
+            DocumentMapping::from_value(objective, spec.key_path(&format!("objectives[{at}]")))?;
         let own = indicator_in(&objective)?;
         let (window, mut notes) = window(&spec)?;
         if own.is_some() && objectives.len() > 1 {
             notes.push("the objectives of a composite SLO are evaluated one by one".to_owned());
         }
         let indicator = own.or_else(|| shared.clone());
-        let Indicator { total, good, tenant } =
+        let OpenSloIndicator { total, good, tenant } =
             indicator.ok_or_else(|| spec.error("indicator", "missing"))?;
         let (target, note) = match objective.text("targetPercent")? {
             Some(_) => objective.target("targetPercent", TargetUnit::Percent)?,
@@ -132,9 +134,9 @@ pub(crate) fn read(
         let suffix = objective.text("displayName")?.filter(|_| objectives.len() > 1);
         slos.push(Slo {
             name: suffix.map_or_else(|| name.clone(), |suffix| format!("{name}-{suffix}")),
-            service: spec.needed("service")?,
+            service: spec.required_text("service")?,
             description: spec.text("description")?.unwrap_or_default(),
-            tenant: tenant_of(value).or(tenant),
+            tenant: document_tenant(value).or(tenant),
             total,
             good,
             target,
@@ -144,7 +146,7 @@ pub(crate) fn read(
         });
     }
     // The target comes before the position, because it stays if the objectives are reordered.
-    disambiguate(&mut slos, |_, slo| percent_of(slo.target).to_string());
+    disambiguate(&mut slos, |_, slo| to_percent(slo.target).to_string());
     disambiguate(&mut slos, |at, _| (at + 1).to_string());
     Ok(slos)
 }
@@ -158,12 +160,12 @@ fn disambiguate(slos: &mut [Slo], suffix: impl Fn(usize, &Slo) -> String) {
     }
 }
 
-fn unsupported(object: &Object<'_>, key: &str, message: &str) -> Rejection {
-    Rejection::Unsupported(object.error(key, message))
+fn unsupported(object: &DocumentMapping<'_>, key: &str, message: &str) -> OpenSloRejection {
+    OpenSloRejection::Unsupported(object.error(key, message))
 }
 
 /// The entries under a key. A single one may lack its dash.
-fn list<'a>(object: &Object<'a>, key: &str) -> &'a [Value] {
+fn list<'a>(object: &DocumentMapping<'a>, key: &str) -> &'a [Value] {
     match object.fields.get(key) {
         None | Some(Value::Null) => &[],
         Some(Value::Array(list)) => list,
@@ -173,9 +175,9 @@ fn list<'a>(object: &Object<'a>, key: &str) -> &'a [Value] {
 
 /// The rolling window that comes closest, and how it differs from what was asked for. Alerts do not
 /// depend on it.
-fn window(spec: &Object<'_>) -> Result<(Duration, Vec<String>), Error> {
+fn window(spec: &DocumentMapping<'_>) -> Result<(Duration, Vec<String>), SloError> {
     let Some(window) = list(spec, "timeWindow").first() else { return Ok((WINDOW, Vec::new())) };
-    let window = Object::of(window, spec.place("timeWindow[0]"))?;
+    let window = DocumentMapping::from_value(window, spec.key_path("timeWindow[0]"))?;
     let duration = window.window("duration")?.ok_or_else(|| window.error("duration", "missing"))?;
     let mut notes = Vec::new();
     let is_calendar = match window.text("isRolling")? {
@@ -188,28 +190,28 @@ fn window(spec: &Object<'_>) -> Result<(Duration, Vec<String>), Error> {
         notes.push(note.to_owned());
     }
     if duration > WINDOW_MAX {
-        let text = window.needed("duration")?;
+        let text = window.required_text("duration")?;
         notes.push(format!("the window of {text} is shortened to 90 days, the longest possible"));
     }
-    Ok((checked_window(duration.min(WINDOW_MAX), &window.place("duration"))?, notes))
+    Ok((checked_window(duration.min(WINDOW_MAX), &window.key_path("duration"))?, notes))
 }
 
 /// What counts, and what of it is good.
 #[derive(Clone)]
-struct Indicator {
-    total: Selection,
-    good: Selection,
+struct OpenSloIndicator {
+    total: RequestFilter,
+    good: RequestFilter,
     /// The tenant of its data source.
     tenant: Option<String>,
 }
 
-impl Indicator {
+impl OpenSloIndicator {
     /// The indicator that an SLO or an objective contains or refers to, if any.
     fn read(
-        owner: &Object<'_>,
-        definitions: &Definitions<'_>,
+        owner: &DocumentMapping<'_>,
+        definitions: &OpenSloDefinitions<'_>,
         file: usize,
-    ) -> Result<Option<Indicator>, Rejection> {
+    ) -> Result<Option<OpenSloIndicator>, OpenSloRejection> {
         let sli = match (owner.has("indicatorRef"), owner.has("indicator")) {
             (true, _) => definitions.resolve(owner, "indicatorRef", "SLI", file)?,
             (false, true) => owner.object("indicator")?.object("spec")?,
@@ -232,19 +234,19 @@ impl Indicator {
         }
         if key == "bad" {
             let filter = format!("{{ ({}) && !({}) }}", total.inner(), good.inner());
-            good = Selection::parse(&filter).map_err(|error| ratio.error(key, error))?;
+            good = RequestFilter::parse(&filter).map_err(|error| ratio.error(key, error))?;
         }
-        Ok(Some(Indicator { total, good, tenant: tenant.or(other_tenant) }))
+        Ok(Some(OpenSloIndicator { total, good, tenant: tenant.or(other_tenant) }))
     }
 }
 
 /// The filter of a metric, and the tenant of its source.
 fn read_query(
-    ratio: &Object<'_>,
+    ratio: &DocumentMapping<'_>,
     key: &str,
-    definitions: &Definitions<'_>,
+    definitions: &OpenSloDefinitions<'_>,
     file: usize,
-) -> Result<(Selection, Option<String>), Rejection> {
+) -> Result<(RequestFilter, Option<String>), OpenSloRejection> {
     let source = ratio.object(key)?.object("metricSource")?;
     let data_source = || definitions.resolve(&source, "metricSourceRef", "DataSource", file);
     // With a type of its own, a source does not depend on the document that it refers to.
@@ -252,7 +254,7 @@ fn read_query(
         Some(kind) => (kind, data_source().ok()),
         None if source.has("metricSourceRef") => {
             let data_source = data_source()?;
-            (data_source.needed("type")?, Some(data_source))
+            (data_source.required_text("type")?, Some(data_source))
         }
         None => return Err(source.error("type", "use clew, or give a metricSourceRef").into()),
     };
@@ -263,7 +265,7 @@ fn read_query(
     let spec = source.object("spec")?;
     let connection = data_source.and_then(|found| found.object("connectionDetails").ok());
     let tenant = connection.map(|details| details.text("tenant")).transpose()?.flatten();
-    let filter = Selection::parse(&spec.needed("query")?);
+    let filter = RequestFilter::parse(&spec.required_text("query")?);
     Ok((filter.map_err(|error| spec.error("query", error))?, spec.text("tenant")?.or(tenant)))
 }
 

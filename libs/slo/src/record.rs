@@ -5,11 +5,12 @@ mod codec;
 #[cfg(test)]
 mod tests;
 
-use clew_model::planted;
+use clew_model::inject_bug;
 use clew_rollup::Minute;
 
 use crate::history::{
-    ARRIVING, DAY, History, LEVELS, MINUTES_MAX, Outcome, Part, READ_AGAIN_AFTER, levels,
+    ARRIVING, DAY, LEVELS, MINUTES_MAX, MinuteRange, READ_AGAIN_AFTER, RequestCounts, SloHistory,
+    levels,
 };
 
 /// The clock of the node that wrote a record may be this many minutes ahead.
@@ -20,8 +21,8 @@ const STEPS_PER_MINUTE: usize = 120;
 
 /// See the [module](self).
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Record {
-    history: History,
+pub struct RecordedHistory {
+    history: SloHistory,
     /// When recording began. Earlier requests were counted from the spans that were left.
     began: Minute,
     /// How far back the past has been counted.
@@ -30,14 +31,14 @@ pub struct Record {
     is_cut: bool,
 }
 
-impl Record {
+impl RecordedHistory {
     /// A record that ends at the beginning of a minute, with nothing counted yet.
-    pub fn new(until: Minute) -> Record {
-        let history = History { until, ..History::default() };
-        Record { history, began: until.saturating_sub(1), from: until, is_cut: false }
+    pub fn new(until: Minute) -> RecordedHistory {
+        let history = SloHistory { until, ..SloHistory::default() };
+        RecordedHistory { history, began: until.saturating_sub(1), from: until, is_cut: false }
     }
 
-    pub const fn history(&self) -> &History {
+    pub const fn history(&self) -> &SloHistory {
         &self.history
     }
 
@@ -51,7 +52,7 @@ impl Record {
         (self.from > self.history.until.saturating_sub(MINUTES_MAX)).then_some(self.from)
     }
 
-    /// Whether some of the [past](Record::past) is still to be counted.
+    /// Whether some of the [past](RecordedHistory::past) is still to be counted.
     pub fn is_backfilling(&self) -> bool {
         !self.is_cut && self.uncounted_before().is_some()
     }
@@ -68,8 +69,8 @@ impl Record {
     }
 
     /// Goes on until the beginning of a minute. Returns what is new or may have got late spans,
-    /// which has to be [counted](Record::count) then.
-    pub fn advance(&mut self, until: Minute) -> Vec<Part> {
+    /// which has to be [counted](RecordedHistory::count) then.
+    pub fn advance(&mut self, until: Minute) -> Vec<MinuteRange> {
         if self.history.until.saturating_sub(until) > SKEW_MAX {
             self.turn_back(until);
         }
@@ -83,8 +84,10 @@ impl Record {
         }
         // Days are limited by their number, so that a clock that jumps ahead does not drop them.
         history.merge_old(&[minutes, hours, 0..days.end]);
-        let shortened =
-            |part: Part| Part { start: part.start.max(start - start % part.step), ..part };
+        let shortened = |part: MinuteRange| MinuteRange {
+            start: part.start.max(start - start % part.step),
+            ..part
+        };
         self.days().filter(|part| part.end > start).map(shortened).collect()
     }
 
@@ -99,35 +102,45 @@ impl Record {
     }
 
     /// All of its time in as few parts as possible, the newest first.
-    pub fn whole(&self) -> impl Iterator<Item = Part> + use<> {
+    pub fn whole(&self) -> impl Iterator<Item = MinuteRange> + use<> {
         let levels = levels(MINUTES_MAX, self.history.until).into_iter().zip(LEVELS);
-        let parts =
-            levels.map(|(range, (step, _))| Part { start: range.start, end: range.end, step });
+        let parts = levels.map(|(range, (step, _))| MinuteRange {
+            start: range.start,
+            end: range.end,
+            step,
+        });
         parts.filter(|part| part.start < part.end)
     }
 
     /// The same in parts of at most a day.
-    fn days(&self) -> impl Iterator<Item = Part> {
-        self.whole().flat_map(|Part { start, end, step }| {
+    fn days(&self) -> impl Iterator<Item = MinuteRange> {
+        self.whole().flat_map(|MinuteRange { start, end, step }| {
             let starts = (start..end).step_by(DAY as usize).rev();
-            starts.map(move |start| Part { start, end: end.min(start.saturating_add(DAY)), step })
+            starts.map(move |start| MinuteRange {
+                start,
+                end: end.min(start.saturating_add(DAY)),
+                step,
+            })
         })
     }
 
     /// The next part of the past to count.
-    pub fn past(&self) -> Option<Part> {
+    pub fn past(&self) -> Option<MinuteRange> {
         self.days().find(|part| part.start < self.from).filter(|_| self.is_backfilling())
     }
 
     /// Takes the requests in each step of a part. A step that now has fewer than before stays as it
     /// is, because its spans have expired.
-    pub fn count(&mut self, part: &Part, outcomes: impl IntoIterator<Item = Outcome>) {
+    pub fn count(&mut self, part: &MinuteRange, outcomes: impl IntoIterator<Item = RequestCounts>) {
         let Some(level) = LEVELS.iter().position(|(step, _)| *step == part.step) else { return };
         let steps = (part.start..part.end).step_by(part.step as usize).zip(outcomes);
-        for (minute, Outcome { good, total }) in steps.filter(|(_, outcome)| outcome.total > 0) {
+        for (minute, RequestCounts { good, total }) in
+            steps.filter(|(_, outcome)| outcome.total > 0)
+        {
             let known = self.history.steps[level].entry(minute).or_default();
-            if total >= known.total || planted("bug::slo_forgets") {
-                *known = Outcome { good: good.min(total), total };
+            inject_bug!("bug::slo_forgets", known.total = 0);
+            if total >= known.total {
+                *known = RequestCounts { good: good.min(total), total };
             }
         }
         let [.., days] = &mut self.history.steps;

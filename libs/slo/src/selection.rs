@@ -2,42 +2,45 @@
 
 use std::time::Duration;
 
-use clew_rollup::{Figures, Series, Service, pattern_of};
+use clew_rollup::{RollupSeries, SeriesStats, ServiceIdentity, id_pattern};
 
-use clew_traceql::{Field, Filter, Intrinsic, Kind, Scope, SpanValues, Static, Status};
+use clew_traceql::{
+    AttributeScope, Intrinsic, ScopedField, SpanFilter, SpanKind, SpanStatus, SpanValues, Static,
+};
 
 /// See the [module](self).
 #[derive(Debug, Clone)]
-pub struct Selection {
+pub struct RequestFilter {
     text: String,
-    filter: Filter,
+    filter: SpanFilter,
     by_duration: bool,
     needs_spans: bool,
 }
 
-impl PartialEq for Selection {
+impl PartialEq for RequestFilter {
     fn eq(&self, other: &Self) -> bool {
         self.text == other.text
     }
 }
 
-impl Selection {
+impl RequestFilter {
     /// Reads a filter such as `{ resource.service.name = "shop" && kind = server }`.
     ///
     /// # Errors
     /// What is wrong with it.
-    pub fn parse(text: &str) -> Result<Selection, String> {
+    pub fn parse(text: &str) -> Result<RequestFilter, String> {
         let query = clew_traceql::parse(text).map_err(|error| error.to_string())?;
         let Some(expr) = query.as_filter() else {
             return Err("use a single filter in braces, such as { kind = server }".to_owned());
         };
-        let fields: Vec<Field> = expr.fields().iter().flat_map(|field| field.fields()).collect();
+        let fields: Vec<ScopedField> =
+            expr.fields().iter().flat_map(|field| field.fields()).collect();
         let needs_spans = !fields.iter().all(is_known)
             || expr.fields().iter().any(|field| field.fields().is_empty());
-        let by_duration = fields.contains(&Field::Intrinsic(Intrinsic::Duration));
-        Ok(Selection {
+        let by_duration = fields.contains(&ScopedField::Intrinsic(Intrinsic::Duration));
+        Ok(RequestFilter {
             text: query.to_string(),
-            filter: Filter::new(expr),
+            filter: SpanFilter::new(expr),
             by_duration,
             needs_spans,
         })
@@ -63,39 +66,39 @@ impl Selection {
     }
 
     /// Whether spans of a series may be selected.
-    pub(crate) fn concerns(&self, series: &Series) -> bool {
+    pub(crate) fn concerns(&self, series: &RollupSeries) -> bool {
         match self.by_duration {
-            true => matches!(series, Series::Operation { .. }),
+            true => matches!(series, RollupSeries::Operation { .. }),
             false => self.selects(series, 0),
         }
     }
 
     /// How many spans of a series are selected.
-    pub(crate) fn count(&self, series: &Series, figures: &Figures) -> u64 {
+    pub(crate) fn count(&self, series: &RollupSeries, stats: &SeriesStats) -> u64 {
         if !self.by_duration {
-            return if self.selects(series, 0) { figures.count } else { 0 };
+            return if self.selects(series, 0) { stats.count } else { 0 };
         }
         let is_selected =
             |(low, high, _): &(u64, u64, u64)| self.selects(series, low + (high - low) / 2);
-        figures.durations.buckets().filter(is_selected).map(|(_, _, count)| count).sum()
+        stats.durations.buckets().filter(is_selected).map(|(_, _, count)| count).sum()
     }
 
     /// Whether a span of a series that takes `nanos` is selected.
-    fn selects(&self, series: &Series, nanos: u64) -> bool {
-        let Series::Operation { service, name, kind, status } = series else { return false };
-        let span = Known { service, name, kind: *kind, status: *status, nanos };
+    fn selects(&self, series: &RollupSeries, nanos: u64) -> bool {
+        let RollupSeries::Operation { service, name, kind, status } = series else { return false };
+        let span = RollupSpanValues { service, name, kind: *kind, status: *status, nanos };
         // What cannot be evaluated does not match, as in a search.
         self.filter.matches(&span).unwrap_or(false)
     }
 }
 
-fn is_known(field: &Field) -> bool {
+fn is_known(field: &ScopedField) -> bool {
     match field {
-        Field::Attribute(Scope::Resource, name) => {
+        ScopedField::Attribute(AttributeScope::Resource, name) => {
             matches!(&**name, "service.name" | "service.namespace")
         }
-        Field::Attribute(..) => false,
-        Field::Intrinsic(intrinsic) => matches!(
+        ScopedField::Attribute(..) => false,
+        ScopedField::Intrinsic(intrinsic) => matches!(
             intrinsic,
             Intrinsic::Name | Intrinsic::Kind | Intrinsic::Status | Intrinsic::Duration
         ),
@@ -103,19 +106,19 @@ fn is_known(field: &Field) -> bool {
 }
 
 /// What a rollup knows of a span.
-struct Known<'a> {
-    service: &'a Service,
+struct RollupSpanValues<'a> {
+    service: &'a ServiceIdentity,
     name: &'a std::sync::Arc<str>,
     kind: u8,
     status: u8,
     nanos: u64,
 }
 
-impl SpanValues for Known<'_> {
-    fn attribute(&self, scope: Scope, name: &str) -> Option<Static> {
+impl SpanValues for RollupSpanValues<'_> {
+    fn attribute(&self, scope: AttributeScope, name: &str) -> Option<Static> {
         let text = match (scope, name) {
-            (Scope::Resource, "service.name") => &self.service.name,
-            (Scope::Resource, "service.namespace") => &self.service.namespace,
+            (AttributeScope::Resource, "service.name") => &self.service.name,
+            (AttributeScope::Resource, "service.namespace") => &self.service.namespace,
             _ => return None,
         };
         (!text.is_empty()).then(|| Static::String(std::sync::Arc::clone(text)))
@@ -125,17 +128,17 @@ impl SpanValues for Known<'_> {
         Some(match intrinsic {
             Intrinsic::Name => Static::String(std::sync::Arc::clone(self.name)),
             Intrinsic::Kind => Static::Kind(match self.kind {
-                1 => Kind::Internal,
-                2 => Kind::Server,
-                3 => Kind::Client,
-                4 => Kind::Producer,
-                5 => Kind::Consumer,
-                _ => Kind::Unspecified,
+                1 => SpanKind::Internal,
+                2 => SpanKind::Server,
+                3 => SpanKind::Client,
+                4 => SpanKind::Producer,
+                5 => SpanKind::Consumer,
+                _ => SpanKind::Unspecified,
             }),
             Intrinsic::Status => Static::Status(match self.status {
-                1 => Status::Ok,
-                2 => Status::Error,
-                _ => Status::Unset,
+                1 => SpanStatus::Ok,
+                2 => SpanStatus::Error,
+                _ => SpanStatus::Unset,
             }),
             Intrinsic::Duration => Static::Duration(i64::try_from(self.nanos).unwrap_or(i64::MAX)),
             _ => return None,
@@ -166,13 +169,13 @@ impl SpanValues for Known<'_> {
         None
     }
 
-    fn parent_attribute(&self, _: Scope, _: &str) -> Option<Static> {
+    fn parent_attribute(&self, _: AttributeScope, _: &str) -> Option<Static> {
         None
     }
 }
 
 /// A filter that selects the spans of a service, as TraceQL.
-pub(crate) fn of_service(
+pub(crate) fn service_filter(
     service: &str,
     namespace: Option<&str>,
     operation: Option<&str>,
@@ -180,7 +183,7 @@ pub(crate) fn of_service(
     let equals = |field: &str, value: &str| format!("{field} = {}", Static::string(value));
     let mut terms = vec![equals("resource.service.name", service)];
     terms.extend(namespace.map(|namespace| equals("resource.service.namespace", namespace)));
-    terms.extend(operation.map(|operation| match pattern_of(operation) {
+    terms.extend(operation.map(|operation| match id_pattern(operation) {
         Some(pattern) => format!("name =~ {}", Static::string(&pattern)),
         None => equals("name", operation),
     }));
@@ -189,25 +192,31 @@ pub(crate) fn of_service(
 }
 
 /// The spans of `total` that did not fail, and took no longer than `limit`.
-pub(crate) fn good_of(total: &Selection, limit: Option<Duration>) -> Result<Selection, String> {
+pub(crate) fn good_filter(
+    total: &RequestFilter,
+    limit: Option<Duration>,
+) -> Result<RequestFilter, String> {
     let inner = total.inner();
     let limit = limit.map(|limit| format!(" && duration <= {}ns", limit.as_nanos()));
-    Selection::parse(&format!("{{ ({inner}) && status != error{} }}", limit.unwrap_or_default()))
+    RequestFilter::parse(&format!(
+        "{{ ({inner}) && status != error{} }}",
+        limit.unwrap_or_default()
+    ))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn series(service: &str, name: &str, kind: u8, status: u8) -> Series {
-        let service = Service { name: service.into(), namespace: "".into() };
-        Series::Operation { service, name: name.into(), kind, status }
+    fn series(service: &str, name: &str, kind: u8, status: u8) -> RollupSeries {
+        let service = ServiceIdentity { name: service.into(), namespace: "".into() };
+        RollupSeries::Operation { service, name: name.into(), kind, status }
     }
 
-    fn count(filter: &str, series: &Series) -> u64 {
-        let mut figures = Figures::default();
-        (1..=10).for_each(|at| figures.count(at * 100_000_000, false, 0));
-        Selection::parse(filter).unwrap().count(series, &figures)
+    fn count(filter: &str, series: &RollupSeries) -> u64 {
+        let mut stats = SeriesStats::default();
+        (1..=10).for_each(|at| stats.count(at * 100_000_000, false, 0));
+        RequestFilter::parse(filter).unwrap().count(series, &stats)
     }
 
     #[test]
@@ -223,13 +232,14 @@ mod tests {
         ] {
             assert_eq!(count(filter, &shop), expected, "{filter}");
         }
-        let total = Selection::parse(&of_service("shop", None, None)).unwrap();
-        assert_eq!(total.count(&shop, &Figures { count: 3, ..Figures::default() }), 3);
-        let user = Selection::parse(&of_service("shop", None, Some("GET /user/*"))).unwrap();
+        let total = RequestFilter::parse(&service_filter("shop", None, None)).unwrap();
+        assert_eq!(total.count(&shop, &SeriesStats { count: 3, ..SeriesStats::default() }), 3);
+        let user =
+            RequestFilter::parse(&service_filter("shop", None, Some("GET /user/*"))).unwrap();
         let selected = ["GET /user/*", "GET /user/7", "GET /users"]
             .map(|name| user.concerns(&series("shop", name, 2, 0)));
         assert_eq!(selected, [true, true, false]);
-        let good = good_of(&total, Some(Duration::from_millis(250))).unwrap();
+        let good = good_filter(&total, Some(Duration::from_millis(250))).unwrap();
         assert_eq!(count(good.text(), &shop), 2);
         assert_eq!(count(good.text(), &series("shop", "GET /", 2, 2)), 0);
         assert_eq!(count(good.text(), &series("shop", "GET /", 3, 0)), 0);
@@ -238,10 +248,14 @@ mod tests {
     #[test]
     fn what_rollups_do_not_know_needs_spans() {
         for filter in ["{ .a = 1 }", "{ span.http.status_code = 500 }", "{ event:name = \"x\" }"] {
-            assert!(Selection::parse(filter).unwrap().needs_spans(), "{filter}");
+            assert!(RequestFilter::parse(filter).unwrap().needs_spans(), "{filter}");
         }
-        assert!(!Selection::parse(&of_service("a", Some("b"), Some("c"))).unwrap().needs_spans());
-        assert!(Selection::parse("{} | rate()").is_err());
-        assert!(Selection::parse("{").is_err());
+        assert!(
+            !RequestFilter::parse(&service_filter("a", Some("b"), Some("c")))
+                .unwrap()
+                .needs_spans()
+        );
+        assert!(RequestFilter::parse("{} | rate()").is_err());
+        assert!(RequestFilter::parse("{").is_err());
     }
 }

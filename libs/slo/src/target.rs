@@ -32,7 +32,7 @@ pub(crate) fn parse_target(text: &str, unit: TargetUnit) -> Result<(f64, Option<
         }
         .to_owned());
     }
-    let percent = percent_of(ratio);
+    let percent = to_percent(ratio);
     let note = match unit {
         TargetUnit::PercentOrRatio if is_ratio => {
             Some(format!("target {text} is read as a ratio, which is {percent} %"))
@@ -47,7 +47,7 @@ pub(crate) fn parse_target(text: &str, unit: TargetUnit) -> Result<(f64, Option<
     Ok((ratio, note))
 }
 
-pub(crate) fn percent_of(ratio: f64) -> f64 {
+pub(crate) fn to_percent(ratio: f64) -> f64 {
     rounded(ratio * 100.0)
 }
 

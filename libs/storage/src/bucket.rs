@@ -5,19 +5,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_model::{UnixNanos, planted};
-use clew_node::Deps;
+use clew_model::{UnixNanos, inject_bug};
+use clew_runtime::Deps;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 
-use crate::backend::{Backend, Creation, Extent, Listed, Page, Read};
-use crate::config::{BucketConfig, Place};
-use crate::connect::{OpenDisk, connect};
-use crate::disk::Disk;
-use crate::error::{Error, Operation};
+use crate::backend::{
+    CreateOutcome, ListedObject, ListingPage, ObjectBytes, ReadRange, StorageBackend,
+};
+use crate::config::{BucketConfig, BucketUrl};
+use crate::connect::{DiskOpenMode, connect};
+use crate::disk::DiskBackend;
+use crate::error::{BucketError, BucketOperation};
 use crate::hedge::Hedger;
 use crate::metrics::StorageMetrics;
-use crate::owner::Owner;
+use crate::owner::OwnershipCheck;
 use crate::retry::{Retrier, RetryPolicy};
 use crate::server_time::ServerTime;
 use crate::{key, ranges};
@@ -36,7 +38,7 @@ const LISTING_BYTES: u64 = 60 << 20;
 
 /// What a successful put found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Put {
+pub enum PutOutcome {
     /// The object is new.
     Created,
     /// The object was there already, with the same bytes.
@@ -45,7 +47,7 @@ pub enum Put {
 
 /// The end of an object.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Tail {
+pub struct ObjectTail {
     /// Its last bytes: as many as asked for, or all of a shorter object.
     pub bytes: Bytes,
     /// The size of the whole object in bytes.
@@ -55,12 +57,12 @@ pub struct Tail {
 /// A write-once store of objects. Cheap to clone; clones share the retry budget.
 #[derive(Clone)]
 pub struct Bucket {
-    backend: Arc<dyn Backend>,
+    backend: Arc<dyn StorageBackend>,
     retrier: Retrier,
     /// Reads are made once if there is none.
     hedger: Option<Hedger>,
     /// Whom to ask before a change; without one all are allowed.
-    owner: Option<Arc<dyn Owner>>,
+    owner: Option<Arc<dyn OwnershipCheck>>,
     metrics: StorageMetrics,
     /// What a remote bucket says in its answers.
     time: Option<ServerTime>,
@@ -77,9 +79,9 @@ impl Bucket {
     /// remote bucket is not contacted. Touches the disk, so call it at start-up.
     ///
     /// # Errors
-    /// [`Error::Config`] names the setting that is wrong.
-    pub fn open(config: &BucketConfig, deps: &Deps) -> Result<Bucket, Error> {
-        Bucket::connected(config, deps, Disk::open)
+    /// [`BucketError::Config`] names the setting that is wrong.
+    pub fn open(config: &BucketConfig, deps: &Deps) -> Result<Bucket, BucketError> {
+        Bucket::connected(config, deps, DiskBackend::open)
     }
 
     /// Like [`Bucket::open`], to look at the bucket of another process: does not create a missing
@@ -87,16 +89,20 @@ impl Bucket {
     ///
     /// # Errors
     /// As [`Bucket::open`], and for a local directory that does not exist.
-    pub fn open_existing(config: &BucketConfig, deps: &Deps) -> Result<Bucket, Error> {
-        Bucket::connected(config, deps, Disk::open_existing)
+    pub fn open_existing(config: &BucketConfig, deps: &Deps) -> Result<Bucket, BucketError> {
+        Bucket::connected(config, deps, DiskBackend::open_existing)
     }
 
-    fn connected(config: &BucketConfig, deps: &Deps, open_disk: OpenDisk) -> Result<Bucket, Error> {
+    fn connected(
+        config: &BucketConfig,
+        deps: &Deps,
+        open_disk: DiskOpenMode,
+    ) -> Result<Bucket, BucketError> {
         let time = ServerTime::new(&deps.clock);
         let backend = connect(config, deps, open_disk, &time)?;
-        let is_remote = !matches!(config.place()?, Place::Disk(_) | Place::Memory);
+        let is_remote = !matches!(config.parse_url()?, BucketUrl::Disk(_) | BucketUrl::Memory);
         let time = is_remote.then_some(time);
-        let bucket = Bucket { time, ..Bucket::over(backend, deps) };
+        let bucket = Bucket { time, ..Bucket::with_backend(backend, deps) };
         let after = config.hedge_after.0;
         Ok(if is_remote && !after.is_zero() { bucket.with_hedging(after) } else { bucket })
     }
@@ -104,10 +110,10 @@ impl Bucket {
     /// An empty bucket in memory, for tests.
     pub fn memory(deps: &Deps) -> Bucket {
         let store = Arc::new(object_store::memory::InMemory::new());
-        Bucket::over(Arc::new(crate::remote::Remote::new(store)), deps)
+        Bucket::with_backend(Arc::new(crate::remote::RemoteBackend::new(store)), deps)
     }
 
-    pub(crate) fn over(backend: Arc<dyn Backend>, deps: &Deps) -> Bucket {
+    pub(crate) fn with_backend(backend: Arc<dyn StorageBackend>, deps: &Deps) -> Bucket {
         let metrics = StorageMetrics::new(&deps.metrics);
         let (clock, rng) = (deps.clock.clone(), deps.rng.clone());
         let retrier = Retrier::new(RetryPolicy::default(), clock, rng, metrics.clone());
@@ -141,7 +147,7 @@ impl Bucket {
 
     /// The same bucket, in which nothing is changed unless `owner` allows it.
     #[must_use]
-    pub fn owned_by(mut self, owner: Arc<dyn Owner>) -> Bucket {
+    pub fn owned_by(mut self, owner: Arc<dyn OwnershipCheck>) -> Bucket {
         self.owner = Some(owner);
         self
     }
@@ -149,11 +155,12 @@ impl Bucket {
     /// Whether this process may change the bucket now.
     ///
     /// # Errors
-    /// As [`Owner::check`].
-    pub async fn check_owner(&self) -> Result<(), Error> {
+    /// As [`OwnershipCheck::check`].
+    pub async fn check_owner(&self) -> Result<(), BucketError> {
+        inject_bug!("bug::any_bucket", return Ok(()));
         match &self.owner {
-            Some(owner) if !planted("bug::any_bucket") => owner.check().await,
-            _ => Ok(()),
+            Some(owner) => owner.check().await,
+            None => Ok(()),
         }
     }
 
@@ -168,7 +175,7 @@ impl Bucket {
     #[cfg(any(test, feature = "test-support"))]
     pub(crate) fn map_backend(
         mut self,
-        wrap: impl FnOnce(Arc<dyn Backend>) -> Arc<dyn Backend>,
+        wrap: impl FnOnce(Arc<dyn StorageBackend>) -> Arc<dyn StorageBackend>,
     ) -> Bucket {
         self.backend = wrap(self.backend);
         self
@@ -179,25 +186,26 @@ impl Bucket {
     /// same bytes is safe, even after an error.
     ///
     /// # Errors
-    /// [`Error::Conflict`] if the key exists with other bytes; [`Error::Invalid`] for an empty body
-    /// or one above [`OBJECT_BYTES_MAX`]; [`Error::Refused`] if this is the wrong bucket. After
-    /// [`Error::Unavailable`] the object may exist.
-    pub async fn put_new(&self, key: &str, body: Bytes) -> Result<Put, Error> {
+    /// [`BucketError::Conflict`] if the key exists with other bytes; [`BucketError::Invalid`] for an empty body
+    /// or one above [`OBJECT_BYTES_MAX`]; [`BucketError::Refused`] if this is the wrong bucket. After
+    /// [`BucketError::Unavailable`] the object may exist.
+    pub async fn put_new(&self, key: &str, body: Bytes) -> Result<PutOutcome, BucketError> {
         key::check(key)?;
         let length = body.len() as u64;
         if length == 0 || length > OBJECT_BYTES_MAX {
             let reason = format!("an object must have 1 to {OBJECT_BYTES_MAX} bytes: {length}");
-            return Err(Error::Invalid { reason });
+            return Err(BucketError::Invalid { reason });
         }
         // Checked each time, because a bucket that comes back after an outage may be another one.
         let attempt = || async {
             self.check_owner().await?;
             self.backend.create(key, body.clone()).await
         };
-        let creation = self.retrier.run(Operation::Put, key, length, |_| length, attempt).await?;
+        let creation =
+            self.retrier.run(BucketOperation::Put, key, length, |_| length, attempt).await?;
         let put = match creation {
-            Creation::Created => self.confirm(key, length).await,
-            Creation::Existed => self.compare(key, &body).await,
+            CreateOutcome::Created => self.confirm(key, length).await,
+            CreateOutcome::Existed => self.compare(key, &body).await,
         };
         // The right bucket may have disappeared in between, so this listing may be complete and
         // belong to another one.
@@ -206,32 +214,32 @@ impl Bucket {
     }
 
     /// Whether the object that the store says to have taken is there.
-    async fn confirm(&self, key: &str, length: u64) -> Result<Put, Error> {
-        let unkept = |message: String| Error::Unavailable {
-            operation: Operation::Put,
+    async fn confirm(&self, key: &str, length: u64) -> Result<PutOutcome, BucketError> {
+        let unkept = |message: String| BucketError::Unavailable {
+            operation: BucketOperation::Put,
             key: key.to_owned(),
             message,
         };
         match self.head(key).await {
-            Ok(size) if size == length => Ok(Put::Created),
+            Ok(size) if size == length => Ok(PutOutcome::Created),
             Ok(size) => Err(unkept(format!("it accepted {length} bytes, but stored {size}"))),
-            Err(Error::NotFound { .. }) => {
+            Err(BucketError::NotFound { .. }) => {
                 Err(unkept("it accepted the object, but did not store it".to_owned()))
             }
             // A policy may allow no more than writing: the store's word has to do.
-            Err(Error::Denied { .. }) => Ok(Put::Created),
+            Err(BucketError::Denied { .. }) => Ok(PutOutcome::Created),
             Err(error) => Err(error),
         }
     }
 
     /// Whether the existing object is the one to be put.
-    async fn compare(&self, key: &str, body: &Bytes) -> Result<Put, Error> {
-        let conflict = || Error::Conflict { key: key.to_owned() };
+    async fn compare(&self, key: &str, body: &Bytes) -> Result<PutOutcome, BucketError> {
+        let conflict = || BucketError::Conflict { key: key.to_owned() };
         let length = body.len() as u64;
         let size = match self.head(key).await {
-            Err(Error::NotFound { .. }) => {
+            Err(BucketError::NotFound { .. }) => {
                 let message = "it reports that the object exists, but does not have it";
-                return Err(Error::unavailable(Operation::Put, key, message));
+                return Err(BucketError::unavailable(BucketOperation::Put, key, message));
             }
             size => size?,
         };
@@ -246,15 +254,15 @@ impl Bucket {
             rest = rest.strip_prefix(stored.as_ref()).ok_or_else(conflict)?;
             start = end;
         }
-        Ok(Put::AlreadyExists)
+        Ok(PutOutcome::AlreadyExists)
     }
 
     /// The bytes of an object in `range`, all of them.
     ///
     /// # Errors
-    /// [`Error::TooShort`] if the object ends before the range does; [`Error::Truncated`] if the
+    /// [`BucketError::TooShort`] if the object ends before the range does; [`BucketError::Truncated`] if the
     /// store keeps sending less than the object has.
-    pub async fn get_range(&self, key: &str, range: Range<u64>) -> Result<Bytes, Error> {
+    pub async fn get_range(&self, key: &str, range: Range<u64>) -> Result<Bytes, BucketError> {
         key::check(key)?;
         check_range(&range)?;
         let wanted = range.end - range.start;
@@ -262,32 +270,35 @@ impl Bucket {
             return Ok(Bytes::new());
         }
         let read = || async {
-            let read = self.backend.read(key, Extent::Range(range.clone())).await;
+            let read = self.backend.read(key, ReadRange::Range(range.clone())).await;
             self.check_read(key, &range, read).await
         };
         let attempt = || self.hedged(wanted, &read);
-        self.retrier.run(Operation::Get, key, wanted, |bytes| bytes.len() as u64, attempt).await
+        self.retrier
+            .run(BucketOperation::Get, key, wanted, |bytes| bytes.len() as u64, attempt)
+            .await
     }
 
     /// The last `length` bytes of an object, or all of a shorter one.
     ///
     /// # Errors
-    /// As [`Bucket::get_range`]; [`Error::Invalid`] for a length of 0.
-    pub async fn get_tail(&self, key: &str, length: u64) -> Result<Tail, Error> {
+    /// As [`Bucket::get_range`]; [`BucketError::Invalid`] for a length of 0.
+    pub async fn get_tail(&self, key: &str, length: u64) -> Result<ObjectTail, BucketError> {
         key::check(key)?;
         if length == 0 || length > OBJECT_BYTES_MAX {
             let reason = format!("a tail must have 1 to {OBJECT_BYTES_MAX} bytes: {length}");
-            return Err(Error::Invalid { reason });
+            return Err(BucketError::Invalid { reason });
         }
         let read = || async {
-            let Read { bytes, size } = self.backend.read(key, Extent::Tail(length)).await?;
+            let ObjectBytes { bytes, size } =
+                self.backend.read(key, ReadRange::Tail(length)).await?;
             let wanted = length.min(size);
-            let bytes = exactly(key, bytes, wanted)?;
-            Ok(Tail { bytes, object_size: size })
+            let bytes = check_length(key, bytes, wanted)?;
+            Ok(ObjectTail { bytes, object_size: size })
         };
         let attempt = || self.hedged(length, &read);
-        let measure = |tail: &Tail| tail.bytes.len() as u64;
-        self.retrier.run(Operation::Get, key, length, measure, attempt).await
+        let measure = |tail: &ObjectTail| tail.bytes.len() as u64;
+        self.retrier.run(BucketOperation::Get, key, length, measure, attempt).await
     }
 
     /// The bytes of an object in each of `ranges`, in their order. Near ranges are fetched
@@ -295,30 +306,40 @@ impl Bucket {
     ///
     /// # Errors
     /// As [`Bucket::get_range`], of the first range that fails.
-    pub async fn get_ranges(&self, key: &str, ranges: &[Range<u64>]) -> Result<Vec<Bytes>, Error> {
+    pub async fn get_ranges(
+        &self,
+        key: &str,
+        ranges: &[Range<u64>],
+    ) -> Result<Vec<Bytes>, BucketError> {
         key::check(key)?;
         ranges.iter().try_for_each(check_range)?;
         let reads = self.reads_for(ranges);
         let fetched = self.get_each(key, &reads).await?;
         let slice = |range: &Range<u64>| {
-            let Some(place) = ranges::holder(&reads, range) else { return Some(Bytes::new()) };
+            let Some(place) = ranges::containing_read(&reads, range) else {
+                return Some(Bytes::new());
+            };
             let (read, bytes) = (reads.get(place)?, fetched.get(place)?);
             let start = usize::try_from(range.start - read.start).ok()?;
             let end = usize::try_from(range.end - read.start).ok()?;
             (end <= bytes.len()).then(|| bytes.slice(start..end))
         };
         let slices: Option<Vec<Bytes>> = ranges.iter().map(slice).collect();
-        slices
-            .ok_or_else(|| Error::Invalid { reason: "a range does not fit into memory".to_owned() })
+        slices.ok_or_else(|| BucketError::Invalid {
+            reason: "a range does not fit into memory".to_owned(),
+        })
     }
 
     /// The reads that [`Bucket::get_ranges`] makes.
     pub fn reads_for(&self, wanted: &[Range<u64>]) -> Vec<Range<u64>> {
         let is_local = self.backend.as_disk().is_some();
-        ranges::joined(if is_local { ranges::LOCAL_GAP_MAX } else { ranges::GAP_MAX }, wanted)
+        ranges::coalesce_ranges(
+            if is_local { ranges::LOCAL_GAP_MAX } else { ranges::GAP_MAX },
+            wanted,
+        )
     }
 
-    async fn get_each(&self, key: &str, reads: &[Range<u64>]) -> Result<Vec<Bytes>, Error> {
+    async fn get_each(&self, key: &str, reads: &[Range<u64>]) -> Result<Vec<Bytes>, BucketError> {
         if let Some(disk) = self.backend.as_disk().filter(|_| !reads.is_empty()) {
             let bytes: u64 = reads.iter().map(|read| read.end - read.start).sum();
             let attempt = || async {
@@ -327,12 +348,12 @@ impl Bucket {
                 }
                 let mut all = Vec::new();
                 for range in reads {
-                    let read = self.backend.read(key, Extent::Range(range.clone())).await;
+                    let read = self.backend.read(key, ReadRange::Range(range.clone())).await;
                     all.push(self.check_read(key, range, read).await?);
                 }
                 Ok(all)
             };
-            return self.retrier.run(Operation::Get, key, bytes, |_| bytes, attempt).await;
+            return self.retrier.run(BucketOperation::Get, key, bytes, |_| bytes, attempt).await;
         }
         let fetches: Vec<_> = reads.iter().map(|read| self.get_range(key, read.clone())).collect();
         stream::iter(fetches).buffered(PARALLEL_READS).try_collect().await
@@ -341,15 +362,15 @@ impl Bucket {
     /// The size of an object in bytes.
     ///
     /// # Errors
-    /// [`Error::NotFound`] if there is none.
-    pub async fn head(&self, key: &str) -> Result<u64, Error> {
+    /// [`BucketError::NotFound`] if there is none.
+    pub async fn head(&self, key: &str) -> Result<u64, BucketError> {
         key::check(key)?;
-        self.retrier.run(Operation::Head, key, 0, |_| 0, || self.backend.size(key)).await
+        self.retrier.run(BucketOperation::Head, key, 0, |_| 0, || self.backend.size(key)).await
     }
 
     /// The objects whose keys begin with the whole parts of `prefix` (`a/b` has `a/b/c`, not
     /// `a/bc`), in no order; an empty prefix lists all. After an error, start again.
-    pub fn list(&self, prefix: &str) -> BoxStream<'static, Result<Listed, Error>> {
+    pub fn list(&self, prefix: &str) -> BoxStream<'static, Result<ListedObject, BucketError>> {
         let prefix = prefix.trim_end_matches('/').to_owned();
         if !prefix.is_empty()
             && let Err(error) = key::check(&prefix)
@@ -361,7 +382,7 @@ impl Bucket {
         let pages = stream::try_unfold(Some(None), move |next: Option<Option<String>>| {
             let (bucket, prefix) = (bucket.clone(), prefix.clone());
             async move {
-                let Some(next) = next else { return Ok::<_, Error>(None) };
+                let Some(next) = next else { return Ok::<_, BucketError>(None) };
                 let page = bucket.page(&prefix, next).await?;
                 Ok(Some((page.objects, page.next.map(Some))))
             }
@@ -370,28 +391,28 @@ impl Bucket {
     }
 
     /// One part of a listing.
-    async fn page(&self, prefix: &str, next: Option<String>) -> Result<Page, Error> {
+    async fn page(&self, prefix: &str, next: Option<String>) -> Result<ListingPage, BucketError> {
         let attempt = || self.backend.list(prefix, next.clone());
-        self.retrier.run(Operation::List, prefix, LISTING_BYTES, |_| 0, attempt).await
+        self.retrier.run(BucketOperation::List, prefix, LISTING_BYTES, |_| 0, attempt).await
     }
 
     /// Deletes an object; no error if there is none.
     ///
     /// # Errors
-    /// After [`Error::Unavailable`] the object may be gone.
-    pub async fn delete(&self, key: &str) -> Result<(), Error> {
+    /// After [`BucketError::Unavailable`] the object may be gone.
+    pub async fn delete(&self, key: &str) -> Result<(), BucketError> {
         key::check(key)?;
         let attempt = || async {
             self.check_owner().await?;
             self.backend.delete(key).await
         };
-        self.retrier.run(Operation::Delete, key, 0, |()| 0, attempt).await
+        self.retrier.run(BucketOperation::Delete, key, 0, |()| 0, attempt).await
     }
 
     /// One attempt of a read, which may be two requests.
-    async fn hedged<T, F>(&self, bytes: u64, read: &impl Fn() -> F) -> Result<T, Error>
+    async fn hedged<T, F>(&self, bytes: u64, read: &impl Fn() -> F) -> Result<T, BucketError>
     where
-        F: Future<Output = Result<T, Error>>,
+        F: Future<Output = Result<T, BucketError>>,
     {
         match &self.hedger {
             // Two requests are a large future, which callers would hold inside of theirs.
@@ -405,46 +426,46 @@ impl Bucket {
         &self,
         key: &str,
         range: &Range<u64>,
-        read: Result<Read, Error>,
-    ) -> Result<Bytes, Error> {
+        read: Result<ObjectBytes, BucketError>,
+    ) -> Result<Bytes, BucketError> {
         let size = match read {
-            Ok(Read { bytes, size }) if range.end <= size => {
-                return exactly(key, bytes, range.end - range.start);
+            Ok(ObjectBytes { bytes, size }) if range.end <= size => {
+                return check_length(key, bytes, range.end - range.start);
             }
-            Ok(Read { size, .. }) => size,
+            Ok(ObjectBytes { size, .. }) => size,
             // Stores answer a range past the end with an error of many shapes: look for ourselves.
             Err(error) if error.is_transient() => match self.backend.size(key).await {
                 Ok(size) if size < range.end => size,
-                Err(Error::NotFound { key }) => return Err(Error::NotFound { key }),
+                Err(BucketError::NotFound { key }) => return Err(BucketError::NotFound { key }),
                 Ok(_) | Err(_) => return Err(error),
             },
             Err(error) => return Err(error),
         };
-        Err(Error::TooShort { key: key.to_owned(), size, wanted: range.end })
+        Err(BucketError::TooShort { key: key.to_owned(), size, wanted: range.end })
     }
 }
 
-fn check_range(range: &Range<u64>) -> Result<(), Error> {
+fn check_range(range: &Range<u64>) -> Result<(), BucketError> {
     let length = range.end.checked_sub(range.start);
     if length.is_some_and(|length| length <= OBJECT_BYTES_MAX) {
         return Ok(());
     }
     let (start, end) = (range.start, range.end);
     let reason = format!("a range must have 0 to {OBJECT_BYTES_MAX} bytes: {start} to {end}");
-    Err(Error::Invalid { reason })
+    Err(BucketError::Invalid { reason })
 }
 
-fn exactly(key: &str, bytes: Bytes, wanted: u64) -> Result<Bytes, Error> {
+fn check_length(key: &str, bytes: Bytes, wanted: u64) -> Result<Bytes, BucketError> {
     let got = bytes.len() as u64;
     if got == wanted {
         return Ok(bytes);
     }
-    Err(Error::Truncated { key: key.to_owned(), got, wanted })
+    Err(BucketError::Truncated { key: key.to_owned(), got, wanted })
 }
 
 #[cfg(test)]
 mod tests {
-    use clew_node::config::HumanDuration;
+    use clew_runtime::units::HumanDuration;
 
     use super::*;
 
@@ -452,7 +473,7 @@ mod tests {
     fn looking_at_a_folder_does_not_create_it() {
         let (deps, folder) = (Deps::system(1), tempfile::tempdir().unwrap());
         let root = folder.path().join("bucket");
-        let config = BucketConfig::at(root.display().to_string());
+        let config = BucketConfig::from_url(root.display().to_string());
         let refused = Bucket::open_existing(&config, &deps).unwrap_err();
         assert!(refused.to_string().contains("a directory that exists"), "{refused}");
         assert!(!root.exists());
@@ -465,7 +486,7 @@ mod tests {
     fn only_remote_buckets_are_asked_twice() {
         let (deps, folder) = (Deps::system(1), tempfile::tempdir().unwrap());
         let hedges = |url: &str, after| {
-            let config = BucketConfig { hedge_after: after, ..BucketConfig::at(url) };
+            let config = BucketConfig { hedge_after: after, ..BucketConfig::from_url(url) };
             Bucket::open(&config, &deps).unwrap().hedger.is_some()
         };
         let after = BucketConfig::default().hedge_after;

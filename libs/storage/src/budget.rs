@@ -10,16 +10,16 @@ const COST: i64 = 10;
 
 /// A budget of extra requests, full at first. Clones share it.
 #[derive(Debug, Clone)]
-pub struct ExtraRequests {
+pub struct RetryBudget {
     saved: Arc<AtomicI64>,
     saved_max: i64,
 }
 
-impl ExtraRequests {
+impl RetryBudget {
     /// A budget that saves up to `extra_max` extra requests, for bursts.
-    pub fn of(extra_max: u32) -> ExtraRequests {
+    pub fn new(extra_max: u32) -> RetryBudget {
         let saved_max = i64::from(extra_max) * COST;
-        ExtraRequests { saved: Arc::new(AtomicI64::new(saved_max)), saved_max }
+        RetryBudget { saved: Arc::new(AtomicI64::new(saved_max)), saved_max }
     }
 
     /// Counts a request.
@@ -42,7 +42,7 @@ mod tests {
 
     #[test]
     fn ten_requests_pay_for_one() {
-        let budget = ExtraRequests::of(2);
+        let budget = RetryBudget::new(2);
         assert!(budget.spend() && budget.spend() && !budget.spend());
         (0..9).for_each(|_| budget.earn());
         assert!(!budget.spend());

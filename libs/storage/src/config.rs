@@ -4,14 +4,15 @@ use std::path::PathBuf;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use clew_node::config::{HumanDuration, Secret, hide_password};
+use clew_config::{Secret, hide_password};
+use clew_runtime::units::HumanDuration;
 use serde::{Deserialize, Serialize};
 
 use crate::key;
 
 /// A setting that does not describe a usable bucket. Its text begins with the setting's key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum ConfigError {
+pub enum BucketConfigError {
     /// A value that is not allowed.
     #[error("bucket.{key}: invalid value {value:?}: use {allowed}")]
     Value {
@@ -95,7 +96,7 @@ pub struct BucketConfig {
     pub session_token: Secret,
     /// `s3`: server-side encryption of new objects: `default` (as configured for the bucket), `s3`
     /// (SSE-S3), `kms` (SSE-KMS), `kms-dsse` (DSSE-KMS), or `customer` (SSE-C).
-    #[serde(deserialize_with = "clew_node::config::word")]
+    #[serde(deserialize_with = "clew_config::deserialize_keyword")]
     pub sse: Encryption,
     /// `s3` with `kms` or `kms-dsse`: ID, ARN or alias of the key. Empty: the account's default key
     /// for S3.
@@ -140,7 +141,7 @@ impl Default for BucketConfig {
 
 /// A checked URL.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum BucketUrl {
     Memory,
     Disk(PathBuf),
     S3 { bucket: String, prefix: String },
@@ -150,24 +151,24 @@ pub(crate) enum Place {
 
 impl BucketConfig {
     /// The settings of a bucket at `url` with nothing else given.
-    pub fn at(url: impl Into<String>) -> BucketConfig {
+    pub fn from_url(url: impl Into<String>) -> BucketConfig {
         BucketConfig { url: url.into(), ..BucketConfig::default() }
     }
 
     /// Whether the bucket ends with the process.
     pub fn is_in_memory(&self) -> bool {
-        self.place() == Ok(Place::Memory)
+        self.parse_url() == Ok(BucketUrl::Memory)
     }
 
     /// Checks the settings without opening anything.
     ///
     /// # Errors
-    /// [`ConfigError`] names the setting, the value and what is allowed.
-    pub fn validate(&self) -> Result<(), ConfigError> {
-        let place = self.place()?;
-        let is_s3 = matches!(place, Place::S3 { .. });
-        let is_az = matches!(place, Place::Az { .. });
-        let is_gs = matches!(place, Place::Gs { .. });
+    /// [`BucketConfigError`] names the setting, the value and what is allowed.
+    pub fn validate(&self) -> Result<(), BucketConfigError> {
+        let place = self.parse_url()?;
+        let is_s3 = matches!(place, BucketUrl::S3 { .. });
+        let is_az = matches!(place, BucketUrl::Az { .. });
+        let is_gs = matches!(place, BucketUrl::Gs { .. });
         let hidden = |secret: &Secret| !secret.reveal().is_empty();
         let settings = [
             ("endpoint", !self.endpoint.is_empty(), is_s3 || is_gs || is_az, "s3, gs and az"),
@@ -186,12 +187,12 @@ impl BucketConfig {
         for (key, given, fits, providers) in settings {
             if given && !fits {
                 let url = hide_password(&self.url);
-                return Err(ConfigError::OtherProvider { key, providers, url });
+                return Err(BucketConfigError::OtherProvider { key, providers, url });
             }
         }
         let is_url = self.endpoint.starts_with("http://") || self.endpoint.starts_with("https://");
         if !self.endpoint.is_empty() && !is_url {
-            return Err(ConfigError::Value {
+            return Err(BucketConfigError::Value {
                 key: "endpoint",
                 value: self.endpoint.clone(),
                 allowed: "http://host:port or https://host:port".to_owned(),
@@ -202,16 +203,19 @@ impl BucketConfig {
             ("secret_access_key", hidden(&self.secret_access_key), "access_key_id"),
         ];
         if let [(key, true, needs), (_, false, _)] | [(_, false, _), (key, true, needs)] = pairs {
-            return Err(ConfigError::Incomplete { key, needs });
+            return Err(BucketConfigError::Incomplete { key, needs });
         }
         if hidden(&self.account_key) && self.account_name.is_empty() {
-            return Err(ConfigError::Incomplete { key: "account_key", needs: "account_name" });
+            return Err(BucketConfigError::Incomplete {
+                key: "account_key",
+                needs: "account_name",
+            });
         }
         self.validate_encryption()
     }
 
-    fn validate_encryption(&self) -> Result<(), ConfigError> {
-        let incomplete = |key, needs| Err(ConfigError::Incomplete { key, needs });
+    fn validate_encryption(&self) -> Result<(), BucketConfigError> {
+        let incomplete = |key, needs| Err(BucketConfigError::Incomplete { key, needs });
         let is_kms = matches!(self.sse, Encryption::Kms | Encryption::KmsDsse);
         if !self.sse_kms_key_id.is_empty() && !is_kms {
             return incomplete("sse_kms_key_id", "sse=kms or sse=kms-dsse");
@@ -219,7 +223,7 @@ impl BucketConfig {
         // What goes into a header.
         let is_id = self.sse_kms_key_id.bytes().all(|byte| byte.is_ascii_graphic());
         if !is_id || self.sse_kms_key_id.len() > KMS_KEY_ID_BYTES_MAX {
-            return Err(ConfigError::Value {
+            return Err(BucketConfigError::Value {
                 key: "sse_kms_key_id",
                 value: self.sse_kms_key_id.clone(),
                 allowed: "the ID, ARN or alias of a key".to_owned(),
@@ -236,14 +240,14 @@ impl BucketConfig {
             (true, false) => {}
         }
         if BASE64.decode(key).map_or(0, |key| key.len()) != CUSTOMER_KEY_BYTES {
-            return Err(ConfigError::Value {
+            return Err(BucketConfigError::Value {
                 key: "sse_customer_key",
                 value: "<secret>".to_owned(),
                 allowed: format!("{CUSTOMER_KEY_BYTES} bytes in base64"),
             });
         }
         if self.endpoint.starts_with("http://") && !is_this_machine(&self.endpoint) {
-            return Err(ConfigError::Value {
+            return Err(BucketConfigError::Value {
                 key: "endpoint",
                 value: self.endpoint.clone(),
                 allowed: "https:// with sse=customer, because every request contains the key"
@@ -254,8 +258,8 @@ impl BucketConfig {
     }
 
     /// The URL, taken apart.
-    pub(crate) fn place(&self) -> Result<Place, ConfigError> {
-        let wrong = |allowed: &str| ConfigError::Value {
+    pub(crate) fn parse_url(&self) -> Result<BucketUrl, BucketConfigError> {
+        let wrong = |allowed: &str| BucketConfigError::Value {
             key: "url",
             value: hide_password(&self.url),
             allowed: allowed.to_owned(),
@@ -271,15 +275,15 @@ impl BucketConfig {
                 Some(scheme) if is_misspelled(&self.url) => Err(wrong(&format!(
                     "{scheme}://bucket/prefix, or ./ before the name of a folder"
                 ))),
-                _ => Ok(Place::Disk(PathBuf::from(&self.url))),
+                _ => Ok(BucketUrl::Disk(PathBuf::from(&self.url))),
             };
         };
         match scheme {
-            "memory" if rest.is_empty() => Ok(Place::Memory),
+            "memory" if rest.is_empty() => Ok(BucketUrl::Memory),
             "memory" => Err(wrong("memory:// without a path")),
             // A path with escapes could be meant either way; as a plain path it is clear.
             "file" if rest.starts_with('/') && !rest.contains(['%', '?', '#']) => {
-                Ok(Place::Disk(PathBuf::from(rest)))
+                Ok(BucketUrl::Disk(PathBuf::from(rest)))
             }
             "file" => Err(wrong("file:// with an absolute path without %, ? and #")),
             "s3" | "gs" | "az" | "azure" => {
@@ -296,9 +300,9 @@ impl BucketConfig {
                 }
                 let bucket = bucket.to_owned();
                 Ok(match scheme {
-                    "s3" => Place::S3 { bucket, prefix },
-                    "gs" => Place::Gs { bucket, prefix },
-                    _ => Place::Az { container: bucket, prefix },
+                    "s3" => BucketUrl::S3 { bucket, prefix },
+                    "gs" => BucketUrl::Gs { bucket, prefix },
+                    _ => BucketUrl::Az { container: bucket, prefix },
                 })
             }
             _ => Err(match provider(scheme) {
@@ -340,25 +344,25 @@ mod tests {
 
     #[test]
     fn urls_are_taken_apart() {
-        let place = |url| BucketConfig::at(url).place();
-        assert_eq!(place("memory://"), Ok(Place::Memory));
-        assert_eq!(place("data/bucket"), Ok(Place::Disk("data/bucket".into())));
-        assert_eq!(place("file:///var/clew"), Ok(Place::Disk("/var/clew".into())));
+        let place = |url| BucketConfig::from_url(url).parse_url();
+        assert_eq!(place("memory://"), Ok(BucketUrl::Memory));
+        assert_eq!(place("data/bucket"), Ok(BucketUrl::Disk("data/bucket".into())));
+        assert_eq!(place("file:///var/clew"), Ok(BucketUrl::Disk("/var/clew".into())));
         for folder in ["s3", "s3/traces", "./s3:x", "azure", "a:b"] {
-            assert_eq!(place(folder), Ok(Place::Disk(folder.into())));
+            assert_eq!(place(folder), Ok(BucketUrl::Disk(folder.into())));
         }
         let (bucket, prefix) = ("traces".to_owned(), "a/b".to_owned());
-        assert_eq!(place("s3://traces/a/b/"), Ok(Place::S3 { bucket, prefix }));
+        assert_eq!(place("s3://traces/a/b/"), Ok(BucketUrl::S3 { bucket, prefix }));
         let (bucket, prefix) = ("traces".to_owned(), String::new());
-        assert_eq!(place("gs://traces"), Ok(Place::Gs { bucket, prefix }));
+        assert_eq!(place("gs://traces"), Ok(BucketUrl::Gs { bucket, prefix }));
         let (container, prefix) = ("traces".to_owned(), String::new());
-        assert_eq!(place("azure://traces/"), Ok(Place::Az { container, prefix }));
+        assert_eq!(place("azure://traces/"), Ok(BucketUrl::Az { container, prefix }));
     }
 
     #[test]
     fn wrong_settings_are_named_with_what_is_allowed() {
         let message = |change: fn(&mut BucketConfig)| {
-            let mut config = BucketConfig::at("s3://traces");
+            let mut config = BucketConfig::from_url("s3://traces");
             change(&mut config);
             config.validate().unwrap_err().to_string()
         };
@@ -378,7 +382,7 @@ mod tests {
             ("S3://traces", "s3://traces"),
             ("s3://me:secret@traces", "me:<secret>@traces"),
         ] {
-            let text = BucketConfig::at(url).validate().unwrap_err().to_string();
+            let text = BucketConfig::from_url(url).validate().unwrap_err().to_string();
             assert!(text.contains("bucket.url") && text.contains(part), "{url}: {text}");
         }
         assert_eq!(
@@ -403,7 +407,7 @@ mod tests {
     #[test]
     fn encryption_is_checked() {
         let message = |change: fn(&mut BucketConfig)| {
-            let mut config = BucketConfig::at("s3://traces");
+            let mut config = BucketConfig::from_url("s3://traces");
             change(&mut config);
             config.validate().unwrap_err().to_string()
         };
@@ -425,12 +429,12 @@ mod tests {
             c.sse_customer_key = key.to_owned().into();
         };
         for wrong in ["hush", "aHVzaA==", &"A".repeat(44), &"A".repeat(64)] {
-            let mut config = BucketConfig::at("s3://traces");
+            let mut config = BucketConfig::from_url("s3://traces");
             with_key(&mut config, wrong);
             let error = config.validate().unwrap_err().to_string();
             assert_eq!(error, format!("{key}invalid value \"<secret>\": use 32 bytes in base64"));
         }
-        let mut config = BucketConfig::at("s3://traces");
+        let mut config = BucketConfig::from_url("s3://traces");
         with_key(&mut config, &BASE64.encode([7; 32]));
         assert_eq!(config.validate(), Ok(()));
         config.endpoint = "http://127.0.0.1:9000".to_owned();
@@ -441,7 +445,7 @@ mod tests {
             assert!(error.contains("use https://"), "{error}");
         }
         let kms = |c: &mut BucketConfig| c.sse = Encryption::Kms;
-        let mut config = BucketConfig::at("s3://traces");
+        let mut config = BucketConfig::from_url("s3://traces");
         kms(&mut config);
         config.sse_bucket_key = true;
         config.sse_kms_key_id = "arn:aws:kms:eu-central-1:111122223333:key/1234".to_owned();
@@ -452,7 +456,7 @@ mod tests {
         config.sse_bucket_key = false;
         config.sse_kms_key_id = "a\r\nx-other: header".to_owned();
         assert!(config.validate().unwrap_err().to_string().contains("bucket.sse_kms_key_id"));
-        let gs = BucketConfig { sse: Encryption::S3, ..BucketConfig::at("gs://traces") };
+        let gs = BucketConfig { sse: Encryption::S3, ..BucketConfig::from_url("gs://traces") };
         let error = gs.validate().unwrap_err().to_string();
         assert_eq!(error, "bucket.sse: only for s3 URLs, not for \"gs://traces\"");
     }
@@ -460,7 +464,7 @@ mod tests {
     #[test]
     fn secrets_are_not_printed() {
         let secret_access_key = "hush".to_owned().into();
-        let config = BucketConfig { secret_access_key, ..BucketConfig::at("s3://traces") };
+        let config = BucketConfig { secret_access_key, ..BucketConfig::from_url("s3://traces") };
         assert!(!format!("{config:?}").contains("hush"));
     }
 }

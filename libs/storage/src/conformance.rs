@@ -5,7 +5,7 @@ use bytes::Bytes;
 use clew_model::ErrorKind;
 use futures::TryStreamExt;
 
-use crate::bucket::{Bucket, Put, Tail};
+use crate::bucket::{Bucket, ObjectTail, PutOutcome};
 
 /// Checks an empty bucket and leaves it empty.
 ///
@@ -34,8 +34,8 @@ async fn keys(bucket: &Bucket, prefix: &str) -> Vec<String> {
 
 async fn writes_once(bucket: &Bucket) {
     let (key, body) = ("write/once.clew", pattern(70_000));
-    assert_eq!(bucket.put_new(key, body.clone()).await.unwrap(), Put::Created);
-    assert_eq!(bucket.put_new(key, body.clone()).await.unwrap(), Put::AlreadyExists);
+    assert_eq!(bucket.put_new(key, body.clone()).await.unwrap(), PutOutcome::Created);
+    assert_eq!(bucket.put_new(key, body.clone()).await.unwrap(), PutOutcome::AlreadyExists);
     let mut other = body.to_vec();
     other[69_999] ^= 1;
     for other in [Bytes::from(other), body.slice(1..), Bytes::from_static(b"x")] {
@@ -62,7 +62,7 @@ async fn reads_exactly(bucket: &Bucket) {
     }
     for length in [1, 100, size, size + 1] {
         let start = usize::try_from(size.saturating_sub(length)).unwrap();
-        let expected = Tail { bytes: body.slice(start..), object_size: size };
+        let expected = ObjectTail { bytes: body.slice(start..), object_size: size };
         assert_eq!(bucket.get_tail(key, length).await.unwrap(), expected);
     }
     let ranges = [290_000..size, 0..10, 5..25, 7..7, 140_000..140_001];

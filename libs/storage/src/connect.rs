@@ -4,17 +4,17 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_node::Deps;
+use clew_runtime::Deps;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredential};
 use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::memory::InMemory;
 use object_store::{ClientOptions, RetryConfig, StaticCredentialProvider};
 
-use crate::backend::Backend;
-use crate::config::{BucketConfig, ConfigError, Encryption, Place};
-use crate::disk::Disk;
-use crate::remote::Remote;
+use crate::backend::StorageBackend;
+use crate::config::{BucketConfig, BucketConfigError, BucketUrl, Encryption};
+use crate::disk::DiskBackend;
+use crate::remote::RemoteBackend;
 use crate::server_time::ServerTime;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -23,35 +23,36 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// How a local directory is opened.
-pub(crate) type OpenDisk = fn(&Path, &Deps) -> Result<Disk, ConfigError>;
+pub(crate) type DiskOpenMode = fn(&Path, &Deps) -> Result<DiskBackend, BucketConfigError>;
 
 /// The backend that the settings describe.
 pub(crate) fn connect(
     config: &BucketConfig,
     deps: &Deps,
-    open_disk: OpenDisk,
+    open_disk: DiskOpenMode,
     time: &ServerTime,
-) -> Result<Arc<dyn Backend>, ConfigError> {
+) -> Result<Arc<dyn StorageBackend>, BucketConfigError> {
     config.validate()?;
-    let refused = |error: object_store::Error| ConfigError::Provider {
+    let refused = |error: object_store::Error| BucketConfigError::Provider {
         url: config.url.clone(),
         message: error.to_string(),
     };
-    Ok(Arc::new(match config.place()? {
-        Place::Disk(root) => return Ok(Arc::new(open_disk(&root, deps)?)),
-        Place::Memory => Remote::new(Arc::new(InMemory::new())),
-        Place::S3 { bucket, prefix } => {
-            let builder = encrypted(s3(config, &bucket).with_http_connector(time.clone()), config)
-                .map_err(refused)?;
-            Remote::over_network(builder.build().map_err(refused)?, &prefix)
+    Ok(Arc::new(match config.parse_url()? {
+        BucketUrl::Disk(root) => return Ok(Arc::new(open_disk(&root, deps)?)),
+        BucketUrl::Memory => RemoteBackend::new(Arc::new(InMemory::new())),
+        BucketUrl::S3 { bucket, prefix } => {
+            let builder =
+                with_encryption(s3(config, &bucket).with_http_connector(time.clone()), config)
+                    .map_err(refused)?;
+            RemoteBackend::over_network(builder.build().map_err(refused)?, &prefix)
         }
-        Place::Gs { bucket, prefix } => {
+        BucketUrl::Gs { bucket, prefix } => {
             let builder = gs(config, &bucket).with_http_connector(time.clone());
-            Remote::over_network(builder.build().map_err(refused)?, &prefix)
+            RemoteBackend::over_network(builder.build().map_err(refused)?, &prefix)
         }
-        Place::Az { container, prefix } => {
+        BucketUrl::Az { container, prefix } => {
             let builder = az(config, &container).with_http_connector(time.clone());
-            Remote::over_network(builder.build().map_err(refused)?, &prefix)
+            RemoteBackend::over_network(builder.build().map_err(refused)?, &prefix)
         }
     }))
 }
@@ -105,7 +106,7 @@ fn s3(config: &BucketConfig, bucket: &str) -> AmazonS3Builder {
 
 /// The builder with the settings of server-side encryption. Those of KMS go with what is written, a
 /// customer's key with every request.
-fn encrypted(
+fn with_encryption(
     mut builder: AmazonS3Builder,
     config: &BucketConfig,
 ) -> Result<AmazonS3Builder, object_store::Error> {
@@ -190,7 +191,7 @@ mod tests {
     fn cloud_buckets_open_without_being_reached() {
         let deps = Deps::system(1);
         let time = ServerTime::new(&deps.clock);
-        let connect = |config: &BucketConfig, deps: &Deps, open_disk: OpenDisk| {
+        let connect = |config: &BucketConfig, deps: &Deps, open_disk: DiskOpenMode| {
             connect(config, deps, open_disk, &time)
         };
         let s3 = BucketConfig {
@@ -198,26 +199,26 @@ mod tests {
             access_key_id: "id".to_owned(),
             secret_access_key: "secret".to_owned().into(),
             region: "eu-central-1".to_owned(),
-            ..BucketConfig::at("s3://traces/prefix")
+            ..BucketConfig::from_url("s3://traces/prefix")
         };
-        assert!(connect(&s3, &deps, Disk::open).is_ok());
+        assert!(connect(&s3, &deps, DiskBackend::open).is_ok());
         let az = BucketConfig {
             account_name: "account".to_owned(),
             account_key: "c2VjcmV0".to_owned().into(),
-            ..BucketConfig::at("az://traces")
+            ..BucketConfig::from_url("az://traces")
         };
-        assert!(connect(&az, &deps, Disk::open).is_ok());
-        assert!(connect(&BucketConfig::at("gs://traces"), &deps, Disk::open).is_ok());
+        assert!(connect(&az, &deps, DiskBackend::open).is_ok());
+        assert!(connect(&BucketConfig::from_url("gs://traces"), &deps, DiskBackend::open).is_ok());
         let gs = BucketConfig {
             endpoint: "https://storage-private.p.googleapis.com/".to_owned(),
-            ..BucketConfig::at("gs://traces")
+            ..BucketConfig::from_url("gs://traces")
         };
-        assert!(connect(&gs, &deps, Disk::open).is_ok());
+        assert!(connect(&gs, &deps, DiskBackend::open).is_ok());
         let gs = BucketConfig {
             service_account_path: "/nowhere/at/all.json".to_owned(),
-            ..BucketConfig::at("gs://traces")
+            ..BucketConfig::from_url("gs://traces")
         };
-        let error = connect(&gs, &deps, Disk::open).err().unwrap().to_string();
+        let error = connect(&gs, &deps, DiskBackend::open).err().unwrap().to_string();
         assert!(error.starts_with("bucket.url: cannot use gs://traces"), "{error}");
     }
 }

@@ -17,14 +17,14 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use clew_model::UnixNanos;
-use clew_node::{Deps, Rng, Tasks};
+use clew_runtime::{Deps, Rng, TaskSpawner};
 use object_store::local::LocalFileSystem;
 use rustix::buffer::spare_capacity;
 
-use crate::backend::{Backend, Creation, Extent, Page, Read};
-use crate::config::ConfigError;
-use crate::error::{Error, Operation};
-use crate::remote::Remote;
+use crate::backend::{CreateOutcome, ListingPage, ObjectBytes, ReadRange, StorageBackend};
+use crate::config::BucketConfigError;
+use crate::error::{BucketError, BucketOperation};
+use crate::remote::RemoteBackend;
 
 const STAGING: &str = ".staging";
 
@@ -35,30 +35,33 @@ const STAGED_AGE_MAX: Duration = Duration::from_secs(3_600);
 const READS_MAX: usize = 64;
 
 /// A local directory as a bucket.
-pub(crate) struct Disk {
+pub(crate) struct DiskBackend {
     root: PathBuf,
-    files: Remote,
-    tasks: Tasks,
+    files: RemoteBackend,
+    tasks: TaskSpawner,
     /// Waiting for the disk must not take the turns of queries.
-    readers: Tasks,
+    readers: TaskSpawner,
     rng: Rng,
 }
 
-impl Disk {
+impl DiskBackend {
     /// Opens the directory, and creates it when it is missing.
-    pub(crate) fn open(root: &Path, deps: &Deps) -> Result<Disk, ConfigError> {
+    pub(crate) fn open(root: &Path, deps: &Deps) -> Result<DiskBackend, BucketConfigError> {
         let prepared = prepare(root, deps.clock.now_unix());
         prepared.map_err(|error| unusable(root, "a writable directory", &error))?;
-        Disk::open_existing(root, deps)
+        DiskBackend::open_existing(root, deps)
     }
 
     /// Opens the directory of another process, and leaves everything in it as it is.
-    pub(crate) fn open_existing(root: &Path, deps: &Deps) -> Result<Disk, ConfigError> {
+    pub(crate) fn open_existing(
+        root: &Path,
+        deps: &Deps,
+    ) -> Result<DiskBackend, BucketConfigError> {
         let missing = |error: &dyn Display| unusable(root, "a directory that exists", error);
         let root = fs::canonicalize(root).map_err(|error| missing(&error))?;
         let files = LocalFileSystem::new_with_prefix(&root).map_err(|error| missing(&error))?;
-        let files = Remote::new(Arc::new(files));
-        Ok(Disk {
+        let files = RemoteBackend::new(Arc::new(files));
+        Ok(DiskBackend {
             root,
             files,
             tasks: deps.tasks.clone(),
@@ -80,12 +83,12 @@ impl Disk {
 }
 
 #[async_trait]
-impl Backend for Disk {
-    fn as_disk(&self) -> Option<&Disk> {
+impl StorageBackend for DiskBackend {
+    fn as_disk(&self) -> Option<&DiskBackend> {
         Some(self)
     }
 
-    async fn create(&self, key: &str, body: Bytes) -> Result<Creation, Error> {
+    async fn create(&self, key: &str, body: Bytes) -> Result<CreateOutcome, BucketError> {
         let staged = self.root.join(STAGING).join(format!("{:016x}", self.rng.next_u64()));
         let (root, path) = (self.root.clone(), self.root.join(key));
         // Once started, this runs to its end, even if the caller goes away, so that nothing is left
@@ -93,26 +96,26 @@ impl Backend for Disk {
         let created = self.tasks.compute(move || create(&root, &staged, &path, &body)).await;
         match created {
             Ok(Ok(creation)) => Ok(creation),
-            Ok(Err(error)) => Err(Error::unavailable(Operation::Put, key, error)),
-            Err(error) => Err(Error::Task { message: error.to_string() }),
+            Ok(Err(error)) => Err(BucketError::unavailable(BucketOperation::Put, key, error)),
+            Err(error) => Err(BucketError::Task { message: error.to_string() }),
         }
     }
 
-    async fn read(&self, key: &str, extent: Extent) -> Result<Read, Error> {
+    async fn read(&self, key: &str, extent: ReadRange) -> Result<ObjectBytes, BucketError> {
         self.files.read(key, extent).await
     }
 
-    async fn size(&self, key: &str) -> Result<u64, Error> {
+    async fn size(&self, key: &str) -> Result<u64, BucketError> {
         self.files.size(key).await
     }
 
-    async fn list(&self, prefix: &str, next: Option<String>) -> Result<Page, Error> {
+    async fn list(&self, prefix: &str, next: Option<String>) -> Result<ListingPage, BucketError> {
         let mut page = self.files.list(prefix, next).await?;
         page.objects.retain(|object| !object.key.starts_with(STAGING));
         Ok(page)
     }
 
-    async fn delete(&self, key: &str) -> Result<(), Error> {
+    async fn delete(&self, key: &str) -> Result<(), BucketError> {
         self.files.delete(key).await
     }
 }
@@ -124,8 +127,8 @@ fn read_range(file: &File, range: &Range<u64>) -> Option<Bytes> {
     (read == length).then(|| bytes.into())
 }
 
-fn unusable(root: &Path, allowed: &str, error: &dyn Display) -> ConfigError {
-    ConfigError::Value {
+fn unusable(root: &Path, allowed: &str, error: &dyn Display) -> BucketConfigError {
+    BucketConfigError::Value {
         key: "url",
         value: root.display().to_string(),
         allowed: format!("{allowed} ({error})"),
@@ -148,7 +151,7 @@ fn prepare(root: &Path, now: UnixNanos) -> io::Result<()> {
     Ok(())
 }
 
-fn create(root: &Path, staged: &Path, path: &Path, body: &[u8]) -> io::Result<Creation> {
+fn create(root: &Path, staged: &Path, path: &Path, body: &[u8]) -> io::Result<CreateOutcome> {
     let linked = write_staged(staged, body).and_then(|()| link(root, staged, path));
     // The staged name is of no use any more; the sweep takes it if this fails.
     let _ = fs::remove_file(staged);
@@ -171,14 +174,14 @@ fn write_staged(staged: &Path, body: &[u8]) -> io::Result<()> {
 }
 
 /// Gives the staged file its name unless that is taken: a hard link never replaces.
-fn link(root: &Path, staged: &Path, path: &Path) -> io::Result<Creation> {
+fn link(root: &Path, staged: &Path, path: &Path) -> io::Result<CreateOutcome> {
     let parent = path.parent().unwrap_or(root);
     fs::create_dir_all(parent)?;
     let creation = match fs::hard_link(staged, path) {
-        Ok(()) => Creation::Created,
+        Ok(()) => CreateOutcome::Created,
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
             File::open(path)?.sync_all()?;
-            Creation::Existed
+            CreateOutcome::Existed
         }
         Err(error) => return Err(error),
     };
@@ -219,10 +222,10 @@ mod tests {
     async fn a_put_leaves_only_its_object() {
         let folder = tempfile::tempdir().unwrap();
         let root = folder.path().join("deep/bucket");
-        let disk = Disk::open(&root, &Deps::system(1)).unwrap();
+        let disk = DiskBackend::open(&root, &Deps::system(1)).unwrap();
         let body = Bytes::from_static(b"spans");
-        assert_eq!(disk.create("a/b/c", body.clone()).await.unwrap(), Creation::Created);
-        assert_eq!(disk.create("a/b/c", Bytes::new()).await.unwrap(), Creation::Existed);
+        assert_eq!(disk.create("a/b/c", body.clone()).await.unwrap(), CreateOutcome::Created);
+        assert_eq!(disk.create("a/b/c", Bytes::new()).await.unwrap(), CreateOutcome::Existed);
         assert_eq!(fs::read(root.join("a/b/c")).unwrap(), body);
         assert_eq!(staged_files(&root), Vec::<PathBuf>::new());
         let listed = disk.list("", None).await.unwrap().objects;
@@ -233,7 +236,7 @@ mod tests {
     #[tokio::test]
     async fn a_put_that_fails_leaves_nothing() {
         let folder = tempfile::tempdir().unwrap();
-        let disk = Disk::open(folder.path(), &Deps::system(1)).unwrap();
+        let disk = DiskBackend::open(folder.path(), &Deps::system(1)).unwrap();
         disk.create("a", Bytes::from_static(b"a file")).await.unwrap();
         let error = disk.create("a/b", Bytes::from_static(b"below a file")).await.unwrap_err();
         assert_eq!(error.kind(), clew_model::ErrorKind::Unavailable);
@@ -244,13 +247,13 @@ mod tests {
     async fn a_folder_that_is_exchanged_is_written_to_and_a_missing_one_is_not_made() {
         let folder = tempfile::tempdir().unwrap();
         let root = folder.path().join("bucket");
-        let disk = Disk::open(&root, &Deps::system(1)).unwrap();
+        let disk = DiskBackend::open(&root, &Deps::system(1)).unwrap();
         let body = Bytes::from_static(b"spans");
         fs::remove_dir_all(&root).unwrap();
         assert!(disk.create("a", body.clone()).await.is_err());
         assert!(!root.exists());
         fs::create_dir(&root).unwrap();
-        assert_eq!(disk.create("a", body).await.unwrap(), Creation::Created);
+        assert_eq!(disk.create("a", body).await.unwrap(), CreateOutcome::Created);
     }
 
     #[test]
@@ -277,7 +280,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("file");
         fs::write(&file, b"").unwrap();
-        let error = Disk::open(&file, &Deps::system(1)).err().unwrap().to_string();
+        let error = DiskBackend::open(&file, &Deps::system(1)).err().unwrap().to_string();
         assert!(error.contains("url") && error.contains("a writable directory"), "{error}");
     }
 }

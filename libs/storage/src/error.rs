@@ -2,12 +2,12 @@
 
 use clew_model::ErrorKind;
 
-use crate::config::ConfigError;
-use crate::key::KeyError;
+use crate::config::BucketConfigError;
+use crate::key::BucketKeyError;
 
 /// An operation on the bucket, also the label of its metrics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Operation {
+pub enum BucketOperation {
     /// Writing a new object.
     Put,
     /// Reading a range.
@@ -20,20 +20,20 @@ pub enum Operation {
     Delete,
 }
 
-impl Operation {
+impl BucketOperation {
     /// The lower-case name.
     pub const fn as_str(self) -> &'static str {
         match self {
-            Operation::Put => "put",
-            Operation::Get => "get",
-            Operation::Head => "head",
-            Operation::List => "list",
-            Operation::Delete => "delete",
+            BucketOperation::Put => "put",
+            BucketOperation::Get => "get",
+            BucketOperation::Head => "head",
+            BucketOperation::List => "list",
+            BucketOperation::Delete => "delete",
         }
     }
 }
 
-impl std::fmt::Display for Operation {
+impl std::fmt::Display for BucketOperation {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(self.as_str())
     }
@@ -41,7 +41,7 @@ impl std::fmt::Display for Operation {
 
 /// Why an operation on a bucket failed.
 #[derive(Debug, thiserror::Error)]
-pub enum Error {
+pub enum BucketError {
     /// The object does not exist.
     #[error("the object does not exist: {key}")]
     NotFound { key: String },
@@ -70,7 +70,7 @@ pub enum Error {
     #[error("the object store denies access: {operation} {key}: {message}")]
     Denied {
         /// What was tried.
-        operation: Operation,
+        operation: BucketOperation,
         /// On which key or prefix.
         key: String,
         /// The store's words.
@@ -80,7 +80,7 @@ pub enum Error {
     #[error("the object store is unavailable: {operation} {key}: {message}")]
     Unavailable {
         /// What was tried.
-        operation: Operation,
+        operation: BucketOperation,
         /// On which key or prefix.
         key: String,
         /// The store's words.
@@ -101,7 +101,7 @@ pub enum Error {
     },
     /// A text that cannot name an object.
     #[error(transparent)]
-    Key(#[from] KeyError),
+    Key(#[from] BucketKeyError),
     /// A request that can never succeed.
     #[error("invalid storage request: {reason}")]
     Invalid {
@@ -110,7 +110,7 @@ pub enum Error {
     },
     /// A setting that does not describe a usable bucket.
     #[error(transparent)]
-    Config(#[from] ConfigError),
+    Config(#[from] BucketConfigError),
     /// The runtime is shutting down, or a storage task panicked.
     #[error("the storage task was interrupted: {message}")]
     Task {
@@ -119,35 +119,37 @@ pub enum Error {
     },
 }
 
-impl Error {
+impl BucketError {
     /// What the caller should do about it.
     pub fn kind(&self) -> ErrorKind {
         match self {
-            Error::NotFound { .. } => ErrorKind::NotFound,
-            Error::Conflict { .. } => ErrorKind::Conflict,
-            Error::TooShort { .. } => ErrorKind::Corrupt,
+            BucketError::NotFound { .. } => ErrorKind::NotFound,
+            BucketError::Conflict { .. } => ErrorKind::Conflict,
+            BucketError::TooShort { .. } => ErrorKind::Corrupt,
             // The store says that it has the whole object, so the transfer is damaged.
-            Error::Truncated { .. }
-            | Error::Denied { .. }
-            | Error::Unavailable { .. }
-            | Error::Refused { .. }
-            | Error::Unchecked { .. } => ErrorKind::Unavailable,
-            Error::Key(_) | Error::Invalid { .. } | Error::Config(_) => ErrorKind::Invalid,
-            Error::Task { .. } => ErrorKind::Internal,
+            BucketError::Truncated { .. }
+            | BucketError::Denied { .. }
+            | BucketError::Unavailable { .. }
+            | BucketError::Refused { .. }
+            | BucketError::Unchecked { .. } => ErrorKind::Unavailable,
+            BucketError::Key(_) | BucketError::Invalid { .. } | BucketError::Config(_) => {
+                ErrorKind::Invalid
+            }
+            BucketError::Task { .. } => ErrorKind::Internal,
         }
     }
 
     /// Whether the same request may succeed soon, without anyone doing something.
     pub(crate) fn is_transient(&self) -> bool {
-        use Error::{Truncated, Unavailable, Unchecked};
+        use BucketError::{Truncated, Unavailable, Unchecked};
         matches!(self, Unavailable { .. } | Truncated { .. } | Unchecked { .. })
     }
 
     pub(crate) fn unavailable(
-        operation: Operation,
+        operation: BucketOperation,
         key: &str,
         message: impl std::fmt::Display,
-    ) -> Error {
-        Error::Unavailable { operation, key: key.to_owned(), message: message.to_string() }
+    ) -> BucketError {
+        BucketError::Unavailable { operation, key: key.to_owned(), message: message.to_string() }
     }
 }

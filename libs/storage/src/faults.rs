@@ -6,16 +6,16 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use clew_node::Clock;
+use clew_runtime::Clock;
 use parking_lot::Mutex;
 
-use crate::backend::{Backend, Creation, Extent, Page, Read};
+use crate::backend::{CreateOutcome, ListingPage, ObjectBytes, ReadRange, StorageBackend};
 use crate::bucket::Bucket;
-use crate::error::{Error, Operation};
+use crate::error::{BucketError, BucketOperation};
 
 /// What goes wrong in one attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fault {
+pub enum StorageFault {
     /// It fails and has no effect.
     FailBefore,
     /// It takes effect and fails all the same: the caller cannot know.
@@ -35,7 +35,7 @@ pub enum Fault {
 /// Faults to come, by operation. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub struct FaultPlan {
-    faults: Arc<Mutex<BTreeMap<Operation, VecDeque<Fault>>>>,
+    faults: Arc<Mutex<BTreeMap<BucketOperation, VecDeque<StorageFault>>>>,
 }
 
 impl FaultPlan {
@@ -45,7 +45,7 @@ impl FaultPlan {
     }
 
     /// Lets the next attempt of `operation` that has no fault yet go wrong.
-    pub fn inject(&self, operation: Operation, fault: Fault) {
+    pub fn inject(&self, operation: BucketOperation, fault: StorageFault) {
         self.faults.lock().entry(operation).or_default().push_back(fault);
     }
 
@@ -56,15 +56,15 @@ impl FaultPlan {
 
     fn is_forgotten(&self) -> bool {
         let mut faults = self.faults.lock();
-        let Some(next) = faults.get_mut(&Operation::Put) else { return false };
-        if next.front() != Some(&Fault::Forget) {
+        let Some(next) = faults.get_mut(&BucketOperation::Put) else { return false };
+        if next.front() != Some(&StorageFault::Forget) {
             return false;
         }
         next.pop_front();
         true
     }
 
-    fn next(&self, operation: Operation) -> Option<Fault> {
+    fn next(&self, operation: BucketOperation) -> Option<StorageFault> {
         self.faults.lock().get_mut(&operation)?.pop_front()
     }
 }
@@ -75,78 +75,80 @@ impl Bucket {
     #[must_use]
     pub fn with_faults(self, plan: &FaultPlan, clock: &Clock) -> Bucket {
         let (plan, clock) = (plan.clone(), clock.clone());
-        self.map_backend(|backend| Arc::new(Faulty { backend, plan, clock }))
+        self.map_backend(|backend| Arc::new(FaultyBackend { backend, plan, clock }))
     }
 }
 
-struct Faulty {
-    backend: Arc<dyn Backend>,
+struct FaultyBackend {
+    backend: Arc<dyn StorageBackend>,
     plan: FaultPlan,
     clock: Clock,
 }
 
-impl Faulty {
+impl FaultyBackend {
     /// Runs `action` with the next fault of `operation`, and tells which one it was.
     async fn run<T>(
         &self,
-        operation: Operation,
+        operation: BucketOperation,
         key: &str,
-        action: impl Future<Output = Result<T, Error>>,
-    ) -> (Option<Fault>, Result<T, Error>) {
+        action: impl Future<Output = Result<T, BucketError>>,
+    ) -> (Option<StorageFault>, Result<T, BucketError>) {
         let fault = self.plan.next(operation);
-        let failure = || Err(Error::unavailable(operation, key, "an injected fault"));
+        let failure = || Err(BucketError::unavailable(operation, key, "an injected fault"));
         let result = match fault {
-            Some(Fault::FailBefore) => failure(),
-            Some(Fault::FailAfter) => match action.await {
+            Some(StorageFault::FailBefore) => failure(),
+            Some(StorageFault::FailAfter) => match action.await {
                 Ok(_) => failure(),
                 Err(error) => Err(error),
             },
-            Some(Fault::Deny) => {
+            Some(StorageFault::Deny) => {
                 let (key, message) = (key.to_owned(), "an injected fault".to_owned());
-                Err(Error::Denied { operation, key, message })
+                Err(BucketError::Denied { operation, key, message })
             }
-            Some(Fault::Stall(duration)) => {
+            Some(StorageFault::Stall(duration)) => {
                 self.clock.sleep(duration).await;
                 action.await
             }
-            Some(Fault::Truncate(_) | Fault::Garble | Fault::Forget) | None => action.await,
+            Some(StorageFault::Truncate(_) | StorageFault::Garble | StorageFault::Forget)
+            | None => action.await,
         };
         (fault, result)
     }
 }
 
 #[async_trait]
-impl Backend for Faulty {
-    async fn create(&self, key: &str, body: Bytes) -> Result<Creation, Error> {
+impl StorageBackend for FaultyBackend {
+    async fn create(&self, key: &str, body: Bytes) -> Result<CreateOutcome, BucketError> {
         if self.plan.is_forgotten() {
-            return Ok(Creation::Created);
+            return Ok(CreateOutcome::Created);
         }
-        self.run(Operation::Put, key, self.backend.create(key, body)).await.1
+        self.run(BucketOperation::Put, key, self.backend.create(key, body)).await.1
     }
 
-    async fn read(&self, key: &str, extent: Extent) -> Result<Read, Error> {
-        let (fault, read) = self.run(Operation::Get, key, self.backend.read(key, extent)).await;
-        let Read { bytes, size } = read?;
+    async fn read(&self, key: &str, extent: ReadRange) -> Result<ObjectBytes, BucketError> {
+        let (fault, read) =
+            self.run(BucketOperation::Get, key, self.backend.read(key, extent)).await;
+        let ObjectBytes { bytes, size } = read?;
         let bytes = match fault {
-            Some(Fault::Truncate(length)) => bytes.slice(..length.min(bytes.len())),
-            Some(Fault::Garble) => {
+            Some(StorageFault::Truncate(length)) => bytes.slice(..length.min(bytes.len())),
+            Some(StorageFault::Garble) => {
                 let garbled = bytes.iter().enumerate();
                 garbled.map(|(at, byte)| if at == 0 { byte ^ 0xff } else { *byte }).collect()
             }
             _ => bytes,
         };
-        Ok(Read { bytes, size })
+        Ok(ObjectBytes { bytes, size })
     }
 
-    async fn size(&self, key: &str) -> Result<u64, Error> {
-        self.run(Operation::Head, key, self.backend.size(key)).await.1
+    async fn size(&self, key: &str) -> Result<u64, BucketError> {
+        self.run(BucketOperation::Head, key, self.backend.size(key)).await.1
     }
 
-    async fn list(&self, prefix: &str, next: Option<String>) -> Result<Page, Error> {
-        self.run(Operation::List, prefix, self.backend.list(prefix, next)).await.1
+    async fn list(&self, prefix: &str, next: Option<String>) -> Result<ListingPage, BucketError> {
+        self.run(BucketOperation::List, prefix, self.backend.list(prefix, next)).await.1
     }
 
-    async fn delete(&self, key: &str) -> Result<(), Error> {
-        self.run(Operation::Delete, key, self.backend.delete(key)).await.1
+    async fn delete(&self, key: &str) -> Result<(), BucketError> {
+        self.run(BucketOperation::Delete, key, self.backend.delete(key)).await.1
     }
 }

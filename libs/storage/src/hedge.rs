@@ -8,12 +8,12 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use clew_node::Clock;
+use clew_runtime::Clock;
 use futures::future::{Either, select};
 
-use crate::budget::ExtraRequests;
-use crate::error::Error;
-use crate::metrics::{ExtraRead, StorageMetrics};
+use crate::budget::RetryBudget;
+use crate::error::BucketError;
+use crate::metrics::{HedgedReadGuard, StorageMetrics};
 
 /// Second requests that can be saved up for bursts.
 const HEDGES_SAVED_MAX: u32 = 20;
@@ -26,22 +26,22 @@ const BYTES_PER_SECOND: u64 = 16 << 20;
 pub(crate) struct Hedger {
     after: Duration,
     clock: Clock,
-    budget: ExtraRequests,
+    budget: RetryBudget,
     metrics: StorageMetrics,
 }
 
 impl Hedger {
     /// One that asks again after `after`, and the time that the bytes need.
     pub(crate) fn new(after: Duration, clock: Clock, metrics: StorageMetrics) -> Hedger {
-        Hedger { after, clock, budget: ExtraRequests::of(HEDGES_SAVED_MAX), metrics }
+        Hedger { after, clock, budget: RetryBudget::new(HEDGES_SAVED_MAX), metrics }
     }
 
     /// The response of `read`, which is repeated if it takes long. If one request fails for a
     /// reason that may pass, the other one still counts; any other failure is the answer of the
     /// store.
-    pub(crate) async fn run<T, F>(&self, bytes: u64, read: impl Fn() -> F) -> Result<T, Error>
+    pub(crate) async fn run<T, F>(&self, bytes: u64, read: impl Fn() -> F) -> Result<T, BucketError>
     where
-        F: Future<Output = Result<T, Error>>,
+        F: Future<Output = Result<T, BucketError>>,
     {
         self.budget.earn();
         let transfer = Duration::from_millis(bytes.saturating_mul(1_000) / BYTES_PER_SECOND);
@@ -55,7 +55,7 @@ impl Hedger {
             return first.await;
         }
         // From here on there is one request more than the caller counts.
-        let mut extra = ExtraRead::of(&self.metrics);
+        let mut extra = HedgedReadGuard::new(&self.metrics);
         let second = pin!(read());
         let (result, is_second) = match select(first, second).await {
             Either::Left((Err(error), second)) if error.is_transient() => {

@@ -9,10 +9,9 @@
 //! URL in a [`BucketConfig`] selects the provider: a path or `file://`, `memory://`, `s3://`,
 //! `gs://`, `az://`. Slow reads from remote buckets are repeated, within a budget.
 //!
-//! For errors, see [`Error::kind`]. After a failed [`Bucket::put_new`], the object may or may not
+//! For errors, see [`BucketError::kind`]. After a failed [`Bucket::put_new`], the object may or may not
 //! exist: repeat it with the same bytes, or leave an orphan that its key identifies.
 
-mod answer;
 mod backend;
 mod bucket;
 mod budget;
@@ -20,6 +19,7 @@ mod config;
 mod connect;
 mod disk;
 mod error;
+mod error_response;
 mod hedge;
 mod key;
 mod metrics;
@@ -37,11 +37,11 @@ pub mod faults;
 #[cfg(any(test, feature = "test-support"))]
 pub mod simulated;
 
-pub use backend::Listed;
-pub use bucket::{Bucket, OBJECT_BYTES_MAX, Put, Tail};
-pub use budget::ExtraRequests;
-pub use config::{BucketConfig, ConfigError, Encryption};
-pub use error::{Error, Operation};
-pub use key::{KEY_BYTES_MAX, KeyError};
-pub use owner::Owner;
+pub use backend::ListedObject;
+pub use bucket::{Bucket, OBJECT_BYTES_MAX, ObjectTail, PutOutcome};
+pub use budget::RetryBudget;
+pub use config::{BucketConfig, BucketConfigError, Encryption};
+pub use error::{BucketError, BucketOperation};
+pub use key::{BucketKeyError, KEY_BYTES_MAX};
+pub use owner::OwnershipCheck;
 pub use retry::RetryPolicy;

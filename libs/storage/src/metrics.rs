@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use clew_model::ErrorKind;
-use clew_node::Metrics;
+use clew_runtime::MetricsRegistry;
 use prometheus::{HistogramVec, IntCounterVec};
 
-use crate::error::{Error, Operation};
+use crate::error::{BucketError, BucketOperation};
 
 /// Attempts by operation and outcome: `ok`, or the kind of the error.
 pub(crate) const REQUESTS: &str = "clew_storage_requests_total";
@@ -28,7 +28,7 @@ pub(crate) struct StorageMetrics {
 }
 
 impl StorageMetrics {
-    pub(crate) fn new(metrics: &Metrics) -> StorageMetrics {
+    pub(crate) fn new(metrics: &MetricsRegistry) -> StorageMetrics {
         StorageMetrics {
             requests: metrics.counters(
                 REQUESTS,
@@ -57,9 +57,9 @@ impl StorageMetrics {
     /// Counts one attempt that took `duration`.
     pub(crate) fn attempt<T>(
         &self,
-        operation: Operation,
+        operation: BucketOperation,
         duration: Duration,
-        result: &Result<T, Error>,
+        result: &Result<T, BucketError>,
         measure: impl Fn(&T) -> u64,
     ) {
         self.seconds.with_label_values(&[operation.as_str()]).observe(duration.as_secs_f64());
@@ -70,7 +70,7 @@ impl StorageMetrics {
     }
 
     /// Counts an attempt without a duration.
-    pub(crate) fn outcome(&self, operation: Operation, result: Result<(), &Error>) {
+    pub(crate) fn outcome(&self, operation: BucketOperation, result: Result<(), &BucketError>) {
         let outcome = result.map_or_else(|error| error.kind().as_str(), |()| "ok");
         self.requests.with_label_values(&[operation.as_str(), outcome]).inc();
     }
@@ -83,26 +83,26 @@ impl StorageMetrics {
 
 /// The one of two requests for the same bytes whose response is not used. It is counted as
 /// `cancelled` when this is dropped, unless it failed before.
-pub(crate) struct ExtraRead<'a> {
+pub(crate) struct HedgedReadGuard<'a> {
     metrics: &'a StorageMetrics,
     outcome: &'static str,
 }
 
-impl ExtraRead<'_> {
+impl HedgedReadGuard<'_> {
     /// One that was just begun.
-    pub(crate) fn of(metrics: &StorageMetrics) -> ExtraRead<'_> {
-        ExtraRead { metrics, outcome: ErrorKind::Cancelled.as_str() }
+    pub(crate) fn new(metrics: &StorageMetrics) -> HedgedReadGuard<'_> {
+        HedgedReadGuard { metrics, outcome: ErrorKind::Cancelled.as_str() }
     }
 
     /// One of the two failed, and the other goes on.
-    pub(crate) fn failed(&mut self, error: &Error) {
+    pub(crate) fn failed(&mut self, error: &BucketError) {
         self.outcome = error.kind().as_str();
     }
 }
 
-impl Drop for ExtraRead<'_> {
+impl Drop for HedgedReadGuard<'_> {
     fn drop(&mut self) {
-        let labels = [Operation::Get.as_str(), self.outcome];
+        let labels = [BucketOperation::Get.as_str(), self.outcome];
         self.metrics.requests.with_label_values(&labels).inc();
     }
 }

@@ -3,15 +3,15 @@
 
 use async_trait::async_trait;
 
-use crate::error::Error;
+use crate::error::BucketError;
 
 /// Tells whether a bucket is the right one. It is asked before every change, and again after an
 /// upload, because only a check after the question counts.
 #[async_trait]
-pub trait Owner: Send + Sync + 'static {
+pub trait OwnershipCheck: Send + Sync + 'static {
     /// Whether the bucket may be changed now.
     ///
     /// # Errors
-    /// [`Error::Refused`] if it is the wrong one; any other error if that cannot be told now.
-    async fn check(&self) -> Result<(), Error>;
+    /// [`BucketError::Refused`] if it is the wrong one; any other error if that cannot be told now.
+    async fn check(&self) -> Result<(), BucketError>;
 }

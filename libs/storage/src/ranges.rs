@@ -15,7 +15,7 @@ const JOINED_MAX: u64 = 4 << 20;
 /// The reads that [`Bucket::get_ranges`](crate::Bucket::get_ranges) makes, which together hold all
 /// `ranges`: ascending, apart from each other, and each no longer
 /// than it must be. Empty ranges need none.
-pub(crate) fn joined(gap_max: u64, ranges: &[Range<u64>]) -> Vec<Range<u64>> {
+pub(crate) fn coalesce_ranges(gap_max: u64, ranges: &[Range<u64>]) -> Vec<Range<u64>> {
     let mut sorted: Vec<Range<u64>> = ranges.iter().filter(|r| !r.is_empty()).cloned().collect();
     sorted.sort_by_key(|range| (range.start, range.end));
     let mut reads: Vec<Range<u64>> = Vec::with_capacity(sorted.len());
@@ -34,7 +34,7 @@ fn belongs(last: &Range<u64>, range: &Range<u64>, gap_max: u64) -> bool {
 }
 
 /// The place of the read that holds `range`, among reads from [`joined`]; none for an empty range.
-pub(crate) fn holder(joined: &[Range<u64>], range: &Range<u64>) -> Option<usize> {
+pub(crate) fn containing_read(joined: &[Range<u64>], range: &Range<u64>) -> Option<usize> {
     let after = joined.partition_point(|read| read.start <= range.start);
     let place = after.checked_sub(1)?;
     (!range.is_empty() && range.end <= joined.get(place)?.end).then_some(place)
@@ -50,10 +50,10 @@ mod tests {
     fn near_ranges_are_joined_and_far_ones_are_not() {
         let far = 1_000 + GAP_MAX;
         let ranges = [10..20, 0..5, far + 1..far + 2, 900..1_000, 7..7];
-        assert_eq!(joined(GAP_MAX, &ranges), [0..1_000, far + 1..far + 2]);
+        assert_eq!(coalesce_ranges(GAP_MAX, &ranges), [0..1_000, far + 1..far + 2]);
         let long = [0..JOINED_MAX, JOINED_MAX..JOINED_MAX + 1, 5..JOINED_MAX + 1];
-        assert_eq!(joined(GAP_MAX, &long), vec![0..JOINED_MAX + 1; 1]);
-        assert_eq!(joined(GAP_MAX, &long[..2]).len(), 2);
+        assert_eq!(coalesce_ranges(GAP_MAX, &long), vec![0..JOINED_MAX + 1; 1]);
+        assert_eq!(coalesce_ranges(GAP_MAX, &long[..2]).len(), 2);
     }
 
     proptest! {
@@ -63,12 +63,12 @@ mod tests {
         ) {
             let ranges: Vec<Range<u64>> =
                 given.iter().map(|(start, length)| *start..start + length).collect();
-            let joined = joined(GAP_MAX, &ranges);
+            let joined = coalesce_ranges(GAP_MAX, &ranges);
             for pair in joined.windows(2) {
                 prop_assert!(pair[0].end <= pair[1].start);
             }
             for range in &ranges {
-                match holder(&joined, range) {
+                match containing_read(&joined, range) {
                     Some(place) => {
                         let read = &joined[place];
                         prop_assert!(read.start <= range.start && range.end <= read.end);

@@ -18,12 +18,14 @@ use object_store::{
     GetOptions, GetRange, ObjectMeta, ObjectStore, ObjectStoreExt, PutMode, PutOptions, PutPayload,
 };
 
-use crate::answer::{Answer, Missing};
-use crate::backend::{Backend, Creation, Extent, Listed, Page, Read};
-use crate::error::{Error, Operation};
+use crate::backend::{
+    CreateOutcome, ListedObject, ListingPage, ObjectBytes, ReadRange, StorageBackend,
+};
+use crate::error::{BucketError, BucketOperation};
+use crate::error_response::{ErrorResponse, MissingResource};
 
 /// A provider and the prefix inside it that the bucket lives under.
-pub(crate) struct Remote {
+pub(crate) struct RemoteBackend {
     store: Arc<dyn ObjectStore>,
     /// The same store, if its listings come in parts that can be asked for one by one.
     pages: Option<Arc<dyn PaginatedListStore>>,
@@ -33,21 +35,21 @@ pub(crate) struct Remote {
     lacks_conditions: AtomicBool,
 }
 
-impl Remote {
+impl RemoteBackend {
     /// A store on this machine.
-    pub(crate) fn new(store: Arc<dyn ObjectStore>) -> Remote {
+    pub(crate) fn new(store: Arc<dyn ObjectStore>) -> RemoteBackend {
         let lacks_conditions = AtomicBool::new(false);
-        Remote { store, pages: None, prefix: String::new(), lacks_conditions }
+        RemoteBackend { store, pages: None, prefix: String::new(), lacks_conditions }
     }
 
     /// A store that is reached over the network.
-    pub(crate) fn over_network<S>(store: S, prefix: &str) -> Remote
+    pub(crate) fn over_network<S>(store: S, prefix: &str) -> RemoteBackend
     where
         S: ObjectStore + PaginatedListStore,
     {
         let store = Arc::new(store);
         let pages: Arc<dyn PaginatedListStore> = store.clone();
-        Remote { pages: Some(pages), prefix: prefix.to_owned(), ..Remote::new(store) }
+        RemoteBackend { pages: Some(pages), prefix: prefix.to_owned(), ..RemoteBackend::new(store) }
     }
 
     fn path(&self, key: &str) -> Path {
@@ -60,15 +62,20 @@ impl Remote {
 
     /// For stores without conditional writes. Keys contain random bits, so checking beforehand is
     /// enough to tell a repeated upload from a first one.
-    async fn create_unconditionally(&self, key: &str, body: Bytes) -> Result<Creation, Error> {
+    async fn create_unconditionally(
+        &self,
+        key: &str,
+        body: Bytes,
+    ) -> Result<CreateOutcome, BucketError> {
         match self.size(key).await {
-            Ok(_) => return Ok(Creation::Existed),
-            Err(Error::NotFound { .. }) => {}
+            Ok(_) => return Ok(CreateOutcome::Existed),
+            Err(BucketError::NotFound { .. }) => {}
             Err(error) => return Err(error),
         }
         let options = PutOptions::from(PutMode::Overwrite);
         let put = self.store.put_opts(&self.path(key), PutPayload::from(body), options).await;
-        put.map(|_| Creation::Created).map_err(|error| translate(Operation::Put, key, error))
+        put.map(|_| CreateOutcome::Created)
+            .map_err(|error| translate(BucketOperation::Put, key, error))
     }
 
     /// For stores that ignore the range if it covers the whole object.
@@ -77,35 +84,36 @@ impl Remote {
         key: &str,
         tail: Option<u64>,
         range: Range<u64>,
-    ) -> Result<Read, Error> {
+    ) -> Result<ObjectBytes, BucketError> {
         let result = self.store.get_opts(&self.path(key), GetOptions::default()).await;
-        let result = result.map_err(|error| translate(Operation::Get, key, error))?;
+        let result = result.map_err(|error| translate(BucketOperation::Get, key, error))?;
         let size = result.meta.size;
         let range = tail.map_or(range, |length| size.saturating_sub(length)..size);
         // If a store never supports ranges, every read would fetch the whole object.
         if range.end.min(size).saturating_sub(range.start) < size / 2 {
             let reason = "the object store answers a request for a part of an object with the whole \
                           object: Clew needs one that reads ranges";
-            return Err(Error::Refused { reason: reason.to_owned() });
+            return Err(BucketError::Refused { reason: reason.to_owned() });
         }
-        let whole = result.bytes().await.map_err(|error| translate(Operation::Get, key, error))?;
+        let whole =
+            result.bytes().await.map_err(|error| translate(BucketOperation::Get, key, error))?;
         let at = |place: u64| usize::try_from(place).unwrap_or(usize::MAX).min(whole.len());
-        Ok(Read { bytes: whole.slice(at(range.start)..at(range.end)), size })
+        Ok(ObjectBytes { bytes: whole.slice(at(range.start)..at(range.end)), size })
     }
 
     /// For stores that cannot read a tail at once.
-    async fn read_tail(&self, key: &str, length: u64) -> Result<Read, Error> {
+    async fn read_tail(&self, key: &str, length: u64) -> Result<ObjectBytes, BucketError> {
         let size = self.size(key).await?;
         if size == 0 {
-            return Ok(Read { bytes: Bytes::new(), size });
+            return Ok(ObjectBytes { bytes: Bytes::new(), size });
         }
-        self.read(key, Extent::Range(size.saturating_sub(length)..size)).await
+        self.read(key, ReadRange::Range(size.saturating_sub(length)..size)).await
     }
 }
 
 #[async_trait]
-impl Backend for Remote {
-    async fn create(&self, key: &str, body: Bytes) -> Result<Creation, Error> {
+impl StorageBackend for RemoteBackend {
+    async fn create(&self, key: &str, body: Bytes) -> Result<CreateOutcome, BucketError> {
         use object_store::Error::{AlreadyExists, NotImplemented, NotSupported, Precondition};
         if self.lacks_conditions.load(Ordering::Relaxed) {
             return self.create_unconditionally(key, body).await;
@@ -113,27 +121,27 @@ impl Backend for Remote {
         let options = PutOptions::from(PutMode::Create);
         let payload = PutPayload::from(body.clone());
         let error = match self.store.put_opts(&self.path(key), payload, options).await {
-            Ok(_) => return Ok(Creation::Created),
+            Ok(_) => return Ok(CreateOutcome::Created),
             Err(error) => error,
         };
-        let answer = Answer::of(&error);
+        let answer = ErrorResponse::from_error(&error);
         match error {
             // Also said of another write of the same object that is under way.
             AlreadyExists { .. } | Precondition { .. } if is_conflict(answer.as_ref()) => {
                 match self.size(key).await {
-                    Ok(_) => Ok(Creation::Existed),
-                    Err(Error::NotFound { .. }) => {
-                        Err(Error::unavailable(Operation::Put, key, &error))
+                    Ok(_) => Ok(CreateOutcome::Existed),
+                    Err(BucketError::NotFound { .. }) => {
+                        Err(BucketError::unavailable(BucketOperation::Put, key, &error))
                     }
                     Err(error) => Err(error),
                 }
             }
-            AlreadyExists { .. } | Precondition { .. } => Ok(Creation::Existed),
+            AlreadyExists { .. } | Precondition { .. } => Ok(CreateOutcome::Existed),
             error => {
                 let is_known = !matches!(error, NotImplemented { .. } | NotSupported { .. })
                     && !answer.is_some_and(|answer| answer.is_not_implemented());
                 if is_known {
-                    return Err(translate(Operation::Put, key, error));
+                    return Err(translate(BucketOperation::Put, key, error));
                 }
                 self.lacks_conditions.store(true, Ordering::Relaxed);
                 self.create_unconditionally(key, body).await
@@ -141,14 +149,14 @@ impl Backend for Remote {
         }
     }
 
-    async fn read(&self, key: &str, extent: Extent) -> Result<Read, Error> {
+    async fn read(&self, key: &str, extent: ReadRange) -> Result<ObjectBytes, BucketError> {
         let part = match &extent {
-            Extent::Range(range) => range.clone(),
-            Extent::Tail(_) => 0..0,
+            ReadRange::Range(range) => range.clone(),
+            ReadRange::Tail(_) => 0..0,
         };
         let (range, tail) = match extent {
-            Extent::Range(range) => (GetRange::Bounded(range), None),
-            Extent::Tail(length) => (GetRange::Suffix(length), Some(length)),
+            ReadRange::Range(range) => (GetRange::Bounded(range), None),
+            ReadRange::Tail(length) => (GetRange::Suffix(length), Some(length)),
         };
         let options = GetOptions { range: Some(range), ..GetOptions::default() };
         let result = match self.store.get_opts(&self.path(key), options).await {
@@ -158,30 +166,33 @@ impl Backend for Remote {
                 | object_store::Error::NotImplemented { .. },
             ) if let Some(length) = tail => return self.read_tail(key, length).await,
             Err(error) if ignores_range(&error) => return self.read_whole(key, tail, part).await,
-            Err(error) => return Err(translate(Operation::Get, key, error)),
+            Err(error) => return Err(translate(BucketOperation::Get, key, error)),
         };
         let size = result.meta.size;
-        let bytes = result.bytes().await.map_err(|error| translate(Operation::Get, key, error))?;
-        Ok(Read { bytes, size })
+        let bytes =
+            result.bytes().await.map_err(|error| translate(BucketOperation::Get, key, error))?;
+        Ok(ObjectBytes { bytes, size })
     }
 
-    async fn size(&self, key: &str) -> Result<u64, Error> {
+    async fn size(&self, key: &str) -> Result<u64, BucketError> {
         let error = match self.store.head(&self.path(key)).await {
             Ok(meta) => return Ok(meta.size),
             Err(error) => error,
         };
         // The answer to HEAD has no body that could say what is missing.
-        if matches!(error, object_store::Error::NotFound { .. }) && Answer::of(&error).is_some() {
+        if matches!(error, object_store::Error::NotFound { .. })
+            && ErrorResponse::from_error(&error).is_some()
+        {
             let options =
                 GetOptions { range: Some(GetRange::Bounded(0..1)), ..GetOptions::default() };
             if let Err(error) = self.store.get_opts(&self.path(key), options).await {
-                return Err(translate(Operation::Head, key, error));
+                return Err(translate(BucketOperation::Head, key, error));
             }
         }
-        Err(translate(Operation::Head, key, error))
+        Err(translate(BucketOperation::Head, key, error))
     }
 
-    async fn list(&self, prefix: &str, next: Option<String>) -> Result<Page, Error> {
+    async fn list(&self, prefix: &str, next: Option<String>) -> Result<ListingPage, BucketError> {
         let root = self.prefix.as_str();
         let below = match (root, prefix) {
             ("", "") => None,
@@ -189,7 +200,7 @@ impl Backend for Remote {
             ("", prefix) => Some(prefix.to_owned()),
             (root, prefix) => Some(format!("{root}/{prefix}")),
         };
-        let failed = |error| translate(Operation::List, prefix, error);
+        let failed = |error| translate(BucketOperation::List, prefix, error);
         let (found, next) = match &self.pages {
             Some(pages) => {
                 let below = below.map(|below| format!("{below}/"));
@@ -203,14 +214,17 @@ impl Backend for Remote {
                 (listed.map_err(failed)?, None)
             }
         };
-        Ok(Page { objects: found.into_iter().map(|meta| listed(root, &meta)).collect(), next })
+        Ok(ListingPage {
+            objects: found.into_iter().map(|meta| listed(root, &meta)).collect(),
+            next,
+        })
     }
 
-    async fn delete(&self, key: &str) -> Result<(), Error> {
+    async fn delete(&self, key: &str) -> Result<(), BucketError> {
         match self.store.delete(&self.path(key)).await {
             Ok(()) => Ok(()),
-            Err(error) => match translate(Operation::Delete, key, error) {
-                Error::NotFound { .. } => Ok(()),
+            Err(error) => match translate(BucketOperation::Delete, key, error) {
+                BucketError::NotFound { .. } => Ok(()),
                 error => Err(error),
             },
         }
@@ -218,18 +232,18 @@ impl Backend for Remote {
 }
 
 /// An object as the crate lists it, below `root`.
-fn listed(root: &str, meta: &ObjectMeta) -> Listed {
+fn listed(root: &str, meta: &ObjectMeta) -> ListedObject {
     let path = meta.location.as_ref();
     let key = path.strip_prefix(root).unwrap_or(path);
     let nanos = meta.last_modified.timestamp_nanos_opt().unwrap_or(0);
-    Listed {
+    ListedObject {
         key: key.trim_start_matches('/').to_owned(),
         size: meta.size,
         modified: UnixNanos(u64::try_from(nanos).unwrap_or(0)),
     }
 }
 
-fn is_conflict(answer: Option<&Answer>) -> bool {
+fn is_conflict(answer: Option<&ErrorResponse>) -> bool {
     answer.is_some_and(|answer| answer.status == 409)
 }
 
@@ -240,29 +254,33 @@ fn ignores_range(error: &object_store::Error) -> bool {
 }
 
 /// The crate's error as ours. What it cannot classify may be a passing failure.
-pub(crate) fn translate(operation: Operation, key: &str, error: object_store::Error) -> Error {
+pub(crate) fn translate(
+    operation: BucketOperation,
+    key: &str,
+    error: object_store::Error,
+) -> BucketError {
     use object_store::Error::{
         InvalidPath, NotFound, NotImplemented, NotSupported, PermissionDenied, Unauthenticated,
     };
-    let answer = Answer::of(&error);
+    let answer = ErrorResponse::from_error(&error);
     let (key, message) = (key.to_owned(), error.to_string());
     match (error, answer.as_ref().map(|answer| answer.status)) {
-        (NotFound { .. }, None) => Error::NotFound { key },
+        (NotFound { .. }, None) => BucketError::NotFound { key },
         (NotFound { .. }, _) | (_, Some(404)) => {
-            match answer.map_or(Missing::Object, |answer| answer.missing()) {
-                Missing::Object => Error::NotFound { key },
-                Missing::Bucket => Error::Refused {
+            match answer.map_or(MissingResource::Object, |answer| answer.missing()) {
+                MissingResource::Object => BucketError::NotFound { key },
+                MissingResource::Bucket => BucketError::Refused {
                     reason: format!("the object store has no such bucket: {message}"),
                 },
-                Missing::Other => Error::Unavailable { operation, key, message },
+                MissingResource::Other => BucketError::Unavailable { operation, key, message },
             }
         }
         (PermissionDenied { .. } | Unauthenticated { .. }, _) | (_, Some(401 | 403)) => {
-            Error::Denied { operation, key, message }
+            BucketError::Denied { operation, key, message }
         }
         (NotSupported { .. } | NotImplemented { .. } | InvalidPath { .. }, _) => {
-            Error::Invalid { reason: format!("{operation} {key}: {message}") }
+            BucketError::Invalid { reason: format!("{operation} {key}: {message}") }
         }
-        _ => Error::Unavailable { operation, key, message },
+        _ => BucketError::Unavailable { operation, key, message },
     }
 }

@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use clew_node::{Backoff, Clock, Rng};
+use clew_runtime::{Backoff, Clock, Rng};
 
-use crate::budget::ExtraRequests;
-use crate::error::{Error, Operation};
+use crate::budget::RetryBudget;
+use crate::error::{BucketError, BucketOperation};
 use crate::metrics::StorageMetrics;
 
 /// How patient a bucket is.
@@ -48,7 +48,7 @@ pub(crate) struct Retrier {
     pub(crate) policy: RetryPolicy,
     pub(crate) clock: Clock,
     pub(crate) rng: Rng,
-    budget: ExtraRequests,
+    budget: RetryBudget,
     metrics: StorageMetrics,
 }
 
@@ -59,22 +59,22 @@ impl Retrier {
         rng: Rng,
         metrics: StorageMetrics,
     ) -> Retrier {
-        Retrier { policy, clock, rng, budget: ExtraRequests::of(RETRIES_SAVED_MAX), metrics }
+        Retrier { policy, clock, rng, budget: RetryBudget::new(RETRIES_SAVED_MAX), metrics }
     }
 
     /// The first success of `attempt`, or the last failure. `bytes` is what is to be transferred;
     /// `measure` tells how many bytes a success transferred.
     pub(crate) async fn run<T, F, A>(
         &self,
-        operation: Operation,
+        operation: BucketOperation,
         key: &str,
         bytes: u64,
         measure: impl Fn(&T) -> u64,
         attempt: A,
-    ) -> Result<T, Error>
+    ) -> Result<T, BucketError>
     where
         A: Fn() -> F,
-        F: Future<Output = Result<T, Error>>,
+        F: Future<Output = Result<T, BucketError>>,
     {
         let started = self.clock.monotonic();
         let deadline = started.saturating_add(self.policy.request_time_max);
@@ -85,7 +85,11 @@ impl Retrier {
             let begun = self.clock.monotonic();
             let limit = limit.min(deadline.saturating_sub(begun));
             let result = self.clock.timeout(limit, attempt()).await.unwrap_or_else(|| {
-                Err(Error::unavailable(operation, key, format!("no response within {limit:?}")))
+                Err(BucketError::unavailable(
+                    operation,
+                    key,
+                    format!("no response within {limit:?}"),
+                ))
             });
             let now = self.clock.monotonic();
             self.metrics.attempt(operation, now.saturating_sub(begun), &result, &measure);
@@ -107,7 +111,7 @@ impl Retrier {
             tracing::debug!(%operation, key, %error, attempt = count, "retrying a storage request");
             self.clock.sleep(pause).await;
         }
-        Err(Error::unavailable(operation, key, "no request was sent"))
+        Err(BucketError::unavailable(operation, key, "no request was sent"))
     }
 
     /// Half of the delay, and a random part of the other half.

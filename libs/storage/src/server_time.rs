@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
 use clew_model::UnixNanos;
-use clew_node::Clock;
+use clew_runtime::Clock;
 use object_store::ClientOptions;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService, ReqwestConnector,
@@ -33,7 +33,7 @@ impl ServerTime {
         Some(UnixNanos(said.0.saturating_add(since)))
     }
 
-    fn note(&self, response: &HttpResponse) {
+    fn observe(&self, response: &HttpResponse) {
         let header = |name| response.headers().get(name)?.to_str().ok();
         // What a cache answers may be of any day.
         if header("age").is_some() {
@@ -52,29 +52,29 @@ impl ServerTime {
 impl HttpConnector for ServerTime {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
         let client = ReqwestConnector::default().connect(options)?;
-        Ok(HttpClient::new(Watched { client, time: self.clone() }))
+        Ok(HttpClient::new(DateTrackingClient { client, time: self.clone() }))
     }
 }
 
 /// A client whose responses are checked for the time.
 #[derive(Debug)]
-struct Watched {
+struct DateTrackingClient {
     client: HttpClient,
     time: ServerTime,
 }
 
 #[async_trait]
-impl HttpService for Watched {
+impl HttpService for DateTrackingClient {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let response = self.client.execute(request).await?;
-        self.time.note(&response);
+        self.time.observe(&response);
         Ok(response)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use clew_node::clock::ManualTime;
+    use clew_runtime::clock::ManualTime;
     use object_store::client::HttpResponseBody;
 
     use super::*;
@@ -88,7 +88,7 @@ mod tests {
             for (name, value) in headers {
                 response.headers_mut().insert(*name, value.parse().unwrap());
             }
-            time.note(&response);
+            time.observe(&response);
             manual.advance(Duration::from_secs(3));
             time.now().map(UnixNanos::as_seconds)
         };

@@ -9,17 +9,19 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use clew_model::UnixNanos;
-use clew_node::{Clock, Deps, Rng};
+use clew_runtime::{Clock, Deps, Rng};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::backend::{Backend, Creation, Extent, Listed, Page, Read};
+use crate::backend::{
+    CreateOutcome, ListedObject, ListingPage, ObjectBytes, ReadRange, StorageBackend,
+};
 use crate::bucket::Bucket;
-use crate::error::{Error, Operation};
+use crate::error::{BucketError, BucketOperation};
 
 /// What goes wrong, in thousandths of the requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Weather {
+pub struct StorageFaultRates {
     /// The shortest time of a request.
     pub delay_min: Duration,
     /// The longest.
@@ -28,7 +30,7 @@ pub struct Weather {
     pub fails_before: u64,
     /// Takes effect and fails all the same.
     pub fails_after: u64,
-    /// Is not answered within [`Weather::stall`].
+    /// Is not answered within [`StorageFaultRates::stall`].
     pub stalls: u64,
     /// How long that is.
     pub stall: Duration,
@@ -36,9 +38,9 @@ pub struct Weather {
     pub truncates: u64,
 }
 
-impl Weather {
+impl StorageFaultRates {
     /// Nothing goes wrong.
-    pub const FINE: Weather = Weather {
+    pub const FINE: StorageFaultRates = StorageFaultRates {
         delay_min: Duration::from_millis(2),
         delay_max: Duration::from_millis(30),
         fails_before: 0,
@@ -51,9 +53,9 @@ impl Weather {
 
 /// The objects of all simulated processes. Cheap to clone; clones are the same store.
 #[derive(Clone)]
-pub struct SimulatedStore(Arc<Mutex<Content>>);
+pub struct SimulatedStore(Arc<Mutex<SimulatedStoreState>>);
 
-struct Content {
+struct SimulatedStoreState {
     objects: BTreeMap<String, (Bytes, UnixNanos)>,
     /// Keys of objects that were there once.
     deleted: BTreeSet<String>,
@@ -61,14 +63,14 @@ struct Content {
     missed: Vec<(String, String)>,
     /// Who has stored an object last.
     created: watch::Sender<String>,
-    weather: Weather,
+    weather: StorageFaultRates,
     /// Where processes find the bucket that do not find it here.
-    places: BTreeMap<String, Place>,
+    places: BTreeMap<String, WrongBucket>,
 }
 
 /// What a process finds instead of the bucket.
 #[derive(Clone)]
-enum Place {
+enum WrongBucket {
     /// Nothing that answers.
     Away,
     /// Another one.
@@ -77,12 +79,12 @@ enum Place {
 
 impl Default for SimulatedStore {
     fn default() -> SimulatedStore {
-        SimulatedStore(Arc::new(Mutex::new(Content {
+        SimulatedStore(Arc::new(Mutex::new(SimulatedStoreState {
             objects: BTreeMap::new(),
             deleted: BTreeSet::new(),
             missed: Vec::new(),
             created: watch::Sender::default(),
-            weather: Weather::FINE,
+            weather: StorageFaultRates::FINE,
             places: BTreeMap::new(),
         })))
     }
@@ -90,19 +92,19 @@ impl Default for SimulatedStore {
 
 impl SimulatedStore {
     /// Changes what goes wrong from now on.
-    pub fn set_weather(&self, weather: Weather) {
+    pub fn set_weather(&self, weather: StorageFaultRates) {
         self.0.lock().weather = weather;
     }
 
     /// From now on the process `name` has no answer from the bucket.
     pub fn hide_from(&self, name: &str) {
-        self.0.lock().places.insert(name.to_owned(), Place::Away);
+        self.0.lock().places.insert(name.to_owned(), WrongBucket::Away);
     }
 
     /// From now on the process `name` finds `other` where the bucket should be. Requests that are
     /// under way end there, so hide the bucket before.
     pub fn mislead(&self, name: &str, other: &SimulatedStore) {
-        self.0.lock().places.insert(name.to_owned(), Place::Other(other.clone()));
+        self.0.lock().places.insert(name.to_owned(), WrongBucket::Other(other.clone()));
     }
 
     /// From now on the process `name` finds the bucket.
@@ -154,29 +156,29 @@ impl Bucket {
     pub fn simulated(store: &SimulatedStore, name: &str, deps: &Deps) -> Bucket {
         let (store, name) = (store.clone(), name.to_owned());
         let (clock, rng) = (deps.clock.clone(), deps.rng.clone());
-        Bucket::over(Arc::new(Link { store, name, clock, rng }), deps)
+        Bucket::with_backend(Arc::new(SimulatedBackend { store, name, clock, rng }), deps)
     }
 }
 
 /// One process's connection to the store.
 #[derive(Clone)]
-struct Link {
+struct SimulatedBackend {
     store: SimulatedStore,
     name: String,
     clock: Clock,
     rng: Rng,
 }
 
-impl Link {
+impl SimulatedBackend {
     /// Does `work` at some moment of a request, unless the weather is against it.
     async fn request<T>(
         &self,
-        operation: Operation,
+        operation: BucketOperation,
         key: &str,
-        work: impl FnOnce(&mut Content) -> Result<T, Error> + Send,
-    ) -> Result<T, Error> {
+        work: impl FnOnce(&mut SimulatedStoreState) -> Result<T, BucketError> + Send,
+    ) -> Result<T, BucketError> {
         let weather = self.store.0.lock().weather;
-        let failure = || Err(Error::unavailable(operation, key, "503 slow down"));
+        let failure = || Err(BucketError::unavailable(operation, key, "503 slow down"));
         self.clock.sleep(self.between(weather.delay_min, weather.delay_max) / 2).await;
         let lot = self.rng.below(1_000);
         if lot < weather.fails_before {
@@ -185,8 +187,8 @@ impl Link {
         let place = self.store.0.lock().places.get(&self.name).cloned();
         let done = match place {
             None => work(&mut self.store.0.lock()),
-            Some(Place::Other(other)) => work(&mut other.0.lock()),
-            Some(Place::Away) => return failure(),
+            Some(WrongBucket::Other(other)) => work(&mut other.0.lock()),
+            Some(WrongBucket::Away) => return failure(),
         };
         if (weather.fails_before..weather.fails_before + weather.fails_after).contains(&lot) {
             return failure();
@@ -204,28 +206,28 @@ impl Link {
     }
 }
 
-fn missing(key: &str) -> Error {
-    Error::NotFound { key: key.to_owned() }
+fn missing(key: &str) -> BucketError {
+    BucketError::NotFound { key: key.to_owned() }
 }
 
 #[async_trait]
-impl Backend for Link {
-    async fn create(&self, key: &str, body: Bytes) -> Result<Creation, Error> {
+impl StorageBackend for SimulatedBackend {
+    async fn create(&self, key: &str, body: Bytes) -> Result<CreateOutcome, BucketError> {
         let now = self.clock.now_unix();
-        self.request(Operation::Put, key, move |content| {
+        self.request(BucketOperation::Put, key, move |content| {
             if content.objects.contains_key(key) {
-                return Ok(Creation::Existed);
+                return Ok(CreateOutcome::Existed);
             }
             content.objects.insert(key.to_owned(), (body, now));
             content.created.send_replace(self.name.clone());
-            Ok(Creation::Created)
+            Ok(CreateOutcome::Created)
         })
         .await
     }
 
-    async fn read(&self, key: &str, extent: Extent) -> Result<Read, Error> {
+    async fn read(&self, key: &str, extent: ReadRange) -> Result<ObjectBytes, BucketError> {
         let truncates = self.rng.below(1_000) < self.store.0.lock().weather.truncates;
-        let read = self.request(Operation::Get, key, |content| {
+        let read = self.request(BucketOperation::Get, key, |content| {
             let Some((body, _)) = content.objects.get(key) else {
                 if content.deleted.contains(key) {
                     content.missed.push((self.name.clone(), key.to_owned()));
@@ -234,42 +236,42 @@ impl Backend for Link {
             };
             let size = body.len() as u64;
             let (start, end) = match extent {
-                Extent::Range(range) => (range.start.min(size), range.end.min(size)),
-                Extent::Tail(length) => (size.saturating_sub(length), size),
+                ReadRange::Range(range) => (range.start.min(size), range.end.min(size)),
+                ReadRange::Tail(length) => (size.saturating_sub(length), size),
             };
             let place = |at: u64| usize::try_from(at).unwrap_or(usize::MAX);
             let bytes = body.slice(place(start)..place(end.max(start)));
-            Ok(Read { bytes, size })
+            Ok(ObjectBytes { bytes, size })
         });
-        let Read { bytes, size } = read.await?;
+        let ObjectBytes { bytes, size } = read.await?;
         let bytes = if truncates { bytes.slice(..bytes.len() / 2) } else { bytes };
-        Ok(Read { bytes, size })
+        Ok(ObjectBytes { bytes, size })
     }
 
-    async fn size(&self, key: &str) -> Result<u64, Error> {
-        self.request(Operation::Head, key, |content| {
+    async fn size(&self, key: &str) -> Result<u64, BucketError> {
+        self.request(BucketOperation::Head, key, |content| {
             let (body, _) = content.objects.get(key).ok_or_else(|| missing(key))?;
             Ok(body.len() as u64)
         })
         .await
     }
 
-    async fn list(&self, prefix: &str, _: Option<String>) -> Result<Page, Error> {
+    async fn list(&self, prefix: &str, _: Option<String>) -> Result<ListingPage, BucketError> {
         let below = if prefix.is_empty() { String::new() } else { format!("{prefix}/") };
-        self.request(Operation::List, prefix, |content| {
+        self.request(BucketOperation::List, prefix, |content| {
             let there = content.objects.iter().filter(|(key, _)| key.starts_with(&below));
-            let listed = |(key, (body, modified)): (&String, &(Bytes, UnixNanos))| Listed {
+            let listed = |(key, (body, modified)): (&String, &(Bytes, UnixNanos))| ListedObject {
                 key: key.clone(),
                 size: body.len() as u64,
                 modified: *modified,
             };
-            Ok(Page { objects: there.map(listed).collect(), next: None })
+            Ok(ListingPage { objects: there.map(listed).collect(), next: None })
         })
         .await
     }
 
-    async fn delete(&self, key: &str) -> Result<(), Error> {
-        self.request(Operation::Delete, key, |content| {
+    async fn delete(&self, key: &str) -> Result<(), BucketError> {
+        self.request(BucketOperation::Delete, key, |content| {
             if content.objects.remove(key).is_some() {
                 content.deleted.insert(key.to_owned());
             }

@@ -5,9 +5,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::TryStreamExt;
 
-use crate::backend::Listed;
+use crate::backend::ListedObject;
 use crate::bucket::Bucket;
-use crate::error::Error;
+use crate::error::BucketError;
 
 /// The size of the test object. Less than half of it is read, so a store that returns whole objects
 /// fails the test.
@@ -29,38 +29,43 @@ impl Bucket {
     /// Writes an object below `prefix`, reads a part of it, lists it and deletes it.
     ///
     /// # Errors
-    /// [`Error::Refused`] if the store answers and does not do what it should; any other error if
+    /// [`BucketError::Refused`] if the store answers and does not do what it should; any other error if
     /// it does not answer.
-    pub async fn try_out(&self, prefix: &str) -> Result<(), Error> {
+    pub async fn try_out(&self, prefix: &str) -> Result<(), BucketError> {
         let key = format!("{prefix}/{:016x}", self.random());
         let body: Bytes = (0..OBJECT_BYTES).map(|at| (at * 7 % 251).to_le_bytes()[0]).collect();
         let put = self.put_new(&key, body.clone()).await;
-        put.map_err(|error| unfit("does not accept objects", error))?;
+        put.map_err(|error| unsupported_store_error("does not accept objects", error))?;
         let range = PART.start as u64..PART.end as u64;
         let read = self.get_range(&key, range).await;
-        let read = read.map_err(|error| unfit("does not return parts of objects", error))?;
+        let read = read
+            .map_err(|error| unsupported_store_error("does not return parts of objects", error))?;
         if read != body.slice(PART) {
             return Err(refused("returns the wrong part of an object"));
         }
         self.find(prefix, &key).await?;
         let deleted = self.delete(&key).await;
-        deleted.map_err(|error| unfit("does not delete objects", error))
+        deleted.map_err(|error| unsupported_store_error("does not delete objects", error))
     }
 
     /// Looks for the object in a listing, and deletes what earlier trials left.
-    async fn find(&self, prefix: &str, key: &str) -> Result<(), Error> {
+    async fn find(&self, prefix: &str, key: &str) -> Result<(), BucketError> {
         for look in 0..LISTINGS_MAX {
             if look > 0 {
                 self.pause(LISTING_DELAY).await;
             }
-            let listed: Result<Vec<Listed>, Error> = self.list(prefix).try_collect().await;
-            let listed = listed.map_err(|error| unfit("does not list objects", error))?;
+            let listed: Result<Vec<ListedObject>, BucketError> =
+                self.list(prefix).try_collect().await;
+            let listed =
+                listed.map_err(|error| unsupported_store_error("does not list objects", error))?;
             let Some(own) = listed.iter().find(|object| object.key == key) else { continue };
             // Both times are the store's.
-            let is_left = |o: &&Listed| o.modified.0.saturating_add(LEFT_NANOS) < own.modified.0;
+            let is_left =
+                |o: &&ListedObject| o.modified.0.saturating_add(LEFT_NANOS) < own.modified.0;
             for object in listed.iter().filter(is_left) {
                 let deleted = self.delete(&object.key).await;
-                deleted.map_err(|error| unfit("does not delete objects", error))?;
+                deleted
+                    .map_err(|error| unsupported_store_error("does not delete objects", error))?;
             }
             return Ok(());
         }
@@ -68,14 +73,14 @@ impl Bucket {
     }
 }
 
-fn refused(what: &str) -> Error {
-    Error::Refused { reason: format!("the object store {what}") }
+fn refused(what: &str) -> BucketError {
+    BucketError::Refused { reason: format!("the object store {what}") }
 }
 
 /// What a failure says of the store, if it is an answer.
-fn unfit(what: &str, error: Error) -> Error {
+fn unsupported_store_error(what: &str, error: BucketError) -> BucketError {
     match error {
-        error @ (Error::Refused { .. } | Error::Task { .. }) => error,
+        error @ (BucketError::Refused { .. } | BucketError::Task { .. }) => error,
         error if error.is_transient() => error,
         error => refused(&format!("{what}: {error}")),
     }

@@ -2,7 +2,7 @@
 #![cfg(feature = "test-support")]
 #![allow(clippy::unwrap_used, reason = "a test stops at what it did not expect")]
 
-use clew_node::Deps;
+use clew_runtime::Deps;
 use clew_storage::simulated::SimulatedStore;
 use clew_storage::{Bucket, BucketConfig, conformance};
 
@@ -24,7 +24,7 @@ async fn local_disk() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("bucket");
     for url in [path.display().to_string(), format!("file://{}", path.display())] {
-        let bucket = Bucket::open(&BucketConfig::at(url), &Deps::system(2)).unwrap();
+        let bucket = Bucket::open(&BucketConfig::from_url(url), &Deps::system(2)).unwrap();
         conformance::check(&bucket).await;
     }
 }

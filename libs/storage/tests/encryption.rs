@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use clew_node::Deps;
-use clew_node::config::HumanDuration;
+use clew_runtime::Deps;
+use clew_runtime::units::HumanDuration;
 use clew_storage::{Bucket, BucketConfig, Encryption};
 use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -73,7 +73,7 @@ async fn headers_of(change: impl FnOnce(&mut BucketConfig)) -> [Headers; 2] {
         secret_access_key: "secret".to_owned().into(),
         // However slow this machine is, one request each.
         hedge_after: HumanDuration::seconds(0),
-        ..BucketConfig::at("s3://traces")
+        ..BucketConfig::from_url("s3://traces")
     };
     change(&mut config);
     let (deps, seen) = (Deps::system(1), Seen::default());

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_model::{ErrorKind, UnixNanos};
-use clew_node::clock::ManualTime;
-use clew_node::{Deps, Rng};
-use clew_storage::faults::{Fault, FaultPlan};
-use clew_storage::{Bucket, Operation, Put, RetryPolicy};
+use clew_runtime::clock::ManualTime;
+use clew_runtime::{Deps, Rng};
+use clew_storage::faults::{FaultPlan, StorageFault};
+use clew_storage::{Bucket, BucketOperation, PutOutcome, RetryPolicy};
 use futures::TryStreamExt;
 
 const KEY: &str = "flush/object.clew";
@@ -55,10 +55,10 @@ fn body() -> Bytes {
 #[tokio::test]
 async fn a_put_of_unknown_outcome_is_repeated_and_found() {
     let world = world();
-    world.plan.inject(Operation::Put, Fault::FailBefore);
-    world.plan.inject(Operation::Put, Fault::FailAfter);
+    world.plan.inject(BucketOperation::Put, StorageFault::FailBefore);
+    world.plan.inject(BucketOperation::Put, StorageFault::FailAfter);
     let put = world.run(world.bucket.put_new(KEY, body())).await.unwrap();
-    assert_eq!(put, Put::AlreadyExists);
+    assert_eq!(put, PutOutcome::AlreadyExists);
     assert_eq!(world.plan.pending(), 0);
     assert_eq!(world.run(world.bucket.head(KEY)).await.unwrap(), body().len() as u64);
     let requests = "clew_storage_requests_total{operation=\"put\",outcome=";
@@ -69,23 +69,23 @@ async fn a_put_of_unknown_outcome_is_repeated_and_found() {
 #[tokio::test]
 async fn what_a_store_says_to_have_is_looked_for() {
     let world = world();
-    world.plan.inject(Operation::Put, Fault::Forget);
+    world.plan.inject(BucketOperation::Put, StorageFault::Forget);
     let error = world.run(world.bucket.put_new(KEY, body())).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Unavailable);
     assert!(error.to_string().ends_with("it accepted the object, but did not store it"), "{error}");
     // Again, as whoever flushes does.
-    assert_eq!(world.run(world.bucket.put_new(KEY, body())).await.unwrap(), Put::Created);
+    assert_eq!(world.run(world.bucket.put_new(KEY, body())).await.unwrap(), PutOutcome::Created);
     // Who may only write has to believe it.
-    world.plan.inject(Operation::Head, Fault::Deny);
+    world.plan.inject(BucketOperation::Head, StorageFault::Deny);
     let put = world.run(world.bucket.put_new("flush/other.clew", body())).await.unwrap();
-    assert_eq!((put, world.plan.pending()), (Put::Created, 0));
+    assert_eq!((put, world.plan.pending()), (PutOutcome::Created, 0));
 }
 
 #[tokio::test]
 async fn patience_ends() {
     let world = world();
     for _ in 0..6 {
-        world.plan.inject(Operation::Head, Fault::FailBefore);
+        world.plan.inject(BucketOperation::Head, StorageFault::FailBefore);
     }
     let error = world.run(world.bucket.head(KEY)).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Unavailable);
@@ -97,8 +97,8 @@ async fn what_cannot_get_better_is_not_repeated() {
     let world = world();
     let error = world.bucket.head(KEY).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::NotFound);
-    world.plan.inject(Operation::Get, Fault::Deny);
-    world.plan.inject(Operation::Get, Fault::Deny);
+    world.plan.inject(BucketOperation::Get, StorageFault::Deny);
+    world.plan.inject(BucketOperation::Get, StorageFault::Deny);
     let error = world.bucket.get_range(KEY, 0..1).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Unavailable);
     assert_eq!(world.plan.pending(), 1);
@@ -108,11 +108,11 @@ async fn what_cannot_get_better_is_not_repeated() {
 async fn a_short_read_is_repeated_and_never_returned() {
     let world = world();
     world.run(world.bucket.put_new(KEY, body())).await.unwrap();
-    world.plan.inject(Operation::Get, Fault::Truncate(3));
-    world.plan.inject(Operation::Get, Fault::Truncate(0));
+    world.plan.inject(BucketOperation::Get, StorageFault::Truncate(3));
+    world.plan.inject(BucketOperation::Get, StorageFault::Truncate(0));
     assert_eq!(world.run(world.bucket.get_range(KEY, 0..5)).await.unwrap(), body().slice(..5));
     for _ in 0..5 {
-        world.plan.inject(Operation::Get, Fault::Truncate(3));
+        world.plan.inject(BucketOperation::Get, StorageFault::Truncate(3));
     }
     let error = world.run(world.bucket.get_tail(KEY, 5)).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Unavailable, "nothing is said against the object");
@@ -123,9 +123,9 @@ async fn a_short_read_is_repeated_and_never_returned() {
 async fn a_store_that_does_not_answer_is_asked_again() {
     let world = world();
     world.run(world.bucket.put_new(KEY, body())).await.unwrap();
-    world.plan.inject(Operation::Get, Fault::Stall(Duration::from_secs(1_000)));
+    world.plan.inject(BucketOperation::Get, StorageFault::Stall(Duration::from_secs(1_000)));
     assert_eq!(world.run(world.bucket.get_range(KEY, 0..5)).await.unwrap(), body().slice(..5));
-    world.plan.inject(Operation::Get, Fault::Stall(Duration::from_secs(1)));
+    world.plan.inject(BucketOperation::Get, StorageFault::Stall(Duration::from_secs(1)));
     world.run(world.bucket.get_range(KEY, 0..5)).await.unwrap();
     assert!(
         world.metric("clew_storage_requests_total{operation=\"get\",outcome=\"unavailable\"} 1")
@@ -142,7 +142,7 @@ async fn a_request_ends_with_its_deadline() {
     };
     let bucket = world.bucket.clone().with_retry_policy(policy);
     for _ in 0..10 {
-        world.plan.inject(Operation::Delete, Fault::Stall(Duration::from_secs(1_000)));
+        world.plan.inject(BucketOperation::Delete, StorageFault::Stall(Duration::from_secs(1_000)));
     }
     let started = world.deps.clock.monotonic();
     let error = world.run(bucket.delete(KEY)).await.unwrap_err();
@@ -158,7 +158,7 @@ async fn the_retry_budget_runs_out_and_recovers() {
     let bucket = world.bucket.clone().with_retry_policy(policy);
     let flood = 200;
     for _ in 0..flood {
-        world.plan.inject(Operation::Head, Fault::FailBefore);
+        world.plan.inject(BucketOperation::Head, StorageFault::FailBefore);
     }
     let mut requests = 0;
     while world.plan.pending() > 0 {
@@ -171,7 +171,7 @@ async fn the_retry_budget_runs_out_and_recovers() {
     for _ in 0..10 {
         world.run(bucket.head(KEY)).await.unwrap();
     }
-    world.plan.inject(Operation::Head, Fault::FailBefore);
+    world.plan.inject(BucketOperation::Head, StorageFault::FailBefore);
     world.run(bucket.head(KEY)).await.unwrap();
 }
 
@@ -179,8 +179,8 @@ async fn the_retry_budget_runs_out_and_recovers() {
 async fn a_listing_that_breaks_is_repeated() {
     let world = world();
     world.run(world.bucket.put_new(KEY, body())).await.unwrap();
-    for fault in [Fault::FailBefore, Fault::FailAfter] {
-        world.plan.inject(Operation::List, fault);
+    for fault in [StorageFault::FailBefore, StorageFault::FailAfter] {
+        world.plan.inject(BucketOperation::List, fault);
     }
     let listed: Vec<_> = world.run(world.bucket.list("flush").try_collect()).await.unwrap();
     assert_eq!(listed.len(), 1);
@@ -220,7 +220,7 @@ fn millis(count: u64) -> Duration {
 async fn a_slow_read_is_made_a_second_time() {
     let world = world();
     world.run(world.bucket.put_new(KEY, body())).await.unwrap();
-    world.plan.inject(Operation::Get, Fault::Stall(Duration::from_secs(10)));
+    world.plan.inject(BucketOperation::Get, StorageFault::Stall(Duration::from_secs(10)));
     let (read, took) = world.hedged_read().await;
     assert_eq!(read, Ok(body().slice(..5)));
     assert!(took >= HEDGE_AFTER && took < millis(600), "{took:?}");
@@ -231,8 +231,8 @@ async fn a_slow_read_is_made_a_second_time() {
 async fn the_first_request_may_still_win() {
     let world = world();
     world.run(world.bucket.put_new(KEY, body())).await.unwrap();
-    world.plan.inject(Operation::Get, Fault::Stall(millis(700)));
-    world.plan.inject(Operation::Get, Fault::Stall(Duration::from_secs(10)));
+    world.plan.inject(BucketOperation::Get, StorageFault::Stall(millis(700)));
+    world.plan.inject(BucketOperation::Get, StorageFault::Stall(Duration::from_secs(10)));
     let (read, took) = world.hedged_read().await;
     assert_eq!(read, Ok(body().slice(..5)));
     assert!(took >= millis(700) && took < millis(800), "{took:?}");
@@ -242,12 +242,12 @@ async fn the_first_request_may_still_win() {
 #[tokio::test]
 async fn a_bad_answer_does_not_win() {
     for (fault, outcome) in
-        [(Fault::FailBefore, "unavailable"), (Fault::Truncate(3), "unavailable")]
+        [(StorageFault::FailBefore, "unavailable"), (StorageFault::Truncate(3), "unavailable")]
     {
         let world = world();
         world.run(world.bucket.put_new(KEY, body())).await.unwrap();
-        world.plan.inject(Operation::Get, Fault::Stall(millis(700)));
-        world.plan.inject(Operation::Get, fault);
+        world.plan.inject(BucketOperation::Get, StorageFault::Stall(millis(700)));
+        world.plan.inject(BucketOperation::Get, fault);
         let (read, took) = world.hedged_read().await;
         assert_eq!(read, Ok(body().slice(..5)));
         assert!(took >= millis(700) && took < millis(800), "{took:?}");
@@ -258,7 +258,7 @@ async fn a_bad_answer_does_not_win() {
 #[tokio::test]
 async fn that_there_is_no_object_is_an_answer() {
     let world = world();
-    world.plan.inject(Operation::Get, Fault::Stall(Duration::from_secs(10)));
+    world.plan.inject(BucketOperation::Get, StorageFault::Stall(Duration::from_secs(10)));
     let (read, took) = world.hedged_read().await;
     assert_eq!(read, Err(ErrorKind::NotFound));
     assert!(took >= HEDGE_AFTER && took < millis(600), "{took:?}");
@@ -269,7 +269,7 @@ async fn two_requests_without_an_answer_are_one_failed_attempt() {
     let world = world();
     world.run(world.bucket.put_new(KEY, body())).await.unwrap();
     for _ in 0..2 {
-        world.plan.inject(Operation::Get, Fault::Stall(Duration::from_secs(1_000)));
+        world.plan.inject(BucketOperation::Get, StorageFault::Stall(Duration::from_secs(1_000)));
     }
     let (read, _) = world.hedged_read().await;
     assert_eq!(read, Ok(body().slice(..5)));
@@ -283,10 +283,10 @@ async fn a_long_read_is_given_the_time_of_its_bytes() {
     let object = Bytes::from(vec![7; 16 << 20]);
     world.run(world.bucket.put_new(KEY, object.clone())).await.unwrap();
     let bucket = world.bucket.clone().with_hedging(HEDGE_AFTER);
-    world.plan.inject(Operation::Get, Fault::Stall(millis(1_400)));
+    world.plan.inject(BucketOperation::Get, StorageFault::Stall(millis(1_400)));
     assert_eq!(world.run(bucket.get_range(KEY, 0..length)).await.unwrap(), object);
     assert!(world.reads("ok", 1) && !world.reads("cancelled", 1));
-    world.plan.inject(Operation::Get, Fault::Stall(millis(1_600)));
+    world.plan.inject(BucketOperation::Get, StorageFault::Stall(millis(1_600)));
     assert_eq!(world.run(bucket.get_tail(KEY, length)).await.unwrap().bytes, object);
     assert!(world.hedges("won", 1) && world.reads("ok", 2));
 }
@@ -299,7 +299,7 @@ async fn a_slow_store_is_asked_a_tenth_more_at_most() {
     for _ in 0..200 {
         // Every request is slow, the second ones too.
         while world.plan.pending() < 2 {
-            world.plan.inject(Operation::Get, Fault::Stall(Duration::from_secs(2)));
+            world.plan.inject(BucketOperation::Get, StorageFault::Stall(Duration::from_secs(2)));
         }
         assert_eq!(world.run(bucket.get_range(KEY, 0..5)).await.unwrap(), body().slice(..5));
     }
@@ -312,7 +312,7 @@ async fn a_slow_store_is_asked_a_tenth_more_at_most() {
 async fn garbled_bytes_pass_through_for_checksums_to_find() {
     let world = world();
     world.run(world.bucket.put_new(KEY, body())).await.unwrap();
-    world.plan.inject(Operation::Get, Fault::Garble);
+    world.plan.inject(BucketOperation::Get, StorageFault::Garble);
     let garbled = world.bucket.get_range(KEY, 0..5).await.unwrap();
     assert_ne!(garbled, body().slice(..5));
     assert_eq!(garbled.len(), 5);

@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clew_model::ErrorKind;
-use clew_node::Deps;
-use clew_node::config::HumanDuration;
-use clew_storage::{Bucket, BucketConfig, Error, Put};
+use clew_runtime::Deps;
+use clew_runtime::units::HumanDuration;
+use clew_storage::{Bucket, BucketConfig, BucketError, PutOutcome};
 use futures::TryStreamExt;
 use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -203,7 +203,7 @@ async fn store_with(manners: Manners) -> (Store, Bucket) {
         access_key_id: "id".to_owned(),
         secret_access_key: "secret".to_owned().into(),
         hedge_after: HumanDuration::seconds(0),
-        ..BucketConfig::at("s3://traces")
+        ..BucketConfig::from_url("s3://traces")
     };
     let (deps, store) = (Deps::system(1), Store::default());
     store.0.lock().manners = manners;
@@ -221,9 +221,9 @@ impl Store {
 async fn a_store_without_conditional_writes_will_do() {
     let (store, bucket) =
         store_with(Manners { lacks_conditions: true, ..Manners::default() }).await;
-    assert_eq!(bucket.put_new(KEY, "spans".into()).await.unwrap(), Put::Created);
+    assert_eq!(bucket.put_new(KEY, "spans".into()).await.unwrap(), PutOutcome::Created);
     store.requests();
-    assert_eq!(bucket.put_new(KEY, "spans".into()).await.unwrap(), Put::AlreadyExists);
+    assert_eq!(bucket.put_new(KEY, "spans".into()).await.unwrap(), PutOutcome::AlreadyExists);
     assert!(store.requests().iter().all(|request| !request.starts_with("PUT")), "it is known now");
     let other = bucket.put_new(KEY, "other".into()).await.unwrap_err();
     assert_eq!(other.kind(), ErrorKind::Conflict);
@@ -233,7 +233,7 @@ async fn a_store_without_conditional_writes_will_do() {
 #[tokio::test]
 async fn a_write_that_meets_another_is_repeated() {
     let (store, bucket) = store_with(Manners { conflicts: 2, ..Manners::default() }).await;
-    assert_eq!(bucket.put_new(KEY, "spans".into()).await.unwrap(), Put::Created);
+    assert_eq!(bucket.put_new(KEY, "spans".into()).await.unwrap(), PutOutcome::Created);
     assert_eq!(store.0.lock().objects[KEY], b"spans");
 }
 
@@ -244,16 +244,16 @@ async fn objects_are_deleted_one_by_one() {
     store.requests();
     bucket.delete(KEY).await.unwrap();
     assert_eq!(store.requests(), [format!("DELETE /traces/{KEY}")]);
-    assert!(matches!(bucket.head(KEY).await, Err(Error::NotFound { .. })));
+    assert!(matches!(bucket.head(KEY).await, Err(BucketError::NotFound { .. })));
 }
 
 #[tokio::test]
 async fn what_is_not_there_is_told_from_a_bucket_that_is_not() {
     let no_bucket = Some(("404 Not Found", "<Error><Code>NoSuchBucket</Code></Error>"));
     let (_, bucket) = store_with(Manners { always: no_bucket, ..Manners::default() }).await;
-    let refused = |error: Error| {
+    let refused = |error: BucketError| {
         assert!(
-            matches!(&error, Error::Refused { reason } if reason.contains("no such bucket")),
+            matches!(&error, BucketError::Refused { reason } if reason.contains("no such bucket")),
             "{error}"
         );
     };
@@ -264,7 +264,7 @@ async fn what_is_not_there_is_told_from_a_bucket_that_is_not() {
     let proxy = Some(("404 Not Found", "default backend - 404"));
     let (_, bucket) = store_with(Manners { always: proxy, ..Manners::default() }).await;
     let error = bucket.get_range(KEY, 0..1).await.unwrap_err();
-    assert!(matches!(error, Error::Unavailable { .. }), "{error}");
+    assert!(matches!(error, BucketError::Unavailable { .. }), "{error}");
 }
 
 #[tokio::test]
@@ -284,7 +284,7 @@ async fn a_listing_goes_on_where_it_broke() {
 async fn a_store_that_does_not_read_ranges_is_refused() {
     let (store, bucket) = store_with(Manners { ignores_ranges: true, ..Manners::default() }).await;
     let error = bucket.try_out("cluster/trial").await.unwrap_err();
-    assert!(matches!(error, Error::Refused { .. }), "{error}");
+    assert!(matches!(error, BucketError::Refused { .. }), "{error}");
     assert!(error.to_string().contains("Clew needs one that reads ranges"), "{error}");
     store.0.lock().manners.ignores_ranges = false;
     bucket.try_out("cluster/trial").await.unwrap();
@@ -294,7 +294,7 @@ async fn a_store_that_does_not_read_ranges_is_refused() {
     assert!(error.starts_with("the object store does not accept objects: "), "{error}");
     store.0.lock().manners.always = Some(("503 Slow Down", "<Error><Code>SlowDown</Code></Error>"));
     let error = bucket.try_out("cluster/trial").await.unwrap_err();
-    assert!(matches!(error, Error::Unavailable { .. }), "no answer is none: {error}");
+    assert!(matches!(error, BucketError::Unavailable { .. }), "no answer is none: {error}");
 }
 
 #[tokio::test]

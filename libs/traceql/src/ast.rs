@@ -7,21 +7,21 @@
 use std::sync::Arc;
 
 use crate::field::FieldRef;
-use crate::pattern::Pattern;
+use crate::pattern::RegexPattern;
 use crate::value::{CompareOp, Static};
 
 /// A whole query.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Query {
     /// What is asked for.
-    pub body: Body,
+    pub body: QueryBody,
     /// `with(name=value, ...)`; unknown ones are to be ignored.
-    pub hints: Vec<Hint>,
+    pub hints: Vec<QueryHint>,
 }
 
 /// What a query asks for.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Body {
+pub enum QueryBody {
     /// Traces with spansets.
     Search(Pipeline),
     /// Time series.
@@ -29,7 +29,7 @@ pub enum Body {
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub struct Hint {
+pub struct QueryHint {
     pub name: Arc<str>,
     pub value: Static,
 }
@@ -38,11 +38,11 @@ pub struct Hint {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Pipeline {
     /// The stages in order.
-    pub stages: Vec<Stage>,
+    pub stages: Vec<PipelineStage>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub enum Stage {
+pub enum PipelineStage {
     /// Filters and their combinations.
     Spanset(SpansetExpr),
     /// A comparison of aggregates, as in `count() > 2`.
@@ -81,7 +81,7 @@ pub enum SpansetOp {
     /// `||`
     Or,
     /// A structural operator.
-    Structural(Relation, Form),
+    Structural(Relation, StructuralForm),
 }
 
 /// What the right-side span is to the left-side span.
@@ -101,7 +101,7 @@ pub enum Relation {
 
 /// Which spans a structural operator returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Form {
+pub enum StructuralForm {
     /// Right-side spans with a related left-side span.
     Plain,
     /// Right-side spans without one (`!`).
@@ -146,7 +146,7 @@ pub enum FieldExpr {
         /// What is matched.
         value: Box<FieldExpr>,
         /// The expression, anchored at both ends.
-        pattern: Pattern,
+        pattern: RegexPattern,
     },
     /// All of at least two terms, none of them an `And`.
     And(Vec<FieldExpr>),
@@ -296,11 +296,11 @@ impl Query {
     /// The filter, if the query is nothing but `{ filter }`.
     pub fn as_filter(&self) -> Option<&FieldExpr> {
         match &self.body {
-            Body::Search(pipeline) => match pipeline.stages.as_slice() {
-                [Stage::Spanset(SpansetExpr::Filter(filter))] => Some(filter),
+            QueryBody::Search(pipeline) => match pipeline.stages.as_slice() {
+                [PipelineStage::Spanset(SpansetExpr::Filter(filter))] => Some(filter),
                 _ => None,
             },
-            Body::Metrics(_) => None,
+            QueryBody::Metrics(_) => None,
         }
     }
 
@@ -311,13 +311,13 @@ impl Query {
 
     /// Whether the query asks for time series.
     pub const fn is_metrics(&self) -> bool {
-        matches!(self.body, Body::Metrics(_))
+        matches!(self.body, QueryBody::Metrics(_))
     }
 }
 
 impl Pipeline {
     pub fn filter(filter: FieldExpr) -> Pipeline {
-        Pipeline { stages: vec![Stage::Spanset(SpansetExpr::Filter(filter))] }
+        Pipeline { stages: vec![PipelineStage::Spanset(SpansetExpr::Filter(filter))] }
     }
 }
 
@@ -402,21 +402,21 @@ impl SpansetOp {
     pub const ALL: [(SpansetOp, &'static str); 17] = [
         (SpansetOp::And, "&&"),
         (SpansetOp::Or, "||"),
-        (SpansetOp::Structural(Relation::Descendant, Form::Plain), ">>"),
-        (SpansetOp::Structural(Relation::Descendant, Form::Negated), "!>>"),
-        (SpansetOp::Structural(Relation::Descendant, Form::Union), "&>>"),
-        (SpansetOp::Structural(Relation::Ancestor, Form::Plain), "<<"),
-        (SpansetOp::Structural(Relation::Ancestor, Form::Negated), "!<<"),
-        (SpansetOp::Structural(Relation::Ancestor, Form::Union), "&<<"),
-        (SpansetOp::Structural(Relation::Child, Form::Plain), ">"),
-        (SpansetOp::Structural(Relation::Child, Form::Negated), "!>"),
-        (SpansetOp::Structural(Relation::Child, Form::Union), "&>"),
-        (SpansetOp::Structural(Relation::Parent, Form::Plain), "<"),
-        (SpansetOp::Structural(Relation::Parent, Form::Negated), "!<"),
-        (SpansetOp::Structural(Relation::Parent, Form::Union), "&<"),
-        (SpansetOp::Structural(Relation::Sibling, Form::Plain), "~"),
-        (SpansetOp::Structural(Relation::Sibling, Form::Negated), "!~"),
-        (SpansetOp::Structural(Relation::Sibling, Form::Union), "&~"),
+        (SpansetOp::Structural(Relation::Descendant, StructuralForm::Plain), ">>"),
+        (SpansetOp::Structural(Relation::Descendant, StructuralForm::Negated), "!>>"),
+        (SpansetOp::Structural(Relation::Descendant, StructuralForm::Union), "&>>"),
+        (SpansetOp::Structural(Relation::Ancestor, StructuralForm::Plain), "<<"),
+        (SpansetOp::Structural(Relation::Ancestor, StructuralForm::Negated), "!<<"),
+        (SpansetOp::Structural(Relation::Ancestor, StructuralForm::Union), "&<<"),
+        (SpansetOp::Structural(Relation::Child, StructuralForm::Plain), ">"),
+        (SpansetOp::Structural(Relation::Child, StructuralForm::Negated), "!>"),
+        (SpansetOp::Structural(Relation::Child, StructuralForm::Union), "&>"),
+        (SpansetOp::Structural(Relation::Parent, StructuralForm::Plain), "<"),
+        (SpansetOp::Structural(Relation::Parent, StructuralForm::Negated), "!<"),
+        (SpansetOp::Structural(Relation::Parent, StructuralForm::Union), "&<"),
+        (SpansetOp::Structural(Relation::Sibling, StructuralForm::Plain), "~"),
+        (SpansetOp::Structural(Relation::Sibling, StructuralForm::Negated), "!~"),
+        (SpansetOp::Structural(Relation::Sibling, StructuralForm::Union), "&~"),
     ];
 
     /// The operator as written.

@@ -5,7 +5,7 @@ use crate::ast::{
     ArithmeticOp, FieldExpr, MetricsExpr, MetricsFunction, MetricsQuery, ScalarExpr, ScalarFilter,
 };
 use crate::field::{FieldRef, ValueType};
-use crate::plan::Scope;
+use crate::plan::AttributeScope;
 use crate::value::{CompareOp, Static};
 
 /// The most fields a metrics query may group by.
@@ -15,7 +15,7 @@ pub const GROUP_FIELDS_BUCKETED_MAX: usize = 4;
 /// The most values per attribute `compare` may return.
 pub const COMPARE_TOP_MAX: i64 = 1000;
 
-type Verdict = Result<(), String>;
+type TypeCheckResult = Result<(), String>;
 
 /// What is known of an expression's values.
 pub(crate) fn value_type(expr: &FieldExpr) -> ValueType {
@@ -39,7 +39,7 @@ pub(crate) fn value_type(expr: &FieldExpr) -> ValueType {
     }
 }
 
-fn wants(what: &str, wanted: ValueType, expr: &FieldExpr) -> Verdict {
+fn expect_type(what: &str, wanted: ValueType, expr: &FieldExpr) -> TypeCheckResult {
     let found = value_type(expr);
     if found == wanted || found == ValueType::Any {
         return Ok(());
@@ -48,7 +48,7 @@ fn wants(what: &str, wanted: ValueType, expr: &FieldExpr) -> Verdict {
 }
 
 /// The parent span as a whole is not a value.
-pub(crate) fn field(field: &FieldRef) -> Verdict {
+pub(crate) fn field(field: &FieldRef) -> TypeCheckResult {
     match field {
         FieldRef::Parent => Err("`parent` alone is not supported; use an attribute of the parent \
                                  (parent.name), span:parentID, or nestedSetParent < 0 for a root"
@@ -58,39 +58,39 @@ pub(crate) fn field(field: &FieldRef) -> Verdict {
 }
 
 /// `{ expr }`
-pub(crate) fn filter(expr: &FieldExpr) -> Verdict {
-    wants("a filter", ValueType::Bool, expr)
+pub(crate) fn filter(expr: &FieldExpr) -> TypeCheckResult {
+    expect_type("a filter", ValueType::Bool, expr)
 }
 
 /// A side of `&&` or `||`.
-pub(crate) fn term(expr: &FieldExpr) -> Verdict {
-    wants("an operand of `&&` and `||`", ValueType::Bool, expr)
+pub(crate) fn term(expr: &FieldExpr) -> TypeCheckResult {
+    expect_type("an operand of `&&` and `||`", ValueType::Bool, expr)
 }
 
 /// `!expr`
-pub(crate) fn not(expr: &FieldExpr) -> Verdict {
-    wants("the operand of `!`", ValueType::Bool, expr)
+pub(crate) fn not(expr: &FieldExpr) -> TypeCheckResult {
+    expect_type("the operand of `!`", ValueType::Bool, expr)
 }
 
 /// `-expr`
-pub(crate) fn negate(expr: &FieldExpr) -> Verdict {
-    wants("the operand of `-`", ValueType::Number, expr)
+pub(crate) fn negate(expr: &FieldExpr) -> TypeCheckResult {
+    expect_type("the operand of `-`", ValueType::Number, expr)
 }
 
 /// `left op right` with numbers.
-pub(crate) fn arithmetic(op: ArithmeticOp, left: &FieldExpr, right: &FieldExpr) -> Verdict {
+pub(crate) fn arithmetic(op: ArithmeticOp, left: &FieldExpr, right: &FieldExpr) -> TypeCheckResult {
     let what = format!("an operand of `{}`", op.as_str());
-    wants(&what, ValueType::Number, left)?;
-    wants(&what, ValueType::Number, right)
+    expect_type(&what, ValueType::Number, left)?;
+    expect_type(&what, ValueType::Number, right)
 }
 
 /// `expr =~ "..."`
-pub(crate) fn matching(expr: &FieldExpr) -> Verdict {
-    wants("the value for a regular expression", ValueType::String, expr)
+pub(crate) fn matching(expr: &FieldExpr) -> TypeCheckResult {
+    expect_type("the value for a regular expression", ValueType::String, expr)
 }
 
 /// `left op right`
-pub(crate) fn comparison(op: CompareOp, left: &FieldExpr, right: &FieldExpr) -> Verdict {
+pub(crate) fn comparison(op: CompareOp, left: &FieldExpr, right: &FieldExpr) -> TypeCheckResult {
     let (left_type, right_type) = (value_type(left), value_type(right));
     if left_type == ValueType::Nil || right_type == ValueType::Nil {
         return nil_comparison(op, left, right);
@@ -111,7 +111,7 @@ pub(crate) fn comparison(op: CompareOp, left: &FieldExpr, right: &FieldExpr) -> 
     Ok(())
 }
 
-fn nil_comparison(op: CompareOp, left: &FieldExpr, right: &FieldExpr) -> Verdict {
+fn nil_comparison(op: CompareOp, left: &FieldExpr, right: &FieldExpr) -> TypeCheckResult {
     if op.is_ordering() {
         return Err("nil can only be compared with `=` and `!=`".to_owned());
     }
@@ -131,7 +131,7 @@ fn nil_comparison(op: CompareOp, left: &FieldExpr, right: &FieldExpr) -> Verdict
 fn always_present(field: &FieldRef) -> bool {
     match field {
         FieldRef::Intrinsic { .. } => true,
-        FieldRef::Attribute { parent: false, scope: Some(Scope::Resource), name } => {
+        FieldRef::Attribute { parent: false, scope: Some(AttributeScope::Resource), name } => {
             &**name == "service.name"
         }
         FieldRef::Attribute { .. } | FieldRef::Parent => false,
@@ -153,7 +153,7 @@ fn uses_span(expr: &FieldExpr) -> bool {
 }
 
 /// `by(expr)`
-pub(crate) fn group(expr: &FieldExpr) -> Verdict {
+pub(crate) fn group(expr: &FieldExpr) -> TypeCheckResult {
     if uses_span(expr) {
         return Ok(());
     }
@@ -161,8 +161,8 @@ pub(crate) fn group(expr: &FieldExpr) -> Verdict {
 }
 
 /// `avg(expr)` and its like
-pub(crate) fn aggregate(expr: &FieldExpr) -> Verdict {
-    wants("the operand of an aggregate", ValueType::Number, expr)?;
+pub(crate) fn aggregate(expr: &FieldExpr) -> TypeCheckResult {
+    expect_type("the operand of an aggregate", ValueType::Number, expr)?;
     if uses_span(expr) {
         return Ok(());
     }
@@ -170,7 +170,7 @@ pub(crate) fn aggregate(expr: &FieldExpr) -> Verdict {
 }
 
 /// `count() > 2`
-pub(crate) fn scalar_filter(filter: &ScalarFilter) -> Verdict {
+pub(crate) fn scalar_filter(filter: &ScalarFilter) -> TypeCheckResult {
     if uses_spans(&filter.left) || uses_spans(&filter.right) {
         return Ok(());
     }
@@ -187,7 +187,7 @@ fn uses_spans(scalar: &ScalarExpr) -> bool {
 }
 
 /// One metrics function with its arguments.
-pub(crate) fn metrics_function(function: &MetricsFunction) -> Verdict {
+pub(crate) fn metrics_function(function: &MetricsFunction) -> TypeCheckResult {
     if let Some(field) = function.field() {
         let found = field.value_type();
         if !matches!(found, ValueType::Number | ValueType::Any) {
@@ -213,7 +213,7 @@ pub(crate) fn metrics_function(function: &MetricsFunction) -> Verdict {
 }
 
 /// A function with its groups.
-pub(crate) fn metrics_query(query: &MetricsQuery) -> Verdict {
+pub(crate) fn metrics_query(query: &MetricsQuery) -> TypeCheckResult {
     let max = match query.function {
         MetricsFunction::Compare { .. } if !query.by.is_empty() => {
             return Err("compare() cannot be grouped".to_owned());
@@ -234,7 +234,7 @@ pub(crate) fn metrics_query(query: &MetricsQuery) -> Verdict {
 }
 
 /// `input | topk(limit)`
-pub(crate) fn rank(input: &MetricsExpr, limit: i64) -> Verdict {
+pub(crate) fn rank(input: &MetricsExpr, limit: i64) -> TypeCheckResult {
     if limit <= 0 {
         return Err(format!("topk and bottomk need a limit above 0: {limit}"));
     }
@@ -242,19 +242,19 @@ pub(crate) fn rank(input: &MetricsExpr, limit: i64) -> Verdict {
 }
 
 /// `input > value`
-pub(crate) fn threshold(input: &MetricsExpr) -> Verdict {
+pub(crate) fn threshold(input: &MetricsExpr) -> TypeCheckResult {
     no_compare(input, "comparisons cannot be used with compare()")
 }
 
 /// `left / right`
-pub(crate) fn metrics_arithmetic(left: &MetricsExpr, right: &MetricsExpr) -> Verdict {
+pub(crate) fn metrics_arithmetic(left: &MetricsExpr, right: &MetricsExpr) -> TypeCheckResult {
     let message = "arithmetic cannot be used with compare()";
     no_compare(left, message)?;
     no_compare(right, message)
 }
 
 /// Looks at the innermost input only: operands of arithmetic were checked when it was built.
-fn no_compare(expr: &MetricsExpr, message: &str) -> Verdict {
+fn no_compare(expr: &MetricsExpr, message: &str) -> TypeCheckResult {
     match expr {
         MetricsExpr::Query(query) if matches!(query.function, MetricsFunction::Compare { .. }) => {
             Err(message.to_owned())

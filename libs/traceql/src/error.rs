@@ -5,7 +5,7 @@ use clew_model::ErrorKind;
 /// A query that does not parse or does not type-check.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("parse error at line {line}, col {col}: {message}")]
-pub struct QueryError {
+pub struct ParseError {
     /// The line, counted from 1.
     pub line: usize,
     /// The column in characters, counted from 1.
@@ -14,14 +14,14 @@ pub struct QueryError {
     pub message: String,
 }
 
-impl QueryError {
+impl ParseError {
     /// The error at byte `offset` of `text`.
-    pub(crate) fn at(text: &str, offset: usize, message: String) -> QueryError {
+    pub(crate) fn at(text: &str, offset: usize, message: String) -> ParseError {
         let before = text.get(..offset).unwrap_or(text);
         let line_start = before.rfind('\n').map_or(0, |at| at + 1);
         let line = before.bytes().filter(|byte| *byte == b'\n').count() + 1;
         let col = before.get(line_start..).map_or(0, |line| line.chars().count()) + 1;
-        QueryError { line, col, message }
+        ParseError { line, col, message }
     }
 
     /// Always [`ErrorKind::Invalid`].
@@ -32,18 +32,18 @@ impl QueryError {
 
 /// A failure at a byte of the query text, before its line is known.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Fail {
+pub(crate) struct ErrorAtOffset {
     pub(crate) offset: usize,
     pub(crate) message: String,
 }
 
-impl Fail {
-    pub(crate) fn new(offset: usize, message: impl Into<String>) -> Fail {
-        Fail { offset, message: message.into() }
+impl ErrorAtOffset {
+    pub(crate) fn new(offset: usize, message: impl Into<String>) -> ErrorAtOffset {
+        ErrorAtOffset { offset, message: message.into() }
     }
 
-    pub(crate) fn in_text(self, text: &str) -> QueryError {
-        QueryError::at(text, self.offset, self.message)
+    pub(crate) fn in_text(self, text: &str) -> ParseError {
+        ParseError::at(text, self.offset, self.message)
     }
 }
 
@@ -94,10 +94,10 @@ mod tests {
 
     #[test]
     fn positions_count_lines_and_characters() {
-        let error = QueryError::at("{ .é =\n  ? }", "{ .é =\n  ".len(), "bad".to_owned());
+        let error = ParseError::at("{ .é =\n  ? }", "{ .é =\n  ".len(), "bad".to_owned());
         assert_eq!((error.line, error.col), (2, 3));
         assert_eq!(error.to_string(), "parse error at line 2, col 3: bad");
-        assert_eq!(QueryError::at("é", 2, String::new()).col, 2);
-        assert_eq!(QueryError::at("", 0, String::new()).line, 1);
+        assert_eq!(ParseError::at("é", 2, String::new()).col, 2);
+        assert_eq!(ParseError::at("", 0, String::new()).line, 1);
     }
 }

@@ -17,15 +17,15 @@ use regex::Regex;
 use crate::ast::{ArithmeticOp, FieldExpr};
 use crate::error::EvalError;
 use crate::field::FieldRef;
-use crate::plan::{Field, Intrinsic, Prefilter, Scope};
+use crate::plan::{AttributeScope, Intrinsic, Prefilter, ScopedField};
 use crate::value::{CompareOp, Static, compare_any};
 
 mod arithmetic;
 mod choice;
 mod compile;
 
-use self::choice::{Choice, bound_pairs, events_of, links_of, plan_choice};
-pub use self::choice::{Cursor, EVENT_LINK_PAIRS_MAX};
+pub use self::choice::{EVENT_LINK_PAIRS_MAX, EventLinkCursor};
+use self::choice::{EventLinkSearch, bound_pairs, event_positions, link_positions, plan_choice};
 
 /// What a filter can ask of a span. Absent is `None`; an array attribute is one value, and an empty
 /// one counts as absent.
@@ -34,7 +34,7 @@ pub use self::choice::{Cursor, EVENT_LINK_PAIRS_MAX};
 /// parent id of a root is absent.
 pub trait SpanValues {
     /// An attribute of the span, its resource or its instrumentation scope.
-    fn attribute(&self, scope: Scope, name: &str) -> Option<Static>;
+    fn attribute(&self, scope: AttributeScope, name: &str) -> Option<Static>;
     /// An intrinsic that is not of an event or link.
     fn intrinsic(&self, intrinsic: Intrinsic) -> Option<Static>;
     /// How many events the span has.
@@ -50,39 +50,39 @@ pub trait SpanValues {
     /// `link:traceID` or `link:spanID` of a link.
     fn link_intrinsic(&self, link: usize, intrinsic: Intrinsic) -> Option<Static>;
     /// An attribute of the parent span, or of its resource; absent if there is no parent.
-    fn parent_attribute(&self, scope: Scope, name: &str) -> Option<Static>;
+    fn parent_attribute(&self, scope: AttributeScope, name: &str) -> Option<Static>;
 }
 
 /// A compiled filter.
 #[derive(Debug, Clone)]
-pub struct Filter {
-    root: Node,
+pub struct SpanFilter {
+    root: Predicate,
     /// Terms of a conjunction that need neither event nor link, tried before any is chosen.
-    before: Vec<Node>,
-    choice: Choice,
+    before: Vec<Predicate>,
+    choice: EventLinkSearch,
 }
 
 /// A boolean expression; evaluation is two-valued.
 #[derive(Debug, Clone)]
-pub(crate) enum Node {
+pub(crate) enum Predicate {
     Const(bool),
-    All(Vec<Node>),
-    Any(Vec<Node>),
-    Not(Box<Node>),
+    All(Vec<Predicate>),
+    Any(Vec<Predicate>),
+    Not(Box<Predicate>),
     /// All or any of the tests on the value of one field.
     Tests {
-        slot: Slot,
+        slot: FieldSlot,
         all: bool,
         tests: Vec<ValueTest>,
     },
     Compare {
         op: CompareOp,
-        left: Value,
-        right: Value,
+        left: ValueExpr,
+        right: ValueExpr,
     },
     Match {
         negated: bool,
-        value: Value,
+        value: ValueExpr,
         regex: Arc<Regex>,
     },
 }
@@ -98,57 +98,57 @@ pub(crate) enum ValueTest {
 
 /// An expression with a value of any type.
 #[derive(Debug, Clone)]
-pub(crate) enum Value {
+pub(crate) enum ValueExpr {
     Literal(Static),
-    Field(Slot),
-    Not(Box<Value>),
-    Negate(Box<Value>),
-    Arithmetic { op: ArithmeticOp, left: Box<Value>, right: Box<Value> },
-    Bool(Box<Node>),
+    Field(FieldSlot),
+    Not(Box<ValueExpr>),
+    Negate(Box<ValueExpr>),
+    Arithmetic { op: ArithmeticOp, left: Box<ValueExpr>, right: Box<ValueExpr> },
+    Bool(Box<Predicate>),
 }
 
 /// Where a field's value is looked up.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(crate) enum Slot {
+pub(crate) enum FieldSlot {
     /// On the span, then on the resource.
     Unscoped(Arc<str>),
     /// In one place.
-    At(Field),
+    At(ScopedField),
     /// On the parent span: in one scope, or there and then on its resource.
-    OfParent(Option<Scope>, Arc<str>),
+    OfParent(Option<AttributeScope>, Arc<str>),
     /// Nowhere: the parent span as a whole, which is not a value.
     Nowhere,
 }
 
 /// What a look-up found.
-enum Found {
+enum FieldLookup {
     /// There is no event (or link) that could have the field.
     NoHost,
     Absent,
     Value(Static),
 }
 
-impl Filter {
+impl SpanFilter {
     /// Compiles the expression. What is not boolean matches nothing.
-    pub fn new(expr: &FieldExpr) -> Filter {
+    pub fn new(expr: &FieldExpr) -> SpanFilter {
         let root = compile::node(expr);
         let (before, choice) = plan_choice(&root);
-        Filter { root, before, choice }
+        SpanFilter { root, before, choice }
     }
 
     /// Whether it is known without looking that no span matches.
     pub fn is_never(&self) -> bool {
-        matches!(self.root, Node::Const(false))
+        matches!(self.root, Predicate::Const(false))
     }
 
     /// Whether it is known without looking that every span matches.
     pub fn is_always(&self) -> bool {
-        matches!(self.root, Node::Const(true))
+        matches!(self.root, Predicate::Const(true))
     }
 
     /// What an index can check before the filter runs. It never excludes a span that matches.
     pub fn prefilter(&self) -> Prefilter {
-        crate::plan::of_node(&self.root)
+        crate::plan::from_predicate(&self.root)
     }
 
     /// Whether the span matches.
@@ -156,40 +156,44 @@ impl Filter {
     /// # Errors
     /// Integer division by zero, arithmetic on an array, or too many pairs of events and links.
     pub fn matches(&self, span: &dyn SpanValues) -> Result<bool, EvalError> {
-        Ok(self.place(span)?.is_some())
+        Ok(self.matching_cursor(span)?.is_some())
     }
 
     /// The first event and link for which the filter holds; `None` if the span does not match.
     ///
     /// # Errors
-    /// As [`Filter::matches`].
-    pub fn place(&self, span: &dyn SpanValues) -> Result<Option<Cursor>, EvalError> {
-        if !all_hold(&self.before, span, Cursor::default())? {
+    /// As [`SpanFilter::matches`].
+    pub fn matching_cursor(
+        &self,
+        span: &dyn SpanValues,
+    ) -> Result<Option<EventLinkCursor>, EvalError> {
+        if !all_hold(&self.before, span, EventLinkCursor::default())? {
             return Ok(None);
         }
         self.choice.first(&self.root, span)
     }
 
     /// Whether the filter speaks of events or links.
-    pub fn chooses(&self) -> bool {
-        !matches!(self.choice, Choice::Neither)
+    pub fn uses_events_or_links(&self) -> bool {
+        !matches!(self.choice, EventLinkSearch::Neither)
     }
 }
 
 /// A compiled expression with a value on every span, for `by` and aggregates.
 #[derive(Debug, Clone)]
-pub struct Expression {
-    value: Value,
+pub struct SpanExpression {
+    value: ValueExpr,
     events: bool,
     links: bool,
 }
 
-impl Expression {
+impl SpanExpression {
     /// Compiles the expression.
-    pub fn new(expr: &FieldExpr) -> Expression {
+    pub fn new(expr: &FieldExpr) -> SpanExpression {
         let value = compile::value(expr);
-        let (events, links) = (value.needs(Field::is_event), value.needs(Field::is_link));
-        Expression { value, events, links }
+        let (events, links) =
+            (value.needs(ScopedField::is_event), value.needs(ScopedField::is_link));
+        SpanExpression { value, events, links }
     }
 
     /// Whether the value depends on an event or a link.
@@ -202,16 +206,20 @@ impl Expression {
     ///
     /// # Errors
     /// Integer division by zero, arithmetic on an array, or too many pairs of events and links.
-    pub fn value(&self, span: &dyn SpanValues, matched: Cursor) -> Result<Static, EvalError> {
+    pub fn value(
+        &self,
+        span: &dyn SpanValues,
+        matched: EventLinkCursor,
+    ) -> Result<Static, EvalError> {
         if !self.uses_events_or_links() {
-            return self.value.get(span, Cursor::default());
+            return self.value.get(span, EventLinkCursor::default());
         }
         if self.events && self.links {
             bound_pairs(span)?;
         }
-        for event in preferring(matched.event, events_of(span, self.events)) {
-            for link in preferring(matched.link, links_of(span, self.links)) {
-                let value = self.value.get(span, Cursor { event, link })?;
+        for event in preferred_first(matched.event, event_positions(span, self.events)) {
+            for link in preferred_first(matched.link, link_positions(span, self.links)) {
+                let value = self.value.get(span, EventLinkCursor { event, link })?;
                 if !value.is_nil() {
                     return Ok(value);
                 }
@@ -222,7 +230,7 @@ impl Expression {
 }
 
 /// The positions of events or links, with the `preferred` one first.
-fn preferring(
+fn preferred_first(
     preferred: Option<usize>,
     all: impl Iterator<Item = Option<usize>>,
 ) -> impl Iterator<Item = Option<usize>> {
@@ -238,7 +246,11 @@ pub fn calculate(op: ArithmeticOp, left: &Static, right: &Static) -> Result<Stat
     arithmetic::apply(op, left, right)
 }
 
-fn all_hold(terms: &[Node], span: &dyn SpanValues, cursor: Cursor) -> Result<bool, EvalError> {
+fn all_hold(
+    terms: &[Predicate],
+    span: &dyn SpanValues,
+    cursor: EventLinkCursor,
+) -> Result<bool, EvalError> {
     for term in terms {
         if !term.holds(span, cursor)? {
             return Ok(false);
@@ -247,12 +259,12 @@ fn all_hold(terms: &[Node], span: &dyn SpanValues, cursor: Cursor) -> Result<boo
     Ok(true)
 }
 
-impl Node {
-    fn holds(&self, span: &dyn SpanValues, cursor: Cursor) -> Result<bool, EvalError> {
+impl Predicate {
+    fn holds(&self, span: &dyn SpanValues, cursor: EventLinkCursor) -> Result<bool, EvalError> {
         match self {
-            Node::Const(value) => Ok(*value),
-            Node::All(terms) => all_hold(terms, span, cursor),
-            Node::Any(terms) => {
+            Predicate::Const(value) => Ok(*value),
+            Predicate::All(terms) => all_hold(terms, span, cursor),
+            Predicate::Any(terms) => {
                 for term in terms {
                     if term.holds(span, cursor)? {
                         return Ok(true);
@@ -260,8 +272,8 @@ impl Node {
                 }
                 Ok(false)
             }
-            Node::Not(inner) => Ok(!inner.holds(span, cursor)?),
-            Node::Tests { slot, all, tests } => {
+            Predicate::Not(inner) => Ok(!inner.holds(span, cursor)?),
+            Predicate::Tests { slot, all, tests } => {
                 let found = slot.look_up(span, cursor);
                 Ok(if *all {
                     tests.iter().all(|test| test.passes(&found))
@@ -269,10 +281,10 @@ impl Node {
                     tests.iter().any(|test| test.passes(&found))
                 })
             }
-            Node::Compare { op, left, right } => {
+            Predicate::Compare { op, left, right } => {
                 Ok(compare_any(*op, &left.get(span, cursor)?, &right.get(span, cursor)?))
             }
-            Node::Match { negated, value, regex } => {
+            Predicate::Match { negated, value, regex } => {
                 Ok(matches_regex(*negated, regex, &value.get(span, cursor)?))
             }
         }
@@ -281,79 +293,81 @@ impl Node {
     /// Whether evaluation can end in an error.
     fn can_fail(&self) -> bool {
         match self {
-            Node::Const(_) | Node::Tests { .. } => false,
-            Node::All(terms) | Node::Any(terms) => terms.iter().any(Node::can_fail),
-            Node::Not(inner) => inner.can_fail(),
-            Node::Compare { left, right, .. } => left.can_fail() || right.can_fail(),
-            Node::Match { value, .. } => value.can_fail(),
+            Predicate::Const(_) | Predicate::Tests { .. } => false,
+            Predicate::All(terms) | Predicate::Any(terms) => terms.iter().any(Predicate::can_fail),
+            Predicate::Not(inner) => inner.can_fail(),
+            Predicate::Compare { left, right, .. } => left.can_fail() || right.can_fail(),
+            Predicate::Match { value, .. } => value.can_fail(),
         }
     }
 
     /// Whether a field of this sort is mentioned.
-    fn needs(&self, sort: fn(&Field) -> bool) -> bool {
+    fn needs(&self, sort: fn(&ScopedField) -> bool) -> bool {
         match self {
-            Node::Const(_) => false,
-            Node::All(terms) | Node::Any(terms) => terms.iter().any(|term| term.needs(sort)),
-            Node::Not(inner) => inner.needs(sort),
-            Node::Tests { slot, .. } => slot.is(sort),
-            Node::Compare { left, right, .. } => left.needs(sort) || right.needs(sort),
-            Node::Match { value, .. } => value.needs(sort),
+            Predicate::Const(_) => false,
+            Predicate::All(terms) | Predicate::Any(terms) => {
+                terms.iter().any(|term| term.needs(sort))
+            }
+            Predicate::Not(inner) => inner.needs(sort),
+            Predicate::Tests { slot, .. } => slot.is(sort),
+            Predicate::Compare { left, right, .. } => left.needs(sort) || right.needs(sort),
+            Predicate::Match { value, .. } => value.needs(sort),
         }
     }
 }
 
-impl Value {
-    fn get(&self, span: &dyn SpanValues, cursor: Cursor) -> Result<Static, EvalError> {
+impl ValueExpr {
+    fn get(&self, span: &dyn SpanValues, cursor: EventLinkCursor) -> Result<Static, EvalError> {
         match self {
-            Value::Literal(value) => Ok(value.clone()),
-            Value::Field(slot) => Ok(match slot.look_up(span, cursor) {
-                Found::Value(value) => value,
-                Found::NoHost | Found::Absent => Static::Nil,
+            ValueExpr::Literal(value) => Ok(value.clone()),
+            ValueExpr::Field(slot) => Ok(match slot.look_up(span, cursor) {
+                FieldLookup::Value(value) => value,
+                FieldLookup::NoHost | FieldLookup::Absent => Static::Nil,
             }),
-            Value::Not(inner) => Ok(match inner.get(span, cursor)? {
+            ValueExpr::Not(inner) => Ok(match inner.get(span, cursor)? {
                 Static::Bool(value) => Static::Bool(!value),
                 _ => Static::Nil,
             }),
-            Value::Negate(inner) => arithmetic::negate(&inner.get(span, cursor)?),
-            Value::Arithmetic { op, left, right } => {
+            ValueExpr::Negate(inner) => arithmetic::negate(&inner.get(span, cursor)?),
+            ValueExpr::Arithmetic { op, left, right } => {
                 let left = left.get(span, cursor)?;
                 arithmetic::apply(*op, &left, &right.get(span, cursor)?)
             }
-            Value::Bool(node) => node.holds(span, cursor).map(Static::Bool),
+            ValueExpr::Bool(node) => node.holds(span, cursor).map(Static::Bool),
         }
     }
 
     fn can_fail(&self) -> bool {
         match self {
-            Value::Literal(_) | Value::Field(_) => false,
-            Value::Not(inner) => inner.can_fail(),
-            Value::Negate(_) | Value::Arithmetic { .. } => true,
-            Value::Bool(node) => node.can_fail(),
+            ValueExpr::Literal(_) | ValueExpr::Field(_) => false,
+            ValueExpr::Not(inner) => inner.can_fail(),
+            ValueExpr::Negate(_) | ValueExpr::Arithmetic { .. } => true,
+            ValueExpr::Bool(node) => node.can_fail(),
         }
     }
 
-    fn needs(&self, sort: fn(&Field) -> bool) -> bool {
+    fn needs(&self, sort: fn(&ScopedField) -> bool) -> bool {
         match self {
-            Value::Literal(_) => false,
-            Value::Field(slot) => slot.is(sort),
-            Value::Not(inner) | Value::Negate(inner) => inner.needs(sort),
-            Value::Arithmetic { left, right, .. } => left.needs(sort) || right.needs(sort),
-            Value::Bool(node) => node.needs(sort),
+            ValueExpr::Literal(_) => false,
+            ValueExpr::Field(slot) => slot.is(sort),
+            ValueExpr::Not(inner) | ValueExpr::Negate(inner) => inner.needs(sort),
+            ValueExpr::Arithmetic { left, right, .. } => left.needs(sort) || right.needs(sort),
+            ValueExpr::Bool(node) => node.needs(sort),
         }
     }
 }
 
 impl ValueTest {
-    fn passes(&self, found: &Found) -> bool {
+    fn passes(&self, found: &FieldLookup) -> bool {
         match (self, found) {
-            (ValueTest::Absent, found) => matches!(found, Found::Absent),
-            (_, Found::NoHost | Found::Absent) => false,
-            (ValueTest::Present, Found::Value(_)) => true,
-            (ValueTest::Is(wanted), Found::Value(value)) => *value == Static::Bool(*wanted),
-            (ValueTest::Compare(op, literal), Found::Value(value)) => {
+            (ValueTest::Absent, found) => matches!(found, FieldLookup::Absent),
+            (_, FieldLookup::NoHost | FieldLookup::Absent) => false,
+            (ValueTest::Present, FieldLookup::Value(_)) => true,
+            (ValueTest::Is(wanted), FieldLookup::Value(value)) => *value == Static::Bool(*wanted),
+            (ValueTest::Compare(op, literal), FieldLookup::Value(value)) => {
                 compare_any(*op, value, literal)
             }
-            (ValueTest::Match { negated, regex }, Found::Value(value)) => {
+            (ValueTest::Match { negated, regex }, FieldLookup::Value(value)) => {
                 matches_regex(*negated, regex, value)
             }
         }
@@ -382,53 +396,57 @@ fn matches_regex(negated: bool, regex: &Regex, value: &Static) -> bool {
     }
 }
 
-impl Slot {
-    pub(crate) fn of(field: &FieldRef) -> Slot {
+impl FieldSlot {
+    pub(crate) fn from_field(field: &FieldRef) -> FieldSlot {
         match field {
-            FieldRef::Parent => Slot::Nowhere,
+            FieldRef::Parent => FieldSlot::Nowhere,
             FieldRef::Attribute { parent: true, scope, name } => {
-                Slot::OfParent(*scope, Arc::clone(name))
+                FieldSlot::OfParent(*scope, Arc::clone(name))
             }
-            FieldRef::Attribute { scope: None, name, .. } => Slot::Unscoped(Arc::clone(name)),
+            FieldRef::Attribute { scope: None, name, .. } => FieldSlot::Unscoped(Arc::clone(name)),
             FieldRef::Attribute { scope: Some(scope), name, .. } => {
-                Slot::At(Field::Attribute(*scope, Arc::clone(name)))
+                FieldSlot::At(ScopedField::Attribute(*scope, Arc::clone(name)))
             }
-            FieldRef::Intrinsic { intrinsic, .. } => Slot::At(Field::Intrinsic(*intrinsic)),
+            FieldRef::Intrinsic { intrinsic, .. } => {
+                FieldSlot::At(ScopedField::Intrinsic(*intrinsic))
+            }
         }
     }
 
-    fn is(&self, sort: fn(&Field) -> bool) -> bool {
-        matches!(self, Slot::At(field) if sort(field))
+    fn is(&self, sort: fn(&ScopedField) -> bool) -> bool {
+        matches!(self, FieldSlot::At(field) if sort(field))
     }
 
-    fn look_up(&self, span: &dyn SpanValues, cursor: Cursor) -> Found {
+    fn look_up(&self, span: &dyn SpanValues, cursor: EventLinkCursor) -> FieldLookup {
         let value = match self {
-            Slot::Nowhere => return Found::NoHost,
-            Slot::Unscoped(name) => there(span.attribute(Scope::Span, name))
-                .or_else(|| span.attribute(Scope::Resource, name)),
-            Slot::OfParent(Some(scope), name) => span.parent_attribute(*scope, name),
-            Slot::OfParent(None, name) => there(span.parent_attribute(Scope::Span, name))
-                .or_else(|| span.parent_attribute(Scope::Resource, name)),
-            Slot::At(field) if field.is_event() => match (cursor.event, field) {
-                (None, _) => return Found::NoHost,
-                (Some(event), Field::Attribute(_, name)) => span.event_attribute(event, name),
-                (Some(event), Field::Intrinsic(i)) => span.event_intrinsic(event, *i),
+            FieldSlot::Nowhere => return FieldLookup::NoHost,
+            FieldSlot::Unscoped(name) => unless_absent(span.attribute(AttributeScope::Span, name))
+                .or_else(|| span.attribute(AttributeScope::Resource, name)),
+            FieldSlot::OfParent(Some(scope), name) => span.parent_attribute(*scope, name),
+            FieldSlot::OfParent(None, name) => {
+                unless_absent(span.parent_attribute(AttributeScope::Span, name))
+                    .or_else(|| span.parent_attribute(AttributeScope::Resource, name))
+            }
+            FieldSlot::At(field) if field.is_event() => match (cursor.event, field) {
+                (None, _) => return FieldLookup::NoHost,
+                (Some(event), ScopedField::Attribute(_, name)) => span.event_attribute(event, name),
+                (Some(event), ScopedField::Intrinsic(i)) => span.event_intrinsic(event, *i),
             },
-            Slot::At(field) if field.is_link() => match (cursor.link, field) {
-                (None, _) => return Found::NoHost,
-                (Some(link), Field::Attribute(_, name)) => span.link_attribute(link, name),
-                (Some(link), Field::Intrinsic(i)) => span.link_intrinsic(link, *i),
+            FieldSlot::At(field) if field.is_link() => match (cursor.link, field) {
+                (None, _) => return FieldLookup::NoHost,
+                (Some(link), ScopedField::Attribute(_, name)) => span.link_attribute(link, name),
+                (Some(link), ScopedField::Intrinsic(i)) => span.link_intrinsic(link, *i),
             },
-            Slot::At(Field::Attribute(scope, name)) => span.attribute(*scope, name),
-            Slot::At(Field::Intrinsic(intrinsic)) => span.intrinsic(*intrinsic),
+            FieldSlot::At(ScopedField::Attribute(scope, name)) => span.attribute(*scope, name),
+            FieldSlot::At(ScopedField::Intrinsic(intrinsic)) => span.intrinsic(*intrinsic),
         };
-        there(value).map_or(Found::Absent, Found::Value)
+        unless_absent(value).map_or(FieldLookup::Absent, FieldLookup::Value)
     }
 }
 
 /// The value unless it counts as absent. An empty array does: indexes do not see it, and no element
 /// could pass a test.
-fn there(value: Option<Static>) -> Option<Static> {
+fn unless_absent(value: Option<Static>) -> Option<Static> {
     value.filter(|value| match value {
         Static::Nil => false,
         Static::Array(elements) => !elements.is_empty(),

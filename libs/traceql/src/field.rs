@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use smallvec::{SmallVec, smallvec};
 
-use crate::plan::{Field, Intrinsic, Scope};
+use crate::plan::{AttributeScope, Intrinsic, ScopedField};
 
 /// What is known of a value before a span is seen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,29 +41,34 @@ impl ValueType {
     }
 }
 
-impl Scope {
+impl AttributeScope {
     /// Every scope.
-    pub const ALL: [Scope; 5] =
-        [Scope::Span, Scope::Resource, Scope::Event, Scope::Link, Scope::Instrumentation];
+    pub const ALL: [AttributeScope; 5] = [
+        AttributeScope::Span,
+        AttributeScope::Resource,
+        AttributeScope::Event,
+        AttributeScope::Link,
+        AttributeScope::Instrumentation,
+    ];
 
     /// The word before the dot.
     pub const fn as_str(self) -> &'static str {
         match self {
-            Scope::Span => "span",
-            Scope::Resource => "resource",
-            Scope::Event => "event",
-            Scope::Link => "link",
-            Scope::Instrumentation => "instrumentation",
+            AttributeScope::Span => "span",
+            AttributeScope::Resource => "resource",
+            AttributeScope::Event => "event",
+            AttributeScope::Link => "link",
+            AttributeScope::Instrumentation => "instrumentation",
         }
     }
 
-    pub fn from_word(word: &str) -> Option<Scope> {
+    pub fn from_word(word: &str) -> Option<AttributeScope> {
         Self::ALL.into_iter().find(|scope| scope.as_str() == word)
     }
 }
 
 /// One intrinsic: its scoped spelling, its short spelling, its type.
-struct Spelling {
+struct IntrinsicSpelling {
     intrinsic: Intrinsic,
     scoped: &'static str,
     short: &'static str,
@@ -75,12 +80,12 @@ const fn spelling(
     scoped: &'static str,
     short: &'static str,
     value: ValueType,
-) -> Spelling {
-    Spelling { intrinsic, scoped, short, value }
+) -> IntrinsicSpelling {
+    IntrinsicSpelling { intrinsic, scoped, short, value }
 }
 
 /// An empty spelling means there is none.
-const SPELLINGS: [Spelling; 21] = [
+const SPELLINGS: [IntrinsicSpelling; 21] = [
     spelling(Intrinsic::Duration, "span:duration", "duration", ValueType::Number),
     spelling(Intrinsic::Name, "span:name", "name", ValueType::String),
     spelling(Intrinsic::Status, "span:status", "status", ValueType::Status),
@@ -158,18 +163,18 @@ impl Intrinsic {
         }
     }
 
-    fn row(self) -> Option<&'static Spelling> {
+    fn row(self) -> Option<&'static IntrinsicSpelling> {
         SPELLINGS.iter().find(|row| row.intrinsic == self)
     }
 }
 
-impl Field {
+impl ScopedField {
     /// Whether a span has one value per event.
     pub const fn is_event(&self) -> bool {
         matches!(
             self,
-            Field::Attribute(Scope::Event, _)
-                | Field::Intrinsic(Intrinsic::EventName | Intrinsic::EventTimeSinceStart)
+            ScopedField::Attribute(AttributeScope::Event, _)
+                | ScopedField::Intrinsic(Intrinsic::EventName | Intrinsic::EventTimeSinceStart)
         )
     }
 
@@ -177,8 +182,8 @@ impl Field {
     pub const fn is_link(&self) -> bool {
         matches!(
             self,
-            Field::Attribute(Scope::Link, _)
-                | Field::Intrinsic(Intrinsic::LinkTraceId | Intrinsic::LinkSpanId)
+            ScopedField::Attribute(AttributeScope::Link, _)
+                | ScopedField::Intrinsic(Intrinsic::LinkTraceId | Intrinsic::LinkSpanId)
         )
     }
 }
@@ -190,7 +195,7 @@ pub enum FieldRef {
         /// Of the parent span (`parent.`).
         parent: bool,
         /// The scope written, if any.
-        scope: Option<Scope>,
+        scope: Option<AttributeScope>,
         /// The name without scope and quotes.
         name: Arc<str>,
     },
@@ -206,7 +211,7 @@ pub enum FieldRef {
 
 impl FieldRef {
     /// An attribute of the span itself; no scope means span, then resource.
-    pub fn attribute(scope: Option<Scope>, name: &str) -> FieldRef {
+    pub fn attribute(scope: Option<AttributeScope>, name: &str) -> FieldRef {
         FieldRef::Attribute { parent: false, scope, name: Arc::from(name) }
     }
 
@@ -217,17 +222,17 @@ impl FieldRef {
 
     /// The places the value can be in, first wins: span and resource for an unscoped attribute,
     /// nothing for fields of the parent.
-    pub fn fields(&self) -> SmallVec<[Field; 2]> {
+    pub fn fields(&self) -> SmallVec<[ScopedField; 2]> {
         match self {
             FieldRef::Attribute { parent: true, .. } | FieldRef::Parent => smallvec![],
             FieldRef::Attribute { scope: Some(scope), name, .. } => {
-                smallvec![Field::Attribute(*scope, Arc::clone(name))]
+                smallvec![ScopedField::Attribute(*scope, Arc::clone(name))]
             }
             FieldRef::Attribute { scope: None, name, .. } => smallvec![
-                Field::Attribute(Scope::Span, Arc::clone(name)),
-                Field::Attribute(Scope::Resource, Arc::clone(name)),
+                ScopedField::Attribute(AttributeScope::Span, Arc::clone(name)),
+                ScopedField::Attribute(AttributeScope::Resource, Arc::clone(name)),
             ],
-            FieldRef::Intrinsic { intrinsic, .. } => smallvec![Field::Intrinsic(*intrinsic)],
+            FieldRef::Intrinsic { intrinsic, .. } => smallvec![ScopedField::Intrinsic(*intrinsic)],
         }
     }
 
@@ -332,7 +337,7 @@ mod tests {
     fn names_are_quoted_only_where_needed() {
         let printed = |scope, name| FieldRef::attribute(scope, name).to_string();
         assert_eq!(printed(None, "a.b-c"), ".a.b-c");
-        assert_eq!(printed(Some(Scope::Span), "a b"), "span.\"a b\"");
+        assert_eq!(printed(Some(AttributeScope::Span), "a b"), "span.\"a b\"");
         assert_eq!(printed(None, "1a"), ".\"1a\"");
         assert_eq!(printed(None, "q\"\\"), ".\"q\\\"\\\\\"");
         assert_eq!(FieldRef::intrinsic(Intrinsic::RootService).to_string(), "rootServiceName");

@@ -3,16 +3,16 @@
 
 use std::sync::Arc;
 
-use crate::error::Fail;
+use crate::error::ErrorAtOffset;
 use crate::field::ends_name;
-use crate::lexer::number::Number;
-use crate::plan::Scope;
+use crate::lexer::number::NumberLiteral;
+use crate::plan::AttributeScope;
 
 mod number;
 
 /// A token with the place it starts at, in bytes.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Spanned {
+pub(crate) struct SpannedToken {
     pub(crate) token: Token,
     pub(crate) start: usize,
 }
@@ -25,7 +25,7 @@ pub(crate) enum Token {
     Scoped(Arc<str>),
     Attribute {
         parent: bool,
-        scope: Option<Scope>,
+        scope: Option<AttributeScope>,
         name: Arc<str>,
     },
     /// A number that may be too large for its type unless a minus stands before it.
@@ -54,7 +54,7 @@ const SYMBOLS: [&str; 35] = [
 /// Splits the text. The last token is always `End`.
 ///
 /// In lenient mode, anything that is not a token becomes `Bad`.
-pub(crate) fn tokenize(text: &str, lenient: bool) -> Result<Vec<Spanned>, Fail> {
+pub(crate) fn tokenize(text: &str, lenient: bool) -> Result<Vec<SpannedToken>, ErrorAtOffset> {
     let mut lexer = Lexer { text, at: 0 };
     let mut tokens = Vec::new();
     loop {
@@ -71,7 +71,7 @@ pub(crate) fn tokenize(text: &str, lenient: bool) -> Result<Vec<Spanned>, Fail> 
             Err(fail) => return Err(fail),
         };
         let ended = token == Token::End;
-        tokens.push(Spanned { token, start });
+        tokens.push(SpannedToken { token, start });
         if ended {
             return Ok(tokens);
         }
@@ -114,7 +114,7 @@ impl<'a> Lexer<'a> {
     }
 
     /// White space and comments.
-    fn skip_blank(&mut self) -> Result<(), Fail> {
+    fn skip_blank(&mut self) -> Result<(), ErrorAtOffset> {
         loop {
             self.take_while(char::is_whitespace);
             let start = self.at;
@@ -123,7 +123,7 @@ impl<'a> Lexer<'a> {
             } else if self.eat("/*") {
                 let Some(end) = self.rest().find("*/") else {
                     self.at = self.text.len();
-                    return Err(Fail::new(start, "comment is not closed"));
+                    return Err(ErrorAtOffset::new(start, "comment is not closed"));
                 };
                 self.at += end + 2;
             } else {
@@ -132,7 +132,7 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    fn token(&mut self) -> Result<Token, Fail> {
+    fn token(&mut self) -> Result<Token, ErrorAtOffset> {
         let mut ahead = self.rest().chars();
         let Some(first) = ahead.next() else {
             return Ok(Token::End);
@@ -153,45 +153,46 @@ impl<'a> Lexer<'a> {
                     self.at += symbol.len();
                     Ok(Token::Symbol(symbol))
                 }
-                None => Err(Fail::new(self.at, format!("unexpected character {other:?}"))),
+                None => Err(ErrorAtOffset::new(self.at, format!("unexpected character {other:?}"))),
             },
         }
     }
 
-    fn number(&mut self) -> Result<Token, Fail> {
+    fn number(&mut self) -> Result<Token, ErrorAtOffset> {
         let start = self.at;
         let (number, length) =
-            number::scan(self.rest()).map_err(|message| Fail::new(start, message))?;
+            number::scan(self.rest()).map_err(|message| ErrorAtOffset::new(start, message))?;
         self.at += length;
         if self.peek().is_some_and(|c| c.is_alphanumeric() || c == '_') {
             self.take_while(|c| c.is_alphanumeric() || c == '_');
             let text = self.text.get(start..self.at).unwrap_or_default();
-            return Err(Fail::new(start, format!("malformed number or duration: {text}")));
+            return Err(ErrorAtOffset::new(start, format!("malformed number or duration: {text}")));
         }
         Ok(match number {
-            Number::Int(value) => Token::Int(value),
-            Number::Float(value) => Token::Float(value),
-            Number::Duration(nanos) => Token::Duration(nanos),
+            NumberLiteral::Int(value) => Token::Int(value),
+            NumberLiteral::Float(value) => Token::Float(value),
+            NumberLiteral::Duration(nanos) => Token::Duration(nanos),
         })
     }
 
-    fn word(&mut self) -> Result<Token, Fail> {
+    fn word(&mut self) -> Result<Token, ErrorAtOffset> {
         let start = self.at;
         let in_word = |c: char| c.is_ascii_alphanumeric() || c == '_';
         let word = self.take_while(in_word);
         if self.peek() == Some('.') {
             if word == "parent" {
                 self.bump();
-                let scope = [Scope::Span, Scope::Resource].into_iter().find(|scope| {
-                    let after = self.rest().strip_prefix(scope.as_str());
-                    after.is_some_and(|after| after.starts_with('.'))
-                });
+                let scope =
+                    [AttributeScope::Span, AttributeScope::Resource].into_iter().find(|scope| {
+                        let after = self.rest().strip_prefix(scope.as_str());
+                        after.is_some_and(|after| after.starts_with('.'))
+                    });
                 if let Some(scope) = scope {
                     self.at += scope.as_str().len() + 1;
                 }
                 return self.attribute(true, scope);
             }
-            if let Some(scope) = Scope::from_word(word) {
+            if let Some(scope) = AttributeScope::from_word(word) {
                 self.bump();
                 return self.attribute(false, Some(scope));
             }
@@ -205,7 +206,11 @@ impl<'a> Lexer<'a> {
     }
 
     /// After the dot: the name, with parts of it in quotes or not.
-    fn attribute(&mut self, parent: bool, scope: Option<Scope>) -> Result<Token, Fail> {
+    fn attribute(
+        &mut self,
+        parent: bool,
+        scope: Option<AttributeScope>,
+    ) -> Result<Token, ErrorAtOffset> {
         let start = self.at;
         let mut name = String::new();
         while let Some(character) = self.peek() {
@@ -220,12 +225,12 @@ impl<'a> Lexer<'a> {
             }
         }
         if name.is_empty() {
-            return Err(Fail::new(start, "attribute has no name"));
+            return Err(ErrorAtOffset::new(start, "attribute has no name"));
         }
         Ok(Token::Attribute { parent, scope, name: Arc::from(name) })
     }
 
-    fn quoted_part(&mut self, name: &mut String) -> Result<(), Fail> {
+    fn quoted_part(&mut self, name: &mut String) -> Result<(), ErrorAtOffset> {
         let start = self.at - 1;
         loop {
             match self.bump() {
@@ -235,26 +240,28 @@ impl<'a> Lexer<'a> {
                     _ => {
                         let message = "a quoted attribute name only allows the escapes \\\" and \
                                        \\\\";
-                        return Err(Fail::new(self.at, message));
+                        return Err(ErrorAtOffset::new(self.at, message));
                     }
                 },
                 Some(other) => name.push(other),
-                None => return Err(Fail::new(start, "quoted attribute name is not closed")),
+                None => {
+                    return Err(ErrorAtOffset::new(start, "quoted attribute name is not closed"));
+                }
             }
         }
     }
 
-    fn raw_string(&mut self) -> Result<Token, Fail> {
+    fn raw_string(&mut self) -> Result<Token, ErrorAtOffset> {
         let start = self.at;
         self.bump();
         let text = self.take_while(|c| c != '`');
         if self.bump().is_none() {
-            return Err(Fail::new(start, "string is not closed"));
+            return Err(ErrorAtOffset::new(start, "string is not closed"));
         }
         Ok(Token::String(Arc::from(text)))
     }
 
-    fn string(&mut self) -> Result<Token, Fail> {
+    fn string(&mut self) -> Result<Token, ErrorAtOffset> {
         let start = self.at;
         self.bump();
         // Bytes, because `\xHH` names one byte of possibly several of a character.
@@ -265,18 +272,18 @@ impl<'a> Lexer<'a> {
                 Some('"') => break,
                 Some('\\') => self.escape(at, &mut bytes)?,
                 Some('\n') | None => {
-                    return Err(Fail::new(start, "string is not closed"));
+                    return Err(ErrorAtOffset::new(start, "string is not closed"));
                 }
                 Some(other) => push_char(&mut bytes, other),
             }
         }
         match String::from_utf8(bytes) {
             Ok(text) => Ok(Token::String(Arc::from(text))),
-            Err(_) => Err(Fail::new(start, "string is not valid UTF-8")),
+            Err(_) => Err(ErrorAtOffset::new(start, "string is not valid UTF-8")),
         }
     }
 
-    fn escape(&mut self, at: usize, bytes: &mut Vec<u8>) -> Result<(), Fail> {
+    fn escape(&mut self, at: usize, bytes: &mut Vec<u8>) -> Result<(), ErrorAtOffset> {
         let simple = match self.bump() {
             Some('a') => 0x07,
             Some('b') => 0x08,
@@ -291,32 +298,40 @@ impl<'a> Lexer<'a> {
             Some(digit @ '0'..='3') => self.byte(at, 8, 2, digit.to_digit(8).unwrap_or(0))?,
             Some(letter @ ('u' | 'U')) => {
                 let code = self.digits(at, 16, if letter == 'u' { 4 } else { 8 }, 0)?;
-                let character = char::from_u32(code)
-                    .ok_or_else(|| Fail::new(at, "escape sequence is not a valid character"))?;
+                let character = char::from_u32(code).ok_or_else(|| {
+                    ErrorAtOffset::new(at, "escape sequence is not a valid character")
+                })?;
                 push_char(bytes, character);
                 return Ok(());
             }
             _ => {
                 let hint = "unknown escape sequence in a string; write \\\\ for a backslash, \
                             or put the string in backquotes";
-                return Err(Fail::new(at, hint));
+                return Err(ErrorAtOffset::new(at, hint));
             }
         };
         bytes.push(simple);
         Ok(())
     }
 
-    fn byte(&mut self, at: usize, radix: u32, count: u32, first: u32) -> Result<u8, Fail> {
+    fn byte(&mut self, at: usize, radix: u32, count: u32, first: u32) -> Result<u8, ErrorAtOffset> {
         let value = self.digits(at, radix, count, first)?;
-        u8::try_from(value).map_err(|_| Fail::new(at, "escape sequence is larger than one byte"))
+        u8::try_from(value)
+            .map_err(|_| ErrorAtOffset::new(at, "escape sequence is larger than one byte"))
     }
 
-    fn digits(&mut self, at: usize, radix: u32, count: u32, first: u32) -> Result<u32, Fail> {
+    fn digits(
+        &mut self,
+        at: usize,
+        radix: u32,
+        count: u32,
+        first: u32,
+    ) -> Result<u32, ErrorAtOffset> {
         let mut value = first;
         for _ in 0..count {
             let digit = self.peek().and_then(|c| c.to_digit(radix));
             let Some(digit) = digit else {
-                return Err(Fail::new(at, "escape sequence is too short"));
+                return Err(ErrorAtOffset::new(at, "escape sequence is too short"));
             };
             self.bump();
             value = value.wrapping_mul(radix) | digit;
@@ -355,7 +370,7 @@ mod tests {
         tokenize(text, false).unwrap().into_iter().map(|spanned| spanned.token).collect()
     }
 
-    fn attribute(scope: Option<Scope>, name: &str) -> Token {
+    fn attribute(scope: Option<AttributeScope>, name: &str) -> Token {
         Token::Attribute { parent: false, scope, name: Arc::from(name) }
     }
 
@@ -363,10 +378,10 @@ mod tests {
     fn names_run_to_a_delimiter() {
         assert_eq!(tokens(".a-b+c*d/e:f%g")[0], attribute(None, "a-b+c*d/e:f%g"));
         assert_eq!(tokens(".a=1").len(), 4);
-        assert_eq!(tokens("span.\"a b\".c")[0], attribute(Some(Scope::Span), "a b.c"));
+        assert_eq!(tokens("span.\"a b\".c")[0], attribute(Some(AttributeScope::Span), "a b.c"));
         assert_eq!(tokens(".h\"ell\"o_wo\"r\"ld")[0], attribute(None, "hello_world"));
         assert_eq!(tokens(".\"a\\\"b\\\\c\"")[0], attribute(None, "a\"b\\c"));
-        assert_eq!(tokens("resource.🎉")[0], attribute(Some(Scope::Resource), "🎉"));
+        assert_eq!(tokens("resource.🎉")[0], attribute(Some(AttributeScope::Resource), "🎉"));
         assert_eq!(tokens(".status")[0], attribute(None, "status"));
         assert_eq!(tokens(".fo\\o.1bar")[0], attribute(None, "fo\\o.1bar"));
     }
@@ -376,8 +391,8 @@ mod tests {
         let parent =
             |scope, name: &str| Token::Attribute { parent: true, scope, name: Arc::from(name) };
         assert_eq!(tokens("parent.a")[0], parent(None, "a"));
-        assert_eq!(tokens("parent.span.a")[0], parent(Some(Scope::Span), "a"));
-        assert_eq!(tokens("parent.resource.a")[0], parent(Some(Scope::Resource), "a"));
+        assert_eq!(tokens("parent.span.a")[0], parent(Some(AttributeScope::Span), "a"));
+        assert_eq!(tokens("parent.resource.a")[0], parent(Some(AttributeScope::Resource), "a"));
         assert_eq!(tokens("parent.spanner")[0], parent(None, "spanner"));
     }
 

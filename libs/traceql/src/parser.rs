@@ -4,13 +4,13 @@
 
 use std::sync::Arc;
 
-use crate::ast::{Body, Hint, Query};
+use crate::ast::{Query, QueryBody, QueryHint};
 use crate::check;
-use crate::error::{Fail, QueryError};
+use crate::error::{ErrorAtOffset, ParseError};
 use crate::field::FieldRef;
-use crate::lexer::{Spanned, Token, tokenize};
-use crate::parser::pipeline::Node;
-use crate::pattern::Pattern;
+use crate::lexer::{SpannedToken, Token, tokenize};
+use crate::parser::pipeline::PipelineNode;
+use crate::pattern::RegexPattern;
 use crate::value::Static;
 
 mod advice;
@@ -30,24 +30,24 @@ pub const PATTERNS_MAX: usize = 64;
 /// # Errors
 /// The query is too long, malformed, has wrong types, or uses something that is not supported yet.
 /// The error says where and why.
-pub fn parse(text: &str) -> Result<Query, QueryError> {
-    run(text, Mode::Checked, Parser::query)
+pub fn parse(text: &str) -> Result<Query, ParseError> {
+    run(text, ParseMode::Checked, Parser::query)
 }
 
 /// Parses a query without checking types, so that it may mean nothing.
 ///
 /// # Errors
 /// The query is too long or malformed, or holds an invalid regular expression.
-pub fn parse_unchecked(text: &str) -> Result<Query, QueryError> {
-    run(text, Mode::Unchecked, Parser::query)
+pub fn parse_unchecked(text: &str) -> Result<Query, ParseError> {
+    run(text, ParseMode::Unchecked, Parser::query)
 }
 
 /// Parses a single field, such as `resource.service.name` or `span:kind`.
 ///
 /// # Errors
 /// The text is not exactly one field.
-pub fn parse_field(text: &str) -> Result<FieldRef, QueryError> {
-    run(text, Mode::Checked, |parser| {
+pub fn parse_field(text: &str) -> Result<FieldRef, ParseError> {
+    run(text, ParseMode::Checked, |parser| {
         let field = parser.field_ref()?;
         parser.expect_end()?;
         Ok(field)
@@ -63,12 +63,12 @@ const CUTS_MAX: usize = 16;
 ///
 /// # Errors
 /// The text is too long, or nothing of it can be used.
-pub fn parse_unfinished(text: &str) -> Result<Query, QueryError> {
+pub fn parse_unfinished(text: &str) -> Result<Query, ParseError> {
     check_length(text)?;
     let mut tokens = tokenize(text, true).map_err(|fail| fail.in_text(text))?;
-    let mut cuts = cuts_of(&tokens);
+    let mut cuts = cut_points(&tokens);
     loop {
-        let mut parser = Parser { tokens, at: 0, depth: 0, patterns: 0, mode: Mode::Lenient };
+        let mut parser = Parser { tokens, at: 0, depth: 0, patterns: 0, mode: ParseMode::Lenient };
         let fail = match parser.query() {
             Ok(query) => return Ok(query),
             Err(fail) => fail,
@@ -76,12 +76,12 @@ pub fn parse_unfinished(text: &str) -> Result<Query, QueryError> {
         tokens = parser.tokens;
         let Some(cut) = cuts.pop() else { return Err(fail.in_text(text)) };
         tokens.truncate(cut);
-        tokens.push(Spanned { token: Token::End, start: text.len() });
+        tokens.push(SpannedToken { token: Token::End, start: text.len() });
     }
 }
 
 /// Where an unfinished query can be cut: at the last operators that are not within braces.
-fn cuts_of(tokens: &[Spanned]) -> Vec<usize> {
+fn cut_points(tokens: &[SpannedToken]) -> Vec<usize> {
     let mut braces = 0usize;
     let mut cuts = Vec::new();
     for (at, spanned) in tokens.iter().enumerate() {
@@ -89,59 +89,61 @@ fn cuts_of(tokens: &[Spanned]) -> Vec<usize> {
             Token::Symbol("{") => braces += 1,
             Token::Symbol("}") => braces = braces.saturating_sub(1),
             Token::Symbol("|") | Token::Bad if braces == 0 => cuts.push(at),
-            Token::Symbol(symbol) if braces == 0 && Level::of(symbol).is_some() => cuts.push(at),
+            Token::Symbol(symbol) if braces == 0 && Precedence::from_operator(symbol).is_some() => {
+                cuts.push(at)
+            }
             _ => {}
         }
     }
     cuts.split_off(cuts.len().saturating_sub(CUTS_MAX))
 }
 
-fn check_length(text: &str) -> Result<(), QueryError> {
+fn check_length(text: &str) -> Result<(), ParseError> {
     if text.len() > QUERY_BYTES_MAX {
         let message = format!("query is longer than {QUERY_BYTES_MAX} bytes: {}", text.len());
-        return Err(QueryError { line: 1, col: 1, message });
+        return Err(ParseError { line: 1, col: 1, message });
     }
     Ok(())
 }
 
 fn run<T>(
     text: &str,
-    mode: Mode,
-    read: impl FnOnce(&mut Parser) -> Parsed<T>,
-) -> Result<T, QueryError> {
+    mode: ParseMode,
+    read: impl FnOnce(&mut Parser) -> ParseResult<T>,
+) -> Result<T, ParseError> {
     check_length(text)?;
     let tokens = tokenize(text, false).map_err(|fail| fail.in_text(text))?;
     let mut parser = Parser { tokens, at: 0, depth: 0, patterns: 0, mode };
     read(&mut parser).map_err(|fail| fail.in_text(text))
 }
 
-type Parsed<T> = Result<T, Fail>;
+type ParseResult<T> = Result<T, ErrorAtOffset>;
 
 /// How strictly to read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Mode {
+enum ParseMode {
     Checked,
     Unchecked,
     Lenient,
 }
 
 struct Parser {
-    tokens: Vec<Spanned>,
+    tokens: Vec<SpannedToken>,
     at: usize,
     depth: usize,
     patterns: usize,
-    mode: Mode,
+    mode: ParseMode,
 }
 
 /// A tree with its height, which bounds the recursion of everything that walks it.
-struct Tall<T> {
+struct TreeWithHeight<T> {
     tree: T,
     height: usize,
 }
 
 /// How tightly operators bind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Level {
+enum Precedence {
     /// `&& ||`, equal by design of the language.
     Logic,
     /// Comparisons and structural operators.
@@ -156,46 +158,46 @@ enum Level {
     Tightest,
 }
 
-impl Level {
-    fn tighter(self) -> Level {
+impl Precedence {
+    fn tighter(self) -> Precedence {
         match self {
-            Level::Logic => Level::Compare,
-            Level::Compare => Level::Sum,
-            Level::Sum => Level::Product,
-            Level::Product => Level::Power,
-            Level::Power | Level::Tightest => Level::Tightest,
+            Precedence::Logic => Precedence::Compare,
+            Precedence::Compare => Precedence::Sum,
+            Precedence::Sum => Precedence::Product,
+            Precedence::Product => Precedence::Power,
+            Precedence::Power | Precedence::Tightest => Precedence::Tightest,
         }
     }
 
     /// The level of an operator, for fields and spansets alike.
-    fn of(symbol: &str) -> Option<Level> {
+    fn from_operator(symbol: &str) -> Option<Precedence> {
         match symbol {
-            "&&" | "||" => Some(Level::Logic),
+            "&&" | "||" => Some(Precedence::Logic),
             "=" | "!=" | "<" | "<=" | ">" | ">=" | "=~" | "!~" | ">>" | "<<" | "~" | "!>>"
-            | "!<<" | "!>" | "!<" | "&>>" | "&<<" | "&>" | "&<" | "&~" => Some(Level::Compare),
-            "+" | "-" => Some(Level::Sum),
-            "*" | "/" | "%" => Some(Level::Product),
-            "^" => Some(Level::Power),
+            | "!<<" | "!>" | "!<" | "&>>" | "&<<" | "&>" | "&<" | "&~" => Some(Precedence::Compare),
+            "+" | "-" => Some(Precedence::Sum),
+            "*" | "/" | "%" => Some(Precedence::Product),
+            "^" => Some(Precedence::Power),
             _ => None,
         }
     }
 }
 
 impl Parser {
-    fn query(&mut self) -> Parsed<Query> {
+    fn query(&mut self) -> ParseResult<Query> {
         if *self.peek() == Token::End {
             return Err(self.fail("query is empty"));
         }
         let start = self.offset();
         let body = match self.pipeline()?.tree {
-            Node::Search(pipeline) => Body::Search(pipeline),
-            Node::Spanset(spanset) => Body::Search(spanset.into_pipeline()),
-            Node::ScalarFilter(filter) => Body::Search(pipeline::scalar_stage(filter)),
-            Node::Metrics(metrics) => Body::Metrics(metrics),
-            Node::Scalar(_) => {
+            PipelineNode::Search(pipeline) => QueryBody::Search(pipeline),
+            PipelineNode::Spanset(spanset) => QueryBody::Search(spanset.into_pipeline()),
+            PipelineNode::ScalarFilter(filter) => QueryBody::Search(pipeline::scalar_stage(filter)),
+            PipelineNode::Metrics(metrics) => QueryBody::Metrics(metrics),
+            PipelineNode::Scalar(_) => {
                 let message = "a number or aggregate alone is not a query; compare it, as in \
                                `count() > 2`";
-                return Err(Fail::new(start, message));
+                return Err(ErrorAtOffset::new(start, message));
             }
         };
         let mut hints = Vec::new();
@@ -206,7 +208,7 @@ impl Parser {
         Ok(Query { body, hints })
     }
 
-    fn hints(&mut self, hints: &mut Vec<Hint>) -> Parsed<()> {
+    fn hints(&mut self, hints: &mut Vec<QueryHint>) -> ParseResult<()> {
         self.expect("(")?;
         loop {
             let Token::Word(name) = self.peek().clone() else {
@@ -215,7 +217,7 @@ impl Parser {
             self.advance();
             self.expect("=")?;
             let value = self.literal()?;
-            hints.push(Hint { name, value });
+            hints.push(QueryHint { name, value });
             if !self.eat(",") {
                 return self.expect(")");
             }
@@ -223,7 +225,7 @@ impl Parser {
     }
 
     /// A constant with its sign.
-    fn literal(&mut self) -> Parsed<Static> {
+    fn literal(&mut self) -> ParseResult<Static> {
         let negative = self.eat("-");
         let offset = self.offset();
         let value = match self.peek().clone() {
@@ -243,7 +245,7 @@ impl Parser {
     }
 
     /// A field and nothing else.
-    fn field_ref(&mut self) -> Parsed<FieldRef> {
+    fn field_ref(&mut self) -> ParseResult<FieldRef> {
         let field = self.field_token()?;
         let Some(field) = field else {
             return Err(match self.peek() {
@@ -258,7 +260,7 @@ impl Parser {
     }
 
     /// The field the next token names, if it names one; the token stays.
-    fn field_token(&self) -> Parsed<Option<FieldRef>> {
+    fn field_token(&self) -> ParseResult<Option<FieldRef>> {
         Ok(match self.peek() {
             Token::Attribute { parent, scope, name } => {
                 Some(FieldRef::Attribute { parent: *parent, scope: *scope, name: Arc::clone(name) })
@@ -313,41 +315,41 @@ impl Parser {
         eaten
     }
 
-    fn expect(&mut self, symbol: &str) -> Parsed<()> {
+    fn expect(&mut self, symbol: &str) -> ParseResult<()> {
         if self.eat(symbol) { Ok(()) } else { Err(self.unexpected(&format!("`{symbol}`"))) }
     }
 
     /// `()`
-    fn expect_no_arguments(&mut self) -> Parsed<()> {
+    fn expect_no_arguments(&mut self) -> ParseResult<()> {
         self.expect("(")?;
         self.expect(")")
     }
 
-    fn expect_end(&mut self) -> Parsed<()> {
+    fn expect_end(&mut self) -> ParseResult<()> {
         match self.peek() {
             Token::End => Ok(()),
             _ => Err(self.unexpected("end of query")),
         }
     }
 
-    fn fail(&self, message: impl Into<String>) -> Fail {
-        Fail::new(self.offset(), message)
+    fn fail(&self, message: impl Into<String>) -> ErrorAtOffset {
+        ErrorAtOffset::new(self.offset(), message)
     }
 
-    fn unexpected(&self, wanted: &str) -> Fail {
+    fn unexpected(&self, wanted: &str) -> ErrorAtOffset {
         self.fail(format!("unexpected {}, expected {wanted}", self.peek().describe()))
     }
 
     /// Runs a check unless types are not to be checked.
-    fn check(&self, offset: usize, check: impl FnOnce() -> Result<(), String>) -> Parsed<()> {
-        if self.mode == Mode::Unchecked {
+    fn check(&self, offset: usize, check: impl FnOnce() -> Result<(), String>) -> ParseResult<()> {
+        if self.mode == ParseMode::Unchecked {
             return Ok(());
         }
-        check().map_err(|message| Fail::new(offset, message))
+        check().map_err(|message| ErrorAtOffset::new(offset, message))
     }
 
     /// Runs `read` one level deeper.
-    fn nested<T>(&mut self, read: impl FnOnce(&mut Parser) -> Parsed<T>) -> Parsed<T> {
+    fn nested<T>(&mut self, read: impl FnOnce(&mut Parser) -> ParseResult<T>) -> ParseResult<T> {
         if self.depth >= DEPTH_MAX {
             return Err(self.fail(format!("query is nested deeper than {DEPTH_MAX} levels")));
         }
@@ -358,23 +360,28 @@ impl Parser {
     }
 
     /// A tree of these children; refused if it gets too high.
-    fn grown<T>(&self, offset: usize, tree: T, child: usize) -> Parsed<Tall<T>> {
+    fn check_height<T>(
+        &self,
+        offset: usize,
+        tree: T,
+        child: usize,
+    ) -> ParseResult<TreeWithHeight<T>> {
         let height = child + 1;
         if height > DEPTH_MAX {
             let message = format!("query is nested deeper than {DEPTH_MAX} levels");
-            return Err(Fail::new(offset, message));
+            return Err(ErrorAtOffset::new(offset, message));
         }
-        Ok(Tall { tree, height })
+        Ok(TreeWithHeight { tree, height })
     }
 
-    fn pattern(&mut self) -> Parsed<Pattern> {
+    fn pattern(&mut self) -> ParseResult<RegexPattern> {
         let Token::String(source) = self.peek().clone() else {
             return Err(self.unexpected("a string with a regular expression"));
         };
         if self.patterns >= PATTERNS_MAX {
             return Err(self.fail(format!("more than {PATTERNS_MAX} regular expressions")));
         }
-        let pattern = Pattern::new(&source).map_err(|error| self.fail(error.to_string()))?;
+        let pattern = RegexPattern::new(&source).map_err(|error| self.fail(error.to_string()))?;
         self.patterns += 1;
         self.advance();
         Ok(pattern)
@@ -382,23 +389,23 @@ impl Parser {
 }
 
 /// An integer token with its sign: only under a minus it may be one larger than the largest.
-fn signed(value: u64, negative: bool, offset: usize) -> Parsed<i64> {
+fn signed(value: u64, negative: bool, offset: usize) -> ParseResult<i64> {
     let wide = i128::from(value);
     i64::try_from(if negative { -wide } else { wide })
-        .map_err(|_| Fail::new(offset, format!("integer is too large: {value}")))
+        .map_err(|_| ErrorAtOffset::new(offset, format!("integer is too large: {value}")))
 }
 
 /// The constant a word stands for.
 fn word_literal(word: &str) -> Option<Static> {
-    use crate::value::{Kind, Status};
+    use crate::value::{SpanKind, SpanStatus};
     match word {
         "true" => Some(Static::Bool(true)),
         "false" => Some(Static::Bool(false)),
         "nil" => Some(Static::Nil),
         "minInt" => Some(Static::Int(i64::MIN)),
         "maxInt" => Some(Static::Int(i64::MAX)),
-        _ => Status::from_word(word)
+        _ => SpanStatus::from_word(word)
             .map(Static::Status)
-            .or_else(|| Kind::from_word(word).map(Static::Kind)),
+            .or_else(|| SpanKind::from_word(word).map(Static::Kind)),
     }
 }

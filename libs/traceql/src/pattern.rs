@@ -20,7 +20,7 @@ const REPEAT_MAX: u32 = 1000;
 
 /// A compiled expression, anchored at both ends, in which a dot matches newlines too.
 #[derive(Debug, Clone)]
-pub struct Pattern {
+pub struct RegexPattern {
     source: Arc<str>,
     regex: Arc<Regex>,
 }
@@ -38,19 +38,19 @@ impl PatternError {
     }
 }
 
-impl PartialEq for Pattern {
-    fn eq(&self, other: &Pattern) -> bool {
+impl PartialEq for RegexPattern {
+    fn eq(&self, other: &RegexPattern) -> bool {
         self.source == other.source
     }
 }
 
-impl Pattern {
+impl RegexPattern {
     /// Compiles an expression in RE2's syntax.
     ///
     /// # Errors
     /// The expression is malformed, uses what RE2 does not have, or compiles to more than 1 MiB.
-    pub fn new(source: &str) -> Result<Pattern, PatternError> {
-        let translated = Translator::new(source).run()?;
+    pub fn new(source: &str) -> Result<RegexPattern, PatternError> {
+        let translated = Re2Translator::new(source).run()?;
         let regex = RegexBuilder::new(&format!("\\A(?s:{translated})\\z"))
             .size_limit(COMPILED_BYTES_MAX)
             .dfa_size_limit(COMPILED_BYTES_MAX)
@@ -60,7 +60,7 @@ impl Pattern {
                 regex::Error::CompiledTooBig(_) => PatternError::new("it is too complex"),
                 other => PatternError::new(last_line(&other.to_string())),
             })?;
-        Ok(Pattern { source: Arc::from(source), regex: Arc::new(regex) })
+        Ok(RegexPattern { source: Arc::from(source), regex: Arc::new(regex) })
     }
 
     /// The expression as the user wrote it.
@@ -85,14 +85,17 @@ fn last_line(message: &str) -> String {
     line.strip_prefix("error: ").unwrap_or(line).to_owned()
 }
 
-struct Translator<'a> {
+struct Re2Translator<'a> {
     rest: Peekable<Chars<'a>>,
     out: String,
 }
 
-impl<'a> Translator<'a> {
-    fn new(source: &'a str) -> Translator<'a> {
-        Translator { rest: source.chars().peekable(), out: String::with_capacity(source.len() + 8) }
+impl<'a> Re2Translator<'a> {
+    fn new(source: &'a str) -> Re2Translator<'a> {
+        Re2Translator {
+            rest: source.chars().peekable(),
+            out: String::with_capacity(source.len() + 8),
+        }
     }
 
     fn run(mut self) -> Result<String, PatternError> {
@@ -228,19 +231,19 @@ impl<'a> Translator<'a> {
         }
     }
 
-    fn push_atom(&mut self, atom: &Atom) {
+    fn push_atom(&mut self, atom: &RegexAtom) {
         match atom {
-            Atom::Char(character) => self.literal(*character),
-            Atom::Set(text) => self.out.push_str(text),
+            RegexAtom::Char(character) => self.literal(*character),
+            RegexAtom::Set(text) => self.out.push_str(text),
         }
     }
 
     /// After a backslash: what may stand in a class as well as outside.
-    fn escaped_atom(&mut self) -> Result<Atom, PatternError> {
+    fn escaped_atom(&mut self) -> Result<RegexAtom, PatternError> {
         let Some(character) = self.rest.next() else {
             return Err(PatternError::new("trailing backslash"));
         };
-        let set = |text: &str| Ok(Atom::Set(text.to_owned()));
+        let set = |text: &str| Ok(RegexAtom::Set(text.to_owned()));
         match character {
             'd' => set("[0-9]"),
             'D' => set("[^0-9]"),
@@ -249,20 +252,20 @@ impl<'a> Translator<'a> {
             's' => set("[\\t\\n\\x0C\\r ]"),
             'S' => set("[^\\t\\n\\x0C\\r ]"),
             'p' | 'P' => self.property(character == 'P'),
-            'a' => Ok(Atom::Char('\x07')),
-            'f' => Ok(Atom::Char('\x0C')),
-            't' => Ok(Atom::Char('\t')),
-            'n' => Ok(Atom::Char('\n')),
-            'r' => Ok(Atom::Char('\r')),
-            'v' => Ok(Atom::Char('\x0B')),
+            'a' => Ok(RegexAtom::Char('\x07')),
+            'f' => Ok(RegexAtom::Char('\x0C')),
+            't' => Ok(RegexAtom::Char('\t')),
+            'n' => Ok(RegexAtom::Char('\n')),
+            'r' => Ok(RegexAtom::Char('\r')),
+            'v' => Ok(RegexAtom::Char('\x0B')),
             'x' => self.hex(),
             '0'..='7' => self.octal(character),
-            other if other.is_ascii_punctuation() => Ok(Atom::Char(other)),
+            other if other.is_ascii_punctuation() => Ok(RegexAtom::Char(other)),
             other => Err(PatternError::new(format!("unknown escape sequence: \\{other}"))),
         }
     }
 
-    fn property(&mut self, negated: bool) -> Result<Atom, PatternError> {
+    fn property(&mut self, negated: bool) -> Result<RegexAtom, PatternError> {
         let missing = || PatternError::new("a character property has no name");
         let first = self.rest.next().ok_or_else(missing)?;
         let mut negated = negated;
@@ -284,10 +287,10 @@ impl<'a> Translator<'a> {
             return Err(missing());
         }
         let letter = if negated { 'P' } else { 'p' };
-        Ok(Atom::Set(format!("\\{letter}{{{name}}}")))
+        Ok(RegexAtom::Set(format!("\\{letter}{{{name}}}")))
     }
 
-    fn hex(&mut self) -> Result<Atom, PatternError> {
+    fn hex(&mut self) -> Result<RegexAtom, PatternError> {
         let braced = self.rest.next_if_eq(&'{').is_some();
         let mut code = 0u32;
         let mut digits = 0;
@@ -301,12 +304,12 @@ impl<'a> Translator<'a> {
         }
         let closed = if braced { self.rest.next() == Some('}') } else { digits == 2 };
         match char::from_u32(code) {
-            Some(character) if closed && digits > 0 => Ok(Atom::Char(character)),
+            Some(character) if closed && digits > 0 => Ok(RegexAtom::Char(character)),
             _ => Err(PatternError::new("malformed \\x escape")),
         }
     }
 
-    fn octal(&mut self, first: char) -> Result<Atom, PatternError> {
+    fn octal(&mut self, first: char) -> Result<RegexAtom, PatternError> {
         let mut code = first.to_digit(8).unwrap_or(0);
         let mut digits = 1;
         while let Some(digit) = self.rest.peek().and_then(|c| c.to_digit(8)) {
@@ -320,7 +323,9 @@ impl<'a> Translator<'a> {
         if first != '0' && digits == 1 {
             return Err(PatternError::new(format!("back-references are not supported: \\{first}")));
         }
-        char::from_u32(code).map(Atom::Char).ok_or_else(|| PatternError::new("malformed octal"))
+        char::from_u32(code)
+            .map(RegexAtom::Char)
+            .ok_or_else(|| PatternError::new("malformed octal"))
     }
 
     /// After `[`: RE2's classes know ranges, escapes and `[:name:]`, nothing else.
@@ -336,7 +341,7 @@ impl<'a> Translator<'a> {
                 Some(']') if !first => break,
                 Some('[') if self.rest.peek() == Some(&':') => self.posix()?,
                 Some('\\') => self.escaped_atom()?,
-                Some(other) => Atom::Char(other),
+                Some(other) => RegexAtom::Char(other),
             };
             first = false;
             self.class_item(low)?;
@@ -346,10 +351,10 @@ impl<'a> Translator<'a> {
     }
 
     /// A range if a dash and another end follow, else the item alone.
-    fn class_item(&mut self, low: Atom) -> Result<(), PatternError> {
+    fn class_item(&mut self, low: RegexAtom) -> Result<(), PatternError> {
         let mut ahead = self.rest.clone();
         let is_range = ahead.next() == Some('-') && !matches!(ahead.next(), Some(']') | None);
-        let Atom::Char(from) = low else {
+        let RegexAtom::Char(from) = low else {
             self.push_atom(&low);
             return Ok(());
         };
@@ -360,11 +365,11 @@ impl<'a> Translator<'a> {
         self.rest.next();
         let high = match self.rest.next() {
             Some('\\') => self.escaped_atom()?,
-            Some(other) => Atom::Char(other),
+            Some(other) => RegexAtom::Char(other),
             None => return Err(PatternError::new("missing closing ]")),
         };
         match high {
-            Atom::Char(to) if from <= to => {
+            RegexAtom::Char(to) if from <= to => {
                 self.class_char(from);
                 self.out.push('-');
                 self.class_char(to);
@@ -379,24 +384,24 @@ impl<'a> Translator<'a> {
     }
 
     /// After `[` before `:`, inside a class.
-    fn posix(&mut self) -> Result<Atom, PatternError> {
+    fn posix(&mut self) -> Result<RegexAtom, PatternError> {
         let name: String = self.rest.clone().skip(1).take_while(|c| *c != ']').take(12).collect();
         let valid = name.strip_suffix(':').is_some_and(|name| {
             let bare = name.strip_prefix('^').unwrap_or(name);
             !bare.is_empty() && bare.bytes().all(|byte| byte.is_ascii_lowercase())
         });
         if !valid {
-            return Ok(Atom::Char('['));
+            return Ok(RegexAtom::Char('['));
         }
         for _ in 0..name.len() + 2 {
             self.rest.next();
         }
-        Ok(Atom::Set(format!("[:{name}]")))
+        Ok(RegexAtom::Set(format!("[:{name}]")))
     }
 }
 
 /// One item of an expression or class.
-enum Atom {
+enum RegexAtom {
     Char(char),
     Set(String),
 }
@@ -408,7 +413,7 @@ mod tests {
     use super::*;
 
     fn is_match(source: &str, text: &str) -> bool {
-        Pattern::new(source).unwrap().is_match(text)
+        RegexPattern::new(source).unwrap().is_match(text)
     }
 
     #[test]
@@ -483,14 +488,14 @@ mod tests {
             "(?P=n)",
             r"[\Q]",
         ] {
-            assert!(Pattern::new(source).is_err(), "{source}");
+            assert!(RegexPattern::new(source).is_err(), "{source}");
         }
     }
 
     #[test]
     fn repetitions_are_not_stacked() {
         for source in ["a**", "x*+", "a++", "a???", "a{2}*", "a*{2}", "a{2}{3}", "a+?+"] {
-            let refused = Pattern::new(source).unwrap_err().to_string();
+            let refused = RegexPattern::new(source).unwrap_err().to_string();
             assert!(refused.contains("invalid nested repetition operator"), "{source}: {refused}");
         }
         assert!(is_match("a*?b+?c??d{1,2}?", "aabcd"));
@@ -501,25 +506,25 @@ mod tests {
 
     #[test]
     fn size_is_bounded() {
-        assert!(Pattern::new(r"((\pL{1000}){1000}){1000}").is_err());
-        assert!(Pattern::new(&"(".repeat(200)).is_err());
-        assert!(Pattern::new(&format!("{}a{}", "(".repeat(200), ")".repeat(200))).is_err());
+        assert!(RegexPattern::new(r"((\pL{1000}){1000}){1000}").is_err());
+        assert!(RegexPattern::new(&"(".repeat(200)).is_err());
+        assert!(RegexPattern::new(&format!("{}a{}", "(".repeat(200), ")".repeat(200))).is_err());
     }
 
     proptest! {
         #[test]
         fn any_text_is_accepted_or_refused(source in ".{0,40}") {
-            let _verdict = Pattern::new(&source);
+            let _verdict = RegexPattern::new(&source);
         }
 
         #[test]
         fn class_heavy_text_is_accepted_or_refused(source in r"[\\\[\]{}()^$|?*+.,:\-&~a0dpPQE]{0,24}") {
-            let _verdict = Pattern::new(&source);
+            let _verdict = RegexPattern::new(&source);
         }
 
         #[test]
         fn quoted_text_matches_itself_only(text in "[^\\\\]{0,20}", other in ".{0,20}") {
-            let pattern = Pattern::new(&format!("\\Q{text}\\E")).unwrap();
+            let pattern = RegexPattern::new(&format!("\\Q{text}\\E")).unwrap();
             prop_assert!(pattern.is_match(&text));
             prop_assert_eq!(pattern.is_match(&other), other == text);
         }

@@ -5,19 +5,19 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use crate::ast::FieldExpr;
-use crate::eval::Filter;
+use crate::eval::SpanFilter;
 use crate::value::Static;
 
 mod build;
 
-pub(crate) use build::of_node;
+pub(crate) use build::from_predicate;
 
 /// The most conditions of one prefilter; what does not fit is left to the filter.
 pub const CONDITIONS_MAX: usize = 1024;
 
 /// Where an attribute lives; unscoped names are expanded into `Span` or `Resource`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Scope {
+pub enum AttributeScope {
     /// `span.`
     Span,
     /// `resource.`
@@ -79,14 +79,14 @@ pub enum Intrinsic {
 
 /// A field with its place known.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Field {
-    Attribute(Scope, Arc<str>),
+pub enum ScopedField {
+    Attribute(AttributeScope, Arc<str>),
     Intrinsic(Intrinsic),
 }
 
 /// A test on one value.
 #[derive(Debug, Clone)]
-pub enum Test {
+pub enum ValuePredicate {
     /// The field has a value.
     Exists,
     /// Some value (array element, event) equals this scalar; numbers compare by value across
@@ -104,9 +104,9 @@ pub enum Test {
 
 /// A test on a field: true for a span if any of the field's values passes.
 #[derive(Debug, Clone)]
-pub struct Condition {
-    pub field: Field,
-    pub test: Test,
+pub struct FieldCondition {
+    pub field: ScopedField,
+    pub test: ValuePredicate,
 }
 
 /// A combination of conditions that holds for every span the filter matches, and maybe for more.
@@ -117,7 +117,7 @@ pub enum Prefilter {
     /// No span can match.
     None,
     /// Spans that pass one condition.
-    Condition(Condition),
+    Condition(FieldCondition),
     /// Spans in all of these.
     And(Vec<Prefilter>),
     /// Spans in any of these.
@@ -126,7 +126,7 @@ pub enum Prefilter {
 
 /// What an index can do for a filter: holds for every span the filter matches.
 pub fn prefilter(filter: &FieldExpr) -> Prefilter {
-    Filter::new(filter).prefilter()
+    SpanFilter::new(filter).prefilter()
 }
 
 impl Prefilter {
@@ -140,8 +140,8 @@ impl Prefilter {
         matches!(self, Prefilter::All)
     }
 
-    pub fn condition(field: Field, test: Test) -> Prefilter {
-        Prefilter::Condition(Condition { field, test })
+    pub fn condition(field: ScopedField, test: ValuePredicate) -> Prefilter {
+        Prefilter::Condition(FieldCondition { field, test })
     }
 
     /// Spans in all of these, simplified.

@@ -5,16 +5,16 @@
 use std::fmt::{self, Display, Formatter};
 
 use crate::ast::{
-    Aggregate, Body, FieldExpr, MetricsExpr, MetricsFunction, MetricsQuery, Pipeline, Query,
-    ScalarExpr, ScalarFilter, SpansetExpr, Stage,
+    Aggregate, FieldExpr, MetricsExpr, MetricsFunction, MetricsQuery, Pipeline, PipelineStage,
+    Query, QueryBody, ScalarExpr, ScalarFilter, SpansetExpr,
 };
 use crate::value::Static;
 
 impl Display for Query {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match &self.body {
-            Body::Search(pipeline) => write!(f, "{pipeline}")?,
-            Body::Metrics(metrics) => write!(f, "{metrics}")?,
+            QueryBody::Search(pipeline) => write!(f, "{pipeline}")?,
+            QueryBody::Metrics(metrics) => write!(f, "{metrics}")?,
         }
         if self.hints.is_empty() {
             return Ok(());
@@ -36,14 +36,14 @@ impl Display for Pipeline {
     }
 }
 
-impl Display for Stage {
+impl Display for PipelineStage {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
-            Stage::Spanset(spanset) => write!(f, "{spanset}"),
-            Stage::Scalar(filter) => write!(f, "{filter}"),
-            Stage::By(expr) => write!(f, "by({expr})"),
-            Stage::Coalesce => f.write_str("coalesce()"),
-            Stage::Select(fields) => {
+            PipelineStage::Spanset(spanset) => write!(f, "{spanset}"),
+            PipelineStage::Scalar(filter) => write!(f, "{filter}"),
+            PipelineStage::By(expr) => write!(f, "by({expr})"),
+            PipelineStage::Coalesce => f.write_str("coalesce()"),
+            PipelineStage::Select(fields) => {
                 f.write_str("select(")?;
                 write_list(f, fields)?;
                 f.write_str(")")

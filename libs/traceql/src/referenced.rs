@@ -1,18 +1,18 @@
 //! Which fields a query mentions: a search answer shows them on every matched span.
 
 use crate::ast::{
-    Aggregate, Body, FieldExpr, MetricsExpr, MetricsFunction, MetricsQuery, Pipeline, Query,
-    ScalarExpr, SpansetExpr, Stage,
+    Aggregate, FieldExpr, MetricsExpr, MetricsFunction, MetricsQuery, Pipeline, PipelineStage,
+    Query, QueryBody, ScalarExpr, SpansetExpr,
 };
 use crate::field::FieldRef;
 
 /// The fields a query mentions or selects, each once, in the order of their first mention. Two
 /// spellings of one intrinsic are one field; `.a` and `span.a` are two.
 pub fn referenced_fields(query: &Query) -> Vec<FieldRef> {
-    let mut found = Found::default();
+    let mut found = ReferencedFields::default();
     match &query.body {
-        Body::Search(pipeline) => found.pipeline(pipeline),
-        Body::Metrics(metrics) => found.metrics(metrics),
+        QueryBody::Search(pipeline) => found.pipeline(pipeline),
+        QueryBody::Metrics(metrics) => found.metrics(metrics),
     }
     found.fields
 }
@@ -20,19 +20,19 @@ pub fn referenced_fields(query: &Query) -> Vec<FieldRef> {
 impl FieldExpr {
     /// The fields the expression mentions, each once, in the order of their first mention.
     pub fn fields(&self) -> Vec<FieldRef> {
-        let mut found = Found::default();
+        let mut found = ReferencedFields::default();
         found.expr(self);
         found.fields
     }
 }
 
 #[derive(Default)]
-struct Found {
+struct ReferencedFields {
     fields: Vec<FieldRef>,
     seen: std::collections::HashSet<FieldRef>,
 }
 
-impl Found {
+impl ReferencedFields {
     fn field(&mut self, field: &FieldRef) {
         let canonical = match field {
             FieldRef::Intrinsic { intrinsic, .. } => FieldRef::intrinsic(*intrinsic),
@@ -62,14 +62,14 @@ impl Found {
     fn pipeline(&mut self, pipeline: &Pipeline) {
         for stage in &pipeline.stages {
             match stage {
-                Stage::Spanset(spanset) => self.spanset(spanset),
-                Stage::Scalar(filter) => {
+                PipelineStage::Spanset(spanset) => self.spanset(spanset),
+                PipelineStage::Scalar(filter) => {
                     self.scalar(&filter.left);
                     self.scalar(&filter.right);
                 }
-                Stage::By(expr) => self.expr(expr),
-                Stage::Coalesce => {}
-                Stage::Select(fields) => fields.iter().for_each(|field| self.field(field)),
+                PipelineStage::By(expr) => self.expr(expr),
+                PipelineStage::Coalesce => {}
+                PipelineStage::Select(fields) => fields.iter().for_each(|field| self.field(field)),
             }
         }
     }

@@ -14,16 +14,16 @@ pub const NAME_LABEL: &str = "__name__";
 
 /// A value that is equal to another only if it has the same type. Not-a-number is equal to itself.
 #[derive(Debug, Clone)]
-pub struct Exact(pub Static);
+pub struct LabelValue(pub Static);
 
 /// Names with their values, in the order in which they are shown.
-pub type Labels = Vec<(Arc<str>, Exact)>;
+pub type SeriesLabels = Vec<(Arc<str>, LabelValue)>;
 
 /// A value for each step of time; not-a-number where there is none.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Series {
+pub struct StepSeries {
     /// What tells it from others.
-    pub labels: Labels,
+    pub labels: SeriesLabels,
     pub values: Vec<f64>,
     /// Spans that it is made of, as examples.
     pub exemplars: Vec<Exemplar>,
@@ -33,13 +33,13 @@ pub struct Series {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Exemplar {
     /// What it is called by; `trace:id` among them.
-    pub labels: Labels,
+    pub labels: SeriesLabels,
     pub value: f64,
     /// When it started, in nanoseconds since the epoch.
     pub start: u64,
 }
 
-impl Exact {
+impl LabelValue {
     /// The value as text; strings without quotes.
     pub fn text(&self) -> Arc<str> {
         match &self.0 {
@@ -69,21 +69,21 @@ fn bits(value: f64) -> u64 {
     if value.is_nan() { f64::NAN.to_bits() } else { (value + 0.0).to_bits() }
 }
 
-impl PartialEq for Exact {
+impl PartialEq for LabelValue {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for Exact {}
+impl Eq for LabelValue {}
 
-impl PartialOrd for Exact {
+impl PartialOrd for LabelValue {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl Ord for Exact {
+impl Ord for LabelValue {
     fn cmp(&self, other: &Self) -> Ordering {
         match (&self.0, &other.0) {
             (Static::Bool(left), Static::Bool(right)) => left.cmp(right),
@@ -98,7 +98,8 @@ impl Ord for Exact {
             (Static::Array(left), Static::Array(right)) => {
                 let pairs = left.iter().zip(right);
                 let differs = |(left, right): (&Static, &Static)| {
-                    Some(Exact(left.clone()).cmp(&Exact(right.clone()))).filter(|o| o.is_ne())
+                    Some(LabelValue(left.clone()).cmp(&LabelValue(right.clone())))
+                        .filter(|o| o.is_ne())
                 };
                 pairs.into_iter().find_map(differs).unwrap_or(left.len().cmp(&right.len()))
             }
@@ -107,7 +108,7 @@ impl Ord for Exact {
     }
 }
 
-impl Hash for Exact {
+impl Hash for LabelValue {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.rank().hash(state);
         match &self.0 {
@@ -119,15 +120,15 @@ impl Hash for Exact {
             Static::Status(value) => value.hash(state),
             Static::Kind(value) => value.hash(state),
             Static::Array(values) => {
-                values.iter().for_each(|value| Exact(value.clone()).hash(state));
+                values.iter().for_each(|value| LabelValue(value.clone()).hash(state));
             }
         }
     }
 }
 
 /// An operand: series, or a number that stands for one of any labels.
-enum Operand {
-    Series(Vec<Series>),
+enum SeriesOperand {
+    Series(Vec<StepSeries>),
     Number(f64),
 }
 
@@ -151,21 +152,21 @@ impl MetricsExpr {
     /// What the expression makes of the series of its [queries](MetricsExpr::queries), given in
     /// their order. Series without a value are left out; the others come by their labels, fewer
     /// ones first.
-    pub fn combine(&self, answers: Vec<Vec<Series>>) -> Vec<Series> {
+    pub fn combine(&self, answers: Vec<Vec<StepSeries>>) -> Vec<StepSeries> {
         let mut series = match self.operand(&mut answers.into_iter()) {
-            Operand::Series(series) => series,
+            SeriesOperand::Series(series) => series,
             // The checker lets no query be a number alone.
-            Operand::Number(_) => Vec::new(),
+            SeriesOperand::Number(_) => Vec::new(),
         };
         series.retain(|series| series.values.iter().any(|value| value.is_finite()));
         series.sort_by(|a, b| in_order(&a.labels, &b.labels));
         series
     }
 
-    fn operand(&self, answers: &mut dyn Iterator<Item = Vec<Series>>) -> Operand {
+    fn operand(&self, answers: &mut dyn Iterator<Item = Vec<StepSeries>>) -> SeriesOperand {
         match self {
-            MetricsExpr::Query(_) => Operand::Series(answers.next().unwrap_or_default()),
-            MetricsExpr::Number(value) => Operand::Number(number(value)),
+            MetricsExpr::Query(_) => SeriesOperand::Series(answers.next().unwrap_or_default()),
+            MetricsExpr::Number(value) => SeriesOperand::Number(number(value)),
             MetricsExpr::Arithmetic { op, left, right } => {
                 let left = left.operand(answers);
                 arithmetic(*op, left, right.operand(answers))
@@ -189,17 +190,17 @@ impl MetricsExpr {
 }
 
 /// Fewer labels first, then by their names and values.
-fn in_order(left: &Labels, right: &Labels) -> Ordering {
+fn in_order(left: &SeriesLabels, right: &SeriesLabels) -> Ordering {
     left.len().cmp(&right.len()).then_with(|| left.cmp(right))
 }
 
-fn on_series(operand: Operand, change: impl FnOnce(&mut Vec<Series>)) -> Operand {
+fn on_series(operand: SeriesOperand, change: impl FnOnce(&mut Vec<StepSeries>)) -> SeriesOperand {
     match operand {
-        Operand::Series(mut series) => {
+        SeriesOperand::Series(mut series) => {
             change(&mut series);
-            Operand::Series(series)
+            SeriesOperand::Series(series)
         }
-        number @ Operand::Number(_) => number,
+        number @ SeriesOperand::Number(_) => number,
     }
 }
 
@@ -230,7 +231,7 @@ fn holds(op: CompareOp, left: f64, right: f64) -> bool {
 
 /// Keeps the greatest or smallest values of every step; of equal ones those whose labels come
 /// first.
-fn rank(series: &mut [Series], top: bool, limit: usize) {
+fn rank(series: &mut [StepSeries], top: bool, limit: usize) {
     series.sort_by(|a, b| in_order(&a.labels, &b.labels));
     let steps = series.iter().map(|series| series.values.len()).max().unwrap_or(0);
     for step in 0..steps {
@@ -258,71 +259,71 @@ pub(crate) fn calculate(op: ArithmeticOp, left: f64, right: f64) -> f64 {
     }
 }
 
-fn arithmetic(op: ArithmeticOp, left: Operand, right: Operand) -> Operand {
+fn arithmetic(op: ArithmeticOp, left: SeriesOperand, right: SeriesOperand) -> SeriesOperand {
     let (left, right) = match (left, right) {
-        (Operand::Number(left), Operand::Number(right)) => {
-            return Operand::Number(calculate(op, left, right));
+        (SeriesOperand::Number(left), SeriesOperand::Number(right)) => {
+            return SeriesOperand::Number(calculate(op, left, right));
         }
-        (Operand::Series(left), Operand::Series(right)) => (left, right),
-        (Operand::Series(series), Operand::Number(number)) => {
+        (SeriesOperand::Series(left), SeriesOperand::Series(right)) => (left, right),
+        (SeriesOperand::Series(series), SeriesOperand::Number(number)) => {
             return on_values(series, |value| calculate(op, value, number));
         }
-        (Operand::Number(number), Operand::Series(series)) => {
+        (SeriesOperand::Number(number), SeriesOperand::Series(series)) => {
             return on_values(series, |value| calculate(op, number, value));
         }
     };
-    Operand::Series(join(op, left, right))
+    SeriesOperand::Series(join(op, left, right))
 }
 
-fn on_values(mut series: Vec<Series>, change: impl Fn(f64) -> f64) -> Operand {
+fn on_values(mut series: Vec<StepSeries>, change: impl Fn(f64) -> f64) -> SeriesOperand {
     let values = series.iter_mut().flat_map(|series| &mut series.values);
     values.for_each(|value| *value = change(*value));
-    Operand::Series(series)
+    SeriesOperand::Series(series)
 }
 
 /// What series are matched by: their labels but for the name, in no particular order.
-fn key(series: &Series) -> Labels {
-    let mut labels: Labels = series.labels.clone();
+fn key(series: &StepSeries) -> SeriesLabels {
+    let mut labels: SeriesLabels = series.labels.clone();
     labels.retain(|(name, _)| &**name != NAME_LABEL);
     labels.sort();
     labels
 }
 
 /// Series of equal labels; one without any goes with all of the other side.
-fn join(op: ArithmeticOp, left: Vec<Series>, right: Vec<Series>) -> Vec<Series> {
-    let by_key = |side: Vec<Series>| -> BTreeMap<Labels, Series> {
+fn join(op: ArithmeticOp, left: Vec<StepSeries>, right: Vec<StepSeries>) -> Vec<StepSeries> {
+    let by_key = |side: Vec<StepSeries>| -> BTreeMap<SeriesLabels, StepSeries> {
         side.into_iter().map(|series| (key(&series), series)).collect()
     };
     let (left, right) = (by_key(left), by_key(right));
-    let alone = Labels::new();
+    let alone = SeriesLabels::new();
     let all = if right.contains_key(&alone) { &left } else { &right };
-    let find = |side: &BTreeMap<Labels, Series>, key: &Labels| -> Option<Series> {
-        side.get(key).or_else(|| side.get(&alone)).cloned()
-    };
+    let find = |side: &BTreeMap<SeriesLabels, StepSeries>,
+                key: &SeriesLabels|
+     -> Option<StepSeries> { side.get(key).or_else(|| side.get(&alone)).cloned() };
     let joined = all.keys().filter_map(|key| {
         let (left, right) = (find(&left, key)?, find(&right, key)?);
         let values = left.values.iter().zip(&right.values);
         let values = values.map(|(left, right)| calculate(op, *left, *right)).collect();
         let labels = joined_labels(op, &left.labels, &right.labels);
         let exemplars = [left.exemplars, right.exemplars].concat();
-        Some(Series { labels, values, exemplars })
+        Some(StepSeries { labels, values, exemplars })
     });
     joined.collect()
 }
 
-fn joined_labels(op: ArithmeticOp, left: &Labels, right: &Labels) -> Labels {
-    let name = |labels: &Labels| {
+fn joined_labels(op: ArithmeticOp, left: &SeriesLabels, right: &SeriesLabels) -> SeriesLabels {
+    let name = |labels: &SeriesLabels| {
         let (_, value) = labels.iter().find(|(name, _)| &**name == NAME_LABEL)?;
         Some(value.text())
     };
-    let unnamed = |labels: &Labels| -> Labels {
+    let unnamed = |labels: &SeriesLabels| -> SeriesLabels {
         labels.iter().filter(|(name, _)| &**name != NAME_LABEL).cloned().collect()
     };
     let (of_left, of_right) = (unnamed(left), unnamed(right));
     let mut labels = if of_left.len() >= of_right.len() { of_left } else { of_right };
     if let (Some(left), Some(right)) = (name(left), name(right)) {
         let both = format!("({left} {} {right})", op.as_str());
-        labels.insert(0, (Arc::from(NAME_LABEL), Exact(Static::string(&both))));
+        labels.insert(0, (Arc::from(NAME_LABEL), LabelValue(Static::string(&both))));
     }
     labels
 }
@@ -330,22 +331,22 @@ fn joined_labels(op: ArithmeticOp, left: &Labels, right: &Labels) -> Labels {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ast::Body;
+    use crate::ast::QueryBody;
 
-    fn series(label: Option<&str>, values: &[f64]) -> Series {
+    fn series(label: Option<&str>, values: &[f64]) -> StepSeries {
         let labels = match label {
-            Some(value) => vec![(Arc::from("a"), Exact(Static::string(value)))],
-            None => vec![(Arc::from(NAME_LABEL), Exact(Static::string("rate")))],
+            Some(value) => vec![(Arc::from("a"), LabelValue(Static::string(value)))],
+            None => vec![(Arc::from(NAME_LABEL), LabelValue(Static::string("rate")))],
         };
-        Series { labels, values: values.to_vec(), exemplars: Vec::new() }
+        StepSeries { labels, values: values.to_vec(), exemplars: Vec::new() }
     }
 
     /// The series as text, values that are missing as a dash.
-    fn combined(query: &str, answers: Vec<Vec<Series>>) -> Vec<String> {
-        let Body::Metrics(expr) = crate::parse(query).unwrap().body else { panic!("{query}") };
+    fn combined(query: &str, answers: Vec<Vec<StepSeries>>) -> Vec<String> {
+        let QueryBody::Metrics(expr) = crate::parse(query).unwrap().body else { panic!("{query}") };
         assert_eq!(expr.queries().len(), answers.len());
         let value = |value: &f64| if value.is_nan() { "-".to_owned() } else { value.to_string() };
-        let text = |series: Series| {
+        let text = |series: StepSeries| {
             let values: Vec<String> = series.values.iter().map(value).collect();
             let labels = series.labels.iter().map(|(_, value)| value.text().to_string());
             format!("{}: {}", labels.collect::<Vec<_>>().join(" "), values.join(" "))

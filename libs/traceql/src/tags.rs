@@ -1,8 +1,8 @@
 //! The filter of a tag lookup, read leniently: editors send it while the user still types.
 
-use crate::ast::{Body, FieldExpr, Pipeline, Query, SpansetExpr, SpansetOp, Stage};
+use crate::ast::{FieldExpr, Pipeline, PipelineStage, Query, QueryBody, SpansetExpr, SpansetOp};
 use crate::parser::{parse, parse_unfinished};
-use crate::plan::Field;
+use crate::plan::ScopedField;
 use crate::value::Static;
 
 /// The filter for a tag lookup; `None` for no restriction.
@@ -12,23 +12,25 @@ use crate::value::Static;
 /// passes the filter.
 pub fn tag_filter(text: &str) -> Option<FieldExpr> {
     let query = parse(text).or_else(|_| parse_unfinished(text)).ok()?;
-    let filter = simplified(of_query(&query)?);
+    let filter = simplified(query_filter(&query)?);
     (filter != FieldExpr::TRUE).then_some(filter)
 }
 
-fn of_query(query: &Query) -> Option<FieldExpr> {
+fn query_filter(query: &Query) -> Option<FieldExpr> {
     match &query.body {
-        Body::Search(pipeline) => of_pipeline(pipeline),
-        Body::Metrics(crate::ast::MetricsExpr::Query(query)) => of_pipeline(&query.pipeline),
-        Body::Metrics(_) => None,
+        QueryBody::Search(pipeline) => pipeline_filter(pipeline),
+        QueryBody::Metrics(crate::ast::MetricsExpr::Query(query)) => {
+            pipeline_filter(&query.pipeline)
+        }
+        QueryBody::Metrics(_) => None,
     }
 }
 
-fn of_pipeline(pipeline: &Pipeline) -> Option<FieldExpr> {
+fn pipeline_filter(pipeline: &Pipeline) -> Option<FieldExpr> {
     let mut filters = Vec::new();
     for stage in &pipeline.stages {
-        if let Stage::Spanset(spanset) = stage {
-            filters.push(of_spanset(spanset)?);
+        if let PipelineStage::Spanset(spanset) = stage {
+            filters.push(spanset_filter(spanset)?);
         }
     }
     // Each stage may speak of another event or link, which a single filter cannot say.
@@ -37,7 +39,7 @@ fn of_pipeline(pipeline: &Pipeline) -> Option<FieldExpr> {
             .fields()
             .iter()
             .flat_map(|field| field.fields())
-            .any(|field: Field| field.is_event() || field.is_link())
+            .any(|field: ScopedField| field.is_event() || field.is_link())
     };
     let mut chosen = false;
     filters.retain(|filter| {
@@ -49,14 +51,14 @@ fn of_pipeline(pipeline: &Pipeline) -> Option<FieldExpr> {
 }
 
 /// `{a} && {b}` and `{a} || {b}` both answer spans of either side.
-fn of_spanset(spanset: &SpansetExpr) -> Option<FieldExpr> {
+fn spanset_filter(spanset: &SpansetExpr) -> Option<FieldExpr> {
     match spanset {
         SpansetExpr::Filter(filter) => Some(filter.clone()),
         SpansetExpr::Binary { op: SpansetOp::And | SpansetOp::Or, left, right } => {
-            Some(FieldExpr::or([of_spanset(left)?, of_spanset(right)?]))
+            Some(FieldExpr::or([spanset_filter(left)?, spanset_filter(right)?]))
         }
         SpansetExpr::Binary { .. } => None,
-        SpansetExpr::Pipeline(pipeline) => of_pipeline(pipeline),
+        SpansetExpr::Pipeline(pipeline) => pipeline_filter(pipeline),
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 /// Span status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Status {
+pub enum SpanStatus {
     /// `unset`
     Unset,
     /// `ok`
@@ -17,7 +17,7 @@ pub enum Status {
 
 /// Span kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Kind {
+pub enum SpanKind {
     /// `unspecified`
     Unspecified,
     /// `internal`
@@ -48,9 +48,9 @@ pub enum Static {
     /// Nanoseconds.
     Duration(i64),
     /// A status word.
-    Status(Status),
+    Status(SpanStatus),
     /// A kind word.
-    Kind(Kind),
+    Kind(SpanKind),
     /// An array attribute; elements are scalars, possibly of several types.
     Array(Vec<Static>),
 }
@@ -72,48 +72,48 @@ pub enum CompareOp {
     Ge,
 }
 
-impl Status {
+impl SpanStatus {
     /// Every status.
-    pub const ALL: [Status; 3] = [Status::Unset, Status::Ok, Status::Error];
+    pub const ALL: [SpanStatus; 3] = [SpanStatus::Unset, SpanStatus::Ok, SpanStatus::Error];
 
     /// The word TraceQL uses.
     pub const fn as_str(self) -> &'static str {
         match self {
-            Status::Unset => "unset",
-            Status::Ok => "ok",
-            Status::Error => "error",
+            SpanStatus::Unset => "unset",
+            SpanStatus::Ok => "ok",
+            SpanStatus::Error => "error",
         }
     }
 
-    pub fn from_word(word: &str) -> Option<Status> {
+    pub fn from_word(word: &str) -> Option<SpanStatus> {
         Self::ALL.into_iter().find(|status| status.as_str() == word)
     }
 }
 
-impl Kind {
+impl SpanKind {
     /// Every kind.
-    pub const ALL: [Kind; 6] = [
-        Kind::Unspecified,
-        Kind::Internal,
-        Kind::Server,
-        Kind::Client,
-        Kind::Producer,
-        Kind::Consumer,
+    pub const ALL: [SpanKind; 6] = [
+        SpanKind::Unspecified,
+        SpanKind::Internal,
+        SpanKind::Server,
+        SpanKind::Client,
+        SpanKind::Producer,
+        SpanKind::Consumer,
     ];
 
     /// The word TraceQL uses.
     pub const fn as_str(self) -> &'static str {
         match self {
-            Kind::Unspecified => "unspecified",
-            Kind::Internal => "internal",
-            Kind::Server => "server",
-            Kind::Client => "client",
-            Kind::Producer => "producer",
-            Kind::Consumer => "consumer",
+            SpanKind::Unspecified => "unspecified",
+            SpanKind::Internal => "internal",
+            SpanKind::Server => "server",
+            SpanKind::Client => "client",
+            SpanKind::Producer => "producer",
+            SpanKind::Consumer => "consumer",
         }
     }
 
-    pub fn from_word(word: &str) -> Option<Kind> {
+    pub fn from_word(word: &str) -> Option<SpanKind> {
         Self::ALL.into_iter().find(|kind| kind.as_str() == word)
     }
 }
@@ -214,18 +214,22 @@ fn compare_elements(op: CompareOp, elements: &[Static], scalar: &Static) -> bool
 
 /// A number whose value is compared across types.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Number {
+pub(crate) enum ComparableNumber {
     Int(i64),
     Float(f64),
 }
 
-impl Number {
-    fn order(self, other: Number) -> Option<Ordering> {
+impl ComparableNumber {
+    fn order(self, other: ComparableNumber) -> Option<Ordering> {
         match (self, other) {
-            (Number::Int(left), Number::Int(right)) => Some(left.cmp(&right)),
-            (Number::Float(left), Number::Float(right)) => left.partial_cmp(&right),
-            (Number::Int(left), Number::Float(right)) => order_int_float(left, right),
-            (Number::Float(left), Number::Int(right)) => {
+            (ComparableNumber::Int(left), ComparableNumber::Int(right)) => Some(left.cmp(&right)),
+            (ComparableNumber::Float(left), ComparableNumber::Float(right)) => {
+                left.partial_cmp(&right)
+            }
+            (ComparableNumber::Int(left), ComparableNumber::Float(right)) => {
+                order_int_float(left, right)
+            }
+            (ComparableNumber::Float(left), ComparableNumber::Int(right)) => {
                 order_int_float(right, left).map(Ordering::reverse)
             }
         }
@@ -274,22 +278,22 @@ impl Static {
         matches!(self, Static::Nil)
     }
 
-    pub(crate) const fn number(&self) -> Option<Number> {
+    pub(crate) const fn number(&self) -> Option<ComparableNumber> {
         match self {
-            Static::Int(value) | Static::Duration(value) => Some(Number::Int(*value)),
-            Static::Float(value) => Some(Number::Float(*value)),
+            Static::Int(value) | Static::Duration(value) => Some(ComparableNumber::Int(*value)),
+            Static::Float(value) => Some(ComparableNumber::Float(*value)),
             _ => None,
         }
     }
 }
 
-impl Display for Status {
+impl Display for SpanStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.as_str())
     }
 }
 
-impl Display for Kind {
+impl Display for SpanKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.as_str())
     }
@@ -414,7 +418,11 @@ mod tests {
         }
         assert_eq!(compare(CompareOp::Lt, &Static::Bool(false), &Static::Bool(true)), None);
         assert_eq!(
-            compare(CompareOp::Lt, &Static::Status(Status::Ok), &Static::Status(Status::Error)),
+            compare(
+                CompareOp::Lt,
+                &Static::Status(SpanStatus::Ok),
+                &Static::Status(SpanStatus::Error)
+            ),
             None
         );
     }

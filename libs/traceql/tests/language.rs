@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use clew_traceql::{
-    EvalError, Filter, Intrinsic, Kind, Prefilter, QUERY_BYTES_MAX, Scope, SpanValues, Static,
-    Status, parse, parse_field, prefilter,
+    AttributeScope, EvalError, Intrinsic, Prefilter, QUERY_BYTES_MAX, SpanFilter, SpanKind,
+    SpanStatus, SpanValues, Static, parse, parse_field, prefilter,
 };
 
 #[test]
@@ -63,7 +63,7 @@ fn length_and_depth_are_bounded() {
 #[test]
 fn a_long_list_is_no_deep_query() {
     let any = vec![".a = 1"; 9000].join(" || ");
-    let filter = Filter::new(parse(&format!("{{ {any} }}")).unwrap().as_filter().unwrap());
+    let filter = SpanFilter::new(parse(&format!("{{ {any} }}")).unwrap().as_filter().unwrap());
     assert!(matches!(filter.prefilter(), Prefilter::All));
     let all = vec!["span.a = 1"; 9000].join(" && ");
     let query = parse(&format!("{{ {all} }}")).unwrap();
@@ -95,15 +95,15 @@ fn single_fields_are_read() {
 /// Attributes by scope and name, intrinsics, events, links.
 #[derive(Default)]
 struct Span {
-    attributes: BTreeMap<(Scope, &'static str), Static>,
+    attributes: BTreeMap<(AttributeScope, &'static str), Static>,
     intrinsics: BTreeMap<Intrinsic, Static>,
     events: Vec<(&'static str, Vec<(&'static str, Static)>)>,
     links: Vec<(&'static str, Vec<(&'static str, Static)>)>,
-    parent: BTreeMap<(Scope, &'static str), Static>,
+    parent: BTreeMap<(AttributeScope, &'static str), Static>,
 }
 
 impl SpanValues for Span {
-    fn attribute(&self, scope: Scope, name: &str) -> Option<Static> {
+    fn attribute(&self, scope: AttributeScope, name: &str) -> Option<Static> {
         let mut all = self.attributes.iter();
         all.find(|((at, key), _)| *at == scope && *key == name).map(|(_, value)| value.clone())
     }
@@ -136,7 +136,7 @@ impl SpanValues for Span {
         (intrinsic == Intrinsic::LinkTraceId).then(|| Static::string(self.links[link].0))
     }
 
-    fn parent_attribute(&self, scope: Scope, name: &str) -> Option<Static> {
+    fn parent_attribute(&self, scope: AttributeScope, name: &str) -> Option<Static> {
         let mut all = self.parent.iter();
         all.find(|((at, key), _)| *at == scope && *key == name).map(|(_, value)| value.clone())
     }
@@ -147,18 +147,18 @@ fn known_span() -> Span {
     let text = Static::string;
     let mut span = Span::default();
     let attributes = [
-        (Scope::Span, "int", Int(500)),
-        (Scope::Span, "float", Float(0.5)),
-        (Scope::Span, "text", text("hello\nworld")),
-        (Scope::Span, "yes", Bool(true)),
-        (Scope::Span, "no", Bool(false)),
-        (Scope::Span, "both", text("span")),
-        (Scope::Span, "texts", Array(vec![text("a"), text("b")])),
-        (Scope::Span, "ints", Array(vec![Int(1), Int(5)])),
-        (Scope::Span, "zero", Int(0)),
-        (Scope::Resource, "both", text("resource")),
-        (Scope::Resource, "service.name", text("shop")),
-        (Scope::Instrumentation, "lib", text("otel")),
+        (AttributeScope::Span, "int", Int(500)),
+        (AttributeScope::Span, "float", Float(0.5)),
+        (AttributeScope::Span, "text", text("hello\nworld")),
+        (AttributeScope::Span, "yes", Bool(true)),
+        (AttributeScope::Span, "no", Bool(false)),
+        (AttributeScope::Span, "both", text("span")),
+        (AttributeScope::Span, "texts", Array(vec![text("a"), text("b")])),
+        (AttributeScope::Span, "ints", Array(vec![Int(1), Int(5)])),
+        (AttributeScope::Span, "zero", Int(0)),
+        (AttributeScope::Resource, "both", text("resource")),
+        (AttributeScope::Resource, "service.name", text("shop")),
+        (AttributeScope::Instrumentation, "lib", text("otel")),
     ];
     for (scope, name, value) in attributes {
         span.attributes.insert((scope, name), value);
@@ -167,8 +167,8 @@ fn known_span() -> Span {
         (Intrinsic::Duration, Duration(2_000_000_000)),
         (Intrinsic::TraceDuration, Duration(4_000_000_000)),
         (Intrinsic::Name, text("GET /cart")),
-        (Intrinsic::Status, Static::Status(Status::Error)),
-        (Intrinsic::Kind, Static::Kind(Kind::Server)),
+        (Intrinsic::Status, Static::Status(SpanStatus::Error)),
+        (Intrinsic::Kind, Static::Kind(SpanKind::Server)),
         (Intrinsic::SpanId, text("00000000000000ab")),
         (Intrinsic::TraceId, text("0000000000000000000000000000beef")),
         (Intrinsic::RootName, text("checkout")),
@@ -180,10 +180,10 @@ fn known_span() -> Span {
         ("retry", vec![("type", text("net")), ("count", Int(3))]),
     ];
     span.parent = BTreeMap::from([
-        ((Scope::Span, "int"), Int(7)),
-        ((Scope::Span, "both"), text("parent span")),
-        ((Scope::Resource, "both"), text("parent resource")),
-        ((Scope::Resource, "service.name"), text("gateway")),
+        ((AttributeScope::Span, "int"), Int(7)),
+        ((AttributeScope::Span, "both"), text("parent span")),
+        ((AttributeScope::Resource, "both"), text("parent resource")),
+        ((AttributeScope::Resource, "service.name"), text("gateway")),
     ]);
     span.links = vec![("000000000000000000000000000000cd", vec![("why", text("batch"))])];
     span
@@ -191,7 +191,7 @@ fn known_span() -> Span {
 
 fn matches(filter: &str, span: &Span) -> Result<bool, EvalError> {
     let query = parse(filter).unwrap_or_else(|error| panic!("{filter}: {error}"));
-    Filter::new(query.as_filter().unwrap()).matches(span)
+    SpanFilter::new(query.as_filter().unwrap()).matches(span)
 }
 
 #[test]
@@ -259,13 +259,13 @@ fn what_never_matches_is_known_beforehand() {
         "{ .a = 1.0 / 0 }",
     ] {
         let query = parse(text).unwrap();
-        let filter = Filter::new(query.as_filter().unwrap());
+        let filter = SpanFilter::new(query.as_filter().unwrap());
         assert!(filter.is_never(), "{text}");
         assert!(filter.prefilter().is_none(), "{text}");
     }
     for text in ["{}", "{ true }", "{ 1 < 1h }", "{ .a || 2 ^ 3 = 8 }", "{ !false }"] {
         let query = parse(text).unwrap();
-        let filter = Filter::new(query.as_filter().unwrap());
+        let filter = SpanFilter::new(query.as_filter().unwrap());
         assert!(filter.is_always(), "{text}");
         assert!(filter.prefilter().is_all(), "{text}");
     }
@@ -315,18 +315,20 @@ fn shown(prefilter: &Prefilter) -> String {
     }
 }
 
-fn shown_condition(condition: &clew_traceql::Condition) -> String {
-    use clew_traceql::{Field, FieldRef, Test};
+fn shown_condition(condition: &clew_traceql::FieldCondition) -> String {
+    use clew_traceql::{FieldRef, ScopedField, ValuePredicate};
     let field = match &condition.field {
-        Field::Attribute(scope, name) => FieldRef::attribute(Some(*scope), name).to_string(),
-        Field::Intrinsic(intrinsic) => intrinsic.scoped_name().unwrap().to_owned(),
+        ScopedField::Attribute(scope, name) => FieldRef::attribute(Some(*scope), name).to_string(),
+        ScopedField::Intrinsic(intrinsic) => intrinsic.scoped_name().unwrap().to_owned(),
     };
     match &condition.test {
-        Test::Exists => format!("{field} exists"),
-        Test::Equals(value) => format!("{field} = {value}"),
-        Test::Matches(regex) => format!("{field} =~ {regex}"),
-        Test::NumberRange(low, high) => format!("{field} in {}", shown_range(*low, *high)),
-        Test::StringRange(low, high) => {
+        ValuePredicate::Exists => format!("{field} exists"),
+        ValuePredicate::Equals(value) => format!("{field} = {value}"),
+        ValuePredicate::Matches(regex) => format!("{field} =~ {regex}"),
+        ValuePredicate::NumberRange(low, high) => {
+            format!("{field} in {}", shown_range(*low, *high))
+        }
+        ValuePredicate::StringRange(low, high) => {
             let quoted = |text: std::sync::Arc<str>| Static::String(text);
             format!("{field} in {}", shown_range(low.clone().map(quoted), high.clone().map(quoted)))
         }

@@ -1,6 +1,6 @@
 //! Laws that hold for every query and every span.
 
-use clew_traceql::{Filter, parse, parse_unchecked, prefilter, tag_filter};
+use clew_traceql::{SpanFilter, parse, parse_unchecked, prefilter, tag_filter};
 use proptest::prelude::*;
 
 #[path = "../../../fuzz/src/traceql.rs"]
@@ -118,7 +118,7 @@ proptest! {
         expr in tree::expr(&tree::small()),
         spans in prop::collection::vec(span::any_span(), 1..4),
     ) {
-        let filter = Filter::new(&expr);
+        let filter = SpanFilter::new(&expr);
         let prefilter = prefilter(&expr);
         for span in &spans {
             let matches = filter.matches(span);

@@ -4,17 +4,17 @@
 
 use std::sync::Arc;
 
-use clew_node::Deps;
+use clew_runtime::Deps;
 use serde::Serialize;
 
-use super::scrape::Scraped;
-use super::{Bench, Options, data_set_of};
-use crate::check::Findings;
-use crate::error::Error;
-use crate::measure::Stats;
-use crate::queries::Cost;
+use super::scrape::ScrapedMetrics;
+use super::{BenchOptions, BenchRun, build_data_set};
+use crate::check::Mismatches;
+use crate::error::LoadtestError;
+use crate::measure::RunStats;
+use crate::queries::QueryClassCost;
 use crate::report::put_findings;
-use crate::send::Pace;
+use crate::send::SendRate;
 
 /// At most so many times the processor time with everything cached.
 const RATIO_MUST: f64 = 2.0;
@@ -37,7 +37,7 @@ pub struct CacheReport {
     pub queries: Vec<CacheCost>,
     /// Wrong answers.
     #[serde(skip)]
-    pub findings: Findings,
+    pub findings: Mismatches,
 }
 
 /// What the queries of a class cost.
@@ -45,9 +45,9 @@ pub struct CacheReport {
 pub struct CacheCost {
     pub class: String,
     /// With everything cached.
-    pub cached: Cost,
+    pub cached: QueryClassCost,
     /// With less room.
-    pub small: Cost,
+    pub small: QueryClassCost,
 }
 
 impl CacheCost {
@@ -81,8 +81,8 @@ impl std::fmt::Display for CacheReport {
         writeln!(f)?;
         for query in &self.queries {
             let [cached, small] = [&query.cached, &query.small];
-            let cpu = |cost: &Cost| cost.cpu_ms.unwrap_or(0.0);
-            let read = |cost: &Cost| cost.read_bytes.unwrap_or(0.0) / 1e6;
+            let cpu = |cost: &QueryClassCost| cost.cpu_ms.unwrap_or(0.0);
+            let read = |cost: &QueryClassCost| cost.read_bytes.unwrap_or(0.0) / 1e6;
             let verdict = if query.ratio() <= RATIO_MUST { "" } else { "  misses" };
             writeln!(
                 f,
@@ -106,25 +106,25 @@ impl std::fmt::Display for CacheReport {
 /// the indexes.
 ///
 /// # Errors
-/// [`Error::Server`] when a server does not start or flush, and those of sending and asking. Wrong
+/// [`LoadtestError::Server`] when a server does not start or flush, and those of sending and asking. Wrong
 /// answers are in the report.
 pub async fn run_cache(
-    options: &Options,
+    options: &BenchOptions,
     share: u64,
     deps: &Deps,
     mut progress: impl FnMut(&str),
-) -> Result<CacheReport, Error> {
-    let data_set = data_set_of(options);
+) -> Result<CacheReport, LoadtestError> {
+    let data_set = build_data_set(options);
     data_set.check()?;
-    let bench = Bench { options, deps, data_set };
+    let bench = BenchRun { options, deps, data_set };
     progress("starting a server");
     let mut server = bench.start(&[AMPLE]).await?;
     progress("sending");
-    let stats = Arc::new(Stats::default());
-    let outcome = bench.send(&server, Pace::FlatOut, 0.0, &stats).await?;
+    let stats = Arc::new(RunStats::default());
+    let outcome = bench.send(&server, SendRate::FlatOut, 0.0, &stats).await?;
     progress("flushing");
     server.flush().await?;
-    let sections = Scraped::read(&server).await?.sections;
+    let sections = ScrapedMetrics::read(&server).await?.sections;
     let indexes = sections.iter().filter(|(section, _)| *section != "pages");
     let index_bytes = indexes.map(|(_, bytes)| *bytes).sum::<f64>();
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a sum of lengths")]
@@ -134,14 +134,14 @@ pub async fn run_cache(
     let truth = bench.truth(outcome.ledger).await?;
     bench.settle(&server).await?;
     // Once to fill the cache, once to measure.
-    bench.ask(&server, &truth, "blocks, to fill the cache", &mut progress).await?;
+    bench.run_queries(&server, &truth, "blocks, to fill the cache", &mut progress).await?;
     let (cached, mut findings) =
-        bench.ask(&server, &truth, "blocks, all cached", &mut progress).await?;
+        bench.run_queries(&server, &truth, "blocks, all cached", &mut progress).await?;
     progress("restarting it with a smaller cache");
     server.restart_with(&[&format!("querier.cache_bytes={cache_bytes}")]).await?;
-    bench.ask(&server, &truth, "blocks, to fill the cache", &mut progress).await?;
+    bench.run_queries(&server, &truth, "blocks, to fill the cache", &mut progress).await?;
     let (small, more) =
-        bench.ask(&server, &truth, "blocks, with a smaller cache", &mut progress).await?;
+        bench.run_queries(&server, &truth, "blocks, with a smaller cache", &mut progress).await?;
     findings.append(more);
     server.kill().await;
     let queries = cached.into_iter().zip(small).map(|(cached, small)| CacheCost {

@@ -4,16 +4,16 @@ use std::fmt::Write;
 
 use super::report::{BenchReport, QueryCost};
 use super::table::number;
-use crate::error::Error;
+use crate::error::LoadtestError;
 
 /// A table of the numbers of two results and their ratios: below 1, the second is cheaper.
 ///
 /// # Errors
-/// [`Error::Usage`] when they are not of the same data set.
-pub fn compare(before: &BenchReport, after: &BenchReport) -> Result<String, Error> {
+/// [`LoadtestError::Usage`] when they are not of the same data set.
+pub fn compare(before: &BenchReport, after: &BenchReport) -> Result<String, LoadtestError> {
     if before.data_set != after.data_set {
         let message = "the two results are of different data sets, so they cannot be compared";
-        return Err(Error::Usage(message.to_owned()));
+        return Err(LoadtestError::Usage(message.to_owned()));
     }
     let mut out = String::new();
     let mut row = |name: &str, before: Option<f64>, after: Option<f64>| {
@@ -32,13 +32,13 @@ pub fn compare(before: &BenchReport, after: &BenchReport) -> Result<String, Erro
     Ok(head + &out)
 }
 
-type Pair = (String, Option<f64>, Option<f64>);
-type Measure = fn(&QueryCost) -> f64;
+type FigurePair = (String, Option<f64>, Option<f64>);
+type CostAccessor = fn(&QueryCost) -> f64;
 
 /// The numbers of both by name, in the order of the second, then what only the first has.
-fn pairs(before: &BenchReport, after: &BenchReport) -> Vec<Pair> {
+fn pairs(before: &BenchReport, after: &BenchReport) -> Vec<FigurePair> {
     let (before, after) = (numbers(before), numbers(after));
-    let mut pairs: Vec<Pair> = Vec::with_capacity(after.len());
+    let mut pairs: Vec<FigurePair> = Vec::with_capacity(after.len());
     for (name, value) in &after {
         let other = before.iter().find(|(known, _)| known == name).map(|(_, value)| *value);
         pairs.push((name.clone(), other, Some(*value)));
@@ -64,7 +64,7 @@ fn numbers(report: &BenchReport) -> Vec<(String, f64)> {
             numbers.push((format!("  {group}: {}", figure.name.trim()), figure.measured));
         }
     }
-    let measures: [(&str, Measure); 2] =
+    let measures: [(&str, CostAccessor); 2] =
         [("CPU ms", |cost| cost.cpu_ms), ("p50 ms", |cost| cost.p50_ms)];
     for (what, pick) in measures {
         for query in &report.queries {

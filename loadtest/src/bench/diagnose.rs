@@ -3,16 +3,16 @@
 
 use std::sync::Arc;
 
-use clew_node::Deps;
+use clew_runtime::Deps;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::{Bench, Options, data_set_of};
-use crate::error::Error;
-use crate::measure::Stats;
-use crate::own_server::OwnServer;
-use crate::send::Pace;
-use crate::target::Seconds;
+use super::{BenchOptions, BenchRun, build_data_set};
+use crate::error::LoadtestError;
+use crate::local_server::LocalServer;
+use crate::measure::RunStats;
+use crate::send::SendRate;
+use crate::target::SecondsRange;
 use crate::workload::DataSet;
 
 /// The length of the fault, and of the time before it.
@@ -67,26 +67,26 @@ impl std::fmt::Display for DiagnoseReport {
 /// Sends the workload with a fault, and asks for its cause before and after a flush.
 ///
 /// # Errors
-/// [`Error::Server`] when the server does not start or flush, and those of sending and asking.
+/// [`LoadtestError::Server`] when the server does not start or flush, and those of sending and asking.
 pub async fn run_diagnose(
-    options: &Options,
+    options: &BenchOptions,
     deps: &Deps,
     mut progress: impl FnMut(&str),
-) -> Result<DiagnoseReport, Error> {
+) -> Result<DiagnoseReport, LoadtestError> {
     let fault = format!("slow-service,service={CULPRIT},from={WINDOW_SECONDS}s");
-    let usual = data_set_of(options);
+    let usual = build_data_set(options);
     let data_set = DataSet {
         base_unix_nanos: usual.base_unix_nanos.next_multiple_of(60 * SECOND),
         interval_nanos: (WINDOW_SECONDS * SECOND / options.traces.max(1)).max(1),
         traces: options.traces.saturating_mul(2),
-        faults: vec![fault.parse().map_err(Error::Usage)?],
+        faults: vec![fault.parse().map_err(LoadtestError::Usage)?],
         ..usual
     };
     data_set.check()?;
-    let bench = Bench { options, deps, data_set };
+    let bench = BenchRun { options, deps, data_set };
     progress("sending");
-    let (mut server, stats) = (bench.start(&[]).await?, Arc::new(Stats::default()));
-    bench.send(&server, Pace::FlatOut, 0.0, &stats).await?;
+    let (mut server, stats) = (bench.start(&[]).await?, Arc::new(RunStats::default()));
+    bench.send(&server, SendRate::FlatOut, 0.0, &stats).await?;
     progress("asking");
     let recent = bench.diagnoses(&server).await?;
     server.flush().await?;
@@ -96,11 +96,11 @@ pub async fn run_diagnose(
     Ok(DiagnoseReport { label, spans, recent, flushed })
 }
 
-impl Bench<'_> {
-    async fn diagnoses(&self, server: &OwnServer) -> Result<DiagnoseCost, Error> {
+impl BenchRun<'_> {
+    async fn diagnoses(&self, server: &LocalServer) -> Result<DiagnoseCost, LoadtestError> {
         self.settle(server).await?;
         let start = self.data_set.base_unix_nanos / SECOND + WINDOW_SECONDS;
-        let window = Seconds { start, end: start + WINDOW_SECONDS };
+        let window = SecondsRange { start, end: start + WINDOW_SECONDS };
         let (tempo, mut cost) = (self.tempo(server)?, DiagnoseCost::default());
         for _ in 0..=self.options.repeats.queries.max(1) {
             let before = server.process().usage()?.cpu;

@@ -5,18 +5,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use clew_node::Deps;
+use clew_runtime::Deps;
 use serde::Serialize;
 
-use super::scrape::Scraped;
-use super::{Bench, Options, data_set_of};
-use crate::check::{Findings, Order};
-use crate::error::Error;
-use crate::measure::Stats;
-use crate::own_cluster::OwnCluster;
+use super::scrape::ScrapedMetrics;
+use super::{BenchOptions, BenchRun, build_data_set};
+use crate::check::{Mismatches, SearchOrder};
+use crate::error::LoadtestError;
+use crate::local_cluster::LocalCluster;
+use crate::measure::RunStats;
 use crate::report::put_findings;
-use crate::send::Pace;
-use crate::verify::{Depth, verify};
+use crate::send::SendRate;
+use crate::verify::{VerifyOptions, verify};
 
 /// At most so many times the processor time of one node.
 const RATIO_MUST: f64 = 1.9;
@@ -32,7 +32,7 @@ pub struct NodesReport {
     pub many: NodesCost,
     /// Wrong answers.
     #[serde(skip)]
-    pub findings: Findings,
+    pub findings: Mismatches,
 }
 
 /// What so many nodes used for the workload.
@@ -89,17 +89,17 @@ impl std::fmt::Display for NodesReport {
 /// Runs the workload against one node, then against `nodes`.
 ///
 /// # Errors
-/// [`Error::Server`] when a server does not start, replicate or flush, and those of sending and
+/// [`LoadtestError::Server`] when a server does not start, replicate or flush, and those of sending and
 /// asking. Wrong answers are in the report.
 pub async fn run_nodes(
-    options: &Options,
+    options: &BenchOptions,
     nodes: usize,
     deps: &Deps,
     mut progress: impl FnMut(&str),
-) -> Result<NodesReport, Error> {
-    let data_set = data_set_of(options);
+) -> Result<NodesReport, LoadtestError> {
+    let data_set = build_data_set(options);
     data_set.check()?;
-    let bench = Bench { options, deps, data_set };
+    let bench = BenchRun { options, deps, data_set };
     let (one, mut findings) = cost(&bench, 1, &mut progress).await?;
     let (many, more) = cost(&bench, nodes, &mut progress).await?;
     findings.append(more);
@@ -107,16 +107,16 @@ pub async fn run_nodes(
 }
 
 async fn cost(
-    bench: &Bench<'_>,
+    bench: &BenchRun<'_>,
     nodes: usize,
     progress: &mut impl FnMut(&str),
-) -> Result<(NodesCost, Findings), Error> {
+) -> Result<(NodesCost, Mismatches), LoadtestError> {
     progress(&format!("starting {nodes}"));
-    let mut cluster = OwnCluster::start(&bench.options.setup, nodes, &bench.deps.clock).await?;
+    let mut cluster = LocalCluster::start(&bench.options.setup, nodes, &bench.deps.clock).await?;
     progress("sending");
     let before = cluster.cpu()?;
-    let stats = Arc::new(Stats::default());
-    let outcome = bench.send(&cluster.first, Pace::FlatOut, 0.0, &stats).await?;
+    let stats = Arc::new(RunStats::default());
+    let outcome = bench.send(&cluster.first, SendRate::FlatOut, 0.0, &stats).await?;
     progress("flushing");
     cluster.first.flush().await?;
     let used = cluster.cpu()?.saturating_sub(before);
@@ -124,7 +124,7 @@ async fn cost(
     let per_million = |seconds: f64| seconds * 1e6 / (spans as f64).max(1.0);
     let mut phases = BTreeMap::new();
     for server in cluster.servers() {
-        let scraped = Scraped::read(server).await?;
+        let scraped = ScrapedMetrics::read(server).await?;
         let database = ("database".to_owned(), scraped.database_seconds);
         for (phase, seconds) in scraped.phases.into_iter().chain([database]) {
             *phases.entry(phase).or_default() += per_million(seconds);
@@ -132,7 +132,7 @@ async fn cost(
     }
     progress("checking");
     let truth = bench.truth(outcome.ledger).await?;
-    let depth = Depth { traces: bench.options.by_id, order: Order::Newest };
+    let depth = VerifyOptions { traces: bench.options.by_id, order: SearchOrder::Newest };
     let asked = cluster.others.last().unwrap_or(&cluster.first);
     let verified = verify(&truth, &bench.tempo(asked)?, depth, |_| {}).await?;
     let peak_rss_bytes = cluster.peak_rss_bytes()?;
@@ -159,7 +159,7 @@ mod tests {
             label: String::new(),
             one: cost(1, 10.0),
             many: cost(3, 15.0),
-            findings: Findings::default(),
+            findings: Mismatches::default(),
         };
         assert!(report.to_string().contains("ratio 1.50, required 1.9: holds"), "{report}");
         assert!(report.to_string().contains("  log           0.25"), "{report}");

@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::goals::{self, Goal};
-use super::{Flushed, Fresh, Options};
-use crate::measure::Summary;
-use crate::queries::Cost;
+use super::{BenchOptions, FlushedResults, UnflushedResults};
+use crate::measure::LatencySummary;
+use crate::queries::QueryClassCost;
 use crate::workload::DataSet;
 
 /// What a benchmark found.
@@ -77,10 +77,10 @@ impl BenchReport {
 }
 
 pub(super) fn assemble(
-    options: &Options,
+    options: &BenchOptions,
     data_set: &DataSet,
-    flushed: Flushed,
-    fresh: Fresh,
+    flushed: FlushedResults,
+    fresh: UnflushedResults,
 ) -> BenchReport {
     let mut wrong = Vec::new();
     for (place, findings) in [("blocks", &flushed.findings), ("head", &fresh.findings)] {
@@ -114,7 +114,7 @@ pub(super) fn assemble(
     }
 }
 
-fn cost(cost: &Cost) -> QueryCost {
+fn cost(cost: &QueryClassCost) -> QueryCost {
     QueryCost {
         cpu_ms: cost.cpu_ms.unwrap_or(0.0),
         p50_ms: cost.latency.p50_ms,
@@ -124,10 +124,14 @@ fn cost(cost: &Cost) -> QueryCost {
     }
 }
 
-fn figures(flushed: &Flushed, by_search: &Summary, by_id: &Summary) -> Vec<Figure> {
+fn figures(
+    flushed: &FlushedResults,
+    by_search: &LatencySummary,
+    by_id: &LatencySummary,
+) -> Vec<Figure> {
     let spans = (flushed.spans as f64).max(1.0);
     let per_million = |seconds: f64| seconds / spans * 1e6;
-    let mut figures = Figures::default();
+    let mut figures = FigureList::default();
     let used = flushed.used.cpu.as_secs_f64();
     figures.goal("CPU seconds per million spans", per_million(used), goals::CPU_SECONDS);
     let mut told = 0.0;
@@ -162,9 +166,9 @@ fn figures(flushed: &Flushed, by_search: &Summary, by_id: &Summary) -> Vec<Figur
 }
 
 #[derive(Default)]
-struct Figures(Vec<Figure>);
+struct FigureList(Vec<Figure>);
 
-impl Figures {
+impl FigureList {
     fn goal(&mut self, name: &str, measured: f64, goal: Option<Goal>) {
         let (must, aim) = (goal.map(|goal| goal.must), goal.map(|goal| goal.aim));
         self.0.push(Figure { name: name.to_owned(), measured, must, aim });

@@ -11,19 +11,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_model::TraceId;
-use clew_node::Deps;
+use clew_runtime::Deps;
 use http::{Method, StatusCode};
 use serde::Serialize;
 use serde_json::Value;
 
 use super::scrape::total;
-use super::{Bench, Options, data_set_of};
-use crate::error::Error;
-use crate::measure::Stats;
-use crate::own_server::OwnServer;
-use crate::send::Pace;
-use crate::target::Seconds;
-use crate::workload::{DataSet, Wave};
+use super::{BenchOptions, BenchRun, build_data_set};
+use crate::error::LoadtestError;
+use crate::local_server::LocalServer;
+use crate::measure::RunStats;
+use crate::send::SendRate;
+use crate::target::SecondsRange;
+use crate::workload::{DataSet, TraceWave};
 
 /// Bytes per span of what was sent that may be left after the last step.
 const BYTES_MUST: f64 = 8.0;
@@ -143,32 +143,32 @@ impl std::fmt::Display for SamplingReport {
 /// Runs the workload without rules and with them.
 ///
 /// # Errors
-/// [`Error::Server`] when a server does not start or flush, and those of sending and asking.
+/// [`LoadtestError::Server`] when a server does not start or flush, and those of sending and asking.
 pub async fn run_sampling(
-    options: &Options,
+    options: &BenchOptions,
     deps: &Deps,
     mut progress: impl FnMut(&str),
-) -> Result<SamplingReport, Error> {
+) -> Result<SamplingReport, LoadtestError> {
     let now = deps.clock.now_unix().0;
     let data_set = DataSet {
         base_unix_nanos: now.saturating_sub(SPREAD_NANOS),
         interval_nanos: (SPREAD_NANOS / options.traces.max(1)).max(1),
-        ..data_set_of(options)
+        ..build_data_set(options)
     };
     data_set.check()?;
-    let bench = Bench { options, deps, data_set };
-    let (mut server, without) = bench.compacted(false, &mut progress).await?;
+    let bench = BenchRun { options, deps, data_set };
+    let (mut server, without) = bench.compacted_server(false, &mut progress).await?;
     server.kill().await;
-    let (mut server, with) = bench.compacted(true, &mut progress).await?;
+    let (mut server, with) = bench.compacted_server(true, &mut progress).await?;
     progress("checking what is left");
-    let sent = Sent::of(&bench.data_set);
+    let sent = DataSetStats::from_data_set(&bench.data_set);
     let mut lost = 0;
     let tempo = bench.tempo(&server)?;
     for id in &sent.special {
         lost += u64::from(tempo.trace(0, *id).await?.body.len() < 50);
     }
     let minute = |nanos: u64| nanos / 60_000_000_000 * 60;
-    let range = Seconds { start: minute(now) - 120, end: minute(now) + 180 };
+    let range = SecondsRange { start: minute(now) - 120, end: minute(now) + 180 };
     let counted =
         bench.count(&server, "{} | count_over_time() with(exemplars=false)", range).await?;
     let roots = "{ nestedSetParent < 0 } | count_over_time() by (resource.service.name, name)";
@@ -198,7 +198,7 @@ pub async fn run_sampling(
 
 /// What the data set has.
 #[derive(Default)]
-struct Sent {
+struct DataSetStats {
     spans: u64,
     /// Traces that rules keep.
     special: Vec<TraceId>,
@@ -207,11 +207,11 @@ struct Sent {
     kinds: BTreeMap<String, (u64, u64)>,
 }
 
-impl Sent {
-    fn of(data_set: &DataSet) -> Sent {
-        let (world, mut sent) = (data_set.world(), Sent::default());
+impl DataSetStats {
+    fn from_data_set(data_set: &DataSet) -> DataSetStats {
+        let (world, mut sent) = (data_set.world(), DataSetStats::default());
         for wave in 0..data_set.waves() {
-            for trace in Wave::new(&world, data_set, wave).traces {
+            for trace in TraceWave::new(&world, data_set, wave).traces {
                 sent.spans += trace.spans.len() as u64;
                 let has_errors = trace.spans.iter().any(|span| span.status == 2);
                 let is_special = has_errors || trace.end() - trace.start() > SLOW_NANOS;
@@ -231,21 +231,21 @@ impl Sent {
     }
 }
 
-impl Bench<'_> {
+impl BenchRun<'_> {
     /// A server that has the data, merged and, with rules, thinned out.
-    async fn compacted(
+    async fn compacted_server(
         &self,
         has_rules: bool,
         progress: &mut impl FnMut(&str),
-    ) -> Result<(OwnServer, SamplingCost), Error> {
+    ) -> Result<(LocalServer, SamplingCost), LoadtestError> {
         let what = if has_rules { "with rules" } else { "without rules" };
         progress(&format!("sending, to be compacted {what}"));
         let began = self.deps.clock.monotonic();
         let mut server = self.start(&AT_REST).await?;
-        let stats = Arc::new(Stats::default());
-        let outcome = self.send(&server, Pace::FlatOut, 0.0, &stats).await?;
+        let stats = Arc::new(RunStats::default());
+        let outcome = self.send(&server, SendRate::FlatOut, 0.0, &stats).await?;
         if !outcome.ledger.unknown.is_empty() {
-            return Err(Error::Server("some requests were refused".to_owned()));
+            return Err(LoadtestError::Server("some requests were refused".to_owned()));
         }
         server.flush().await?;
         progress(&format!("compacting {what}"));
@@ -280,7 +280,7 @@ impl Bench<'_> {
     }
 
     /// The bytes of all live blocks.
-    async fn live_bytes(&self, server: &OwnServer) -> Result<f64, Error> {
+    async fn live_bytes(&self, server: &LocalServer) -> Result<f64, LoadtestError> {
         let answer = self.tempo(server)?.admin(Method::GET, "/status/tenants").await?;
         let tenants: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
         let bytes = tenants.as_array().into_iter().flatten().filter_map(|of| of["bytes"].as_f64());
@@ -290,14 +290,14 @@ impl Bench<'_> {
     /// The sum of each series, by its labels.
     async fn count(
         &self,
-        server: &OwnServer,
+        server: &LocalServer,
         query: &str,
-        range: Seconds,
-    ) -> Result<BTreeMap<String, f64>, Error> {
+        range: SecondsRange,
+    ) -> Result<BTreeMap<String, f64>, LoadtestError> {
         let answer = self.tempo(server)?.metrics(0, query, range, 60).await?;
         if answer.status != StatusCode::OK {
             let said = String::from_utf8_lossy(&answer.body);
-            return Err(Error::Server(format!("{query} was refused: {said}")));
+            return Err(LoadtestError::Server(format!("{query} was refused: {said}")));
         }
         let answer: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
         let list = |value: &Value| value.as_array().cloned().unwrap_or_default();

@@ -2,37 +2,37 @@
 
 use std::collections::BTreeMap;
 
-use crate::error::Error;
-use crate::own_server::OwnServer;
+use crate::error::LoadtestError;
+use crate::local_server::LocalServer;
 
 /// Numbers by label.
-pub(super) type ByLabel = BTreeMap<String, f64>;
+pub(super) type ValuesByLabel = BTreeMap<String, f64>;
 
 /// What is read from a server after everything is in blocks.
 #[derive(Debug, Clone)]
-pub(crate) struct Scraped {
+pub(crate) struct ScrapedMetrics {
     /// Processor seconds by phase, where the server counts them.
-    pub(super) phases: ByLabel,
+    pub(super) phases: ValuesByLabel,
     /// Processor seconds of the threads of the log's database, which no phase covers.
     pub(super) database_seconds: f64,
     /// Stored bytes by section of the blocks.
-    pub(super) sections: ByLabel,
+    pub(super) sections: ValuesByLabel,
     /// Bytes of objects in the bucket.
     pub(super) object_bytes: f64,
     /// Objects in the bucket.
     pub(super) objects: f64,
 }
 
-impl Scraped {
+impl ScrapedMetrics {
     /// Reads the metrics page and the threads.
     ///
     /// # Errors
-    /// [`Error::NoAnswer`].
-    pub(super) async fn read(server: &OwnServer) -> Result<Scraped, Error> {
+    /// [`LoadtestError::NoAnswer`].
+    pub(super) async fn read(server: &LocalServer) -> Result<ScrapedMetrics, LoadtestError> {
         let text = server.metrics().await?;
         let threads = server.process().threads()?;
         let database = threads.iter().filter(|(name, _)| name.starts_with("rocksdb:"));
-        Ok(Scraped {
+        Ok(ScrapedMetrics {
             phases: by_label(&text, "clew_cpu_seconds_total", Some("phase")),
             database_seconds: database.map(|(_, time)| time.as_secs_f64()).sum(),
             sections: by_label(&text, "clew_ingester_flushed_section_bytes_total", Some("section")),
@@ -48,8 +48,8 @@ pub(super) fn total(text: &str, name: &str) -> f64 {
 }
 
 /// The samples of a metric in the Prometheus text format, added up by a label.
-fn by_label(text: &str, name: &str, label: Option<&str>) -> ByLabel {
-    let mut found = ByLabel::new();
+fn by_label(text: &str, name: &str, label: Option<&str>) -> ValuesByLabel {
+    let mut found = ValuesByLabel::new();
     for line in text.lines() {
         let Some((labels, number)) = line.strip_prefix(name).and_then(sample) else { continue };
         let value = label.and_then(|label| label_value(labels, label)).unwrap_or_default();
@@ -83,7 +83,7 @@ mod tests {
                     a_total{kind=\"z\",more=\"1\"} 2\na_total{more=\"2\",kind=\"z\"} 3\n\
                     a_total_more{kind=\"z\"} 9\nb_total 7\n";
         let found = by_label(text, "a_total", Some("kind"));
-        assert_eq!(found, ByLabel::from([("x y".to_owned(), 1.5), ("z".to_owned(), 5.0)]));
+        assert_eq!(found, ValuesByLabel::from([("x y".to_owned(), 1.5), ("z".to_owned(), 5.0)]));
         assert_eq!(by_label(text, "b_total", None).values().sum::<f64>(), 7.0);
         assert!(by_label(text, "c_total", None).is_empty());
     }

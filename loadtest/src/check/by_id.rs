@@ -8,31 +8,31 @@ use bytes::Bytes;
 use clew_model::otlp::view::{ScopeView, resource_attributes};
 use clew_model::otlp::{AnyValueView, KeyValueView, SpanView};
 use clew_model::trace::SpanRecord;
-use clew_model::wire::{Reader, WireError};
+use clew_model::wire::{ProtobufReader, WireError};
 use clew_model::{Trace, TraceId, UnixNanos};
 use http::StatusCode;
 
 use super::{Differences, excerpt};
 
 /// The content of a span, independent of how it is encoded and in which order its attributes are.
-type Content = String;
+type SpanContent = String;
 /// What makes a span itself within a trace: its id and its kind.
-type Identity = (Vec<u8>, i32);
+type SpanKey = (Vec<u8>, i32);
 
 /// The spans of a trace as they were sent.
 #[derive(Debug)]
-pub struct Expected {
+pub struct ExpectedTrace {
     id: TraceId,
     /// Content, and whether the span was acknowledged for sure.
-    spans: BTreeMap<Identity, (Content, bool)>,
+    spans: BTreeMap<SpanKey, (SpanContent, bool)>,
 }
 
-impl Expected {
+impl ExpectedTrace {
     /// From the OTLP bytes of the spans whose fate is known, and of the others.
     ///
     /// # Errors
     /// [`WireError`] if the bytes are not OTLP; generated ones are.
-    pub fn new(id: TraceId, acked: &Bytes, unknown: &Bytes) -> Result<Expected, WireError> {
+    pub fn new(id: TraceId, acked: &Bytes, unknown: &Bytes) -> Result<ExpectedTrace, WireError> {
         let mut spans = BTreeMap::new();
         for (bytes, sure) in [(acked, true), (unknown, false)] {
             for record in decode(bytes)? {
@@ -40,7 +40,7 @@ impl Expected {
                 spans.insert(identity, (content, sure));
             }
         }
-        Ok(Expected { id, spans })
+        Ok(ExpectedTrace { id, spans })
     }
 }
 
@@ -50,7 +50,7 @@ fn decode(bytes: &Bytes) -> Result<Vec<SpanRecord>, WireError> {
 }
 
 /// What is wrong with the answer of `/api/v2/traces/{id}`; empty if nothing is.
-pub fn compare_trace(expected: &Expected, status: StatusCode, body: &Bytes) -> Vec<String> {
+pub fn compare_trace(expected: &ExpectedTrace, status: StatusCode, body: &Bytes) -> Vec<String> {
     let mut differences = Differences::default();
     // If nothing is known to be stored, nothing may be there.
     let may_be_absent = !expected.spans.values().any(|(_, sure)| *sure);
@@ -69,7 +69,7 @@ pub fn compare_trace(expected: &Expected, status: StatusCode, body: &Bytes) -> V
         }
         Err(reason) => return vec![reason],
     };
-    let mut found: BTreeMap<Identity, u32> = BTreeMap::new();
+    let mut found: BTreeMap<SpanKey, u32> = BTreeMap::new();
     for record in traces.iter().flat_map(|trace| &trace.spans) {
         let (identity, content) = match read(record) {
             Ok(span) => span,
@@ -127,16 +127,16 @@ pub fn holds_span(body: &Bytes, span: clew_model::SpanId) -> bool {
 }
 
 /// A `TraceByIDResponse`.
-struct ById {
+struct TraceByIdBody {
     traces: Vec<Trace>,
     partial: bool,
     message: String,
 }
 
-fn parse(body: &Bytes) -> Result<ById, String> {
-    let mut answer = ById { traces: Vec::new(), partial: false, message: String::new() };
+fn parse(body: &Bytes) -> Result<TraceByIdBody, String> {
+    let mut answer = TraceByIdBody { traces: Vec::new(), partial: false, message: String::new() };
     let wrong = |error: WireError| format!("cannot read the response: {error}");
-    let mut reader = Reader::new(body);
+    let mut reader = ProtobufReader::new(body);
     while let Some(field) = reader.next_field().map_err(wrong)? {
         match field.number {
             1 => {
@@ -154,11 +154,11 @@ fn parse(body: &Bytes) -> Result<ById, String> {
     Ok(answer)
 }
 
-fn hex(identity: &Identity) -> String {
+fn hex(identity: &SpanKey) -> String {
     format!("{} kind {}", clew_model::id::to_hex(&identity.0), identity.1)
 }
 
-fn read(record: &SpanRecord) -> Result<(Identity, Content), WireError> {
+fn read(record: &SpanRecord) -> Result<(SpanKey, SpanContent), WireError> {
     let span = SpanView::parse(&record.bytes)?;
     let identity = (span.span_id.to_vec(), span.kind);
     let mut text = String::new();
@@ -224,12 +224,12 @@ mod tests {
 
     use super::*;
     use crate::workload::tests::data_set;
-    use crate::workload::{Wave, World};
+    use crate::workload::{ServiceTopology, TraceWave};
 
-    fn world() -> (World, Wave<'static>, usize) {
+    fn world() -> (ServiceTopology, TraceWave<'static>, usize) {
         let data_set = data_set(64);
-        let world: &'static World = Box::leak(Box::new(data_set.world()));
-        let wave = Wave::new(world, &data_set, 0);
+        let world: &'static ServiceTopology = Box::leak(Box::new(data_set.world()));
+        let wave = TraceWave::new(world, &data_set, 0);
         let trace = wave.traces.iter().position(|trace| trace.spans.len() > 5).unwrap();
         (data_set.world(), wave, trace)
     }
@@ -253,7 +253,7 @@ mod tests {
         let count = wave.traces[trace].spans.len();
         let all = wave.encode(&world, &places(trace, 0..count));
         let expected =
-            Expected::new(wave.traces[trace].id, &all.clone().into(), &Bytes::new()).unwrap();
+            ExpectedTrace::new(wave.traces[trace].id, &all.clone().into(), &Bytes::new()).unwrap();
         let compare = |body: &Bytes| compare_trace(&expected, StatusCode::OK, body);
         assert_eq!(compare(&answer(&[all], false)), Vec::<String>::new());
         let parts = [
@@ -276,7 +276,7 @@ mod tests {
         let (world, mut wave, trace) = world();
         let count = wave.traces[trace].spans.len();
         let sent = wave.encode(&world, &places(trace, 0..count)).into();
-        let expected = Expected::new(wave.traces[trace].id, &sent, &Bytes::new()).unwrap();
+        let expected = ExpectedTrace::new(wave.traces[trace].id, &sent, &Bytes::new()).unwrap();
         wave.traces[trace].spans[2].attributes[0].1 = 7.into();
         let body = answer(&[wave.encode(&world, &places(trace, 0..count))], false);
         let found = compare_trace(&expected, StatusCode::OK, &body);
@@ -289,9 +289,12 @@ mod tests {
         let count = wave.traces[trace].spans.len();
         let sure = wave.encode(&world, &places(trace, 0..4));
         let unknown = wave.encode(&world, &places(trace, 4..count));
-        let expected =
-            Expected::new(wave.traces[trace].id, &sure.clone().into(), &unknown.clone().into())
-                .unwrap();
+        let expected = ExpectedTrace::new(
+            wave.traces[trace].id,
+            &sure.clone().into(),
+            &unknown.clone().into(),
+        )
+        .unwrap();
         for parts in [&[sure.clone()][..], &[sure, unknown.clone()]] {
             let found = compare_trace(&expected, StatusCode::OK, &answer(parts, false));
             assert_eq!(found, Vec::<String>::new());
@@ -303,7 +306,7 @@ mod tests {
     fn a_trace_of_which_nothing_is_known_may_be_absent() {
         let (world, wave, trace) = world();
         let unknown = wave.encode(&world, &[(trace, 0)]).into();
-        let expected = Expected::new(wave.traces[trace].id, &Bytes::new(), &unknown).unwrap();
+        let expected = ExpectedTrace::new(wave.traces[trace].id, &Bytes::new(), &unknown).unwrap();
         let compare = |status| compare_trace(&expected, status, &Bytes::new());
         assert_eq!(compare(StatusCode::NOT_FOUND), Vec::<String>::new());
         assert!(!compare(StatusCode::INTERNAL_SERVER_ERROR).is_empty());

@@ -6,20 +6,20 @@ use clew_model::TraceId;
 use http::StatusCode;
 use serde::Deserialize;
 
-use super::{Differences, Order, parse_json};
-use crate::expect::{Hit, TraceFacts};
+use super::{Differences, SearchOrder, parse_json};
+use crate::expect::{ExpectedHit, TraceFacts};
 use crate::target::SPANS_PER_SET;
 
 /// The facts about all traces, by id.
-pub struct Index<'a> {
+pub struct TraceFactsIndex<'a> {
     traces: &'a [TraceFacts],
     by_id: HashMap<TraceId, usize>,
 }
 
-impl<'a> Index<'a> {
-    pub fn new(traces: &'a [TraceFacts]) -> Index<'a> {
+impl<'a> TraceFactsIndex<'a> {
+    pub fn new(traces: &'a [TraceFacts]) -> TraceFactsIndex<'a> {
         let by_id = traces.iter().enumerate().map(|(at, trace)| (trace.id, at)).collect();
-        Index { traces, by_id }
+        TraceFactsIndex { traces, by_id }
     }
 
     fn is_unsure(&self, id: TraceId) -> bool {
@@ -28,9 +28,9 @@ impl<'a> Index<'a> {
 }
 
 #[derive(Deserialize)]
-struct SearchAnswer {
+struct SearchBody {
     #[serde(default)]
-    traces: Vec<FoundTrace>,
+    traces: Vec<TraceBody>,
     #[serde(default)]
     status: Option<String>,
     #[serde(default)]
@@ -39,7 +39,7 @@ struct SearchAnswer {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct FoundTrace {
+struct TraceBody {
     #[serde(rename = "traceID")]
     trace_id: String,
     #[serde(default)]
@@ -50,28 +50,28 @@ struct FoundTrace {
     #[serde(default)]
     duration_ms: u64,
     #[serde(default)]
-    span_sets: Vec<FoundSet>,
+    span_sets: Vec<SpanSetBody>,
     #[serde(default)]
-    service_stats: BTreeMap<String, FoundStats>,
+    service_stats: BTreeMap<String, ServiceStatsBody>,
 }
 
 #[derive(Deserialize)]
-struct FoundSet {
+struct SpanSetBody {
     #[serde(default)]
     matched: u64,
     #[serde(default)]
-    spans: Vec<FoundSpan>,
+    spans: Vec<SpanBody>,
 }
 
 #[derive(Deserialize)]
-struct FoundSpan {
+struct SpanBody {
     #[serde(rename = "spanID")]
     span_id: String,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct FoundStats {
+struct ServiceStatsBody {
     #[serde(default)]
     span_count: u64,
     #[serde(default)]
@@ -80,7 +80,7 @@ struct FoundStats {
 
 /// Whether a search answer names the trace.
 pub fn names_trace(status: StatusCode, body: &[u8], id: TraceId) -> bool {
-    parse_json::<SearchAnswer>(status, body).is_ok_and(|answer| {
+    parse_json::<SearchBody>(status, body).is_ok_and(|answer| {
         answer.traces.iter().any(|trace| TraceId::parse_padded(&trace.trace_id) == Ok(id))
     })
 }
@@ -89,14 +89,14 @@ pub fn names_trace(status: StatusCode, body: &[u8], id: TraceId) -> bool {
 /// newest first. Nothing is claimed about traces of which some spans have an unknown fate: they may
 /// be there or not.
 pub fn compare_search(
-    hits: &[Hit],
-    index: &Index<'_>,
+    hits: &[ExpectedHit],
+    index: &TraceFactsIndex<'_>,
     limit: usize,
-    order: Order,
+    order: SearchOrder,
     status: StatusCode,
     body: &[u8],
 ) -> Vec<String> {
-    let answer: SearchAnswer = match parse_json(status, body) {
+    let answer: SearchBody = match parse_json(status, body) {
         Ok(answer) => answer,
         Err(reason) => return vec![reason],
     };
@@ -121,17 +121,17 @@ pub fn compare_search(
     }
     let full = found.len() >= limit;
     found.retain(|(id, _)| !index.is_unsure(*id));
-    let sure = |hit: &&Hit| index.traces[hit.trace].sure;
-    let wanted: Vec<&Hit> = hits.iter().filter(sure).collect();
+    let sure = |hit: &&ExpectedHit| index.traces[hit.trace].sure;
+    let wanted: Vec<&ExpectedHit> = hits.iter().filter(sure).collect();
     match order {
-        Order::Newest => {
+        SearchOrder::Newest => {
             // When the limit cut the answer off, unsure traces in it stand for as many sure ones.
             let count = if full { found.len() } else { wanted.len() };
             let wanted = &wanted[..count.min(wanted.len())];
             compare_order(wanted, &found, index, &mut differences);
             compare_facts(wanted, &found, index, &mut differences);
         }
-        Order::Any => {
+        SearchOrder::Any => {
             let count = if full { found.len() } else { wanted.len() };
             compare_choice(&wanted, &found, count, index, &mut differences);
         }
@@ -140,9 +140,9 @@ pub fn compare_search(
 }
 
 fn compare_order(
-    wanted: &[&Hit],
-    found: &[(TraceId, &FoundTrace)],
-    index: &Index<'_>,
+    wanted: &[&ExpectedHit],
+    found: &[(TraceId, &TraceBody)],
+    index: &TraceFactsIndex<'_>,
     differences: &mut Differences,
 ) {
     let wanted: Vec<TraceId> = wanted.iter().map(|hit| index.traces[hit.trace].id).collect();
@@ -174,10 +174,10 @@ fn compare_order(
 }
 
 fn compare_choice(
-    wanted: &[&Hit],
-    found: &[(TraceId, &FoundTrace)],
+    wanted: &[&ExpectedHit],
+    found: &[(TraceId, &TraceBody)],
     count: usize,
-    index: &Index<'_>,
+    index: &TraceFactsIndex<'_>,
     differences: &mut Differences,
 ) {
     let wanted: HashSet<TraceId> = wanted.iter().map(|hit| index.traces[hit.trace].id).collect();
@@ -190,9 +190,9 @@ fn compare_choice(
 }
 
 fn compare_facts(
-    wanted: &[&Hit],
-    found: &[(TraceId, &FoundTrace)],
-    index: &Index<'_>,
+    wanted: &[&ExpectedHit],
+    found: &[(TraceId, &TraceBody)],
+    index: &TraceFactsIndex<'_>,
     differences: &mut Differences,
 ) {
     let matched: HashMap<TraceId, u32> =
@@ -267,7 +267,7 @@ mod tests {
     struct Case {
         facts: Vec<TraceFacts>,
         limit: usize,
-        order: Order,
+        order: SearchOrder,
     }
 
     impl Case {
@@ -278,25 +278,25 @@ mod tests {
 
         fn compare_json(&self, body: &serde_json::Value) -> Vec<String> {
             let hits: Vec<_> =
-                (0..self.facts.len()).map(|trace| Hit { trace, matched: 1 }).collect();
-            let index = Index::new(&self.facts);
+                (0..self.facts.len()).map(|trace| ExpectedHit { trace, matched: 1 }).collect();
+            let index = TraceFactsIndex::new(&self.facts);
             let body = body.to_string();
             compare_search(&hits, &index, self.limit, self.order, StatusCode::OK, body.as_bytes())
         }
     }
 
-    fn sure(count: u8, limit: usize, order: Order) -> Case {
+    fn sure(count: u8, limit: usize, order: SearchOrder) -> Case {
         Case { facts: (1..=count).map(|number| facts(number, true)).collect(), limit, order }
     }
 
     #[test]
     fn newest_first_must_be_exact() {
-        let case = sure(3, 10, Order::Newest);
+        let case = sure(3, 10, SearchOrder::Newest);
         assert_eq!(case.compare(&[0, 1, 2]), Vec::<String>::new());
         assert!(!case.compare(&[0, 2, 1]).is_empty());
         assert!(!case.compare(&[0, 1]).is_empty());
         assert!(!case.compare(&[0, 1, 2, 2]).is_empty());
-        let cut = sure(3, 2, Order::Newest);
+        let cut = sure(3, 2, SearchOrder::Newest);
         assert_eq!(cut.compare(&[0, 1]), Vec::<String>::new());
         assert!(!cut.compare(&[0, 2]).is_empty());
         assert!(!cut.compare(&[0]).is_empty());
@@ -305,16 +305,16 @@ mod tests {
 
     #[test]
     fn any_order_takes_every_choice_of_the_right_size() {
-        let case = sure(3, 2, Order::Any);
+        let case = sure(3, 2, SearchOrder::Any);
         assert_eq!(case.compare(&[2, 0]), Vec::<String>::new());
         assert!(!case.compare(&[2]).is_empty());
-        let all = sure(3, 3, Order::Any);
+        let all = sure(3, 3, SearchOrder::Any);
         assert_eq!(all.compare(&[2, 0, 1]), Vec::<String>::new());
     }
 
     #[test]
     fn unsure_traces_may_be_there_or_not() {
-        let mut case = sure(4, 10, Order::Newest);
+        let mut case = sure(4, 10, SearchOrder::Newest);
         case.facts[1].sure = false;
         assert_eq!(case.compare(&[0, 1, 2, 3]), Vec::<String>::new());
         assert_eq!(case.compare(&[0, 2, 3]), Vec::<String>::new());
@@ -327,7 +327,7 @@ mod tests {
 
     #[test]
     fn every_fact_is_compared() {
-        let case = sure(1, 10, Order::Newest);
+        let case = sure(1, 10, SearchOrder::Newest);
         let changes = [
             ("/rootServiceName", json!("x")),
             ("/rootTraceName", json!("x")),
@@ -351,13 +351,13 @@ mod tests {
 
     #[test]
     fn partial_and_broken_answers_are_noticed() {
-        let case = sure(0, 10, Order::Newest);
+        let case = sure(0, 10, SearchOrder::Newest);
         assert_eq!(case.compare_json(&json!({})), Vec::<String>::new());
         assert!(!case.compare_json(&json!({ "status": "PARTIAL" })).is_empty());
         assert!(!case.compare_json(&json!([])).is_empty());
-        let index = Index::new(&[]);
+        let index = TraceFactsIndex::new(&[]);
         let status = StatusCode::BAD_REQUEST;
-        assert!(!compare_search(&[], &index, 1, Order::Any, status, b"no").is_empty());
+        assert!(!compare_search(&[], &index, 1, SearchOrder::Any, status, b"no").is_empty());
     }
 
     #[test]

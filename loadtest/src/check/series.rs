@@ -7,37 +7,37 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::{Differences, parse_json};
-use crate::expect::{Function, Known, SeriesClass};
+use crate::expect::{ExpectedDurations, SeriesClass, SeriesFunction};
 
 /// Quantiles may be a hundredth off.
 const QUANTILE_ERROR: f64 = 0.01;
 
 #[derive(Deserialize)]
-struct Answer {
-    series: Vec<Series>,
+struct QueryRangeBody {
+    series: Vec<SeriesBody>,
     status: Option<String>,
 }
 
 #[derive(Deserialize)]
-struct Series {
-    labels: Vec<Label>,
-    samples: Vec<Sample>,
+struct SeriesBody {
+    labels: Vec<LabelBody>,
+    samples: Vec<SampleBody>,
 }
 
 #[derive(Deserialize)]
-struct Label {
+struct LabelBody {
     key: String,
     value: BTreeMap<String, Value>,
 }
 
 #[derive(Deserialize)]
-struct Sample {
+struct SampleBody {
     #[serde(rename = "timestampMs")]
     timestamp_ms: String,
     value: f64,
 }
 
-impl Series {
+impl SeriesBody {
     fn label(&self, key: &str) -> Option<String> {
         let label = self.labels.iter().find(|label| label.key == key)?;
         Some(match label.value.values().next()? {
@@ -51,12 +51,12 @@ impl Series {
 /// What is wrong with the answer to a metrics query whose steps are so many seconds long.
 pub fn compare_series(
     class: &SeriesClass,
-    known: &Known,
+    known: &ExpectedDurations,
     step: u64,
     status: StatusCode,
     body: &[u8],
 ) -> Vec<String> {
-    let answer: Answer = match parse_json(status, body) {
+    let answer: QueryRangeBody = match parse_json(status, body) {
         Ok(answer) => answer,
         Err(wrong) => return vec![wrong],
     };
@@ -67,7 +67,7 @@ pub fn compare_series(
     let mut found = 0;
     for series in &answer.series {
         let Some(mut name) = series.label(&class.label()) else { continue };
-        if class.function == Function::Compare {
+        if class.function == SeriesFunction::Compare {
             name = format!("{} {name}", series.label("__meta_type").unwrap_or_default());
             if !name.starts_with("selection ") && !name.starts_with("baseline ") {
                 continue;
@@ -79,7 +79,7 @@ pub fn compare_series(
             continue;
         };
         let mut spans = 0;
-        for Sample { timestamp_ms, value } in &series.samples {
+        for SampleBody { timestamp_ms, value } in &series.samples {
             let until = timestamp_ms.parse::<u64>().unwrap_or(0) / 1000;
             let seconds = seconds.range(until.saturating_sub(step) + 1..=until);
             let mut durations: Vec<u64> = seconds.flat_map(|(_, some)| some).copied().collect();
@@ -96,7 +96,7 @@ pub fn compare_series(
     }
     let all = match class.function {
         // The ten services with the most spans, on either side.
-        Function::Compare => ["selection ", "baseline "]
+        SeriesFunction::Compare => ["selection ", "baseline "]
             .map(|side| known.keys().filter(|name| name.starts_with(side)).count().min(10))
             .iter()
             .sum(),
@@ -110,16 +110,16 @@ pub fn compare_series(
 
 /// The right value, and how far off an answer may be.
 #[allow(clippy::cast_precision_loss, reason = "values are doubles")]
-fn expected(function: Function, step: u64, durations: &mut [u64]) -> (f64, f64) {
+fn expected(function: SeriesFunction, step: u64, durations: &mut [u64]) -> (f64, f64) {
     let count = durations.len() as f64;
     match function {
-        Function::Rate => (count / step as f64, 1e-9),
-        Function::Percentile => {
+        SeriesFunction::Rate => (count / step as f64, 1e-9),
+        SeriesFunction::Percentile => {
             durations.sort_unstable();
             let rank = (durations.len() * 99).div_ceil(100).max(1);
             let nanos = durations.get(rank - 1).copied().unwrap_or(0);
             (nanos as f64 / 1e9, QUANTILE_ERROR)
         }
-        Function::Count | Function::Histogram | Function::Compare => (count, 0.0),
+        SeriesFunction::Count | SeriesFunction::Histogram | SeriesFunction::Compare => (count, 0.0),
     }
 }

@@ -6,16 +6,16 @@ use http::StatusCode;
 use serde::Deserialize;
 
 use super::{Differences, parse_json};
-use crate::expect::Tags;
+use crate::expect::ExpectedTags;
 
 #[derive(Deserialize)]
-struct NamesAnswer {
+struct TagNamesBody {
     #[serde(default)]
-    scopes: Vec<FoundScope>,
+    scopes: Vec<TagScopeBody>,
 }
 
 #[derive(Deserialize)]
-struct FoundScope {
+struct TagScopeBody {
     name: String,
     #[serde(default)]
     tags: Vec<String>,
@@ -23,13 +23,13 @@ struct FoundScope {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct ValuesAnswer {
+struct TagValuesBody {
     #[serde(default)]
-    tag_values: Vec<FoundValue>,
+    tag_values: Vec<TagValueBody>,
 }
 
 #[derive(Deserialize)]
-struct FoundValue {
+struct TagValueBody {
     #[serde(rename = "type")]
     kind: String,
     #[serde(default)]
@@ -38,8 +38,13 @@ struct FoundValue {
 
 /// What is wrong with the answer of `/api/v2/search/tags`; empty if nothing is. With `closed` there
 /// must be no other names than the expected ones.
-pub fn compare_names(tags: &Tags, closed: bool, status: StatusCode, body: &[u8]) -> Vec<String> {
-    let answer: NamesAnswer = match parse_json(status, body) {
+pub fn compare_names(
+    tags: &ExpectedTags,
+    closed: bool,
+    status: StatusCode,
+    body: &[u8],
+) -> Vec<String> {
+    let answer: TagNamesBody = match parse_json(status, body) {
         Ok(answer) => answer,
         Err(reason) => return vec![reason],
     };
@@ -59,7 +64,7 @@ pub fn compare_values(
     status: StatusCode,
     body: &[u8],
 ) -> Vec<String> {
-    let answer: ValuesAnswer = match parse_json(status, body) {
+    let answer: TagValuesBody = match parse_json(status, body) {
         Ok(answer) => answer,
         Err(reason) => return vec![reason],
     };
@@ -103,7 +108,7 @@ mod tests {
 
     #[test]
     fn names_are_compared_by_scope() {
-        let mut tags = Tags::default();
+        let mut tags = ExpectedTags::default();
         tags.names.insert("span", BTreeSet::from(["a".to_owned(), "b".to_owned()]));
         let compare = |names: &[&str], closed| {
             let intrinsic = json!({ "name": "intrinsic", "tags": ["duration"] });

@@ -1,8 +1,8 @@
 //! The fixed classes of queries, each with one or more concrete queries for a data set.
 
-use super::filter::{Field, Filter, Pattern, Test, link_to};
-use super::look::Look;
-use crate::workload::{DataSet, Wave, World, user_name};
+use super::criterion::TraceCriterion;
+use super::filter::{OracleField, OracleFilter, OraclePattern, OracleTest, link_to};
+use crate::workload::{DataSet, ServiceTopology, TraceWave, user_name};
 
 /// The largest `limit` that is asked for: what Tempo allows by default.
 pub const LIMIT_MAX: usize = 262_144;
@@ -15,62 +15,69 @@ const TENANTS_ASKED: u64 = 3;
 
 /// Queries of one kind.
 #[derive(Debug, Clone)]
-pub struct Class {
+pub struct QueryClass {
     /// A short name for tables.
     pub name: &'static str,
     /// Whether it is one of the classes whose cost is compared between servers; the others are
     /// there for correctness only.
     pub timed: bool,
-    pub queries: Vec<Query>,
+    pub queries: Vec<TenantQuery>,
 }
 
 /// One query to one tenant.
 #[derive(Debug, Clone)]
-pub struct Query {
+pub struct TenantQuery {
     pub tenant: u64,
-    pub look: Look,
+    pub look: TraceCriterion,
     /// How many traces are asked for.
     pub limit: usize,
 }
 
 /// The classes for `data_set`.
-pub fn classes(world: &World, data_set: &DataSet) -> Vec<Class> {
+pub fn classes(world: &ServiceTopology, data_set: &DataSet) -> Vec<QueryClass> {
     let tenants = data_set.tenants.min(TENANTS_ASKED).min(data_set.waves());
     let mut classes = lookups(world, data_set, tenants);
-    for (name, timed, limit, look) in fixed(world) {
+    for (name, timed, limit, look) in fixed_queries(world) {
         let queries =
-            (0..tenants).map(|tenant| Query { tenant, look: look.clone(), limit }).collect();
-        classes.push(Class { name, timed, queries });
+            (0..tenants).map(|tenant| TenantQuery { tenant, look: look.clone(), limit }).collect();
+        classes.push(QueryClass { name, timed, queries });
     }
     classes
 }
 
 /// Look-ups of values that occur in the data set, spread over its length.
-fn lookups(world: &World, data_set: &DataSet, tenants: u64) -> Vec<Class> {
+fn lookups(world: &ServiceTopology, data_set: &DataSet, tenants: u64) -> Vec<QueryClass> {
     let [mut unique, mut absent, mut user, mut link] = [const { Vec::new() }; 4];
     for tenant in 0..tenants {
         let waves = (data_set.waves() - tenant).div_ceil(data_set.tenants);
         for at in 0..LOOKUPS {
             let number = tenant + waves * at / LOOKUPS * data_set.tenants;
-            let wave = Wave::new(world, data_set, number);
+            let wave = TraceWave::new(world, data_set, number);
             let trace = &wave.traces[usize::try_from(at).unwrap_or(0) % wave.traces.len()];
-            let query = |filter| Query { tenant, look: Look::Spans(filter), limit: NEWEST };
+            let query =
+                |filter| TenantQuery { tenant, look: TraceCriterion::Spans(filter), limit: NEWEST };
             let spans = trace.spans.iter().rev();
             let text = |key| {
                 spans.clone().find_map(|span| match span.attribute(key) {
-                    Some(crate::workload::Value::Text(text)) => Some(text.to_string()),
+                    Some(crate::workload::GeneratedValue::Text(text)) => Some(text.to_string()),
                     _ => None,
                 })
             };
             if let Some(id) = text("request.id") {
-                unique.push(query(Filter::on(Field::Span("request.id"), Test::Is(id))));
+                unique.push(query(OracleFilter::on(
+                    OracleField::Span("request.id"),
+                    OracleTest::Is(id),
+                )));
             }
-            let never = Test::Is(format!("never-sent-{at}"));
-            absent.push(query(Filter::on(Field::Span("request.id"), never)));
+            let never = OracleTest::Is(format!("never-sent-{at}"));
+            absent.push(query(OracleFilter::on(OracleField::Span("request.id"), never)));
             // Of every four users asked for, one is the busiest.
             let name = if at % 4 == 3 { Some(user_name(0)) } else { text("user.id") };
             if let Some(name) = name {
-                user.push(query(Filter::on(Field::Any("user.id"), Test::Is(name))));
+                user.push(query(OracleFilter::on(
+                    OracleField::Any("user.id"),
+                    OracleTest::Is(name),
+                )));
             }
             if at == 0
                 && let Some(target) =
@@ -81,135 +88,160 @@ fn lookups(world: &World, data_set: &DataSet, tenants: u64) -> Vec<Class> {
         }
     }
     vec![
-        Class { name: "unique value, scoped", timed: true, queries: unique },
-        Class { name: "unique value, unknown", timed: true, queries: absent },
-        Class { name: "user, unscoped", timed: true, queries: user },
-        Class { name: "link target", timed: true, queries: link },
+        QueryClass { name: "unique value, scoped", timed: true, queries: unique },
+        QueryClass { name: "unique value, unknown", timed: true, queries: absent },
+        QueryClass { name: "user, unscoped", timed: true, queries: user },
+        QueryClass { name: "link target", timed: true, queries: link },
     ]
 }
 
 /// Queries that are the same for every data set of a world.
-fn fixed(world: &World) -> Vec<(&'static str, bool, usize, Look)> {
-    let is = |field, text: &str| Filter::on(field, Test::Is(text.to_owned()));
-    let word = |field, word| Filter::on(field, Test::IsWord(word));
-    let matches = |field, text| Filter::on(field, Test::Matches(Pattern::new(text)));
-    let system = Field::Span("db.system");
-    let operation = Field::Span("db.operation");
-    let method = Field::Span("http.request.method");
-    let code = Field::Span("http.response.status_code");
+fn fixed_queries(world: &ServiceTopology) -> Vec<(&'static str, bool, usize, TraceCriterion)> {
+    let is = |field, text: &str| OracleFilter::on(field, OracleTest::Is(text.to_owned()));
+    let word = |field, word| OracleFilter::on(field, OracleTest::IsWord(word));
+    let matches =
+        |field, text| OracleFilter::on(field, OracleTest::Matches(OraclePattern::new(text)));
+    let system = OracleField::Span("db.system");
+    let operation = OracleField::Span("db.operation");
+    let method = OracleField::Span("http.request.method");
+    let code = OracleField::Span("http.response.status_code");
     let slow_update = vec![
         is(system, "postgresql"),
         is(operation, "UPDATE"),
-        Filter::on(Field::Duration, Test::Longer(40)),
+        OracleFilter::on(OracleField::Duration, OracleTest::Longer(40)),
     ];
-    let failed =
-        vec![is(Field::Resource("service.name"), "checkout"), word(Field::Status, "error")];
+    let failed = vec![
+        is(OracleField::Resource("service.name"), "checkout"),
+        word(OracleField::Status, "error"),
+    ];
     let all = vec![
         ("common value, newest 20", true, NEWEST, is(method, "GET")),
-        ("service and error, newest 20", true, NEWEST, Filter::All(failed)),
+        ("service and error, newest 20", true, NEWEST, OracleFilter::All(failed)),
         ("method POST, all", true, LIMIT_MAX, is(method, "POST")),
-        ("slow database updates, all", true, LIMIT_MAX, Filter::All(slow_update)),
-        ("status code >= 500, all", true, LIMIT_MAX, Filter::on(code, Test::AtLeast(500))),
+        ("slow database updates, all", true, LIMIT_MAX, OracleFilter::All(slow_update)),
+        (
+            "status code >= 500, all",
+            true,
+            LIMIT_MAX,
+            OracleFilter::on(code, OracleTest::AtLeast(500)),
+        ),
         (
             "regex on a route, all",
             true,
             LIMIT_MAX,
-            matches(Field::Span("http.route"), "/api/v[0-9]+/orders/.*"),
+            matches(OracleField::Span("http.route"), "/api/v[0-9]+/orders/.*"),
         ),
-        ("everything", false, LIMIT_MAX, Filter::Everything),
+        ("everything", false, LIMIT_MAX, OracleFilter::Everything),
         ("nothing", false, NEWEST, is(method, "BREW")),
     ];
     let all = all.into_iter().chain(for_correctness(world));
-    let spans = all.map(|(name, timed, limit, filter)| (name, timed, limit, Look::Spans(filter)));
-    spans.chain(of_traces(world)).collect()
+    let spans =
+        all.map(|(name, timed, limit, filter)| (name, timed, limit, TraceCriterion::Spans(filter)));
+    spans.chain(trace_queries(world)).collect()
 }
 
 /// Queries about several spans of a trace.
-fn of_traces(world: &World) -> Vec<(&'static str, bool, usize, Look)> {
+fn trace_queries(world: &ServiceTopology) -> Vec<(&'static str, bool, usize, TraceCriterion)> {
     // Calls go from lower positions to higher ones.
     let service = |at: usize| {
         let name = &world.services[at.min(world.services.len() - 1)].name;
-        Filter::on(Field::Resource("service.name"), Test::Is(name.clone()))
+        OracleFilter::on(OracleField::Resource("service.name"), OracleTest::Is(name.clone()))
     };
-    let failed = Filter::on(Field::Status, Test::IsWord("error"));
+    let failed = OracleFilter::on(OracleField::Status, OracleTest::IsWord("error"));
     let callee = world.services[0].callees.first().map_or(0, |callee| *callee);
-    let below = Look::Below(service(0), failed.clone());
-    let many = Look::MoreThan(service(2), 5);
+    let below = TraceCriterion::Below(service(0), failed.clone());
+    let many = TraceCriterion::MoreThan(service(2), 5);
     vec![
         ("error below a service, all", true, LIMIT_MAX, below.clone()),
         ("error below a service, newest 20", true, NEWEST, below),
         ("more than 5 spans of a service, all", true, LIMIT_MAX, many.clone()),
         ("more than 5 spans of a service, newest 20", true, NEWEST, many),
-        ("service below a service", false, LIMIT_MAX, Look::Below(service(0), service(callee))),
-        ("many errors", false, LIMIT_MAX, Look::MoreThan(failed, 2)),
+        (
+            "service below a service",
+            false,
+            LIMIT_MAX,
+            TraceCriterion::Below(service(0), service(callee)),
+        ),
+        ("many errors", false, LIMIT_MAX, TraceCriterion::MoreThan(failed, 2)),
     ]
 }
 
-fn for_correctness(world: &World) -> Vec<(&'static str, bool, usize, Filter)> {
-    let is = |field, text: &str| Filter::on(field, Test::Is(text.to_owned()));
-    let word = |field, word| Filter::on(field, Test::IsWord(word));
-    let matches = |field, text| Filter::on(field, Test::Matches(Pattern::new(text)));
-    let not_redis = Filter::on(Field::Span("db.system"), Test::IsNot("redis".to_owned()));
+fn for_correctness(world: &ServiceTopology) -> Vec<(&'static str, bool, usize, OracleFilter)> {
+    let is = |field, text: &str| OracleFilter::on(field, OracleTest::Is(text.to_owned()));
+    let word = |field, word| OracleFilter::on(field, OracleTest::IsWord(word));
+    let matches =
+        |field, text| OracleFilter::on(field, OracleTest::Matches(OraclePattern::new(text)));
+    let not_redis =
+        OracleFilter::on(OracleField::Span("db.system"), OracleTest::IsNot("redis".to_owned()));
     let route = &world.services[0].routes[0];
     let cases = vec![
-        ("not equal", Filter::All(vec![not_redis, is(Field::Span("db.operation"), "DELETE")])),
+        (
+            "not equal",
+            OracleFilter::All(vec![not_redis, is(OracleField::Span("db.operation"), "DELETE")]),
+        ),
         (
             "one or the other",
-            Filter::Any(vec![
-                Filter::on(Field::Span("rpc.grpc.status_code"), Test::IsInt(14)),
-                is(Field::Span("messaging.consumer.group.name"), "main"),
+            OracleFilter::Any(vec![
+                OracleFilter::on(OracleField::Span("rpc.grpc.status_code"), OracleTest::IsInt(14)),
+                is(OracleField::Span("messaging.consumer.group.name"), "main"),
             ]),
         ),
-        ("event attribute", is(Field::Event("exception.type"), "KeyError")),
+        ("event attribute", is(OracleField::Event("exception.type"), "KeyError")),
         (
             "event name and kind",
-            Filter::All(vec![is(Field::EventName, "cache.miss"), word(Field::Kind, "server")]),
+            OracleFilter::All(vec![
+                is(OracleField::EventName, "cache.miss"),
+                word(OracleField::Kind, "server"),
+            ]),
         ),
         (
             "root service and trace duration",
-            Filter::All(vec![
-                is(Field::RootService, &world.services[0].name),
-                Filter::on(Field::TraceDuration, Test::Longer(400)),
+            OracleFilter::All(vec![
+                is(OracleField::RootService, &world.services[0].name),
+                OracleFilter::on(OracleField::TraceDuration, OracleTest::Longer(400)),
             ]),
         ),
         (
             "link attribute",
-            Filter::on(Field::Link("messaging.batch.message_count"), Test::IsInt(1)),
+            OracleFilter::on(
+                OracleField::Link("messaging.batch.message_count"),
+                OracleTest::IsInt(1),
+            ),
         ),
-        ("instrumentation", matches(Field::InstrumentationName, ".*shop-tracing")),
+        ("instrumentation", matches(OracleField::InstrumentationName, ".*shop-tracing")),
         (
             "truth and short",
-            Filter::All(vec![
-                Filter::on(Field::Span("cache.hit"), Test::IsBool(false)),
-                Filter::on(Field::Duration, Test::Shorter(1)),
+            OracleFilter::All(vec![
+                OracleFilter::on(OracleField::Span("cache.hit"), OracleTest::IsBool(false)),
+                OracleFilter::on(OracleField::Duration, OracleTest::Shorter(1)),
             ]),
         ),
-        ("fraction", Filter::on(Field::Span("app.ratio"), Test::Above(0.95))),
-        ("list", is(Field::Span("http.request.header.accept-language"), "de")),
-        ("status message", matches(Field::StatusMessage, ".*timed out.*")),
+        ("fraction", OracleFilter::on(OracleField::Span("app.ratio"), OracleTest::Above(0.95))),
+        ("list", is(OracleField::Span("http.request.header.accept-language"), "de")),
+        ("status message", matches(OracleField::StatusMessage, ".*timed out.*")),
         (
             "name",
             is(
-                Field::Name,
+                OracleField::Name,
                 if world.services[0].grpc { &route.rpc_name } else { &route.span_name },
             ),
         ),
-        ("resource, unscoped", matches(Field::Any("k8s.node.name"), "node-0.*")),
+        ("resource, unscoped", matches(OracleField::Any("k8s.node.name"), "node-0.*")),
         (
             "not matching",
-            Filter::on(
-                Field::Span("code.function"),
-                Test::MatchesNot(Pattern::new(".*(list|get|create|internal).*")),
+            OracleFilter::on(
+                OracleField::Span("code.function"),
+                OracleTest::MatchesNot(OraclePattern::new(".*(list|get|create|internal).*")),
             ),
         ),
         (
             "absent",
-            Filter::All(vec![
-                Filter::on(Field::Span("http.route"), Test::Absent),
-                word(Field::Kind, "server"),
+            OracleFilter::All(vec![
+                OracleFilter::on(OracleField::Span("http.route"), OracleTest::Absent),
+                word(OracleField::Kind, "server"),
             ]),
         ),
-        ("status ok", word(Field::Status, "ok")),
+        ("status ok", word(OracleField::Status, "ok")),
     ];
     cases.into_iter().map(|(name, filter)| (name, false, LIMIT_MAX, filter)).collect()
 }

@@ -6,11 +6,11 @@ use std::fmt;
 use clew_model::TraceId;
 use regex::Regex;
 
-use crate::workload::{Span, TraceData, Value, World, find};
+use crate::workload::{GeneratedSpan, GeneratedTrace, GeneratedValue, ServiceTopology, find};
 
 /// What is looked at.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Field {
+pub enum OracleField {
     /// An attribute of the span.
     Span(&'static str),
     /// An attribute of the resource.
@@ -44,7 +44,7 @@ pub enum Field {
 
 /// What it is compared with.
 #[derive(Debug, Clone)]
-pub enum Test {
+pub enum OracleTest {
     /// Equal to a text.
     Is(String),
     /// Present and not equal to a text.
@@ -64,24 +64,24 @@ pub enum Test {
     /// Shorter than so many milliseconds.
     Shorter(u64),
     /// Matches as a whole.
-    Matches(Pattern),
+    Matches(OraclePattern),
     /// Present, and does not match as a whole.
-    MatchesNot(Pattern),
+    MatchesNot(OraclePattern),
     Absent,
 }
 
 /// A regular expression that must match a whole text.
 #[derive(Debug, Clone)]
-pub struct Pattern {
+pub struct OraclePattern {
     text: &'static str,
     regex: Option<Regex>,
 }
 
-impl Pattern {
+impl OraclePattern {
     /// The pattern `text`, anchored at both ends.
-    pub fn new(text: &'static str) -> Pattern {
+    pub fn new(text: &'static str) -> OraclePattern {
         // The patterns are written in `classes` and tested; one that is wrong matches nothing.
-        Pattern { text, regex: Regex::new(&format!("(?s)^(?:{text})$")).ok() }
+        OraclePattern { text, regex: Regex::new(&format!("(?s)^(?:{text})$")).ok() }
     }
 
     fn matches(&self, text: &str) -> bool {
@@ -91,84 +91,85 @@ impl Pattern {
 
 /// A filter on spans.
 #[derive(Debug, Clone)]
-pub enum Filter {
+pub enum OracleFilter {
     /// Every span.
     Everything,
     /// One comparison.
-    Test(Field, Test),
+    Test(OracleField, OracleTest),
     /// All of them.
-    All(Vec<Filter>),
+    All(Vec<OracleFilter>),
     /// One of them.
-    Any(Vec<Filter>),
+    Any(Vec<OracleFilter>),
 }
 
 /// A span with what it belongs to.
 #[derive(Clone, Copy)]
-pub struct Subject<'a> {
+pub struct SpanInContext<'a> {
     /// The world it was made in.
-    pub world: &'a World,
-    pub trace: &'a TraceData<'a>,
+    pub world: &'a ServiceTopology,
+    pub trace: &'a GeneratedTrace<'a>,
     /// The duration of its trace, in nanoseconds.
     pub trace_duration: u64,
-    pub span: &'a Span<'a>,
+    pub span: &'a GeneratedSpan<'a>,
 }
 
-impl Filter {
+impl OracleFilter {
     /// One comparison.
-    pub fn on(field: Field, test: Test) -> Filter {
-        Filter::Test(field, test)
+    pub fn on(field: OracleField, test: OracleTest) -> OracleFilter {
+        OracleFilter::Test(field, test)
     }
 
     /// Whether the span matches.
-    pub fn matches(&self, subject: Subject<'_>) -> bool {
+    pub fn matches(&self, subject: SpanInContext<'_>) -> bool {
         match self {
-            Filter::Everything => true,
-            Filter::Test(field, test) => holds(*field, test, subject),
-            Filter::All(filters) => filters.iter().all(|filter| filter.matches(subject)),
-            Filter::Any(filters) => filters.iter().any(|filter| filter.matches(subject)),
+            OracleFilter::Everything => true,
+            OracleFilter::Test(field, test) => holds(*field, test, subject),
+            OracleFilter::All(filters) => filters.iter().all(|filter| filter.matches(subject)),
+            OracleFilter::Any(filters) => filters.iter().any(|filter| filter.matches(subject)),
         }
     }
 
     /// The TraceQL query.
     pub fn to_traceql(&self) -> String {
         match self {
-            Filter::Everything => "{ }".to_owned(),
+            OracleFilter::Everything => "{ }".to_owned(),
             filter => format!("{{ {filter} }}"),
         }
     }
 }
 
-fn holds(field: Field, test: &Test, subject: Subject<'_>) -> bool {
+fn holds(field: OracleField, test: &OracleTest, subject: SpanInContext<'_>) -> bool {
     let span = subject.span;
     let resource = &subject.world.resources[span.resource].attributes;
-    let value = |value: Option<&Value<'_>>| value.map_or_else(|| test.absent(), |v| test.value(v));
+    let value =
+        |value: Option<&GeneratedValue<'_>>| value.map_or_else(|| test.absent(), |v| test.value(v));
     let mut events = span.events.iter();
     let mut links = span.links.iter();
     match field {
-        Field::Span(key) => value(span.attribute(key)),
-        Field::Resource(key) => value(find(resource, key)),
-        Field::Any(key) => value(span.attribute(key).or_else(|| find(resource, key))),
-        Field::Event(key) => {
+        OracleField::Span(key) => value(span.attribute(key)),
+        OracleField::Resource(key) => value(find(resource, key)),
+        OracleField::Any(key) => value(span.attribute(key).or_else(|| find(resource, key))),
+        OracleField::Event(key) => {
             events.any(|event| find(&event.attributes, key).is_some_and(|v| test.value(v)))
         }
-        Field::Link(key) => {
+        OracleField::Link(key) => {
             links.any(|link| find(&link.attributes, key).is_some_and(|v| test.value(v)))
         }
-        Field::EventName => events.any(|event| test.text(event.name)),
-        Field::LinkTraceId => links.any(|link| test.text(&link.trace_id.to_string())),
-        Field::InstrumentationName => test.text(World::scope(span.scope).0),
-        Field::Name => test.text(&span.name),
-        Field::Kind => test.word(kind_word(span.kind)),
-        Field::Status => test.word(status_word(span.status)),
-        Field::StatusMessage => test.text(&span.status_message),
-        Field::Duration => test.nanos(span.end.saturating_sub(span.start)),
-        Field::RootService => test.text(subject.world.service_name(root(subject.trace))),
-        Field::TraceDuration => test.nanos(subject.trace_duration),
+        OracleField::EventName => events.any(|event| test.text(event.name)),
+        OracleField::LinkTraceId => links.any(|link| test.text(&link.trace_id.to_string())),
+        OracleField::InstrumentationName => test.text(ServiceTopology::scope(span.scope).0),
+        OracleField::Name => test.text(&span.name),
+        OracleField::Kind => test.word(kind_word(span.kind)),
+        OracleField::Status => test.word(status_word(span.status)),
+        OracleField::StatusMessage => test.text(&span.status_message),
+        OracleField::Duration => test.nanos(span.end.saturating_sub(span.start)),
+        OracleField::RootService => test.text(subject.world.service_name(root(subject.trace))),
+        OracleField::TraceDuration => test.nanos(subject.trace_duration),
     }
 }
 
 /// The resource of the root span.
-fn root(trace: &TraceData<'_>) -> usize {
+fn root(trace: &GeneratedTrace<'_>) -> usize {
     trace.spans.first().map_or(0, |span| span.resource)
 }
 
@@ -193,64 +194,64 @@ pub(crate) fn status_word(status: i32) -> &'static str {
     }
 }
 
-impl Test {
+impl OracleTest {
     fn absent(&self) -> bool {
-        matches!(self, Test::Absent)
+        matches!(self, OracleTest::Absent)
     }
 
-    fn value(&self, value: &Value<'_>) -> bool {
+    fn value(&self, value: &GeneratedValue<'_>) -> bool {
         match (self, value) {
-            (Test::Absent, _) => false,
-            (_, Value::Text(text)) => self.text(text),
-            (Test::IsNot(_) | Test::MatchesNot(_), Value::Texts(texts)) => {
+            (OracleTest::Absent, _) => false,
+            (_, GeneratedValue::Text(text)) => self.text(text),
+            (OracleTest::IsNot(_) | OracleTest::MatchesNot(_), GeneratedValue::Texts(texts)) => {
                 texts.iter().all(|text| self.text(text))
             }
-            (_, Value::Texts(texts)) => texts.iter().any(|text| self.text(text)),
-            (Test::IsInt(wanted), Value::Int(number)) => number == wanted,
-            (Test::AtLeast(least), Value::Int(number)) => number >= least,
-            (Test::Above(bound), Value::Double(number)) => number > bound,
-            (Test::IsBool(wanted), Value::Bool(truth)) => truth == wanted,
+            (_, GeneratedValue::Texts(texts)) => texts.iter().any(|text| self.text(text)),
+            (OracleTest::IsInt(wanted), GeneratedValue::Int(number)) => number == wanted,
+            (OracleTest::AtLeast(least), GeneratedValue::Int(number)) => number >= least,
+            (OracleTest::Above(bound), GeneratedValue::Double(number)) => number > bound,
+            (OracleTest::IsBool(wanted), GeneratedValue::Bool(truth)) => truth == wanted,
             _ => false,
         }
     }
 
     fn text(&self, text: &str) -> bool {
         match self {
-            Test::Is(wanted) => text == wanted,
-            Test::IsNot(unwanted) => text != unwanted,
-            Test::Matches(pattern) => pattern.matches(text),
-            Test::MatchesNot(pattern) => !pattern.matches(text),
+            OracleTest::Is(wanted) => text == wanted,
+            OracleTest::IsNot(unwanted) => text != unwanted,
+            OracleTest::Matches(pattern) => pattern.matches(text),
+            OracleTest::MatchesNot(pattern) => !pattern.matches(text),
             _ => false,
         }
     }
 
     fn word(&self, word: &str) -> bool {
-        matches!(self, Test::IsWord(wanted) if *wanted == word)
+        matches!(self, OracleTest::IsWord(wanted) if *wanted == word)
     }
 
     fn nanos(&self, nanos: u64) -> bool {
         match self {
-            Test::Longer(millis) => nanos > millis * 1_000_000,
-            Test::Shorter(millis) => nanos < millis * 1_000_000,
+            OracleTest::Longer(millis) => nanos > millis * 1_000_000,
+            OracleTest::Shorter(millis) => nanos < millis * 1_000_000,
             _ => false,
         }
     }
 }
 
-impl fmt::Display for Filter {
+impl fmt::Display for OracleFilter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (filters, between) = match self {
-            Filter::Everything => return Ok(()),
-            Filter::Test(field, test) => return write!(f, "{field} {test}"),
-            Filter::All(filters) => (filters, " && "),
-            Filter::Any(filters) => (filters, " || "),
+            OracleFilter::Everything => return Ok(()),
+            OracleFilter::Test(field, test) => return write!(f, "{field} {test}"),
+            OracleFilter::All(filters) => (filters, " && "),
+            OracleFilter::Any(filters) => (filters, " || "),
         };
         for (at, filter) in filters.iter().enumerate() {
             if at > 0 {
                 f.write_str(between)?;
             }
             match filter {
-                Filter::Test(..) => write!(f, "{filter}")?,
+                OracleFilter::Test(..) => write!(f, "{filter}")?,
                 _ => write!(f, "({filter})")?,
             }
         }
@@ -258,43 +259,43 @@ impl fmt::Display for Filter {
     }
 }
 
-impl fmt::Display for Field {
+impl fmt::Display for OracleField {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Field::Span(key) => write!(f, "span.{key}"),
-            Field::Resource(key) => write!(f, "resource.{key}"),
-            Field::Any(key) => write!(f, ".{key}"),
-            Field::Event(key) => write!(f, "event.{key}"),
-            Field::Link(key) => write!(f, "link.{key}"),
-            Field::EventName => f.write_str("event:name"),
-            Field::InstrumentationName => f.write_str("instrumentation:name"),
-            Field::Name => f.write_str("name"),
-            Field::Kind => f.write_str("kind"),
-            Field::Status => f.write_str("status"),
-            Field::StatusMessage => f.write_str("statusMessage"),
-            Field::Duration => f.write_str("duration"),
-            Field::RootService => f.write_str("rootServiceName"),
-            Field::TraceDuration => f.write_str("traceDuration"),
-            Field::LinkTraceId => f.write_str("link:traceID"),
+            OracleField::Span(key) => write!(f, "span.{key}"),
+            OracleField::Resource(key) => write!(f, "resource.{key}"),
+            OracleField::Any(key) => write!(f, ".{key}"),
+            OracleField::Event(key) => write!(f, "event.{key}"),
+            OracleField::Link(key) => write!(f, "link.{key}"),
+            OracleField::EventName => f.write_str("event:name"),
+            OracleField::InstrumentationName => f.write_str("instrumentation:name"),
+            OracleField::Name => f.write_str("name"),
+            OracleField::Kind => f.write_str("kind"),
+            OracleField::Status => f.write_str("status"),
+            OracleField::StatusMessage => f.write_str("statusMessage"),
+            OracleField::Duration => f.write_str("duration"),
+            OracleField::RootService => f.write_str("rootServiceName"),
+            OracleField::TraceDuration => f.write_str("traceDuration"),
+            OracleField::LinkTraceId => f.write_str("link:traceID"),
         }
     }
 }
 
-impl fmt::Display for Test {
+impl fmt::Display for OracleTest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Test::Is(text) => write!(f, "= {}", quoted(text)),
-            Test::IsNot(text) => write!(f, "!= {}", quoted(text)),
-            Test::IsWord(word) => write!(f, "= {word}"),
-            Test::IsInt(number) => write!(f, "= {number}"),
-            Test::IsBool(truth) => write!(f, "= {truth}"),
-            Test::AtLeast(number) => write!(f, ">= {number}"),
-            Test::Above(number) => write!(f, "> {number}"),
-            Test::Longer(millis) => write!(f, "> {millis}ms"),
-            Test::Shorter(millis) => write!(f, "< {millis}ms"),
-            Test::Matches(pattern) => write!(f, "=~ {}", quoted(pattern.text)),
-            Test::MatchesNot(pattern) => write!(f, "!~ {}", quoted(pattern.text)),
-            Test::Absent => f.write_str("= nil"),
+            OracleTest::Is(text) => write!(f, "= {}", quoted(text)),
+            OracleTest::IsNot(text) => write!(f, "!= {}", quoted(text)),
+            OracleTest::IsWord(word) => write!(f, "= {word}"),
+            OracleTest::IsInt(number) => write!(f, "= {number}"),
+            OracleTest::IsBool(truth) => write!(f, "= {truth}"),
+            OracleTest::AtLeast(number) => write!(f, ">= {number}"),
+            OracleTest::Above(number) => write!(f, "> {number}"),
+            OracleTest::Longer(millis) => write!(f, "> {millis}ms"),
+            OracleTest::Shorter(millis) => write!(f, "< {millis}ms"),
+            OracleTest::Matches(pattern) => write!(f, "=~ {}", quoted(pattern.text)),
+            OracleTest::MatchesNot(pattern) => write!(f, "!~ {}", quoted(pattern.text)),
+            OracleTest::Absent => f.write_str("= nil"),
         }
     }
 }
@@ -318,8 +319,8 @@ fn quoted(text: &str) -> String {
 }
 
 /// The text that finds `trace` as the target of a link.
-pub(super) fn link_to(trace: TraceId) -> Filter {
-    Filter::on(Field::LinkTraceId, Test::Is(trace.to_string()))
+pub(super) fn link_to(trace: TraceId) -> OracleFilter {
+    OracleFilter::on(OracleField::LinkTraceId, OracleTest::Is(trace.to_string()))
 }
 
 #[cfg(test)]
@@ -328,43 +329,43 @@ mod tests {
 
     #[test]
     fn filters_print_as_traceql() {
-        let filter = Filter::All(vec![
-            Filter::on(Field::Span("a.b"), Test::Is("x\"y\\".to_owned())),
-            Filter::Any(vec![
-                Filter::on(Field::Duration, Test::Longer(5)),
-                Filter::on(Field::Status, Test::IsWord("error")),
+        let filter = OracleFilter::All(vec![
+            OracleFilter::on(OracleField::Span("a.b"), OracleTest::Is("x\"y\\".to_owned())),
+            OracleFilter::Any(vec![
+                OracleFilter::on(OracleField::Duration, OracleTest::Longer(5)),
+                OracleFilter::on(OracleField::Status, OracleTest::IsWord("error")),
             ]),
         ]);
         assert_eq!(
             filter.to_traceql(),
             r#"{ span.a.b = "x\"y\\" && (duration > 5ms || status = error) }"#
         );
-        assert_eq!(Filter::Everything.to_traceql(), "{ }");
+        assert_eq!(OracleFilter::Everything.to_traceql(), "{ }");
     }
 
     #[test]
     fn absent_makes_every_comparison_false() {
         for test in [
-            Test::IsNot("x".to_owned()),
-            Test::MatchesNot(Pattern::new("x")),
-            Test::Is("x".to_owned()),
+            OracleTest::IsNot("x".to_owned()),
+            OracleTest::MatchesNot(OraclePattern::new("x")),
+            OracleTest::Is("x".to_owned()),
         ] {
             assert!(!test.absent());
         }
-        assert!(Test::Absent.absent());
+        assert!(OracleTest::Absent.absent());
     }
 
     #[test]
     fn patterns_match_whole_texts() {
-        assert!(Pattern::new("a.*|b").matches("ab\nc"));
-        assert!(!Pattern::new("a|b").matches("ab"));
+        assert!(OraclePattern::new("a.*|b").matches("ab\nc"));
+        assert!(!OraclePattern::new("a|b").matches("ab"));
     }
 
     #[test]
     fn lists_match_by_any_and_differ_by_all() {
-        let list = Value::Texts(&["de", "en"]);
-        assert!(Test::Is("de".to_owned()).value(&list));
-        assert!(!Test::IsNot("de".to_owned()).value(&list));
-        assert!(Test::IsNot("fr".to_owned()).value(&list));
+        let list = GeneratedValue::Texts(&["de", "en"]);
+        assert!(OracleTest::Is("de".to_owned()).value(&list));
+        assert!(!OracleTest::IsNot("de".to_owned()).value(&list));
+        assert!(OracleTest::IsNot("fr".to_owned()).value(&list));
     }
 }

@@ -3,14 +3,16 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use super::filter::{Field, Filter, Subject, Test};
-use crate::workload::{DataSet, Span, TraceData, Value, Wave, World, find};
+use super::filter::{OracleField, OracleFilter, OracleTest, SpanInContext};
+use crate::workload::{
+    DataSet, GeneratedSpan, GeneratedTrace, GeneratedValue, ServiceTopology, TraceWave, find,
+};
 
 const SECOND: u64 = 1_000_000_000;
 
 /// What is worked out of the spans.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Function {
+pub enum SeriesFunction {
     /// How many there are in a second.
     Rate,
     /// How many there are.
@@ -29,46 +31,61 @@ pub struct SeriesClass {
     /// A short name for tables.
     pub name: &'static str,
     /// What is worked out.
-    pub function: Function,
+    pub function: SeriesFunction,
     /// Of which spans.
-    filter: Filter,
+    filter: OracleFilter,
     /// The field that tells series apart, if one does.
-    by: Option<Field>,
+    by: Option<OracleField>,
 }
 
 /// Durations of spans, by what tells their series apart and by the second that ends after they
 /// start.
-pub type Known = BTreeMap<String, BTreeMap<u64, Vec<u64>>>;
+pub type ExpectedDurations = BTreeMap<String, BTreeMap<u64, Vec<u64>>>;
 
 impl SeriesClass {
     /// Those whose cost is measured.
-    pub fn all(world: &World) -> Vec<SeriesClass> {
-        let service = Some(Field::Resource("service.name"));
+    pub fn all(world: &ServiceTopology) -> Vec<SeriesClass> {
+        let service = Some(OracleField::Resource("service.name"));
         let class = |name, function, filter, by| SeriesClass { name, function, filter, by };
-        let route = Filter::on(
-            Field::Span("http.route"),
-            Test::Is(world.services[0].routes[0].template.clone()),
+        let route = OracleFilter::on(
+            OracleField::Span("http.route"),
+            OracleTest::Is(world.services[0].routes[0].template.clone()),
         );
-        let failed = Filter::on(Field::Status, Test::IsWord("error"));
-        let code = Some(Field::Span("http.response.status_code"));
+        let failed = OracleFilter::on(OracleField::Status, OracleTest::IsWord("error"));
+        let code = Some(OracleField::Span("http.response.status_code"));
         vec![
-            class("rate by service", Function::Rate, Filter::Everything, service),
-            class("errors by service", Function::Count, failed, service),
-            class("99th percentile by service", Function::Percentile, Filter::Everything, service),
-            class("histogram of durations", Function::Histogram, Filter::Everything, None),
-            class("rate of a route by status code", Function::Rate, route, code),
-            class("comparison of failed spans", Function::Compare, Filter::Everything, None),
+            class("rate by service", SeriesFunction::Rate, OracleFilter::Everything, service),
+            class("errors by service", SeriesFunction::Count, failed, service),
+            class(
+                "99th percentile by service",
+                SeriesFunction::Percentile,
+                OracleFilter::Everything,
+                service,
+            ),
+            class(
+                "histogram of durations",
+                SeriesFunction::Histogram,
+                OracleFilter::Everything,
+                None,
+            ),
+            class("rate of a route by status code", SeriesFunction::Rate, route, code),
+            class(
+                "comparison of failed spans",
+                SeriesFunction::Compare,
+                OracleFilter::Everything,
+                None,
+            ),
         ]
     }
 
     /// The TraceQL query.
     pub fn to_traceql(&self) -> String {
         let function = match self.function {
-            Function::Rate => "rate()",
-            Function::Count => "count_over_time()",
-            Function::Percentile => "quantile_over_time(duration, .99)",
-            Function::Histogram => "histogram_over_time(duration)",
-            Function::Compare => "compare({ status = error })",
+            SeriesFunction::Rate => "rate()",
+            SeriesFunction::Count => "count_over_time()",
+            SeriesFunction::Percentile => "quantile_over_time(duration, .99)",
+            SeriesFunction::Histogram => "histogram_over_time(duration)",
+            SeriesFunction::Compare => "compare({ status = error })",
         };
         let by = self.by.map_or_else(String::new, |field| format!(" by ({field})"));
         format!("{} | {function}{by}", self.filter.to_traceql())
@@ -77,46 +94,51 @@ impl SeriesClass {
     /// The label that tells the series of an answer apart.
     pub fn label(&self) -> String {
         match (self.function, self.by) {
-            (Function::Histogram, _) => "__bucket".to_owned(),
-            (Function::Compare, _) => "resource.service.name".to_owned(),
+            (SeriesFunction::Histogram, _) => "__bucket".to_owned(),
+            (SeriesFunction::Compare, _) => "resource.service.name".to_owned(),
             (_, Some(field)) => field.to_string(),
             (_, None) => "__name__".to_owned(),
         }
     }
 
-    fn series_of(&self, world: &World, span: &Span<'_>) -> Option<String> {
+    fn series_key(&self, world: &ServiceTopology, span: &GeneratedSpan<'_>) -> Option<String> {
         let resource = &world.resources[span.resource].attributes;
         match self.function {
-            Function::Histogram => {
+            SeriesFunction::Histogram => {
                 let nanos = match span.end - span.start {
                     0 => 0,
                     nanos => nanos.next_power_of_two(),
                 };
                 return Some((nanos as f64 / 1e9).to_string());
             }
-            Function::Compare => {
+            SeriesFunction::Compare => {
                 let side = if span.status == 2 { "selection" } else { "baseline" };
                 return Some(format!("{side} {}", world.service_name(span.resource)));
             }
             _ => {}
         }
         let value = match self.by? {
-            Field::Resource(key) => find(resource, key),
-            Field::Span(key) => span.attribute(key),
+            OracleField::Resource(key) => find(resource, key),
+            OracleField::Span(key) => span.attribute(key),
             _ => None,
         };
         Some(match value {
-            Some(Value::Text(text)) => text.to_string(),
-            Some(Value::Int(number)) => number.to_string(),
+            Some(GeneratedValue::Text(text)) => text.to_string(),
+            Some(GeneratedValue::Int(number)) => number.to_string(),
             _ => "nil".to_owned(),
         })
     }
 
-    fn add(&self, world: &World, trace: &TraceData<'_>, known: &mut Known) {
+    fn add(
+        &self,
+        world: &ServiceTopology,
+        trace: &GeneratedTrace<'_>,
+        known: &mut ExpectedDurations,
+    ) {
         let trace_duration = trace.end() - trace.start();
         for span in &trace.spans {
-            if self.filter.matches(Subject { world, trace, trace_duration, span })
-                && let Some(series) = self.series_of(world, span)
+            if self.filter.matches(SpanInContext { world, trace, trace_duration, span })
+                && let Some(series) = self.series_key(world, span)
             {
                 let seconds = known.entry(series).or_default();
                 let durations = seconds.entry(span.start.div_ceil(SECOND)).or_default();
@@ -128,14 +150,14 @@ impl SeriesClass {
 
 /// What the spans of `waves` come to, for each of the classes.
 pub fn known_series(
-    world: &World,
+    world: &ServiceTopology,
     data_set: &DataSet,
     classes: &[SeriesClass],
     waves: Range<u64>,
-) -> Vec<Known> {
-    let mut known = vec![Known::new(); classes.len()];
+) -> Vec<ExpectedDurations> {
+    let mut known = vec![ExpectedDurations::new(); classes.len()];
     for number in waves {
-        for trace in &Wave::new(world, data_set, number).traces {
+        for trace in &TraceWave::new(world, data_set, number).traces {
             for (class, known) in classes.iter().zip(&mut known) {
                 class.add(world, trace, known);
             }

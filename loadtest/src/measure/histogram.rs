@@ -3,15 +3,12 @@
 
 use std::time::Duration;
 
+use clew_model::log_buckets::{integer_bounds, integer_bucket};
 use serde::Serialize;
-
-/// Each power of two is cut into so many buckets.
-const STEPS: u64 = 64;
-const STEP_BITS: u32 = STEPS.trailing_zeros();
 
 /// Counts of durations.
 #[derive(Debug, Clone, Default)]
-pub struct Histogram {
+pub struct LatencyHistogram {
     counts: Vec<u64>,
     count: u64,
     sum_nanos: u128,
@@ -20,7 +17,7 @@ pub struct Histogram {
 
 /// A histogram in a few numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Default, Serialize)]
-pub struct Summary {
+pub struct LatencySummary {
     /// How many durations.
     pub count: u64,
     /// Mean, in milliseconds.
@@ -37,11 +34,11 @@ pub struct Summary {
     pub max_ms: f64,
 }
 
-impl Histogram {
+impl LatencyHistogram {
     /// Counts one duration.
     pub fn record(&mut self, duration: Duration) {
         let nanos = u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
-        let bucket = bucket(nanos);
+        let bucket = usize::from(integer_bucket(nanos));
         if self.counts.len() <= bucket {
             self.counts.resize(bucket + 1, 0);
         }
@@ -65,20 +62,20 @@ impl Histogram {
     pub fn quantile(&self, fraction: f64) -> Duration {
         let wanted = ((self.count as f64 * fraction).ceil() as u64).clamp(1, self.count.max(1));
         let mut seen = 0;
-        for (bucket, count) in self.counts.iter().enumerate() {
+        for (bucket, count) in (0..).zip(&self.counts) {
             seen += count;
             if seen >= wanted {
-                return Duration::from_nanos(upper_bound(bucket).min(self.max_nanos));
+                return Duration::from_nanos(integer_bounds(bucket).1.min(self.max_nanos));
             }
         }
         Duration::ZERO
     }
 
     /// The histogram in a few numbers.
-    pub fn summary(&self) -> Summary {
+    pub fn summary(&self) -> LatencySummary {
         let at = |fraction| millis(self.quantile(fraction));
         let mean = self.sum_nanos as f64 / self.count.max(1) as f64;
-        Summary {
+        LatencySummary {
             count: self.count,
             mean_ms: mean / 1e6,
             p50_ms: at(0.5),
@@ -94,50 +91,13 @@ fn millis(duration: Duration) -> f64 {
     duration.as_secs_f64() * 1e3
 }
 
-#[allow(clippy::cast_possible_truncation, reason = "there are under 4,000 buckets")]
-fn bucket(nanos: u64) -> usize {
-    if nanos < STEPS {
-        return nanos as usize;
-    }
-    let shift = nanos.ilog2() - STEP_BITS;
-    (u64::from(shift) * STEPS + (nanos >> shift)) as usize
-}
-
-/// The largest value that falls into `bucket`.
-fn upper_bound(bucket: usize) -> u64 {
-    let bucket = bucket as u64;
-    if bucket < STEPS {
-        return bucket;
-    }
-    let shift = bucket / STEPS - 1;
-    let first = (bucket - shift * STEPS) << shift;
-    first + ((1 << shift) - 1)
-}
-
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
-
     use super::*;
-
-    proptest! {
-        #[test]
-        fn a_value_is_at_most_two_percent_below_its_bucket(nanos: u64) {
-            let bound = upper_bound(bucket(nanos));
-            prop_assert!(bound >= nanos);
-            prop_assert!(bound - nanos <= nanos / STEPS + 1);
-            prop_assert!(bucket(bound) == bucket(nanos));
-        }
-
-        #[test]
-        fn larger_values_have_later_buckets(a: u64, b: u64) {
-            prop_assert!(a > b || bucket(a) <= bucket(b));
-        }
-    }
 
     #[test]
     fn quantiles_of_a_thousand() {
-        let mut histogram = Histogram::default();
+        let mut histogram = LatencyHistogram::default();
         for millis in 1..=1000 {
             histogram.record(Duration::from_millis(millis));
         }
@@ -148,6 +108,6 @@ mod tests {
         {
             assert!((found / wanted - 1.0).abs() < 0.02, "{found} instead of {wanted}");
         }
-        assert_eq!(Histogram::default().summary(), Summary::default());
+        assert_eq!(LatencyHistogram::default().summary(), LatencySummary::default());
     }
 }

@@ -6,20 +6,20 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use crate::error::Error;
+use crate::error::LoadtestError;
 
 /// Clock ticks per second in `/proc/PID/stat`; fixed at 100 in Linux's interface to programs.
 const TICKS_PER_SECOND: u64 = 100;
 
 /// A process that is watched. Clones watch the same one.
 #[derive(Debug, Clone)]
-pub struct Process {
+pub struct ProcessMonitor {
     pid: Arc<AtomicU32>,
 }
 
 /// What a process has used so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Usage {
+pub struct ResourceUsage {
     /// Processor time in user and kernel mode, of all its threads; steps of 10 ms.
     pub cpu: Duration,
     /// Memory in use, in bytes.
@@ -28,10 +28,10 @@ pub struct Usage {
     pub peak_rss_bytes: u64,
 }
 
-impl Process {
+impl ProcessMonitor {
     /// The process `pid` of this machine.
-    pub fn new(pid: u32) -> Process {
-        Process { pid: Arc::new(AtomicU32::new(pid)) }
+    pub fn new(pid: u32) -> ProcessMonitor {
+        ProcessMonitor { pid: Arc::new(AtomicU32::new(pid)) }
     }
 
     /// Watches `pid` from now on, which took the place of the one before.
@@ -46,11 +46,11 @@ impl Process {
     /// What it has used so far.
     ///
     /// # Errors
-    /// [`Error::File`] when there is no such process or `/proc` is not Linux's.
-    pub fn usage(&self) -> Result<Usage, Error> {
+    /// [`LoadtestError::File`] when there is no such process or `/proc` is not Linux's.
+    pub fn usage(&self) -> Result<ResourceUsage, LoadtestError> {
         let folder = self.folder();
         let (stat, status) = (read(&folder.join("stat"))?, read(&folder.join("status"))?);
-        let broken = || Error::File {
+        let broken = || LoadtestError::File {
             path: folder.display().to_string(),
             reason: "unexpected format".to_owned(),
         };
@@ -58,18 +58,18 @@ impl Process {
         // A process that is ending has no memory left.
         let rss_bytes = parse_status(&status, "VmRSS:").unwrap_or(0);
         let peak_rss_bytes = parse_status(&status, "VmHWM:").unwrap_or(0);
-        Ok(Usage { cpu, rss_bytes, peak_rss_bytes })
+        Ok(ResourceUsage { cpu, rss_bytes, peak_rss_bytes })
     }
 
     /// How many bytes it has read so far, from files and sockets, cached by the system or not.
     ///
     /// # Errors
-    /// [`Error::File`] as for [`Process::usage`].
-    pub fn read_bytes(&self) -> Result<u64, Error> {
+    /// [`LoadtestError::File`] as for [`ProcessMonitor::usage`].
+    pub fn read_bytes(&self) -> Result<u64, LoadtestError> {
         let path = self.folder().join("io");
         let text = read(&path)?;
         let read = text.lines().find_map(|line| line.strip_prefix("rchar:")?.trim().parse().ok());
-        read.ok_or_else(|| Error::File {
+        read.ok_or_else(|| LoadtestError::File {
             path: path.display().to_string(),
             reason: "unexpected format".to_owned(),
         })
@@ -78,8 +78,8 @@ impl Process {
     /// Processor time of the threads that are alive, added up by name.
     ///
     /// # Errors
-    /// [`Error::File`] as for [`Process::usage`].
-    pub fn threads(&self) -> Result<BTreeMap<String, Duration>, Error> {
+    /// [`LoadtestError::File`] as for [`ProcessMonitor::usage`].
+    pub fn threads(&self) -> Result<BTreeMap<String, Duration>, LoadtestError> {
         let folder = self.folder().join("task");
         let threads = std::fs::read_dir(&folder).map_err(|error| broken(&folder, &error))?;
         let mut found = BTreeMap::new();
@@ -94,12 +94,12 @@ impl Process {
     }
 }
 
-fn read(path: &Path) -> Result<String, Error> {
+fn read(path: &Path) -> Result<String, LoadtestError> {
     std::fs::read_to_string(path).map_err(|error| broken(path, &error))
 }
 
-fn broken(path: &Path, error: &std::io::Error) -> Error {
-    Error::File { path: path.display().to_string(), reason: error.to_string() }
+fn broken(path: &Path, error: &std::io::Error) -> LoadtestError {
+    LoadtestError::File { path: path.display().to_string(), reason: error.to_string() }
 }
 
 /// The name of a thread or program from its `stat`.
@@ -143,12 +143,12 @@ mod tests {
 
     #[test]
     fn a_process_that_is_none_is_an_error() {
-        assert!(Process::new(u32::MAX).usage().is_err());
+        assert!(ProcessMonitor::new(u32::MAX).usage().is_err());
     }
 
     #[test]
     fn threads_have_names() {
-        let threads = Process::new(std::process::id()).threads().unwrap();
+        let threads = ProcessMonitor::new(std::process::id()).threads().unwrap();
         assert!(threads.keys().any(|name| name.starts_with("measure::")), "{threads:?}");
     }
 }

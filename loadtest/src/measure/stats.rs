@@ -6,8 +6,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde::Serialize;
 
-use super::histogram::{Histogram, Summary};
-use super::process::Usage;
+use super::histogram::{LatencyHistogram, LatencySummary};
+use super::process::ResourceUsage;
 
 /// How many different error messages are kept.
 const MESSAGES_MAX: usize = 20;
@@ -28,7 +28,7 @@ pub enum ReadKind {
 
 /// Counts since the start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-pub struct Totals {
+pub struct RunTotals {
     /// Spans in requests that were acknowledged.
     pub spans_acked: u64,
     /// Bytes of these requests, before compression.
@@ -58,7 +58,7 @@ pub struct Totals {
 
 /// One interval of the run.
 #[derive(Debug, Clone, Copy, Serialize)]
-pub struct Point {
+pub struct IntervalStats {
     /// End of the interval, in seconds since the start.
     pub at_seconds: f64,
     /// Spans acknowledged, per second.
@@ -66,11 +66,11 @@ pub struct Point {
     /// Attempts that were repeated, in the interval.
     pub retried: u64,
     /// Latency of acknowledgements.
-    pub ack: Summary,
+    pub ack: LatencySummary,
     /// Latency of reads of all kinds.
-    pub read: Summary,
+    pub read: LatencySummary,
     /// From an ack to the first read that finds the span.
-    pub found: Summary,
+    pub found: LatencySummary,
     /// Processor use of the server, in cores.
     pub cpu_cores: Option<f64>,
     /// Memory of the server, in bytes.
@@ -79,33 +79,33 @@ pub struct Point {
 
 /// The shared measurements of a run.
 #[derive(Debug, Default)]
-pub struct Stats(Mutex<Inner>);
+pub struct RunStats(Mutex<RunStatsInner>);
 
 #[derive(Debug, Default)]
-struct Inner {
-    totals: Totals,
-    ack: Histogram,
-    lag: Histogram,
-    reads: BTreeMap<ReadKind, Histogram>,
+struct RunStatsInner {
+    totals: RunTotals,
+    ack: LatencyHistogram,
+    lag: LatencyHistogram,
+    reads: BTreeMap<ReadKind, LatencyHistogram>,
     messages: BTreeMap<String, u64>,
-    interval: Interval,
-    points: Vec<Point>,
+    interval: OpenInterval,
+    points: Vec<IntervalStats>,
 }
 
 #[derive(Debug, Default)]
-struct Interval {
+struct OpenInterval {
     start: Duration,
     spans: u64,
     retried: u64,
-    ack: Histogram,
-    read: Histogram,
-    found: Histogram,
-    usage: Option<Usage>,
+    ack: LatencyHistogram,
+    read: LatencyHistogram,
+    found: LatencyHistogram,
+    usage: Option<ResourceUsage>,
 }
 
-impl Stats {
+impl RunStats {
     /// A request was acknowledged `latency` after it was sent, and sent `lag` after it was due.
-    pub fn acked(&self, spans: u64, bytes: u64, latency: Duration, lag: Duration) {
+    pub fn record_acked(&self, spans: u64, bytes: u64, latency: Duration, lag: Duration) {
         let inner = &mut *self.0.lock();
         inner.totals.spans_acked += spans;
         inner.totals.bytes_acked += bytes;
@@ -121,18 +121,18 @@ impl Stats {
         let inner = &mut *self.0.lock();
         inner.totals.attempts_put_off += 1;
         inner.totals.attempts_hinted += u64::from(hinted);
-        inner.note(reason);
+        inner.record_message(reason);
     }
 
     /// An attempt had no answer, at all or in time.
-    pub fn unanswered(&self, reason: &str) {
+    pub fn record_unanswered(&self, reason: &str) {
         let inner = &mut *self.0.lock();
         inner.totals.attempts_unanswered += 1;
-        inner.note(reason);
+        inner.record_message(reason);
     }
 
     /// An attempt is repeated.
-    pub fn retried(&self) {
+    pub fn record_retried(&self) {
         let inner = &mut *self.0.lock();
         inner.totals.attempts_retried += 1;
         inner.interval.retried += 1;
@@ -147,15 +147,15 @@ impl Stats {
     pub fn unknown(&self, reason: &str) {
         let inner = &mut *self.0.lock();
         inner.totals.requests_unknown += 1;
-        inner.note(reason);
+        inner.record_message(reason);
     }
 
     /// The server took a request and rejected some of its spans.
-    pub fn rejected(&self, spans: u64, reason: &str) {
+    pub fn record_rejected(&self, spans: u64, reason: &str) {
         let inner = &mut *self.0.lock();
         inner.totals.spans_rejected += spans;
         inner.totals.requests_unknown += 1;
-        inner.note(reason);
+        inner.record_message(reason);
     }
 
     /// A read was answered.
@@ -171,7 +171,7 @@ impl Stats {
     pub fn read_failed(&self, reason: &str) {
         let inner = &mut *self.0.lock();
         inner.totals.reads_failed += 1;
-        inner.note(reason);
+        inner.record_message(reason);
     }
 
     /// A span was found later than it should be, or not at all.
@@ -179,7 +179,7 @@ impl Stats {
         let inner = &mut *self.0.lock();
         if never {
             inner.totals.never_found += 1;
-            inner.note(what);
+            inner.record_message(what);
         } else {
             inner.totals.found_late += 1;
         }
@@ -191,7 +191,7 @@ impl Stats {
     }
 
     /// Ends an interval at `now` and returns it.
-    pub fn tick(&self, now: Duration, usage: Option<Usage>) -> Point {
+    pub fn tick(&self, now: Duration, usage: Option<ResourceUsage>) -> IntervalStats {
         let inner = &mut *self.0.lock();
         let last = std::mem::take(&mut inner.interval);
         inner.interval.start = now;
@@ -200,7 +200,7 @@ impl Stats {
         let cpu_cores = usage
             .zip(last.usage)
             .map(|(new, old)| new.cpu.saturating_sub(old.cpu).as_secs_f64() / seconds);
-        let point = Point {
+        let point = IntervalStats {
             at_seconds: now.as_secs_f64(),
             spans_per_second: last.spans as f64 / seconds,
             retried: last.retried,
@@ -215,32 +215,32 @@ impl Stats {
     }
 
     /// Forgets the interval so far: the start of a run.
-    pub fn start(&self, now: Duration, usage: Option<Usage>) {
-        self.0.lock().interval = Interval { start: now, usage, ..Interval::default() };
+    pub fn start(&self, now: Duration, usage: Option<ResourceUsage>) {
+        self.0.lock().interval = OpenInterval { start: now, usage, ..OpenInterval::default() };
     }
 
     /// Counts since the start.
-    pub fn totals(&self) -> Totals {
+    pub fn totals(&self) -> RunTotals {
         self.0.lock().totals
     }
 
     /// Latency of acknowledgements.
-    pub fn ack_summary(&self) -> Summary {
+    pub fn ack_summary(&self) -> LatencySummary {
         self.0.lock().ack.summary()
     }
 
     /// How much later than due requests were sent.
-    pub fn lag_summary(&self) -> Summary {
+    pub fn lag_summary(&self) -> LatencySummary {
         self.0.lock().lag.summary()
     }
 
     /// Latencies of reads by kind.
-    pub fn read_summaries(&self) -> BTreeMap<ReadKind, Summary> {
+    pub fn read_summaries(&self) -> BTreeMap<ReadKind, LatencySummary> {
         self.0.lock().reads.iter().map(|(kind, latency)| (*kind, latency.summary())).collect()
     }
 
     /// The intervals so far.
-    pub fn points(&self) -> Vec<Point> {
+    pub fn points(&self) -> Vec<IntervalStats> {
         self.0.lock().points.clone()
     }
 
@@ -250,8 +250,8 @@ impl Stats {
     }
 }
 
-impl Inner {
-    fn note(&mut self, message: &str) {
+impl RunStatsInner {
+    fn record_message(&mut self, message: &str) {
         let mut key = without_numbers(message);
         if self.messages.len() >= MESSAGES_MAX && !self.messages.contains_key(&key) {
             "others".clone_into(&mut key);
@@ -283,14 +283,18 @@ mod tests {
 
     #[test]
     fn an_interval_holds_what_happened_since_the_last() {
-        let stats = Stats::default();
+        let stats = RunStats::default();
         let usage = |seconds| {
-            Some(Usage { cpu: Duration::from_secs(seconds), rss_bytes: 5, peak_rss_bytes: 5 })
+            Some(ResourceUsage {
+                cpu: Duration::from_secs(seconds),
+                rss_bytes: 5,
+                peak_rss_bytes: 5,
+            })
         };
         stats.start(Duration::ZERO, usage(10));
-        stats.acked(100, 5000, Duration::from_millis(3), Duration::ZERO);
+        stats.record_acked(100, 5000, Duration::from_millis(3), Duration::ZERO);
         stats.put_off(true, "busy");
-        stats.retried();
+        stats.record_retried();
         stats.read(ReadKind::Search, Duration::from_millis(2));
         stats.read(ReadKind::FoundBySearch, Duration::from_millis(5));
         let first = stats.tick(Duration::from_secs(2), usage(13));
@@ -306,7 +310,7 @@ mod tests {
 
     #[test]
     fn messages_are_bounded() {
-        let stats = Stats::default();
+        let stats = RunStats::default();
         for number in 0..100 {
             stats.unknown(&"x".repeat(number));
         }
@@ -318,10 +322,10 @@ mod tests {
 
     #[test]
     fn messages_that_differ_in_numbers_count_together() {
-        let stats = Stats::default();
+        let stats = RunStats::default();
         stats.put_off(true, "queue of shard 3 holds 33554100 bytes, HTTP 429");
         stats.put_off(true, "queue of shard 11 holds 33554417 bytes, HTTP 429");
-        stats.unanswered("queue of shard 11 holds 33554417 bytes, HTTP 503");
+        stats.record_unanswered("queue of shard 11 holds 33554417 bytes, HTTP 503");
         let messages = stats.messages();
         assert_eq!(messages["queue of shard # holds # bytes, HTTP 429"], 2);
         assert_eq!(messages.len(), 2);

@@ -2,9 +2,9 @@
 
 use std::fmt::Write;
 
-use super::plot::{Line, figure};
-use super::{Report, read_name, to_text};
-use crate::measure::{Point, Summary};
+use super::plot::{PlotLine, figure};
+use super::{LoadtestReport, read_name, to_text};
+use crate::measure::{IntervalStats, LatencySummary};
 
 const STYLE: &str = "
 :root { color-scheme: light dark; --line: #8884; }
@@ -19,12 +19,12 @@ svg { width: 100%; font: 11px system-ui, sans-serif } svg text { fill: currentCo
 .bad { color: #c22 }";
 
 /// The report as a page.
-pub fn to_html(report: &Report) -> String {
+pub fn to_html(report: &LoadtestReport) -> String {
     let mut out = format!(
         "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><title>Clew load test</title>\
          <meta name=\"viewport\" content=\"width=device-width\"><style>{STYLE}</style>\
          <h1>Load test of {}</h1>",
-        escaped(&report.server)
+        escape_html(&report.server)
     );
     // Writing to a string does not fail.
     let data_set = &report.data_set;
@@ -44,12 +44,12 @@ pub fn to_html(report: &Report) -> String {
     put_latencies(&mut out, report);
     put_plots(&mut out, &report.points);
     put_queries(&mut out, report);
-    let _ = write!(out, "<h2>In full</h2><pre>{}</pre></html>", escaped(&to_text(report)));
+    let _ = write!(out, "<h2>In full</h2><pre>{}</pre></html>", escape_html(&to_text(report)));
     out
 }
 
-fn put_latencies(out: &mut String, report: &Report) {
-    let mut rows: Vec<(&str, Summary)> = Vec::new();
+fn put_latencies(out: &mut String, report: &LoadtestReport) {
+    let mut rows: Vec<(&str, LatencySummary)> = Vec::new();
     if let Some(sending) = &report.sending {
         rows.push(("request to ack", sending.ack));
     }
@@ -62,7 +62,7 @@ fn put_latencies(out: &mut String, report: &Report) {
          <th>max</tr>",
     );
     for (name, summary) in rows {
-        let Summary { count, p50_ms, p90_ms, p99_ms, p999_ms, max_ms, .. } = summary;
+        let LatencySummary { count, p50_ms, p90_ms, p99_ms, p999_ms, max_ms, .. } = summary;
         let _ = write!(
             out,
             "<tr><td>{name}<td>{count}<td>{p50_ms:.2}<td>{p90_ms:.2}<td>{p99_ms:.2}\
@@ -72,11 +72,11 @@ fn put_latencies(out: &mut String, report: &Report) {
     out.push_str("</table>");
 }
 
-fn put_plots(out: &mut String, points: &[Point]) {
+fn put_plots(out: &mut String, points: &[IntervalStats]) {
     if points.len() < 2 {
         return;
     }
-    let line = |name, value: fn(&Point) -> Option<f64>| Line {
+    let line = |name, value: fn(&IntervalStats) -> Option<f64>| PlotLine {
         name,
         points: points.iter().filter_map(|p| Some((p.at_seconds, value(p)?))).collect(),
     };
@@ -115,7 +115,7 @@ fn put_plots(out: &mut String, points: &[Point]) {
     }
 }
 
-fn put_queries(out: &mut String, report: &Report) {
+fn put_queries(out: &mut String, report: &LoadtestReport) {
     if report.queries.is_empty() {
         return;
     }
@@ -129,8 +129,8 @@ fn put_queries(out: &mut String, report: &Report) {
         let _ = write!(
             out,
             "<tr title=\"{}\"><td>{}<td>{}<td>{}<td>{:.2}<td>{:.2}<td>{cpu}<td>{}</tr>",
-            escaped(&cost.example),
-            escaped(&cost.class),
+            escape_html(&cost.example),
+            escape_html(&cost.class),
             cost.results,
             latency.count,
             latency.p50_ms,
@@ -141,7 +141,7 @@ fn put_queries(out: &mut String, report: &Report) {
     out.push_str("</table>");
 }
 
-fn escaped(text: &str) -> String {
+fn escape_html(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
         match c {
@@ -159,17 +159,17 @@ fn escaped(text: &str) -> String {
 mod tests {
 
     use super::*;
-    use crate::check::Findings;
+    use crate::check::Mismatches;
     use crate::workload::tests::data_set;
 
-    fn point(at_seconds: f64) -> Point {
-        Point {
+    fn point(at_seconds: f64) -> IntervalStats {
+        IntervalStats {
             at_seconds,
             spans_per_second: 10.0,
             retried: 1,
-            ack: Summary { count: 1, p50_ms: 2.0, ..Summary::default() },
-            read: Summary { count: 1, p50_ms: 3.0, ..Summary::default() },
-            found: Summary { count: 1, p50_ms: 4.0, ..Summary::default() },
+            ack: LatencySummary { count: 1, p50_ms: 2.0, ..LatencySummary::default() },
+            read: LatencySummary { count: 1, p50_ms: 3.0, ..LatencySummary::default() },
+            found: LatencySummary { count: 1, p50_ms: 4.0, ..LatencySummary::default() },
             cpu_cores: Some(1.0),
             rss_bytes: Some(1 << 20),
         }
@@ -177,21 +177,21 @@ mod tests {
 
     #[test]
     fn the_page_escapes_and_stands_alone() {
-        let mut findings = Findings::default();
-        findings.note("search", "{ a < 1 && b }", vec!["<script>".to_owned()]);
-        let report = Report {
-            queries: vec![crate::queries::Cost {
+        let mut findings = Mismatches::default();
+        findings.record("search", "{ a < 1 && b }", vec!["<script>".to_owned()]);
+        let report = LoadtestReport {
+            queries: vec![crate::queries::QueryClassCost {
                 class: "x".to_owned(),
                 example: "{ a < 1 }".to_owned(),
                 results: 1,
-                latency: Summary::default(),
+                latency: LatencySummary::default(),
                 cpu_ms: None,
                 read_bytes: None,
                 wrong: 1,
             }],
             findings,
             points: vec![point(1.0), point(2.0)],
-            ..Report::about("http://a\"<b>", &data_set(10))
+            ..LoadtestReport::about("http://a\"<b>", &data_set(10))
         };
         let page = to_html(&report);
         assert!(!page.contains("<script>") && !page.contains("http://a\"<b>"));

@@ -13,7 +13,7 @@ const BOTTOM: f64 = 28.0;
 const LINES: f64 = 5.0;
 
 /// One line of a plot.
-pub(super) struct Line {
+pub(super) struct PlotLine {
     /// Its name in the legend.
     pub(super) name: &'static str,
     /// Its points by ascending x.
@@ -21,7 +21,7 @@ pub(super) struct Line {
 }
 
 /// A figure with a title, a legend and a plot from zero.
-pub(super) fn figure(title: &str, x_unit: &str, y_unit: &str, lines: &[Line]) -> String {
+pub(super) fn figure(title: &str, x_unit: &str, y_unit: &str, lines: &[PlotLine]) -> String {
     let points = || lines.iter().flat_map(|line| &line.points);
     let x_max = points().map(|point| point.0).fold(0.0, f64::max);
     let y_max = points().map(|point| point.1).fold(0.0, f64::max);
@@ -117,7 +117,7 @@ mod tests {
     #[test]
     fn points_lie_inside_the_plot() {
         let points = vec![(0.0, 0.0), (10.0, 123.0), (20.0, 7.0)];
-        let svg = figure("t", "s", "ms", &[Line { name: "a", points }]);
+        let svg = figure("t", "s", "ms", &[PlotLine { name: "a", points }]);
         let line = svg.split("points=\"").nth(1).unwrap().split('"').next().unwrap();
         for point in line.split(' ') {
             let (x, y) = point.split_once(',').unwrap();

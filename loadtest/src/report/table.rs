@@ -2,15 +2,15 @@
 
 use std::fmt::Write;
 
-use super::{Report, Sending, read_name};
-use crate::check::Findings;
-use crate::measure::Summary;
-use crate::overload::Overload;
-use crate::queries::Cost;
-use crate::soak::Crash;
-use crate::verify::Verified;
+use super::{LoadtestReport, SendReport, read_name};
+use crate::check::Mismatches;
+use crate::measure::LatencySummary;
+use crate::overload::OverloadReport;
+use crate::queries::QueryClassCost;
+use crate::soak::CrashReport;
+use crate::verify::VerifyReport;
 
-pub fn to_text(report: &Report) -> String {
+pub fn to_text(report: &LoadtestReport) -> String {
     let mut out = String::new();
     if let Some(sending) = &report.sending {
         put_sending(&mut out, sending);
@@ -27,7 +27,7 @@ pub fn to_text(report: &Report) -> String {
             line(&mut out, &format!("{count:>8} x {message}"));
         }
     }
-    for Crash { at_seconds, away_seconds, unanswered_seconds } in &report.crashes {
+    for CrashReport { at_seconds, away_seconds, unanswered_seconds } in &report.crashes {
         line(
             &mut out,
             &format!(
@@ -57,7 +57,7 @@ fn line(out: &mut String, text: &str) {
     out.push('\n');
 }
 
-fn put_sending(out: &mut String, sending: &Sending) {
+fn put_sending(out: &mut String, sending: &SendReport) {
     let totals = &sending.totals;
     let mut row = |name: &str, value: String| line(out, &format!("{name:<34}{value:>18}"));
     row("seconds", format!("{:.1}", sending.seconds));
@@ -86,9 +86,9 @@ fn put_sending(out: &mut String, sending: &Sending) {
     line(out, "");
 }
 
-fn put_overload(out: &mut String, overload: &Overload) {
+fn put_overload(out: &mut String, overload: &OverloadReport) {
     let mut row = |name: &str, value: String| line(out, &format!("{name:<34}{value:>18}"));
-    let Overload { sustained, offered, taken, refused, hinted, unanswered, .. } = overload;
+    let OverloadReport { sustained, offered, taken, refused, hinted, unanswered, .. } = overload;
     row("spans per second sustained", format!("{sustained:.0}"));
     row("spans per second offered", format!("{offered:.0}"));
     let share = taken / sustained.max(1e-9) * 100.0;
@@ -116,15 +116,15 @@ fn latency_head() -> String {
     )
 }
 
-fn latency_row(name: &str, summary: &Summary) -> String {
-    let Summary { count, mean_ms, p50_ms, p90_ms, p99_ms, max_ms, .. } = summary;
+fn latency_row(name: &str, summary: &LatencySummary) -> String {
+    let LatencySummary { count, mean_ms, p50_ms, p90_ms, p99_ms, max_ms, .. } = summary;
     format!(
         "{name:<26}{count:>9}{mean_ms:>10.2}{p50_ms:>10.2}{p90_ms:>10.2}{p99_ms:>10.2}\
          {max_ms:>10.2}"
     )
 }
 
-fn put_verified(out: &mut String, verified: &Verified) {
+fn put_verified(out: &mut String, verified: &VerifyReport) {
     let searches: u64 = verified.searches.values().sum();
     line(
         out,
@@ -142,7 +142,7 @@ fn put_verified(out: &mut String, verified: &Verified) {
     put_findings(out, &verified.findings);
 }
 
-pub(crate) fn put_findings(out: &mut String, findings: &Findings) {
+pub(crate) fn put_findings(out: &mut String, findings: &Mismatches) {
     if findings.total() == 0 {
         line(out, "every response was right");
     }
@@ -158,7 +158,7 @@ pub(crate) fn put_findings(out: &mut String, findings: &Findings) {
     line(out, "");
 }
 
-fn put_queries(out: &mut String, queries: &[Cost]) {
+fn put_queries(out: &mut String, queries: &[QueryClassCost]) {
     let mut head = String::new();
     // Writing to a string does not fail.
     let _ = write!(head, "{:<30}{:>9}{:>9}", "query class", "results", "queries");

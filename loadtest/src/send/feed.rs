@@ -6,20 +6,20 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_model::{SpanId, TraceId};
-use clew_node::{Clock, Tasks};
+use clew_runtime::{Clock, TaskSpawner};
 use futures::StreamExt;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
-use super::pace::Pace;
-use crate::error::Error;
-use crate::ledger::Journal;
-use crate::target::Otlp;
-use crate::workload::{DataSet, Value, Wave, World};
+use super::pace::SendRate;
+use crate::error::LoadtestError;
+use crate::ledger::LedgerWriter;
+use crate::target::OtlpExporter;
+use crate::workload::{DataSet, GeneratedValue, ServiceTopology, TraceWave};
 
 /// When sending ends, apart from the end of the data set. Waves are always sent whole.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Extent {
+pub enum SendLimit {
     /// With the data set.
     Traces,
     /// After the wave that reaches so many spans.
@@ -30,7 +30,7 @@ pub enum Extent {
 
 /// A request ready to be sent.
 #[derive(Debug, Clone)]
-pub struct Batch {
+pub struct ExportBatch {
     pub wave: u64,
     /// Its position in the wave.
     pub request: u32,
@@ -41,14 +41,14 @@ pub struct Batch {
     pub bytes: u64,
     pub body: Bytes,
     /// One of its spans, to look for once it is acknowledged.
-    pub sample: Option<Sample>,
+    pub sample: Option<ProbeSpan>,
     /// When it should be sent, since the start; none for at once.
     pub due: Option<Duration>,
 }
 
 /// A span that can be looked for.
 #[derive(Debug, Clone)]
-pub struct Sample {
+pub struct ProbeSpan {
     pub trace: TraceId,
     /// Itself.
     pub span: SpanId,
@@ -57,28 +57,28 @@ pub struct Sample {
 }
 
 /// The requests of one wave.
-pub(super) struct MadeWave {
+pub(super) struct EncodedWave {
     number: u64,
-    batches: Vec<Batch>,
+    batches: Vec<ExportBatch>,
 }
 
 /// What makes waves.
-pub(super) struct Feed {
-    pub(super) world: Arc<World>,
+pub(super) struct WaveGenerator {
+    pub(super) world: Arc<ServiceTopology>,
     pub(super) data_set: Arc<DataSet>,
-    pub(super) otlp: Arc<Otlp>,
-    pub(super) journal: Arc<Mutex<Journal>>,
-    pub(super) tasks: Tasks,
+    pub(super) otlp: Arc<OtlpExporter>,
+    pub(super) journal: Arc<Mutex<LedgerWriter>>,
+    pub(super) tasks: TaskSpawner,
     pub(super) clock: Clock,
-    pub(super) pace: Pace,
-    pub(super) extent: Extent,
+    pub(super) pace: SendRate,
+    pub(super) extent: SendLimit,
     /// How many waves are made at the same time.
     pub(super) makers: usize,
 }
 
-impl Feed {
+impl WaveGenerator {
     /// Makes every wave, keeps them in memory. Only for a data set of known length.
-    pub(super) async fn make_all(&self) -> Result<Vec<MadeWave>, Error> {
+    pub(super) async fn make_all(&self) -> Result<Vec<EncodedWave>, LoadtestError> {
         let mut waves = Vec::new();
         let mut spans = 0;
         let mut made = std::pin::pin!(self.make());
@@ -86,7 +86,7 @@ impl Feed {
             let wave = wave?;
             spans += wave.batches.iter().map(|batch| batch.spans).sum::<u64>();
             waves.push(wave);
-            if matches!(self.extent, Extent::Spans(wanted) if spans >= wanted) {
+            if matches!(self.extent, SendLimit::Spans(wanted) if spans >= wanted) {
                 break;
             }
         }
@@ -94,7 +94,7 @@ impl Feed {
     }
 
     /// Waves in order, made a few ahead.
-    fn make(&self) -> impl futures::Stream<Item = Result<MadeWave, Error>> {
+    fn make(&self) -> impl futures::Stream<Item = Result<EncodedWave, LoadtestError>> {
         let makers = self.makers.max(1);
         futures::stream::iter(0..self.data_set.waves())
             .map(move |number| {
@@ -113,11 +113,11 @@ impl Feed {
     /// clock at which the schedule begins.
     pub(super) async fn run(
         &self,
-        made: Option<Vec<MadeWave>>,
+        made: Option<Vec<EncodedWave>>,
         start: Duration,
-        out: mpsc::Sender<Batch>,
+        out: mpsc::Sender<ExportBatch>,
         stopped: impl Fn() -> bool,
-    ) -> Result<(), Error> {
+    ) -> Result<(), LoadtestError> {
         let mut spans = 0;
         let waves = match made {
             Some(waves) => futures::stream::iter(waves.into_iter().map(Ok)).left_stream(),
@@ -142,9 +142,9 @@ impl Feed {
 
     fn reached(&self, spans: u64, start: Duration) -> bool {
         match self.extent {
-            Extent::Traces => false,
-            Extent::Spans(wanted) => spans >= wanted,
-            Extent::Time(wanted) => {
+            SendLimit::Traces => false,
+            SendLimit::Spans(wanted) => spans >= wanted,
+            SendLimit::Time(wanted) => {
                 let is_due_later = self.pace.due(spans).is_some_and(|due| due >= wanted);
                 is_due_later || self.clock.monotonic().saturating_sub(start) >= wanted
             }
@@ -152,15 +152,20 @@ impl Feed {
     }
 }
 
-fn make_wave(world: &World, data_set: &DataSet, otlp: &Otlp, number: u64) -> MadeWave {
-    let wave = Wave::new(world, data_set, number);
+fn make_wave(
+    world: &ServiceTopology,
+    data_set: &DataSet,
+    otlp: &OtlpExporter,
+    number: u64,
+) -> EncodedWave {
+    let wave = TraceWave::new(world, data_set, number);
     let batches = (0..wave.requests.len())
         .map(|at| {
             let body = wave.encode_request(world, at);
-            Batch {
+            ExportBatch {
                 wave: number,
                 request: u32::try_from(at).unwrap_or(u32::MAX),
-                tenant: data_set.tenant_of(number),
+                tenant: data_set.wave_tenant(number),
                 spans: wave.requests[at].len() as u64,
                 bytes: body.len() as u64,
                 body: otlp.prepare(body),
@@ -169,15 +174,15 @@ fn make_wave(world: &World, data_set: &DataSet, otlp: &Otlp, number: u64) -> Mad
             }
         })
         .collect();
-    MadeWave { number, batches }
+    EncodedWave { number, batches }
 }
 
 /// The first span of a request that has an id of its own to search for.
-fn sample(wave: &Wave<'_>, request: usize) -> Option<Sample> {
+fn sample(wave: &TraceWave<'_>, request: usize) -> Option<ProbeSpan> {
     wave.requests[request].iter().find_map(|&(trace, span)| {
         let span = &wave.traces[trace].spans[span];
-        let Value::Text(id) = span.attribute("request.id")? else { return None };
+        let GeneratedValue::Text(id) = span.attribute("request.id")? else { return None };
         let (trace, request_id) = (wave.traces[trace].id, id.to_string());
-        Some(Sample { trace, span: span.span_id, request_id })
+        Some(ProbeSpan { trace, span: span.span_id, request_id })
     })
 }

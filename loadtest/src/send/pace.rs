@@ -4,7 +4,7 @@ use std::time::Duration;
 
 /// How fast spans are sent.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Pace {
+pub enum SendRate {
     /// As fast as they are taken.
     FlatOut,
     /// At a rate, which is reached after a ramp.
@@ -15,10 +15,10 @@ pub enum Pace {
     },
 }
 
-impl Pace {
+impl SendRate {
     /// When the span after `spans` others is due, since the start; none for at once.
     pub fn due(self, spans: u64) -> Option<Duration> {
-        let Pace::Rate { spans_per_second, ramp } = self else { return None };
+        let SendRate::Rate { spans_per_second, ramp } = self else { return None };
         let (spans, ramp) = (spans as f64, ramp.as_secs_f64());
         // Within the ramp the count grows with the square of time.
         let in_ramp = spans_per_second * ramp / 2.0;
@@ -38,15 +38,15 @@ mod tests {
 
     #[test]
     fn a_rate_without_ramp_is_even() {
-        let pace = Pace::Rate { spans_per_second: 100.0, ramp: Duration::ZERO };
+        let pace = SendRate::Rate { spans_per_second: 100.0, ramp: Duration::ZERO };
         assert_eq!(pace.due(0), Some(Duration::ZERO));
         assert_eq!(pace.due(250), Some(Duration::from_millis(2500)));
-        assert_eq!(Pace::FlatOut.due(250), None);
+        assert_eq!(SendRate::FlatOut.due(250), None);
     }
 
     #[test]
     fn a_ramp_sends_half_as_much_while_it_lasts_and_joins_the_rate() {
-        let pace = Pace::Rate { spans_per_second: 100.0, ramp: Duration::from_secs(10) };
+        let pace = SendRate::Rate { spans_per_second: 100.0, ramp: Duration::from_secs(10) };
         assert_eq!(pace.due(500), Some(Duration::from_secs(10)));
         assert_eq!(pace.due(125), Some(Duration::from_secs(5)));
         assert_eq!(pace.due(600), Some(Duration::from_secs(11)));

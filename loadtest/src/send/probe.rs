@@ -6,14 +6,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use clew_node::{Clock, Tasks};
+use clew_runtime::{Clock, TaskSpawner};
 use http::StatusCode;
 use parking_lot::Mutex;
 
-use super::feed::{Batch, Sample};
+use super::feed::{ExportBatch, ProbeSpan};
 use crate::check::{holds_span, names_trace};
-use crate::measure::{ReadKind, Stats};
-use crate::target::{Seconds, Tempo};
+use crate::measure::{ReadKind, RunStats};
+use crate::target::{SecondsRange, TempoClient};
 
 /// How many reads may be under way.
 const IN_FLIGHT_MAX: usize = 256;
@@ -25,13 +25,13 @@ const PAUSE_MAX: Duration = Duration::from_millis(250);
 const LOOK_FOR: Duration = Duration::from_secs(30);
 
 /// The reads of a run.
-pub(super) struct Probes {
-    pub(super) tempo: Tempo,
-    pub(super) stats: Arc<Stats>,
+pub(super) struct ReadProbes {
+    pub(super) tempo: TempoClient,
+    pub(super) stats: Arc<RunStats>,
     pub(super) clock: Clock,
-    pub(super) tasks: Tasks,
+    pub(super) tasks: TaskSpawner,
     /// The time range of searches.
-    pub(super) range: Seconds,
+    pub(super) range: SecondsRange,
     /// A span found later than this after its ack is late.
     pub(super) found_within: Duration,
     /// Reads that wait for the next ack.
@@ -46,7 +46,7 @@ const SEARCHES: [&str; 3] = [
     "{ span.http.response.status_code >= 500 }",
 ];
 
-impl Probes {
+impl ReadProbes {
     /// Starts `rate` reads per second until `stopped` says so. Half of them look for the next
     /// acknowledged span.
     pub(super) async fn run(self: Arc<Self>, rate: f64, tenants: u64, stopped: impl Fn() -> bool) {
@@ -91,10 +91,11 @@ impl Probes {
     }
 
     /// A request was acknowledged at `acked` by the clock: look for it if that is wanted.
-    pub(super) fn offer(self: &Arc<Self>, batch: &Batch, acked: Duration) {
+    pub(super) fn offer(self: &Arc<Self>, batch: &ExportBatch, acked: Duration) {
         let Some(sample) = &batch.sample else { return };
         let Some(kind) = self.wanted.lock().pop_front() else { return };
-        let look = Self::look(Arc::clone(self), kind, batch.tenant, sample.clone(), acked);
+        let look =
+            Self::poll_until_found(Arc::clone(self), kind, batch.tenant, sample.clone(), acked);
         self.start(look);
     }
 
@@ -122,7 +123,13 @@ impl Probes {
     }
 
     /// Asks for a span until it is found.
-    async fn look(self: Arc<Self>, kind: ReadKind, tenant: u64, sample: Sample, acked: Duration) {
+    async fn poll_until_found(
+        self: Arc<Self>,
+        kind: ReadKind,
+        tenant: u64,
+        sample: ProbeSpan,
+        acked: Duration,
+    ) {
         let mut pause = PAUSE_MIN;
         loop {
             let (latency, found) = match kind {
@@ -153,7 +160,7 @@ impl Probes {
     }
 
     /// The latency of an answer, and whether it holds the span.
-    async fn by_id(&self, tenant: u64, sample: &Sample) -> (Option<Duration>, bool) {
+    async fn by_id(&self, tenant: u64, sample: &ProbeSpan) -> (Option<Duration>, bool) {
         match self.tempo.trace(tenant, sample.trace).await {
             Ok(answer) if answer.status == StatusCode::OK => {
                 (Some(answer.latency), holds_span(&answer.body, sample.span))
@@ -170,7 +177,7 @@ impl Probes {
         }
     }
 
-    async fn by_search(&self, tenant: u64, sample: &Sample) -> (Option<Duration>, bool) {
+    async fn by_search(&self, tenant: u64, sample: &ProbeSpan) -> (Option<Duration>, bool) {
         let query = format!("{{ span.request.id = \"{}\" }}", sample.request_id);
         match self.tempo.search(tenant, &query, 20, self.range).await {
             Ok(answer) if answer.status == StatusCode::OK => {
@@ -190,9 +197,9 @@ impl Probes {
 }
 
 /// A message without the address, which is different every time.
-fn failure(what: &str, error: &crate::Error) -> String {
+fn failure(what: &str, error: &crate::LoadtestError) -> String {
     match error {
-        crate::Error::NoAnswer { reason, .. } => format!("{what}: {reason}"),
+        crate::LoadtestError::NoAnswer { reason, .. } => format!("{what}: {reason}"),
         error => format!("{what}: {error}"),
     }
 }

@@ -5,18 +5,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use clew_node::Deps;
+use clew_runtime::Deps;
 use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, mpsc};
 
-use super::feed::{Extent, Feed};
-use super::pace::Pace;
-use super::probe::Probes;
-use super::worker::Senders;
-use crate::error::Error;
-use crate::ledger::{Journal, Ledger};
-use crate::measure::{Point, Process, Stats, Usage};
-use crate::target::{Otlp, Seconds, Tempo};
+use super::feed::{SendLimit, WaveGenerator};
+use super::pace::SendRate;
+use super::probe::ReadProbes;
+use super::worker::SenderContext;
+use crate::error::LoadtestError;
+use crate::ledger::{Ledger, LedgerWriter};
+use crate::measure::{IntervalStats, ProcessMonitor, ResourceUsage, RunStats};
+use crate::target::{OtlpExporter, SecondsRange, TempoClient};
 use crate::workload::DataSet;
 
 /// How often the server is looked at and the progress is shown.
@@ -27,13 +27,13 @@ const TICK: Duration = Duration::from_secs(1);
 const MADE_AHEAD_MAX: usize = 64;
 
 /// What to send, and how.
-pub struct Plan {
+pub struct SendPlan {
     /// What.
     pub data_set: DataSet,
     /// Until when.
-    pub extent: Extent,
+    pub extent: SendLimit,
     /// How fast.
-    pub pace: Pace,
+    pub pace: SendRate,
     pub connections: usize,
     /// Requests under way per connection.
     pub in_flight: usize,
@@ -52,25 +52,25 @@ pub struct Plan {
 }
 
 /// What happened.
-pub struct Outcome {
+pub struct SendOutcome {
     /// What was sent and what became of it.
     pub ledger: Ledger,
     /// From the first request to the last answer.
     pub elapsed: Duration,
     /// What the server used before and after, if it was watched.
-    pub usage: Option<(Usage, Usage)>,
+    pub usage: Option<(ResourceUsage, ResourceUsage)>,
 }
 
 /// What takes part in a run.
-pub struct Cast<'a> {
+pub struct RunContext<'a> {
     /// Where spans go.
-    pub otlp: Otlp,
+    pub otlp: OtlpExporter,
     /// Where reads go.
-    pub tempo: Tempo,
+    pub tempo: TempoClient,
     /// The server's process, if it is watched.
-    pub process: Option<&'a Process>,
+    pub process: Option<&'a ProcessMonitor>,
     /// Where measurements go.
-    pub stats: Arc<Stats>,
+    pub stats: Arc<RunStats>,
     /// Ends sending early, after the current wave.
     pub interrupted: Arc<AtomicBool>,
 }
@@ -78,16 +78,16 @@ pub struct Cast<'a> {
 /// Sends what `plan` says. `progress` is called once a second.
 ///
 /// # Errors
-/// [`Error`] when waves cannot be made; failed requests are counted, not errors.
+/// [`LoadtestError`] when waves cannot be made; failed requests are counted, not errors.
 pub async fn run(
-    plan: &Plan,
-    cast: Cast<'_>,
+    plan: &SendPlan,
+    cast: RunContext<'_>,
     deps: &Deps,
-    mut progress: impl FnMut(&Point, u64),
-) -> Result<Outcome, Error> {
-    let Cast { otlp, tempo, process, stats, interrupted } = cast;
+    mut progress: impl FnMut(&IntervalStats, u64),
+) -> Result<SendOutcome, LoadtestError> {
+    let RunContext { otlp, tempo, process, stats, interrupted } = cast;
     let otlp = Arc::new(otlp);
-    let journal = Arc::new(Mutex::new(Journal::default()));
+    let journal = Arc::new(Mutex::new(LedgerWriter::default()));
     let feed = make_feed(plan, &otlp, &journal, deps);
     let made = match plan.make_ahead {
         true => Some(feed.make_all().await?),
@@ -96,10 +96,10 @@ pub async fn run(
     let probes = Arc::new(make_probes(plan, tempo, &stats, deps));
     let lines = (plan.connections * plan.in_flight).max(1);
     let (out, batches) = mpsc::channel(lines.min(MADE_AHEAD_MAX));
-    let before = process.map(Process::usage).transpose()?;
+    let before = process.map(ProcessMonitor::usage).transpose()?;
     let start = deps.clock.monotonic();
     stats.start(Duration::ZERO, before);
-    let senders = Arc::new(Senders {
+    let senders = Arc::new(SenderContext {
         otlp,
         journal: Arc::clone(&journal),
         stats: Arc::clone(&stats),
@@ -136,11 +136,16 @@ pub async fn run(
     let after = process.and_then(|process| process.usage().ok());
     let journal = std::mem::take(&mut *journal.lock());
     let ledger = journal.close(&plan.data_set, plan.tenant_header);
-    Ok(Outcome { ledger, elapsed, usage: before.zip(after) })
+    Ok(SendOutcome { ledger, elapsed, usage: before.zip(after) })
 }
 
-fn make_feed(plan: &Plan, otlp: &Arc<Otlp>, journal: &Arc<Mutex<Journal>>, deps: &Deps) -> Feed {
-    Feed {
+fn make_feed(
+    plan: &SendPlan,
+    otlp: &Arc<OtlpExporter>,
+    journal: &Arc<Mutex<LedgerWriter>>,
+    deps: &Deps,
+) -> WaveGenerator {
+    WaveGenerator {
         world: Arc::new(plan.data_set.world()),
         data_set: Arc::new(plan.data_set.clone()),
         otlp: Arc::clone(otlp),
@@ -157,11 +162,11 @@ fn make_feed(plan: &Plan, otlp: &Arc<Otlp>, journal: &Arc<Mutex<Journal>>, deps:
 async fn watch<T>(
     sending: impl Future<Output = T>,
     start: Duration,
-    process: Option<&Process>,
-    stats: &Stats,
-    journal: &Mutex<Journal>,
+    process: Option<&ProcessMonitor>,
+    stats: &RunStats,
+    journal: &Mutex<LedgerWriter>,
     deps: &Deps,
-    progress: &mut impl FnMut(&Point, u64),
+    progress: &mut impl FnMut(&IntervalStats, u64),
 ) -> T {
     let mut sending = std::pin::pin!(sending);
     let mut next = start + TICK;
@@ -180,21 +185,26 @@ async fn watch<T>(
     }
 }
 
-fn make_probes(plan: &Plan, tempo: Tempo, stats: &Arc<Stats>, deps: &Deps) -> Probes {
+fn make_probes(
+    plan: &SendPlan,
+    tempo: TempoClient,
+    stats: &Arc<RunStats>,
+    deps: &Deps,
+) -> ReadProbes {
     let data_set = &plan.data_set;
     let length = match plan.extent {
-        Extent::Traces => data_set.traces.saturating_mul(data_set.interval_nanos),
+        SendLimit::Traces => data_set.traces.saturating_mul(data_set.interval_nanos),
         // Nobody knows how far it will come; a day is more than any server minds.
         _ => 86_400_000_000_000,
     };
     // Traces may last minutes beyond their start.
     let end = data_set.base_unix_nanos.saturating_add(length).saturating_add(600_000_000_000);
-    Probes {
+    ReadProbes {
         tempo,
         stats: Arc::clone(stats),
         clock: deps.clock.clone(),
         tasks: deps.tasks.clone(),
-        range: Seconds::around(&(data_set.base_unix_nanos..end)),
+        range: SecondsRange::around(&(data_set.base_unix_nanos..end)),
         found_within: plan.found_within,
         wanted: Mutex::new(VecDeque::new()),
         in_flight: AtomicUsize::new(0),

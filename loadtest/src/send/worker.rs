@@ -3,15 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_node::{Clock, Rng};
+use clew_runtime::{Clock, Rng};
 use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, mpsc};
 
-use super::feed::Batch;
-use super::probe::Probes;
-use crate::ledger::Journal;
-use crate::measure::Stats;
-use crate::target::{Otlp, Sent};
+use super::feed::ExportBatch;
+use super::probe::ReadProbes;
+use crate::ledger::LedgerWriter;
+use crate::measure::RunStats;
+use crate::target::{ExportOutcome, OtlpExporter};
 
 /// The first pause before an attempt is repeated; each further one is twice as long.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
@@ -19,12 +19,12 @@ const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// What senders share.
-pub(super) struct Senders {
-    pub(super) otlp: Arc<Otlp>,
-    pub(super) journal: Arc<Mutex<Journal>>,
-    pub(super) stats: Arc<Stats>,
-    pub(super) probes: Arc<Probes>,
-    pub(super) batches: AsyncMutex<mpsc::Receiver<Batch>>,
+pub(super) struct SenderContext {
+    pub(super) otlp: Arc<OtlpExporter>,
+    pub(super) journal: Arc<Mutex<LedgerWriter>>,
+    pub(super) stats: Arc<RunStats>,
+    pub(super) probes: Arc<ReadProbes>,
+    pub(super) batches: AsyncMutex<mpsc::Receiver<ExportBatch>>,
     pub(super) clock: Clock,
     pub(super) rng: Rng,
     /// When the schedule began, by the clock.
@@ -33,7 +33,7 @@ pub(super) struct Senders {
     pub(super) retry_for: Duration,
 }
 
-impl Senders {
+impl SenderContext {
     /// Sends over connection `line` until there is nothing more to send.
     pub(super) async fn work(&self, line: usize) {
         loop {
@@ -53,7 +53,7 @@ impl Senders {
     }
 
     /// Whether every span of the request was acknowledged in the end.
-    async fn deliver(&self, line: usize, batch: &Batch, lag: Duration) -> bool {
+    async fn deliver(&self, line: usize, batch: &ExportBatch, lag: Duration) -> bool {
         let first = self.clock.monotonic();
         let mut pause = PAUSE_MIN;
         // If an attempt failed without a response, a later refusal does not undo it. The result of
@@ -61,26 +61,31 @@ impl Senders {
         loop {
             let sent = self.clock.monotonic();
             let after = match self.otlp.send(line, batch.tenant, batch.body.clone()).await {
-                Sent::Acked => {
+                ExportOutcome::Acked => {
                     let now = self.clock.monotonic();
-                    self.stats.acked(batch.spans, batch.bytes, now.saturating_sub(sent), lag);
+                    self.stats.record_acked(
+                        batch.spans,
+                        batch.bytes,
+                        now.saturating_sub(sent),
+                        lag,
+                    );
                     self.probes.offer(batch, now);
                     return true;
                 }
-                Sent::Rejected { spans, reason } => {
-                    self.stats.rejected(spans, &reason);
+                ExportOutcome::Rejected { spans, reason } => {
+                    self.stats.record_rejected(spans, &reason);
                     return false;
                 }
-                Sent::Refused { reason } => {
+                ExportOutcome::Refused { reason } => {
                     self.stats.unknown(&reason);
                     return false;
                 }
-                Sent::Retry { after, reason } => {
+                ExportOutcome::Retry { after, reason } => {
                     self.stats.put_off(after.is_some(), &reason);
                     after
                 }
-                Sent::Unanswered { reason } => {
-                    self.stats.unanswered(&reason);
+                ExportOutcome::Unanswered { reason } => {
+                    self.stats.record_unanswered(&reason);
                     None
                 }
             };
@@ -89,7 +94,7 @@ impl Senders {
                 self.stats.given_up();
                 return false;
             }
-            self.stats.retried();
+            self.stats.record_retried();
             self.clock.sleep(after.unwrap_or_else(|| self.jittered(pause))).await;
             pause = (pause * 2).min(PAUSE_MAX);
         }

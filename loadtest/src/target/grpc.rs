@@ -10,20 +10,23 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 
 use super::otlp::Compression;
-use super::outcome::Sent;
-use crate::error::Error;
+use super::outcome::ExportOutcome;
+use crate::error::LoadtestError;
 
 const EXPORT: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
 
 /// One connection.
 #[derive(Clone)]
-pub(super) struct Grpc(tonic::client::Grpc<Channel>);
+pub(super) struct GrpcConnection(tonic::client::Grpc<Channel>);
 
-impl Grpc {
+impl GrpcConnection {
     /// A connection to `address`, opened on first use and again after failures.
-    pub(super) fn new(address: &str, compression: Compression) -> Result<Grpc, Error> {
+    pub(super) fn new(
+        address: &str,
+        compression: Compression,
+    ) -> Result<GrpcConnection, LoadtestError> {
         let endpoint = Endpoint::from_shared(address.to_owned()).map_err(|error| {
-            Error::Address { address: address.to_owned(), reason: error.to_string() }
+            LoadtestError::Address { address: address.to_owned(), reason: error.to_string() }
         })?;
         let channel = endpoint
             .tcp_nodelay(true)
@@ -31,7 +34,7 @@ impl Grpc {
             .initial_connection_window_size(4 << 20)
             .connect_lazy();
         let client = tonic::client::Grpc::new(channel);
-        Ok(Grpc(match compression {
+        Ok(GrpcConnection(match compression {
             Compression::None => client,
             Compression::Gzip => client.send_compressed(CompressionEncoding::Gzip),
             Compression::Zstd => client.send_compressed(CompressionEncoding::Zstd),
@@ -43,45 +46,45 @@ impl Grpc {
         &self,
         headers: impl Iterator<Item = (String, String)>,
         body: Bytes,
-    ) -> Sent {
+    ) -> ExportOutcome {
         let mut request = Request::new(body);
         for (name, value) in headers {
             let name = MetadataKey::from_bytes(name.to_ascii_lowercase().as_bytes());
             let (Ok(name), Ok(value)) = (name, MetadataValue::try_from(value)) else {
-                return Sent::Refused { reason: "a header has invalid characters".into() };
+                return ExportOutcome::Refused { reason: "a header has invalid characters".into() };
             };
             request.metadata_mut().insert(name, value);
         }
         let mut client = self.0.clone();
         if let Err(error) = client.ready().await {
-            return Sent::Unanswered { reason: format!("not connected: {error}") };
+            return ExportOutcome::Unanswered { reason: format!("not connected: {error}") };
         }
-        match client.unary(request, PathAndQuery::from_static(EXPORT), Raw).await {
-            Ok(response) => Sent::from_response(response.get_ref()),
-            Err(status) => Sent::from_status(&status),
+        match client.unary(request, PathAndQuery::from_static(EXPORT), RawCodec).await {
+            Ok(response) => ExportOutcome::from_response(response.get_ref()),
+            Err(status) => ExportOutcome::from_status(&status),
         }
     }
 }
 
 /// Messages as they are.
-struct Raw;
+struct RawCodec;
 
-impl Codec for Raw {
+impl Codec for RawCodec {
     type Encode = Bytes;
     type Decode = Bytes;
-    type Encoder = Raw;
-    type Decoder = Raw;
+    type Encoder = RawCodec;
+    type Decoder = RawCodec;
 
-    fn encoder(&mut self) -> Raw {
-        Raw
+    fn encoder(&mut self) -> RawCodec {
+        RawCodec
     }
 
-    fn decoder(&mut self) -> Raw {
-        Raw
+    fn decoder(&mut self) -> RawCodec {
+        RawCodec
     }
 }
 
-impl Encoder for Raw {
+impl Encoder for RawCodec {
     type Item = Bytes;
     type Error = Status;
 
@@ -96,7 +99,7 @@ impl Encoder for Raw {
     }
 }
 
-impl Decoder for Raw {
+impl Decoder for RawCodec {
     type Item = Bytes;
     type Error = Status;
 

@@ -7,31 +7,32 @@ use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
 
-use crate::error::Error;
+use crate::error::LoadtestError;
 
 /// The largest answer that is read, in bytes.
 const ANSWER_BYTES_MAX: usize = 1 << 30;
 
 /// A client for one server.
 #[derive(Clone)]
-pub(super) struct HttpClient {
+pub(super) struct TargetHttpClient {
     client: Client<HttpConnector, Full<Bytes>>,
     base: String,
 }
 
 /// What came back.
-pub(super) struct HttpAnswer {
+pub(super) struct TargetHttpResponse {
     pub(super) status: StatusCode,
     pub(super) retry_after: Option<String>,
     pub(super) body: Bytes,
 }
 
-impl HttpClient {
+impl TargetHttpClient {
     /// A client for `http://host:port` with an optional path.
-    pub(super) fn new(base: &str) -> Result<HttpClient, Error> {
+    pub(super) fn new(base: &str) -> Result<TargetHttpClient, LoadtestError> {
         let base = base.trim_end_matches('/').to_owned();
-        let wrong =
-            |reason: &str| Err(Error::Address { address: base.clone(), reason: reason.to_owned() });
+        let wrong = |reason: &str| {
+            Err(LoadtestError::Address { address: base.clone(), reason: reason.to_owned() })
+        };
         match base.parse::<Uri>() {
             Ok(uri) if uri.scheme_str() == Some("http") && uri.authority().is_some() => {}
             Ok(_) => return wrong("use the form http://host:port"),
@@ -40,7 +41,7 @@ impl HttpClient {
         let mut connector = HttpConnector::new();
         connector.set_nodelay(true);
         let client = Client::builder(TokioExecutor::new()).build(connector);
-        Ok(HttpClient { client, base })
+        Ok(TargetHttpClient { client, base })
     }
 
     /// The address of `path` on this server.
@@ -55,7 +56,7 @@ impl HttpClient {
         path: &str,
         headers: impl Iterator<Item = (String, String)>,
         body: Bytes,
-    ) -> Result<HttpAnswer, String> {
+    ) -> Result<TargetHttpResponse, String> {
         let mut request = Request::builder().method(method).uri(self.uri(path));
         for (name, value) in headers {
             let name = HeaderName::try_from(name).map_err(|error| error.to_string())?;
@@ -69,7 +70,7 @@ impl HttpClient {
         let retry_after = retry_after.and_then(|value| value.to_str().ok()).map(str::to_owned);
         let body = Limited::new(response.into_body(), ANSWER_BYTES_MAX).collect().await;
         let body = body.map_err(|error| error.to_string())?.to_bytes();
-        Ok(HttpAnswer { status, retry_after, body })
+        Ok(TargetHttpResponse { status, retry_after, body })
     }
 }
 

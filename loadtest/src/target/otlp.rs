@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::ValueEnum;
-use clew_node::Clock;
+use clew_runtime::Clock;
 use flate2::write::GzEncoder;
 
-use super::Manners;
-use super::grpc::Grpc;
-use super::http::HttpClient;
-use super::outcome::Sent;
-use crate::error::Error;
+use super::RequestOptions;
+use super::grpc::GrpcConnection;
+use super::http::TargetHttpClient;
+use super::outcome::ExportOutcome;
+use crate::error::LoadtestError;
 
 /// How spans are sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -35,49 +35,51 @@ pub enum Compression {
 }
 
 /// A server's OTLP entrance, with a fixed number of connections.
-pub struct Otlp {
-    lines: Lines,
+pub struct OtlpExporter {
+    lines: OtlpConnections,
     compression: Compression,
-    manners: Manners,
+    manners: RequestOptions,
     clock: Clock,
 }
 
-enum Lines {
-    Grpc(Vec<Grpc>),
-    Http(Vec<HttpClient>),
+enum OtlpConnections {
+    Grpc(Vec<GrpcConnection>),
+    Http(Vec<TargetHttpClient>),
 }
 
-impl Otlp {
+impl OtlpExporter {
     /// The entrance at `address`, `http://host:port`; nothing is opened yet.
     ///
     /// # Errors
-    /// [`Error::Address`].
+    /// [`LoadtestError::Address`].
     pub fn new(
         address: &str,
         protocol: Protocol,
         compression: Compression,
         connections: usize,
-        manners: Manners,
+        manners: RequestOptions,
         clock: Clock,
-    ) -> Result<Otlp, Error> {
+    ) -> Result<OtlpExporter, LoadtestError> {
         let lines = match protocol {
-            Protocol::Grpc => Lines::Grpc(
+            Protocol::Grpc => OtlpConnections::Grpc(
                 (0..connections)
-                    .map(|_| Grpc::new(address, compression))
+                    .map(|_| GrpcConnection::new(address, compression))
                     .collect::<Result<_, _>>()?,
             ),
-            Protocol::Http => Lines::Http(
-                (0..connections).map(|_| HttpClient::new(address)).collect::<Result<_, _>>()?,
+            Protocol::Http => OtlpConnections::Http(
+                (0..connections)
+                    .map(|_| TargetHttpClient::new(address))
+                    .collect::<Result<_, _>>()?,
             ),
         };
-        Ok(Otlp { lines, compression, manners, clock })
+        Ok(OtlpExporter { lines, compression, manners, clock })
     }
 
     /// A request's body as [`Self::send`] wants it. Compressing is work, so it is done where
     /// requests are made and not where they are sent.
     pub fn prepare(&self, body: Vec<u8>) -> Bytes {
         match (&self.lines, self.compression) {
-            (Lines::Grpc(_), _) | (_, Compression::None) => Bytes::from(body),
+            (OtlpConnections::Grpc(_), _) | (_, Compression::None) => Bytes::from(body),
             (_, Compression::Gzip) => {
                 let mut encoder = GzEncoder::new(Vec::new(), flate2::Compression::fast());
                 let written = encoder.write_all(&body).and_then(|()| encoder.finish());
@@ -91,15 +93,15 @@ impl Otlp {
     }
 
     /// Makes one attempt over connection `line` (any number).
-    pub async fn send(&self, line: usize, tenant: u64, body: Bytes) -> Sent {
+    pub async fn send(&self, line: usize, tenant: u64, body: Bytes) -> ExportOutcome {
         let headers = self.manners.headers(tenant);
         let timeout = self.manners.timeout;
         let answer = match &self.lines {
-            Lines::Grpc(lines) => {
+            OtlpConnections::Grpc(lines) => {
                 let send = lines[line % lines.len()].send(headers, body);
                 self.clock.timeout(timeout, send).await
             }
-            Lines::Http(lines) => {
+            OtlpConnections::Http(lines) => {
                 let send = self.post(&lines[line % lines.len()], headers, body);
                 self.clock.timeout(timeout, send).await
             }
@@ -109,10 +111,10 @@ impl Otlp {
 
     async fn post(
         &self,
-        line: &HttpClient,
+        line: &TargetHttpClient,
         headers: impl Iterator<Item = (String, String)>,
         body: Bytes,
-    ) -> Sent {
+    ) -> ExportOutcome {
         let own = [
             Some(("content-type".to_owned(), "application/x-protobuf".to_owned())),
             match self.compression {
@@ -125,13 +127,13 @@ impl Otlp {
         match line.send(http::Method::POST, "/v1/traces", headers, body).await {
             Ok(answer) => {
                 let retry_after = answer.retry_after.as_deref();
-                Sent::from_http(answer.status.as_u16(), retry_after, &answer.body)
+                ExportOutcome::from_http(answer.status.as_u16(), retry_after, &answer.body)
             }
-            Err(reason) => Sent::Unanswered { reason },
+            Err(reason) => ExportOutcome::Unanswered { reason },
         }
     }
 }
 
-fn slow(timeout: Duration) -> Sent {
-    Sent::Unanswered { reason: format!("no response within {timeout:?}") }
+fn slow(timeout: Duration) -> ExportOutcome {
+    ExportOutcome::Unanswered { reason: format!("no response within {timeout:?}") }
 }

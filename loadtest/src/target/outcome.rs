@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use clew_model::wire::{Reader, WireError};
+use clew_model::wire::{ProtobufReader, WireError};
 use tonic::Code;
 
 /// The longest pause a server can ask for.
@@ -10,7 +10,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(60);
 
 /// The fate of one attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Sent {
+pub enum ExportOutcome {
     /// Every span was taken.
     Acked,
     /// The request was taken, but not all of its spans.
@@ -39,18 +39,22 @@ pub enum Sent {
     },
 }
 
-impl Sent {
+impl ExportOutcome {
     /// Reads an `ExportTraceServiceResponse`.
-    pub(super) fn from_response(body: &[u8]) -> Sent {
+    pub(super) fn from_response(body: &[u8]) -> ExportOutcome {
         match partial_success(body) {
-            Ok((0, _)) => Sent::Acked,
-            Ok((spans, reason)) => Sent::Rejected { spans, reason: format!("rejected: {reason}") },
-            Err(error) => Sent::Refused { reason: format!("cannot read the response: {error}") },
+            Ok((0, _)) => ExportOutcome::Acked,
+            Ok((spans, reason)) => {
+                ExportOutcome::Rejected { spans, reason: format!("rejected: {reason}") }
+            }
+            Err(error) => {
+                ExportOutcome::Refused { reason: format!("cannot read the response: {error}") }
+            }
         }
     }
 
     /// Reads a failed gRPC call by the rules of the OTLP specification.
-    pub(super) fn from_status(status: &tonic::Status) -> Sent {
+    pub(super) fn from_status(status: &tonic::Status) -> ExportOutcome {
         let reason = format!("{:?}: {}", status.code(), status.message());
         let after = retry_delay(status.details());
         let again = match status.code() {
@@ -66,21 +70,25 @@ impl Sent {
         };
         // What a broken connection looks like: no server sends a cause along.
         if std::error::Error::source(status).is_some() {
-            return Sent::Unanswered { reason };
+            return ExportOutcome::Unanswered { reason };
         }
-        if again { Sent::Retry { after, reason } } else { Sent::Refused { reason } }
+        if again {
+            ExportOutcome::Retry { after, reason }
+        } else {
+            ExportOutcome::Refused { reason }
+        }
     }
 
     /// Reads an HTTP answer by the rules of the OTLP specification.
-    pub(super) fn from_http(code: u16, retry_after: Option<&str>, body: &[u8]) -> Sent {
+    pub(super) fn from_http(code: u16, retry_after: Option<&str>, body: &[u8]) -> ExportOutcome {
         match code {
-            200..=299 => Sent::from_response(body),
+            200..=299 => ExportOutcome::from_response(body),
             429 | 502 | 503 | 504 => {
                 let seconds = retry_after.and_then(|text| text.trim().parse().ok());
                 let after = seconds.map(|seconds| Duration::from_secs(seconds).min(PAUSE_MAX));
-                Sent::Retry { after, reason: format!("HTTP {code}") }
+                ExportOutcome::Retry { after, reason: format!("HTTP {code}") }
             }
-            _ => Sent::Refused { reason: format!("HTTP {code}: {}", printable(body)) },
+            _ => ExportOutcome::Refused { reason: format!("HTTP {code}: {}", printable(body)) },
         }
     }
 }
@@ -94,12 +102,12 @@ fn printable(body: &[u8]) -> String {
 /// Rejected spans and message of an `ExportTraceServiceResponse`.
 fn partial_success(body: &[u8]) -> Result<(u64, String), WireError> {
     let (mut spans, mut message) = (0, String::new());
-    let mut reader = Reader::new(body);
+    let mut reader = ProtobufReader::new(body);
     while let Some(field) = reader.next_field()? {
         if field.number != 1 {
             continue;
         }
-        let mut partial = Reader::new(field.bytes()?);
+        let mut partial = ProtobufReader::new(field.bytes()?);
         while let Some(field) = partial.next_field()? {
             match field.number {
                 1 => spans = field.varint()?,
@@ -113,10 +121,10 @@ fn partial_success(body: &[u8]) -> Result<(u64, String), WireError> {
 
 /// The delay of the `RetryInfo` among the details of a `google.rpc.Status`, if there is one.
 fn retry_delay(details: &[u8]) -> Option<Duration> {
-    let status = Reader::new(details).map_while(Result::ok);
+    let status = ProtobufReader::new(details).map_while(Result::ok);
     for detail in status.filter(|field| field.number == 3) {
         let (mut url, mut value): (&str, &[u8]) = ("", &[]);
-        for field in Reader::new(detail.bytes().ok()?).map_while(Result::ok) {
+        for field in ProtobufReader::new(detail.bytes().ok()?).map_while(Result::ok) {
             match field.number {
                 1 => url = field.text().ok()?,
                 2 => value = field.bytes().ok()?,
@@ -127,9 +135,10 @@ fn retry_delay(details: &[u8]) -> Option<Duration> {
             continue;
         }
         let (mut seconds, mut nanos) = (0, 0);
-        let delay = Reader::new(value).map_while(Result::ok).find(|field| field.number == 1);
+        let delay =
+            ProtobufReader::new(value).map_while(Result::ok).find(|field| field.number == 1);
         if let Some(delay) = delay {
-            for field in Reader::new(delay.bytes().ok()?).map_while(Result::ok) {
+            for field in ProtobufReader::new(delay.bytes().ok()?).map_while(Result::ok) {
                 match field.number {
                     1 => seconds = field.varint().ok()?,
                     2 => nanos = field.varint().ok()?,
@@ -164,10 +173,12 @@ mod tests {
     #[test]
     fn exhausted_is_repeated_only_with_retry_info() {
         let bare = tonic::Status::resource_exhausted("slow down");
-        assert!(matches!(Sent::from_status(&bare), Sent::Refused { .. }));
+        assert!(matches!(ExportOutcome::from_status(&bare), ExportOutcome::Refused { .. }));
         let details = retry_info(5, 500_000_000).into();
         let told = tonic::Status::with_details(Code::ResourceExhausted, "slow down", details);
-        let Sent::Retry { after, .. } = Sent::from_status(&told) else { panic!("refused") };
+        let ExportOutcome::Retry { after, .. } = ExportOutcome::from_status(&told) else {
+            panic!("refused")
+        };
         assert_eq!(after, Some(Duration::from_millis(5500)));
     }
 
@@ -182,14 +193,20 @@ mod tests {
     fn codes_follow_the_specification() {
         let retried = |code| {
             let status = tonic::Status::new(code, "");
-            matches!(Sent::from_status(&status), Sent::Retry { .. })
+            matches!(ExportOutcome::from_status(&status), ExportOutcome::Retry { .. })
         };
         assert!(retried(Code::Unavailable) && retried(Code::DeadlineExceeded));
         assert!(!retried(Code::InvalidArgument) && !retried(Code::Unimplemented));
-        assert!(matches!(Sent::from_http(400, None, b"no"), Sent::Refused { .. }));
+        assert!(matches!(
+            ExportOutcome::from_http(400, None, b"no"),
+            ExportOutcome::Refused { .. }
+        ));
         assert_eq!(
-            Sent::from_http(429, Some("7"), b""),
-            Sent::Retry { after: Some(Duration::from_secs(7)), reason: "HTTP 429".to_owned() }
+            ExportOutcome::from_http(429, Some("7"), b""),
+            ExportOutcome::Retry {
+                after: Some(Duration::from_secs(7)),
+                reason: "HTTP 429".to_owned()
+            }
         );
     }
 
@@ -199,9 +216,9 @@ mod tests {
         wire::put_varint_field(&mut partial, 1, 3);
         wire::put_bytes_field(&mut partial, 2, b"bad ids");
         wire::put_bytes_field(&mut response, 1, &partial);
-        let expected = Sent::Rejected { spans: 3, reason: "rejected: bad ids".to_owned() };
-        assert_eq!(Sent::from_http(200, None, &response), expected);
-        assert_eq!(Sent::from_response(b""), Sent::Acked);
-        assert!(matches!(Sent::from_response(&[0x0a]), Sent::Refused { .. }));
+        let expected = ExportOutcome::Rejected { spans: 3, reason: "rejected: bad ids".to_owned() };
+        assert_eq!(ExportOutcome::from_http(200, None, &response), expected);
+        assert_eq!(ExportOutcome::from_response(b""), ExportOutcome::Acked);
+        assert!(matches!(ExportOutcome::from_response(&[0x0a]), ExportOutcome::Refused { .. }));
     }
 }

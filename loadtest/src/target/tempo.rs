@@ -4,28 +4,28 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_model::TraceId;
-use clew_node::Clock;
+use clew_runtime::Clock;
 use http::{Method, StatusCode};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::Manners;
-use super::http::HttpClient;
-use crate::error::Error;
+use super::RequestOptions;
+use super::http::TargetHttpClient;
+use crate::error::LoadtestError;
 
 /// How many spans per trace a search asks for.
 pub(crate) const SPANS_PER_SET: usize = 3;
 
 /// A client of a server's queries.
 #[derive(Clone)]
-pub struct Tempo {
-    client: HttpClient,
-    manners: Manners,
+pub struct TempoClient {
+    client: TargetHttpClient,
+    manners: RequestOptions,
     clock: Clock,
 }
 
 /// An answer, whatever its status.
 #[derive(Debug, Clone)]
-pub struct Answer {
+pub struct TempoResponse {
     /// The HTTP status.
     pub status: StatusCode,
     pub body: Bytes,
@@ -37,50 +37,57 @@ pub struct Answer {
 
 /// The time range of queries, in seconds since the epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Seconds {
+pub struct SecondsRange {
     /// The first second.
     pub start: u64,
     /// The second after the last.
     pub end: u64,
 }
 
-impl Seconds {
+impl SecondsRange {
     /// The whole seconds that hold `nanos`, with a second to spare at both ends.
-    pub fn around(nanos: &std::ops::Range<u64>) -> Seconds {
+    pub fn around(nanos: &std::ops::Range<u64>) -> SecondsRange {
         let second = 1_000_000_000;
-        Seconds { start: (nanos.start / second).saturating_sub(1), end: nanos.end / second + 2 }
+        SecondsRange {
+            start: (nanos.start / second).saturating_sub(1),
+            end: nanos.end / second + 2,
+        }
     }
 }
 
-impl Tempo {
+impl TempoClient {
     /// The API at `address`, `http://host:port`.
     ///
     /// # Errors
-    /// [`Error::Address`].
-    pub fn new(address: &str, manners: Manners, clock: Clock) -> Result<Tempo, Error> {
-        Ok(Tempo { client: HttpClient::new(address)?, manners, clock })
+    /// [`LoadtestError::Address`].
+    pub fn new(
+        address: &str,
+        manners: RequestOptions,
+        clock: Clock,
+    ) -> Result<TempoClient, LoadtestError> {
+        Ok(TempoClient { client: TargetHttpClient::new(address)?, manners, clock })
     }
 
     /// A trace by its id, as protobuf.
     ///
     /// # Errors
-    /// [`Error::NoAnswer`].
-    pub async fn trace(&self, tenant: u64, id: TraceId) -> Result<Answer, Error> {
+    /// [`LoadtestError::NoAnswer`].
+    pub async fn trace(&self, tenant: u64, id: TraceId) -> Result<TempoResponse, LoadtestError> {
         self.get(tenant, &format!("/api/v2/traces/{id}"), "application/protobuf").await
     }
 
     /// A TraceQL search.
     ///
     /// # Errors
-    /// [`Error::NoAnswer`].
+    /// [`LoadtestError::NoAnswer`].
     pub async fn search(
         &self,
         tenant: u64,
         query: &str,
         limit: usize,
-        range: Seconds,
-    ) -> Result<Answer, Error> {
-        let Seconds { start, end } = range;
+        range: SecondsRange,
+    ) -> Result<TempoResponse, LoadtestError> {
+        let SecondsRange { start, end } = range;
         let query = utf8_percent_encode(query, NON_ALPHANUMERIC);
         let path = format!(
             "/api/search?q={query}&limit={limit}&spss={SPANS_PER_SET}&start={start}&end={end}"
@@ -91,15 +98,15 @@ impl Tempo {
     /// The series of a metrics query with steps of so many seconds.
     ///
     /// # Errors
-    /// [`Error::NoAnswer`].
+    /// [`LoadtestError::NoAnswer`].
     pub async fn metrics(
         &self,
         tenant: u64,
         query: &str,
-        range: Seconds,
+        range: SecondsRange,
         step: u64,
-    ) -> Result<Answer, Error> {
-        let Seconds { start, end } = range;
+    ) -> Result<TempoResponse, LoadtestError> {
+        let SecondsRange { start, end } = range;
         let query = utf8_percent_encode(query, NON_ALPHANUMERIC);
         let path =
             format!("/api/metrics/query_range?q={query}&start={start}&end={end}&step={step}");
@@ -109,8 +116,13 @@ impl Tempo {
     /// A PromQL query at a time in seconds since the epoch.
     ///
     /// # Errors
-    /// [`Error::NoAnswer`].
-    pub async fn promql(&self, tenant: u64, query: &str, time: u64) -> Result<Answer, Error> {
+    /// [`LoadtestError::NoAnswer`].
+    pub async fn promql(
+        &self,
+        tenant: u64,
+        query: &str,
+        time: u64,
+    ) -> Result<TempoResponse, LoadtestError> {
         let query = utf8_percent_encode(query, NON_ALPHANUMERIC);
         let path = format!("/prometheus/api/v1/query?query={query}&time={time}");
         self.get(tenant, &path, "application/json").await
@@ -119,9 +131,13 @@ impl Tempo {
     /// Why requests were slow or failed.
     ///
     /// # Errors
-    /// [`Error::NoAnswer`].
-    pub async fn diagnose(&self, tenant: u64, range: Seconds) -> Result<Answer, Error> {
-        let Seconds { start, end } = range;
+    /// [`LoadtestError::NoAnswer`].
+    pub async fn diagnose(
+        &self,
+        tenant: u64,
+        range: SecondsRange,
+    ) -> Result<TempoResponse, LoadtestError> {
+        let SecondsRange { start, end } = range;
         let path = format!("/api/diagnose?start={start}&end={end}");
         self.get(tenant, &path, "application/json").await
     }
@@ -129,9 +145,13 @@ impl Tempo {
     /// The names of attributes.
     ///
     /// # Errors
-    /// [`Error::NoAnswer`].
-    pub async fn tag_names(&self, tenant: u64, range: Seconds) -> Result<Answer, Error> {
-        let Seconds { start, end } = range;
+    /// [`LoadtestError::NoAnswer`].
+    pub async fn tag_names(
+        &self,
+        tenant: u64,
+        range: SecondsRange,
+    ) -> Result<TempoResponse, LoadtestError> {
+        let SecondsRange { start, end } = range;
         let path = format!("/api/v2/search/tags?start={start}&end={end}");
         self.get(tenant, &path, "application/json").await
     }
@@ -139,14 +159,14 @@ impl Tempo {
     /// The values of an attribute, named as in TraceQL.
     ///
     /// # Errors
-    /// [`Error::NoAnswer`].
+    /// [`LoadtestError::NoAnswer`].
     pub async fn tag_values(
         &self,
         tenant: u64,
         tag: &str,
-        range: Seconds,
-    ) -> Result<Answer, Error> {
-        let Seconds { start, end } = range;
+        range: SecondsRange,
+    ) -> Result<TempoResponse, LoadtestError> {
+        let SecondsRange { start, end } = range;
         let path = format!("/api/v2/search/tag/{tag}/values?start={start}&end={end}");
         self.get(tenant, &path, "application/json").await
     }
@@ -154,22 +174,27 @@ impl Tempo {
     /// A request that is about the server, not its data, such as `/ready` or `/metrics`.
     ///
     /// # Errors
-    /// [`Error::NoAnswer`].
-    pub async fn admin(&self, method: Method, path: &str) -> Result<Answer, Error> {
-        self.ask(method, 0, path, "*/*").await
+    /// [`LoadtestError::NoAnswer`].
+    pub async fn admin(&self, method: Method, path: &str) -> Result<TempoResponse, LoadtestError> {
+        self.send_query(method, 0, path, "*/*").await
     }
 
-    async fn get(&self, tenant: u64, path: &str, accept: &str) -> Result<Answer, Error> {
-        self.ask(Method::GET, tenant, path, accept).await
+    async fn get(
+        &self,
+        tenant: u64,
+        path: &str,
+        accept: &str,
+    ) -> Result<TempoResponse, LoadtestError> {
+        self.send_query(Method::GET, tenant, path, accept).await
     }
 
-    async fn ask(
+    async fn send_query(
         &self,
         method: Method,
         tenant: u64,
         path: &str,
         accept: &str,
-    ) -> Result<Answer, Error> {
+    ) -> Result<TempoResponse, LoadtestError> {
         let uri = self.client.uri(path);
         let accept = ("accept".to_owned(), accept.to_owned());
         let headers = self.manners.headers(tenant).chain([accept]);
@@ -180,8 +205,9 @@ impl Tempo {
             None => Err(format!("no response within {timeout:?}")),
             Some(answer) => answer,
         };
-        let answer = answer.map_err(|reason| Error::NoAnswer { uri: uri.clone(), reason })?;
+        let answer =
+            answer.map_err(|reason| LoadtestError::NoAnswer { uri: uri.clone(), reason })?;
         let latency = self.clock.monotonic().saturating_sub(sent);
-        Ok(Answer { status: answer.status, body: answer.body, latency, uri })
+        Ok(TempoResponse { status: answer.status, body: answer.body, latency, uri })
     }
 }

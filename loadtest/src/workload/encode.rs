@@ -2,10 +2,12 @@
 
 use clew_model::{TraceId, wire};
 
-use super::span::{Attribute, Event, Link, Span, Value};
+use super::span::{
+    GeneratedAttribute, GeneratedEvent, GeneratedLink, GeneratedSpan, GeneratedValue,
+};
 
 /// Appends a `KeyValue` as field `number`.
-pub(crate) fn put_attribute(out: &mut Vec<u8>, number: u32, key: &str, value: &Value<'_>) {
+pub(crate) fn put_attribute(out: &mut Vec<u8>, number: u32, key: &str, value: &GeneratedValue<'_>) {
     let value_len = value_len(value);
     let length = wire::bytes_field_len(1, key.len()) + wire::bytes_field_len(2, value_len);
     wire::put_len_header(out, number, length);
@@ -15,13 +17,13 @@ pub(crate) fn put_attribute(out: &mut Vec<u8>, number: u32, key: &str, value: &V
 }
 
 #[allow(clippy::cast_sign_loss, reason = "int64 is sent as its bit pattern")]
-fn value_len(value: &Value<'_>) -> usize {
+fn value_len(value: &GeneratedValue<'_>) -> usize {
     match value {
-        Value::Text(text) => wire::bytes_field_len(1, text.len()),
-        Value::Bool(_) => 2,
-        Value::Int(number) => 1 + wire::varint_len(*number as u64),
-        Value::Double(_) => 9,
-        Value::Texts(texts) => wire::bytes_field_len(5, array_len(texts)),
+        GeneratedValue::Text(text) => wire::bytes_field_len(1, text.len()),
+        GeneratedValue::Bool(_) => 2,
+        GeneratedValue::Int(number) => 1 + wire::varint_len(*number as u64),
+        GeneratedValue::Double(_) => 9,
+        GeneratedValue::Texts(texts) => wire::bytes_field_len(5, array_len(texts)),
     }
 }
 
@@ -30,13 +32,13 @@ fn array_len(texts: &[&str]) -> usize {
 }
 
 #[allow(clippy::cast_sign_loss, reason = "int64 is sent as its bit pattern")]
-fn put_value(out: &mut Vec<u8>, value: &Value<'_>) {
+fn put_value(out: &mut Vec<u8>, value: &GeneratedValue<'_>) {
     match value {
-        Value::Text(text) => wire::put_bytes_field(out, 1, text.as_bytes()),
-        Value::Bool(truth) => wire::put_varint_field(out, 2, u64::from(*truth)),
-        Value::Int(number) => wire::put_varint_field(out, 3, *number as u64),
-        Value::Double(number) => wire::put_fixed64_field(out, 4, number.to_bits()),
-        Value::Texts(texts) => {
+        GeneratedValue::Text(text) => wire::put_bytes_field(out, 1, text.as_bytes()),
+        GeneratedValue::Bool(truth) => wire::put_varint_field(out, 2, u64::from(*truth)),
+        GeneratedValue::Int(number) => wire::put_varint_field(out, 3, *number as u64),
+        GeneratedValue::Double(number) => wire::put_fixed64_field(out, 4, number.to_bits()),
+        GeneratedValue::Texts(texts) => {
             wire::put_len_header(out, 5, array_len(texts));
             for text in *texts {
                 wire::put_len_header(out, 1, wire::bytes_field_len(1, text.len()));
@@ -46,7 +48,7 @@ fn put_value(out: &mut Vec<u8>, value: &Value<'_>) {
     }
 }
 
-fn put_attributes(out: &mut Vec<u8>, number: u32, attributes: &[Attribute<'_>]) {
+fn put_attributes(out: &mut Vec<u8>, number: u32, attributes: &[GeneratedAttribute<'_>]) {
     for (key, value) in attributes {
         put_attribute(out, number, key, value);
     }
@@ -54,7 +56,7 @@ fn put_attributes(out: &mut Vec<u8>, number: u32, attributes: &[Attribute<'_>]) 
 
 /// Appends the content of a `Span`.
 #[allow(clippy::cast_sign_loss, reason = "kinds and codes are small positive numbers")]
-pub(crate) fn put_span(out: &mut Vec<u8>, trace: TraceId, span: &Span<'_>) {
+pub(crate) fn put_span(out: &mut Vec<u8>, trace: TraceId, span: &GeneratedSpan<'_>) {
     wire::put_bytes_field(out, 1, &trace.0);
     wire::put_bytes_field(out, 2, &span.span_id.0);
     if let Some(parent) = span.parent {
@@ -88,13 +90,13 @@ pub(crate) fn put_span(out: &mut Vec<u8>, trace: TraceId, span: &Span<'_>) {
     wire::put_fixed32_field(out, 16, 1);
 }
 
-fn put_event(out: &mut Vec<u8>, event: &Event<'_>) {
+fn put_event(out: &mut Vec<u8>, event: &GeneratedEvent<'_>) {
     wire::put_fixed64_field(out, 1, event.time);
     wire::put_bytes_field(out, 2, event.name.as_bytes());
     put_attributes(out, 3, &event.attributes);
 }
 
-fn put_link(out: &mut Vec<u8>, link: &Link<'_>) {
+fn put_link(out: &mut Vec<u8>, link: &GeneratedLink<'_>) {
     wire::put_bytes_field(out, 1, &link.trace_id.0);
     wire::put_bytes_field(out, 2, &link.span_id.0);
     put_attributes(out, 4, &link.attributes);
@@ -109,7 +111,7 @@ mod tests {
 
     #[test]
     fn a_span_reads_back_as_written() {
-        let span = Span {
+        let span = GeneratedSpan {
             span_id: SpanId([2; 8]),
             parent: Some(SpanId([3; 8])),
             name: "work".into(),
@@ -118,13 +120,17 @@ mod tests {
             end: 30,
             attributes: vec![
                 ("a", "text".into()),
-                ("b", Value::Int(-5)),
-                ("c", Value::Double(0.5)),
+                ("b", GeneratedValue::Int(-5)),
+                ("c", GeneratedValue::Double(0.5)),
                 ("d", true.into()),
-                ("e", Value::Texts(&["x", "yy"])),
+                ("e", GeneratedValue::Texts(&["x", "yy"])),
             ],
-            events: vec![Event { time: 12, name: "note", attributes: vec![("k", 7.into())] }],
-            links: vec![Link {
+            events: vec![GeneratedEvent {
+                time: 12,
+                name: "note",
+                attributes: vec![("k", 7.into())],
+            }],
+            links: vec![GeneratedLink {
                 trace_id: TraceId([8; 16]),
                 span_id: SpanId([9; 8]),
                 attributes: vec![("l", "m".into())],

@@ -12,8 +12,8 @@ use clew_model::otlp::view::{kind, status};
 use serde::{Deserialize, Serialize};
 
 use super::TRACE_SPANS_MAX;
-use super::span::{Event, Span, TraceData, Value};
-use super::world::World;
+use super::span::{GeneratedEvent, GeneratedSpan, GeneratedTrace, GeneratedValue};
+use super::topology::ServiceTopology;
 
 /// The version that a bad deployment brings.
 pub const BAD_VERSION: &str = "9.9.9";
@@ -57,7 +57,7 @@ pub enum FaultKind {
 /// Something that is wrong for a while.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Fault {
+pub struct InjectedFault {
     /// What.
     pub kind: FaultKind,
     /// Whose fault it is.
@@ -70,11 +70,11 @@ pub struct Fault {
     pub for_nanos: u64,
 }
 
-impl FromStr for Fault {
+impl FromStr for InjectedFault {
     type Err = String;
 
     /// Reads `kind,service=NAME,delay=200ms,from=8m,for=2m`.
-    fn from_str(text: &str) -> Result<Fault, String> {
+    fn from_str(text: &str) -> Result<InjectedFault, String> {
         let mut parts = text.split(',');
         let name = parts.next().unwrap_or_default();
         let kind: FaultKind = serde_json::from_value(name.into()).map_err(|_| {
@@ -83,7 +83,7 @@ impl FromStr for Fault {
                  retry-storm, n-plus-one, mix and slow-tenant"
             )
         })?;
-        let mut fault = Fault {
+        let mut fault = InjectedFault {
             kind,
             service: String::new(),
             delay_nanos: 200_000_000,
@@ -124,24 +124,29 @@ fn nanos(text: &str) -> Result<u64, String> {
     number.ok_or_else(|| format!("{text:?} is too long"))
 }
 
-impl Fault {
+impl InjectedFault {
     /// The number of the faulty service.
-    fn service_in(&self, world: &World) -> Option<usize> {
+    fn service_in(&self, world: &ServiceTopology) -> Option<usize> {
         world.services.iter().position(|service| service.name == self.service)
     }
 
     /// Whether the service is one of the world.
-    pub(super) fn fits(&self, world: &World) -> bool {
+    pub(super) fn fits(&self, world: &ServiceTopology) -> bool {
         self.service_in(world).is_some()
     }
 
     /// Applies the fault to a trace that began `since` nanoseconds after the start of the data set.
-    pub(super) fn apply<'w>(&self, world: &'w World, since: u64, trace: &mut TraceData<'w>) {
+    pub(super) fn apply<'w>(
+        &self,
+        world: &'w ServiceTopology,
+        since: u64,
+        trace: &mut GeneratedTrace<'w>,
+    ) {
         let Some(service) = self.service_in(world) else { return };
         let is_on = since.checked_sub(self.from_nanos).is_some_and(|on| on < self.for_nanos);
         // Any number that is the trace's own.
         let draw = u64::from_le_bytes(trace.id.0[..8].try_into().unwrap_or_default());
-        let mut traced = Traced { trace, world };
+        let mut traced = MutableTrace { trace, world };
         match self.kind {
             FaultKind::Mix => {
                 let share = if is_on { EXPENSIVE_SHARES.0 } else { EXPENSIVE_SHARES.1 };
@@ -155,7 +160,7 @@ impl Fault {
                 for at in traced.visits(service) {
                     let is_slow = is_on && tenant == SLOW_TENANT;
                     let attributes = &mut traced.trace.spans[at].attributes;
-                    attributes.push(("tenant.id", Value::from(tenant.clone())));
+                    attributes.push(("tenant.id", GeneratedValue::from(tenant.clone())));
                     if is_slow {
                         traced.delay(at, self.delay_nanos);
                     }
@@ -204,17 +209,17 @@ impl Fault {
 }
 
 /// What tells a bad deployment from others.
-pub(super) fn bad_version() -> (&'static str, Value<'static>) {
+pub(super) fn bad_version() -> (&'static str, GeneratedValue<'static>) {
     ("service.version", BAD_VERSION.into())
 }
 
 /// A trace that is being changed.
-struct Traced<'a, 'w> {
-    trace: &'a mut TraceData<'w>,
-    world: &'w World,
+struct MutableTrace<'a, 'w> {
+    trace: &'a mut GeneratedTrace<'w>,
+    world: &'w ServiceTopology,
 }
 
-impl Traced<'_, '_> {
+impl MutableTrace<'_, '_> {
     fn service(&self, at: usize) -> usize {
         self.world.resources[self.trace.spans[at].resource].service
     }
@@ -237,7 +242,12 @@ impl Traced<'_, '_> {
         self.trace.spans.iter().enumerate().map(|(at, span)| (span.span_id, at)).collect()
     }
 
-    fn delay_visits(&mut self, service: usize, nanos: u64, is_slow: impl Fn(&Span<'_>) -> bool) {
+    fn delay_visits(
+        &mut self,
+        service: usize,
+        nanos: u64,
+        is_slow: impl Fn(&GeneratedSpan<'_>) -> bool,
+    ) {
         for at in self.visits(service) {
             if is_slow(&self.trace.spans[at]) {
                 self.delay(at, nanos);
@@ -299,7 +309,7 @@ impl Traced<'_, '_> {
                     ("exception.type", "PoolExhausted".into()),
                     ("exception.message", "out of connections".into()),
                 ];
-                span.events.push(Event { time: span.end, name: "exception", attributes });
+                span.events.push(GeneratedEvent { time: span.end, name: "exception", attributes });
             }
             let parent = span.parent.and_then(|parent| places.get(&parent).copied());
             next = parent.filter(|parent| self.trace.spans[*parent].kind != kind::PRODUCER);
@@ -321,7 +331,7 @@ impl Traced<'_, '_> {
         if spans.len() + call.len() * times as usize > TRACE_SPANS_MAX {
             return;
         }
-        let mut copies: Vec<Span<'_>> = call.iter().map(|at| spans[*at].clone()).collect();
+        let mut copies: Vec<GeneratedSpan<'_>> = call.iter().map(|at| spans[*at].clone()).collect();
         let length = spans[at].end - spans[at].start;
         // Whoever makes the calls waits for all of them.
         self.delay(host, length * u64::from(times));
@@ -359,12 +369,13 @@ impl Traced<'_, '_> {
 #[cfg(test)]
 mod tests {
     use super::super::tests::data_set;
-    use super::super::{DataSet, Wave};
+    use super::super::{DataSet, TraceWave};
     use super::*;
 
     #[test]
     fn faults_are_read_or_refused_with_what_is_wrong() {
-        let fault: Fault = "slow-call,service=cart,delay=90ms,from=8m,for=2m".parse().unwrap();
+        let fault: InjectedFault =
+            "slow-call,service=cart,delay=90ms,from=8m,for=2m".parse().unwrap();
         assert_eq!((fault.kind, &*fault.service), (FaultKind::SlowCall, "cart"));
         assert_eq!((fault.delay_nanos, fault.from_nanos), (90_000_000, 480_000_000_000));
         for (text, part) in [
@@ -374,7 +385,7 @@ mod tests {
             ("mix,service=a,delay=5", "such as 90s"),
             ("mix,service=a,until=5m", "unknown option"),
         ] {
-            let error = text.parse::<Fault>().unwrap_err();
+            let error = text.parse::<InjectedFault>().unwrap_err();
             assert!(error.contains(part), "{text}: {error}");
         }
     }
@@ -394,17 +405,19 @@ mod tests {
             "mix",
             "slow-tenant",
         ] {
-            let fault: Fault = format!("{kind},service={service}").parse().unwrap();
+            let fault: InjectedFault = format!("{kind},service={service}").parse().unwrap();
             let healthy = data_set(640);
             let faulty = DataSet { faults: vec![fault], ..healthy.clone() };
             let world = faulty.world();
             let mut changed = 0;
             for number in 0..healthy.waves() {
-                let (was, is) =
-                    (Wave::new(&world, &healthy, number), Wave::new(&world, &faulty, number));
+                let (was, is) = (
+                    TraceWave::new(&world, &healthy, number),
+                    TraceWave::new(&world, &faulty, number),
+                );
                 for (was, is) in was.traces.iter().zip(&is.traces) {
                     changed += usize::from(was != is);
-                    let ids: BTreeMap<SpanId, &Span<'_>> =
+                    let ids: BTreeMap<SpanId, &GeneratedSpan<'_>> =
                         is.spans.iter().map(|span| (span.span_id, span)).collect();
                     assert_eq!(ids.len(), is.spans.len(), "{kind}: ids are unique");
                     for span in &is.spans {

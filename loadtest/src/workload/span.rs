@@ -6,7 +6,7 @@ use clew_model::{SpanId, TraceId};
 
 /// The value of an attribute.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Value<'w> {
+pub enum GeneratedValue<'w> {
     Text(Cow<'w, str>),
     /// A 64-bit integer.
     Int(i64),
@@ -17,55 +17,55 @@ pub enum Value<'w> {
     Texts(&'static [&'static str]),
 }
 
-impl From<String> for Value<'_> {
+impl From<String> for GeneratedValue<'_> {
     fn from(text: String) -> Self {
-        Value::Text(Cow::Owned(text))
+        GeneratedValue::Text(Cow::Owned(text))
     }
 }
 
-impl<'w> From<&'w str> for Value<'w> {
+impl<'w> From<&'w str> for GeneratedValue<'w> {
     fn from(text: &'w str) -> Self {
-        Value::Text(Cow::Borrowed(text))
+        GeneratedValue::Text(Cow::Borrowed(text))
     }
 }
 
-impl From<i64> for Value<'_> {
+impl From<i64> for GeneratedValue<'_> {
     fn from(number: i64) -> Self {
-        Value::Int(number)
+        GeneratedValue::Int(number)
     }
 }
 
-impl From<bool> for Value<'_> {
+impl From<bool> for GeneratedValue<'_> {
     fn from(truth: bool) -> Self {
-        Value::Bool(truth)
+        GeneratedValue::Bool(truth)
     }
 }
 
 /// A key and its value.
-pub type Attribute<'w> = (&'static str, Value<'w>);
+pub type GeneratedAttribute<'w> = (&'static str, GeneratedValue<'w>);
 
 /// Something that happened during a span.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Event<'w> {
+pub struct GeneratedEvent<'w> {
     /// When, in nanoseconds since the epoch.
     pub time: u64,
     pub name: &'static str,
-    pub attributes: Vec<Attribute<'w>>,
+    pub attributes: Vec<GeneratedAttribute<'w>>,
 }
 
 /// A pointer to a span of another trace, or of the same one.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Link<'w> {
+pub struct GeneratedLink<'w> {
     /// The trace pointed to.
     pub trace_id: TraceId,
     /// The span pointed to.
     pub span_id: SpanId,
-    pub attributes: Vec<Attribute<'w>>,
+    pub attributes: Vec<GeneratedAttribute<'w>>,
 }
 
 /// One span. Names borrow from the world it was made in.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Span<'w> {
+pub struct GeneratedSpan<'w> {
     /// Its identifier, unique in the trace.
     pub span_id: SpanId,
     /// The span that caused it; none for the root.
@@ -77,9 +77,9 @@ pub struct Span<'w> {
     pub start: u64,
     /// End, in nanoseconds since the epoch.
     pub end: u64,
-    pub attributes: Vec<Attribute<'w>>,
-    pub events: Vec<Event<'w>>,
-    pub links: Vec<Link<'w>>,
+    pub attributes: Vec<GeneratedAttribute<'w>>,
+    pub events: Vec<GeneratedEvent<'w>>,
+    pub links: Vec<GeneratedLink<'w>>,
     /// Status code, as OTLP numbers it.
     pub status: i32,
     /// Status message; empty when there is none.
@@ -90,28 +90,31 @@ pub struct Span<'w> {
     pub scope: usize,
 }
 
-impl<'w> Span<'w> {
+impl<'w> GeneratedSpan<'w> {
     /// The value of an attribute of the span itself.
-    pub fn attribute(&self, key: &str) -> Option<&Value<'w>> {
+    pub fn attribute(&self, key: &str) -> Option<&GeneratedValue<'w>> {
         find(&self.attributes, key)
     }
 }
 
 /// The value under `key`.
-pub fn find<'a, 'w>(attributes: &'a [Attribute<'w>], key: &str) -> Option<&'a Value<'w>> {
+pub fn find<'a, 'w>(
+    attributes: &'a [GeneratedAttribute<'w>],
+    key: &str,
+) -> Option<&'a GeneratedValue<'w>> {
     attributes.iter().find(|(name, _)| *name == key).map(|(_, value)| value)
 }
 
 /// A whole trace.
 #[derive(Debug, Clone, PartialEq)]
-pub struct TraceData<'w> {
+pub struct GeneratedTrace<'w> {
     /// Its identifier.
     pub id: TraceId,
     /// Its spans, the root first and parents before their children.
-    pub spans: Vec<Span<'w>>,
+    pub spans: Vec<GeneratedSpan<'w>>,
 }
 
-impl TraceData<'_> {
+impl GeneratedTrace<'_> {
     /// The earliest start of a span, in nanoseconds since the epoch.
     pub fn start(&self) -> u64 {
         self.spans.iter().map(|span| span.start).min().unwrap_or(0)

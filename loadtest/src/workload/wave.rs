@@ -7,13 +7,12 @@ use std::collections::BTreeMap;
 
 use clew_model::{TraceId, wire};
 
-use super::DataSet;
-use super::attributes::Scribe;
-use super::dice::Dice;
+use super::attributes::AttributeGenerator;
 use super::encode::put_span;
-use super::shape;
-use super::span::TraceData;
-use super::world::{World, scope_bytes};
+use super::rng::WorkloadRng;
+use super::span::GeneratedTrace;
+use super::topology::{ServiceTopology, scope_bytes};
+use super::{DataSet, shape};
 
 /// The mean number of spans of a request.
 const REQUEST_SPANS_MEAN: usize = 345;
@@ -27,39 +26,39 @@ const TIE_EVERY: u64 = 101;
 
 /// Traces in flight together.
 #[derive(Debug)]
-pub struct Wave<'w> {
+pub struct TraceWave<'w> {
     pub number: u64,
-    pub traces: Vec<TraceData<'w>>,
+    pub traces: Vec<GeneratedTrace<'w>>,
     /// For each request, the spans it carries: (trace, span) positions.
     pub requests: Vec<Vec<(usize, usize)>>,
 }
 
-impl<'w> Wave<'w> {
+impl<'w> TraceWave<'w> {
     /// Makes wave `number` of `data_set`.
-    pub fn new(world: &'w World, data_set: &DataSet, number: u64) -> Wave<'w> {
-        let mut dice = Dice::new(data_set.seed, number);
+    pub fn new(world: &'w ServiceTopology, data_set: &DataSet, number: u64) -> TraceWave<'w> {
+        let mut rng = WorkloadRng::new(data_set.seed, number);
         let mut elsewhere = None;
         let mut last_start = 0;
         let mut traces = Vec::new();
-        for trace in data_set.traces_of(number) {
-            let id = TraceId(dice.id());
-            let jitter = dice.below(data_set.interval_nanos);
+        for trace in data_set.wave_traces(number) {
+            let id = TraceId(rng.id());
+            let jitter = rng.below(data_set.interval_nanos);
             let mut start = data_set.base_unix_nanos + trace * data_set.interval_nanos + jitter;
             if trace % TIE_EVERY == TIE_EVERY - 1 && last_start > 0 {
                 start = last_start;
             }
             last_start = start;
-            let size = shape::draw_size(&mut dice);
-            let nodes = shape::draw(world, &mut dice, size, start);
-            let spans = Scribe::new(world, &mut dice, id).write(&nodes, &mut elsewhere);
-            let mut made = TraceData { id, spans };
+            let size = shape::draw_size(&mut rng);
+            let nodes = shape::draw(world, &mut rng, size, start);
+            let spans = AttributeGenerator::new(world, &mut rng, id).write(&nodes, &mut elsewhere);
+            let mut made = GeneratedTrace { id, spans };
             for fault in &data_set.faults {
                 fault.apply(world, start - data_set.base_unix_nanos, &mut made);
             }
             traces.push(made);
         }
-        let requests = deal(&mut dice, &traces);
-        Wave { number, traces, requests }
+        let requests = deal(&mut rng, &traces);
+        TraceWave { number, traces, requests }
     }
 
     /// How many spans the wave has.
@@ -68,12 +67,12 @@ impl<'w> Wave<'w> {
     }
 
     /// The OTLP `ExportTraceServiceRequest` at position `request`.
-    pub fn encode_request(&self, world: &World, request: usize) -> Vec<u8> {
+    pub fn encode_request(&self, world: &ServiceTopology, request: usize) -> Vec<u8> {
         self.encode(world, &self.requests[request])
     }
 
     /// An OTLP `TracesData` of the spans at `places`.
-    pub fn encode(&self, world: &World, places: &[(usize, usize)]) -> Vec<u8> {
+    pub fn encode(&self, world: &ServiceTopology, places: &[(usize, usize)]) -> Vec<u8> {
         let mut groups: BTreeMap<(usize, usize), Vec<(usize, usize)>> = BTreeMap::new();
         for &(trace, span) in places {
             let record = &self.traces[trace].spans[span];
@@ -106,13 +105,13 @@ impl<'w> Wave<'w> {
 
 /// Deals the spans of all traces out to requests, in random order, so that a trace arrives in
 /// several of them.
-fn deal(dice: &mut Dice, traces: &[TraceData<'_>]) -> Vec<Vec<(usize, usize)>> {
+fn deal(rng: &mut WorkloadRng, traces: &[GeneratedTrace<'_>]) -> Vec<Vec<(usize, usize)>> {
     let mut places: Vec<(usize, usize)> = traces
         .iter()
         .enumerate()
         .flat_map(|(at, trace)| (0..trace.spans.len()).map(move |span| (at, span)))
         .collect();
-    dice.shuffle(&mut places);
+    rng.shuffle(&mut places);
     let total = places.len();
     let rounded = (total + REQUEST_SPANS_MEAN / 2) / REQUEST_SPANS_MEAN;
     let count = rounded.max(total.div_ceil(REQUEST_SPANS_MAX)).max(1);
@@ -127,7 +126,7 @@ fn deal(dice: &mut Dice, traces: &[TraceData<'_>]) -> Vec<Vec<(usize, usize)>> {
         let size = match (at % 2, at + 1 == count) {
             (_, true) => rest.len(),
             (0, _) => {
-                offset = dice.index(room / 2 + 1);
+                offset = rng.index(room / 2 + 1);
                 mean + offset
             }
             _ => mean - offset,
@@ -154,7 +153,7 @@ mod tests {
         let bytes = |seed, number| {
             let data_set = DataSet { seed, ..data_set(1000) };
             let world = data_set.world();
-            let wave = Wave::new(&world, &data_set, number);
+            let wave = TraceWave::new(&world, &data_set, number);
             (0..wave.requests.len()).flat_map(|at| wave.encode_request(&world, at)).collect()
         };
         let first: Vec<u8> = bytes(1, 3);
@@ -168,7 +167,7 @@ mod tests {
         let data_set = data_set(1000);
         let world = data_set.world();
         for number in [0, 1, data_set.waves() - 1] {
-            let wave = Wave::new(&world, &data_set, number);
+            let wave = TraceWave::new(&world, &data_set, number);
             let mut found = BTreeMap::new();
             for at in 0..wave.requests.len() {
                 let body = Bytes::from(wave.encode_request(&world, at));
@@ -186,7 +185,7 @@ mod tests {
         let data_set = data_set(20_000);
         let world = data_set.world();
         for number in 0..data_set.waves() - 1 {
-            for request in &Wave::new(&world, &data_set, number).requests {
+            for request in &TraceWave::new(&world, &data_set, number).requests {
                 assert!(
                     (REQUEST_SPANS_MIN..=REQUEST_SPANS_MAX).contains(&request.len()),
                     "wave {number}: {}",

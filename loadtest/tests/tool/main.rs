@@ -12,14 +12,14 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use clew_loadtest::check::Order;
-use clew_loadtest::measure::{Stats, Totals};
-use clew_loadtest::queries::{Repeats, Watch, measure};
-use clew_loadtest::send::{Cast, Extent, Pace, Plan, run};
-use clew_loadtest::target::{Compression, Manners, Otlp, Protocol, Tempo};
-use clew_loadtest::verify::{Depth, Truth, Verified, verify};
+use clew_loadtest::check::SearchOrder;
+use clew_loadtest::measure::{RunStats, RunTotals};
+use clew_loadtest::queries::{QueryTimer, RepeatCounts, measure};
+use clew_loadtest::send::{RunContext, SendLimit, SendPlan, SendRate, run};
+use clew_loadtest::target::{Compression, OtlpExporter, Protocol, RequestOptions, TempoClient};
+use clew_loadtest::verify::{GroundTruth, VerifyOptions, VerifyReport, verify};
 use clew_loadtest::workload::{DataSet, GENERATOR_VERSION};
-use clew_node::Deps;
+use clew_runtime::Deps;
 
 use crate::server::{Answering, Fault, Server};
 
@@ -31,7 +31,7 @@ struct Run {
     compression: Compression,
     tenants: u64,
     answering: Answering,
-    extent: Extent,
+    extent: SendLimit,
     traces: u64,
 }
 
@@ -42,7 +42,7 @@ impl Run {
             compression: Compression::None,
             tenants: 1,
             answering: Answering::Always,
-            extent: Extent::Traces,
+            extent: SendLimit::Traces,
             traces: TRACES,
         }
     }
@@ -65,20 +65,26 @@ impl Run {
     async fn send(self) -> Sent {
         let deps = Deps::system(2);
         let server = Server::start(self.answering, &deps.tasks).await;
-        let manners = Manners {
+        let manners = RequestOptions {
             headers: vec![("X-Test".to_owned(), "yes".to_owned())],
             timeout: Duration::from_secs(30),
             tenant_header: self.tenants > 1,
         };
         let clock = deps.clock.clone();
         let url = server.url();
-        let otlp =
-            Otlp::new(&url, self.protocol, self.compression, 2, manners.clone(), clock.clone());
-        let tempo = Tempo::new(&url, manners, clock).unwrap();
-        let plan = Plan {
+        let otlp = OtlpExporter::new(
+            &url,
+            self.protocol,
+            self.compression,
+            2,
+            manners.clone(),
+            clock.clone(),
+        );
+        let tempo = TempoClient::new(&url, manners, clock).unwrap();
+        let plan = SendPlan {
             data_set: self.data_set(),
             extent: self.extent,
-            pace: Pace::FlatOut,
+            pace: SendRate::FlatOut,
             connections: 2,
             in_flight: 2,
             make_ahead: false,
@@ -88,8 +94,8 @@ impl Run {
             found_within: Duration::from_secs(1),
             tenant_header: self.tenants > 1,
         };
-        let stats = Arc::new(Stats::default());
-        let cast = Cast {
+        let stats = Arc::new(RunStats::default());
+        let cast = RunContext {
             otlp: otlp.unwrap(),
             tempo: tempo.clone(),
             process: None,
@@ -97,34 +103,34 @@ impl Run {
             interrupted: Arc::new(AtomicBool::new(false)),
         };
         let outcome = run(&plan, cast, &deps, |_, _| {}).await.unwrap();
-        let truth = Truth::new(outcome.ledger, &deps.tasks).await.unwrap();
+        let truth = GroundTruth::new(outcome.ledger, &deps.tasks).await.unwrap();
         Sent { server, truth, tempo, totals: stats.totals(), deps }
     }
 }
 
 struct Sent {
     server: Server,
-    truth: Truth,
-    tempo: Tempo,
-    totals: Totals,
+    truth: GroundTruth,
+    tempo: TempoClient,
+    totals: RunTotals,
     deps: Deps,
 }
 
 impl Sent {
-    async fn verify(&self, order: Order) -> Verified {
-        let depth = Depth { traces: usize::MAX, order };
+    async fn verify(&self, order: SearchOrder) -> VerifyReport {
+        let depth = VerifyOptions { traces: usize::MAX, order };
         verify(&self.truth, &self.tempo, depth, |_| {}).await.unwrap()
     }
 
     async fn assert_clean(&self) {
-        let verified = self.verify(Order::Newest).await;
+        let verified = self.verify(SearchOrder::Newest).await;
         assert_eq!(verified.findings.kept, Vec::new());
     }
 
     /// The subjects about which something is found wrong with `fault`.
     async fn found_with(&self, fault: Fault) -> Vec<String> {
         self.server.set_fault(fault);
-        let verified = self.verify(Order::Newest).await;
+        let verified = self.verify(SearchOrder::Newest).await;
         self.server.set_fault(Fault::None);
         verified.findings.counts.into_keys().collect()
     }
@@ -136,13 +142,13 @@ async fn a_right_server_is_found_right_over_http() {
     let sent = sent.send().await;
     assert_eq!(sent.totals.spans_acked, sent.server.span_count());
     assert_eq!((sent.totals.attempts_retried, sent.totals.requests_unknown), (0, 0));
-    let verified = sent.verify(Order::Newest).await;
+    let verified = sent.verify(SearchOrder::Newest).await;
     assert_eq!(verified.findings.kept, Vec::new());
     assert!(verified.closed);
     assert_eq!(verified.traces, usize::try_from(TRACES).unwrap());
     assert_eq!(verified.spans, sent.totals.spans_acked);
     assert!(verified.searches.values().sum::<u64>() > 100);
-    assert_eq!(sent.verify(Order::Any).await.findings.kept, Vec::new());
+    assert_eq!(sent.verify(SearchOrder::Any).await.findings.kept, Vec::new());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -164,7 +170,7 @@ async fn nothing_is_claimed_about_what_was_not_acknowledged() {
         for protocol in [Protocol::Grpc, Protocol::Http] {
             let sent = Run { answering, ..Run::over(protocol) }.send().await;
             assert!(sent.totals.requests_unknown > 2, "{:?}", sent.totals);
-            let verified = sent.verify(Order::Newest).await;
+            let verified = sent.verify(SearchOrder::Newest).await;
             assert_eq!(verified.findings.kept, Vec::new());
             assert!(!verified.closed);
         }
@@ -198,7 +204,7 @@ async fn every_fault_is_found() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_run_ends_with_a_whole_wave() {
-    let sent = Run { extent: Extent::Spans(1000), ..Run::over(Protocol::Grpc) }.send().await;
+    let sent = Run { extent: SendLimit::Spans(1000), ..Run::over(Protocol::Grpc) }.send().await;
     let data_set = &sent.truth.ledger.data_set;
     assert_eq!(data_set.traces % data_set.concurrent_traces, 0);
     assert!(data_set.traces < TRACES);
@@ -210,9 +216,9 @@ async fn a_run_ends_with_a_whole_wave() {
 async fn measured_queries_are_checked() {
     let sent = Run::over(Protocol::Http).send().await;
     let ask = async || {
-        let repeats = Repeats { queries: 2, time: Duration::ZERO };
-        let depth = Depth { traces: 10, order: Order::Newest };
-        let watch = Watch { process: None, repeats, clock: &sent.deps.clock };
+        let repeats = RepeatCounts { queries: 2, time: Duration::ZERO };
+        let depth = VerifyOptions { traces: 10, order: SearchOrder::Newest };
+        let watch = QueryTimer { process: None, repeats, clock: &sent.deps.clock };
         measure(&sent.truth, &sent.tempo, watch, depth, &[], |_| {}).await.unwrap()
     };
     let (costs, findings) = ask().await;

@@ -15,9 +15,9 @@ use clew_model::otlp::view::resource_attributes;
 use clew_model::otlp::{AnyValueView, KeyValueView, SpanView};
 use clew_model::trace::SpanRecord;
 use clew_model::{SpanId, Trace, TraceId, TraceSummary, wire};
-use clew_node::Tasks;
-use clew_traceql::ast::{Body as QueryBody, FieldExpr, Pipeline, ScalarExpr, SpansetExpr, Stage};
-use clew_traceql::{Filter, Static, parse};
+use clew_runtime::TaskSpawner;
+use clew_traceql::ast::{FieldExpr, Pipeline, PipelineStage, QueryBody, ScalarExpr, SpansetExpr};
+use clew_traceql::{SpanFilter, Static, parse};
 use http_body_util::{BodyExt, Full};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -74,7 +74,7 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    pub(crate) async fn start(answering: Answering, tasks: &Tasks) -> Server {
+    pub(crate) async fn start(answering: Answering, tasks: &TaskSpawner) -> Server {
         let store = Arc::new(Store {
             answering,
             fault: Mutex::new(Fault::None),
@@ -259,7 +259,7 @@ fn matching(pipeline: &Pipeline, trace: &Trace, summary: &TraceSummary) -> Vec<S
     let views: Vec<SpanView<'_>> =
         trace.spans.iter().map(|record| SpanView::parse(&record.bytes).unwrap()).collect();
     let passing = |filter: &FieldExpr| -> Vec<SpanId> {
-        let filter = Filter::new(filter);
+        let filter = SpanFilter::new(filter);
         let passes = |record: &SpanRecord| filter.matches(&Values::new(record, summary)).unwrap();
         let both = trace.spans.iter().zip(&views);
         both.filter(|(record, _)| passes(record)).map(|(_, view)| view.span().unwrap()).collect()
@@ -267,8 +267,8 @@ fn matching(pipeline: &Pipeline, trace: &Trace, summary: &TraceSummary) -> Vec<S
     let parent =
         |id: SpanId| views.iter().find(|view| view.span() == Some(id)).and_then(SpanView::parent);
     match pipeline.stages.as_slice() {
-        [Stage::Spanset(SpansetExpr::Filter(filter))] => passing(filter),
-        [Stage::Spanset(SpansetExpr::Binary { op, left, right })] => {
+        [PipelineStage::Spanset(SpansetExpr::Filter(filter))] => passing(filter),
+        [PipelineStage::Spanset(SpansetExpr::Binary { op, left, right })] => {
             assert_eq!(op.as_str(), ">>");
             let (SpansetExpr::Filter(above), SpansetExpr::Filter(below)) = (&**left, &**right)
             else {
@@ -280,7 +280,7 @@ fn matching(pipeline: &Pipeline, trace: &Trace, summary: &TraceSummary) -> Vec<S
             };
             passing(below).into_iter().filter(is_below).collect()
         }
-        [Stage::Spanset(SpansetExpr::Filter(filter)), Stage::Scalar(scalar)] => {
+        [PipelineStage::Spanset(SpansetExpr::Filter(filter)), PipelineStage::Scalar(scalar)] => {
             let ScalarExpr::Literal(Static::Int(bound)) = scalar.right else { panic!("{scalar}") };
             let found = passing(filter);
             if i64::try_from(found.len()).unwrap() > bound { found } else { Vec::new() }

@@ -2,9 +2,10 @@
 
 use bytes::Bytes;
 use clew_block::{
-    Block, BlockMeta, BlockOptions, Heritage, Origin, SpanTable, TableRows, write_block,
+    Block, BlockMeta, BlockOptions, BlockOrigin, CompactionMeta, SpanTable, TablePrefix,
+    write_block,
 };
-use clew_loadtest::workload::{DataSet, GENERATOR_VERSION, Wave};
+use clew_loadtest::workload::{DataSet, GENERATOR_VERSION, TraceWave};
 use clew_model::TenantId;
 
 /// A minute of the benchmark, which is less than it flushes at a time.
@@ -26,18 +27,18 @@ fn rollups_take_less_than_two_bytes_per_span() {
     let world = data_set.world();
     let mut table = SpanTable::new(7);
     for number in 0..data_set.waves() {
-        let wave = Wave::new(&world, &data_set, number);
+        let wave = TraceWave::new(&world, &data_set, number);
         for at in 0..wave.requests.len() {
             table.push(&Bytes::from(wave.encode_request(&world, at))).unwrap();
         }
     }
     let meta = BlockMeta {
         tenant: TenantId::single(),
-        origin: Origin::default(),
+        origin: BlockOrigin::default(),
         lineage: Vec::new(),
-        heritage: Heritage::default(),
+        compaction_meta: CompactionMeta::default(),
     };
-    let rows = [TableRows { table: &table, rows_max: u32::MAX }];
+    let rows = [TablePrefix { table: &table, rows_max: u32::MAX }];
     let bytes = Bytes::from(write_block(&rows, &BlockOptions::default(), meta).unwrap());
     let block = Block::open(&bytes).unwrap();
     let (range, spans) = (block.rollup_range().unwrap(), block.footer().spans);

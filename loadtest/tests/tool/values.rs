@@ -5,7 +5,7 @@ use clew_model::otlp::{AnyValueView, EventView, KeyValueView, LinkView, SpanView
 use clew_model::trace::SpanRecord;
 use clew_model::wire::WireError;
 use clew_model::{TraceSummary, id};
-use clew_traceql::{Intrinsic, Kind, Scope, SpanValues, Static, Status};
+use clew_traceql::{AttributeScope, Intrinsic, SpanKind, SpanStatus, SpanValues, Static};
 
 /// A span with the summary of its trace.
 pub(crate) struct Values<'a> {
@@ -62,12 +62,12 @@ fn nanos(nanos: u64) -> Static {
 }
 
 impl SpanValues for Values<'_> {
-    fn attribute(&self, scope: Scope, name: &str) -> Option<Static> {
+    fn attribute(&self, scope: AttributeScope, name: &str) -> Option<Static> {
         match scope {
-            Scope::Span => find(self.span.attributes(), name),
-            Scope::Resource => find(resource_attributes(self.resource), name),
-            Scope::Instrumentation => find(self.scope.attributes(), name),
-            Scope::Event | Scope::Link => None,
+            AttributeScope::Span => find(self.span.attributes(), name),
+            AttributeScope::Resource => find(resource_attributes(self.resource), name),
+            AttributeScope::Instrumentation => find(self.scope.attributes(), name),
+            AttributeScope::Event | AttributeScope::Link => None,
         }
     }
 
@@ -77,17 +77,17 @@ impl SpanValues for Values<'_> {
             Intrinsic::Name => text_of(self.span.name),
             Intrinsic::StatusMessage => text_of(self.span.status_message),
             Intrinsic::Status => Static::Status(
-                [Status::Unset, Status::Ok, Status::Error]
+                [SpanStatus::Unset, SpanStatus::Ok, SpanStatus::Error]
                     [usize::try_from(self.span.status_code).unwrap()],
             ),
             Intrinsic::Kind => Static::Kind(
                 [
-                    Kind::Unspecified,
-                    Kind::Internal,
-                    Kind::Server,
-                    Kind::Client,
-                    Kind::Producer,
-                    Kind::Consumer,
+                    SpanKind::Unspecified,
+                    SpanKind::Internal,
+                    SpanKind::Server,
+                    SpanKind::Client,
+                    SpanKind::Producer,
+                    SpanKind::Consumer,
                 ][usize::try_from(self.span.kind).unwrap()],
             ),
             Intrinsic::TraceDuration => nanos(self.summary.duration_nanos()),
@@ -124,7 +124,7 @@ impl SpanValues for Values<'_> {
         Some(text_of(&id::to_hex(self.links[link].trace_id)))
     }
 
-    fn parent_attribute(&self, _: Scope, name: &str) -> Option<Static> {
+    fn parent_attribute(&self, _: AttributeScope, name: &str) -> Option<Static> {
         panic!("no query asks for parent.{name}")
     }
 }

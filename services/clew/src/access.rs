@@ -18,39 +18,40 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use clew_access::{
-    Authenticator, Credential, Credentials, Denial, Issuer, Keys, Need, Routes, check_site, of_otlp,
+    AccessDenial, AccessRequirement, Authenticator, Credential, Credentials, JwtIssuer, RouteTable,
+    SigningKeys, check_site, otlp_requirement,
 };
-use clew_node::config::ConfigError;
-use clew_node::http_server::ConnectionId;
-use clew_node::tls::ClientNames;
-use clew_node::{Clock, Deps, Stop};
+use clew_config::ConfigError;
+use clew_net::http_server::ConnectionId;
+use clew_net::tls::ClientNames;
+use clew_runtime::{Clock, Deps, StopToken};
 use clew_wiring::{Config, Role};
 use parking_lot::Mutex;
 use prometheus::IntCounterVec;
 
-use self::file::File;
-use self::keys::Source;
-use crate::outside::Fetch;
+use self::file::AccessFile;
+use self::keys::JwksSource;
+use crate::http_client::FileFetcher;
 
 /// How long the log is quiet after a refusal, for each reason. The metric counts all.
 const QUIET: Duration = Duration::from_secs(60);
 
 /// What a public port serves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Port {
+pub(crate) enum PortKind {
     Api,
     Otlp,
 }
 
 /// Decides who may use the public ports. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Access(Option<Arc<Guard>>);
+pub(crate) struct AccessControl(Option<Arc<AccessGuard>>);
 
-struct Guard {
-    file: Option<File>,
+struct AccessGuard {
+    file: Option<AccessFile>,
     /// Whose JSON Web Tokens give access, and where it has its keys.
-    issuer: Option<(Issuer, Source)>,
-    routes: Routes,
+    issuer: Option<(JwtIssuer, JwksSource)>,
+    routes: RouteTable,
     clock: Clock,
     refused: IntCounterVec,
     /// When the log last had each reason for a refusal, and each warning about a token. Both come
@@ -58,7 +59,7 @@ struct Guard {
     logged: Mutex<HashMap<String, Duration>>,
 }
 
-impl Access {
+impl AccessControl {
     /// Access control as the settings want it; off if they name neither a file nor an identity
     /// provider.
     ///
@@ -66,9 +67,9 @@ impl Access {
     /// [`ConfigError`] if one of them cannot be used.
     pub(crate) fn load(
         config: &Config,
-        outside: Arc<dyn Fetch>,
+        http_client: Arc<dyn FileFetcher>,
         deps: &Deps,
-    ) -> Result<Access, ConfigError> {
+    ) -> Result<AccessControl, ConfigError> {
         let issuer = config.access.issuer(config.multitenancy_enabled)?;
         if config.access.file.is_empty() && issuer.is_none() {
             if let Some(addr) = open_to_all(config) {
@@ -79,7 +80,7 @@ impl Access {
                      access.yaml`, and start with --set access.file=access.yaml"
                 );
             }
-            return Ok(Access(None));
+            return Ok(AccessControl(None));
         }
         let refused = deps.metrics.counters(
             "clew_access_refused_total",
@@ -89,7 +90,7 @@ impl Access {
         let (path, multitenancy) = (&config.access.file, config.multitenancy_enabled);
         let file = (!path.is_empty()).then(|| file::open(path, multitenancy, &deps.metrics));
         let file = file.transpose()?;
-        let by_certificate = file.as_ref().is_some_and(|file| file.current().have_certificates());
+        let by_certificate = file.as_ref().is_some_and(|file| file.current().has_certificates());
         if by_certificate && config.server.tls.client_ca_file.is_empty() {
             tracing::warn!(
                 path,
@@ -98,12 +99,15 @@ impl Access {
             );
         }
         let issuer = issuer.map(|issuer| {
-            Source::new(&config.access.jwt, outside, deps).map(|source| (issuer, source))
+            JwksSource::new(&config.access.jwt, http_client, deps).map(|source| (issuer, source))
         });
-        Ok(Access(Some(Arc::new(Guard {
+        Ok(AccessControl(Some(Arc::new(AccessGuard {
             file,
             issuer: issuer.transpose()?,
-            routes: Routes::new(&config.querier.http_api_prefix, config.access.anonymous_status),
+            routes: RouteTable::new(
+                &config.querier.http_api_prefix,
+                config.access.anonymous_status,
+            ),
             clock: deps.clock.clone(),
             refused,
             logged: Mutex::default(),
@@ -111,26 +115,28 @@ impl Access {
     }
 
     /// Uses a changed file and new keys of the identity provider, until `stop`.
-    pub(crate) async fn keep_current(self, stop: Stop) {
-        let Access(Some(guard)) = self else { return };
+    pub(crate) async fn watch(self, stop: StopToken) {
+        let AccessControl(Some(guard)) = self else { return };
         let file = async {
             if let Some(file) = &guard.file {
-                file.follow(&guard.clock, &stop).await;
+                file.watch(&guard.clock, &stop).await;
             }
         };
         let keys = async {
             if let Some((_, source)) = &guard.issuer {
-                source.follow(&stop).await;
+                source.watch(&stop).await;
             }
         };
         futures::join!(file, keys);
     }
 
     /// The routes of a port, for those who may use them.
-    pub(crate) fn guard(&self, port: Port, router: Router) -> Router {
+    pub(crate) fn guard(&self, port: PortKind, router: Router) -> Router {
         match &self.0 {
             None => router,
-            Some(guard) => router.layer(from_fn_with_state((guard.clone(), port), pass)),
+            Some(guard) => {
+                router.layer(from_fn_with_state((guard.clone(), port), authorize_request))
+            }
         }
     }
 }
@@ -145,8 +151,8 @@ fn open_to_all(config: &Config) -> Option<&str> {
     open.filter(|_| config.server.tls.client_ca_file.is_empty())
 }
 
-async fn pass(
-    State((guard, port)): State<(Arc<Guard>, Port)>,
+async fn authorize_request(
+    State((guard, port)): State<(Arc<AccessGuard>, PortKind)>,
     request: Request,
     next: Next,
 ) -> Response {
@@ -155,20 +161,20 @@ async fn pass(
         Ok(true) => next.run(Request::from_parts(head, body)).await,
         Ok(false) => (StatusCode::NOT_FOUND, "no such path\n").into_response(),
         Err(denial) => {
-            guard.note(&denial, &head);
-            refusal::answer(port, &denial, (head, body), &guard.clock).await
+            guard.record_denial(&denial, &head);
+            refusal::denial_response(port, &denial, (head, body), &guard.clock).await
         }
     }
 }
 
-impl Guard {
+impl AccessGuard {
     /// Whether there is something at this path for those who may see it.
-    async fn admit(&self, port: Port, head: &mut Parts) -> Result<bool, Denial> {
+    async fn admit(&self, port: PortKind, head: &mut Parts) -> Result<bool, AccessDenial> {
         let need = match port {
-            Port::Api => self.routes.need(&head.method, head.uri.path()),
-            Port::Otlp => Some(of_otlp(&head.method)),
+            PortKind::Api => self.routes.requirement(&head.method, head.uri.path()),
+            PortKind::Otlp => Some(otlp_requirement(&head.method)),
         };
-        if need == Some(Need::Nothing) {
+        if need == Some(AccessRequirement::Nothing) {
             return Ok(true);
         }
         let names = head.extensions.get::<ClientNames>().cloned().unwrap_or_default();
@@ -178,7 +184,7 @@ impl Guard {
         }
         let Some(need) = need else { return Ok(false) };
         let Parts { method, uri, headers, .. } = head;
-        who.admit(need, headers)?;
+        who.authorize(need, headers)?;
         check_site(need, method, uri, headers)?;
         audit::log_change(&who, need, head);
         Ok(true)
@@ -189,31 +195,33 @@ impl Guard {
         &self,
         headers: &HeaderMap,
         names: &[String],
-    ) -> Result<Arc<Credential>, Denial> {
-        let (credentials, now) = (self.known(), self.clock.now_unix());
+    ) -> Result<Arc<Credential>, AccessDenial> {
+        let (credentials, now) = (self.identify_from_file(), self.clock.now_unix());
         let Some((issuer, source)) = &self.issuer else {
             return credentials.identify(headers, names, now);
         };
-        let authenticate = |keys: &Keys| {
+        let authenticate = |keys: &SigningKeys| {
             Authenticator { credentials: &credentials, issuer, keys }
                 .authenticate(headers, names, now)
         };
-        let found = authenticate(&source.known());
-        if found != Err(Denial::UnknownKey) {
+        let found = authenticate(&source.current_keys());
+        if found != Err(AccessDenial::UnknownKey) {
             return found;
         }
-        let keys =
-            source.refresh().await.map_err(|retry_after| Denial::Unreachable { retry_after })?;
+        let keys = source
+            .refresh()
+            .await
+            .map_err(|retry_after| AccessDenial::Unreachable { retry_after })?;
         authenticate(&keys)
     }
 
     /// Who the file names.
-    fn known(&self) -> Arc<Credentials> {
-        self.file.as_ref().map(File::current).unwrap_or_default()
+    fn identify_from_file(&self) -> Arc<Credentials> {
+        self.file.as_ref().map(AccessFile::current).unwrap_or_default()
     }
 
     /// Counts a refusal, and logs it now and then.
-    fn note(&self, denial: &Denial, head: &Parts) {
+    fn record_denial(&self, denial: &AccessDenial, head: &Parts) {
         let reason = denial.reason();
         self.refused.with_label_values(&[reason]).inc();
         if self.should_log(reason) {

@@ -2,8 +2,9 @@
 
 use clap::{Args, Parser, Subcommand};
 use clew_tools::cli::{
-    Analyse, Blocks, Catalog, Cluster, Delete, Diagnose, Explain, Fsck, Health, MigrateConfig,
-    Options, Probe, Sampling, Tenant, Token,
+    AnalyseArgs, BlockArgs, CatalogArgs, ClusterArgs, ConfigArgs, DeleteArgs, DiagnoseArgs,
+    ExplainArgs, FsckArgs, HealthArgs, MigrateConfigArgs, ProbeArgs, SamplingArgs, TenantArgs,
+    TokenArgs,
 };
 
 /// A horizontally scaled trace store and query cluster: OTLP in, the Tempo API out.
@@ -11,47 +12,47 @@ use clew_tools::cli::{
 #[command(name = "clew", version, about)]
 pub(crate) struct Cli {
     #[command(subcommand)]
-    pub(crate) command: Command,
+    pub(crate) command: ClewCommand,
 }
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum Command {
+pub(crate) enum ClewCommand {
     /// Start Clew: all roles in one process, or only some
-    Serve(Options),
+    Serve(ConfigArgs),
     /// Check the settings and print them as YAML, with secrets hidden
-    Config(Options),
+    Config(ConfigArgs),
     /// Show the state of a cluster, or change it
-    Cluster(Cluster),
+    Cluster(ClusterArgs),
     /// Run a query, and show its plan and what each step cost
-    Explain(Explain),
+    Explain(ExplainArgs),
     /// Find out why requests are slow, or fail
-    Diagnose(Diagnose),
+    Diagnose(DiagnoseArgs),
     /// Back up the catalog, or restore it after the metastore has lost most or all of its disks
-    Catalog(Catalog),
+    Catalog(CatalogArgs),
     /// Delete traces by ID or by a TraceQL query, or series of metrics by name
-    Delete(Delete),
+    Delete(DeleteArgs),
     /// List tenants, change their retention and limits, or delete all their data
-    Tenant(Tenant),
+    Tenant(TenantArgs),
     /// Create credentials for the query API and the OTLP ports (setting access.file)
-    Token(Token),
+    Token(TokenArgs),
     /// Show which traces sampling rules keep
-    Sampling(Sampling),
+    Sampling(SamplingArgs),
     /// Inspect, check and export the blocks in the bucket
-    Block(Blocks),
+    Block(BlockArgs),
     /// Show which sections and attributes take up space in the bucket
-    Analyse(Analyse),
+    Analyse(AnalyseArgs),
     /// Check that the catalog and the bucket agree
-    Fsck(Fsck),
+    Fsck(FsckArgs),
     /// Monitor a cluster from outside: send test traces, read them back, and export the results as
     /// metrics
-    Probe(Probe),
+    Probe(ProbeArgs),
     /// Check whether a process is ready; exits with 0 if it is
-    Health(Health),
+    Health(HealthArgs),
     /// Convert the configuration of Grafana Tempo 2 or 3, with a report on every key on standard
     /// error
-    MigrateConfig(MigrateConfig),
+    MigrateConfig(MigrateConfigArgs),
     /// Print a script that completes commands and options in your shell
-    Completion(Completion),
+    Completion(CompletionArgs),
     /// Print the version
     Version,
 }
@@ -59,7 +60,7 @@ pub(crate) enum Command {
 /// Which shell to write a completion script for.
 #[derive(Debug, Args)]
 #[command(after_help = "For bash, add this line to ~/.bashrc: source <(clew completion bash)")]
-pub(crate) struct Completion {
+pub(crate) struct CompletionArgs {
     /// The shell
     pub(crate) shell: clap_complete::Shell,
 }

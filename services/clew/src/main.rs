@@ -3,32 +3,32 @@
 mod access;
 mod allocator;
 mod cli;
-mod in_kind;
-mod outside;
+mod grpc_errors;
+mod http_client;
+mod node_gauges;
 mod serve;
+mod skewed_clock;
 mod status;
-mod vitals;
-mod wrong_clock;
 
 use std::io::Write as _;
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, Parser};
-use clew_node::config::Loaded;
-use clew_tools::cli::{MigrateConfig, Probe};
+use clew_config::LoadedConfig;
+use clew_tools::cli::{MigrateConfigArgs, ProbeArgs};
 use clew_tools::{
     blocks, catalog, cluster, delete, diagnose, explain, fsck, migrate, probe, tenant, token,
 };
 use clew_wiring::Config;
 
-use crate::cli::{Cli, Command};
+use crate::cli::{ClewCommand, Cli};
 
 /// Exit code for an invalid command line or setting (`EX_USAGE` in sysexits.h).
 const EXIT_USAGE: u8 = 64;
 
 /// Printed below the settings.
 const ACCESS_SETUPS: &str = "
-# Common set-ups of access control (docs/security.md has the details):
+# Common set-ups of access control (docs/operations/security.md has the details):
 #
 # Tokens for collectors and Grafana, created with `clew token new`:
 #   access: {file: /etc/clew/access.yaml}
@@ -46,30 +46,36 @@ const ACCESS_SETUPS: &str = "
 
 fn main() -> ExitCode {
     match Cli::parse().command {
-        Command::Serve(options) => match options.load() {
-            Ok(Loaded { config, warnings }) => serve(config, &warnings),
+        ClewCommand::Serve(options) => match options.load() {
+            Ok(LoadedConfig { config, warnings }) => serve(config, &warnings),
             Err(error) => usage(&error.to_string()),
         },
-        Command::Config(options) => {
+        ClewCommand::Config(options) => {
             let text = options.settings().and_then(|c| c.to_yaml().map_err(|e| e.to_string()));
             text.map_or_else(|error| usage(&error), |text| print(&(text + ACCESS_SETUPS)))
         }
-        Command::Cluster(command) => printed(async |_| cluster::run(command).await),
-        Command::Explain(explain) => printed(async |_| explain::run(explain).await),
-        Command::Diagnose(diagnose) => printed(async |_| diagnose::run(diagnose).await),
-        Command::Delete(command) => printed(async |_| delete::run(command).await),
-        Command::Tenant(command) => printed(async |_| tenant::run(command).await),
-        Command::Token(command) => printed(async |_| token::run(command)),
-        Command::Sampling(command) => printed(async |_| blocks::sampling::run(command).await),
-        Command::Block(command) => written(async |out| blocks::run(command, out).await),
-        Command::Analyse(command) => streamed(async |out| blocks::analyse(command, out).await),
-        Command::Catalog(command) => streamed(async |out| catalog::run(command, out).await),
-        Command::Fsck(command) => streamed(async |out| fsck::run(command, out).await),
-        Command::Probe(options) => probe(options),
-        Command::Health(options) => printed(async |_| probe::health(options).await),
-        Command::MigrateConfig(options) => migrate(options),
-        Command::Completion(options) => completion(options.shell),
-        Command::Version => print(&format!("clew {}\n", env!("CARGO_PKG_VERSION"))),
+        ClewCommand::Cluster(command) => run_and_print(async |_| cluster::run(command).await),
+        ClewCommand::Explain(explain) => run_and_print(async |_| explain::run(explain).await),
+        ClewCommand::Diagnose(diagnose) => run_and_print(async |_| diagnose::run(diagnose).await),
+        ClewCommand::Delete(command) => run_and_print(async |_| delete::run(command).await),
+        ClewCommand::Tenant(command) => run_and_print(async |_| tenant::run(command).await),
+        ClewCommand::Token(command) => run_and_print(async |_| token::run(command)),
+        ClewCommand::Sampling(command) => {
+            run_and_print(async |_| blocks::sampling::run(command).await)
+        }
+        ClewCommand::Block(command) => run_writing(async |out| blocks::run(command, out).await),
+        ClewCommand::Analyse(command) => {
+            run_streaming(async |out| blocks::analyse(command, out).await)
+        }
+        ClewCommand::Catalog(command) => {
+            run_streaming(async |out| catalog::run(command, out).await)
+        }
+        ClewCommand::Fsck(command) => run_streaming(async |out| fsck::run(command, out).await),
+        ClewCommand::Probe(options) => probe(options),
+        ClewCommand::Health(options) => run_and_print(async |_| probe::health(options).await),
+        ClewCommand::MigrateConfig(options) => migrate(options),
+        ClewCommand::Completion(options) => completion(options.shell),
+        ClewCommand::Version => print(&format!("clew {}\n", env!("CARGO_PKG_VERSION"))),
     }
 }
 
@@ -86,19 +92,21 @@ fn serve(config: Config, warnings: &[String]) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) if error.is_usage() => usage(&error.to_string()),
         Err(error) => {
-            complain(&error.to_string());
+            print_error(&error.to_string());
             ExitCode::FAILURE
         }
     }
 }
 
 /// Runs a command that prints while it works.
-fn streamed(command: impl AsyncFnOnce(&mut dyn FnMut(&str)) -> Result<(), String>) -> ExitCode {
-    written(async |out| command(&mut |text: &str| out(text.as_bytes())).await)
+fn run_streaming(
+    command: impl AsyncFnOnce(&mut dyn FnMut(&str)) -> Result<(), String>,
+) -> ExitCode {
+    run_writing(async |out| command(&mut |text: &str| out(text.as_bytes())).await)
 }
 
 /// Runs a command that writes text or binary data while it works.
-fn written(command: impl AsyncFnOnce(&mut dyn FnMut(&[u8])) -> Result<(), String>) -> ExitCode {
+fn run_writing(command: impl AsyncFnOnce(&mut dyn FnMut(&[u8])) -> Result<(), String>) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let mut out = std::io::stdout().lock();
     let mut write = |bytes: &[u8]| {
@@ -114,34 +122,34 @@ fn written(command: impl AsyncFnOnce(&mut dyn FnMut(&[u8])) -> Result<(), String
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(message) => {
-            complain(&message);
+            print_error(&message);
             ExitCode::FAILURE
         }
     }
 }
 
 /// Runs a command that returns its output.
-fn printed(command: impl AsyncFnOnce(()) -> Result<String, String>) -> ExitCode {
-    streamed(async |out| {
+fn run_and_print(command: impl AsyncFnOnce(()) -> Result<String, String>) -> ExitCode {
+    run_streaming(async |out| {
         out(&command(()).await?);
         Ok(())
     })
 }
 
-fn probe(options: Probe) -> ExitCode {
-    match probe::Settings::of(&options) {
+fn probe(options: ProbeArgs) -> ExitCode {
+    match probe::ProbeSettings::from_args(&options) {
         Ok(settings) if options.once => {
             let within = options.within.unwrap_or_default();
-            printed(async |_| probe::once(settings, within).await)
+            run_and_print(async |_| probe::once(settings, within).await)
         }
         Ok(settings) => {
-            printed(async |_| probe::run(settings, options.listen, options.interval).await)
+            run_and_print(async |_| probe::run(settings, options.listen, options.interval).await)
         }
         Err(message) => usage(&message),
     }
 }
 
-fn migrate(options: MigrateConfig) -> ExitCode {
+fn migrate(options: MigrateConfigArgs) -> ExitCode {
     match migrate::run(&options.file) {
         Ok(migrated) => {
             eprint!("{}", migrated.report);
@@ -158,7 +166,7 @@ fn completion(shell: clap_complete::Shell) -> ExitCode {
 }
 
 fn usage(message: &str) -> ExitCode {
-    complain(message);
+    print_error(message);
     ExitCode::from(EXIT_USAGE)
 }
 
@@ -169,6 +177,6 @@ fn print(text: &str) -> ExitCode {
 }
 
 #[allow(clippy::print_stderr, reason = "the logger may not be set up yet")]
-fn complain(message: &str) {
+fn print_error(message: &str) {
     eprintln!("clew: {message}");
 }

@@ -4,24 +4,24 @@ use std::path::Path;
 use std::sync::Arc;
 
 use axum::Router;
-use clew_node::Deps;
-use clew_node::config::ConfigError;
-use clew_node::disk::register_disk_metrics;
-use clew_node::http_server::{self, Limits, Listener};
-use clew_node::rpc::{Dialer, Pool};
-use clew_node::telemetry::{self, TelemetryError};
-use clew_node::tls::{Credentials, TlsMetrics};
-use clew_raft::{LogOptions, LogStore, Peers};
+use clew_config::ConfigError;
+use clew_net::http_server::{self, Listener, ListenerLimits};
+use clew_net::rpc::{ChannelPool, Dialer};
+use clew_net::tls::{TlsCredentials, TlsMetrics};
+use clew_raft::{LogOptions, LogStore, PeerTransport};
+use clew_runtime::Deps;
+use clew_runtime::disk::register_disk_metrics;
 use clew_storage::Bucket;
-use clew_wiring::{Config, Platform, Role, Stage, Stages, Started};
+use clew_wiring::telemetry::{self, TelemetryError};
+use clew_wiring::{Config, Platform, PublicServices, Role, ShutdownStage, ShutdownStages};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::access::{Access, Port};
-use crate::outside::{Files, Web};
-use crate::status::Status;
-use crate::vitals::{ClusterGauges, ClusterView, Vitals};
-use crate::wrong_clock;
+use crate::access::{AccessControl, PortKind};
+use crate::http_client::{HttpFileFetcher, ReqwestClient};
+use crate::node_gauges::{ClusterGauges, ClusterView, NodeGauges};
+use crate::skewed_clock;
+use crate::status::ProcessStatus;
 
 /// Why a process could not start, or had to exit.
 #[derive(Debug, thiserror::Error)]
@@ -44,9 +44,9 @@ pub(crate) enum ServeError {
     )]
     LogLost { path: String },
     #[error("the log: {0}")]
-    Log(#[from] clew_raft::Error),
+    Log(#[from] clew_raft::RaftGroupError),
     #[error(transparent)]
-    Roles(#[from] clew_wiring::Error),
+    Roles(#[from] clew_wiring::StartupError),
     #[error("cannot wait for signals: {0}")]
     Signal(std::io::Error),
 }
@@ -64,8 +64,8 @@ impl ServeError {
 
 /// The certificates of a process.
 struct Certificates {
-    inside: Option<Credentials>,
-    public: Option<Credentials>,
+    inside: Option<TlsCredentials>,
+    public: Option<TlsCredentials>,
 }
 
 impl Certificates {
@@ -78,9 +78,9 @@ impl Certificates {
     }
 
     /// Reloads them when their files change, until the stage ends.
-    fn keep_current(&self, stage: &Stage) {
+    fn watch(&self, stage: &ShutdownStage) {
         for credentials in self.inside.iter().chain(&self.public) {
-            stage.spawn(|stop| credentials.clone().keep_current(stop));
+            stage.spawn(|stop| credentials.clone().watch(stop));
         }
     }
 }
@@ -100,23 +100,23 @@ pub(crate) async fn run(config: Config, warnings: &[String]) -> Result<(), Serve
         tracing::warn!("{warning}");
     }
     let deps = Deps::system_with(cores() * 2, config.read_memory_max);
-    let deps = Deps { clock: wrong_clock::clock(), ..deps };
+    let deps = Deps { clock: skewed_clock::clock(), ..deps };
     telemetry::register_process_metrics(&deps.metrics, &deps.clock);
-    let vitals = Vitals::new(&config, &deps.metrics);
+    let vitals = NodeGauges::new(&config, &deps.metrics);
     let certificates = Certificates::load(&config, &deps)?;
-    let access = Access::load(&config, Arc::new(Files::default()), &deps)?;
+    let access = AccessControl::load(&config, Arc::new(HttpFileFetcher::default()), &deps)?;
     let listeners = Listeners::bind(&config, &certificates).await?;
-    let stages = Stages::default();
-    certificates.keep_current(&stages.api);
-    stages.api.spawn(|stop| access.clone().keep_current(stop));
+    let stages = ShutdownStages::default();
+    certificates.watch(&stages.api);
+    stages.api.spawn(|stop| access.clone().watch(stop));
     // While the log is read, health checks already get an answer: alive, but not ready.
-    let status = Status::new(&config, deps.metrics.clone());
-    let router = access.guard(Port::Api, status.router());
+    let status = ProcessStatus::new(&config, deps.metrics.clone());
+    let router = access.guard(PortKind::Api, status.router());
     serve(listeners.http, router, config.server.limits(), &deps, &stages.api);
-    let platform = this_machine(&config, &deps, &certificates, stages.clone())?;
+    let platform = open_platform(&config, &deps, &certificates, stages.clone())?;
     let server = clew_wiring::build(config.clone(), deps.clone(), platform).await?;
     if let Some(listener) = listeners.rpc {
-        serve(listener, server.internal_router(), Limits::default(), &deps, &stages.api);
+        serve(listener, server.internal_router(), ListenerLimits::default(), &deps, &stages.api);
     }
     let serving = async {
         let started = server.start().await?;
@@ -124,7 +124,7 @@ pub(crate) async fn run(config: Config, warnings: &[String]) -> Result<(), Serve
         status.set_api(started.clone());
         server.ready().await?;
         if let Some(router) = started.otlp {
-            let router = access.guard(Port::Otlp, router);
+            let router = access.guard(PortKind::Otlp, router);
             for listener in [listeners.otlp_grpc, listeners.otlp_http].into_iter().flatten() {
                 serve(listener, router.clone(), otlp_limits(&config), &deps, &stages.otlp);
             }
@@ -151,28 +151,28 @@ pub(crate) async fn run(config: Config, warnings: &[String]) -> Result<(), Serve
 }
 
 /// Opens the data on disk, the bucket and the connections to other nodes.
-fn this_machine(
+fn open_platform(
     config: &Config,
     deps: &Deps,
     certificates: &Certificates,
-    stages: Stages,
+    stages: ShutdownStages,
 ) -> Result<Platform, ServeError> {
     let data_dir = Path::new(&config.data_dir);
     std::fs::create_dir_all(data_dir)
         .map_err(|source| ServeError::DataDir { path: config.data_dir.clone(), source })?;
     register_disk_metrics(&deps.metrics, data_dir);
-    let pool = Pool::new(Dialer::new(&deps.clock, certificates.inside.clone()));
+    let pool = ChannelPool::new(Dialer::new(&deps.clock, certificates.inside.clone()));
     let clock = deps.clock.clone();
     Ok(Platform {
         cores: cores(),
         pool: pool.clone(),
         transport: Box::new(move |addresses| {
-            Arc::new(Peers::new(pool.clone(), addresses, clock.clone()))
+            Arc::new(PeerTransport::new(pool.clone(), addresses, clock.clone()))
         }),
-        bucket: Bucket::open(&config.bucket(), deps).map_err(clew_wiring::Error::from)?,
+        bucket: Bucket::open(&config.bucket(), deps).map_err(clew_wiring::StartupError::from)?,
         log: config.has_log().then(|| open_log(data_dir, deps)).transpose()?,
         disk: Some(data_dir.to_owned()),
-        outside: Some(Arc::new(Web::new(&deps.clock))),
+        http_client: Some(Arc::new(ReqwestClient::new(&deps.clock))),
         stages,
     })
 }
@@ -192,19 +192,30 @@ fn cores() -> usize {
 }
 
 /// Serves a port until the stage ends.
-fn serve(listener: Listener, router: Router, limits: Limits, deps: &Deps, stage: &Stage) {
+fn serve(
+    listener: Listener,
+    router: Router,
+    limits: ListenerLimits,
+    deps: &Deps,
+    stage: &ShutdownStage,
+) {
     let (clock, tasks) = (deps.clock.clone(), stage.tasks.clone());
     stage.spawn(|stop| http_server::serve(listener, router, limits, clock, tasks, stop));
 }
 
-fn otlp_limits(config: &Config) -> Limits {
+fn otlp_limits(config: &Config) -> ListenerLimits {
     let age_max = config.distributor.connection_age_max.0;
-    Limits { age_max: (!age_max.is_zero()).then_some(age_max), ..config.server.limits() }
+    ListenerLimits { age_max: (!age_max.is_zero()).then_some(age_max), ..config.server.limits() }
 }
 
-fn publish_cluster_metrics(config: &Config, deps: &Deps, started: &Started, stage: &Stage) {
+fn publish_cluster_metrics(
+    config: &Config,
+    deps: &Deps,
+    started: &PublicServices,
+    stage: &ShutdownStage,
+) {
     if config.runs(Role::Metastore) {
-        let Started { metastore, topology, .. } = started.clone();
+        let PublicServices { metastore, topology, .. } = started.clone();
         let view = ClusterView::new(config.advertised(), metastore, topology);
         let gauges = ClusterGauges::new(&deps.metrics);
         stage.spawn(|stop| view.publish(gauges, deps.clock.clone(), stop));
@@ -228,7 +239,7 @@ async fn bind_if(
     wanted: bool,
     key: &'static str,
     addr: &str,
-    credentials: &Option<Credentials>,
+    credentials: &Option<TlsCredentials>,
 ) -> Result<Option<Listener>, ServeError> {
     Ok(if wanted { Some(bind(key, addr, credentials).await?) } else { None })
 }
@@ -236,7 +247,7 @@ async fn bind_if(
 async fn bind(
     key: &'static str,
     addr: &str,
-    credentials: &Option<Credentials>,
+    credentials: &Option<TlsCredentials>,
 ) -> Result<Listener, ServeError> {
     let bound = TcpListener::bind(addr).await;
     let socket =

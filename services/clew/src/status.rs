@@ -1,9 +1,8 @@
 //! The routes of the API port that every process has, whatever its roles: readiness, metrics,
 //! status and flush. The query API is added once the querier is built.
 
-use std::sync::Arc;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use axum::Router;
 use axum::body::Body;
@@ -12,31 +11,31 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get, post};
 use clew_model::ErrorKind;
-use clew_node::{Metrics, Problem};
 use clew_proto::shard::v1::FlushRequest;
 use clew_proto::shard::v1::shard_service_client::ShardServiceClient;
 use clew_ring::NodeId;
+use clew_runtime::{MetricsRegistry, ServiceError};
 use clew_tools::{cluster, tenant};
-use clew_wiring::{Config, Started, is_grpc};
+use clew_wiring::{Config, PublicServices, is_grpc};
 use serde_json::json;
 use tower::ServiceExt;
 
-use crate::in_kind;
+use crate::grpc_errors;
 
 /// The state of a process. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Status(Arc<Inner>);
+pub(crate) struct ProcessStatus(Arc<ProcessStatusInner>);
 
-struct Inner {
+struct ProcessStatusInner {
     config: Config,
-    metrics: Metrics,
+    metrics: MetricsRegistry,
     ready: AtomicBool,
-    api: OnceLock<Started>,
+    api: OnceLock<PublicServices>,
 }
 
-impl Status {
-    pub(crate) fn new(config: &Config, metrics: Metrics) -> Status {
-        Status(Arc::new(Inner {
+impl ProcessStatus {
+    pub(crate) fn new(config: &Config, metrics: MetricsRegistry) -> ProcessStatus {
+        ProcessStatus(Arc::new(ProcessStatusInner {
             config: config.clone(),
             metrics,
             ready: AtomicBool::new(false),
@@ -50,7 +49,7 @@ impl Status {
     }
 
     /// Adds the query API. Only the first call has an effect.
-    pub(crate) fn set_api(&self, started: Started) {
+    pub(crate) fn set_api(&self, started: PublicServices) {
         if self.0.api.set(started).is_err() {
             tracing::error!("the query API was set twice");
         }
@@ -68,7 +67,7 @@ impl Status {
             .route("/status/tenants", get(tenants))
             .route("/status/version", get(version))
             .route("/flush", post(flush))
-            .route("/v1/traces", any(misplaced))
+            .route("/v1/traces", any(misdirected_otlp))
             .fallback(query);
         let prefix = &self.0.config.querier.http_api_prefix;
         if !prefix.is_empty() {
@@ -82,14 +81,14 @@ impl Status {
     }
 }
 
-async fn ready(State(status): State<Status>) -> Response {
+async fn ready(State(status): State<ProcessStatus>) -> Response {
     if status.0.ready.load(Ordering::Acquire) {
         return "ready\n".into_response();
     }
     (StatusCode::SERVICE_UNAVAILABLE, "not ready\n").into_response()
 }
 
-async fn metrics(State(status): State<Status>) -> Response {
+async fn metrics(State(status): State<ProcessStatus>) -> Response {
     match status.0.metrics.render() {
         Ok(text) => {
             let content_type = "text/plain; version=0.0.4; charset=utf-8";
@@ -99,7 +98,7 @@ async fn metrics(State(status): State<Status>) -> Response {
     }
 }
 
-async fn status(State(status): State<Status>) -> Response {
+async fn status(State(status): State<ProcessStatus>) -> Response {
     let config = &status.0.config;
     let roles: Vec<&str> = config.roles.iter().map(|role| role.as_str()).collect();
     let body = json!({
@@ -119,7 +118,7 @@ async fn status(State(status): State<Status>) -> Response {
     ([(header::CONTENT_TYPE, "application/json")], body.to_string()).into_response()
 }
 
-async fn config(State(status): State<Status>) -> Response {
+async fn config(State(status): State<ProcessStatus>) -> Response {
     match status.0.config.to_yaml() {
         Ok(text) => ([(header::CONTENT_TYPE, "application/yaml")], text).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),
@@ -127,7 +126,7 @@ async fn config(State(status): State<Status>) -> Response {
 }
 
 /// The state of each role, one per line. Tempo's clients use this as a health check.
-async fn services(State(status): State<Status>) -> String {
+async fn services(State(status): State<ProcessStatus>) -> String {
     let state = if status.0.ready.load(Ordering::Acquire) { "Running" } else { "Not ready" };
     let roles = status.0.config.roles.iter().map(|role| role.as_str());
     std::iter::once(("SERVICE", "STATUS"))
@@ -141,11 +140,11 @@ async fn version() -> String {
 }
 
 /// The state of the cluster, as JSON or as a page for browsers.
-async fn cluster_status(State(status): State<Status>, headers: HeaderMap) -> Response {
+async fn cluster_status(State(status): State<ProcessStatus>, headers: HeaderMap) -> Response {
     let Some(api) = status.0.api.get() else { return starting() };
-    let Started { metastore, topology, .. } = api;
+    let PublicServices { metastore, topology, .. } = api;
     let topology = topology.borrow().clone();
-    let account = match cluster::ask(metastore.clone()).await {
+    let account = match cluster::fetch_status(metastore.clone()).await {
         Ok(account) => account,
         Err(problem) => return (problem.http_status(), format!("{problem}\n")).into_response(),
     };
@@ -159,7 +158,7 @@ async fn cluster_status(State(status): State<Status>, headers: HeaderMap) -> Res
 }
 
 /// What each tenant has in the bucket, as `clew tenant list --json` prints it.
-async fn tenants(State(status): State<Status>) -> Response {
+async fn tenants(State(status): State<ProcessStatus>) -> Response {
     let Some(api) = status.0.api.get() else { return starting() };
     match tenant::all_json(api.metastore.clone()).await {
         Ok(body) => ([(header::CONTENT_TYPE, "application/json")], body).into_response(),
@@ -168,7 +167,7 @@ async fn tenants(State(status): State<Status>) -> Response {
 }
 
 /// Flushes all shards on all nodes, and responds when the blocks are in the catalog.
-async fn flush(State(status): State<Status>) -> Response {
+async fn flush(State(status): State<ProcessStatus>) -> Response {
     let Some(api) = status.0.api.get() else { return starting() };
     let leaders = api.router.leading_nodes();
     let flushes = leaders.into_iter().map(|(node, leader)| async move {
@@ -184,9 +183,9 @@ async fn flush(State(status): State<Status>) -> Response {
 }
 
 /// Why a node did not flush its shards.
-fn not_flushed(node: &NodeId, status: tonic::Status) -> Problem {
-    let is_answer = clew_node::status::is_answer(&status);
-    let mut problem = Problem::from(status);
+fn not_flushed(node: &NodeId, status: tonic::Status) -> ServiceError {
+    let is_answer = clew_runtime::error::is_answer(&status);
+    let mut problem = ServiceError::from(status);
     if is_answer {
         problem.message = format!("node {node}: {}", problem.message);
     } else {
@@ -206,7 +205,7 @@ fn starting() -> Response {
 }
 
 /// Passes all other requests to the query API.
-async fn query(State(status): State<Status>, request: Request) -> Response {
+async fn query(State(status): State<ProcessStatus>, request: Request) -> Response {
     let Some(api) = status.0.api.get() else { return starting() };
     let Some(querier) = &api.queries else {
         return (StatusCode::NOT_FOUND, "this process does not run the querier role\n")
@@ -214,13 +213,13 @@ async fn query(State(status): State<Status>, request: Request) -> Response {
     };
     let asks_grpc = is_grpc(request.headers());
     match querier.clone().oneshot(request).await {
-        Ok(response) => in_kind::answer(asks_grpc, response.map(Body::new)),
+        Ok(response) => grpc_errors::error_response(asks_grpc, response.map(Body::new)),
         Err(never) => match never {},
     }
 }
 
 /// OTLP that was sent to this port.
-async fn misplaced(State(status): State<Status>) -> Response {
+async fn misdirected_otlp(State(status): State<ProcessStatus>) -> Response {
     let Config { otlp_grpc_addr, otlp_http_addr, .. } = &status.0.config;
     let text =
         format!("this port answers queries: send OTLP to {otlp_grpc_addr} or {otlp_http_addr}\n");
@@ -240,7 +239,7 @@ mod tests {
             dead.to_string().contains("node ing-1 does not respond (transport error)"),
             "{dead}"
         );
-        let refusal = Problem::new(ErrorKind::Unavailable, "bucket", "another bucket");
+        let refusal = ServiceError::new(ErrorKind::Unavailable, "bucket", "another bucket");
         let refused = not_flushed(&node, refusal.into());
         assert!(refused.to_string().contains("node ing-1: another bucket"), "{refused}");
     }

@@ -4,27 +4,27 @@ use std::sync::Arc;
 
 use clew_catalog::{JobSpec, SharedTopology};
 use clew_model::ErrorKind;
-use clew_node::rpc::{Channel, Pool};
-use clew_node::{Deps, Problem, Stop};
+use clew_net::rpc::{Channel, ChannelPool};
 use clew_proto::metastore::v1::LeaseRequest;
 use clew_ring::NodeId;
+use clew_runtime::{Deps, ServiceError, StopToken};
 use clew_storage::Bucket;
 use futures::future::join_all;
 use tokio::sync::watch;
 
-use crate::marks::RingCache;
-use crate::metastore::Metastore;
+use crate::metastore::CompactionClient;
 use crate::metrics::CompactorMetrics;
-use crate::sampling::{Settings, SplitLists};
-use crate::throttle::Throttle;
-use crate::{CompactorError, Config};
+use crate::sampling::{ConfiguredRules, SplitLists};
+use crate::split_flags::ShardRings;
+use crate::throttle::CpuThrottle;
+use crate::{CompactorConfig, CompactorError};
 
 /// What a compactor needs, in addition to its settings.
-pub struct Parts {
+pub struct CompactorDeps {
     /// The metastore, whoever leads it.
     pub metastore: Channel,
     /// Connections to the leaders of shards.
-    pub pool: Pool,
+    pub pool: ChannelPool,
     /// Where the blocks are.
     pub bucket: Bucket,
     /// This node's name.
@@ -35,48 +35,48 @@ pub struct Parts {
 
 /// Merges and deletes until it is told to stop.
 pub struct Compactor {
-    worker: Arc<Worker>,
+    worker: Arc<CompactionWorker>,
 }
 
 /// What all jobs of a process share.
-pub(crate) struct Worker {
-    pub(crate) config: Config,
+pub(crate) struct CompactionWorker {
+    pub(crate) config: CompactorConfig,
     pub(crate) deps: Deps,
     pub(crate) bucket: Bucket,
-    pub(crate) metastore: Metastore,
-    pub(crate) pool: Pool,
+    pub(crate) metastore: CompactionClient,
+    pub(crate) pool: ChannelPool,
     pub(crate) topology: watch::Receiver<SharedTopology>,
-    pub(crate) throttle: Throttle,
+    pub(crate) throttle: CpuThrottle,
     pub(crate) metrics: CompactorMetrics,
-    pub(crate) rings: RingCache,
-    pub(crate) rules: Settings,
+    pub(crate) rings: ShardRings,
+    pub(crate) rules: ConfiguredRules,
     pub(crate) splits: SplitLists,
     node: NodeId,
 }
 
-impl Config {
+impl CompactorConfig {
     /// A compactor with these settings.
     ///
     /// # Errors
     /// [`CompactorError::Config`] naming a setting that cannot work.
-    pub fn build(self, deps: Deps, parts: Parts) -> Result<Compactor, CompactorError> {
-        if let Some(problem) = self.problem() {
+    pub fn build(self, deps: Deps, parts: CompactorDeps) -> Result<Compactor, CompactorError> {
+        if let Some(problem) = self.validation_error() {
             return Err(CompactorError::Config(problem));
         }
         let bytes_per_day = self.sampling.bytes_per_day.0;
         let rules =
-            Settings { rules: self.rules().map_err(CompactorError::Config)?, bytes_per_day };
-        let Parts { metastore, pool, bucket, node, topology } = parts;
-        let worker = Worker {
-            metastore: Metastore::new(metastore, deps.clock.clone()),
-            throttle: Throttle::new(deps.clock.clone(), self.cpu_share),
+            ConfiguredRules { rules: self.rules().map_err(CompactorError::Config)?, bytes_per_day };
+        let CompactorDeps { metastore, pool, bucket, node, topology } = parts;
+        let worker = CompactionWorker {
+            metastore: CompactionClient::new(metastore, deps.clock.clone()),
+            throttle: CpuThrottle::new(deps.clock.clone(), self.cpu_share),
             metrics: CompactorMetrics::new(&deps.metrics),
             config: self,
             deps,
             pool,
             bucket,
             topology,
-            rings: RingCache::default(),
+            rings: ShardRings::default(),
             rules,
             splits: SplitLists::default(),
             node,
@@ -87,7 +87,7 @@ impl Config {
 
 impl Compactor {
     /// Works until `stop`; a job under way is given back then.
-    pub async fn run(self, stop: Stop) {
+    pub async fn run(self, stop: StopToken) {
         let worker = &self.worker;
         let jobs = (0..worker.config.jobs_max).map(|_| worker.work(stop.clone()));
         futures::join!(join_all(jobs), worker.sweep(stop.clone()));
@@ -100,24 +100,28 @@ impl std::fmt::Debug for Compactor {
     }
 }
 
-impl Worker {
+impl CompactionWorker {
     /// Takes one job after the other.
-    async fn work(&self, stop: Stop) {
+    async fn work(&self, stop: StopToken) {
         // Jobs that failed one after the other over something that passes.
         let mut failures = 0;
         while !stop.is_stopped() {
-            let found = stop.or(self.lease()).await;
+            let found = stop.run_until_stopped(self.lease()).await;
             match found {
                 None => return,
                 Some(Ok(Some(spec))) => {
-                    let passes = self.do_job(spec, failures, &stop).await;
+                    let passes = self.run_job(spec, failures, &stop).await;
                     failures = if passes { failures + 1 } else { 0 };
                     continue;
                 }
                 Some(Ok(None)) => {}
                 Some(Err(error)) => tracing::debug!(%error, "cannot get a job now"),
             }
-            if stop.or(self.deps.clock.sleep(self.config.poll_interval.0)).await.is_none() {
+            if stop
+                .run_until_stopped(self.deps.clock.sleep(self.config.poll_interval.0))
+                .await
+                .is_none()
+            {
                 return;
             }
         }
@@ -153,7 +157,7 @@ impl Worker {
         }
         let spec = JobSpec::decode(&answer.job).map_err(|error| {
             let message = format!("cannot read the job: {error}");
-            Problem::new(ErrorKind::Internal, "metastore_answer", message)
+            ServiceError::new(ErrorKind::Internal, "metastore_answer", message)
         })?;
         Ok(Some(spec))
     }

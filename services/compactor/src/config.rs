@@ -1,16 +1,16 @@
 //! Settings of the compactor.
 
 use clew_model::TenantId;
-use clew_node::config::{Bytes, HumanDuration};
 use clew_proto::metastore::v1::{CompactionOptions, SamplingAges};
 use clew_query::SearchPlan;
-use clew_sampling::RuleSet;
+use clew_runtime::units::{ByteSize, HumanDuration};
+use clew_sampling::SamplingRuleSet;
 use serde::{Deserialize, Serialize};
 
 /// Settings of the compactor.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Config {
+pub struct CompactorConfig {
     /// Maximum number of jobs at the same time.
     pub jobs_max: usize,
     /// Share of a core that a job may use.
@@ -23,7 +23,7 @@ pub struct Config {
     pub fan_in: u32,
     /// Maximum total size of the blocks that one job merges. Merged blocks larger than
     /// `input_bytes_max` divided by `fan_in` are not merged again.
-    pub input_bytes_max: Bytes,
+    pub input_bytes_max: ByteSize,
     /// Maximum number of times that a span is merged.
     pub levels: u32,
     /// Length of the time windows. Only blocks of the same window are merged.
@@ -32,13 +32,13 @@ pub struct Config {
     pub settle: HumanDuration,
     /// Tenants whose merged block is at least this large get an object of their own. Smaller blocks
     /// share objects.
-    pub own_object_bytes: Bytes,
+    pub own_object_bytes: ByteSize,
     /// Size above which a shared object is finished and the next one started.
-    pub object_bytes_max: Bytes,
+    pub object_bytes_max: ByteSize,
     /// Number of spans above which a block is finished and the next one started. Limits memory.
     pub block_spans_max: u32,
     /// Uncompressed size above which a block is finished and the next one started. Limits memory.
-    pub block_bytes_max: Bytes,
+    pub block_bytes_max: ByteSize,
     /// zstd compression level of spans in blocks.
     pub zstd_level: i32,
     /// How long spans are kept.
@@ -68,7 +68,7 @@ pub struct RetentionConfig {
     /// Spans are deleted this long after they arrived. 0: never.
     pub age: HumanDuration,
     /// Maximum bytes per tenant. The oldest blocks are deleted first. 0: no limit.
-    pub bytes: Bytes,
+    pub bytes: ByteSize,
     /// Rates, errors and durations of services are deleted this long after their spans arrived, but
     /// never before the spans. 0: never.
     pub rollups: HumanDuration,
@@ -79,11 +79,11 @@ pub struct RetentionConfig {
 #[serde(deny_unknown_fields)]
 pub struct SamplingConfig {
     /// Rules like `keep 10% after 6h`. For each trace, the first rule that applies decides. Empty:
-    /// all traces stay until they expire. See sampling.md.
+    /// all traces stay until they expire. See [sampling](../guides/sampling.md).
     pub rules: Vec<String>,
     /// Bytes per day and tenant that may stay in the bucket. Rules like `keep some after 6h` remove
     /// as many traces as that takes. 0: no budget.
-    pub bytes_per_day: Bytes,
+    pub bytes_per_day: ByteSize,
     /// Number of traces that each shard keeps per hour and kind of request, even if the rules keep
     /// a smaller share. A kind has the same root service, root operation and outcome.
     pub traces_per_hour_min: usize,
@@ -98,26 +98,26 @@ fn hour() -> HumanDuration {
     HumanDuration::seconds(HOUR)
 }
 
-impl Default for Config {
+impl Default for CompactorConfig {
     fn default() -> Self {
-        Config {
+        CompactorConfig {
             jobs_max: 1,
             cpu_share: 0.5,
             poll_interval: HumanDuration::seconds(5),
             lease: HumanDuration::seconds(60),
             fan_in: 24,
-            input_bytes_max: Bytes::mebi(512),
+            input_bytes_max: ByteSize::mebi(512),
             levels: 2,
             window: HumanDuration::seconds(24 * HOUR),
             settle: HumanDuration::seconds(600),
-            own_object_bytes: Bytes::mebi(64),
-            object_bytes_max: Bytes::mebi(128),
+            own_object_bytes: ByteSize::mebi(64),
+            object_bytes_max: ByteSize::mebi(128),
             block_spans_max: 1_000_000,
-            block_bytes_max: Bytes::mebi(768),
+            block_bytes_max: ByteSize::mebi(768),
             zstd_level: 3,
             retention: RetentionConfig {
                 age: HumanDuration::seconds(14 * 24 * HOUR),
-                bytes: Bytes(0),
+                bytes: ByteSize(0),
                 rollups: HumanDuration::seconds(90 * 24 * HOUR),
             },
             sampling: SamplingConfig::default(),
@@ -134,16 +134,16 @@ impl Default for SamplingConfig {
     fn default() -> Self {
         SamplingConfig {
             rules: Vec::new(),
-            bytes_per_day: Bytes(0),
+            bytes_per_day: ByteSize(0),
             traces_per_hour_min: 1,
             rare_kinds_max: 256,
         }
     }
 }
 
-impl Config {
+impl CompactorConfig {
     /// What is wrong with the settings, naming the key.
-    pub fn problem(&self) -> Option<String> {
+    pub fn validation_error(&self) -> Option<String> {
         let wrong = |key: &str, value: String, allowed: &str| {
             Some(format!("compactor.{key}: invalid value {value}: use {allowed}"))
         };
@@ -175,11 +175,11 @@ impl Config {
         if let Err(reason) = self.rules() {
             return Some(format!("compactor.sampling.rules: {reason}"));
         }
-        let object_max = Bytes::mebi(1024);
+        let object_max = ByteSize::mebi(1024);
         let sizes = [
-            ("object_bytes_max", self.object_bytes_max, Bytes(1), object_max),
-            ("block_bytes_max", self.block_bytes_max, Bytes::mebi(1), object_max),
-            ("input_bytes_max", self.input_bytes_max, Bytes(1), Bytes(u64::MAX)),
+            ("object_bytes_max", self.object_bytes_max, ByteSize(1), object_max),
+            ("block_bytes_max", self.block_bytes_max, ByteSize::mebi(1), object_max),
+            ("input_bytes_max", self.input_bytes_max, ByteSize(1), ByteSize(u64::MAX)),
         ];
         for (key, value, low, high) in sizes {
             if value < low || value > high {
@@ -203,11 +203,12 @@ impl Config {
     ///
     /// # Errors
     /// What is wrong with them.
-    pub fn rules(&self) -> Result<RuleSet, String> {
-        let rules = RuleSet::parse(&self.sampling.rules).map_err(|error| error.to_string())?;
+    pub fn rules(&self) -> Result<SamplingRuleSet, String> {
+        let rules =
+            SamplingRuleSet::parse(&self.sampling.rules).map_err(|error| error.to_string())?;
         for rule in rules.iter() {
             let Some(query) = &rule.when else { continue };
-            SearchPlan::of_single_traces(query)
+            SearchPlan::for_single_traces(query)
                 .map_err(|error| format!("invalid rule {:?}: {error}", rule.text()))?;
         }
         Ok(rules)
@@ -262,12 +263,12 @@ mod tests {
 
     #[test]
     fn the_defaults_are_allowed() {
-        assert_eq!(Config::default().problem(), None);
+        assert_eq!(CompactorConfig::default().validation_error(), None);
     }
 
     #[test]
     fn impossible_settings_name_their_key() {
-        type Change = fn(&mut Config);
+        type Change = fn(&mut CompactorConfig);
         let cases: [(Change, &str); 6] = [
             (|c| c.cpu_share = f64::NAN, "compactor.cpu_share: invalid value NaN"),
             (|c| c.fan_in = 1, "compactor.fan_in: invalid value 1"),
@@ -280,9 +281,9 @@ mod tests {
             (|c| c.zstd_level = 20, "compactor.zstd_level: invalid value 20"),
         ];
         for (change, message) in cases {
-            let mut config = Config::default();
+            let mut config = CompactorConfig::default();
             change(&mut config);
-            let problem = config.problem().unwrap_or_default();
+            let problem = config.validation_error().unwrap_or_default();
             assert!(problem.starts_with(message), "{problem}");
         }
     }

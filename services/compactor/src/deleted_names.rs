@@ -7,14 +7,15 @@
 use clew_catalog::{JobSpec, ObjectMeta};
 use clew_model::TenantId;
 use clew_query::DeletedNames;
-use clew_rollup::{Families, Rollup, Wanted};
+use clew_rollup::{FamilySet, Rollup, RollupSelection};
 
 use crate::CompactorError;
-use crate::compactor::Worker;
+use crate::compactor::CompactionWorker;
 use crate::pages::{InputBlock, damaged};
 
 /// Every series, with as few figures as possible.
-const SERIES: Wanted = Wanted { step: 24 * 60, histograms: Families::NONE, ..Wanted::ALL };
+const SERIES: RollupSelection =
+    RollupSelection { step: 24 * 60, histograms: FamilySet::NONE, ..RollupSelection::ALL };
 
 /// The names that a job has to erase from the rollups of a tenant.
 pub(crate) fn deleted_names(spec: &JobSpec, tenant: &TenantId) -> DeletedNames {
@@ -22,7 +23,7 @@ pub(crate) fn deleted_names(spec: &JobSpec, tenant: &TenantId) -> DeletedNames {
     own.flat_map(|deletion| deletion.name_hashes()).copied().collect()
 }
 
-impl Worker {
+impl CompactionWorker {
     /// Whether an input has to be rewritten, because one of its rollups has a deleted name.
     pub(crate) async fn has_deleted_names(
         &self,
@@ -44,7 +45,7 @@ impl Worker {
                 let rollup = Rollup::decode(&stored, &SERIES)?;
                 let found =
                     rollup.series().iter().any(|series| names.matches(series, replaces_ids));
-                Ok::<_, clew_rollup::Damaged>(found)
+                Ok::<_, clew_rollup::RollupDecodeError>(found)
             };
             let found = self.throttle.paced(self.deps.tasks.compute(search)).await?;
             if found.map_err(|error| damaged(input.key, &error.to_string()))? {

@@ -4,8 +4,8 @@ use clew_block::BlockError;
 use clew_catalog::{CommandError, ObjectKey};
 use clew_metastore_client::ApplyError;
 use clew_model::ErrorKind;
-use clew_node::Problem;
-use clew_node::tasks::TaskError;
+use clew_runtime::ServiceError;
+use clew_runtime::tasks::TaskError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum CompactorError {
@@ -14,13 +14,13 @@ pub enum CompactorError {
     Config(String),
     /// The metastore cannot be asked, or its answer is unreadable.
     #[error("the metastore: {0}")]
-    Metastore(#[from] Problem),
+    Metastore(#[from] ServiceError),
     /// The catalog refused a command.
     #[error("the catalog refused: {0}")]
     Refused(#[from] CommandError),
     /// The bucket failed.
     #[error("the bucket: {0}")]
-    Bucket(#[from] clew_storage::Error),
+    Bucket(#[from] clew_storage::BucketError),
     /// An input cannot be read.
     #[error("{object}: {reason}")]
     Input {

@@ -4,24 +4,24 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_block::{Cover, Heritage};
+use clew_block::{CompactionMeta, ShardLogRange};
 use clew_catalog::{
-    AbandonJob, CommitJob, DeletionId, Incarnation, JobOutcome, JobSpec, ObjectKey, ObjectMeta,
-    ROLLUP_LEVEL, Removed, RenewJob, STRIKES_OF_FAILURE, SharedTopology, Striking, TenantBlock,
-    TenantTerms,
+    AbandonJob, CommitJob, DeletionCounts, DeletionId, Incarnation, InputFailure, JobOutcome,
+    JobSpec, ObjectKey, ObjectMeta, ROLLUP_LEVEL, RenewJob, STRIKES_OF_FAILURE, SharedTopology,
+    TenantBlock, TenantJobSpec,
 };
 use clew_model::{ErrorKind, UnixNanos};
-use clew_node::{Backoff, Stop};
+use clew_runtime::{Backoff, StopToken};
 use clew_storage::Bucket;
 use futures::future::try_join_all;
 
-use crate::compactor::Worker;
-use crate::marks::Elsewhere;
-use crate::merge::{Context, TenantMerge, is_affected};
-use crate::output::Output;
+use crate::compactor::CompactionWorker;
+use crate::merge::{MergeContext, TenantMerge, is_affected};
+use crate::output::OutputWriter;
 use crate::pages::InputBlock;
 use crate::rollups::keep_rollups;
-use crate::sampling::Sampling;
+use crate::sampling::TenantSampler;
+use crate::split_flags::SplitTraceDetector;
 use crate::{CompactorError, crash_point};
 
 /// Between two attempts to reach the metastore.
@@ -31,16 +31,16 @@ const RETRY_DELAY: Duration = Duration::from_millis(300);
 const REST_MAX: u32 = 16;
 
 /// What a job made.
-struct Made {
+struct JobOutput {
     outputs: Vec<ObjectMeta>,
     kept: Vec<ObjectKey>,
-    removed: Vec<Removed>,
+    removed: Vec<DeletionCounts>,
 }
 
-impl Worker {
+impl CompactionWorker {
     /// Runs a job. In the end, the catalog knows the result, or the lease expires. Returns whether
     /// the job failed for a reason that may pass, like the last `failures` jobs.
-    pub(crate) async fn do_job(&self, spec: JobSpec, failures: u32, stop: &Stop) -> bool {
+    pub(crate) async fn run_job(&self, spec: JobSpec, failures: u32, stop: &StopToken) -> bool {
         let started = self.deps.clock.monotonic();
         self.metrics.running.inc();
         let done = tokio::select! {
@@ -54,9 +54,9 @@ impl Worker {
             tracing::debug!(job = %spec.job, %reason, "a compaction is postponed");
             let is_contended = matches!(reason, CompactorError::Contended);
             if is_contended {
-                self.rest(&spec, failures, stop).await;
+                self.back_off(&spec, failures, stop).await;
             }
-            self.give_up(&spec, reason).await;
+            self.abandon_job(&spec, reason).await;
             return is_contended;
         }
         let taken = self.deps.clock.monotonic().saturating_sub(started);
@@ -67,19 +67,19 @@ impl Worker {
         };
         self.metrics.jobs.with_label_values(&[outcome]).inc();
         let Err(error) = done else { return false };
-        let error = self.blame_the_bucket(error).await;
+        let error = self.check_bucket_ownership(error).await;
         let passes = error.kind().is_retryable();
         if passes {
             tracing::warn!(job = %spec.job, %error, "a compaction failed");
-            self.rest(&spec, failures, stop).await;
+            self.back_off(&spec, failures, stop).await;
         }
-        self.give_up(&spec, &error).await;
+        self.abandon_job(&spec, &error).await;
         passes
     }
 
     /// A missing object proves nothing if the bucket belongs to another cluster or does not
     /// respond.
-    async fn blame_the_bucket(&self, error: CompactorError) -> CompactorError {
+    async fn check_bucket_ownership(&self, error: CompactorError) -> CompactorError {
         if !matches!(error, CompactorError::Input { .. } | CompactorError::Bucket(_)) {
             return error;
         }
@@ -93,7 +93,7 @@ impl Worker {
     /// once, another compactor would take it at once, and each time would cost the metastore two
     /// commands. While the bucket is down, all compactors together must not keep the metastore
     /// busy. And as long as this job is taken, the others get other jobs.
-    async fn rest(&self, spec: &JobSpec, failures: u32, stop: &Stop) {
+    async fn back_off(&self, spec: &JobSpec, failures: u32, stop: &StopToken) {
         let poll_interval = self.config.poll_interval.0;
         let backoff = Backoff::new(poll_interval, poll_interval.saturating_mul(REST_MAX));
         tokio::select! {
@@ -108,7 +108,7 @@ impl Worker {
         crash_point("compact::leased");
         self.flush_head(spec).await?;
         let topology = self.topology.borrow().clone();
-        let Made { outputs, kept, removed } = self.make(spec, &topology).await?;
+        let JobOutput { outputs, kept, removed } = self.build_outputs(spec, &topology).await?;
         let (objects, bytes) = (outputs.len(), outputs.iter().map(|o| o.size).sum::<u64>());
         let spans: u64 = outputs.iter().map(ObjectMeta::spans).sum();
         let replaced = spec.inputs.iter().filter(|input| !kept.contains(&input.key));
@@ -138,11 +138,11 @@ impl Worker {
         Ok(())
     }
 
-    async fn make(
+    async fn build_outputs(
         &self,
         spec: &JobSpec,
         topology: &SharedTopology,
-    ) -> Result<Made, CompactorError> {
+    ) -> Result<JobOutput, CompactorError> {
         let mut kept = Vec::new();
         // An object that stays on its level is only checked because something in it may have to be
         // deleted.
@@ -159,8 +159,8 @@ impl Worker {
         }
         let inputs: Vec<&Arc<ObjectMeta>> =
             spec.inputs.iter().filter(|input| !kept.contains(&input.key)).collect();
-        let heritage = heritage(&self.bucket, spec, &inputs).await?;
-        let context = Context {
+        let compaction_meta = compaction_meta(&self.bucket, spec, &inputs).await?;
+        let context = MergeContext {
             config: &self.config,
             deps: &self.deps,
             bucket: &self.bucket,
@@ -169,10 +169,10 @@ impl Worker {
             rings: &self.rings,
             rules: &self.rules,
             splits: &self.splits,
-            heritage: &heritage,
+            compaction_meta: &compaction_meta,
         };
         let mut removed = BTreeMap::new();
-        let mut output = Output::new(&context, spec);
+        let mut output = OutputWriter::new(&context, spec);
         for terms in &spec.tenants {
             if spec.level == ROLLUP_LEVEL {
                 keep_rollups(&context, spec, terms, &inputs, &mut output).await?;
@@ -182,13 +182,13 @@ impl Worker {
                 .await?;
         }
         let outputs = output.finish().await?;
-        Ok(Made { outputs, kept, removed: removed.into_values().collect() })
+        Ok(JobOutput { outputs, kept, removed: removed.into_values().collect() })
     }
 
     /// Whether rules may remove traces of an object now.
     fn has_rules_for(&self, spec: &JobSpec, input: &ObjectMeta) -> bool {
         let is_due = |block: &TenantBlock| {
-            let ages = self.rules.of(spec, &block.tenant).rules.ages();
+            let ages = self.rules.for_tenant(spec, &block.tenant).rules.ages();
             block.spans > 0 && ages.first().is_some_and(|first| *first <= spec.age)
         };
         input.tenants.iter().any(is_due)
@@ -233,7 +233,7 @@ impl Worker {
     }
 
     /// Tells the catalog that nothing comes of a job.
-    async fn give_up(&self, spec: &JobSpec, error: &CompactorError) {
+    async fn abandon_job(&self, spec: &JobSpec, error: &CompactorError) {
         let mut strikes = Vec::new();
         match error {
             CompactorError::Superseded => {
@@ -244,12 +244,12 @@ impl Worker {
             CompactorError::Input { object, .. } => {
                 tracing::warn!(job = %spec.job, %object, %error, "cannot merge a block");
                 let (object, reason) = (*object, error.to_string());
-                strikes.push(Striking { object, count: STRIKES_OF_FAILURE, reason });
+                strikes.push(InputFailure { object, count: STRIKES_OF_FAILURE, reason });
             }
             // Whatever it is, it must not go on for ever: every input is a suspect.
             error if !error.kind().is_retryable() => {
                 tracing::warn!(job = %spec.job, %error, "a compaction failed");
-                strikes.extend(spec.inputs.iter().map(|input| Striking {
+                strikes.extend(spec.inputs.iter().map(|input| InputFailure {
                     object: input.key,
                     count: STRIKES_OF_FAILURE,
                     reason: error.to_string(),
@@ -267,33 +267,37 @@ impl Worker {
 
 /// The origin of the objects that replace `inputs`. One block of each input is enough, because all
 /// outputs of a merge say the same.
-async fn heritage(
+async fn compaction_meta(
     bucket: &Bucket,
     spec: &JobSpec,
     inputs: &[&Arc<ObjectMeta>],
-) -> Result<Heritage, CompactorError> {
+) -> Result<CompactionMeta, CompactorError> {
     let mut covers = Vec::new();
     for input in inputs {
         if let Some(Incarnation(incarnation)) = input.incarnation() {
-            covers.push(Cover { incarnation, from: input.from, through: input.through.index });
+            covers.push(ShardLogRange {
+                incarnation,
+                from: input.from,
+                through: input.through.index,
+            });
         } else if let Some(place) = input.tenants.first() {
             let opened = InputBlock::open(bucket, input.key, place.clone()).await?;
-            covers.extend(opened.block.footer().heritage.covers.iter().copied());
+            covers.extend(opened.block.footer().compaction_meta.covers.iter().copied());
         }
     }
     let arrived = inputs.iter().map(|input| input.data_at.0).max().unwrap_or(0);
-    let covers = Heritage::joined(covers);
-    Ok(Heritage { level: spec.level, arrived, covers, ..Heritage::default() })
+    let covers = CompactionMeta::coalesce_ranges(covers);
+    Ok(CompactionMeta { level: spec.level, arrived, covers, ..CompactionMeta::default() })
 }
 
 async fn merge_tenant(
-    context: &Context<'_>,
+    context: &MergeContext<'_>,
     spec: &JobSpec,
     topology: &SharedTopology,
-    terms: &TenantTerms,
+    terms: &TenantJobSpec,
     inputs: &[&Arc<ObjectMeta>],
-    output: &mut Output<'_>,
-    removed: &mut BTreeMap<DeletionId, Removed>,
+    output: &mut OutputWriter<'_>,
+    removed: &mut BTreeMap<DeletionId, DeletionCounts>,
 ) -> Result<(), CompactorError> {
     let tenant = &terms.tenant;
     let places = inputs.iter().filter_map(|input| Some((input.key, input.block(tenant)?.clone())));
@@ -302,9 +306,10 @@ async fn merge_tenant(
     if opened.is_empty() {
         return Ok(());
     }
-    let elsewhere = Elsewhere::look(context.bucket, context.rings, spec, topology, tenant);
+    let elsewhere = SplitTraceDetector::load(context.bucket, context.rings, spec, topology, tenant);
     let elsewhere = elsewhere.await;
-    let sampling = Box::pin(Sampling::prepare(context, spec, topology, terms, &opened)).await?;
+    let sampling =
+        Box::pin(TenantSampler::prepare(context, spec, topology, terms, &opened)).await?;
     let mut merge = TenantMerge::new(context, spec, terms, opened, elsewhere, sampling)?;
     while let Some(block) = Box::pin(merge.next(context, spec, removed)).await? {
         output.put(terms, block).await?;

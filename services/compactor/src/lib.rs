@@ -15,7 +15,6 @@ mod config;
 mod deleted_names;
 mod error;
 mod job;
-mod marks;
 mod merge;
 mod metastore;
 mod metrics;
@@ -23,14 +22,15 @@ mod output;
 mod pages;
 mod rollups;
 mod sampling;
+mod split_flags;
 mod sweep;
 mod throttle;
 
-pub use compactor::{Compactor, Parts};
-pub use config::{Config, RetentionConfig, SamplingConfig};
+pub use compactor::{Compactor, CompactorDeps};
+pub use config::{CompactorConfig, RetentionConfig, SamplingConfig};
 pub use error::CompactorError;
-pub use pages::identity_of;
-pub use sampling::{Fate, Trial};
+pub use pages::block_identity;
+pub use sampling::{RuleEvaluator, SamplingDecision};
 
 /// Ends the process if a test asks for it at this point.
 pub(crate) fn crash_point(name: &str) {

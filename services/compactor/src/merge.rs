@@ -8,51 +8,52 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clew_block::{
-    BlockError, BlockMeta, BlockOptions, BlockWriter, Heritage, Merge, MergeStep, Merged, Origin,
-    PageWanted, TraceMarks,
+    BlockError, BlockMerger, BlockMeta, BlockOptions, BlockOrigin, BlockWriter, CompactionMeta,
+    MergeStep, MergedTrace, PageRequest, TraceFlags,
 };
-use clew_catalog::{DeletionId, JobSpec, ObjectKey, Removed, TenantTerms};
+use clew_catalog::{DeletionCounts, DeletionId, JobSpec, ObjectKey, TenantJobSpec};
 use clew_model::{ErrorKind, TenantId, TraceId};
-use clew_node::Deps;
+use clew_runtime::Deps;
 use clew_storage::Bucket;
 use futures::future::try_join_all;
 
 use crate::deleted_names::deleted_names;
-use crate::marks::{Elsewhere, RingCache};
 use crate::metrics::CompactorMetrics;
 use crate::pages::{InputBlock, StoredPage, damaged};
-use crate::sampling::{Sampling, Settings, SplitLists};
-use crate::throttle::Throttle;
-use crate::{CompactorError, Config};
+use crate::sampling::{ConfiguredRules, SplitLists, TenantSampler};
+use crate::split_flags::{ShardRings, SplitTraceDetector};
+use crate::throttle::CpuThrottle;
+use crate::{CompactorConfig, CompactorError};
 
 /// The world that a merge works in.
-pub(crate) struct Context<'a> {
-    pub(crate) config: &'a Config,
+pub(crate) struct MergeContext<'a> {
+    pub(crate) config: &'a CompactorConfig,
     pub(crate) deps: &'a Deps,
     pub(crate) bucket: &'a Bucket,
-    pub(crate) throttle: &'a Throttle,
+    pub(crate) throttle: &'a CpuThrottle,
     pub(crate) metrics: &'a CompactorMetrics,
-    pub(crate) rings: &'a RingCache,
-    pub(crate) rules: &'a Settings,
+    pub(crate) rings: &'a ShardRings,
+    pub(crate) rules: &'a ConfiguredRules,
     pub(crate) splits: &'a SplitLists,
     /// What the blocks of the job say about where they come from.
-    pub(crate) heritage: &'a Heritage,
+    pub(crate) compaction_meta: &'a CompactionMeta,
 }
 
 /// A block that came out.
-pub(crate) struct MadeBlock {
+pub(crate) struct OutputBlock {
     pub(crate) bytes: Vec<u8>,
     /// The lowest and the highest trace id, if the tenant's traces lie in several blocks.
     pub(crate) ids: Option<(TraceId, TraceId)>,
 }
 
 /// Traces of each input that are deleted, ascending, with the deletion.
-pub(crate) type Excluded = Vec<(TraceId, DeletionId)>;
+pub(crate) type DeletedTraces = Vec<(TraceId, DeletionId)>;
 
 /// The traces of `tenant` that are deleted in an object of that revision.
-pub(crate) fn excluded(spec: &JobSpec, tenant: &TenantId, revision: u64) -> Excluded {
-    let concerning = spec.deletions.iter().filter(|d| d.tenant == *tenant && d.concerns(revision));
-    let mut excluded: Excluded = concerning
+pub(crate) fn excluded(spec: &JobSpec, tenant: &TenantId, revision: u64) -> DeletedTraces {
+    let concerning =
+        spec.deletions.iter().filter(|d| d.tenant == *tenant && d.applies_to(revision));
+    let mut excluded: DeletedTraces = concerning
         .flat_map(|deletion| deletion.ids().iter().map(|id| (*id, deletion.id)))
         .collect();
     excluded.sort_unstable();
@@ -63,7 +64,7 @@ pub(crate) fn excluded(spec: &JobSpec, tenant: &TenantId, revision: u64) -> Excl
 /// A merge between two pieces of work.
 pub(crate) struct TenantMerge {
     inputs: Vec<InputBlock>,
-    work: Option<Box<Work>>,
+    work: Option<Box<MergeState>>,
     lineage: Vec<String>,
     tenant: TenantId,
     /// Whether a block came out before.
@@ -72,21 +73,21 @@ pub(crate) struct TenantMerge {
 }
 
 /// What goes to and fro between async and blocking threads.
-struct Work {
-    merge: Merge,
+struct MergeState {
+    merge: BlockMerger,
     objects: Vec<ObjectKey>,
-    excluded: Vec<Excluded>,
-    elsewhere: Elsewhere,
-    sampling: Option<Box<Sampling>>,
+    excluded: Vec<DeletedTraces>,
+    elsewhere: SplitTraceDetector,
+    sampling: Option<Box<TenantSampler>>,
     limits: (u32, u64),
     writer: BlockWriter,
     ids: Option<(TraceId, TraceId)>,
-    counts: Counts,
+    counts: MergeStats,
 }
 
 /// What a merge counted.
 #[derive(Debug, Default)]
-struct Counts {
+struct MergeStats {
     spans: u64,
     duplicates: u64,
     joined: u64,
@@ -95,20 +96,20 @@ struct Counts {
 }
 
 /// Why a piece of work ended.
-enum Pause {
-    Pages(Vec<PageWanted>),
+enum MergeYield {
+    Pages(Vec<PageRequest>),
     Full,
     End,
 }
 
 impl TenantMerge {
     pub(crate) fn new(
-        context: &Context<'_>,
+        context: &MergeContext<'_>,
         spec: &JobSpec,
-        terms: &TenantTerms,
+        terms: &TenantJobSpec,
         inputs: Vec<InputBlock>,
-        elsewhere: Elsewhere,
-        sampling: Option<Box<Sampling>>,
+        elsewhere: SplitTraceDetector,
+        sampling: Option<Box<TenantSampler>>,
     ) -> Result<TenantMerge, CompactorError> {
         let tenant = terms.tenant.clone();
         let revision = |key: &ObjectKey| {
@@ -116,9 +117,9 @@ impl TenantMerge {
         };
         let lineage: Vec<String> = inputs.iter().map(|input| input.object.to_string()).collect();
         let (config, is_thinned) = (context.config, sampling.is_some());
-        let merge = Merge::new(inputs.iter().map(|input| input.block.clone()).collect());
-        let work = Work {
-            merge: if is_thinned { merge.telling_pieces() } else { merge },
+        let merge = BlockMerger::new(inputs.iter().map(|input| input.block.clone()).collect());
+        let work = MergeState {
+            merge: if is_thinned { merge.with_fragment_reports() } else { merge },
             objects: inputs.iter().map(|input| input.object).collect(),
             excluded: inputs
                 .iter()
@@ -129,7 +130,7 @@ impl TenantMerge {
             limits: (config.block_spans_max, config.block_bytes_max.0),
             writer: writer(context, &tenant, spec, &lineage, is_thinned)?,
             ids: None,
-            counts: Counts::default(),
+            counts: MergeStats::default(),
         };
         let work = Some(Box::new(work));
         Ok(TenantMerge { inputs, work, lineage, tenant, parts: 0, is_thinned })
@@ -138,20 +139,20 @@ impl TenantMerge {
     /// The next finished block; nothing at the end.
     pub(crate) async fn next(
         &mut self,
-        context: &Context<'_>,
+        context: &MergeContext<'_>,
         spec: &JobSpec,
-        removed: &mut BTreeMap<DeletionId, Removed>,
-    ) -> Result<Option<MadeBlock>, CompactorError> {
-        let mut pages: Vec<(PageWanted, StoredPage)> = Vec::new();
+        removed: &mut BTreeMap<DeletionId, DeletionCounts>,
+    ) -> Result<Option<OutputBlock>, CompactorError> {
+        let mut pages: Vec<(PageRequest, StoredPage)> = Vec::new();
         while let Some(work) = self.work.take() {
             let piece = async { context.deps.tasks.compute(move || advance(work, pages)).await };
             let (mut work, pause) = context.throttle.paced(piece).await??;
             match pause {
-                Pause::Pages(wanted) => {
+                MergeYield::Pages(wanted) => {
                     pages = self.read(context.bucket, &wanted).await?;
                     self.work = Some(work);
                 }
-                Pause::Full => {
+                MergeYield::Full => {
                     let (tenant, lineage) = (&self.tenant, &self.lineage);
                     let fresh = writer(context, tenant, spec, lineage, self.is_thinned)?;
                     let full = std::mem::replace(&mut work.writer, fresh);
@@ -162,13 +163,13 @@ impl TenantMerge {
                     self.parts += 1;
                     return Ok(Some(made));
                 }
-                Pause::End => {
-                    let Work { mut writer, ids, counts, sampling, .. } = *work;
-                    note(context.metrics, counts, removed);
+                MergeYield::End => {
+                    let MergeState { mut writer, ids, counts, sampling, .. } = *work;
+                    record_stats(context.metrics, counts, removed);
                     let mut is_empty = writer.spans() == 0;
                     if let Some(sampling) = sampling {
-                        sampling.note(context.metrics);
-                        let Sampling { rollups, removed, .. } = *sampling;
+                        sampling.record_metrics(context.metrics);
+                        let TenantSampler { rollups, removed, .. } = *sampling;
                         let (rollup, period) = rollups.finish();
                         let names = deleted_names(spec, &self.tenant);
                         let rollup = names.erase(rollup, context.config.replace_ids);
@@ -190,8 +191,8 @@ impl TenantMerge {
     async fn read(
         &mut self,
         bucket: &Bucket,
-        wanted: &[PageWanted],
-    ) -> Result<Vec<(PageWanted, StoredPage)>, CompactorError> {
+        wanted: &[PageRequest],
+    ) -> Result<Vec<(PageRequest, StoredPage)>, CompactorError> {
         let reads = self.inputs.iter_mut().enumerate().filter_map(|(at, input)| {
             let place = *wanted.iter().find(|place| place.input == at)?;
             Some(async move { Ok((place, input.page(bucket, place.page).await?)) })
@@ -201,7 +202,7 @@ impl TenantMerge {
 }
 
 fn writer(
-    context: &Context<'_>,
+    context: &MergeContext<'_>,
     tenant: &TenantId,
     spec: &JobSpec,
     lineage: &[String],
@@ -212,19 +213,20 @@ fn writer(
         replace_ids: context.config.replace_ids,
         ..BlockOptions::default()
     };
-    let origin = Origin { shard: u64::from(spec.shard.0), ..Origin::default() };
-    let heritage = Heritage { thinned: is_thinned, ..context.heritage.clone() };
-    let meta = BlockMeta { tenant: tenant.clone(), origin, lineage: lineage.to_vec(), heritage };
+    let origin = BlockOrigin { shard: u64::from(spec.shard.0), ..BlockOrigin::default() };
+    let compaction_meta = CompactionMeta { thinned: is_thinned, ..context.compaction_meta.clone() };
+    let meta =
+        BlockMeta { tenant: tenant.clone(), origin, lineage: lineage.to_vec(), compaction_meta };
     Ok(BlockWriter::new(&options, meta, context.deps.rng.next_u64())?)
 }
 
 /// Finishes a block. If others follow, `sampling` learns what this one says itself.
 async fn finish(
-    context: &Context<'_>,
+    context: &MergeContext<'_>,
     writer: BlockWriter,
     ids: Option<(TraceId, TraceId)>,
-    mut sampling: Option<Box<Sampling>>,
-) -> Result<(MadeBlock, Option<Box<Sampling>>), CompactorError> {
+    mut sampling: Option<Box<TenantSampler>>,
+) -> Result<(OutputBlock, Option<Box<TenantSampler>>), CompactorError> {
     let work = move || {
         let bytes = Bytes::from(writer.finish()?);
         if let Some(sampling) = &mut sampling {
@@ -234,35 +236,35 @@ async fn finish(
     };
     let piece = async { context.deps.tasks.compute(work).await };
     let (bytes, sampling) = context.throttle.paced(piece).await??;
-    Ok((MadeBlock { bytes, ids }, sampling))
+    Ok((OutputBlock { bytes, ids }, sampling))
 }
 
 /// Takes the pages in and goes on until more are needed or the block is full.
 fn advance(
-    mut work: Box<Work>,
-    pages: Vec<(PageWanted, StoredPage)>,
-) -> Result<(Box<Work>, Pause), CompactorError> {
+    mut work: Box<MergeState>,
+    pages: Vec<(PageRequest, StoredPage)>,
+) -> Result<(Box<MergeState>, MergeYield), CompactorError> {
     for (place, stored) in pages {
         work.take_page(place, &stored)?;
     }
     loop {
         let step = work.merge.step();
         match step.map_err(|of| work.damaged(of.input, of.error))? {
-            MergeStep::Pages(wanted) => return Ok((work, Pause::Pages(wanted))),
-            MergeStep::End => return Ok((work, Pause::End)),
+            MergeStep::Pages(wanted) => return Ok((work, MergeYield::Pages(wanted))),
+            MergeStep::End => return Ok((work, MergeYield::End)),
             MergeStep::Trace(merged) => {
                 work.write(&merged)?;
                 let (spans_max, bytes_max) = work.limits;
                 if work.writer.spans() >= spans_max || work.writer.span_bytes() >= bytes_max {
-                    return Ok((work, Pause::Full));
+                    return Ok((work, MergeYield::Full));
                 }
             }
         }
     }
 }
 
-impl Work {
-    fn take_page(&mut self, place: PageWanted, stored: &StoredPage) -> Result<(), CompactorError> {
+impl MergeState {
+    fn take_page(&mut self, place: PageRequest, stored: &StoredPage) -> Result<(), CompactorError> {
         let Some(block) = self.merge.block(place.input) else { return Ok(()) };
         let page = block.page(place.page, &stored.packed, &stored.columns);
         let page = page.map_err(|error| self.damaged(place.input, error))?;
@@ -291,15 +293,15 @@ impl Work {
         supplied.map_err(|error| self.damaged(place.input, error))
     }
 
-    fn write(&mut self, merged: &Merged) -> Result<(), CompactorError> {
+    fn write(&mut self, merged: &MergedTrace) -> Result<(), CompactorError> {
         let counts = &mut self.counts;
         counts.duplicates += merged.duplicates;
         counts.joined += u64::from(merged.fragments > 1);
         let split = merged.split && self.elsewhere.may_hold(&merged.id);
         counts.cleared += u64::from(merged.split && !split);
-        let mut marks = TraceMarks { split, ..TraceMarks::default() };
+        let mut marks = TraceFlags { split, ..TraceFlags::default() };
         if let Some(sampling) = &mut self.sampling {
-            let Some(weight) = sampling.judge(merged, split)? else { return Ok(()) };
+            let Some(weight) = sampling.decide(merged, split)? else { return Ok(()) };
             marks.weight = weight;
         }
         counts.spans += merged.spans as u64;
@@ -327,14 +329,19 @@ fn damaged_input(objects: &[ObjectKey], input: usize, error: BlockError) -> Comp
     }
 }
 
-fn note(metrics: &CompactorMetrics, counts: Counts, removed: &mut BTreeMap<DeletionId, Removed>) {
+fn record_stats(
+    metrics: &CompactorMetrics,
+    counts: MergeStats,
+    removed: &mut BTreeMap<DeletionId, DeletionCounts>,
+) {
     metrics.spans.inc_by(counts.spans);
     metrics.duplicate_spans.inc_by(counts.duplicates);
     metrics.joined_traces.inc_by(counts.joined);
     metrics.cleared_marks.inc_by(counts.cleared);
     for (deletion, (traces, spans)) in counts.removed {
         metrics.dropped_traces.with_label_values(&["deletion"]).inc_by(traces);
-        let sum = removed.entry(deletion).or_insert(Removed { deletion, traces: 0, spans: 0 });
+        let sum =
+            removed.entry(deletion).or_insert(DeletionCounts { deletion, traces: 0, spans: 0 });
         sum.traces += traces;
         sum.spans += spans;
     }

@@ -2,33 +2,36 @@
 
 use std::time::Duration;
 
-use clew_catalog::Request;
+use clew_catalog::CatalogRequest;
 use clew_metastore_client::MetastoreClient;
-use clew_node::Clock;
-use clew_node::rpc::{Channel, MESSAGE_BYTES_MAX};
+use clew_net::rpc::{Channel, MESSAGE_BYTES_MAX};
 use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
 use clew_proto::metastore::v1::{
     CheckRequest, CheckResponse, GarbageRequest, LeaseRequest, LeaseResponse,
 };
+use clew_runtime::Clock;
 
 use crate::CompactorError;
 
 #[derive(Debug, Clone)]
-pub(crate) struct Metastore {
+pub(crate) struct CompactionClient {
     catalog: MetastoreClient,
     jobs: CompactionServiceClient<Channel>,
 }
 
-impl Metastore {
-    pub(crate) fn new(channel: Channel, clock: Clock) -> Metastore {
+impl CompactionClient {
+    pub(crate) fn new(channel: Channel, clock: Clock) -> CompactionClient {
         let jobs = CompactionServiceClient::new(channel.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
-        Metastore { catalog: MetastoreClient::new(channel, clock), jobs }
+        CompactionClient { catalog: MetastoreClient::new(channel, clock), jobs }
     }
 
     /// Applies a command to the catalog. An error other than a refusal leaves its outcome unknown.
-    pub(crate) async fn apply<R: Request>(&self, request: R) -> Result<R::Answer, CompactorError> {
+    pub(crate) async fn apply<R: CatalogRequest>(
+        &self,
+        request: R,
+    ) -> Result<R::Answer, CompactorError> {
         Ok(self.catalog.apply(request).await?)
     }
 
@@ -37,7 +40,7 @@ impl Metastore {
         request: LeaseRequest,
     ) -> Result<LeaseResponse, CompactorError> {
         let mut client = self.jobs.clone();
-        Ok(self.catalog.limited(client.lease(request)).await?)
+        Ok(self.catalog.call(client.lease(request)).await?)
     }
 
     pub(crate) async fn garbage(
@@ -47,7 +50,7 @@ impl Metastore {
     ) -> Result<Vec<String>, CompactorError> {
         let grace = u64::try_from(grace.as_nanos()).unwrap_or(u64::MAX);
         let mut client = self.jobs.clone();
-        Ok(self.catalog.limited(client.garbage(GarbageRequest { grace, max })).await?.objects)
+        Ok(self.catalog.call(client.garbage(GarbageRequest { grace, max })).await?.objects)
     }
 
     pub(crate) async fn check(
@@ -55,6 +58,6 @@ impl Metastore {
         objects: Vec<String>,
     ) -> Result<CheckResponse, CompactorError> {
         let mut client = self.jobs.clone();
-        Ok(self.catalog.limited(client.check(CheckRequest { objects })).await?)
+        Ok(self.catalog.call(client.check(CheckRequest { objects })).await?)
     }
 }

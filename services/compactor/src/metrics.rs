@@ -1,6 +1,6 @@
 //! The compactor's metrics: jobs, what they moved, what was deleted, what waits.
 
-use clew_node::Metrics;
+use clew_runtime::MetricsRegistry;
 use prometheus::{Histogram, IntCounter, IntCounterVec, IntGauge};
 
 #[derive(Debug, Clone)]
@@ -31,7 +31,7 @@ pub(crate) struct CompactorMetrics {
 }
 
 impl CompactorMetrics {
-    pub(crate) fn new(metrics: &Metrics) -> CompactorMetrics {
+    pub(crate) fn new(metrics: &MetricsRegistry) -> CompactorMetrics {
         CompactorMetrics {
             jobs: metrics.counters(
                 "clew_compactor_jobs_total",

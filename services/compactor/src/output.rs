@@ -6,53 +6,53 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_block::{pack, pack_last};
-use clew_catalog::{JobSpec, LogPoint, ObjectKey, ObjectMeta, TenantBlock, TenantTerms};
+use clew_catalog::{JobSpec, LogPosition, ObjectKey, ObjectMeta, TenantBlock, TenantJobSpec};
 use clew_model::{TenantId, TraceId, UnixNanos};
 
-use crate::merge::{Context, MadeBlock};
+use crate::merge::{MergeContext, OutputBlock};
 use crate::{CompactorError, crash_point};
 
 /// Collects the blocks of a job.
-pub(crate) struct Output<'a> {
-    context: &'a Context<'a>,
+pub(crate) struct OutputWriter<'a> {
+    context: &'a MergeContext<'a>,
     spec: &'a JobSpec,
-    packs: BTreeMap<Duration, Pack>,
+    packs: BTreeMap<Duration, PackedObject>,
     /// A full object. It is held back until it is known whether it is the last one, which contains
     /// the number of objects.
-    held: Option<Pack>,
+    held: Option<PackedObject>,
     objects: Vec<ObjectMeta>,
 }
 
 #[derive(Default)]
-struct Pack {
+struct PackedObject {
     blocks: Vec<(TenantId, Vec<u8>)>,
     ids: Vec<(TenantId, Option<(TraceId, TraceId)>)>,
     bytes: u64,
 }
 
-impl Pack {
-    fn add(&mut self, tenant: &TenantId, block: MadeBlock) {
+impl PackedObject {
+    fn add(&mut self, tenant: &TenantId, block: OutputBlock) {
         self.bytes = self.bytes.saturating_add(block.bytes.len() as u64);
         self.ids.push((tenant.clone(), block.ids));
         self.blocks.push((tenant.clone(), block.bytes));
     }
 }
 
-impl<'a> Output<'a> {
-    pub(crate) fn new(context: &'a Context<'a>, spec: &'a JobSpec) -> Output<'a> {
-        Output { context, spec, packs: BTreeMap::new(), held: None, objects: Vec::new() }
+impl<'a> OutputWriter<'a> {
+    pub(crate) fn new(context: &'a MergeContext<'a>, spec: &'a JobSpec) -> OutputWriter<'a> {
+        OutputWriter { context, spec, packs: BTreeMap::new(), held: None, objects: Vec::new() }
     }
 
     /// Takes a block. A tenant's blocks that hold parts of its traces come one after the other.
     pub(crate) async fn put(
         &mut self,
-        terms: &TenantTerms,
-        block: MadeBlock,
+        terms: &TenantJobSpec,
+        block: OutputBlock,
     ) -> Result<(), CompactorError> {
         let config = self.context.config;
         let is_large = block.bytes.len() as u64 >= config.own_object_bytes.0;
         if is_large || block.ids.is_some() {
-            let mut alone = Pack::default();
+            let mut alone = PackedObject::default();
             alone.add(&terms.tenant, block);
             return self.hold(alone).await;
         }
@@ -78,15 +78,15 @@ impl<'a> Output<'a> {
     }
 
     /// Stores what was held so far, and holds this.
-    async fn hold(&mut self, pack: Pack) -> Result<(), CompactorError> {
+    async fn hold(&mut self, pack: PackedObject) -> Result<(), CompactorError> {
         match self.held.replace(pack) {
             Some(earlier) => self.store(earlier, false).await,
             None => Ok(()),
         }
     }
 
-    async fn store(&mut self, made: Pack, is_last: bool) -> Result<(), CompactorError> {
-        let Pack { blocks, ids, .. } = made;
+    async fn store(&mut self, made: PackedObject, is_last: bool) -> Result<(), CompactorError> {
+        let PackedObject { blocks, ids, .. } = made;
         let objects = u32::try_from(self.objects.len() + 1).unwrap_or(u32::MAX);
         let packed = async {
             let packing = move || match is_last {
@@ -113,7 +113,7 @@ impl<'a> Output<'a> {
             key,
             size,
             from: 0,
-            through: LogPoint::default(),
+            through: LogPosition::default(),
             level: self.spec.level,
             // The catalog decides these.
             created_at: UnixNanos(0),

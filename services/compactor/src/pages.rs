@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 use bytes::Bytes;
-use clew_block::{Block, BlockError, Identity, RemovedTraces, SectionKind, TraceTable};
+use clew_block::{Block, BlockError, BlockIdentity, RemovedTraces, SectionKind, TraceTable};
 use clew_catalog::{ObjectKey, TenantBlock};
-use clew_storage::{Bucket, Error as BucketError};
+use clew_storage::{Bucket, BucketError};
 
 use crate::CompactorError;
 
@@ -40,10 +40,10 @@ impl InputBlock {
         loop {
             let end = place.offset.saturating_add(place.length);
             let tail = bucket.get_range(&name, end - tail_length..end).await;
-            let tail = tail.map_err(|error| of_input(object, error))?;
+            let tail = tail.map_err(|error| input_error(object, error))?;
             match Block::open(&tail) {
                 Ok(block) => {
-                    let checked = identity_of(object, &place).check(block.footer());
+                    let checked = block_identity(object, &place).check(block.footer());
                     checked.map_err(|error| damaged(object, &error.to_string()))?;
                     return Ok(InputBlock { object, place, block, ahead: VecDeque::new() });
                 }
@@ -59,7 +59,7 @@ impl InputBlock {
 
     /// Whether traces were removed from it with age.
     pub(crate) fn is_thinned(&self) -> bool {
-        self.block.footer().heritage.thinned
+        self.block.footer().compaction_meta.thinned
     }
 
     /// The table of its traces.
@@ -74,7 +74,7 @@ impl InputBlock {
         let offset = self.place.offset;
         let place = offset.saturating_add(range.start)..offset.saturating_add(range.end);
         let bytes = bucket.get_range(&self.object.to_string(), place).await;
-        bytes.map_err(|error| of_input(self.object, error))
+        bytes.map_err(|error| input_error(self.object, error))
     }
 
     /// The block's rollup, unpacked; nothing if an earlier release wrote it without one.
@@ -87,7 +87,7 @@ impl InputBlock {
     /// The traces that were removed from it with age.
     pub(crate) async fn removed(&self, bucket: &Bucket) -> Result<RemovedTraces, CompactorError> {
         let Some(range) = self.block.removed_range() else { return Ok(RemovedTraces::default()) };
-        let removed = self.block.removed(&self.section(bucket, range).await?);
+        let removed = self.block.read_removed_traces(&self.section(bucket, range).await?);
         removed.map_err(|error| damaged(self.object, &error.to_string()))
     }
 
@@ -126,7 +126,7 @@ impl InputBlock {
             ranges.push(offset + entry.columns.start..offset + entry.columns.end);
         }
         let read = bucket.get_ranges(&self.object.to_string(), &ranges).await;
-        let read = read.map_err(|error| of_input(self.object, error))?;
+        let read = read.map_err(|error| input_error(self.object, error))?;
         let (pairs, _) = read.as_chunks::<2>();
         for (number, [packed, columns]) in (from..).zip(pairs) {
             self.ahead.push_back((number, packed.clone(), columns.clone()));
@@ -136,8 +136,8 @@ impl InputBlock {
 }
 
 /// What the catalog says of a tenant's block in an object.
-pub fn identity_of(object: ObjectKey, place: &TenantBlock) -> Identity<'_> {
-    Identity {
+pub fn block_identity(object: ObjectKey, place: &TenantBlock) -> BlockIdentity<'_> {
+    BlockIdentity {
         place,
         shard: u64::from(object.shard().0),
         flush: object.flushed().map(|(incarnation, through)| (incarnation.0, through)),
@@ -145,7 +145,7 @@ pub fn identity_of(object: ObjectKey, place: &TenantBlock) -> Identity<'_> {
 }
 
 /// An error of the bucket, where it tells something of the object rather than of the bucket.
-pub(crate) fn of_input(object: ObjectKey, error: BucketError) -> CompactorError {
+pub(crate) fn input_error(object: ObjectKey, error: BucketError) -> CompactorError {
     match error {
         BucketError::NotFound { .. } | BucketError::TooShort { .. } => {
             damaged(object, &error.to_string())

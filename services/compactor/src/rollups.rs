@@ -3,19 +3,19 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clew_block::{BlockError, BlockMeta, Origin, write_rollup};
-use clew_catalog::{JobSpec, ObjectKey, ObjectMeta, TenantTerms};
-use clew_model::{Period, Trace};
+use clew_block::{BlockError, BlockMeta, BlockOrigin, write_rollup};
+use clew_catalog::{JobSpec, ObjectKey, ObjectMeta, TenantJobSpec};
+use clew_model::{TimeInterval, Trace};
 use clew_query::count_trace;
-use clew_rollup::{Counter, Rollup, SERIES_MAX, Wanted};
+use clew_rollup::{Rollup, RollupBuilder, RollupSelection, SERIES_MAX};
 
 use crate::CompactorError;
 use crate::deleted_names::deleted_names;
-use crate::merge::{Context, MadeBlock};
-use crate::output::Output;
+use crate::merge::{MergeContext, OutputBlock};
+use crate::output::OutputWriter;
 use crate::pages::{InputBlock, damaged};
 
-const HOURS: Wanted = Wanted { step: 60, ..Wanted::ALL };
+const HOURS: RollupSelection = RollupSelection { step: 60, ..RollupSelection::ALL };
 
 /// With more figures than this, they are added to the sum, which limits its series.
 const FIGURES_MAX: usize = 1 << 17;
@@ -23,13 +23,14 @@ const FIGURES_MAX: usize = 1 << 17;
 /// Puts one block with the sum of a tenant's rollups into `output`. Traces that lie in several of
 /// the inputs were put together when those were merged; what is still apart counts as it lies.
 pub(crate) async fn keep_rollups(
-    context: &Context<'_>,
+    context: &MergeContext<'_>,
     spec: &JobSpec,
-    terms: &TenantTerms,
+    terms: &TenantJobSpec,
     inputs: &[&Arc<ObjectMeta>],
-    output: &mut Output<'_>,
+    output: &mut OutputWriter<'_>,
 ) -> Result<(), CompactorError> {
-    let (mut sum, mut period, mut lineage) = (Rollup::default(), Period::default(), Vec::new());
+    let (mut sum, mut period, mut lineage) =
+        (Rollup::default(), TimeInterval::default(), Vec::new());
     for input in inputs {
         let Some(place) = input.block(&terms.tenant) else { continue };
         let opened = InputBlock::open(context.bucket, input.key, place.clone()).await?;
@@ -38,35 +39,35 @@ pub(crate) async fn keep_rollups(
             Some(stored) => add_stored(context, sum, stored, input.key).await?,
             None => add_spans(context, sum, opened).await?,
         };
-        period = period.covering(Period { start: place.min_time.0, end: place.max_time.0 });
+        period = period.covering(TimeInterval { start: place.min_time.0, end: place.max_time.0 });
     }
     if sum.is_empty() {
         return Ok(());
     }
     let meta = BlockMeta {
         tenant: terms.tenant.clone(),
-        origin: Origin { shard: u64::from(spec.shard.0), ..Origin::default() },
+        origin: BlockOrigin { shard: u64::from(spec.shard.0), ..BlockOrigin::default() },
         lineage,
-        heritage: context.heritage.clone(),
+        compaction_meta: context.compaction_meta.clone(),
     };
     let (names, replaces_ids) = (deleted_names(spec, &terms.tenant), context.config.replace_ids);
     let write =
         move || write_rollup(&names.erase(sum, replaces_ids), (period.start, period.end), meta);
     let piece = async { context.deps.tasks.compute(write).await };
     let bytes = context.throttle.paced(piece).await??;
-    output.put(terms, MadeBlock { bytes, ids: None }).await
+    output.put(terms, OutputBlock { bytes, ids: None }).await
 }
 
 async fn add_stored(
-    context: &Context<'_>,
+    context: &MergeContext<'_>,
     mut sum: Rollup,
     stored: Bytes,
     object: ObjectKey,
 ) -> Result<Rollup, CompactorError> {
     let add = move || {
-        sum.absorb(Rollup::decode(&stored, &HOURS)?);
+        sum.merge(Rollup::decode(&stored, &HOURS)?);
         sum.bound(SERIES_MAX);
-        Ok::<_, clew_rollup::Damaged>(sum)
+        Ok::<_, clew_rollup::RollupDecodeError>(sum)
     };
     let added = context.throttle.paced(context.deps.tasks.compute(add)).await?;
     added.map_err(|error| damaged(object, &error.to_string()))
@@ -75,12 +76,12 @@ async fn add_stored(
 /// Counts the spans of a block without a rollup: it is from an earlier release, or had too many
 /// figures.
 async fn add_spans(
-    context: &Context<'_>,
+    context: &MergeContext<'_>,
     sum: Rollup,
     mut input: InputBlock,
 ) -> Result<Rollup, CompactorError> {
-    let counter = Counter::new(HOURS).replacing_ids(context.config.replace_ids);
-    let mut counting = Box::new(Counting { sum, counter, open: None });
+    let counter = RollupBuilder::new(HOURS).replacing_ids(context.config.replace_ids);
+    let mut counting = Box::new(RollupCompaction { sum, counter, open: None });
     let pages = input.block.pages().entries().len();
     for number in 0..pages {
         let (stored, block) = (input.page(context.bucket, number).await?, input.block.clone());
@@ -95,14 +96,14 @@ async fn add_spans(
     Ok(counting.sum)
 }
 
-struct Counting {
+struct RollupCompaction {
     sum: Rollup,
-    counter: Counter,
+    counter: RollupBuilder,
     /// The last trace so far, which may continue on the next page.
     open: Option<Trace>,
 }
 
-impl Counting {
+impl RollupCompaction {
     /// Adds the traces of a page.
     fn add(&mut self, traces: Vec<Trace>, is_last: bool) -> Result<(), BlockError> {
         let mut whole = Vec::new();
@@ -115,7 +116,7 @@ impl Counting {
         whole.extend(self.open.take_if(|_| is_last));
         whole.iter().try_for_each(|trace| count_trace(trace, &mut self.counter))?;
         if is_last || self.counter.len() > FIGURES_MAX {
-            self.sum.absorb(self.counter.take());
+            self.sum.merge(self.counter.take());
             self.sum.bound(SERIES_MAX);
         }
         Ok(())

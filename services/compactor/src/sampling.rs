@@ -11,29 +11,29 @@ mod budget;
 mod decisions;
 mod fetch;
 mod head;
-mod judge;
 mod neighbours;
 mod other_shards;
 mod rollups;
+mod rule_evaluator;
 mod rules;
 mod traces;
 
 use std::collections::BTreeMap;
 
-use clew_block::{BlockError, Merged, RemovedTraces};
-use clew_catalog::{JobSpec, SharedTopology, TenantTerms};
+use clew_block::{BlockError, MergedTrace, RemovedTraces};
+use clew_catalog::{JobSpec, SharedTopology, TenantJobSpec};
 use clew_model::Trace;
-use clew_sampling::Rules;
+use clew_sampling::TenantSamplingRules;
 
-use self::decisions::{Decision, Outcome, decide};
-pub use self::judge::{Fate, Trial};
+use self::decisions::{SamplingOutcome, TraceDecision, decide};
 pub(crate) use self::other_shards::SplitLists;
-use self::rollups::Rollups;
-pub(crate) use self::rules::Settings;
-use self::rules::Terms;
+use self::rollups::SampledRollups;
+pub use self::rule_evaluator::{RuleEvaluator, SamplingDecision};
+pub(crate) use self::rules::ConfiguredRules;
+use self::rules::TenantRules;
 use self::traces::read_traces;
 use crate::CompactorError;
-use crate::merge::Context;
+use crate::merge::MergeContext;
 use crate::metrics::CompactorMetrics;
 use crate::pages::InputBlock;
 
@@ -42,17 +42,17 @@ use crate::pages::InputBlock;
 const LATE: &str = "late spans";
 
 /// How the traces of a tenant are thinned out in a job.
-pub(crate) struct Sampling {
-    rules: Rules,
+pub(crate) struct TenantSampler {
+    rules: TenantSamplingRules,
     /// For each trace of the inputs, ascending by ID.
-    decisions: Vec<Decision>,
+    decisions: Vec<TraceDecision>,
     /// Traces that are marked as split stay, because their other parts would not follow them.
     keeps_split_traces: bool,
-    pub(crate) rollups: Rollups,
+    pub(crate) rollups: SampledRollups,
     /// The traces that went, now and earlier.
     pub(crate) removed: RemovedTraces,
     /// What became of the traces of each rule, by its text.
-    counts: BTreeMap<String, Counts>,
+    counts: BTreeMap<String, SamplingStats>,
     waiting: u64,
     /// What a span takes in the bucket, on average.
     bytes_per_span: f64,
@@ -60,11 +60,11 @@ pub(crate) struct Sampling {
 
 /// The part of a job that concerns one tenant whose rules apply.
 struct TenantJob<'a> {
-    context: &'a Context<'a>,
+    context: &'a MergeContext<'a>,
     spec: &'a JobSpec,
     topology: &'a SharedTopology,
-    terms: &'a TenantTerms,
-    rules: &'a Rules,
+    terms: &'a TenantJobSpec,
+    rules: &'a TenantSamplingRules,
     bytes_per_day: u64,
     inputs: &'a [InputBlock],
     /// The traces that were removed from the inputs.
@@ -72,38 +72,38 @@ struct TenantJob<'a> {
 }
 
 #[derive(Default)]
-struct Counts {
-    kept: Spans,
-    dropped: Spans,
+struct SamplingStats {
+    kept: TraceSpanCounts,
+    dropped: TraceSpanCounts,
 }
 
 #[derive(Default)]
-struct Spans {
+struct TraceSpanCounts {
     traces: u64,
     spans: u64,
 }
 
-impl Sampling {
+impl TenantSampler {
     /// What thinning out the inputs takes; nothing if no trace goes and none ever went.
     pub(crate) async fn prepare(
-        context: &Context<'_>,
+        context: &MergeContext<'_>,
         spec: &JobSpec,
         topology: &SharedTopology,
-        terms: &TenantTerms,
+        terms: &TenantJobSpec,
         inputs: &[InputBlock],
-    ) -> Result<Option<Box<Sampling>>, CompactorError> {
-        let Terms { rules, bytes_per_day } = context.rules.of(spec, &terms.tenant);
+    ) -> Result<Option<Box<TenantSampler>>, CompactorError> {
+        let TenantRules { rules, bytes_per_day } = context.rules.for_tenant(spec, &terms.tenant);
         let is_due = rules.ages().first().is_some_and(|first| *first <= spec.age);
         if !is_due && !inputs.iter().any(InputBlock::is_thinned) {
             return Ok(None);
         }
-        let (mut rollups, mut removed) = (Rollups::default(), RemovedTraces::default());
+        let (mut rollups, mut removed) = (SampledRollups::default(), RemovedTraces::default());
         for input in inputs {
             rollups.add(input.rollup(context.bucket).await?, input)?;
-            removed.absorb(&input.removed(context.bucket).await?);
+            removed.merge(&input.removed(context.bucket).await?);
         }
         let traces = read_traces(context, spec, inputs).await?;
-        let mut decisions = traces.iter().map(Decision::unjudged).collect();
+        let mut decisions = traces.iter().map(TraceDecision::unjudged).collect();
         if is_due {
             let (rules, removed) = (&rules, &removed);
             let job =
@@ -118,7 +118,7 @@ impl Sampling {
         #[allow(clippy::cast_precision_loss, reason = "an estimate")]
         let bytes_per_span =
             sum(|input| input.place.length) as f64 / sum(|input| input.place.spans).max(1) as f64;
-        Ok(Some(Box::new(Sampling {
+        Ok(Some(Box::new(TenantSampler {
             rules,
             decisions,
             keeps_split_traces: terms.pending.is_none(),
@@ -132,9 +132,9 @@ impl Sampling {
 
     /// How many traces this one stands for from now on; nothing if it goes. `split` tells whether
     /// it stays marked as split.
-    pub(crate) fn judge(
+    pub(crate) fn decide(
         &mut self,
-        merged: &Merged,
+        merged: &MergedTrace,
         split: bool,
     ) -> Result<Option<f32>, BlockError> {
         self.rollups.count(merged)?;
@@ -144,16 +144,16 @@ impl Sampling {
         };
         let has_to_wait = split && self.keeps_split_traces;
         let (rule, weight) = match decision.outcome {
-            Outcome::Unjudged => return Ok(Some(decision.weight)),
-            Outcome::Judged { rule, weight } if !has_to_wait => {
+            SamplingOutcome::Unjudged => return Ok(Some(decision.weight)),
+            SamplingOutcome::Judged { rule, weight } if !has_to_wait => {
                 let rule = rule.and_then(|number| self.rules.get(number.into()));
                 (rule.map_or("", |rule| rule.text()), weight)
             }
-            Outcome::Judged { .. } | Outcome::Waiting => {
+            SamplingOutcome::Judged { .. } | SamplingOutcome::Waiting => {
                 self.waiting += 1;
                 return Ok(Some(decision.weight));
             }
-            Outcome::RemovedElsewhere => (LATE, None),
+            SamplingOutcome::RemovedElsewhere => (LATE, None),
         };
         count(&mut self.counts, rule, merged.spans, weight.is_some());
         if weight.is_none() {
@@ -167,10 +167,12 @@ impl Sampling {
         self.rollups.forget(input, piece);
     }
 
-    pub(crate) fn note(&self, metrics: &CompactorMetrics) {
+    pub(crate) fn record_metrics(&self, metrics: &CompactorMetrics) {
         metrics.waiting_traces.inc_by(self.waiting);
-        for (rule, Counts { kept, dropped }) in &self.counts {
-            for (outcome, Spans { traces, spans }) in [("kept", kept), ("dropped", dropped)] {
+        for (rule, SamplingStats { kept, dropped }) in &self.counts {
+            for (outcome, TraceSpanCounts { traces, spans }) in
+                [("kept", kept), ("dropped", dropped)]
+            {
                 #[allow(
                     clippy::cast_possible_truncation,
                     clippy::cast_precision_loss,
@@ -186,11 +188,11 @@ impl Sampling {
     }
 }
 
-fn count(counts: &mut BTreeMap<String, Counts>, rule: &str, spans: usize, stays: bool) {
+fn count(counts: &mut BTreeMap<String, SamplingStats>, rule: &str, spans: usize, stays: bool) {
     if !counts.contains_key(rule) {
-        counts.insert(rule.to_owned(), Counts::default());
+        counts.insert(rule.to_owned(), SamplingStats::default());
     }
-    if let Some(Counts { kept, dropped }) = counts.get_mut(rule) {
+    if let Some(SamplingStats { kept, dropped }) = counts.get_mut(rule) {
         let counts = if stays { kept } else { dropped };
         counts.traces += 1;
         counts.spans += spans as u64;
@@ -199,7 +201,7 @@ fn count(counts: &mut BTreeMap<String, Counts>, rule: &str, spans: usize, stays:
 
 /// Does a piece of work outside of the async threads, within the job's share of the CPU.
 async fn compute<T: Send + 'static>(
-    context: &Context<'_>,
+    context: &MergeContext<'_>,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, CompactorError> {
     Ok(context.throttle.paced(context.deps.tasks.compute(work)).await?)

@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 
 use clew_catalog::{ConfirmDeleted, ObjectKey};
-use clew_node::Stop;
+use clew_runtime::StopToken;
 use futures::{StreamExt, TryStreamExt, stream};
 
-use crate::compactor::Worker;
+use crate::compactor::CompactionWorker;
 use crate::{CompactorError, crash_point};
 
 /// Dead objects that are deleted before the catalog is told.
@@ -19,9 +19,9 @@ const DELETES_AT_ONCE: usize = 8;
 /// Objects of the bucket that are asked about at once.
 const ASKED_AT_ONCE: usize = 2_000;
 
-impl Worker {
+impl CompactionWorker {
     /// Deletes until `stop`.
-    pub(crate) async fn sweep(&self, stop: Stop) {
+    pub(crate) async fn sweep(&self, stop: StopToken) {
         let interval = self.config.orphan_interval.0;
         // Compactors that started together do not list the bucket together.
         let first = self.deps.rng.below(1_000);
@@ -40,7 +40,7 @@ impl Worker {
             }
             if !matches!(swept, Ok(count) if count > 0) {
                 let pause = self.config.poll_interval.0.min(interval);
-                if stop.or(self.deps.clock.sleep(pause)).await.is_none() {
+                if stop.run_until_stopped(self.deps.clock.sleep(pause)).await.is_none() {
                     return;
                 }
             }

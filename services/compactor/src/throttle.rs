@@ -3,22 +3,22 @@
 
 use std::time::Duration;
 
-use clew_node::Clock;
+use clew_runtime::Clock;
 
 /// A job's share of a core.
 #[derive(Debug, Clone)]
-pub(crate) struct Throttle {
+pub(crate) struct CpuThrottle {
     clock: Clock,
     share: f64,
 }
 
-impl Throttle {
-    pub(crate) fn new(clock: Clock, share: f64) -> Throttle {
-        Throttle { clock, share }
+impl CpuThrottle {
+    pub(crate) fn new(clock: Clock, share: f64) -> CpuThrottle {
+        CpuThrottle { clock, share }
     }
 
     /// How long to rest after so much work.
-    fn rest(&self, worked: Duration) -> Duration {
+    fn pause_for(&self, worked: Duration) -> Duration {
         let ratio = (1.0 - self.share) / self.share;
         worked.mul_f64(ratio.clamp(0.0, 1_000.0))
     }
@@ -28,7 +28,7 @@ impl Throttle {
         let began = self.clock.monotonic();
         let output = work.await;
         let worked = self.clock.monotonic().saturating_sub(began);
-        let rest = self.rest(worked);
+        let rest = self.pause_for(worked);
         if !rest.is_zero() {
             self.clock.sleep(rest).await;
         }
@@ -42,7 +42,8 @@ mod tests {
 
     #[test]
     fn the_rest_keeps_the_share() {
-        let rest = |share| Throttle::new(Clock::system(), share).rest(Duration::from_millis(100));
+        let rest =
+            |share| CpuThrottle::new(Clock::system(), share).pause_for(Duration::from_millis(100));
         assert_eq!(rest(1.0), Duration::ZERO);
         assert_eq!(rest(0.5), Duration::from_millis(100));
         assert_eq!(rest(0.25), Duration::from_millis(300));

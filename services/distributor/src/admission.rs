@@ -7,18 +7,18 @@
 //! bytes in progress divided by the bytes finished per second. So the limit for bytes in progress
 //! is the rate of the last seconds times the longest acceptable wait. Bodies that are still
 //! arriving are not part of this queue, because their senders decide how long they take. They only
-//! share the memory, and make room for each other and for the requests in the queue ([`Uploads`]).
+//! share the memory, and make room for each other and for the requests in the queue ([`UploadTracker`]).
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_model::planted;
-use clew_node::Clock;
+use clew_model::inject_bug;
+use clew_runtime::Clock;
 use parking_lot::Mutex;
 use prometheus::IntGauge;
 
-use crate::refusal::Refusal;
-use crate::uploads::{GivenUp, Sender, UploadId, Uploads};
+use crate::error::PushError;
+use crate::uploads::{UploadEviction, UploadId, UploadSender, UploadTracker};
 
 /// This many bytes in the queue are always accepted, because a process that was idle does not know
 /// its rate.
@@ -30,7 +30,7 @@ const SECONDS: usize = 8;
 
 /// What may be in flight.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Bounds {
+pub(crate) struct AdmissionLimits {
     /// Requests in the queue, and as many bodies on their way.
     pub(crate) requests_max: usize,
     pub(crate) bytes_max: u64,
@@ -41,23 +41,23 @@ pub(crate) struct Bounds {
 }
 
 /// The requests and bytes in flight of one process.
-pub(crate) struct Admission {
-    bounds: Bounds,
+pub(crate) struct AdmissionController {
+    bounds: AdmissionLimits,
     clock: Clock,
-    used: Mutex<Used>,
+    used: Mutex<InFlightUsage>,
     gauge: IntGauge,
 }
 
 #[derive(Default)]
-struct Used {
+struct InFlightUsage {
     /// Requests with complete bodies, and their size.
     requests: u64,
     queued: u64,
-    uploads: Uploads,
-    pace: Pace,
+    uploads: UploadTracker,
+    pace: ThroughputWindow,
 }
 
-impl Used {
+impl InFlightUsage {
     fn bytes(&self) -> u64 {
         self.queued + self.uploads.bytes()
     }
@@ -65,12 +65,12 @@ impl Used {
 
 /// Bytes finished in each of the last seconds of the monotonic clock.
 #[derive(Default)]
-struct Pace {
+struct ThroughputWindow {
     second: u64,
     finished: [u64; SECONDS],
 }
 
-impl Pace {
+impl ThroughputWindow {
     /// Forgets seconds that are too long ago.
     fn advance(&mut self, now: Duration) {
         let second = now.as_secs();
@@ -87,53 +87,62 @@ impl Pace {
     }
 }
 
-impl Admission {
+impl AdmissionController {
     /// Limits on both counts. `gauge` shows the bytes.
-    pub(crate) fn new(bounds: Bounds, clock: Clock, gauge: IntGauge) -> Arc<Admission> {
-        Arc::new(Admission { bounds, clock, used: Mutex::default(), gauge })
+    pub(crate) fn new(
+        bounds: AdmissionLimits,
+        clock: Clock,
+        gauge: IntGauge,
+    ) -> Arc<AdmissionController> {
+        Arc::new(AdmissionController { bounds, clock, used: Mutex::default(), gauge })
     }
 
     /// Admits a request whose body is still arriving.
     ///
     /// # Errors
-    /// [`Refusal::Busy`] when it would have to wait too long, or there are too many of them.
-    pub(crate) fn enter(self: &Arc<Self>, sender: Sender) -> Result<(Hold, GivenUp), Refusal> {
+    /// [`PushError::Busy`] when it would have to wait too long, or there are too many of them.
+    pub(crate) fn enter(
+        self: &Arc<Self>,
+        sender: UploadSender,
+    ) -> Result<(AdmissionPermit, UploadEviction), PushError> {
         let mut used = self.used.lock();
         self.check_queue(&mut used)?;
         let now = self.clock.monotonic();
         let requests_max = self.bounds.requests_max;
-        if used.uploads.len() >= requests_max && !used.uploads.give_up_stalled(now) {
+        if used.uploads.len() >= requests_max && !used.uploads.evict_stalled(now) {
             return Err(self.busy("requests", requests_max as u64));
         }
         let (upload, given_up) = used.uploads.begin(sender, now);
-        let hold = Hold { admission: self.clone(), upload: Some(upload), bytes: 0, most: 0 };
+        let hold =
+            AdmissionPermit { admission: self.clone(), upload: Some(upload), bytes: 0, most: 0 };
         Ok((hold, given_up))
     }
 
     /// Admits a request with a complete body of this size.
     ///
     /// # Errors
-    /// [`Refusal::Busy`] when it would have to wait too long, or does not fit into memory now.
-    pub(crate) fn enter_whole(self: &Arc<Self>, bytes: usize) -> Result<Hold, Refusal> {
+    /// [`PushError::Busy`] when it would have to wait too long, or does not fit into memory now.
+    pub(crate) fn enter_whole(
+        self: &Arc<Self>,
+        bytes: usize,
+    ) -> Result<AdmissionPermit, PushError> {
         let mut used = self.used.lock();
         self.check_queue(&mut used)?;
         used.requests += 1;
         drop(used);
-        let mut hold = Hold { admission: self.clone(), upload: None, bytes: 0, most: 0 };
+        let mut hold = AdmissionPermit { admission: self.clone(), upload: None, bytes: 0, most: 0 };
         hold.grow(bytes)?;
         Ok(hold)
     }
 
     /// Whether one more may wait behind those with complete bodies.
-    fn check_queue(&self, used: &mut Used) -> Result<(), Refusal> {
+    fn check_queue(&self, used: &mut InFlightUsage) -> Result<(), PushError> {
         let requests_max = self.bounds.requests_max as u64;
         if used.requests >= requests_max {
             return Err(self.busy("requests", requests_max));
         }
-        let mut queued = used.queued;
-        if planted("bug::uploads_in_queue") {
-            queued += used.uploads.bytes();
-        }
+        let queued = used.queued;
+        inject_bug!("bug::uploads_in_queue", let queued = queued + used.uploads.bytes());
         if queued > QUEUE_BYTES_MIN {
             used.pace.advance(self.clock.monotonic());
             let queue = self.queue_bytes_max(&used.pace);
@@ -144,27 +153,27 @@ impl Admission {
         Ok(())
     }
 
-    fn queue_bytes_max(&self, pace: &Pace) -> u64 {
+    fn queue_bytes_max(&self, pace: &ThroughputWindow) -> u64 {
         let millis = u64::try_from(self.bounds.wait_max.as_millis()).unwrap_or(u64::MAX);
         (pace.best().saturating_mul(millis) / 1_000).max(QUEUE_BYTES_MIN)
     }
 
-    fn busy(&self, what: &'static str, max: u64) -> Refusal {
-        Refusal::Busy { what, max, retry_after: self.bounds.retry_after }
+    fn busy(&self, what: &'static str, max: u64) -> PushError {
+        PushError::Busy { what, max, retry_after: self.bounds.retry_after }
     }
 
     /// Makes room for `bytes` more of the body `upload`, or of a request in the queue.
     fn make_room(
         &self,
-        used: &mut Used,
+        used: &mut InFlightUsage,
         bytes: u64,
         upload: Option<UploadId>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), PushError> {
         let bytes_max = self.bounds.bytes_max;
         while used.bytes().saturating_add(bytes) > bytes_max {
             let uploads = &mut used.uploads;
-            let made = uploads.give_up_stalled(self.clock.monotonic())
-                || upload.is_some_and(|upload| uploads.give_up_largest(upload, bytes));
+            let made = uploads.evict_stalled(self.clock.monotonic())
+                || upload.is_some_and(|upload| uploads.evict_largest(upload, bytes));
             if !made {
                 return Err(self.busy("bytes", bytes_max));
             }
@@ -172,14 +181,14 @@ impl Admission {
         Ok(())
     }
 
-    fn show(&self, used: &Used) {
+    fn update_gauges(&self, used: &InFlightUsage) {
         self.gauge.set(i64::try_from(used.bytes()).unwrap_or(i64::MAX));
     }
 }
 
 /// What one request holds; given back when dropped.
-pub(crate) struct Hold {
-    admission: Arc<Admission>,
+pub(crate) struct AdmissionPermit {
+    admission: Arc<AdmissionController>,
     /// Its body, until all of that is there.
     upload: Option<UploadId>,
     bytes: u64,
@@ -187,12 +196,12 @@ pub(crate) struct Hold {
     most: u64,
 }
 
-impl Hold {
+impl AdmissionPermit {
     /// Counts `bytes` more.
     ///
     /// # Errors
-    /// [`Refusal::Busy`] when they do not fit; what was counted before stays counted.
-    pub(crate) fn grow(&mut self, bytes: usize) -> Result<(), Refusal> {
+    /// [`PushError::Busy`] when they do not fit; what was counted before stays counted.
+    pub(crate) fn grow(&mut self, bytes: usize) -> Result<(), PushError> {
         let (bytes, admission) = (bytes as u64, &self.admission);
         let mut used = admission.used.lock();
         admission.make_room(&mut used, bytes, self.upload)?;
@@ -203,7 +212,7 @@ impl Hold {
         }
         self.bytes += bytes;
         self.most = self.most.max(self.bytes);
-        admission.show(&used);
+        admission.update_gauges(&used);
         Ok(())
     }
 
@@ -214,14 +223,14 @@ impl Hold {
         let mut used = self.admission.used.lock();
         used.queued -= bytes;
         self.bytes -= bytes;
-        self.admission.show(&used);
+        self.admission.update_gauges(&used);
     }
 
     /// Puts the request in the queue: its whole body is there.
     ///
     /// # Errors
-    /// [`Refusal::Busy`] when it would have to wait too long, or its body was given up for others.
-    pub(crate) fn queue(&mut self) -> Result<(), Refusal> {
+    /// [`PushError::Busy`] when it would have to wait too long, or its body was given up for others.
+    pub(crate) fn queue(&mut self) -> Result<(), PushError> {
         let admission = &self.admission;
         let Some(upload) = self.upload else { return Ok(()) };
         let mut used = admission.used.lock();
@@ -242,7 +251,7 @@ impl Hold {
     }
 }
 
-impl Drop for Hold {
+impl Drop for AdmissionPermit {
     fn drop(&mut self) {
         let mut used = self.admission.used.lock();
         match self.upload {
@@ -256,19 +265,19 @@ impl Drop for Hold {
                 used.queued -= self.bytes;
             }
         }
-        self.admission.show(&used);
+        self.admission.update_gauges(&used);
     }
 }
 
 /// What one request of a test may hold.
 #[cfg(test)]
-pub(crate) fn alone(bytes_max: u64) -> Hold {
+pub(crate) fn alone(bytes_max: u64) -> AdmissionPermit {
     tests::admission(1, bytes_max).0.enter_whole(0).unwrap()
 }
 
 /// The same for a body on its way.
 #[cfg(test)]
-pub(crate) fn on_the_way(bytes_max: u64) -> (Hold, GivenUp) {
+pub(crate) fn on_the_way(bytes_max: u64) -> (AdmissionPermit, UploadEviction) {
     tests::admission(1, bytes_max).0.enter(tests::sender(1)).unwrap()
 }
 

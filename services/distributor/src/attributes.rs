@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use clew_model::otlp::Scan;
+use clew_model::otlp::ScannedRequest;
 use clew_model::otlp::view::messages;
 use prometheus::{IntCounter, IntCounterVec};
 
@@ -36,13 +36,13 @@ pub(crate) struct HeavyAttributes {
     tenant: String,
     series: IntCounterVec,
     /// By their names in TraceQL.
-    tracked: BTreeMap<String, Tracked>,
+    tracked: BTreeMap<String, TrackedAttribute>,
     requests: u64,
     /// Reused, so that known attributes need no allocation.
     name: String,
 }
 
-struct Tracked {
+struct TrackedAttribute {
     /// Bytes that fade with every ranking, so that a new offender overtakes an old one.
     recent: u64,
     counter: Option<IntCounter>,
@@ -61,7 +61,7 @@ impl HeavyAttributes {
     }
 
     /// Counts a sample of a request.
-    pub(crate) fn count(&mut self, scan: &Scan) {
+    pub(crate) fn count(&mut self, scan: &ScannedRequest) {
         self.requests += 1;
         for (resource, weight) in sample(&scan.resources, self.requests) {
             self.count_all("resource.", &resource.message, RESOURCE_ATTRIBUTES, weight);
@@ -92,7 +92,7 @@ impl HeavyAttributes {
     }
 
     fn add(&mut self, bytes: u64) {
-        if let Some(Tracked { recent, counter }) = self.tracked.get_mut(&self.name) {
+        if let Some(TrackedAttribute { recent, counter }) = self.tracked.get_mut(&self.name) {
             *recent = recent.saturating_add(bytes);
             counter.iter().for_each(|counter| counter.inc_by(bytes));
             return;
@@ -100,7 +100,7 @@ impl HeavyAttributes {
         if self.tracked.len() >= TRACKED_MAX {
             self.forget_lighter_half();
         }
-        self.tracked.insert(self.name.clone(), Tracked { recent: bytes, counter: None });
+        self.tracked.insert(self.name.clone(), TrackedAttribute { recent: bytes, counter: None });
     }
 
     fn forget_lighter_half(&mut self) {
@@ -113,10 +113,11 @@ impl HeavyAttributes {
     fn rank(&mut self) {
         let mut ranked: Vec<_> = self.tracked.iter_mut().collect();
         // Those with a series count double, so that near equals do not keep replacing each other.
-        ranked.sort_by_key(|(_, Tracked { recent, counter })| {
+        ranked.sort_by_key(|(_, TrackedAttribute { recent, counter })| {
             std::cmp::Reverse(recent.saturating_mul(1 + u64::from(counter.is_some())))
         });
-        for (place, (name, Tracked { recent, counter })) in ranked.into_iter().enumerate() {
+        for (place, (name, TrackedAttribute { recent, counter })) in ranked.into_iter().enumerate()
+        {
             let labels = [&self.tenant, name];
             if place < SHOWN_MAX && counter.is_none() {
                 counter.insert(self.series.with_label_values(&labels)).inc_by(*recent);
@@ -151,7 +152,7 @@ mod tests {
     use super::*;
 
     /// Four spans, of which only the last has the attribute.
-    fn request(key: &str, bytes: usize) -> Scan {
+    fn request(key: &str, bytes: usize) -> ScannedRequest {
         let ids = format!(r#""traceId":"{:032}","spanId":"{:016}""#, 1, 1);
         let attribute = format!(r#"{{"key":"{key}","value":{{"stringValue":"{:bytes$}"}}}}"#, "");
         let spans =
@@ -163,7 +164,7 @@ mod tests {
 
     #[test]
     fn a_heavy_attribute_stands_out_among_countless_names() {
-        let metrics = clew_node::Metrics::new();
+        let metrics = clew_runtime::MetricsRegistry::new();
         let series = metrics.counters("bytes", "Bytes.", &["tenant", "attribute"]);
         let (mut heavy, query) = (HeavyAttributes::new("a", &series), request("query", 1_000));
         for number in 0..1_500 {

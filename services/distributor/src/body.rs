@@ -1,12 +1,12 @@
 //! Receives the body of a request: limited in size and time, and counted as it arrives.
 
-mod patience;
+mod stall_timeout;
 
 use std::time::Duration;
 
 use axum::body::Body;
 use bytes::{Bytes, BytesMut};
-use clew_node::Clock;
+use clew_runtime::Clock;
 use futures::future::{Either, select};
 use http::Version;
 use http::header::EXPECT;
@@ -14,10 +14,10 @@ use http::request::Parts;
 use http_body_util::BodyExt;
 use hyper::body::Body as _;
 
-use self::patience::Patience;
-use crate::admission::Hold;
-use crate::refusal::Refusal;
-use crate::uploads::GivenUp;
+use self::stall_timeout::StallTimeout;
+use crate::admission::AdmissionPermit;
+use crate::error::PushError;
+use crate::uploads::UploadEviction;
 
 /// Memory set aside on the word of a `Content-Length` alone, in bytes.
 const TRUSTED_BYTES_MAX: usize = 1 << 20;
@@ -42,34 +42,34 @@ const DRAINED_BYTES_MAX: u64 = 64 << 20;
 const DRAIN_TIME: Duration = Duration::from_secs(10);
 
 /// A request's body on its way in.
-pub(crate) struct Upload {
+pub(crate) struct IncomingBody {
     body: Body,
     /// The client keeps sending although nobody reads, and may look for a response only afterwards.
     pushed: bool,
     ended: bool,
 }
 
-impl Upload {
+impl IncomingBody {
     /// The body of a request with this head.
-    pub(crate) fn new(head: &Parts, body: Body) -> Upload {
+    pub(crate) fn new(head: &Parts, body: Body) -> IncomingBody {
         // HTTP/2 can refuse a single stream, and a client that expects a 100 response waits for it.
         let pushed = head.version < Version::HTTP_2 && !head.headers.contains_key(EXPECT);
-        Upload { body, pushed, ended: false }
+        IncomingBody { body, pushed, ended: false }
     }
 
     /// Reads the whole body and puts its request in the queue.
     ///
     /// # Errors
-    /// [`Refusal::TooLarge`] as soon as that is known, [`Refusal::SlowBody`],
-    /// [`Refusal::BrokenBody`] when the connection fails, [`Refusal::Busy`] when it does not fit
-    /// into memory now, [`Refusal::GivenUp`] when it made room for others.
+    /// [`PushError::TooLarge`] as soon as that is known, [`PushError::SlowBody`],
+    /// [`PushError::BrokenBody`] when the connection fails, [`PushError::Busy`] when it does not fit
+    /// into memory now, [`PushError::GivenUp`] when it made room for others.
     pub(crate) async fn read(
         &mut self,
         limits: BodyLimits,
         clock: &Clock,
-        hold: &mut Hold,
-        given_up: GivenUp,
-    ) -> Result<Bytes, Refusal> {
+        hold: &mut AdmissionPermit,
+        given_up: UploadEviction,
+    ) -> Result<Bytes, PushError> {
         let announced = usize::try_from(self.body.size_hint().lower()).unwrap_or(usize::MAX);
         if announced > limits.bytes_max {
             return Err(too_large(limits));
@@ -78,10 +78,10 @@ impl Upload {
             let collecting = std::pin::pin!(self.collect(announced, limits, clock, hold));
             match select(collecting, given_up).await {
                 Either::Left((whole, _)) => whole,
-                Either::Right(_) => Err(Refusal::GivenUp { retry_after: limits.retry_after }),
+                Either::Right(_) => Err(PushError::GivenUp { retry_after: limits.retry_after }),
             }
         };
-        if let Err(Refusal::SlowBody { .. } | Refusal::GivenUp { .. }) = whole {
+        if let Err(PushError::SlowBody { .. } | PushError::GivenUp { .. }) = whole {
             // Nobody waits for the rest, so that the answer goes out at once.
             self.ended = true;
         }
@@ -110,7 +110,7 @@ impl Upload {
     }
 
     /// The next piece, or nothing after the last.
-    async fn next(&mut self) -> Result<Option<Bytes>, Refusal> {
+    async fn next(&mut self) -> Result<Option<Bytes>, PushError> {
         while !self.ended {
             match self.body.frame().await {
                 Some(Ok(frame)) => {
@@ -120,7 +120,7 @@ impl Upload {
                 }
                 Some(Err(error)) => {
                     self.ended = true;
-                    return Err(Refusal::BrokenBody(error.to_string()));
+                    return Err(PushError::BrokenBody(error.to_string()));
                 }
                 None => self.ended = true,
             }
@@ -133,16 +133,16 @@ impl Upload {
         announced: usize,
         limits: BodyLimits,
         clock: &Clock,
-        hold: &mut Hold,
-    ) -> Result<Bytes, Refusal> {
+        hold: &mut AdmissionPermit,
+    ) -> Result<Bytes, PushError> {
         let mut first = Bytes::new();
         let mut whole = BytesMut::new();
-        let mut patience = Patience::new(limits, clock.monotonic());
+        let mut patience = StallTimeout::new(limits, clock.monotonic());
         loop {
-            let next = clock.timeout(patience.left(clock.monotonic()), self.next()).await;
-            let slow = Refusal::SlowBody { retry_after: limits.retry_after };
+            let next = clock.timeout(patience.remaining(clock.monotonic()), self.next()).await;
+            let slow = PushError::SlowBody { retry_after: limits.retry_after };
             let Some(data) = next.ok_or(slow)?? else { break };
-            patience.grew(data.len(), clock.monotonic());
+            patience.extend(data.len(), clock.monotonic());
             if data.len() > limits.bytes_max - first.len() - whole.len() {
                 return Err(too_large(limits));
             }
@@ -163,15 +163,15 @@ impl Upload {
     }
 }
 
-fn too_large(limits: BodyLimits) -> Refusal {
-    Refusal::TooLarge { form: "as sent", bytes_max: limits.bytes_max }
+fn too_large(limits: BodyLimits) -> PushError {
+    PushError::TooLarge { form: "as sent", bytes_max: limits.bytes_max }
 }
 
 #[cfg(test)]
 mod tests {
     use std::convert::Infallible;
 
-    use clew_node::clock::ManualTime;
+    use clew_runtime::clock::ManualTime;
     use futures::StreamExt;
     use hyper::body::Frame;
 
@@ -184,7 +184,7 @@ mod tests {
         retry_after: Duration::from_secs(1),
     };
 
-    fn hold() -> (Hold, GivenUp) {
+    fn hold() -> (AdmissionPermit, UploadEviction) {
         crate::admission::on_the_way(1 << 20)
     }
 
@@ -195,12 +195,12 @@ mod tests {
         Body::new(http_body_util::StreamBody::new(futures::stream::iter(frames)))
     }
 
-    fn upload(body: Body) -> Upload {
+    fn upload(body: Body) -> IncomingBody {
         let (head, body) = http::Request::new(body).into_parts();
-        Upload::new(&head, body)
+        IncomingBody::new(&head, body)
     }
 
-    async fn read_now(body: Body) -> Result<Bytes, Refusal> {
+    async fn read_now(body: Body) -> Result<Bytes, PushError> {
         let (mut hold, given_up) = hold();
         upload(body).read(LIMITS, &ManualTime::default().clock(), &mut hold, given_up).await
     }
@@ -234,7 +234,7 @@ mod tests {
         tokio::pin!(reading);
         assert!(futures::poll!(&mut reading).is_pending());
         time.advance(Duration::from_secs(5));
-        assert!(matches!(reading.await, Err(Refusal::SlowBody { .. })));
+        assert!(matches!(reading.await, Err(PushError::SlowBody { .. })));
     }
 
     #[tokio::test]

@@ -1,9 +1,10 @@
 //! What an operator can set about ingest, with its defaults and what is allowed.
 
+use clew_config::Secret;
 use clew_model::otlp::ScanLimits;
 use clew_model::otlp::request::VALUE_DEPTH_MAX;
-use clew_node::config::{Bytes, HumanDuration, Secret};
-use clew_redaction::{RuleError, RuleSet};
+use clew_redaction::{RedactionRuleError, RedactionRuleSet};
+use clew_runtime::units::{ByteSize, HumanDuration};
 use serde::{Deserialize, Serialize};
 
 /// Maximum size of a body. Positions of spans in a body are 32 bits wide.
@@ -13,11 +14,11 @@ const BODY_BYTES_ALLOWED: u64 = u32::MAX as u64;
 /// request, the request is refused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Config {
+pub struct DistributorConfig {
     /// Maximum size of a request body as sent.
-    pub body_bytes_max: Bytes,
+    pub body_bytes_max: ByteSize,
     /// Maximum size of a request body after decompression.
-    pub decompressed_bytes_max: Bytes,
+    pub decompressed_bytes_max: ByteSize,
     /// How long a client may take to send a request body.
     pub body_timeout: HumanDuration,
     /// How long a request body may stall, or arrive too slowly to be complete within
@@ -29,7 +30,7 @@ pub struct Config {
     /// Maximum number of spans in a request.
     pub spans_max: usize,
     /// Maximum size of an encoded span.
-    pub span_bytes_max: Bytes,
+    pub span_bytes_max: ByteSize,
     /// Maximum number of attributes of a span, resource or scope; also of events and of links of a
     /// span.
     pub span_parts_max: usize,
@@ -38,22 +39,22 @@ pub struct Config {
     /// Maximum number of requests processed at the same time.
     pub requests_in_flight_max: usize,
     /// Maximum memory used by the requests processed at the same time.
-    pub bytes_in_flight_max: Bytes,
+    pub bytes_in_flight_max: ByteSize,
     /// How long a request should wait for earlier ones at most. New requests are refused while more
     /// bytes are in flight than were recently processed in this time.
     pub queue_wait_max: HumanDuration,
     /// Decompressed OTLP bytes per second that a tenant may send to this process. 0: no limit.
     /// `clew tenant limit` sets other limits for single tenants, here and below.
-    pub tenant_rate_bytes: Bytes,
+    pub tenant_rate_bytes: ByteSize,
     /// Decompressed OTLP bytes that a tenant may send at once, above its rate.
-    pub tenant_burst_bytes: Bytes,
+    pub tenant_burst_bytes: ByteSize,
     /// Spans per second that a tenant may send to this process. 0: no limit.
     pub tenant_rate_spans: u64,
     /// Spans that a tenant may send at once, above its rate.
     pub tenant_burst_spans: u64,
     /// Maximum uncompressed size of a batch of spans for one shard. Requests with more are split; a
     /// larger span is sent alone.
-    pub batch_bytes_max: Bytes,
+    pub batch_bytes_max: ByteSize,
     /// How long the shards may take to acknowledge a request.
     pub append_timeout: HumanDuration,
     /// How long to wait for the election of a leader if a shard has none. Counts towards
@@ -74,7 +75,7 @@ pub struct Config {
 pub struct RedactionConfig {
     /// Rules that remove secrets and personal data from spans before they are stored, like `mask
     /// tokens` or `drop http.request.header.* for shop`. Empty: spans are stored as they are. See
-    /// security.md.
+    /// [security](../operations/security.md#secrets-in-spans).
     pub rules: Vec<String>,
     /// YAML file with a list of more such rules. Changes take effect within seconds.
     pub file: String,
@@ -85,31 +86,31 @@ pub struct RedactionConfig {
 
 impl RedactionConfig {
     /// The rules as they are applied.
-    pub(crate) fn rules(&self) -> Result<RuleSet, BuildError> {
-        Ok(RuleSet::parse(&self.rules, self.hash_key.reveal())?)
+    pub(crate) fn rules(&self) -> Result<RedactionRuleSet, DistributorBuildError> {
+        Ok(RedactionRuleSet::parse(&self.rules, self.hash_key.reveal())?)
     }
 }
 
-impl Default for Config {
-    fn default() -> Config {
-        Config {
-            body_bytes_max: Bytes::mebi(32),
-            decompressed_bytes_max: Bytes::mebi(64),
+impl Default for DistributorConfig {
+    fn default() -> DistributorConfig {
+        DistributorConfig {
+            body_bytes_max: ByteSize::mebi(32),
+            decompressed_bytes_max: ByteSize::mebi(64),
             body_timeout: HumanDuration::seconds(60),
             body_stall_max: HumanDuration::seconds(10),
             connection_age_max: HumanDuration::seconds(300),
             spans_max: 500_000,
-            span_bytes_max: Bytes::mebi(16),
+            span_bytes_max: ByteSize::mebi(16),
             span_parts_max: 10_000,
             value_depth_max: 32,
             requests_in_flight_max: 2_000,
-            bytes_in_flight_max: Bytes::mebi(384),
+            bytes_in_flight_max: ByteSize::mebi(384),
             queue_wait_max: HumanDuration::seconds(2),
-            tenant_rate_bytes: Bytes(0),
-            tenant_burst_bytes: Bytes::mebi(64),
+            tenant_rate_bytes: ByteSize(0),
+            tenant_burst_bytes: ByteSize::mebi(64),
             tenant_rate_spans: 0,
             tenant_burst_spans: 100_000,
-            batch_bytes_max: Bytes::mebi(4),
+            batch_bytes_max: ByteSize::mebi(4),
             append_timeout: HumanDuration::seconds(10),
             leader_wait: HumanDuration::seconds(6),
             retry_after: HumanDuration::seconds(1),
@@ -121,7 +122,7 @@ impl Default for Config {
 
 /// Why a distributor cannot be built from its settings.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum BuildError {
+pub enum DistributorBuildError {
     /// A setting's value is not allowed.
     #[error("config key distributor.{key}: invalid value {given}: {allowed}")]
     Setting {
@@ -134,30 +135,30 @@ pub enum BuildError {
     },
     /// The rules for redaction are wrong.
     #[error("config key distributor.redaction.rules: {0}")]
-    Redaction(#[from] RuleError),
+    Redaction(#[from] RedactionRuleError),
     /// The file of rules cannot be used.
     #[error("{0}")]
     File(String),
 }
 
-impl BuildError {
+impl DistributorBuildError {
     /// What the caller should do about it.
     pub const fn kind(&self) -> clew_model::ErrorKind {
         match self {
-            BuildError::Setting { .. } | BuildError::Redaction(_) | BuildError::File(_) => {
-                clew_model::ErrorKind::Invalid
-            }
+            DistributorBuildError::Setting { .. }
+            | DistributorBuildError::Redaction(_)
+            | DistributorBuildError::File(_) => clew_model::ErrorKind::Invalid,
         }
     }
 }
 
-impl Config {
+impl DistributorConfig {
     /// Checks every setting.
     ///
     /// # Errors
-    /// [`BuildError::Setting`] for the first one that is not allowed.
-    pub fn validate(&self) -> Result<(), BuildError> {
-        let body = |key, bytes: Bytes| {
+    /// [`DistributorBuildError::Setting`] for the first one that is not allowed.
+    pub fn validate(&self) -> Result<(), DistributorBuildError> {
+        let body = |key, bytes: ByteSize| {
             let fits = (1..=BODY_BYTES_ALLOWED).contains(&bytes.0);
             check(fits, key, &"use 1 byte to 4GiB", &bytes)
         };
@@ -174,7 +175,7 @@ impl Config {
         check((1..=VALUE_DEPTH_MAX).contains(&depth), "value_depth_max", &allowed, &depth)?;
         // Otherwise the largest allowed request could never be accepted, but would be told to
         // retry.
-        let least = Bytes(self.body_bytes_max.0 + 4 * self.decompressed_bytes_max.0);
+        let least = ByteSize(self.body_bytes_max.0 + 4 * self.decompressed_bytes_max.0);
         let (key, given) = ("bytes_in_flight_max", self.bytes_in_flight_max);
         let allowed = format!("use body_bytes_max + 4 * decompressed_bytes_max ({least})");
         check(given >= least, key, &format!("{allowed} or more"), &given)?;
@@ -228,9 +229,12 @@ fn check(
     key: &'static str,
     allowed: &dyn std::fmt::Display,
     given: &dyn std::fmt::Display,
-) -> Result<(), BuildError> {
-    let error =
-        || BuildError::Setting { key, allowed: allowed.to_string(), given: given.to_string() };
+) -> Result<(), DistributorBuildError> {
+    let error = || DistributorBuildError::Setting {
+        key,
+        allowed: allowed.to_string(),
+        given: given.to_string(),
+    };
     if fits { Ok(()) } else { Err(error()) }
 }
 
@@ -238,15 +242,15 @@ fn check(
 mod tests {
     use super::*;
 
-    fn refused(change: impl FnOnce(&mut Config)) -> String {
-        let mut config = Config::default();
+    fn refused(change: impl FnOnce(&mut DistributorConfig)) -> String {
+        let mut config = DistributorConfig::default();
         change(&mut config);
         config.validate().unwrap_err().to_string()
     }
 
     #[test]
     fn the_defaults_are_allowed() {
-        assert_eq!(Config::default().validate(), Ok(()));
+        assert_eq!(DistributorConfig::default().validate(), Ok(()));
     }
 
     #[test]
@@ -256,12 +260,12 @@ mod tests {
             "config key distributor.value_depth_max: invalid value 65: use 1 to 64"
         );
         assert_eq!(
-            refused(|config| config.bytes_in_flight_max = Bytes::mebi(287)),
+            refused(|config| config.bytes_in_flight_max = ByteSize::mebi(287)),
             "config key distributor.bytes_in_flight_max: invalid value 287MiB: use body_bytes_max + \
              4 * decompressed_bytes_max (288MiB) or more"
         );
         for (key, message) in [
-            ("body_bytes_max", refused(|config| config.body_bytes_max = Bytes(0))),
+            ("body_bytes_max", refused(|config| config.body_bytes_max = ByteSize(0))),
             ("spans_max", refused(|config| config.spans_max = 0)),
             ("append_timeout", refused(|config| config.append_timeout = HumanDuration::seconds(0))),
             (
@@ -273,8 +277,8 @@ mod tests {
             (
                 "tenant_burst_bytes",
                 refused(|config| {
-                    config.tenant_rate_bytes = Bytes(1);
-                    config.tenant_burst_bytes = Bytes(0);
+                    config.tenant_rate_bytes = ByteSize(1);
+                    config.tenant_burst_bytes = ByteSize(0);
                 }),
             ),
             (

@@ -8,20 +8,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_model::otlp::Scan;
+use clew_model::otlp::ScannedRequest;
 use clew_model::otlp::request::ScannedSpan;
 use clew_model::{ErrorKind, TenantId, UnixNanos};
-use clew_node::Problem;
 use clew_proto::shard::v1::shard_service_client::ShardServiceClient;
 use clew_proto::shard::v1::{AppendFailure, AppendRequest, Batch, ShardBatch, append_outcome};
 use clew_ring::ShardId;
+use clew_runtime::ServiceError;
 use futures::future::join_all;
 
-use crate::admission::Hold;
-use crate::places::TenantPlaces;
-use crate::plan::{NoPlace, Packed};
-use crate::push::Ingest;
-use crate::refusal::Refusal;
+use crate::admission::AdmissionPermit;
+use crate::error::PushError;
+use crate::plan::{NoWritableShard, PackedBatch};
+use crate::push::IngestContext;
+use crate::ring_cache::TenantShardLookup;
 
 /// The pause between two attempts if no place of a trace has a leader that responds.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
@@ -43,29 +43,29 @@ pub(crate) struct Delivery {
     /// When they were received.
     pub(crate) received: UnixNanos,
     /// The request, for packing spans again.
-    pub(crate) scan: Scan,
+    pub(crate) scan: ScannedRequest,
     /// Where its traces belong.
-    pub(crate) places: Arc<TenantPlaces>,
+    pub(crate) places: Arc<TenantShardLookup>,
     /// Whether they may have belonged elsewhere lately.
     pub(crate) is_settling: bool,
     /// What is to be sent.
-    pub(crate) batches: Vec<Packed>,
+    pub(crate) batches: Vec<PackedBatch>,
     /// What it holds of the limits.
-    pub(crate) hold: Hold,
+    pub(crate) hold: AdmissionPermit,
 }
 
 /// A batch that was not acknowledged, and why.
-struct Failure {
-    packed: Packed,
-    problem: Problem,
+struct DeliveryFailure {
+    packed: PackedBatch,
+    problem: ServiceError,
 }
 
 impl Delivery {
     /// Sends every batch, and again elsewhere what could not be stored.
     ///
     /// # Errors
-    /// [`Refusal::Overloaded`] or [`Refusal::Unavailable`] when a part was not acknowledged.
-    pub(crate) async fn run(mut self, ingest: Arc<Ingest>) -> Result<(), Refusal> {
+    /// [`PushError::Overloaded`] or [`PushError::Unavailable`] when a part was not acknowledged.
+    pub(crate) async fn run(mut self, ingest: Arc<IngestContext>) -> Result<(), PushError> {
         let clock = ingest.deps.clock.clone();
         let give_up_at = clock.monotonic().saturating_add(ingest.config.leader_wait.0);
         let mut avoid = BTreeSet::new();
@@ -85,7 +85,7 @@ impl Delivery {
             loop {
                 let home;
                 (self, spans, home) = self.pack_again(&ingest, spans, &avoid).await?;
-                let Some(NoPlace { home }) = home else { break };
+                let Some(NoWritableShard { home }) = home else { break };
                 // None of the places has a leader that responds, perhaps because of an election.
                 if clock.monotonic().saturating_add(RETRY_DELAY) >= give_up_at {
                     let message = format!("shard {home} and its alternatives: {message}");
@@ -97,7 +97,7 @@ impl Delivery {
         }
     }
 
-    async fn send(&mut self, ingest: &Ingest) -> Vec<Failure> {
+    async fn send(&mut self, ingest: &IngestContext) -> Vec<DeliveryFailure> {
         let batches = std::mem::take(&mut self.batches);
         let bytes = batches.iter().map(|packed| packed.traces.len()).sum();
         let sent = by_node(batches).into_iter().map(|batches| self.append(ingest, batches));
@@ -107,7 +107,11 @@ impl Delivery {
     }
 
     /// Appends batches for shards that one node leads.
-    async fn append(&self, ingest: &Ingest, batches: Vec<Packed>) -> Vec<Failure> {
+    async fn append(
+        &self,
+        ingest: &IngestContext,
+        batches: Vec<PackedBatch>,
+    ) -> Vec<DeliveryFailure> {
         let Some(leader) = batches.first().map(|packed| packed.part.leader.clone()) else {
             return Vec::new();
         };
@@ -121,24 +125,29 @@ impl Delivery {
         let answer = ingest.deps.clock.timeout(patience.saturating_add(ANSWER_TIME), answer).await;
         let mut outcomes = match answer {
             Some(Ok(answer)) => answer.into_inner().outcomes.into_iter(),
-            Some(Err(status)) => return all_failed(batches, &Problem::from(status)),
+            Some(Err(status)) => return all_failed(batches, &ServiceError::from(status)),
             None => {
-                return all_failed(batches, &silent("the leader of the shard does not respond"));
+                return all_failed(
+                    batches,
+                    &timeout_error("the leader of the shard does not respond"),
+                );
             }
         };
         let mut failures = Vec::new();
         for packed in batches {
             let problem = match outcomes.next().and_then(|outcome| outcome.outcome) {
                 Some(append_outcome::Outcome::Index(_)) => continue,
-                Some(append_outcome::Outcome::Failure(failure)) => problem_of(failure),
-                None => silent("the leader of the shard did not report the result for a batch"),
+                Some(append_outcome::Outcome::Failure(failure)) => to_service_error(failure),
+                None => {
+                    timeout_error("the leader of the shard did not report the result for a batch")
+                }
             };
-            failures.push(Failure { packed, problem });
+            failures.push(DeliveryFailure { packed, problem });
         }
         failures
     }
 
-    fn message(&self, ingest: &Ingest, packed: &Packed) -> ShardBatch {
+    fn message(&self, ingest: &IngestContext, packed: &PackedBatch) -> ShardBatch {
         let part = &packed.part;
         if part.fallback {
             ingest.metrics.fallback_batches.inc();
@@ -159,28 +168,29 @@ impl Delivery {
     /// Packs spans for places that are not to be avoided; gives them back if there is none.
     async fn pack_again(
         self,
-        ingest: &Arc<Ingest>,
+        ingest: &Arc<IngestContext>,
         spans: Vec<ScannedSpan>,
         avoid: &BTreeSet<ShardId>,
-    ) -> Result<(Delivery, Vec<ScannedSpan>, Option<NoPlace>), Refusal> {
+    ) -> Result<(Delivery, Vec<ScannedSpan>, Option<NoWritableShard>), PushError> {
         let (avoid, packer) = (avoid.clone(), ingest.clone());
         let pack = move || {
             let mut delivery = self;
-            let parts = match packer.divide(&delivery.scan, &spans, &delivery.places, &avoid) {
-                Ok(parts) => parts,
-                Err(no_place) => return Ok((delivery, spans, Some(no_place))),
-            };
+            let parts =
+                match packer.partition_by_shard(&delivery.scan, &spans, &delivery.places, &avoid) {
+                    Ok(parts) => parts,
+                    Err(no_place) => return Ok((delivery, spans, Some(no_place))),
+                };
             delivery.batches = packer.pack(&mut delivery.scan, parts, &mut delivery.hold)?;
             Ok((delivery, Vec::new(), None))
         };
         let packed = ingest.deps.tasks.compute(pack).await;
-        packed.unwrap_or_else(|error| Err(Refusal::Internal(error.to_string())))
+        packed.unwrap_or_else(|error| Err(PushError::Internal(error.to_string())))
     }
 }
 
 /// The batches by the node that leads their shards, in calls of a bounded size.
-fn by_node(batches: Vec<Packed>) -> Vec<Vec<Packed>> {
-    let mut calls: Vec<Vec<Packed>> = Vec::new();
+fn by_node(batches: Vec<PackedBatch>) -> Vec<Vec<PackedBatch>> {
+    let mut calls: Vec<Vec<PackedBatch>> = Vec::new();
     // Which call of a node is being filled, and the bytes in it.
     let mut open: BTreeMap<u64, (usize, usize)> = BTreeMap::new();
     for packed in batches {
@@ -199,30 +209,30 @@ fn by_node(batches: Vec<Packed>) -> Vec<Vec<Packed>> {
     calls
 }
 
-fn all_failed(batches: Vec<Packed>, problem: &Problem) -> Vec<Failure> {
-    let failure = |packed| Failure { packed, problem: problem.clone() };
+fn all_failed(batches: Vec<PackedBatch>, problem: &ServiceError) -> Vec<DeliveryFailure> {
+    let failure = |packed| DeliveryFailure { packed, problem: problem.clone() };
     batches.into_iter().map(failure).collect()
 }
 
-fn silent(message: &str) -> Problem {
-    Problem::new(ErrorKind::Unavailable, "append_unanswered", message)
+fn timeout_error(message: &str) -> ServiceError {
+    ServiceError::new(ErrorKind::Unavailable, "append_unanswered", message)
 }
 
-fn problem_of(failure: AppendFailure) -> Problem {
+fn to_service_error(failure: AppendFailure) -> ServiceError {
     let AppendFailure { kind, reason, message, retry_after_millis } = failure;
     let retry_after = (retry_after_millis > 0).then(|| Duration::from_millis(retry_after_millis));
     // An unknown kind from a later release must not end the request.
     let kind = ErrorKind::from_name(&kind).unwrap_or(ErrorKind::Unavailable);
-    Problem { kind, reason, message, retry_after }
+    ServiceError { kind, reason, message, retry_after }
 }
 
 /// The refusal of the whole request, if trying other places would not help.
-fn final_refusal(failures: &[Failure], retry_after: Duration) -> Option<Refusal> {
+fn final_refusal(failures: &[DeliveryFailure], retry_after: Duration) -> Option<PushError> {
     let of_kind = |kind| failures.iter().map(|f| &f.problem).find(|problem| problem.kind == kind);
     if let Some(problem) = of_kind(ErrorKind::Overloaded) {
         // Moving the load to other shards would only spread the overload.
         let retry_after = problem.retry_after.unwrap_or(retry_after);
-        return Some(Refusal::Overloaded { message: problem.message.clone(), retry_after });
+        return Some(PushError::Overloaded { message: problem.message.clone(), retry_after });
     }
     // The spans were checked, so a shard that calls them invalid runs another release, or has a
     // bug. In both cases, the operator has to act, and the client should keep the spans and retry.
@@ -230,12 +240,12 @@ fn final_refusal(failures: &[Failure], retry_after: Duration) -> Option<Refusal>
     Some(unavailable("append_invalid", problem.message.clone(), retry_after))
 }
 
-fn unavailable(reason: &'static str, message: String, retry_after: Duration) -> Refusal {
-    Refusal::Unavailable { reason, message, retry_after }
+fn unavailable(reason: &'static str, message: String, retry_after: Duration) -> PushError {
+    PushError::Unavailable { reason, message, retry_after }
 }
 
-fn count(ingest: &Ingest, failure: &Failure) {
-    let Failure { packed, problem } = failure;
+fn count(ingest: &IngestContext, failure: &DeliveryFailure) {
+    let DeliveryFailure { packed, problem } = failure;
     ingest.metrics.append_failures.with_label_values(&[problem.kind.as_str()]).inc();
     tracing::debug!(
         shard = packed.part.shard.0,

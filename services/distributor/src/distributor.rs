@@ -8,67 +8,72 @@ use axum::Router as AxumRouter;
 use axum::routing::post;
 use bytes::Bytes;
 use clew_model::TenantId;
-use clew_node::{Deps, Problem, Stop};
+use clew_runtime::{Deps, ServiceError, StopToken};
 
-use crate::admission::{Admission, Bounds};
-use crate::coding::Coding;
-use crate::config::{BuildError, Config};
-use crate::http::cors;
+use crate::admission::{AdmissionController, AdmissionLimits};
+use crate::compression::ContentEncoding;
+use crate::config::{DistributorBuildError, DistributorConfig};
+use crate::error::PushError;
+use crate::http::{self, cors};
 use crate::metrics::IngestMetrics;
-use crate::places::PlaceTables;
-use crate::push::{Format, Incoming, Ingest, PushOutcome};
-use crate::rate::{RateLimit, Unit};
-use crate::redaction::Redaction;
-use crate::refusal::Refusal;
-use crate::router::Router;
-use crate::{grpc, http, misdirected};
+use crate::push::{BodyFormat, IngestContext, PushOutcome, PushRequest};
+use crate::rate::{RateLimiter, RateUnit};
+use crate::redaction::RedactionSource;
+use crate::ring_cache::RingCache;
+use crate::router::WriteRouter;
+use crate::{grpc, misdirected};
 
 /// What the distributor needs of the rest of the process.
-pub struct Parts {
+pub struct DistributorDeps {
     /// The shard map and the shards' leaders.
-    pub router: Arc<dyn Router>,
+    pub router: Arc<dyn WriteRouter>,
     /// Whether the header `X-Scope-OrgID` names the tenant. Otherwise there is one tenant.
     pub multitenancy_enabled: bool,
 }
 
 /// The role that accepts spans. It has no state, so any number of them can run side by side.
 pub struct Distributor {
-    ingest: Arc<Ingest>,
+    ingest: Arc<IngestContext>,
 }
 
 /// A cheap handle for taking in spans.
 #[derive(Clone)]
-pub struct Handle {
-    ingest: Arc<Ingest>,
+pub struct DistributorHandle {
+    ingest: Arc<IngestContext>,
 }
 
-impl Config {
+impl DistributorConfig {
     /// Builds the distributor. `deps.tasks` decompresses, checks and packs large requests, so it
     /// should not share its limit with work that takes seconds.
     ///
     /// # Errors
-    /// [`BuildError`] naming the setting that is not allowed.
-    pub fn build(self, deps: Deps, parts: Parts) -> Result<Distributor, BuildError> {
+    /// [`DistributorBuildError`] naming the setting that is not allowed.
+    pub fn build(
+        self,
+        deps: Deps,
+        parts: DistributorDeps,
+    ) -> Result<Distributor, DistributorBuildError> {
         self.validate()?;
         let metrics = IngestMetrics::new(&deps.metrics);
-        let bounds = Bounds {
+        let bounds = AdmissionLimits {
             requests_max: self.requests_in_flight_max,
             bytes_max: self.bytes_in_flight_max.0,
             wait_max: self.queue_wait_max.0,
             retry_after: self.retry_after.0,
         };
-        let admission = Admission::new(bounds, deps.clock.clone(), metrics.inflight_bytes.clone());
-        let ingest = Ingest {
-            redaction: Redaction::new(&self.redaction, &deps.metrics)?,
+        let admission =
+            AdmissionController::new(bounds, deps.clock.clone(), metrics.inflight_bytes.clone());
+        let ingest = IngestContext {
+            redaction: RedactionSource::new(&self.redaction, &deps.metrics)?,
             scan_limits: self.scan_limits(),
             multitenancy_enabled: parts.multitenancy_enabled,
             deps,
             router: parts.router,
             admission,
             metrics,
-            byte_rates: RateLimit::new(Unit::Bytes),
-            span_rates: RateLimit::new(Unit::Spans),
-            tables: PlaceTables::default(),
+            byte_rates: RateLimiter::new(RateUnit::Bytes),
+            span_rates: RateLimiter::new(RateUnit::Spans),
+            tables: RingCache::default(),
             config: self,
         };
         Ok(Distributor { ingest: Arc::new(ingest) })
@@ -77,14 +82,17 @@ impl Config {
 
 impl Distributor {
     /// Uses changed rules for redaction, until `stop`.
-    pub fn keep_current(&self, stop: Stop) -> impl Future<Output = ()> + Send + 'static {
+    pub fn watch_redaction_rules(
+        &self,
+        stop: StopToken,
+    ) -> impl Future<Output = ()> + Send + 'static {
         let ingest = self.ingest.clone();
-        async move { ingest.redaction.keep_current(&ingest.deps.clock, &stop).await }
+        async move { ingest.redaction.watch(&ingest.deps.clock, &stop).await }
     }
 
     /// A handle for taking in spans from this process.
-    pub fn handle(&self) -> Handle {
-        Handle { ingest: self.ingest.clone() }
+    pub fn handle(&self) -> DistributorHandle {
+        DistributorHandle { ingest: self.ingest.clone() }
     }
 
     /// OTLP over gRPC and HTTP. Both ports serve both, told apart by path and content type: senders
@@ -99,13 +107,13 @@ impl Distributor {
     }
 }
 
-impl Handle {
+impl DistributorHandle {
     /// Takes in an encoded `ExportTraceServiceRequest` (or `TracesData`). When this returns, every
     /// accepted span is durable and will be found. `deadline` is on the monotonic clock of `Deps`;
     /// past it the append goes on, but its outcome is unknown.
     ///
     /// # Errors
-    /// A [`Problem`] of kind `Invalid` for what can never be taken, `Overloaded` or `Unavailable`
+    /// A [`ServiceError`] of kind `Invalid` for what can never be taken, `Overloaded` or `Unavailable`
     /// with a retry hint for what can be sent again, `Cancelled` when the deadline passes. After an
     /// error some spans may be stored; sending all of them again is safe.
     pub async fn push(
@@ -113,22 +121,23 @@ impl Handle {
         tenant: &TenantId,
         body: Bytes,
         deadline: Option<Duration>,
-    ) -> Result<PushOutcome, Problem> {
-        let pushed = self.take(tenant, body, deadline).await;
+    ) -> Result<PushOutcome, ServiceError> {
+        let pushed = self.accept(tenant, body, deadline).await;
         pushed.map_err(|refusal| {
-            self.ingest.metrics.refused(Some(tenant), refusal.reason());
-            Problem::from(refusal)
+            self.ingest.metrics.record_refused(Some(tenant), refusal.reason());
+            ServiceError::from(refusal)
         })
     }
 
-    async fn take(
+    async fn accept(
         &self,
         tenant: &TenantId,
         raw: Bytes,
         deadline: Option<Duration>,
-    ) -> Result<PushOutcome, Refusal> {
+    ) -> Result<PushOutcome, PushError> {
         let hold = self.ingest.admission.enter_whole(raw.len())?;
-        let (tenant, coding, format) = (tenant.clone(), Coding::Identity, Format::Protobuf);
-        self.ingest.ingest(Incoming { tenant, raw, coding, format, deadline, hold }).await
+        let (tenant, coding, format) =
+            (tenant.clone(), ContentEncoding::Identity, BodyFormat::Protobuf);
+        self.ingest.ingest(PushRequest { tenant, raw, coding, format, deadline, hold }).await
     }
 }

@@ -12,20 +12,18 @@ use axum::body::Body;
 use axum::extract::State;
 use bytes::{BufMut, Bytes, BytesMut};
 use clew_model::TenantId;
-use clew_node::status::retry_info_details;
+use clew_runtime::error::retry_info_details;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue, Request, Response};
 use hyper::body::Frame;
 use tonic::{Code, Status};
 
-use crate::answer;
-use crate::body::Upload;
-use crate::coding::Coding;
-use crate::misdirected;
-use crate::push::{Format, Incoming, Ingest, PushOutcome};
-use crate::refusal::Refusal;
-use crate::tenant;
-use crate::uploads::Sender;
+use crate::body::IncomingBody;
+use crate::compression::ContentEncoding;
+use crate::error::PushError;
+use crate::push::{BodyFormat, IngestContext, PushOutcome, PushRequest};
+use crate::uploads::UploadSender;
+use crate::{misdirected, response, tenant};
 
 /// The path of the call.
 pub(crate) const PATH: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
@@ -34,30 +32,30 @@ pub(crate) const PATH: &str = "/opentelemetry.proto.collector.trace.v1.TraceServ
 const FRAMING: usize = 5;
 
 const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
-const ACCEPTED: HeaderValue = HeaderValue::from_static(Coding::OFFERED_GRPC);
+const ACCEPTED: HeaderValue = HeaderValue::from_static(ContentEncoding::OFFERED_GRPC);
 
 /// Answers the call.
 pub(crate) async fn export(
-    State(ingest): State<Arc<Ingest>>,
+    State(ingest): State<Arc<IngestContext>>,
     request: Request<Body>,
 ) -> Response<Body> {
     if !request.headers().get(CONTENT_TYPE).is_some_and(is_grpc) {
         return misdirected::refuse(State(ingest), request).await;
     }
     let started = ingest.deps.clock.monotonic();
-    let taken = take(&ingest, started, request).await;
-    let code = taken.as_ref().map_or_else(Refusal::grpc_code, |_| Code::Ok);
+    let taken = accept_request(&ingest, started, request).await;
+    let code = taken.as_ref().map_or_else(PushError::grpc_code, |_| Code::Ok);
     ingest.metrics.requests.with_label_values(&["grpc", &format!("{code:?}")]).inc();
     let seconds = (ingest.deps.clock.monotonic() - started).as_secs_f64();
     ingest.metrics.request_seconds.with_label_values(&["grpc"]).observe(seconds);
     match taken {
         Ok(outcome) => success(&outcome),
-        Err(refusal) => refused(&refusal),
+        Err(refusal) => error_response(&refusal),
     }
 }
 
 /// A refusal as gRPC has it.
-pub(crate) fn refused(refusal: &Refusal) -> Response<Body> {
+pub(crate) fn error_response(refusal: &PushError) -> Response<Body> {
     status(refusal).into_http()
 }
 
@@ -69,77 +67,80 @@ pub(crate) fn is_grpc(content_type: &HeaderValue) -> bool {
         || media_type.eq_ignore_ascii_case(b"application/grpc+proto")
 }
 
-async fn take(
-    ingest: &Arc<Ingest>,
+async fn accept_request(
+    ingest: &Arc<IngestContext>,
     started: Duration,
     request: Request<Body>,
-) -> Result<PushOutcome, Refusal> {
-    let tenant = tenant::of_headers(request.headers(), ingest.multitenancy_enabled);
+) -> Result<PushOutcome, PushError> {
+    let tenant = tenant::from_headers(request.headers(), ingest.multitenancy_enabled);
     let known = tenant.clone().ok();
-    let deadline = timeout_of(request.headers()).map(|timeout| started.saturating_add(timeout));
+    let deadline = parse_timeout(request.headers()).map(|timeout| started.saturating_add(timeout));
     let taken = match tenant {
         Ok(tenant) => take_for(ingest, tenant, deadline, request).await,
-        Err(error) => Err(Refusal::Tenant(error)),
+        Err(error) => Err(PushError::Tenant(error)),
     };
     if let Err(refusal) = &taken {
-        ingest.metrics.refused(known.as_ref(), refusal.reason());
+        ingest.metrics.record_refused(known.as_ref(), refusal.reason());
     }
     taken
 }
 
 async fn take_for(
-    ingest: &Arc<Ingest>,
+    ingest: &Arc<IngestContext>,
     tenant: TenantId,
     deadline: Option<Duration>,
     request: Request<Body>,
-) -> Result<PushOutcome, Refusal> {
+) -> Result<PushOutcome, PushError> {
     let coding = match request.headers().get("grpc-encoding") {
-        Some(name) => Coding::from_name(name.as_bytes())?,
-        None => Coding::Identity,
+        Some(name) => ContentEncoding::from_name(name.as_bytes())?,
+        None => ContentEncoding::Identity,
     };
     let (head, body) = request.into_parts();
-    let (mut hold, given_up) = ingest.admission.enter(Sender::of(&tenant, &head.extensions))?;
+    let (mut hold, given_up) =
+        ingest.admission.enter(UploadSender::from_extensions(&tenant, &head.extensions))?;
     let (clock, limits) = (&ingest.deps.clock, ingest.body_limits(FRAMING));
-    let mut upload = Upload::new(&head, body);
+    let mut upload = IncomingBody::new(&head, body);
     let reading = upload.read(limits, clock, &mut hold, given_up);
     let framed = match deadline {
         None => reading.await,
         Some(deadline) => {
             let left = deadline.saturating_sub(clock.monotonic());
-            clock.timeout(left, reading).await.unwrap_or(Err(Refusal::Deadline))
+            clock.timeout(left, reading).await.unwrap_or(Err(PushError::Deadline))
         }
     }?;
     let (coding, raw) = unframe(framed, coding)?;
-    let format = Format::Protobuf;
-    ingest.ingest(Incoming { tenant, raw, coding, format, deadline, hold }).await
+    let format = BodyFormat::Protobuf;
+    ingest.ingest(PushRequest { tenant, raw, coding, format, deadline, hold }).await
 }
 
 /// The one message of a unary call, with the compression it really has.
-fn unframe(framed: Bytes, coding: Coding) -> Result<(Coding, Bytes), Refusal> {
+fn unframe(framed: Bytes, coding: ContentEncoding) -> Result<(ContentEncoding, Bytes), PushError> {
     let Some((&[compressed, a, b, c, d], message)) = framed.split_first_chunk::<FRAMING>() else {
-        return Err(Refusal::Framing("the request message is missing"));
+        return Err(PushError::Framing("the request message is missing"));
     };
     let length = usize::try_from(u32::from_be_bytes([a, b, c, d])).unwrap_or(usize::MAX);
     if message.len() < length {
-        return Err(Refusal::Framing("the request message is truncated"));
+        return Err(PushError::Framing("the request message is truncated"));
     }
     if message.len() > length {
-        return Err(Refusal::Framing("there is more than one request message"));
+        return Err(PushError::Framing("there is more than one request message"));
     }
     let coding = match (compressed, coding) {
-        (0, _) => Coding::Identity,
-        (1, Coding::Identity) => {
-            return Err(Refusal::Framing("the message is compressed but grpc-encoding is not set"));
+        (0, _) => ContentEncoding::Identity,
+        (1, ContentEncoding::Identity) => {
+            return Err(PushError::Framing(
+                "the message is compressed but grpc-encoding is not set",
+            ));
         }
         (1, coding) => coding,
-        _ => return Err(Refusal::Framing("the compressed flag is neither 0 nor 1")),
+        _ => return Err(PushError::Framing("the compressed flag is neither 0 nor 1")),
     };
     Ok((coding, framed.slice(FRAMING..)))
 }
 
 /// The client's timeout: up to eight digits and a unit. One that cannot be read is none, as in
 /// other servers.
-fn timeout_of(headers: &HeaderMap) -> Option<Duration> {
+fn parse_timeout(headers: &HeaderMap) -> Option<Duration> {
     let text = headers.get("grpc-timeout")?.to_str().ok()?;
     let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     if digits.is_empty() || digits.len() > 8 || !digits.bytes().all(|b| b.is_ascii_digit()) {
@@ -158,7 +159,7 @@ fn timeout_of(headers: &HeaderMap) -> Option<Duration> {
 }
 
 fn success(outcome: &PushOutcome) -> Response<Body> {
-    let message = answer::success_protobuf(outcome);
+    let message = response::success_protobuf(outcome);
     let mut framed = BytesMut::with_capacity(FRAMING + message.len());
     framed.put_u8(0);
     // The message is held to a few kilobytes.
@@ -174,15 +175,15 @@ fn success(outcome: &PushOutcome) -> Response<Body> {
     response
 }
 
-fn status(refusal: &Refusal) -> Status {
+fn status(refusal: &PushError) -> Status {
     let (code, message) = (refusal.grpc_code(), refusal.message());
     let details = match refusal.retry_after() {
         Some(delay) => retry_info_details(code, &message, delay).into(),
         None => Bytes::new(),
     };
     let mut status = Status::with_details(code, message, details);
-    if matches!(refusal, Refusal::UnknownCoding(_)) {
-        let accepted = tonic::metadata::MetadataValue::from_static(Coding::OFFERED_GRPC);
+    if matches!(refusal, PushError::UnknownCoding(_)) {
+        let accepted = tonic::metadata::MetadataValue::from_static(ContentEncoding::OFFERED_GRPC);
         status.metadata_mut().insert("grpc-accept-encoding", accepted);
     }
     status
@@ -194,10 +195,14 @@ mod tests {
 
     #[test]
     fn frames_are_checked() {
-        let frame = |bytes: &'static [u8]| unframe(Bytes::from_static(bytes), Coding::Gzip);
-        assert_eq!(frame(b"\0\0\0\0\x02ab").unwrap(), (Coding::Identity, Bytes::from("ab")));
-        assert_eq!(frame(b"\x01\0\0\0\x02ab").unwrap(), (Coding::Gzip, Bytes::from("ab")));
-        assert_eq!(frame(b"\0\0\0\0\0").unwrap(), (Coding::Identity, Bytes::new()));
+        let frame =
+            |bytes: &'static [u8]| unframe(Bytes::from_static(bytes), ContentEncoding::Gzip);
+        assert_eq!(
+            frame(b"\0\0\0\0\x02ab").unwrap(),
+            (ContentEncoding::Identity, Bytes::from("ab"))
+        );
+        assert_eq!(frame(b"\x01\0\0\0\x02ab").unwrap(), (ContentEncoding::Gzip, Bytes::from("ab")));
+        assert_eq!(frame(b"\0\0\0\0\0").unwrap(), (ContentEncoding::Identity, Bytes::new()));
         for bad in [
             &b""[..],
             b"\0\0\0\0",
@@ -206,10 +211,10 @@ mod tests {
             b"\x02\0\0\0\x02ab",
             b"\0\xff\xff\xff\xffab",
         ] {
-            assert!(matches!(frame(bad), Err(Refusal::Framing(_))), "{bad:?}");
+            assert!(matches!(frame(bad), Err(PushError::Framing(_))), "{bad:?}");
         }
-        let unnamed = unframe(Bytes::from_static(b"\x01\0\0\0\0"), Coding::Identity);
-        assert!(matches!(unnamed, Err(Refusal::Framing(_))));
+        let unnamed = unframe(Bytes::from_static(b"\x01\0\0\0\0"), ContentEncoding::Identity);
+        assert!(matches!(unnamed, Err(PushError::Framing(_))));
     }
 
     #[test]
@@ -227,7 +232,7 @@ mod tests {
         let timeout = |text: &'static str| {
             let mut headers = HeaderMap::new();
             headers.insert("grpc-timeout", HeaderValue::from_static(text));
-            timeout_of(&headers)
+            parse_timeout(&headers)
         };
         assert_eq!(timeout("10S"), Some(Duration::from_secs(10)));
         assert_eq!(timeout("250m"), Some(Duration::from_millis(250)));

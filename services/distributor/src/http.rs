@@ -13,13 +13,12 @@ use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, RETRY_AFTER}
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
 
-use crate::answer;
-use crate::body::Upload;
-use crate::coding::Coding;
-use crate::push::{Format, Incoming, Ingest, PushOutcome};
-use crate::refusal::{Refusal, shorten};
-use crate::tenant;
-use crate::uploads::Sender;
+use crate::body::IncomingBody;
+use crate::compression::ContentEncoding;
+use crate::error::{PushError, shorten};
+use crate::push::{BodyFormat, IngestContext, PushOutcome, PushRequest};
+use crate::uploads::UploadSender;
+use crate::{response, tenant};
 
 /// The path of the OTLP/HTTP trace endpoint.
 pub(crate) const PATH: &str = "/v1/traces";
@@ -29,26 +28,26 @@ const TYPE_BYTES_MAX: usize = 128;
 
 /// Answers `POST /v1/traces`.
 pub(crate) async fn export(
-    State(ingest): State<Arc<Ingest>>,
+    State(ingest): State<Arc<IngestContext>>,
     request: Request<Body>,
 ) -> Response<Body> {
     let started = ingest.deps.clock.monotonic();
     let (head, body) = request.into_parts();
-    let mut upload = Upload::new(&head, body);
-    let format = format_of(&head.headers);
+    let mut upload = IncomingBody::new(&head, body);
+    let format = parse_content_type(&head.headers);
     let protocol = match format {
-        Ok(Format::Protobuf) => "http_protobuf",
-        Ok(Format::Json) => "http_json",
+        Ok(BodyFormat::Protobuf) => "http_protobuf",
+        Ok(BodyFormat::Json) => "http_json",
         Err(_) => "http",
     };
     let response = match format {
-        Ok(format) => match take(&ingest, format, &head, &mut upload).await {
+        Ok(format) => match accept_request(&ingest, format, &head, &mut upload).await {
             Ok(outcome) => success(format, &outcome),
-            Err(refusal) => refused(Some(format), &refusal),
+            Err(refusal) => error_response(Some(format), &refusal),
         },
         Err(refusal) => {
-            ingest.metrics.refused(None, refusal.reason());
-            refused(None, &refusal)
+            ingest.metrics.record_refused(None, refusal.reason());
+            error_response(None, &refusal)
         }
     };
     upload.drain(&ingest.deps.clock).await;
@@ -59,75 +58,76 @@ pub(crate) async fn export(
     response
 }
 
-async fn take(
-    ingest: &Arc<Ingest>,
-    format: Format,
+async fn accept_request(
+    ingest: &Arc<IngestContext>,
+    format: BodyFormat,
     head: &Parts,
-    upload: &mut Upload,
-) -> Result<PushOutcome, Refusal> {
-    let tenant = tenant::of_headers(&head.headers, ingest.multitenancy_enabled);
+    upload: &mut IncomingBody,
+) -> Result<PushOutcome, PushError> {
+    let tenant = tenant::from_headers(&head.headers, ingest.multitenancy_enabled);
     let known = tenant.clone().ok();
     let taken = match tenant {
         Ok(tenant) => take_for(ingest, tenant, format, head, upload).await,
-        Err(error) => Err(Refusal::Tenant(error)),
+        Err(error) => Err(PushError::Tenant(error)),
     };
     if let Err(refusal) = &taken {
-        ingest.metrics.refused(known.as_ref(), refusal.reason());
+        ingest.metrics.record_refused(known.as_ref(), refusal.reason());
     }
     taken
 }
 
 async fn take_for(
-    ingest: &Arc<Ingest>,
+    ingest: &Arc<IngestContext>,
     tenant: TenantId,
-    format: Format,
+    format: BodyFormat,
     head: &Parts,
-    upload: &mut Upload,
-) -> Result<PushOutcome, Refusal> {
-    let coding = coding_of(&head.headers)?;
-    let (mut hold, given_up) = ingest.admission.enter(Sender::of(&tenant, &head.extensions))?;
+    upload: &mut IncomingBody,
+) -> Result<PushOutcome, PushError> {
+    let coding = parse_content_encoding(&head.headers)?;
+    let (mut hold, given_up) =
+        ingest.admission.enter(UploadSender::from_extensions(&tenant, &head.extensions))?;
     let (clock, limits) = (&ingest.deps.clock, ingest.body_limits(0));
     let raw = upload.read(limits, clock, &mut hold, given_up).await?;
-    ingest.ingest(Incoming { tenant, raw, coding, format, deadline: None, hold }).await
+    ingest.ingest(PushRequest { tenant, raw, coding, format, deadline: None, hold }).await
 }
 
 /// The format that the content type names; parameters such as a charset do not matter.
-pub(crate) fn format_of(headers: &HeaderMap) -> Result<Format, Refusal> {
+pub(crate) fn parse_content_type(headers: &HeaderMap) -> Result<BodyFormat, PushError> {
     let text = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or("none");
     let media_type = text.split(';').next().unwrap_or_default().trim();
     let is = |known: &str| media_type.eq_ignore_ascii_case(known);
     if is("application/x-protobuf") || is("application/protobuf") {
-        Ok(Format::Protobuf)
+        Ok(BodyFormat::Protobuf)
     } else if is("application/json") {
-        Ok(Format::Json)
+        Ok(BodyFormat::Json)
     } else {
-        Err(Refusal::UnknownType(shorten(text.to_owned(), TYPE_BYTES_MAX)))
+        Err(PushError::UnknownType(shorten(text.to_owned(), TYPE_BYTES_MAX)))
     }
 }
 
-fn coding_of(headers: &HeaderMap) -> Result<Coding, Refusal> {
+fn parse_content_encoding(headers: &HeaderMap) -> Result<ContentEncoding, PushError> {
     let mut codings = headers.get_all(CONTENT_ENCODING).iter().map(HeaderValue::as_bytes);
     match (codings.next(), codings.next()) {
-        (None, _) => Ok(Coding::Identity),
-        (Some(name), None) => Coding::from_name(name),
+        (None, _) => Ok(ContentEncoding::Identity),
+        (Some(name), None) => ContentEncoding::from_name(name),
         // The same as a list in one header, which is not a valid name either.
-        (Some(name), Some(more)) => Coding::from_name(&[name, more].join(&b", "[..])),
+        (Some(name), Some(more)) => ContentEncoding::from_name(&[name, more].join(&b", "[..])),
     }
 }
 
-fn success(format: Format, outcome: &PushOutcome) -> Response<Body> {
+fn success(format: BodyFormat, outcome: &PushOutcome) -> Response<Body> {
     let (content_type, body) = match format {
-        Format::Protobuf => (PROTOBUF, answer::success_protobuf(outcome)),
-        Format::Json => (JSON, answer::success_json(outcome).to_string().into()),
+        BodyFormat::Protobuf => (PROTOBUF, response::success_protobuf(outcome)),
+        BodyFormat::Json => (JSON, response::success_json(outcome).to_string().into()),
     };
     respond(StatusCode::OK, content_type, body)
 }
 
 /// A refusal in the encoding of the request, or as plain text where that is not known.
-pub(crate) fn refused(format: Option<Format>, refusal: &Refusal) -> Response<Body> {
+pub(crate) fn error_response(format: Option<BodyFormat>, refusal: &PushError) -> Response<Body> {
     let (content_type, body) = match format {
-        Some(Format::Protobuf) => (PROTOBUF, answer::status_protobuf(refusal)),
-        Some(Format::Json) => (JSON, answer::status_json(refusal).to_string().into()),
+        Some(BodyFormat::Protobuf) => (PROTOBUF, response::status_protobuf(refusal)),
+        Some(BodyFormat::Json) => (JSON, response::status_json(refusal).to_string().into()),
         None => (TEXT, format!("{}\n", refusal.message()).into()),
     };
     with_hints(respond(refusal.http_status(), content_type, body), refusal)
@@ -144,14 +144,14 @@ fn respond(status: StatusCode, content_type: HeaderValue, body: Vec<u8>) -> Resp
     response
 }
 
-fn with_hints(mut response: Response<Body>, refusal: &Refusal) -> Response<Body> {
+fn with_hints(mut response: Response<Body>, refusal: &PushError) -> Response<Body> {
     let headers = response.headers_mut();
     if let Some(delay) = refusal.retry_after() {
         headers.insert(RETRY_AFTER, HeaderValue::from(whole_seconds(delay)));
     }
-    if matches!(refusal, Refusal::UnknownCoding(_)) {
+    if matches!(refusal, PushError::UnknownCoding(_)) {
         // RFC 9110 section 12.5.3: what the client may send instead.
-        headers.insert(ACCEPT_ENCODING, HeaderValue::from_static(Coding::OFFERED));
+        headers.insert(ACCEPT_ENCODING, HeaderValue::from_static(ContentEncoding::OFFERED));
     }
     response
 }
@@ -177,11 +177,11 @@ mod tests {
         let format = |value: &'static str| {
             let mut headers = HeaderMap::new();
             headers.insert(CONTENT_TYPE, HeaderValue::from_static(value));
-            format_of(&headers)
+            parse_content_type(&headers)
         };
-        assert_eq!(format("Application/JSON; charset=utf-8"), Ok(Format::Json));
-        assert_eq!(format("application/x-protobuf"), Ok(Format::Protobuf));
-        assert!(matches!(format("text/plain"), Err(Refusal::UnknownType(_))));
-        assert!(matches!(format_of(&HeaderMap::new()), Err(Refusal::UnknownType(_))));
+        assert_eq!(format("Application/JSON; charset=utf-8"), Ok(BodyFormat::Json));
+        assert_eq!(format("application/x-protobuf"), Ok(BodyFormat::Protobuf));
+        assert!(matches!(format("text/plain"), Err(PushError::UnknownType(_))));
+        assert!(matches!(parse_content_type(&HeaderMap::new()), Err(PushError::UnknownType(_))));
     }
 }

@@ -1,9 +1,9 @@
 //! The distributor accepts OTLP traces over gRPC and HTTP, checks and limits them, divides them by
 //! trace among the shards, and acknowledges what is durable.
 //!
-//! - [`Config::build`] makes a [`Distributor`]; its router serves OTLP, its
-//!   [`Handle`] takes spans from inside the process.
-//! - [`Router`] tells where shards are; [`StaticRouter`] is the one of a single process.
+//! - [`DistributorConfig::build`] makes a [`Distributor`]; its router serves OTLP, its
+//!   [`DistributorHandle`] takes spans from inside the process.
+//! - [`WriteRouter`] tells where shards are; [`StaticRouter`] is the one of a single process.
 //!
 //! Rules:
 //! - A success means that every span except those in `partial_success` is durable in its shard. An
@@ -16,30 +16,30 @@
 //! - Requests are not traced: Clew's own spans would multiply here.
 
 mod admission;
-mod answer;
 mod attributes;
 mod body;
-mod coding;
+mod compression;
 mod config;
 mod deliver;
 mod distributor;
+mod error;
 mod grpc;
 mod http;
 mod metrics;
 mod misdirected;
-mod places;
 mod plan;
 mod push;
 mod rate;
 mod redaction;
-mod refusal;
+mod response;
+mod ring_cache;
 mod router;
 mod tenant;
 mod uploads;
 
-pub use config::{BuildError, Config, RedactionConfig};
-pub use distributor::{Distributor, Handle, Parts};
+pub use config::{DistributorBuildError, DistributorConfig, RedactionConfig};
+pub use distributor::{Distributor, DistributorDeps, DistributorHandle};
 pub use push::PushOutcome;
 pub use rate::TenantRates;
-pub use router::{Leader, Router, StaticRouter};
+pub use router::{LeaderNode, StaticRouter, WriteRouter};
 pub use tenant::TENANT_HEADER;

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use clew_model::TenantId;
-use clew_redaction::Counts;
+use clew_redaction::RedactionCounts;
 use parking_lot::{Mutex, RwLock};
 use prometheus::{HistogramVec, IntCounter, IntCounterVec, IntGauge};
 
@@ -52,7 +52,7 @@ pub(crate) struct TenantMetrics {
 
 impl IngestMetrics {
     /// Registers all of them.
-    pub(crate) fn new(metrics: &clew_node::Metrics) -> IngestMetrics {
+    pub(crate) fn new(metrics: &clew_runtime::MetricsRegistry) -> IngestMetrics {
         let spans_received = metrics.counters(
             "clew_distributor_spans_received_total",
             "Received spans, whether accepted or rejected.",
@@ -147,12 +147,12 @@ impl IngestMetrics {
     }
 
     /// Counts spans that were rejected.
-    pub(crate) fn rejected(&self, tenant: &TenantMetrics, reason: &str, spans: u64) {
+    pub(crate) fn record_rejected(&self, tenant: &TenantMetrics, reason: &str, spans: u64) {
         self.spans_rejected.with_label_values(&[&tenant.label, reason]).inc_by(spans);
     }
 
     /// Counts what was removed from a request.
-    pub(crate) fn redacted(&self, tenant: &TenantId, counts: &Counts) {
+    pub(crate) fn record_redacted(&self, tenant: &TenantId, counts: &RedactionCounts) {
         let tenant = self.tenant(tenant);
         for (action, count) in counts.by_action().into_iter().filter(|(_, count)| *count > 0) {
             self.redacted.with_label_values(&[&tenant.label, action]).inc_by(count);
@@ -160,7 +160,7 @@ impl IngestMetrics {
     }
 
     /// Counts a request that was refused; `tenant` if it is known.
-    pub(crate) fn refused(&self, tenant: Option<&TenantId>, reason: &str) {
+    pub(crate) fn record_refused(&self, tenant: Option<&TenantId>, reason: &str) {
         let tenant = tenant.map_or_else(|| self.others.clone(), |tenant| self.tenant(tenant));
         self.requests_refused.with_label_values(&[&tenant.label, reason]).inc();
     }
@@ -188,12 +188,12 @@ mod tests {
 
     #[test]
     fn tenants_past_the_limit_are_counted_together() {
-        let registry = clew_node::Metrics::new();
+        let registry = clew_runtime::MetricsRegistry::new();
         let metrics = IngestMetrics::new(&registry);
         for n in 0..TENANTS_MAX + 5 {
             let tenant = TenantId::parse(&format!("t{n}")).unwrap();
             metrics.tenant(&tenant).spans_received.inc();
-            metrics.refused(Some(&tenant), "busy");
+            metrics.record_refused(Some(&tenant), "busy");
         }
         let text = registry.render().unwrap();
         let name = "clew_distributor_spans_received_total";

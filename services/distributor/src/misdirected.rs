@@ -9,51 +9,55 @@ use axum::extract::State;
 use http::header::CONTENT_TYPE;
 use http::{Request, Response};
 
-use crate::body::Upload;
+use crate::body::IncomingBody;
+use crate::error::PushError;
 use crate::grpc;
-use crate::http::{format_of, refused};
-use crate::push::Ingest;
-use crate::refusal::Refusal;
+use crate::http::{error_response, parse_content_type};
+use crate::push::IngestContext;
 
 /// The signals of OTLP that are not stored, as paths name them.
 const OTHER_SIGNALS: [&str; 3] = ["metrics", "logs", "profiles"];
 
 /// Refuses a request that no route of an OTLP port is for.
 pub(crate) async fn refuse(
-    State(ingest): State<Arc<Ingest>>,
+    State(ingest): State<Arc<IngestContext>>,
     request: Request<Body>,
 ) -> Response<Body> {
-    let refusal = refusal_of(request.uri().path());
-    answer(&ingest, request, &refusal).await
+    let refusal = error_for_path(request.uri().path());
+    reject(&ingest, request, &refusal).await
 }
 
 /// Refuses a request to the path for spans with another method than POST.
 pub(crate) async fn refuse_method(
-    State(ingest): State<Arc<Ingest>>,
+    State(ingest): State<Arc<IngestContext>>,
     request: Request<Body>,
 ) -> Response<Body> {
-    answer(&ingest, request, &Refusal::NotPost).await
+    reject(&ingest, request, &PushError::NotPost).await
 }
 
-async fn answer(ingest: &Ingest, request: Request<Body>, refusal: &Refusal) -> Response<Body> {
+async fn reject(
+    ingest: &IngestContext,
+    request: Request<Body>,
+    refusal: &PushError,
+) -> Response<Body> {
     let (head, body) = request.into_parts();
-    ingest.metrics.refused(None, refusal.reason());
+    ingest.metrics.record_refused(None, refusal.reason());
     let response = match head.headers.get(CONTENT_TYPE) {
-        Some(content_type) if grpc::is_grpc(content_type) => grpc::refused(refusal),
-        _ => refused(format_of(&head.headers).ok(), refusal),
+        Some(content_type) if grpc::is_grpc(content_type) => grpc::error_response(refusal),
+        _ => error_response(parse_content_type(&head.headers).ok(), refusal),
     };
-    Upload::new(&head, body).drain(&ingest.deps.clock).await;
+    IncomingBody::new(&head, body).drain(&ingest.deps.clock).await;
     ingest.metrics.requests.with_label_values(&["other", response.status().as_str()]).inc();
     response
 }
 
 /// `/v1/metrics` over HTTP, `/opentelemetry.proto.collector.metrics.v1.MetricsService/Export` over
 /// gRPC.
-fn refusal_of(path: &str) -> Refusal {
+fn error_for_path(path: &str) -> PushError {
     let names = |signal: &&str| path.split(['/', '.']).any(|part| part == *signal);
     match OTHER_SIGNALS.iter().find(|signal| names(signal)) {
-        Some(signal) => Refusal::OtherSignal(signal),
-        None => Refusal::NotOtlp,
+        Some(signal) => PushError::OtherSignal(signal),
+        None => PushError::NotOtlp,
     }
 }
 
@@ -72,8 +76,8 @@ mod tests {
             ("/api/v2/spans", None),
             ("/v1/metricsx", None),
         ] {
-            let expected = signal.map_or(Refusal::NotOtlp, Refusal::OtherSignal);
-            assert_eq!(refusal_of(path), expected, "{path}");
+            let expected = signal.map_or(PushError::NotOtlp, PushError::OtherSignal);
+            assert_eq!(error_for_path(path), expected, "{path}");
         }
     }
 }

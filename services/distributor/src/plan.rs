@@ -8,21 +8,21 @@ use std::collections::{BTreeSet, HashMap};
 use bytes::Bytes;
 use clew_model::TraceId;
 use clew_model::otlp::request::ScannedSpan;
-use clew_model::otlp::{Scan, regroup};
-use clew_ring::{Places, ShardId};
+use clew_model::otlp::{ScannedRequest, regroup};
+use clew_ring::{CandidateShards, ShardId};
 
-use crate::admission::Hold;
-use crate::refusal::Refusal;
-use crate::router::Leader;
+use crate::admission::AdmissionPermit;
+use crate::error::PushError;
+use crate::router::LeaderNode;
 
 /// Compression is bound by the distributor's processors, and most of the gain comes early.
 const ZSTD_LEVEL: i32 = 1;
 
 /// A part of a request's spans that goes to one shard.
-pub(crate) struct Part {
+pub(crate) struct ShardBatch {
     pub(crate) shard: ShardId,
     /// Its leader when this was planned.
-    pub(crate) leader: Leader,
+    pub(crate) leader: LeaderNode,
     /// The shard is not the home of these traces.
     pub(crate) fallback: bool,
     /// The spans, in the order sent; at least one.
@@ -32,16 +32,16 @@ pub(crate) struct Part {
 }
 
 /// A part that is packed and can be sent.
-pub(crate) struct Packed {
+pub(crate) struct PackedBatch {
     /// What was packed.
-    pub(crate) part: Part,
+    pub(crate) part: ShardBatch,
     /// A zstd frame of an encoded `TracesData`.
     pub(crate) traces: Bytes,
 }
 
 /// None of the places of a trace can be written to.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct NoPlace {
+pub(crate) struct NoWritableShard {
     /// The home of the trace.
     pub(crate) home: ShardId,
 }
@@ -50,17 +50,17 @@ pub(crate) struct NoPlace {
 /// not among those to `avoid`. Parts are cut at about `bytes_max` bytes.
 ///
 /// # Errors
-/// [`NoPlace`] when a trace has no such place; then nothing of the request should be sent.
-pub(crate) fn divide(
-    scan: &Scan,
+/// [`NoWritableShard`] when a trace has no such place; then nothing of the request should be sent.
+pub(crate) fn partition_by_shard(
+    scan: &ScannedRequest,
     spans: &[ScannedSpan],
-    places: impl Fn(TraceId) -> Places,
-    leader: impl Fn(ShardId) -> Option<Leader>,
+    places: impl Fn(TraceId) -> CandidateShards,
+    leader: impl Fn(ShardId) -> Option<LeaderNode>,
     avoid: &BTreeSet<ShardId>,
     bytes_max: usize,
-) -> Result<Vec<Part>, NoPlace> {
-    let mut leaders = Leaders { ask: leader, known: HashMap::new(), avoid };
-    let mut open: Vec<Open> = Vec::new();
+) -> Result<Vec<ShardBatch>, NoWritableShard> {
+    let mut leaders = LeaderCache { ask: leader, known: HashMap::new(), avoid };
+    let mut open: Vec<OpenBatch> = Vec::new();
     let mut open_at: HashMap<(ShardId, bool), usize> = HashMap::new();
     let mut parts = Vec::new();
     let mut last: Option<(TraceId, usize)> = None;
@@ -72,7 +72,7 @@ pub(crate) fn divide(
                 let (shard, fallback, leader) = leaders.choose(&places(span.trace_id))?;
                 *open_at.entry((shard, fallback)).or_insert_with(|| {
                     let spans = Vec::with_capacity(spans.len() / 8 + 1);
-                    open.push(Open { part: part(shard, leader, fallback, spans), last: None });
+                    open.push(OpenBatch { part: part(shard, leader, fallback, spans), last: None });
                     open.len() - 1
                 })
             }
@@ -83,7 +83,7 @@ pub(crate) fn divide(
         open.part.spans.push(*span);
         open.last = Some((span.resource, span.scope));
         if open.part.raw_bytes >= bytes_max {
-            let Part { shard, ref leader, fallback, .. } = open.part;
+            let ShardBatch { shard, ref leader, fallback, .. } = open.part;
             let next = part(shard, leader.clone(), fallback, Vec::new());
             parts.push(std::mem::replace(&mut open.part, next));
             open.last = None;
@@ -93,21 +93,21 @@ pub(crate) fn divide(
     Ok(parts)
 }
 
-fn part(shard: ShardId, leader: Leader, fallback: bool, spans: Vec<ScannedSpan>) -> Part {
-    Part { shard, leader, fallback, spans, raw_bytes: 0 }
+fn part(shard: ShardId, leader: LeaderNode, fallback: bool, spans: Vec<ScannedSpan>) -> ShardBatch {
+    ShardBatch { shard, leader, fallback, spans, raw_bytes: 0 }
 }
 
 /// A part still being filled.
-struct Open {
-    part: Part,
+struct OpenBatch {
+    part: ShardBatch,
     /// Resource and scope of its last span.
     last: Option<(u32, u32)>,
 }
 
-impl Open {
+impl OpenBatch {
     /// Bytes that `span` adds, with its resource and scope if they are not yet there; the framing
     /// is an upper bound.
-    fn cost(&self, scan: &Scan, span: &ScannedSpan) -> usize {
+    fn cost(&self, scan: &ScannedRequest, span: &ScannedSpan) -> usize {
         const FRAMING: usize = 6;
         let mut cost = span.range().len() + FRAMING;
         if self.last.is_none_or(|(resource, _)| resource != span.resource) {
@@ -123,14 +123,17 @@ impl Open {
 }
 
 /// The leaders of shards, asked for once per request.
-struct Leaders<'a, F> {
+struct LeaderCache<'a, F> {
     ask: F,
-    known: HashMap<ShardId, Option<Leader>>,
+    known: HashMap<ShardId, Option<LeaderNode>>,
     avoid: &'a BTreeSet<ShardId>,
 }
 
-impl<F: Fn(ShardId) -> Option<Leader>> Leaders<'_, F> {
-    fn choose(&mut self, places: &Places) -> Result<(ShardId, bool, Leader), NoPlace> {
+impl<F: Fn(ShardId) -> Option<LeaderNode>> LeaderCache<'_, F> {
+    fn choose(
+        &mut self,
+        places: &CandidateShards,
+    ) -> Result<(ShardId, bool, LeaderNode), NoWritableShard> {
         let home = places.home;
         for &shard in places.all() {
             let leader = self.known.entry(shard).or_insert_with(|| {
@@ -140,26 +143,26 @@ impl<F: Fn(ShardId) -> Option<Leader>> Leaders<'_, F> {
                 return Ok((shard, shard != home, leader.clone()));
             }
         }
-        Err(NoPlace { home })
+        Err(NoWritableShard { home })
     }
 }
 
 /// Encodes and compresses each part. Their compressed bytes are counted in `hold`.
 ///
 /// # Errors
-/// [`Refusal::TooLarge`] when the parts together would have more than `bytes_max` bytes,
-/// [`Refusal::Busy`] when they do not fit into memory now.
+/// [`PushError::TooLarge`] when the parts together would have more than `bytes_max` bytes,
+/// [`PushError::Busy`] when they do not fit into memory now.
 pub(crate) fn pack(
-    scan: &mut Scan,
-    parts: Vec<Part>,
+    scan: &mut ScannedRequest,
+    parts: Vec<ShardBatch>,
     bytes_max: usize,
-    hold: &mut Hold,
-) -> Result<Vec<Packed>, Refusal> {
+    hold: &mut AdmissionPermit,
+) -> Result<Vec<PackedBatch>, PushError> {
     let sum: usize = parts.iter().map(|part| part.raw_bytes).sum();
     if sum > bytes_max {
-        return Err(Refusal::TooLarge { form: "after regrouping by shard", bytes_max });
+        return Err(PushError::TooLarge { form: "after regrouping by shard", bytes_max });
     }
-    let mut compressor = compressor().map_err(|error| Refusal::Internal(error.to_string()))?;
+    let mut compressor = compressor().map_err(|error| PushError::Internal(error.to_string()))?;
     let mut packed = Vec::with_capacity(parts.len());
     for mut part in parts {
         hold.grow(part.raw_bytes)?;
@@ -171,11 +174,11 @@ pub(crate) fn pack(
         part.raw_bytes = encoded.len();
         let traces = compressor
             .compress(&encoded)
-            .map_err(|error| Refusal::Internal(format!("zstd: {error}")))?;
+            .map_err(|error| PushError::Internal(format!("zstd: {error}")))?;
         drop(encoded);
         hold.shrink(counted);
         hold.grow(traces.len())?;
-        packed.push(Packed { part, traces: traces.into() });
+        packed.push(PackedBatch { part, traces: traces.into() });
     }
     Ok(packed)
 }

@@ -13,8 +13,8 @@ use std::time::Duration;
 use clew_model::TenantId;
 use parking_lot::Mutex;
 
-use crate::config::Config;
-use crate::refusal::Refusal;
+use crate::config::DistributorConfig;
+use crate::error::PushError;
 
 /// Buckets kept before full ones, which are as good as new ones, are thrown out.
 const BUCKETS_KEPT: usize = 10_000;
@@ -37,16 +37,16 @@ pub struct TenantRates {
 
 impl TenantRates {
     /// The bytes that the tenant may send.
-    pub(crate) fn bytes(&self, config: &Config) -> Allowance {
-        Allowance {
+    pub(crate) fn bytes(&self, config: &DistributorConfig) -> RateAllowance {
+        RateAllowance {
             rate: self.rate_bytes.unwrap_or(config.tenant_rate_bytes.0),
             burst: self.burst_bytes.unwrap_or(config.tenant_burst_bytes.0),
         }
     }
 
     /// The spans that the tenant may send.
-    pub(crate) fn spans(&self, config: &Config) -> Allowance {
-        Allowance {
+    pub(crate) fn spans(&self, config: &DistributorConfig) -> RateAllowance {
+        RateAllowance {
             rate: self.rate_spans.unwrap_or(config.tenant_rate_spans),
             burst: self.burst_spans.unwrap_or(config.tenant_burst_spans),
         }
@@ -55,23 +55,23 @@ impl TenantRates {
 
 /// What is counted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Unit {
+pub(crate) enum RateUnit {
     Bytes,
     Spans,
 }
 
-impl std::fmt::Display for Unit {
+impl std::fmt::Display for RateUnit {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Unit::Bytes => "bytes",
-            Unit::Spans => "spans",
+            RateUnit::Bytes => "bytes",
+            RateUnit::Spans => "spans",
         })
     }
 }
 
 /// How much a tenant may send now. It can change between two requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Allowance {
+pub(crate) struct RateAllowance {
     /// Per second; 0 for no limit.
     pub(crate) rate: u64,
     /// In a full bucket.
@@ -79,43 +79,43 @@ pub(crate) struct Allowance {
 }
 
 /// The buckets of all tenants, for bytes or for spans.
-pub(crate) struct RateLimit {
-    unit: Unit,
-    buckets: Mutex<Buckets>,
+pub(crate) struct RateLimiter {
+    unit: RateUnit,
+    buckets: Mutex<TokenBuckets>,
 }
 
-struct Buckets {
-    by_tenant: HashMap<TenantId, Bucket>,
+struct TokenBuckets {
+    by_tenant: HashMap<TenantId, TokenBucket>,
     /// The size at which full ones are thrown out next.
     sweep_at: usize,
 }
 
 #[derive(Clone, Copy)]
-struct Bucket {
+struct TokenBucket {
     tokens: i128,
     at: Duration,
     /// What it was filled by last.
-    allowance: Allowance,
+    allowance: RateAllowance,
 }
 
-impl RateLimit {
-    pub(crate) fn new(unit: Unit) -> RateLimit {
-        let buckets = Buckets { by_tenant: HashMap::new(), sweep_at: BUCKETS_KEPT };
-        RateLimit { unit, buckets: Mutex::new(buckets) }
+impl RateLimiter {
+    pub(crate) fn new(unit: RateUnit) -> RateLimiter {
+        let buckets = TokenBuckets { by_tenant: HashMap::new(), sweep_at: BUCKETS_KEPT };
+        RateLimiter { unit, buckets: Mutex::new(buckets) }
     }
 
     /// Takes `asked` bytes or spans out of the tenant's bucket at the monotonic time `now`.
     ///
     /// # Errors
-    /// [`Refusal::RateLimited`] with the time until this request fits, if nobody else takes any.
+    /// [`PushError::RateLimited`] with the time until this request fits, if nobody else takes any.
     pub(crate) fn take(
         &self,
         tenant: &TenantId,
-        allowance: Allowance,
+        allowance: RateAllowance,
         asked: u64,
         now: Duration,
-    ) -> Result<(), Refusal> {
-        let Allowance { rate, burst } = allowance;
+    ) -> Result<(), PushError> {
+        let RateAllowance { rate, burst } = allowance;
         if rate == 0 || asked == 0 {
             return Ok(());
         }
@@ -127,36 +127,36 @@ impl RateLimit {
             });
             buckets.sweep_at = (2 * buckets.by_tenant.len()).max(BUCKETS_KEPT);
         }
-        let full = Bucket { tokens: allowance.full(), at: now, allowance };
+        let full = TokenBucket { tokens: allowance.full(), at: now, allowance };
         let bucket = buckets.by_tenant.entry(tenant.clone()).or_insert(full);
         bucket.refill(allowance, now);
         let missing = tokens(asked).min(allowance.full()) - bucket.tokens;
         if missing > 0 {
             let nanos = missing.unsigned_abs().div_ceil(u128::from(rate));
             let (unit, retry_after) = (self.unit, duration_from_nanos(nanos));
-            return Err(Refusal::RateLimited { unit, rate, burst, asked, retry_after });
+            return Err(PushError::RateLimited { unit, rate, burst, asked, retry_after });
         }
         bucket.tokens -= tokens(asked);
         Ok(())
     }
 
     /// Gives back what a request took that was then refused for another reason.
-    pub(crate) fn give_back(&self, tenant: &TenantId, taken: u64) {
+    pub(crate) fn refund(&self, tenant: &TenantId, taken: u64) {
         if let Some(bucket) = self.buckets.lock().by_tenant.get_mut(tenant) {
             bucket.tokens = (bucket.tokens + tokens(taken)).min(bucket.allowance.full());
         }
     }
 }
 
-impl Allowance {
+impl RateAllowance {
     /// The tokens of a full bucket.
     fn full(&self) -> i128 {
         tokens(self.burst)
     }
 }
 
-impl Bucket {
-    fn refill(&mut self, allowance: Allowance, now: Duration) {
+impl TokenBucket {
+    fn refill(&mut self, allowance: RateAllowance, now: Duration) {
         let passed = i128::try_from(now.saturating_sub(self.at).as_nanos()).unwrap_or(i128::MAX);
         let gained = passed.saturating_mul(i128::from(allowance.rate));
         self.tokens = self.tokens.saturating_add(gained).min(allowance.full());
@@ -186,11 +186,11 @@ mod tests {
 
     const START: Duration = Duration::from_secs(100);
 
-    const SOME: Allowance = Allowance { rate: 10, burst: 100 };
+    const SOME: RateAllowance = RateAllowance { rate: 10, burst: 100 };
 
     #[test]
     fn tenants_do_not_share_a_bucket() {
-        let limit = RateLimit::new(Unit::Bytes);
+        let limit = RateLimiter::new(RateUnit::Bytes);
         limit.take(&tenant("a"), SOME, 100, START).unwrap();
         limit.take(&tenant("b"), SOME, 100, START).unwrap();
         let refused = limit.take(&tenant("a"), SOME, 50, START).unwrap_err();
@@ -200,7 +200,7 @@ mod tests {
 
     #[test]
     fn a_request_above_the_burst_passes_when_the_bucket_is_full_and_is_paid_off() {
-        let limit = RateLimit::new(Unit::Bytes);
+        let limit = RateLimiter::new(RateUnit::Bytes);
         limit.take(&tenant("a"), SOME, 300, START).unwrap();
         let refused = limit.take(&tenant("a"), SOME, 1, START).unwrap_err();
         assert!(refused.retry_after().unwrap() > Duration::from_secs(20));
@@ -210,35 +210,35 @@ mod tests {
 
     #[test]
     fn a_changed_limit_applies_to_the_next_request() {
-        let limit = RateLimit::new(Unit::Spans);
+        let limit = RateLimiter::new(RateUnit::Spans);
         let a = tenant("a");
         limit.take(&a, SOME, 100, START).unwrap();
         let refused = limit.take(&a, SOME, 10, START).unwrap_err().to_string();
         let told = "limit 10 spans/s, burst 100 spans, request 10 spans";
         assert!(refused.contains(told), "{refused}");
         let second = START + Duration::from_secs(1);
-        limit.take(&a, Allowance { rate: 50, burst: 100 }, 50, second).unwrap();
-        let lower = Allowance { rate: 1, burst: 2 };
+        limit.take(&a, RateAllowance { rate: 50, burst: 100 }, 50, second).unwrap();
+        let lower = RateAllowance { rate: 1, burst: 2 };
         let refused = limit.take(&a, lower, 90, second).unwrap_err();
         assert_eq!(refused.retry_after(), Some(Duration::from_secs(2)));
-        limit.take(&a, Allowance { rate: 0, burst: 2 }, 1_000, second).unwrap();
+        limit.take(&a, RateAllowance { rate: 0, burst: 2 }, 1_000, second).unwrap();
     }
 
     #[test]
     fn what_is_given_back_can_be_taken_again() {
-        let limit = RateLimit::new(Unit::Bytes);
+        let limit = RateLimiter::new(RateUnit::Bytes);
         limit.take(&tenant("a"), SOME, 70, START).unwrap();
-        limit.give_back(&tenant("a"), 70);
+        limit.refund(&tenant("a"), 70);
         limit.take(&tenant("a"), SOME, 100, START).unwrap();
-        limit.give_back(&tenant("a"), 1_000);
+        limit.refund(&tenant("a"), 1_000);
         limit.take(&tenant("a"), SOME, 100, START).unwrap();
         assert!(limit.take(&tenant("a"), SOME, 1, START).is_err());
-        limit.give_back(&tenant("unknown"), 1);
+        limit.refund(&tenant("unknown"), 1);
     }
 
     #[test]
     fn idle_buckets_are_thrown_out() {
-        let limit = RateLimit::new(Unit::Bytes);
+        let limit = RateLimiter::new(RateUnit::Bytes);
         for n in 0..BUCKETS_KEPT {
             limit.take(&tenant(&format!("t{n}")), SOME, 1, START).unwrap();
         }
@@ -249,7 +249,8 @@ mod tests {
     #[test]
     fn numbers_at_their_limits_do_no_harm() {
         for (rate, burst) in [(1, u64::MAX), (u64::MAX, 1), (u64::MAX, u64::MAX)] {
-            let (limit, allowance) = (RateLimit::new(Unit::Bytes), Allowance { rate, burst });
+            let (limit, allowance) =
+                (RateLimiter::new(RateUnit::Bytes), RateAllowance { rate, burst });
             limit.take(&tenant("a"), allowance, u64::MAX, Duration::ZERO).unwrap();
             limit.take(&tenant("a"), allowance, u64::MAX, Duration::MAX).unwrap();
             let refused = limit.take(&tenant("a"), allowance, 1, Duration::MAX).unwrap_err();
@@ -262,8 +263,8 @@ mod tests {
         fn the_retry_hint_is_true_and_the_rate_holds(
             steps in prop::collection::vec((0u64..5_000, 0u64..400), 1..60),
         ) {
-            let (limit, a) = (RateLimit::new(Unit::Bytes), tenant("a"));
-            let allowance = Allowance { rate: 50, burst: 200 };
+            let (limit, a) = (RateLimiter::new(RateUnit::Bytes), tenant("a"));
+            let allowance = RateAllowance { rate: 50, burst: 200 };
             let (mut now, mut taken, mut largest) = (START, 0u64, 0u64);
             for (wait_millis, bytes) in steps {
                 now += Duration::from_millis(wait_millis);

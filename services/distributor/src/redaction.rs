@@ -3,30 +3,30 @@
 
 use std::sync::Arc;
 
-use clew_node::followed::Followed;
-use clew_node::yaml::{self, Content};
-use clew_node::{Clock, Metrics, Stop};
-use clew_redaction::RuleSet;
+use clew_config::watched_file::WatchedFile;
+use clew_config::yaml::{self, YamlValue};
+use clew_redaction::RedactionRuleSet;
+use clew_runtime::{Clock, MetricsRegistry, StopToken};
 use parking_lot::Mutex;
 
-use crate::config::{BuildError, RedactionConfig};
+use crate::config::{DistributorBuildError, RedactionConfig};
 
 /// The rules in effect.
-pub(crate) enum Redaction {
-    Fixed(Arc<RuleSet>),
-    File(Followed<RuleSet>),
+pub(crate) enum RedactionSource {
+    Fixed(Arc<RedactionRuleSet>),
+    File(WatchedFile<RedactionRuleSet>),
 }
 
-impl Redaction {
+impl RedactionSource {
     /// # Errors
-    /// [`BuildError`] naming the first rule that is wrong, or why the file cannot be read.
+    /// [`DistributorBuildError`] naming the first rule that is wrong, or why the file cannot be read.
     pub(crate) fn new(
         config: &RedactionConfig,
-        metrics: &Metrics,
-    ) -> Result<Redaction, BuildError> {
+        metrics: &MetricsRegistry,
+    ) -> Result<RedactionSource, DistributorBuildError> {
         let fixed = config.rules()?;
         if config.file.is_empty() {
-            return Ok(Redaction::Fixed(Arc::new(fixed)));
+            return Ok(RedactionSource::Fixed(Arc::new(fixed)));
         }
         let failed = metrics.gauge(
             "clew_distributor_redaction_file_failed",
@@ -35,21 +35,23 @@ impl Redaction {
         let settings = config.clone();
         let in_effect = Mutex::new(Vec::new());
         let parse = move |text: &str| reload(&settings, text, &mut in_effect.lock());
-        let file = Followed::open("distributor.redaction.file", &config.file, failed, parse);
-        Ok(Redaction::File(file.map_err(|error| BuildError::File(error.to_string()))?))
+        let file = WatchedFile::open("distributor.redaction.file", &config.file, failed, parse);
+        Ok(RedactionSource::File(
+            file.map_err(|error| DistributorBuildError::File(error.to_string()))?,
+        ))
     }
 
-    pub(crate) fn current(&self) -> Arc<RuleSet> {
+    pub(crate) fn current(&self) -> Arc<RedactionRuleSet> {
         match self {
-            Redaction::Fixed(rules) => Arc::clone(rules),
-            Redaction::File(file) => file.current(),
+            RedactionSource::Fixed(rules) => Arc::clone(rules),
+            RedactionSource::File(file) => file.current(),
         }
     }
 
     /// Uses changed rules until `stop`.
-    pub(crate) async fn keep_current(&self, clock: &Clock, stop: &Stop) {
-        if let Redaction::File(file) = self {
-            file.follow(clock, stop).await;
+    pub(crate) async fn watch(&self, clock: &Clock, stop: &StopToken) {
+        if let RedactionSource::File(file) = self {
+            file.watch(clock, stop).await;
         }
     }
 }
@@ -60,8 +62,8 @@ fn reload(
     settings: &RedactionConfig,
     text: &str,
     in_effect: &mut Vec<String>,
-) -> Result<RuleSet, String> {
-    let rules = match rules_in(text)? {
+) -> Result<RedactionRuleSet, String> {
+    let rules = match parse_rules(text)? {
         Some(rules) => rules,
         // A file looks like this while it is rewritten, or after its disk has run full.
         None if !in_effect.is_empty() => {
@@ -72,7 +74,10 @@ fn reload(
             Vec::new()
         }
     };
-    let all = RuleSet::parse(&[&settings.rules[..], &rules].concat(), settings.hash_key.reveal());
+    let all = RedactionRuleSet::parse(
+        &[&settings.rules[..], &rules].concat(),
+        settings.hash_key.reveal(),
+    );
     let all = all.map_err(|error| error.to_string())?;
     // A file that was cut between two rules is valid, so only the log can show what happened.
     let removed = removed_rules(in_effect, &rules);
@@ -98,14 +103,14 @@ fn removed_rules(before: &[String], now: &[String]) -> Vec<String> {
 }
 
 /// The texts in a YAML list, or `None` if there are only blanks and comments.
-fn rules_in(text: &str) -> Result<Option<Vec<String>>, String> {
+fn parse_rules(text: &str) -> Result<Option<Vec<String>>, String> {
     let items = match yaml::read(text.as_bytes()).map_err(|error| error.to_string())?.root.content {
-        Content::List(items) => items,
-        Content::Null => return Ok(None),
+        YamlValue::List(items) => items,
+        YamlValue::Null => return Ok(None),
         _ => return Err("not a list of rules, such as `- mask tokens`".to_owned()),
     };
     let rules = items.into_iter().map(|item| match item.content {
-        Content::Text(rule) => Ok(rule),
+        YamlValue::Text(rule) => Ok(rule),
         _ => Err(format!("line {}: not a rule: put it in quotes", item.line)),
     });
     rules.collect::<Result<_, _>>().map(Some)
@@ -124,16 +129,16 @@ mod tests {
 
     #[test]
     fn rules_are_a_list_of_texts() {
-        let rules = rules_in("# ours\n- mask tokens\n- 'drop a: b'\n").unwrap().unwrap();
+        let rules = parse_rules("# ours\n- mask tokens\n- 'drop a: b'\n").unwrap().unwrap();
         assert_eq!(rules, ["mask tokens", "drop a: b"]);
-        assert_eq!(rules_in("# none\n"), Ok(None));
-        assert_eq!(rules_in("[]"), Ok(Some(Vec::new())));
+        assert_eq!(parse_rules("# none\n"), Ok(None));
+        assert_eq!(parse_rules("[]"), Ok(Some(Vec::new())));
         for (wrong, word) in [
             ("mask tokens", "not a list"),
             ("- mask tokens\n- drop a: b", "line 2"),
             ("- [", "line"),
         ] {
-            let error = rules_in(wrong).unwrap_err();
+            let error = parse_rules(wrong).unwrap_err();
             assert!(error.contains(word), "{error}");
         }
     }

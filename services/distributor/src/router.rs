@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clew_model::TenantId;
-use clew_node::rpc::Channel;
+use clew_net::rpc::Channel;
 use clew_ring::{ShardId, ShardMap};
 
 use crate::rate::TenantRates;
 
 /// A node that leads shards.
 #[derive(Debug, Clone)]
-pub struct Leader {
+pub struct LeaderNode {
     /// The same for all shards that it leads, and for no other node.
     pub node: u64,
     /// The way to it.
@@ -19,12 +19,12 @@ pub struct Leader {
 }
 
 /// What the distributor asks about the cluster, for every request. Answers come from memory.
-pub trait Router: Send + Sync + 'static {
+pub trait WriteRouter: Send + Sync + 'static {
     /// The live generations of the shard map. The same generation number means the same shards.
     fn map(&self) -> Arc<ShardMap>;
 
     /// The leader of `shard`, or `None` while it has none.
-    fn leader(&self, shard: ShardId) -> Option<Leader>;
+    fn leader(&self, shard: ShardId) -> Option<LeaderNode>;
 
     /// Whether a trace whose spans now go where `generation` says may have older spans where an
     /// earlier generation put them.
@@ -50,12 +50,12 @@ pub trait Router: Send + Sync + 'static {
 #[derive(Debug, Clone)]
 pub struct StaticRouter {
     map: Arc<ShardMap>,
-    leaders: BTreeMap<ShardId, Leader>,
+    leaders: BTreeMap<ShardId, LeaderNode>,
 }
 
 impl StaticRouter {
     /// The given leaders; other shards have none.
-    pub fn new(map: ShardMap, leaders: BTreeMap<ShardId, Leader>) -> StaticRouter {
+    pub fn new(map: ShardMap, leaders: BTreeMap<ShardId, LeaderNode>) -> StaticRouter {
         StaticRouter { map: Arc::new(map), leaders }
     }
 
@@ -65,18 +65,18 @@ impl StaticRouter {
             .generations()
             .iter()
             .flat_map(|generation| generation.shards())
-            .map(|shard| (shard.shard, Leader { node: 0, channel: leader.clone() }))
+            .map(|shard| (shard.shard, LeaderNode { node: 0, channel: leader.clone() }))
             .collect();
         StaticRouter::new(map, leaders)
     }
 }
 
-impl Router for StaticRouter {
+impl WriteRouter for StaticRouter {
     fn map(&self) -> Arc<ShardMap> {
         self.map.clone()
     }
 
-    fn leader(&self, shard: ShardId) -> Option<Leader> {
+    fn leader(&self, shard: ShardId) -> Option<LeaderNode> {
         self.leaders.get(&shard).cloned()
     }
 }

@@ -11,7 +11,7 @@ pub const TENANT_HEADER: &str = "x-scope-orgid";
 /// # Errors
 /// [`TenantError`] when the header is missing, bad, sent several times, or names several tenants:
 /// a span belongs to one tenant.
-pub(crate) fn of_headers(
+pub(crate) fn from_headers(
     headers: &HeaderMap,
     multitenancy_enabled: bool,
 ) -> Result<TenantId, TenantError> {
@@ -41,7 +41,7 @@ mod tests {
         for value in values {
             headers.append("X-Scope-OrgID", HeaderValue::from_static(value));
         }
-        of_headers(&headers, true).map(|tenant| tenant.to_string())
+        from_headers(&headers, true).map(|tenant| tenant.to_string())
     }
 
     #[test]
@@ -59,7 +59,7 @@ mod tests {
     fn bytes_that_are_no_text_are_refused() {
         let mut headers = HeaderMap::new();
         headers.append(TENANT_HEADER, HeaderValue::from_bytes(b"a\xff").unwrap());
-        let refused = of_headers(&headers, true);
+        let refused = from_headers(&headers, true);
         assert!(matches!(refused, Err(TenantError::UnsupportedCharacter { .. })));
     }
 
@@ -67,6 +67,6 @@ mod tests {
     fn without_multitenancy_the_header_is_ignored() {
         let mut headers = HeaderMap::new();
         headers.append(TENANT_HEADER, HeaderValue::from_static("a/b"));
-        assert_eq!(of_headers(&headers, false), Ok(TenantId::single()));
+        assert_eq!(from_headers(&headers, false), Ok(TenantId::single()));
     }
 }

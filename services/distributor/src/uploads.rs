@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clew_model::TenantId;
-use clew_node::http_server::ConnectionId;
+use clew_net::http_server::ConnectionId;
 use futures::channel::oneshot;
 use http::Extensions;
 
@@ -18,16 +18,16 @@ const STALL: Duration = Duration::from_secs(1);
 
 /// Who sends a body.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) struct Sender {
+pub(crate) struct UploadSender {
     pub(crate) tenant: TenantId,
     /// The connection it comes over, if it comes over one.
     pub(crate) connection: Option<ConnectionId>,
 }
 
-impl Sender {
+impl UploadSender {
     /// The sender of a request with these extensions.
-    pub(crate) fn of(tenant: &TenantId, extensions: &Extensions) -> Sender {
-        Sender { tenant: tenant.clone(), connection: extensions.get().copied() }
+    pub(crate) fn from_extensions(tenant: &TenantId, extensions: &Extensions) -> UploadSender {
+        UploadSender { tenant: tenant.clone(), connection: extensions.get().copied() }
     }
 }
 
@@ -36,10 +36,10 @@ impl Sender {
 pub(crate) struct UploadId(u64);
 
 /// Completes when a body was given up for others.
-pub(crate) type GivenUp = oneshot::Receiver<()>;
+pub(crate) type UploadEviction = oneshot::Receiver<()>;
 
-struct Upload {
-    sender: Sender,
+struct UploadState {
+    sender: UploadSender,
     bytes: u64,
     /// When it grew last.
     grew_at: Duration,
@@ -48,14 +48,14 @@ struct Upload {
 
 /// All bodies on their way.
 #[derive(Default)]
-pub(crate) struct Uploads {
+pub(crate) struct UploadTracker {
     next: u64,
     /// By age.
-    open: BTreeMap<UploadId, Upload>,
+    open: BTreeMap<UploadId, UploadState>,
     bytes: u64,
 }
 
-impl Uploads {
+impl UploadTracker {
     /// How many there are.
     pub(crate) fn len(&self) -> usize {
         self.open.len()
@@ -67,11 +67,15 @@ impl Uploads {
     }
 
     /// Takes in a body of which nothing is there yet.
-    pub(crate) fn begin(&mut self, sender: Sender, now: Duration) -> (UploadId, GivenUp) {
+    pub(crate) fn begin(
+        &mut self,
+        sender: UploadSender,
+        now: Duration,
+    ) -> (UploadId, UploadEviction) {
         let (give_up, given_up) = oneshot::channel();
         let id = UploadId(self.next);
         self.next += 1;
-        self.open.insert(id, Upload { sender, bytes: 0, grew_at: now, give_up });
+        self.open.insert(id, UploadState { sender, bytes: 0, grew_at: now, give_up });
         (id, given_up)
     }
 
@@ -92,22 +96,22 @@ impl Uploads {
     }
 
     /// Drops the body that has stalled for the longest time, if there is one.
-    pub(crate) fn give_up_stalled(&mut self, now: Duration) -> bool {
+    pub(crate) fn evict_stalled(&mut self, now: Duration) -> bool {
         let longest = self.open.iter().min_by_key(|(_, upload)| upload.grew_at);
         let stalled = longest.filter(|(_, upload)| now.saturating_sub(upload.grew_at) >= STALL);
         let Some((&id, _)) = stalled else { return false };
-        self.give_up(id)
+        self.evict(id)
     }
 
     /// Drops a body of the sender with the most bytes, counting `more` bytes for the body `id`.
     /// Returns false if that is the sender of `id` itself.
-    pub(crate) fn give_up_largest(&mut self, id: UploadId, more: u64) -> bool {
+    pub(crate) fn evict_largest(&mut self, id: UploadId, more: u64) -> bool {
         let Some(own) = self.open.get(&id).map(|upload| upload.sender.clone()) else {
             return false;
         };
         let mut tenants = BTreeMap::from([(&own.tenant, more)]);
         let mut connections = BTreeMap::from([(&own, more)]);
-        for Upload { sender, bytes, .. } in self.open.values() {
+        for UploadState { sender, bytes, .. } in self.open.values() {
             *tenants.entry(&sender.tenant).or_default() += bytes;
             *connections.entry(sender).or_default() += bytes;
         }
@@ -121,10 +125,10 @@ impl Uploads {
         };
         let newest = self.open.iter().rev().find(|(_, upload)| upload.sender == *heaviest);
         let Some((&newest, _)) = newest else { return false };
-        self.give_up(newest)
+        self.evict(newest)
     }
 
-    fn give_up(&mut self, id: UploadId) -> bool {
+    fn evict(&mut self, id: UploadId) -> bool {
         let Some(upload) = self.open.remove(&id) else { return false };
         self.bytes -= upload.bytes;
         // Its request may have ended just now.
@@ -137,9 +141,9 @@ impl Uploads {
 mod tests {
     use super::*;
 
-    fn sender(tenant: &str, port: u16) -> Sender {
+    fn sender(tenant: &str, port: u16) -> UploadSender {
         let connection = Some(ConnectionId(([127, 0, 0, 1], port).into()));
-        Sender { tenant: TenantId::parse(tenant).unwrap(), connection }
+        UploadSender { tenant: TenantId::parse(tenant).unwrap(), connection }
     }
 
     const NOW: Duration = Duration::from_secs(100);
@@ -147,8 +151,8 @@ mod tests {
     /// Bodies of these senders and sizes.
     fn uploads<const N: usize>(
         of: [(&str, u16, u64); N],
-    ) -> (Uploads, [UploadId; N], [GivenUp; N]) {
-        let mut uploads = Uploads::default();
+    ) -> (UploadTracker, [UploadId; N], [UploadEviction; N]) {
+        let mut uploads = UploadTracker::default();
         let begun = of.map(|(tenant, port, bytes)| {
             let (id, given_up) = uploads.begin(sender(tenant, port), NOW);
             assert!(uploads.grow(id, bytes, NOW));
@@ -162,12 +166,12 @@ mod tests {
     fn the_body_that_stalls_for_longest_goes_first() {
         let (mut uploads, [a, b, c], mut given_up) =
             uploads([("a", 1, 5), ("a", 2, 50), ("a", 3, 500)]);
-        assert!(!uploads.give_up_stalled(NOW), "all of them grew just now");
+        assert!(!uploads.evict_stalled(NOW), "all of them grew just now");
         let later = NOW + STALL;
         assert!(uploads.grow(a, 1, later));
         assert!(uploads.grow(c, 1, NOW + STALL / 2));
-        assert!(uploads.give_up_stalled(later));
-        assert!(!uploads.give_up_stalled(later), "the others pause");
+        assert!(uploads.evict_stalled(later));
+        assert!(!uploads.evict_stalled(later), "the others pause");
         assert_eq!(given_up[1].try_recv(), Ok(Some(())));
         assert_eq!(given_up[0].try_recv(), Ok(None));
         assert_eq!((uploads.len(), uploads.bytes()), (2, 507));
@@ -180,12 +184,12 @@ mod tests {
         let (mut uploads, [small, ..], mut given_up) =
             uploads([("small", 1, 10), ("big", 2, 60), ("big", 3, 30), ("big", 3, 40)]);
         // The tenant with most, its connection with most, of that the last one.
-        assert!(uploads.give_up_largest(small, 10));
+        assert!(uploads.evict_largest(small, 10));
         assert_eq!(given_up[3].try_recv(), Ok(Some(())));
-        assert!(uploads.give_up_largest(small, 10));
+        assert!(uploads.evict_largest(small, 10));
         assert_eq!(given_up[1].try_recv(), Ok(Some(())));
         // With what it asks for, the small one is no smaller.
-        assert!(!uploads.give_up_largest(small, 20));
+        assert!(!uploads.evict_largest(small, 20));
         assert_eq!((uploads.len(), uploads.bytes()), (2, 40));
     }
 }

@@ -10,10 +10,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_model::planted;
-use clew_node::{Deps, Phase};
+use clew_model::inject_bug;
 use clew_proto::shard::v1::{Batch, LogEntry};
 use clew_raft::{Leadership, ShardGroup};
+use clew_runtime::{CpuPhase, Deps};
 use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::sync::{Notify, oneshot, watch};
@@ -43,22 +43,22 @@ pub(crate) struct AppendQueue {
 
 #[derive(Default)]
 struct PendingBatches {
-    batches: VecDeque<(Batch, oneshot::Sender<Outcome>)>,
+    batches: VecDeque<(Batch, oneshot::Sender<AppendResult>)>,
     bytes: usize,
     closed: bool,
 }
 
 /// The log index of an acknowledged batch; errors are shared by all batches of an entry.
-type Outcome = Result<u64, Failure>;
+type AppendResult = Result<u64, AppendFailure>;
 
 #[derive(Clone)]
-enum Failure {
-    Log(Arc<clew_raft::Error>),
+enum AppendFailure {
+    Log(Arc<clew_raft::RaftGroupError>),
     HeadFull { bytes: usize, bytes_max: usize },
 }
 
 /// How far the log is ahead of the head.
-pub(crate) struct AheadOf {
+pub(crate) struct ApplyLag {
     consumed: watch::Receiver<u64>,
     budget: Arc<HeadMemory>,
     leadership: watch::Receiver<Leadership>,
@@ -67,14 +67,14 @@ pub(crate) struct AheadOf {
     bytes: usize,
 }
 
-impl AheadOf {
+impl ApplyLag {
     /// The log is where the head is, whose progress is `consumed` and whose memory is `budget`.
     pub(crate) fn new(
         consumed: watch::Receiver<u64>,
         budget: Arc<HeadMemory>,
         leadership: watch::Receiver<Leadership>,
-    ) -> AheadOf {
-        AheadOf { consumed, budget, leadership, entries: VecDeque::new(), bytes: 0 }
+    ) -> ApplyLag {
+        ApplyLag { consumed, budget, leadership, entries: VecDeque::new(), bytes: 0 }
     }
 
     /// Without the leadership, there is no head here to wait for.
@@ -141,8 +141,8 @@ impl AppendQueue {
         self.arrived.notify_one();
         match committed.await {
             Ok(Ok(index)) => Ok(index),
-            Ok(Err(Failure::Log(error))) => Err(IngesterError::Raft((*error).clone())),
-            Ok(Err(Failure::HeadFull { bytes, bytes_max })) => {
+            Ok(Err(AppendFailure::Log(error))) => Err(IngesterError::Raft((*error).clone())),
+            Ok(Err(AppendFailure::HeadFull { bytes, bytes_max })) => {
                 let retry_after = self.retry_after;
                 Err(IngesterError::HeadFull { bytes, bytes_max, retry_after })
             }
@@ -160,7 +160,7 @@ impl AppendQueue {
     pub(crate) async fn run(
         &self,
         group: &ShardGroup,
-        mut head: AheadOf,
+        mut head: ApplyLag,
         deps: &Deps,
         timeout: Duration,
         metrics: &ShardMetrics,
@@ -176,32 +176,33 @@ impl AppendQueue {
                 continue;
             }
             let (batches, mut callers): (Vec<_>, Vec<_>) = taken.into_iter().unzip();
-            if planted("bug::ack_before_commit") {
+            inject_bug!("bug::ack_before_commit", {
                 for caller in callers.drain(..) {
                     let _ = caller.send(Ok(0));
                 }
                 // The answers go out before the test ends the process.
                 deps.clock.sleep(Duration::from_millis(500)).await;
-            }
+            });
             let outcome = match head.budget.exceeded() {
-                Some((bytes, bytes_max)) => Err(Failure::HeadFull { bytes, bytes_max }),
+                Some((bytes, bytes_max)) => Err(AppendFailure::HeadFull { bytes, bytes_max }),
                 None => {
                     let entry = {
-                        let _cpu = deps.cpu.measure(Phase::Log);
+                        let _cpu = deps.cpu.measure(CpuPhase::Log);
                         Bytes::from(LogEntry { batches }.encode_to_vec())
                     };
                     let bytes = entry.len();
                     metrics.entry_bytes.inc_by(bytes as u64);
                     crash_point("append::before_log");
                     let started = deps.clock.monotonic();
-                    let outcome = deps.cpu.of(Phase::Log, group.append(entry, timeout)).await;
+                    let outcome =
+                        deps.cpu.measure_future(CpuPhase::Log, group.append(entry, timeout)).await;
                     let taken = deps.clock.monotonic().saturating_sub(started);
                     metrics.append_seconds.observe(taken.as_secs_f64());
                     crash_point("append::after_log");
                     if let Ok(log_id) = &outcome {
                         head.push(log_id.index, bytes);
                     }
-                    outcome.map(|id| id.index).map_err(|error| Failure::Log(Arc::new(error)))
+                    outcome.map(|id| id.index).map_err(|error| AppendFailure::Log(Arc::new(error)))
                 }
             };
             for caller in callers {
@@ -214,7 +215,7 @@ impl AppendQueue {
 
     /// Completes when the log is close enough to the head, or the queue is closed: what waits then
     /// still goes into the log, to be read back at the next start.
-    async fn wait_for_head(&self, head: &mut AheadOf) {
+    async fn wait_for_head(&self, head: &mut ApplyLag) {
         head.follow_leadership();
         while head.is_too_far() && !self.waiting.lock().closed {
             tokio::select! {
@@ -237,7 +238,7 @@ impl AppendQueue {
     }
 
     /// What goes into the next entry: at least one batch, at most the size of an entry.
-    fn take(&self) -> Vec<(Batch, oneshot::Sender<Outcome>)> {
+    fn take(&self) -> Vec<(Batch, oneshot::Sender<AppendResult>)> {
         let mut waiting = self.waiting.lock();
         let mut taken = Vec::new();
         let (mut bytes, mut raw_bytes) = (0, 0u64);
@@ -310,7 +311,7 @@ mod tests {
         let consumed = watch::Sender::new(4);
         let leads = watch::Sender::new(Leadership { is_leader: true, ..Leadership::default() });
         let budget = Arc::new(HeadMemory::new(1));
-        let mut head = AheadOf::new(consumed.subscribe(), budget, leads.subscribe());
+        let mut head = ApplyLag::new(consumed.subscribe(), budget, leads.subscribe());
         head.push(5, AHEAD_BYTES_MAX - 1);
         assert!(!head.is_too_far());
         head.push(7, 1);

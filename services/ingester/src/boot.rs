@@ -4,36 +4,37 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clew_catalog::{
-    DiskId, FeatureRange, IssueReplicaId, RegisterNode, ReplicaId, Roles, SharedTopology, Topology,
+    DiskId, FeatureRange, IssueReplicaId, RegisterNode, ReplicaId, RoleSet, SharedTopology,
+    Topology,
 };
 use clew_metastore_client::MetastoreClient;
 use clew_model::id::{from_hex, to_hex};
-use clew_node::disk::write_synced;
-use clew_node::rpc::Channel;
-use clew_node::{Deps, Stop};
+use clew_net::rpc::Channel;
 use clew_proto::metastore::v1::ReplicaReport;
 use clew_proto::shard::v1::shard_service_server::{ShardService, ShardServiceServer};
-use clew_query::{Engine, QueryLimits};
-use clew_raft::{GroupId, Host};
+use clew_query::{QueryEngine, QueryLimits};
+use clew_raft::{GroupId, RaftHost};
 use clew_ring::NodeId;
+use clew_runtime::disk::write_synced;
+use clew_runtime::{Deps, StopToken};
 use clew_storage::Bucket;
 use futures::future::join_all;
 use tokio::sync::watch;
 
 use crate::head::HeadMemory;
-use crate::hosting::{Hosted, Hosting};
+use crate::hosting::{HostedShards, ShardHost};
 use crate::metrics::IngesterMetrics;
 use crate::service::ShardServer;
-use crate::{Config, IngesterError};
+use crate::{IngesterConfig, IngesterError};
 
 /// The file in the data directory that names this disk.
 pub const DISK_ID_FILE: &str = "disk-id";
 
 /// What an ingester needs, in addition to its settings.
 #[derive(Clone)]
-pub struct Parts {
+pub struct IngesterDeps {
     /// The process's raft groups.
-    pub host: Host,
+    pub host: RaftHost,
     /// Where flushed objects go.
     pub bucket: Bucket,
     pub metastore: Channel,
@@ -46,7 +47,7 @@ pub struct Parts {
     /// The folder that holds this node's state.
     pub data_dir: PathBuf,
     /// The roles this process runs.
-    pub roles: Roles,
+    pub roles: RoleSet,
     /// Cores, announced as capacity.
     pub cores: usize,
     /// Nodes, shards and their places, as far as they are known here.
@@ -55,36 +56,36 @@ pub struct Parts {
 
 /// An ingester that has joined its cluster; nothing is open before [`Ingester::run`].
 pub struct Ingester {
-    hosting: Hosting,
+    hosting: ShardHost,
     server: ShardServer,
 }
 
 /// What other parts of the process know of an ingester at work. Cheap to clone.
 #[derive(Clone)]
-pub struct Handle {
-    hosted: Hosted,
+pub struct IngesterHandle {
+    hosted: HostedShards,
     followed: watch::Receiver<Option<u64>>,
     topology: watch::Receiver<SharedTopology>,
 }
 
-impl Config {
+impl IngesterConfig {
     /// Joins the cluster: registers this node, and gets the ID of its disk.
     ///
     /// # Errors
     /// [`IngesterError`] when the metastore refuses.
-    pub async fn build(self, deps: Deps, parts: Parts) -> Result<Ingester, IngesterError> {
-        if let Some(problem) = self.problem() {
+    pub async fn build(self, deps: Deps, parts: IngesterDeps) -> Result<Ingester, IngesterError> {
+        if let Some(problem) = self.validation_error() {
             return Err(IngesterError::Config(problem));
         }
         let metastore = MetastoreClient::new(parts.metastore.clone(), deps.clock.clone());
-        let mut member = Membership::new(&deps, &parts)?;
+        let mut member = NodeRegistration::new(&deps, &parts)?;
         member.join(&metastore).await?;
         let config = Arc::new(self);
         let metrics = IngesterMetrics::new(&deps.metrics);
-        let hosted = Hosted::default();
-        let engine = Engine::new(deps.tasks.clone(), QueryLimits::default());
+        let hosted = HostedShards::default();
+        let engine = QueryEngine::new(deps.tasks.clone(), QueryLimits::default());
         let server = ShardServer::new(hosted.clone(), &deps, engine, metrics.clone());
-        let hosting = Hosting {
+        let hosting = ShardHost {
             replica: member.replica()?,
             member,
             host: parts.host,
@@ -116,8 +117,8 @@ impl Ingester {
     }
 
     /// What the rest of the process needs while it runs.
-    pub fn handle(&self) -> Handle {
-        Handle {
+    pub fn handle(&self) -> IngesterHandle {
+        IngesterHandle {
             hosted: self.hosting.hosted.clone(),
             followed: self.hosting.followed.subscribe(),
             topology: self.hosting.topology.clone(),
@@ -125,12 +126,12 @@ impl Ingester {
     }
 
     /// Serves until `stop`. Then it refuses batches, lets the waiting ones commit, and stops.
-    pub async fn run(self, stop: Stop) {
+    pub async fn run(self, stop: StopToken) {
         self.hosting.run(stop).await;
     }
 }
 
-impl Handle {
+impl IngesterHandle {
     /// Completes once every replica that belongs here is open and serves: it leads its shard with
     /// its head ready, however long its log is, or another node leads. In a restored catalog, at
     /// least one shard must have a leader, because the logs may be lost.
@@ -142,7 +143,7 @@ impl Handle {
         followed.wait_for(Option::is_some).await.map_err(|_| IngesterError::Stopping)?;
         loop {
             let shards = self.hosted.all();
-            let serve = join_all(shards.iter().map(|(_, shard)| shard.serves())).await;
+            let serve = join_all(shards.iter().map(|(_, shard)| shard.wait_until_serving())).await;
             if serve.iter().all(Result::is_ok) && !is_leaderless(&self.topology.borrow()) {
                 return Ok(());
             }
@@ -171,7 +172,7 @@ fn is_leaderless(topology: &Topology) -> bool {
 }
 
 /// What this node is in the eyes of the catalog.
-pub(crate) struct Membership {
+pub(crate) struct NodeRegistration {
     register: RegisterNode,
     pub(crate) disk: DiskId,
     /// The replica that the logs on this disk belong to, once there is one.
@@ -180,8 +181,8 @@ pub(crate) struct Membership {
     pub(crate) since: u64,
 }
 
-impl Membership {
-    fn new(deps: &Deps, parts: &Parts) -> Result<Membership, IngesterError> {
+impl NodeRegistration {
+    fn new(deps: &Deps, parts: &IngesterDeps) -> Result<NodeRegistration, IngesterError> {
         let register = RegisterNode {
             node: parts.node.clone(),
             addr: parts.addr.clone(),
@@ -194,7 +195,7 @@ impl Membership {
         let groups = parts.host.store().groups_on_disk()?;
         let mut shards = groups.iter().filter(|(group, _)| *group != GroupId::Metastore);
         let holds = shards.next().map(|(_, replica)| ReplicaId(replica.0));
-        Ok(Membership { register, disk, holds, since: 0 })
+        Ok(NodeRegistration { register, disk, holds, since: 0 })
     }
 
     /// Registers the node and its disk. A restored catalog may know neither; then the disk keeps

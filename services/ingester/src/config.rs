@@ -1,24 +1,24 @@
 //! Settings of the ingester.
 
-use clew_node::config::{Bytes, HumanDuration};
 use clew_raft::GroupOptions;
+use clew_runtime::units::{ByteSize, HumanDuration};
 use serde::{Deserialize, Serialize};
 
 /// Settings of the ingester.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Config {
+pub struct IngesterConfig {
     /// When the head is sealed and written to the bucket.
     pub flush: FlushConfig,
     /// Maximum memory for spans that are not flushed yet, over all shards of this process. Above
     /// it, spans are refused and clients told to retry.
-    pub head_bytes_max: Bytes,
+    pub head_bytes_max: ByteSize,
     /// Maximum size of a log entry. Batches that are waiting are combined into entries of up to
     /// this size.
-    pub entry_bytes_max: Bytes,
+    pub entry_bytes_max: ByteSize,
     /// Maximum size of the compressed batches that wait for a shard's log. Above it, spans are
     /// refused and clients told to retry.
-    pub append_queue_bytes_max: Bytes,
+    pub append_queue_bytes_max: ByteSize,
     /// How often the leader of a shard sends a heartbeat. If none arrives for three to five times
     /// as long, another replica takes over. Use the same value on all nodes, and a higher one on
     /// slow networks.
@@ -43,7 +43,7 @@ pub struct FlushConfig {
     /// Flush a shard when it has this many spans in memory.
     pub spans_max: u32,
     /// Flush a shard when its spans in memory reach this uncompressed size.
-    pub bytes_max: Bytes,
+    pub bytes_max: ByteSize,
     /// Flush a shard when its oldest span has been in memory for this long, if there are at least
     /// `spans_min` spans.
     pub age_target: HumanDuration,
@@ -57,13 +57,13 @@ pub struct FlushConfig {
     pub zstd_level: i32,
 }
 
-impl Default for Config {
+impl Default for IngesterConfig {
     fn default() -> Self {
-        Config {
+        IngesterConfig {
             flush: FlushConfig::default(),
-            head_bytes_max: Bytes::mebi(1024),
-            entry_bytes_max: Bytes::mebi(2),
-            append_queue_bytes_max: Bytes::mebi(32),
+            head_bytes_max: ByteSize::mebi(1024),
+            entry_bytes_max: ByteSize::mebi(2),
+            append_queue_bytes_max: ByteSize::mebi(32),
             raft_heartbeat: HumanDuration(GroupOptions::default().heartbeat),
             append_timeout: HumanDuration::seconds(10),
             read_timeout: HumanDuration::seconds(10),
@@ -78,7 +78,7 @@ impl Default for FlushConfig {
     fn default() -> Self {
         FlushConfig {
             spans_max: 250_000,
-            bytes_max: Bytes::mebi(80),
+            bytes_max: ByteSize::mebi(80),
             age_target: HumanDuration::seconds(90),
             spans_min: 50_000,
             age_max: HumanDuration::seconds(600),
@@ -87,14 +87,14 @@ impl Default for FlushConfig {
     }
 }
 
-impl Config {
+impl IngesterConfig {
     /// What is wrong with the settings, naming the key.
-    pub fn problem(&self) -> Option<String> {
-        let entry_max = Bytes::mebi(4);
+    pub fn validation_error(&self) -> Option<String> {
+        let entry_max = ByteSize::mebi(4);
         if self.flush.spans_max == 0 {
             return Some("ingester.flush.spans_max: invalid value 0: use 1 or more".to_owned());
         }
-        if self.entry_bytes_max < Bytes(64 << 10) || self.entry_bytes_max > entry_max {
+        if self.entry_bytes_max < ByteSize(64 << 10) || self.entry_bytes_max > entry_max {
             let given = self.entry_bytes_max;
             return Some(format!(
                 "ingester.entry_bytes_max: invalid value {given}: use 64KiB to {entry_max}"
@@ -110,7 +110,7 @@ impl Config {
             let given = self.flush.zstd_level;
             return Some(format!("ingester.flush.zstd_level: invalid value {given}: use 1 to 19"));
         }
-        GroupOptions::heartbeat_problem(self.raft_heartbeat.0)
+        GroupOptions::heartbeat_error(self.raft_heartbeat.0)
             .map(|problem| format!("ingester.raft_heartbeat: {problem}"))
     }
 }
@@ -121,20 +121,23 @@ mod tests {
 
     #[test]
     fn the_defaults_are_allowed() {
-        assert_eq!(Config::default().problem(), None);
+        assert_eq!(IngesterConfig::default().validation_error(), None);
     }
 
     #[test]
     fn impossible_settings_name_their_key() {
-        let mut config = Config::default();
+        let mut config = IngesterConfig::default();
         config.flush.spans_max = 0;
-        assert!(config.problem().unwrap().starts_with("ingester.flush.spans_max"));
-        let config = Config { raft_heartbeat: HumanDuration::millis(501), ..Config::default() };
+        assert!(config.validation_error().unwrap().starts_with("ingester.flush.spans_max"));
+        let config = IngesterConfig {
+            raft_heartbeat: HumanDuration::millis(501),
+            ..IngesterConfig::default()
+        };
         assert_eq!(
-            config.problem().unwrap(),
+            config.validation_error().unwrap(),
             "ingester.raft_heartbeat: invalid value 501ms: use 20ms to 500ms"
         );
-        let config = Config { head_bytes_max: Bytes(1), ..Config::default() };
-        assert!(config.problem().unwrap().starts_with("ingester.head_bytes_max"));
+        let config = IngesterConfig { head_bytes_max: ByteSize(1), ..IngesterConfig::default() };
+        assert!(config.validation_error().unwrap().starts_with("ingester.head_bytes_max"));
     }
 }

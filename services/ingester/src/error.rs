@@ -5,8 +5,8 @@ use std::time::Duration;
 use clew_catalog::Incarnation;
 use clew_metastore_client::ApplyError;
 use clew_model::ErrorKind;
-use clew_node::Problem;
 use clew_ring::ShardId;
+use clew_runtime::ServiceError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum IngesterError {
@@ -39,10 +39,10 @@ pub enum IngesterError {
     TimedOut(&'static str),
     /// The shard's log.
     #[error("the log of the shard: {0}")]
-    Raft(#[from] clew_raft::Error),
+    Raft(#[from] clew_raft::RaftGroupError),
     /// The bucket.
     #[error("the bucket: {0}")]
-    Storage(#[from] clew_storage::Error),
+    Storage(#[from] clew_storage::BucketError),
     /// A table or block.
     #[error("a block: {0}")]
     Block(#[from] clew_block::BlockError),
@@ -50,7 +50,7 @@ pub enum IngesterError {
     #[error(transparent)]
     Query(#[from] clew_query::QueryError),
     #[error("the metastore: {0}")]
-    Metastore(#[from] Problem),
+    Metastore(#[from] ServiceError),
     #[error("the catalog refused: {0}")]
     Refused(#[from] clew_catalog::CommandError),
     /// A request, entry or answer that cannot be read.
@@ -63,7 +63,7 @@ pub enum IngesterError {
     },
     /// Heavy work panicked or the process is ending.
     #[error(transparent)]
-    Task(#[from] clew_node::tasks::TaskError),
+    Task(#[from] clew_runtime::tasks::TaskError),
     /// The process is stopping.
     #[error("the ingester is stopping")]
     Stopping,
@@ -127,9 +127,9 @@ impl From<ApplyError> for IngesterError {
     }
 }
 
-impl From<IngesterError> for Problem {
-    fn from(error: IngesterError) -> Problem {
-        let problem = Problem::new(error.kind(), error.reason(), error.to_string());
+impl From<IngesterError> for ServiceError {
+    fn from(error: IngesterError) -> ServiceError {
+        let problem = ServiceError::new(error.kind(), error.reason(), error.to_string());
         match error {
             IngesterError::HeadFull { retry_after, .. }
             | IngesterError::QueueFull { retry_after, .. } => problem.retry_after(retry_after),

@@ -12,24 +12,26 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_block::{Block, BlockMeta, BlockOptions, Heritage, Origin, TableRows, TraceFilter};
+use clew_block::{
+    Block, BlockMeta, BlockOptions, BlockOrigin, CompactionMeta, TablePrefix, TraceFilter,
+};
 use clew_catalog::{CommitFlush, FlushOutcome, ObjectKey, ObjectMeta, TenantBlock};
-use clew_model::{ErrorKind, TenantId, planted};
-use clew_node::{Backoff, Phase};
+use clew_model::{ErrorKind, TenantId, inject_bug};
 use clew_raft::LogId;
+use clew_runtime::{Backoff, CpuPhase};
 
 use crate::IngesterError;
 use crate::append::crash_point;
-use crate::head::Segment;
+use crate::head::HeadSegment;
 use crate::sections::SectionBytes;
-use crate::shard::{Ended, Shard, log_point};
+use crate::shard::{LeadershipEnd, Shard, log_position};
 use crate::split::RecentFlush;
 
 /// Delays before a failed step is repeated.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
 
 /// A built object that is not in the bucket yet.
-struct Built {
+struct BuiltObject {
     bytes: Bytes,
     blocks: Vec<TenantBlock>,
     filters: BTreeMap<TenantId, TraceFilter>,
@@ -40,7 +42,7 @@ struct Built {
 }
 
 /// What registering came to.
-enum Registered {
+enum RegistrationOutcome {
     /// The object is in the catalog.
     Yes,
     /// The catalog went on without us.
@@ -53,7 +55,10 @@ enum Registered {
 
 impl Shard {
     /// Loads the filters of earlier flushes, then flushes what is sealed, oldest first.
-    pub(crate) async fn flush_forever(&self, watermark: u64) -> Result<Ended, IngesterError> {
+    pub(crate) async fn flush_forever(
+        &self,
+        watermark: u64,
+    ) -> Result<LeadershipEnd, IngesterError> {
         let mut loaded = self.try_load_recent(watermark).await;
         loop {
             match self.head.oldest_sealed() {
@@ -69,32 +74,33 @@ impl Shard {
         }
     }
 
-    async fn flush(&self, segment: &Arc<Segment>) -> Result<Option<Ended>, IngesterError> {
+    async fn flush(
+        &self,
+        segment: &Arc<HeadSegment>,
+    ) -> Result<Option<LeadershipEnd>, IngesterError> {
         let Some(mut through) = segment.last_entry() else { return Ok(None) };
         crash_point("flush::sealed");
         self.mark_late_traces(segment).await;
         let built = match self.timed("build", self.build(segment.clone())).await {
             Ok(built) => built,
-            Err(error) => return self.not_built(segment, error).await,
+            Err(error) => return self.handle_build_failure(segment, error).await,
         };
         crash_point("flush::built");
-        if planted("bug::seal_too_far") {
-            through.index = self.group.status().applied_index;
-        }
-        if planted("bug::purge_first") {
-            self.tell_log(through).await?;
-        }
+        inject_bug!("bug::seal_too_far", through.index = self.group.status().applied_index);
+        inject_bug!("bug::purge_first", self.advance_log_watermark(through).await?);
+        let from = segment.from;
+        inject_bug!("flush::late", let from = 0);
         let random = self.deps.rng.next_u64();
         let key = ObjectKey::flush(self.shard, self.incarnation, through.index, random);
-        let upload = self.deps.cpu.of(Phase::Upload, self.upload(&key, &built.bytes));
+        let upload =
+            self.deps.cpu.measure_future(CpuPhase::Upload, self.upload(&key, &built.bytes));
         self.timed("upload", upload).await;
         crash_point("flush::uploaded");
         let object = ObjectMeta {
             key,
             size: built.bytes.len() as u64,
-            // A test delays the flush, as if it came from an old leader.
-            from: if planted("flush::late") { 0 } else { segment.from },
-            through: log_point(through),
+            from,
+            through: log_position(through),
             level: 0,
             created_at: self.deps.clock.now_unix(),
             data_at: self.deps.clock.now_unix(),
@@ -102,12 +108,12 @@ impl Shard {
             tenants: built.blocks,
         };
         match self.timed("register", self.register(&object)).await {
-            Registered::Yes => {}
-            Registered::Superseded => return Ok(Some(Ended::Again)),
-            Registered::Behind => return Ok(Some(Ended::Again)),
-            Registered::Refused(reason) => {
+            RegistrationOutcome::Yes => {}
+            RegistrationOutcome::Superseded => return Ok(Some(LeadershipEnd::Again)),
+            RegistrationOutcome::Behind => return Ok(Some(LeadershipEnd::Again)),
+            RegistrationOutcome::Refused(reason) => {
                 self.alarm(reason);
-                return Ok(Some(Ended::Stopped));
+                return Ok(Some(LeadershipEnd::Stopped));
             }
         }
         crash_point("flush::registered");
@@ -133,33 +139,33 @@ impl Shard {
         // them.
         let (object, seen) = (Arc::new(object), self.deps.clock.monotonic());
         self.recent.push(RecentFlush { object, filters: built.filters, seen });
-        self.tell_log(through).await?;
+        self.advance_log_watermark(through).await?;
         crash_point("flush::log_told");
         self.head.drop_through(through.index);
-        self.note_watermark(through.index);
+        self.update_watermark(through.index);
         self.smaller.grow();
         crash_point("flush::dropped");
         Ok(None)
     }
 
-    async fn build(&self, segment: Arc<Segment>) -> Result<Built, IngesterError> {
+    async fn build(&self, segment: Arc<HeadSegment>) -> Result<BuiltObject, IngesterError> {
         let options = BlockOptions {
             page_level: self.config.flush.zstd_level,
             replace_ids: self.config.replace_ids,
             ..BlockOptions::default()
         };
-        let origin = Origin {
+        let origin = BlockOrigin {
             shard: u64::from(self.shard.0),
             incarnation: self.incarnation.0,
             from: segment.from,
             through: segment.last_entry().map_or(0, |last| last.index),
         };
         let arrived = self.deps.clock.now_unix().0;
-        let heritage = Heritage { arrived, ..Heritage::default() };
+        let compaction_meta = CompactionMeta { arrived, ..CompactionMeta::default() };
         let cpu = self.deps.cpu.clone();
         let work = move || {
-            let _cpu = cpu.measure(Phase::Build);
-            build_object(&segment, &options, origin, &heritage)
+            let _cpu = cpu.measure(CpuPhase::Build);
+            build_object(&segment, &options, origin, &compaction_meta)
         };
         self.deps.tasks.compute(work).await?
     }
@@ -173,30 +179,32 @@ impl Shard {
         }
     }
 
-    async fn register(&self, object: &ObjectMeta) -> Registered {
+    async fn register(&self, object: &ObjectMeta) -> RegistrationOutcome {
         let mut failures = 0;
         loop {
             let request = CommitFlush { object: object.clone() };
             match self.metastore.apply(request).await {
-                Ok(FlushOutcome::Applied | FlushOutcome::AlreadyApplied) => return Registered::Yes,
-                Ok(FlushOutcome::Superseded { .. }) => return Registered::Superseded,
+                Ok(FlushOutcome::Applied | FlushOutcome::AlreadyApplied) => {
+                    return RegistrationOutcome::Yes;
+                }
+                Ok(FlushOutcome::Superseded { .. }) => return RegistrationOutcome::Superseded,
                 Ok(FlushOutcome::IncarnationClosed { .. }) => {
-                    return Registered::Refused("the shard already has a newer log");
+                    return RegistrationOutcome::Refused("the shard already has a newer log");
                 }
                 Ok(FlushOutcome::UnknownShard | FlushOutcome::OutOfOrder { .. }) => {
-                    return Registered::Behind;
+                    return RegistrationOutcome::Behind;
                 }
                 Err(error) if error.kind() == ErrorKind::Invalid => {
                     tracing::error!(shard = self.shard.0, %error, "the catalog refused a flush");
-                    return Registered::Refused("the catalog refuses the object");
+                    return RegistrationOutcome::Refused("the catalog refuses the object");
                 }
                 Err(error) => self.retry("register", &error.to_string(), &mut failures).await,
             }
         }
     }
 
-    async fn tell_log(&self, through: LogId) -> Result<(), IngesterError> {
-        self.group.flushed(through, self.config.append_timeout.0).await?;
+    async fn advance_log_watermark(&self, through: LogId) -> Result<(), IngesterError> {
+        self.group.advance_watermark(through, self.config.append_timeout.0).await?;
         Ok(())
     }
 
@@ -229,22 +237,27 @@ impl Shard {
 
 /// One object with a block for every tenant of the segment.
 fn build_object(
-    segment: &Segment,
+    segment: &HeadSegment,
     options: &BlockOptions,
-    origin: Origin,
-    heritage: &Heritage,
-) -> Result<Built, IngesterError> {
-    if planted("flush::one_entry") && origin.through > origin.from + 1 {
-        return Err(clew_block::BlockError::Limit { what: "entries, says a test", limit: 1 }.into());
-    }
+    origin: BlockOrigin,
+    compaction_meta: &CompactionMeta,
+) -> Result<BuiltObject, IngesterError> {
+    inject_bug!(
+        "flush::one_entry",
+        if origin.through > origin.from + 1 {
+            return Err(
+                clew_block::BlockError::Limit { what: "entries, says a test", limit: 1 }.into()
+            );
+        }
+    );
     let mut blocks = Vec::new();
     let mut filters = BTreeMap::new();
     let (mut sections, mut overflow) = (SectionBytes::default(), Vec::new());
     for (tenant, table) in segment.tables() {
         let table = table.table.read();
-        let rows = TableRows { table: &table, rows_max: table.row_count() };
-        let (lineage, heritage) = (Vec::new(), heritage.clone());
-        let meta = BlockMeta { tenant: tenant.clone(), origin, lineage, heritage };
+        let rows = TablePrefix { table: &table, rows_max: table.row_count() };
+        let (lineage, compaction_meta) = (Vec::new(), compaction_meta.clone());
+        let meta = BlockMeta { tenant: tenant.clone(), origin, lineage, compaction_meta };
         let block = Bytes::from(clew_block::write_block(&[rows], options, meta)?);
         let opened = Block::open(&block)?;
         filters.insert(tenant.clone(), TraceFilter::clone(opened.filter()));
@@ -255,5 +268,5 @@ fn build_object(
     let (bytes, blocks) = clew_block::pack(blocks)?;
     let spans = blocks.iter().map(|entry| entry.spans).sum();
     overflow.retain(|(_, count)| *count > 0);
-    Ok(Built { bytes: Bytes::from(bytes), blocks, filters, sections, overflow, spans })
+    Ok(BuiltObject { bytes: Bytes::from(bytes), blocks, filters, sections, overflow, spans })
 }

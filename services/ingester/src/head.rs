@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_block::SpanTable;
-use clew_model::{Period, TenantId, TraceId, UnixNanos};
+use clew_model::{TenantId, TimeInterval, TraceId, UnixNanos};
 use clew_proto::shard::v1::{Batch, LogEntry};
 use clew_raft::{CommittedEntry, LogId};
 use parking_lot::{Mutex, RwLock};
@@ -24,7 +24,7 @@ use prost::Message as _;
 use tokio::sync::watch;
 use zstd::bulk::Decompressor;
 
-pub(crate) use self::segment::{Segment, TenantTable};
+pub(crate) use self::segment::{HeadSegment, TenantTable};
 use crate::IngesterError;
 use crate::late::LateSpanDetector;
 use crate::metrics::ShardMetrics;
@@ -65,12 +65,12 @@ impl HeadMemory {
 /// See the [module](self).
 #[derive(Debug)]
 pub(crate) struct Head {
-    segments: RwLock<Segments>,
+    segments: RwLock<HeadSegments>,
     /// Held while an entry is taken, so that a segment ends between two entries. Locked before
     /// `segments`.
-    turn: Mutex<Stretch>,
+    turn: Mutex<HeadEpoch>,
     /// Locked before `turn`.
-    unpack: Mutex<Unpack>,
+    unpack: Mutex<BatchDecompressor>,
     consumed: watch::Sender<u64>,
     flushed: watch::Sender<u64>,
     budget: Arc<HeadMemory>,
@@ -83,19 +83,19 @@ pub(crate) struct Head {
 /// Identifies the time between two resets of a head. Work that began before a reset may still run
 /// afterwards, and must not touch newer data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Stretch(u64);
+pub(crate) struct HeadEpoch(u64);
 
 #[derive(Debug)]
-struct Segments {
+struct HeadSegments {
     /// Everything up to here was in registered blocks when the oldest segment began.
     from: u64,
-    sealed: VecDeque<Arc<Segment>>,
-    active: Arc<Segment>,
+    sealed: VecDeque<Arc<HeadSegment>>,
+    active: Arc<HeadSegment>,
 }
 
 /// What entries are taken with.
 #[derive(Debug, Clone)]
-pub(crate) struct Intake {
+pub(crate) struct IntakeContext {
     /// Tells which traces may have spans in earlier flushes.
     pub(crate) recent: Arc<RecentFlushes>,
     /// The time on the monotonic clock.
@@ -110,7 +110,7 @@ pub(crate) struct Intake {
 
 /// The head's answer to "what of the log do you hold beyond W".
 #[derive(Debug)]
-pub(crate) enum Slice {
+pub(crate) enum HeadSlice {
     /// One tenant's tables with the rows that count.
     Tables(Vec<(Arc<TenantTable>, u32)>),
     /// W is before what the head holds: it has been flushed up to here.
@@ -125,10 +125,10 @@ pub(crate) enum Slice {
 impl Head {
     pub(crate) fn new(budget: Arc<HeadMemory>, hash_seed: u64) -> Head {
         Head {
-            segments: RwLock::new(Segments {
+            segments: RwLock::new(HeadSegments {
                 from: 0,
                 sealed: VecDeque::new(),
-                active: Arc::new(Segment::new(0)),
+                active: Arc::new(HeadSegment::new(0)),
             }),
             consumed: watch::Sender::new(0),
             flushed: watch::Sender::new(0),
@@ -141,13 +141,13 @@ impl Head {
     }
 
     /// Drops everything and starts again behind `watermark`. May wait until an entry is taken.
-    pub(crate) fn reset(&self, watermark: u64) -> Stretch {
+    pub(crate) fn reset(&self, watermark: u64) -> HeadEpoch {
         let mut turn = self.turn.lock();
         turn.0 += 1;
         let mut segments = self.segments.write();
         segments.from = watermark;
         segments.sealed.clear();
-        segments.active = Arc::new(Segment::new(watermark));
+        segments.active = Arc::new(HeadSegment::new(watermark));
         self.charge(&segments);
         // Told under the lock: a reader that finds the new segments must not find the old index.
         self.consumed.send_replace(watermark);
@@ -169,10 +169,10 @@ impl Head {
     /// was reset since `stretch` began. Entries that hold no data only move the index.
     pub(crate) fn consume(
         &self,
-        stretch: Stretch,
+        stretch: HeadEpoch,
         entries: Vec<CommittedEntry>,
-        intake: &Intake,
-        is_full: impl Fn(&Segment) -> bool,
+        intake: &IntakeContext,
+        is_full: impl Fn(&HeadSegment) -> bool,
     ) {
         // Who consumes an earlier stretch ends at its next entry.
         let mut unpack = self.unpack.lock();
@@ -193,9 +193,9 @@ impl Head {
     fn take_entry(
         &self,
         entry: CommittedEntry,
-        intake: &Intake,
-        unpack: &mut Unpack,
-    ) -> Arc<Segment> {
+        intake: &IntakeContext,
+        unpack: &mut BatchDecompressor,
+    ) -> Arc<HeadSegment> {
         let (active, older) = {
             let segments = self.segments.read();
             (segments.active.clone(), segments.sealed.iter().cloned().collect::<Vec<_>>())
@@ -205,14 +205,14 @@ impl Head {
             match LogEntry::decode(data) {
                 Ok(decoded) => {
                     for batch in decoded.batches {
-                        let into = Destination {
+                        let into = BatchDestination {
                             hash_seed: self.hash_seed,
                             active: &active,
                             older: &older,
                             intake,
                         };
                         let taken = take_batch(&into, &batch, unpack);
-                        note(taken, log_id, &intake.metrics);
+                        record_outcome(taken, log_id, &intake.metrics);
                     }
                 }
                 Err(error) => damaged(log_id, &error.to_string(), &intake.metrics),
@@ -229,13 +229,14 @@ impl Head {
         let _turn = self.turn.lock();
         let mut segments = self.segments.write();
         let through = segments.active.last_entry()?;
-        let sealed = std::mem::replace(&mut segments.active, Arc::new(Segment::new(through.index)));
+        let sealed =
+            std::mem::replace(&mut segments.active, Arc::new(HeadSegment::new(through.index)));
         segments.sealed.push_back(sealed);
         Some(through)
     }
 
     /// The oldest sealed segment: the next to be flushed.
-    pub(crate) fn oldest_sealed(&self) -> Option<Arc<Segment>> {
+    pub(crate) fn oldest_sealed(&self) -> Option<Arc<HeadSegment>> {
         self.segments.read().sealed.front().cloned()
     }
 
@@ -250,7 +251,7 @@ impl Head {
         self.segments.read().sealed.len()
     }
 
-    pub(crate) fn active(&self) -> Arc<Segment> {
+    pub(crate) fn active(&self) -> Arc<HeadSegment> {
         self.segments.read().active.clone()
     }
 
@@ -273,13 +274,13 @@ impl Head {
     }
 
     /// What the head holds of a tenant in (watermark, upto].
-    pub(crate) fn slice(&self, tenant: &TenantId, watermark: u64, upto: u64) -> Slice {
+    pub(crate) fn slice(&self, tenant: &TenantId, watermark: u64, upto: u64) -> HeadSlice {
         let segments = self.segments.read();
         if *self.consumed.borrow() < upto {
-            return Slice::Behind;
+            return HeadSlice::Behind;
         }
         if watermark < segments.from {
-            return Slice::FlushedThrough(segments.from);
+            return HeadSlice::FlushedThrough(segments.from);
         }
         let mut tables = Vec::new();
         for segment in segments.sealed.iter().chain([&segments.active]) {
@@ -287,7 +288,7 @@ impl Head {
                 continue;
             }
             if segment.from < watermark {
-                return Slice::Misaligned;
+                return HeadSlice::Misaligned;
             }
             if let Some(table) = segment.tenant(tenant) {
                 let rows = table.rows_through(upto);
@@ -296,11 +297,11 @@ impl Head {
                 }
             }
         }
-        Slice::Tables(tables)
+        HeadSlice::Tables(tables)
     }
 
     /// Settles the account with the budget.
-    fn charge(&self, segments: &Segments) {
+    fn charge(&self, segments: &HeadSegments) {
         let all = segments.sealed.iter().chain([&segments.active]);
         let bytes: usize = all.map(|segment| segment.memory_bytes()).sum();
         let before = self.charged.swap(bytes, Ordering::Relaxed);
@@ -322,13 +323,14 @@ impl Drop for Head {
 /// of damaged batches. It never fails: whatever is wrong with a committed entry, the log after it
 /// has to be read.
 pub fn read_entry(data: &Bytes) -> (u64, u64) {
-    let metrics = crate::metrics::IngesterMetrics::new(&clew_node::Metrics::new()).shard;
+    let metrics = crate::metrics::IngesterMetrics::new(&clew_runtime::MetricsRegistry::new()).shard;
     let head = Head::new(Arc::new(HeadMemory::new(usize::MAX)), 0);
     let recent = Arc::new(RecentFlushes::new(Duration::ZERO));
     let log_id = LogId { term: 1, replica: clew_raft::ReplicaId(1), index: 1 };
     let entry = CommittedEntry { log_id, data: Some(data.clone()) };
     let (now, now_unix) = (Duration::ZERO, UnixNanos(0));
-    let intake = Intake { recent, now, now_unix, resharded_until: None, metrics: metrics.clone() };
+    let intake =
+        IntakeContext { recent, now, now_unix, resharded_until: None, metrics: metrics.clone() };
     head.consume(head.reset(0), vec![entry], &intake, |_| false);
     (metrics.consumed_spans.get(), metrics.damaged_batches.get())
 }
@@ -336,24 +338,24 @@ pub fn read_entry(data: &Bytes) -> (u64, u64) {
 /// What decompresses batches, once it was needed. One context for all: in a cluster batches are
 /// small, and making it costs as much as using it.
 #[derive(Default)]
-struct Unpack(Option<Decompressor<'static>>);
+struct BatchDecompressor(Option<Decompressor<'static>>);
 
-impl std::fmt::Debug for Unpack {
+impl std::fmt::Debug for BatchDecompressor {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_tuple("Unpack").field(&self.0.is_some()).finish()
     }
 }
 
 /// Where a batch goes, and what else its traces may be in.
-struct Destination<'a> {
+struct BatchDestination<'a> {
     hash_seed: u64,
-    active: &'a Segment,
-    older: &'a [Arc<Segment>],
-    intake: &'a Intake,
+    active: &'a HeadSegment,
+    older: &'a [Arc<HeadSegment>],
+    intake: &'a IntakeContext,
 }
 
 /// What became of one batch.
-struct Taken {
+struct BatchOutcome {
     spans: u64,
     split: u64,
     late: u64,
@@ -361,10 +363,10 @@ struct Taken {
 }
 
 fn take_batch(
-    into: &Destination<'_>,
+    into: &BatchDestination<'_>,
     batch: &Batch,
-    unpack: &mut Unpack,
-) -> Result<Taken, IngesterError> {
+    unpack: &mut BatchDecompressor,
+) -> Result<BatchOutcome, IngesterError> {
     let decode = |reason: String| IngesterError::Decode { what: "a batch of the log", reason };
     let tenant = TenantId::parse(&batch.tenant).map_err(|error| decode(error.to_string()))?;
     if batch.raw_bytes > BATCH_BYTES_MAX {
@@ -380,11 +382,11 @@ fn take_batch(
     let table = into.active.tenant_or_new(&tenant, into.hash_seed);
     let mut spans = table.table.write();
     let pushed = spans.push(&Bytes::from(raw))?;
-    let Intake { recent, now_unix, resharded_until, .. } = into.intake;
+    let IntakeContext { recent, now_unix, resharded_until, .. } = into.intake;
     let mut split = 0;
     for trace in pushed.new_traces {
         let Some(id) = spans.trace_id(trace) else { continue };
-        if batch.fallback || lies_elsewhere(&tenant, &id, into.older, recent) {
+        if batch.fallback || may_be_split(&tenant, &id, into.older, recent) {
             spans.mark_split(trace);
             split += 1;
         }
@@ -395,7 +397,7 @@ fn take_batch(
         let late = late_traces(&spans, pushed.rows.clone(), &detector);
         late.map(|id| u64::from(table.add_late_trace(id))).sum()
     });
-    Ok(Taken {
+    Ok(BatchOutcome {
         spans: u64::from(pushed.rows.end - pushed.rows.start),
         split,
         late,
@@ -412,7 +414,7 @@ fn late_traces(
     let is_late = |row: &u32| {
         spans
             .row_start_end(*row)
-            .is_some_and(|(start, end)| detector.is_late(Period { start, end }))
+            .is_some_and(|(start, end)| detector.is_late(TimeInterval { start, end }))
     };
     let traces = rows.filter(is_late).filter_map(|row| spans.trace_of_row(row));
     traces.filter(|trace| !spans.is_split(*trace)).filter_map(|trace| spans.trace_id(trace))
@@ -422,16 +424,20 @@ fn late_traces(
 ///
 /// Sealed segments are looked at first: a flush adds its filter before its segment is dropped, so a
 /// trace that moves from one to the other in between is seen in at least one of them.
-fn lies_elsewhere(
+fn may_be_split(
     tenant: &TenantId,
     id: &TraceId,
-    older: &[Arc<Segment>],
+    older: &[Arc<HeadSegment>],
     recent: &RecentFlushes,
 ) -> bool {
     older.iter().any(|segment| segment.holds(tenant, id)) || recent.may_hold(tenant, id)
 }
 
-fn note(taken: Result<Taken, IngesterError>, log_id: LogId, metrics: &ShardMetrics) {
+fn record_outcome(
+    taken: Result<BatchOutcome, IngesterError>,
+    log_id: LogId,
+    metrics: &ShardMetrics,
+) {
     match taken {
         Ok(taken) => {
             metrics.consumed_spans.inc_by(taken.spans);

@@ -15,22 +15,25 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use clew_catalog::{
-    ClaimLog, ClaimOutcome, Incarnation, ReplicaId, ShardLead, ShardPlace, SharedTopology, Topology,
+    ClaimLog, ClaimOutcome, Incarnation, ReplicaId, ShardLeadership, ShardPlacement,
+    SharedTopology, Topology,
 };
 use clew_metastore_client::MetastoreClient;
-use clew_node::{Backoff, Deps, Stop};
 use clew_proto::metastore::v1::ReplicaReport;
-use clew_raft::{Ending, GroupId, GroupOptions, GroupSpec, Host, Members, NodeAddr, ShardGroup};
+use clew_raft::{
+    GroupId, GroupMembers, GroupOptions, GroupSpec, NodeAddr, RaftHost, ReplicaExit, ShardGroup,
+};
 use clew_ring::ShardId;
+use clew_runtime::{Backoff, Deps, StopToken};
 use clew_storage::Bucket;
 use parking_lot::RwLock;
 use tokio::sync::{Notify, oneshot, watch};
 
-use crate::boot::Membership;
+use crate::boot::NodeRegistration;
 use crate::head::HeadMemory;
 use crate::metrics::IngesterMetrics;
 use crate::shard::{Shard, ShardParts};
-use crate::{Config, IngesterError};
+use crate::{IngesterConfig, IngesterError};
 
 /// The largest log entry. Entries are limited to `entry_bytes_max`, but a batch with a single
 /// larger span is written as a whole, and the distributor accepts spans of up to 16 MiB.
@@ -50,9 +53,9 @@ const REST_SUPERSEDED: Duration = Duration::from_secs(1);
 
 /// The shards that have a replica here. Cheap to clone.
 #[derive(Clone, Default)]
-pub(crate) struct Hosted(Arc<RwLock<BTreeMap<ShardId, Arc<Shard>>>>);
+pub(crate) struct HostedShards(Arc<RwLock<BTreeMap<ShardId, Arc<Shard>>>>);
 
-impl Hosted {
+impl HostedShards {
     pub(crate) fn get(&self, shard: ShardId) -> Option<Arc<Shard>> {
         self.0.read().get(&shard).cloned()
     }
@@ -85,43 +88,43 @@ impl Hosted {
 }
 
 /// What all shards of an ingester are made with.
-pub(crate) struct Hosting {
+pub(crate) struct ShardHost {
     pub(crate) replica: ReplicaId,
-    pub(crate) member: Membership,
-    pub(crate) host: Host,
-    pub(crate) config: Arc<Config>,
+    pub(crate) member: NodeRegistration,
+    pub(crate) host: RaftHost,
+    pub(crate) config: Arc<IngesterConfig>,
     pub(crate) deps: Deps,
     pub(crate) bucket: Bucket,
     pub(crate) metastore: MetastoreClient,
     pub(crate) budget: Arc<HeadMemory>,
     pub(crate) metrics: IngesterMetrics,
     pub(crate) topology: watch::Receiver<SharedTopology>,
-    pub(crate) hosted: Hosted,
+    pub(crate) hosted: HostedShards,
     /// The revision that was followed last; the replicas of it are open.
     pub(crate) followed: watch::Sender<Option<u64>>,
     /// What runs, by shard.
-    pub(crate) running: BTreeMap<ShardId, Running>,
+    pub(crate) running: BTreeMap<ShardId, RunningShard>,
     /// Told when a replica that stopped by itself may be opened again.
     pub(crate) reopen: Arc<Notify>,
 }
 
 /// A shard at work.
-pub(crate) struct Running {
+pub(crate) struct RunningShard {
     incarnation: Incarnation,
     shard: Arc<Shard>,
     /// Ends following and leading.
-    stop: Stop,
+    stop: StopToken,
     /// Done when the last append is answered.
     appended: oneshot::Receiver<()>,
     /// Set a while after the replica stopped by itself.
     rested: Arc<AtomicBool>,
 }
 
-impl Running {
+impl RunningShard {
     /// Whether its replica has stopped by itself, because the task of openraft ended. The disk is
     /// in the same state as after a crash, so the replica can be opened again.
     fn has_ended(&self) -> bool {
-        self.shard.group.ending().is_some()
+        self.shard.group.exit_reason().is_some()
     }
 
     /// Whether that was long enough ago.
@@ -130,9 +133,9 @@ impl Running {
     }
 }
 
-impl Hosting {
+impl ShardHost {
     /// Follows the topology until `stop`, then stops everything in order.
-    pub(crate) async fn run(mut self, stop: Stop) {
+    pub(crate) async fn run(mut self, stop: StopToken) {
         let mut topology = self.topology.clone();
         let mut failures = 0u32;
         loop {
@@ -146,7 +149,7 @@ impl Hosting {
                     () = self.reopen.notified() => None,
                 }
             };
-            match stop.or(changed).await {
+            match stop.run_until_stopped(changed).await {
                 Some(None | Some(Ok(()))) => {}
                 Some(Some(Err(_))) => {
                     stop.stopped().await;
@@ -173,17 +176,17 @@ impl Hosting {
             // Every replica has stopped, and the process is about to.
             return false;
         }
-        let mut is_done = self.stay_known(topology).await;
+        let mut is_done = self.reregister(topology).await;
         let Some(on_disk) = self.logs_on_disk() else { return false };
         is_done &= self.claim(topology, &on_disk).await;
         self.close_ended(topology).await;
         let unread = self.open_strays(topology, &on_disk).await;
         is_done &= unread.is_empty();
-        let belongs = |place: &&ShardPlace| match place.awaits {
+        let belongs = |place: &&ShardPlacement| match place.awaits {
             true => on_disk.contains(&(place.shard, place.incarnation)),
-            false => place.has(self.replica),
+            false => place.involves_replica(self.replica),
         };
-        let mut wanted: BTreeMap<ShardId, ShardPlace> =
+        let mut wanted: BTreeMap<ShardId, ShardPlacement> =
             topology.shards.values().filter(belongs).map(|p| (p.shard, p.clone())).collect();
         for (shard, running) in &self.running {
             let Some(place) = topology.shards.get(shard) else { continue };
@@ -230,9 +233,9 @@ impl Hosting {
     /// Closes replicas that stopped by themselves, to open them again, or to ask their logs whether
     /// they belong here.
     async fn close_ended(&mut self, topology: &Topology) {
-        let is_due = |(shard, running): &(&ShardId, &Running)| {
+        let is_due = |(shard, running): &(&ShardId, &RunningShard)| {
             let place = topology.shards.get(shard);
-            let is_here = place.is_none_or(|place| place.has(self.replica));
+            let is_here = place.is_none_or(|place| place.involves_replica(self.replica));
             running.has_ended() && (running.has_rested() || !is_here)
         };
         let due: Vec<ShardId> = self.running.iter().filter(is_due).map(|(id, _)| *id).collect();
@@ -251,8 +254,9 @@ impl Hosting {
         let mut unread = BTreeSet::new();
         for (shard, incarnation) in on_disk {
             let Some(place) = topology.shards.get(shard) else { continue };
-            let is_stray =
-                place.incarnation == *incarnation && !place.awaits && !place.has(self.replica);
+            let is_stray = place.incarnation == *incarnation
+                && !place.awaits
+                && !place.involves_replica(self.replica);
             if !is_stray || self.running.contains_key(shard) {
                 continue;
             }
@@ -267,14 +271,18 @@ impl Hosting {
 
     /// Whether the log makes this replica a member later than the last report to the catalog. The
     /// leader may follow a later topology, which wants the replica again, and rely on what it has.
-    fn is_back(&self, place: &ShardPlace, running: &Running) -> bool {
+    fn is_back(&self, place: &ShardPlacement, running: &RunningShard) -> bool {
         place.incarnation == running.incarnation
             && place.lead.as_ref().is_some_and(|told| {
                 decided_later(&running.shard.group.members(), self.replica, told)
             })
     }
 
-    async fn open(&mut self, topology: &Topology, place: &ShardPlace) -> Result<(), IngesterError> {
+    async fn open(
+        &mut self,
+        topology: &Topology,
+        place: &ShardPlacement,
+    ) -> Result<(), IngesterError> {
         let is_new = place.lead.is_none() && !place.awaits;
         let begins = is_new && place.first.contains(&self.replica);
         let voters = place.first.iter().map(|replica| (raft_replica(*replica), addr(*replica)));
@@ -307,7 +315,7 @@ impl Hosting {
             metrics: self.metrics.clone(),
             topology: self.topology.clone(),
         });
-        let stop = Stop::new();
+        let stop = StopToken::new();
         let (done, appended) = oneshot::channel();
         let appends = shard.clone();
         self.deps.tasks.spawn(async move {
@@ -319,7 +327,7 @@ impl Hosting {
         self.deps.tasks.spawn(self.run_duties(shard.clone(), stop.clone(), rested.clone()));
         self.hosted.0.write().insert(place.shard, shard.clone());
         let incarnation = place.incarnation;
-        let running = Running { incarnation, shard, stop, appended, rested };
+        let running = RunningShard { incarnation, shard, stop, appended, rested };
         self.running.insert(place.shard, running);
         Ok(())
     }
@@ -329,7 +337,7 @@ impl Hosting {
     fn run_duties(
         &self,
         shard: Arc<Shard>,
-        stop: Stop,
+        stop: StopToken,
         rested: Arc<AtomicBool>,
     ) -> impl Future<Output = ()> + use<> {
         let duties = shard.clone().run_duties(self.topology.clone(), stop.clone());
@@ -338,15 +346,15 @@ impl Hosting {
         let stopped = self.metrics.replicas_stopped.clone();
         async move {
             duties.await;
-            let ending = shard.group.ending();
-            let is_superseded = ending == Some(Ending::Superseded);
-            let is_closed = stop.is_stopped() || ending == Some(Ending::Closed);
+            let ending = shard.group.exit_reason();
+            let is_superseded = ending == Some(ReplicaExit::Superseded);
+            let is_closed = stop.is_stopped() || ending == Some(ReplicaExit::Closed);
             if !is_closed && disk_failed.borrow().is_none() {
                 let cause = if is_superseded { "superseded" } else { "error" };
                 stopped.with_label_values(&[cause]).inc();
             }
             let rest = if is_superseded { REST_SUPERSEDED } else { REST };
-            if stop.or(clock.sleep(rest)).await.is_some() {
+            if stop.run_until_stopped(clock.sleep(rest)).await.is_some() {
                 rested.store(true, Ordering::Relaxed);
                 reopen.notify_one();
             }
@@ -354,7 +362,7 @@ impl Hosting {
     }
 
     /// Stops a shard. Waiting batches are still appended, and reads are served until then.
-    async fn close(&mut self, shard: ShardId) -> Option<Running> {
+    async fn close(&mut self, shard: ShardId) -> Option<RunningShard> {
         let mut running = self.running.remove(&shard)?;
         running.shard.close();
         // An error means the sender is gone, which is what is waited for.
@@ -367,7 +375,7 @@ impl Hosting {
     }
 
     /// Reports the node and its disk to a restored catalog that does not know them yet.
-    async fn stay_known(&mut self, topology: &Topology) -> bool {
+    async fn reregister(&mut self, topology: &Topology) -> bool {
         let disk = self.member.disk;
         let is_known = topology.replicas.iter().any(|info| info.disk == disk);
         if is_known || topology.revision < self.member.since {
@@ -440,7 +448,7 @@ impl Hosting {
     async fn remove_foreign(
         &self,
         topology: &Topology,
-        wanted: &BTreeMap<ShardId, ShardPlace>,
+        wanted: &BTreeMap<ShardId, ShardPlacement>,
         on_disk: &BTreeSet<(ShardId, Incarnation)>,
         unread: &BTreeSet<ShardId>,
     ) -> bool {
@@ -469,7 +477,7 @@ impl Hosting {
 
 /// Whether `members` include the replica and were decided after the last report. A leader of a
 /// later term has every committed change, so a change that it does not report was not committed.
-fn decided_later(members: &Members, replica: ReplicaId, told: &ShardLead) -> bool {
+fn decided_later(members: &GroupMembers, replica: ReplicaId, told: &ShardLeadership) -> bool {
     let replica = raft_replica(replica);
     let is_member =
         members.voters.contains_key(&replica) || members.learners.contains_key(&replica);
@@ -493,21 +501,21 @@ mod tests {
 
     #[test]
     fn a_replica_that_was_taken_back_is_kept() {
-        let told = ShardLead {
+        let told = ShardLeadership {
             term: 6,
             leader: ReplicaId(2),
             members_index: 41,
             voters: [2, 3, 5].map(ReplicaId).to_vec(),
             learners: vec![],
         };
-        let members = |term, index, voters: [u64; 3]| Members {
+        let members = |term, index, voters: [u64; 3]| GroupMembers {
             index,
             term,
             voters: voters
                 .iter()
                 .map(|at| (raft_replica(ReplicaId(*at)), addr(ReplicaId(*at))))
                 .collect(),
-            ..Members::default()
+            ..GroupMembers::default()
         };
         let mine = ReplicaId(1);
         assert!(decided_later(&members(6, 42, [1, 2, 3]), mine, &told));

@@ -11,11 +11,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_catalog::{Generation, ObjectKey, ObjectMeta, TenantBlock};
-use clew_model::{Period, TenantId, TraceId, UnixNanos, planted};
+use clew_model::{TenantId, TimeInterval, TraceId, UnixNanos, inject_bug};
 use futures::stream::{self, StreamExt as _};
 
 use crate::IngesterError;
-use crate::head::{Segment, TenantTable};
+use crate::head::{HeadSegment, TenantTable};
 use crate::shard::Shard;
 use crate::split::{RecentFlushes, covering, unlisted_until};
 
@@ -36,7 +36,7 @@ pub(crate) struct LateSpanDetector {
     /// block would make every new span late.
     current: RangeInclusive<u64>,
     /// Covers the spans that the recent filters do not know, and the horizon around them.
-    older: Period,
+    older: TimeInterval,
 }
 
 impl LateSpanDetector {
@@ -48,17 +48,15 @@ impl LateSpanDetector {
         now: UnixNanos,
         resharded_until: Option<UnixNanos>,
     ) -> Option<LateSpanDetector> {
-        if planted("bug::late_is_new") {
-            return None;
-        }
-        let resharded = resharded_until.map(|until| Period { start: 0, end: until.0 });
+        inject_bug!("bug::late_is_new", return None);
+        let resharded = resharded_until.map(|until| TimeInterval { start: 0, end: until.0 });
         let older = recent.older_spans(tenant).into_iter().chain(resharded).reduce(covering)?;
-        let current = widen(Period { start: now.0, end: now.0 }, recent.tolerance());
+        let current = widen(TimeInterval { start: now.0, end: now.0 }, recent.tolerance());
         let older = widen(older, recent.horizon());
         Some(LateSpanDetector { current: current.start..=current.end, older })
     }
 
-    pub(crate) fn is_late(&self, span: Period) -> bool {
+    pub(crate) fn is_late(&self, span: TimeInterval) -> bool {
         !self.current.contains(&span.start) && overlaps(span, self.older)
     }
 }
@@ -68,12 +66,12 @@ impl LateSpanDetector {
 struct LateTrace {
     id: TraceId,
     /// Covers its spans in the segment, and the horizon around them.
-    reach: Period,
+    reach: TimeInterval,
 }
 
 impl LateTrace {
     fn may_be_in(&self, block: &TenantBlock) -> bool {
-        let spans = Period { start: block.min_time.0, end: block.max_time.0 };
+        let spans = TimeInterval { start: block.min_time.0, end: block.max_time.0 };
         overlaps(self.reach, spans) && block.may_hold(&self.id)
     }
 }
@@ -119,7 +117,7 @@ impl Shard {
     }
 
     /// Marks the late traces of a sealed segment that may have spans in older blocks.
-    pub(crate) async fn mark_late_traces(&self, segment: &Segment) {
+    pub(crate) async fn mark_late_traces(&self, segment: &HeadSegment) {
         let mut tables = segment.tables();
         tables.retain(|(_, table)| table.has_late_traces());
         if tables.is_empty() {
@@ -144,7 +142,7 @@ impl Shard {
         // The head has checked these already.
         objects.retain(|object| !self.recent.contains(object.key));
         for (tenant, table) in tables {
-            let (blocks, horizon) = (blocks_of(&objects, tenant), self.recent.horizon());
+            let (blocks, horizon) = (tenant_blocks(&objects, tenant), self.recent.horizon());
             let of_table = table.clone();
             let plan = move || CheckPlan::new(unmarked(&of_table, horizon), blocks, unknown_until);
             let plan = self.deps.tasks.compute(plan).await?;
@@ -200,25 +198,25 @@ fn unmarked(table: &TenantTable, horizon: Duration) -> Vec<LateTrace> {
         let extent = spans.trace_extent(trace, spans.row_count())?;
         Some(LateTrace {
             id,
-            reach: widen(Period { start: extent.start, end: extent.end }, horizon),
+            reach: widen(TimeInterval { start: extent.start, end: extent.end }, horizon),
         })
     };
     ids.into_iter().filter_map(late_trace).collect()
 }
 
 /// The blocks with spans of the tenant.
-fn blocks_of(objects: &[ObjectMeta], tenant: &TenantId) -> Vec<(ObjectKey, TenantBlock)> {
+fn tenant_blocks(objects: &[ObjectMeta], tenant: &TenantId) -> Vec<(ObjectKey, TenantBlock)> {
     let blocks = objects.iter().filter_map(|object| Some((object.key, object.block(tenant)?)));
     blocks.filter(|(_, block)| block.spans > 0).map(|(key, block)| (key, block.clone())).collect()
 }
 
-fn overlaps(one: Period, other: Period) -> bool {
+fn overlaps(one: TimeInterval, other: TimeInterval) -> bool {
     one.start <= other.end && other.start <= one.end
 }
 
-fn widen(period: Period, by: Duration) -> Period {
+fn widen(period: TimeInterval, by: Duration) -> TimeInterval {
     let by = nanos(by);
-    Period { start: period.start.saturating_sub(by), end: period.end.saturating_add(by) }
+    TimeInterval { start: period.start.saturating_sub(by), end: period.end.saturating_add(by) }
 }
 
 fn nanos(duration: Duration) -> u64 {
@@ -236,7 +234,7 @@ mod tests {
     const HOUR: Duration = Duration::from_secs(3600);
 
     /// Whether a span is late at minute 1,000, when the only older block has spans of `older`.
-    fn is_late(older: Period, resharded_until: Option<u64>, span: Period) -> bool {
+    fn is_late(older: TimeInterval, resharded_until: Option<u64>, span: TimeInterval) -> bool {
         let recent = RecentFlushes::new(HOUR);
         let mut object = ObjectMeta::clone(&flush(0, 1, 0, &[]).object);
         object.tenants[0].min_time = UnixNanos(older.start);
@@ -274,7 +272,7 @@ mod tests {
             reach: minutes(*start, *end),
         };
         let block = |minute| {
-            let Period { start, end } = minutes(minute, minute);
+            let TimeInterval { start, end } = minutes(minute, minute);
             let (min_time, max_time) = (UnixNanos(start), UnixNanos(end));
             let block = flush(0, 1, 0, &[]).object.tenants[0].clone();
             let key = ObjectKey::flush(ShardId(0), Incarnation(1), minute, 0);

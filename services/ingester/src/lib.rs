@@ -16,26 +16,26 @@
 //! - The log is purged only up to a watermark the catalog has confirmed.
 //! - Segments of the head cover the log without gap or overlap and are dropped oldest first.
 
-mod agree;
 mod append;
 mod boot;
+mod build_failure;
 mod config;
 mod error;
 mod flush;
 mod head;
 mod hosting;
 mod late;
-mod lead;
+mod leader;
 mod metrics;
 mod read;
+mod reconcile;
 mod sections;
 mod service;
 mod shard;
 mod split;
-mod unbuilt;
 
-pub use boot::{DISK_ID_FILE, Handle, Ingester, Parts};
-pub use config::{Config, FlushConfig};
+pub use boot::{DISK_ID_FILE, Ingester, IngesterDeps, IngesterHandle};
+pub use config::{FlushConfig, IngesterConfig};
 pub use error::IngesterError;
 pub use head::read_entry;
 pub use service::ShardServer;

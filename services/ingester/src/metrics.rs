@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use clew_model::TenantId;
-use clew_node::Metrics;
+use clew_runtime::MetricsRegistry;
 use parking_lot::Mutex;
 use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 
@@ -38,12 +38,12 @@ pub(crate) struct ShardMetrics {
     pub(crate) flushed_spans: IntCounter,
     pub(crate) flushed_bytes: IntCounter,
     pub(crate) section_bytes: IntCounterVec,
-    pub(crate) overflow: ByTenant,
+    pub(crate) overflow: TenantCounter,
     pub(crate) registering_stopped: IntGauge,
 }
 
 impl IngesterMetrics {
-    pub(crate) fn new(metrics: &Metrics) -> IngesterMetrics {
+    pub(crate) fn new(metrics: &MetricsRegistry) -> IngesterMetrics {
         IngesterMetrics {
             requests: metrics.counters(
                 "clew_ingester_requests_total",
@@ -95,14 +95,14 @@ const TENANTS_MAX: usize = 1_000;
 
 /// A counter with a label for each tenant, as far as there is room.
 #[derive(Debug, Clone)]
-pub(crate) struct ByTenant {
+pub(crate) struct TenantCounter {
     counters: IntCounterVec,
     known: Arc<Mutex<BTreeSet<TenantId>>>,
 }
 
-impl ByTenant {
-    fn new(counters: IntCounterVec) -> ByTenant {
-        ByTenant { counters, known: Arc::default() }
+impl TenantCounter {
+    fn new(counters: IntCounterVec) -> TenantCounter {
+        TenantCounter { counters, known: Arc::default() }
     }
 
     pub(crate) fn add(&self, tenant: &TenantId, count: u64) {
@@ -118,7 +118,7 @@ impl ByTenant {
 
 /// Creates the series of these label values. If a series exists before the first failure, its rate
 /// is right when the failure comes.
-fn zero(counters: IntCounterVec, values: &[&str]) -> IntCounterVec {
+fn init_series(counters: IntCounterVec, values: &[&str]) -> IntCounterVec {
     for value in values {
         counters.with_label_values(&[value]).inc_by(0);
     }
@@ -126,7 +126,7 @@ fn zero(counters: IntCounterVec, values: &[&str]) -> IntCounterVec {
 }
 
 impl ShardMetrics {
-    fn new(metrics: &Metrics) -> ShardMetrics {
+    fn new(metrics: &MetricsRegistry) -> ShardMetrics {
         ShardMetrics {
             append_seconds: metrics.seconds(
                 "clew_ingester_append_duration_seconds",
@@ -156,7 +156,7 @@ impl ShardMetrics {
                 "clew_ingester_flushes_total",
                 "Objects that were flushed and added to the catalog.",
             ),
-            flush_failures: zero(
+            flush_failures: init_series(
                 metrics.counters(
                     "clew_ingester_flush_failures_total",
                     "Failed steps of flushes, by step. They are retried.",
@@ -182,7 +182,7 @@ impl ShardMetrics {
                 "Bytes written to the bucket by flushes, by section of the blocks.",
                 &["section"],
             ),
-            overflow: ByTenant::new(metrics.counters(
+            overflow: TenantCounter::new(metrics.counters(
                 "clew_ingester_overflow_total",
                 "Spans, calls and requests that metrics from spans add up in series with \
                  metric_overflow=\"true\", because a minute had too many series.",

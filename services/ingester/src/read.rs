@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clew_catalog::Incarnation;
-use clew_model::{TenantId, planted};
+use clew_model::{TenantId, inject_bug};
 use clew_proto::query::v1::Cut;
 use clew_proto::shard::v1::{Behind, TooOld};
 use clew_query::{SpanSource, TableSource};
 
 use crate::IngesterError;
-use crate::head::{Slice, TenantTable};
+use crate::head::{HeadSlice, TenantTable};
 use crate::shard::Shard;
 
 /// What a leaf call finds where it looks.
-pub(crate) enum Place {
+pub(crate) enum HeadSources {
     /// The tenant's tables, each with the number of rows that count.
     Tables(Vec<(Arc<TenantTable>, u32)>),
     /// The entries have been flushed: these objects hold them.
@@ -28,29 +28,31 @@ impl Shard {
     pub(crate) async fn cut(&self, incarnation: u64) -> Result<u64, IngesterError> {
         self.check_incarnation(incarnation)?;
         self.ready().await?;
-        if planted("bug::read_without_index") {
-            return Ok(*self.head.consumed().borrow());
-        }
+        inject_bug!("bug::read_without_index", return Ok(*self.head.consumed().borrow()));
         let upto = self.group.read_index().await?;
         self.consumed(upto).await?;
         Ok(upto)
     }
 
     /// The tenant's part of the head in (W, U].
-    pub(crate) async fn place(&self, tenant: &TenantId, cut: &Cut) -> Result<Place, IngesterError> {
+    pub(crate) async fn head_sources(
+        &self,
+        tenant: &TenantId,
+        cut: &Cut,
+    ) -> Result<HeadSources, IngesterError> {
         self.check_incarnation(cut.incarnation)?;
         self.ready().await?;
-        if cut.stretch != 0 && cut.stretch != self.stretch() {
-            return Ok(Place::TooOld(TooOld { watermark: cut.watermark }));
+        if cut.stretch != 0 && cut.stretch != self.head_epoch() {
+            return Ok(HeadSources::TooOld(TooOld { watermark: cut.watermark }));
         }
         // Also right at a later leader: it first catches up to the same index.
         self.consumed(cut.upto).await?;
         match self.head.slice(tenant, cut.watermark, cut.upto) {
             // It was rebuilt in between.
-            Slice::Behind => Err(IngesterError::TimedOut("the head to catch up")),
-            Slice::Tables(tables) => Ok(Place::Tables(tables)),
-            Slice::FlushedThrough(through) => Ok(self.behind(cut.watermark, through)),
-            Slice::Misaligned => {
+            HeadSlice::Behind => Err(IngesterError::TimedOut("the head to catch up")),
+            HeadSlice::Tables(tables) => Ok(HeadSources::Tables(tables)),
+            HeadSlice::FlushedThrough(through) => Ok(self.behind(cut.watermark, through)),
+            HeadSlice::Misaligned => {
                 self.rebuild();
                 Err(IngesterError::TimedOut("the head to be rebuilt"))
             }
@@ -68,13 +70,13 @@ impl Shard {
         tables.iter().map(source).collect()
     }
 
-    fn behind(&self, watermark: u64, through: u64) -> Place {
+    fn behind(&self, watermark: u64, through: u64) -> HeadSources {
         match self.recent.covering(self.incarnation, watermark, through) {
-            Some(objects) => Place::Behind(Behind {
+            Some(objects) => HeadSources::Behind(Behind {
                 watermark: through,
                 objects: objects.iter().map(|object| Bytes::from(object.encode())).collect(),
             }),
-            None => Place::TooOld(TooOld { watermark: through }),
+            None => HeadSources::TooOld(TooOld { watermark: through }),
         }
     }
 

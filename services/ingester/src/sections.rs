@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use clew_block::{Footer, SectionKind};
+use clew_block::{BlockFooter, SectionKind};
 
 /// The footer itself, and sections of a later format.
 const REST: &str = "rest";
@@ -13,7 +13,7 @@ pub(crate) struct SectionBytes(BTreeMap<&'static str, u64>);
 
 impl SectionBytes {
     /// Adds the sections of a block.
-    pub(crate) fn add(&mut self, footer: &Footer) {
+    pub(crate) fn add(&mut self, footer: &BlockFooter) {
         let mut rest = footer.block_length();
         for kind in SectionKind::ALL {
             // A block without a section spends nothing on it.
@@ -33,7 +33,7 @@ impl SectionBytes {
 
 #[cfg(test)]
 mod tests {
-    use clew_block::{BlockMeta, BlockOptions, BlockWriter, Heritage, Origin};
+    use clew_block::{BlockMeta, BlockOptions, BlockOrigin, BlockWriter, CompactionMeta};
     use clew_model::TenantId;
 
     use super::*;
@@ -43,13 +43,13 @@ mod tests {
         let tenant = TenantId::parse("shop").unwrap();
         let meta = BlockMeta {
             tenant,
-            origin: Origin::default(),
+            origin: BlockOrigin::default(),
             lineage: Vec::new(),
-            heritage: Heritage::default(),
+            compaction_meta: CompactionMeta::default(),
         };
         let writer = BlockWriter::new(&BlockOptions::default(), meta, 1).unwrap();
         let block = writer.finish().unwrap();
-        let footer = Footer::parse(&block).unwrap();
+        let footer = BlockFooter::parse(&block).unwrap();
         let mut sections = SectionBytes::default();
         sections.add(&footer);
         sections.add(&footer);

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_model::TenantId;
-use clew_node::{Clock, Deps, Problem, ReadBudget};
 use clew_proto::query::v1::leaf_request::{self, Question};
 use clew_proto::query::v1::leaf_response::{Answer, Moved};
 use clew_proto::query::v1::{Cut, LeafRequest, LeafResponse};
@@ -18,38 +17,39 @@ use clew_proto::shard::v1::{
     flush_response, shard_fetch_response, shard_search_response, shard_tag_names_response,
     shard_tag_values_response,
 };
-use clew_query::{Engine, Outcome, encode_ids};
+use clew_query::{LeafOutcome, QueryEngine, encode_ids};
 use clew_ring::ShardId;
+use clew_runtime::{Clock, Deps, MemoryBudget, ServiceError};
 use futures::future::join_all;
 use tonic::{Request, Response, Status};
 
 use crate::IngesterError;
-use crate::hosting::Hosted;
+use crate::hosting::HostedShards;
 use crate::metrics::IngesterMetrics;
-use crate::read::Place;
+use crate::read::HeadSources;
 use crate::shard::Shard;
 
 /// The gRPC face of an ingester.
 #[derive(Clone)]
-pub struct ShardServer(Arc<Inner>);
+pub struct ShardServer(Arc<ShardServerInner>);
 
-struct Inner {
-    shards: Hosted,
+struct ShardServerInner {
+    shards: HostedShards,
     clock: Clock,
-    engine: Engine,
-    reads: ReadBudget,
+    engine: QueryEngine,
+    reads: MemoryBudget,
     metrics: IngesterMetrics,
 }
 
 impl ShardServer {
     pub(crate) fn new(
-        shards: Hosted,
+        shards: HostedShards,
         deps: &Deps,
-        engine: Engine,
+        engine: QueryEngine,
         metrics: IngesterMetrics,
     ) -> ShardServer {
         let (clock, reads) = (deps.clock.clone(), deps.reads.clone());
-        ShardServer(Arc::new(Inner { shards, clock, engine, reads, metrics }))
+        ShardServer(Arc::new(ShardServerInner { shards, clock, engine, reads, metrics }))
     }
 
     /// Runs a part of a query of `tenant` within the budget for reads.
@@ -58,11 +58,11 @@ impl ShardServer {
         tenant: &str,
         part: impl Future<Output = Result<T, IngesterError>>,
     ) -> Result<T, IngesterError> {
-        self.0.reads.leaf(tenant, part).await
+        self.0.reads.run_leaf(tenant, part).await
     }
 
     pub(crate) fn server(&self) -> ShardServiceServer<ShardServer> {
-        let limit = clew_node::rpc::MESSAGE_BYTES_MAX;
+        let limit = clew_net::rpc::MESSAGE_BYTES_MAX;
         ShardServiceServer::new(self.clone())
             .max_decoding_message_size(limit)
             .max_encoding_message_size(limit)
@@ -78,7 +78,7 @@ impl ShardServer {
         F: Future<Output = Result<T, IngesterError>>,
     {
         let result = self.measured(method, work).await;
-        result.map(Response::new).map_err(|error| Status::from(Problem::from(error)))
+        result.map(Response::new).map_err(|error| Status::from(ServiceError::from(error)))
     }
 
     async fn measured<T, F>(&self, method: &'static str, work: F) -> Result<T, IngesterError>
@@ -98,24 +98,26 @@ impl ShardServer {
     }
 
     /// Answers a question about the head of a shard.
-    async fn answer(
+    async fn execute(
         &self,
         tenant: &str,
         cut: Option<Cut>,
         question: Option<Question>,
     ) -> Result<Answer, Status> {
-        let method = question.as_ref().map_or("ask", name_of);
+        let method = question.as_ref().map_or("ask", query_label);
         let answered = self.observed(method, async {
             let question = question.ok_or_else(|| missing("question"))?;
             let cut = cut.ok_or_else(|| missing("cut"))?;
             let shard = self.shard(cut.shard)?;
-            Ok(match shard.place(&tenant_of(tenant)?, &cut).await? {
-                Place::Tables(tables) => {
+            Ok(match shard.head_sources(&parse_tenant(tenant)?, &cut).await? {
+                HeadSources::Tables(tables) => {
                     let sources = shard.sources(&tables);
-                    let part = async { whole(self.0.engine.answer(&sources, question).await?) };
+                    let part = async {
+                        require_complete(self.0.engine.execute(&sources, question).await?)
+                    };
                     self.read(tenant, part).await?
                 }
-                Place::Behind(_) | Place::TooOld(_) => Answer::Moved(Moved {}),
+                HeadSources::Behind(_) | HeadSources::TooOld(_) => Answer::Moved(Moved {}),
             })
         });
         Ok(answered.await?.into_inner())
@@ -126,7 +128,7 @@ impl ShardServer {
         let ShardBatch { shard, batch } = batch;
         let appended = self.measured("append", async {
             let batch = batch.ok_or_else(|| missing("batch"))?;
-            tenant_of(&batch.tenant)?;
+            parse_tenant(&batch.tenant)?;
             let shard = self.shard(shard)?;
             let appended = self.0.clock.timeout(patience, shard.append(batch)).await;
             appended.unwrap_or(Err(IngesterError::TimedOut("the log of the shard")))
@@ -134,20 +136,20 @@ impl ShardServer {
         AppendOutcome {
             outcome: Some(match appended.await {
                 Ok(index) => append_outcome::Outcome::Index(index),
-                Err(error) => append_outcome::Outcome::Failure(failure_of(error)),
+                Err(error) => append_outcome::Outcome::Failure(to_append_failure(error)),
             }),
         }
     }
 }
 
-fn failure_of(error: IngesterError) -> AppendFailure {
-    let Problem { kind, reason, message, retry_after } = Problem::from(error);
+fn to_append_failure(error: IngesterError) -> AppendFailure {
+    let ServiceError { kind, reason, message, retry_after } = ServiceError::from(error);
     let millis = retry_after.map_or(0, |delay| delay.as_millis());
     let retry_after_millis = u64::try_from(millis).unwrap_or(u64::MAX);
     AppendFailure { kind: kind.as_str().to_owned(), reason, message, retry_after_millis }
 }
 
-fn tenant_of(tenant: &str) -> Result<TenantId, IngesterError> {
+fn parse_tenant(tenant: &str) -> Result<TenantId, IngesterError> {
     TenantId::parse(tenant)
         .map_err(|error| IngesterError::Decode { what: "the tenant", reason: error.to_string() })
 }
@@ -157,7 +159,7 @@ fn missing(field: &'static str) -> IngesterError {
 }
 
 /// A head is in memory, so if a part of it cannot be read, the whole request fails.
-fn whole<T>(outcome: Outcome<T>) -> Result<T, IngesterError> {
+fn require_complete<T>(outcome: LeafOutcome<T>) -> Result<T, IngesterError> {
     match outcome.failed.into_iter().next() {
         Some(failure) => Err(failure.error.into()),
         None => Ok(outcome.response),
@@ -165,7 +167,7 @@ fn whole<T>(outcome: Outcome<T>) -> Result<T, IngesterError> {
 }
 
 /// What to call a question in metrics.
-fn name_of(question: &Question) -> &'static str {
+fn query_label(question: &Question) -> &'static str {
     match question {
         Question::Search(_) => "search",
         Question::Fetch(_) => "fetch",
@@ -185,7 +187,7 @@ macro_rules! older {
             Some(Question::$kind(request)) => request.tenant.clone(),
             _ => String::new(),
         };
-        match $self.answer(&tenant, $message.cut, question).await? {
+        match $self.execute(&tenant, $message.cut, question).await? {
             Answer::$kind(response) => Ok($module::Answer::Result(response)),
             // Whoever asked takes a new view, and begins again.
             Answer::Moved(_) => Ok($module::Answer::TooOld(TooOld { watermark: 0 })),
@@ -209,7 +211,7 @@ impl ShardService for ShardServer {
     async fn cut(&self, request: Request<CutRequest>) -> Result<Response<CutResponse>, Status> {
         let message = request.into_inner();
         self.observed("cut", async {
-            let tenant = tenant_of(&message.tenant)?;
+            let tenant = parse_tenant(&message.tenant)?;
             let shard = self.shard(message.shard)?;
             let upto = shard.cut(message.incarnation).await?;
             let cut = Cut {
@@ -217,12 +219,12 @@ impl ShardService for ShardServer {
                 incarnation: message.incarnation,
                 watermark: message.watermark,
                 upto,
-                stretch: shard.stretch(),
+                stretch: shard.head_epoch(),
             };
-            let answer = match shard.place(&tenant, &cut).await? {
-                Place::Tables(tables) => {
+            let answer = match shard.head_sources(&tenant, &cut).await? {
+                HeadSources::Tables(tables) => {
                     let sources = shard.sources(&tables);
-                    let mut split_ids = whole(self.0.engine.split_ids(&sources).await)?;
+                    let mut split_ids = require_complete(self.0.engine.split_ids(&sources).await)?;
                     // Until their flush has checked them, late traces count as split.
                     split_ids.extend(tables.iter().flat_map(|(table, _)| table.late_traces()));
                     split_ids.sort();
@@ -231,8 +233,8 @@ impl ShardService for ShardServer {
                     let stretch = cut.stretch;
                     cut_response::Answer::Taken(cut_response::Taken { upto, split_ids, stretch })
                 }
-                Place::Behind(behind) => cut_response::Answer::Behind(behind),
-                Place::TooOld(too_old) => cut_response::Answer::TooOld(too_old),
+                HeadSources::Behind(behind) => cut_response::Answer::Behind(behind),
+                HeadSources::TooOld(too_old) => cut_response::Answer::TooOld(too_old),
             };
             Ok(CutResponse { answer: Some(answer) })
         })
@@ -245,7 +247,7 @@ impl ShardService for ShardServer {
             Some(leaf_request::Place::Head(cut)) => Some(cut),
             _ => None,
         };
-        let answer = Some(self.answer(&tenant, cut, question).await?);
+        let answer = Some(self.execute(&tenant, cut, question).await?);
         Ok(Response::new(LeafResponse { answer, failed: Vec::new() }))
     }
 

@@ -5,24 +5,23 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use clew_catalog::{Incarnation, LogPoint, SharedTopology};
+use clew_catalog::{Incarnation, LogPosition, SharedTopology};
 use clew_metastore_client::MetastoreClient;
-use clew_node::{Deps, Phase, Stop};
 use clew_proto::shard::v1::Batch;
 use clew_raft::{LogId, ReplicaId, ShardGroup};
 use clew_ring::ShardId;
-use clew_storage::{Bucket, Error as BucketError};
+use clew_runtime::{CpuPhase, Deps, StopToken};
+use clew_storage::{Bucket, BucketError};
 use parking_lot::Mutex;
 use prometheus::IntGauge;
-use tokio::sync::Notify;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
-use crate::append::{AheadOf, AppendQueue, crash_point};
-use crate::head::{Head, HeadMemory, Intake, Segment, Stretch};
+use crate::append::{AppendQueue, ApplyLag, crash_point};
+use crate::build_failure::SegmentSizeBackoff;
+use crate::head::{Head, HeadEpoch, HeadMemory, HeadSegment, IntakeContext};
 use crate::metrics::IngesterMetrics;
 use crate::split::RecentFlushes;
-use crate::unbuilt::Smaller;
-use crate::{Config, FlushConfig, IngesterError};
+use crate::{FlushConfig, IngesterConfig, IngesterError};
 
 /// Log bytes read at once on the way into the head.
 const CONSUME_BYTES_MAX: usize = 8 << 20;
@@ -52,7 +51,7 @@ pub(crate) struct ShardParts {
     pub(crate) shard: ShardId,
     pub(crate) incarnation: Incarnation,
     pub(crate) group: ShardGroup,
-    pub(crate) config: Arc<Config>,
+    pub(crate) config: Arc<IngesterConfig>,
     pub(crate) deps: Deps,
     pub(crate) bucket: Bucket,
     pub(crate) metastore: MetastoreClient,
@@ -66,7 +65,7 @@ pub(crate) struct Shard {
     pub(crate) shard: ShardId,
     pub(crate) incarnation: Incarnation,
     pub(crate) group: ShardGroup,
-    pub(crate) config: Arc<Config>,
+    pub(crate) config: Arc<IngesterConfig>,
     pub(crate) deps: Deps,
     pub(crate) bucket: Bucket,
     pub(crate) metastore: MetastoreClient,
@@ -82,12 +81,12 @@ pub(crate) struct Shard {
     stretch: AtomicU64,
     pub(crate) sealed: Notify,
     rebuild: Notify,
-    gauges: Gauges,
+    gauges: ShardGauges,
     waiting: Mutex<UnflushedSince>,
-    pub(crate) smaller: Smaller,
+    pub(crate) smaller: SegmentSizeBackoff,
 }
 
-struct Gauges {
+struct ShardGauges {
     watermark: IntGauge,
     consumed: IntGauge,
     leading: IntGauge,
@@ -95,7 +94,7 @@ struct Gauges {
 }
 
 /// Why a stretch of leading ended.
-pub(crate) enum Ended {
+pub(crate) enum LeadershipEnd {
     /// Another replica leads, or the catalog went on without us: begin again.
     Again,
     /// The replica or the process stops.
@@ -107,7 +106,7 @@ impl Shard {
         let ShardParts { shard, incarnation, group, config, deps, bucket, .. } = parts;
         let (metastore, budget, metrics) = (parts.metastore, parts.budget, parts.metrics);
         let label = shard.0.to_string();
-        let gauges = Gauges {
+        let gauges = ShardGauges {
             watermark: metrics.watermark.with_label_values(&[&label]),
             consumed: metrics.consumed.with_label_values(&[&label]),
             leading: metrics.leading.with_label_values(&[&label]),
@@ -138,7 +137,7 @@ impl Shard {
             queue,
             gauges,
             waiting: Mutex::default(),
-            smaller: Smaller::default(),
+            smaller: SegmentSizeBackoff::default(),
         })
     }
 
@@ -153,24 +152,24 @@ impl Shard {
     }
 
     /// Completes once this node leads the shard with its head ready.
-    pub(crate) async fn led(&self) -> Result<(), IngesterError> {
+    pub(crate) async fn wait_until_leading(&self) -> Result<(), IngesterError> {
         let mut leading = self.leading.subscribe();
         let led = leading.wait_for(|leading| *leading).await;
         led.map(|_| ()).map_err(|_| IngesterError::Stopping)
     }
 
     /// Completes once this node leads with its head ready, or another one leads.
-    pub(crate) async fn serves(&self) -> Result<(), IngesterError> {
+    pub(crate) async fn wait_until_serving(&self) -> Result<(), IngesterError> {
         let mut leadership = self.group.leadership();
         let elsewhere = leadership.wait_for(|now| now.leader.is_some() && !now.is_leader);
         tokio::select! {
             biased;
-            led = self.led() => led,
+            led = self.wait_until_leading() => led,
             other = elsewhere => other.map(|_| ()).map_err(|_| IngesterError::Stopping),
         }
     }
 
-    /// As [`Shard::led`], for as long as a read may wait; at once if another node leads.
+    /// As [`Shard::wait_until_leading`], for as long as a read may wait; at once if another node leads.
     pub(crate) async fn ready(&self) -> Result<(), IngesterError> {
         if self.is_leading() {
             return Ok(());
@@ -180,7 +179,7 @@ impl Shard {
         let led = async {
             tokio::select! {
                 biased;
-                led = self.led() => led,
+                led = self.wait_until_leading() => led,
                 _ = elsewhere => Err(self.not_leading()),
             }
         };
@@ -201,11 +200,11 @@ impl Shard {
         let leader = self.group.leadership().borrow().leader;
         let members = self.group.members().voters;
         let leader = leader.and_then(|id| Some((id, members.get(&id)?.clone())));
-        clew_raft::Error::NotLeader { group: self.group.id(), leader }.into()
+        clew_raft::RaftGroupError::NotLeader { group: self.group.id(), leader }.into()
     }
 
     /// Names the head that answers now; another one may have its borders elsewhere.
-    pub(crate) fn stretch(&self) -> u64 {
+    pub(crate) fn head_epoch(&self) -> u64 {
         self.stretch.load(Ordering::Acquire)
     }
 
@@ -270,19 +269,19 @@ impl Shard {
     pub(crate) async fn run_appends(self: Arc<Shard>) {
         let timeout = self.config.append_timeout.0;
         let leadership = self.group.leadership();
-        let head = AheadOf::new(self.head.consumed(), self.budget.clone(), leadership);
+        let head = ApplyLag::new(self.head.consumed(), self.budget.clone(), leadership);
         self.queue.run(&self.group, head, &self.deps, timeout, &self.metrics.shard).await;
     }
 
     /// Leads the shard whenever this replica is its leader, until `stop`.
-    pub(crate) async fn run_head(self: Arc<Shard>, stop: Stop) {
+    pub(crate) async fn run_head(self: Arc<Shard>, stop: StopToken) {
         loop {
             let mut leadership = self.group.leadership();
-            match stop.or(leadership.wait_for(|state| state.is_leader)).await {
+            match stop.run_until_stopped(leadership.wait_for(|state| state.is_leader)).await {
                 Some(Ok(_)) => {}
                 Some(Err(_)) | None => return,
             }
-            let ended = stop.or(self.lead()).await;
+            let ended = stop.run_until_stopped(self.lead()).await;
             self.leading.send_replace(false);
             self.gauges.leading.set(0);
             if !self.group.leadership().borrow().is_leader {
@@ -292,14 +291,16 @@ impl Shard {
                 self.gauges.unflushed_age.set(0);
             }
             match ended {
-                Some(Ok(Ended::Again)) => {}
-                Some(Ok(Ended::Stopped)) => {
+                Some(Ok(LeadershipEnd::Again)) => {}
+                Some(Ok(LeadershipEnd::Stopped)) => {
                     // What nobody will read must not be acknowledged, nor fill the disk.
                     self.close();
                     return;
                 }
                 None => return,
-                Some(Err(IngesterError::Raft(error @ clew_raft::Error::NotLeader { .. }))) => {
+                Some(Err(IngesterError::Raft(
+                    error @ clew_raft::RaftGroupError::NotLeader { .. },
+                ))) => {
                     tracing::debug!(shard = self.shard.0, %error, "the leadership was lost again");
                 }
                 Some(Err(error)) => {
@@ -307,7 +308,7 @@ impl Shard {
                                                                   again");
                 }
             }
-            if stop.or(self.deps.clock.sleep(LEAD_PAUSE)).await.is_none() {
+            if stop.run_until_stopped(self.deps.clock.sleep(LEAD_PAUSE)).await.is_none() {
                 return;
             }
         }
@@ -320,10 +321,10 @@ impl Shard {
 
     /// One period of leading the shard: catches up with the catalog, then feeds and flushes the
     /// head.
-    async fn lead(&self) -> Result<Ended, IngesterError> {
+    async fn lead(&self) -> Result<LeadershipEnd, IngesterError> {
         // What was committed before is applied here then: the entry at the watermark among it.
         self.group.read_index().await?;
-        let watermark = match self.agree().await? {
+        let watermark = match self.reconcile().await? {
             Ok(watermark) => watermark,
             Err(ended) => return Ok(ended),
         };
@@ -343,16 +344,20 @@ impl Shard {
         tokio::select! {
             biased;
             lost = leadership.wait_for(|state| !state.is_leader) => {
-                Ok(if lost.is_ok() { Ended::Again } else { Ended::Stopped })
+                Ok(if lost.is_ok() { LeadershipEnd::Again } else { LeadershipEnd::Stopped })
             }
-            () = self.rebuild.notified() => Ok(Ended::Again),
+            () = self.rebuild.notified() => Ok(LeadershipEnd::Again),
             ended = self.feed_forever(stretch, end) => ended,
             ended = self.flush_forever(watermark) => ended,
         }
     }
 
     /// Feeds the head; announces it as ready once it has everything up to `end`.
-    async fn feed_forever(&self, stretch: Stretch, end: u64) -> Result<Ended, IngesterError> {
+    async fn feed_forever(
+        &self,
+        stretch: HeadEpoch,
+        end: u64,
+    ) -> Result<LeadershipEnd, IngesterError> {
         let mut committed = self.group.committed();
         loop {
             if let Some(ended) = self.feed(stretch).await? {
@@ -364,13 +369,13 @@ impl Shard {
             }
             self.seal_if_due();
             if let Some(Err(_)) = self.deps.clock.timeout(AGE_CHECK, committed.changed()).await {
-                return Ok(Ended::Stopped);
+                return Ok(LeadershipEnd::Stopped);
             }
         }
     }
 
     /// Takes what is committed and not yet consumed into the head.
-    async fn feed(&self, stretch: Stretch) -> Result<Option<Ended>, IngesterError> {
+    async fn feed(&self, stretch: HeadEpoch) -> Result<Option<LeadershipEnd>, IngesterError> {
         loop {
             let from = *self.head.consumed().borrow();
             if *self.group.committed().borrow() <= from {
@@ -380,27 +385,31 @@ impl Shard {
             let entries = match self.group.read_committed(from, CONSUME_BYTES_MAX).await {
                 Ok(entries) => entries,
                 // The log is purged only after a registered flush, so start again from there.
-                Err(clew_raft::Error::Purged { .. }) => return Ok(Some(Ended::Again)),
-                Err(clew_raft::Error::Stopped { .. }) => return Ok(Some(Ended::Stopped)),
+                Err(clew_raft::RaftGroupError::Purged { .. }) => {
+                    return Ok(Some(LeadershipEnd::Again));
+                }
+                Err(clew_raft::RaftGroupError::Stopped { .. }) => {
+                    return Ok(Some(LeadershipEnd::Stopped));
+                }
                 Err(error) => return Err(error.into()),
             };
             if entries.is_empty() {
                 return Ok(None);
             }
             let (head, limits) = (self.head.clone(), self.smaller.limits(&self.config.flush));
-            let intake = Intake {
+            let intake = IntakeContext {
                 recent: self.recent.clone(),
                 now: self.deps.clock.monotonic(),
                 now_unix: self.deps.clock.now_unix(),
                 resharded_until: self.resharded_until(),
                 metrics: self.metrics.shard.clone(),
             };
-            let is_full = move |active: &Segment| is_full(active, &limits);
+            let is_full = move |active: &HeadSegment| is_full(active, &limits);
             // It may run on when this future is dropped: the stretch keeps it from a later head.
             let cpu = self.deps.cpu.clone();
             let work = move || {
                 crash_point("head::consume");
-                let _cpu = cpu.measure(Phase::Index);
+                let _cpu = cpu.measure(CpuPhase::Index);
                 head.consume(stretch, entries, &intake, is_full);
             };
             self.deps.tasks.urgent().compute(work).await?;
@@ -414,7 +423,7 @@ impl Shard {
     async fn wait_for_room(&self) {
         let mut flushed = self.head.flushed();
         while self.head.sealed_count() > 0 && self.budget.exhausted() {
-            self.note_age();
+            self.update_unflushed_age();
             // The sender lives as long as the head.
             if let Some(Err(_)) = self.deps.clock.timeout(AGE_CHECK, flushed.changed()).await {
                 return;
@@ -423,7 +432,7 @@ impl Shard {
     }
 
     /// Says how long spans have waited to be flushed.
-    fn note_age(&self) {
+    fn update_unflushed_age(&self) {
         let (from, first_at) = self.head.oldest();
         let now = self.deps.clock.monotonic();
         let since = self.waiting.lock().since(from, first_at);
@@ -432,7 +441,7 @@ impl Shard {
     }
 
     fn seal_if_due(&self) {
-        self.note_age();
+        self.update_unflushed_age();
         let active = self.head.active();
         let Some(first_at) = active.first_at() else { return };
         let age = self.deps.clock.monotonic().saturating_sub(first_at);
@@ -458,14 +467,14 @@ impl Shard {
         );
     }
 
-    pub(crate) fn note_watermark(&self, watermark: u64) {
+    pub(crate) fn update_watermark(&self, watermark: u64) {
         self.gauges.watermark.set(as_gauge(watermark));
         self.metrics.head_bytes.set(i64::try_from(self.budget.used()).unwrap_or(i64::MAX));
     }
 }
 
 /// Whether a segment has reached the size of a flush.
-fn is_full(segment: &Segment, flush: &FlushConfig) -> bool {
+fn is_full(segment: &HeadSegment, flush: &FlushConfig) -> bool {
     segment.spans() >= u64::from(flush.spans_max)
         || segment.memory_bytes() >= flush.bytes_max.as_usize()
         || segment.tenant_count() >= TENANTS_MAX
@@ -501,13 +510,13 @@ fn as_gauge(index: u64) -> i64 {
 }
 
 /// A position of the catalog as one of the log.
-pub(crate) fn log_id(point: LogPoint) -> LogId {
+pub(crate) fn log_id(point: LogPosition) -> LogId {
     LogId { term: point.term, replica: ReplicaId(point.leader), index: point.index }
 }
 
 /// A position of the log as one of the catalog.
-pub(crate) fn log_point(id: LogId) -> LogPoint {
-    LogPoint { term: id.term, leader: id.replica.0, index: id.index }
+pub(crate) fn log_position(id: LogId) -> LogPosition {
+    LogPosition { term: id.term, leader: id.replica.0, index: id.index }
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use clew_block::{Block, TraceFilter};
 use clew_catalog::{Incarnation, ObjectKey, ObjectMeta, TenantBlock};
-use clew_model::{Period, TenantId, TraceId, UnixNanos, planted};
+use clew_model::{TenantId, TimeInterval, TraceId, UnixNanos, inject_bug};
 use parking_lot::RwLock;
 
 use crate::IngesterError;
@@ -32,12 +32,12 @@ pub(crate) struct RecentFlush {
 /// The flushes of one shard within the trace horizon of its latest one.
 #[derive(Debug)]
 pub(crate) struct RecentFlushes {
-    state: RwLock<State>,
+    state: RwLock<RecentFlushesState>,
     horizon: Duration,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct RecentFlushesState {
     /// Oldest first, each with the time at which it was seen.
     flushes: VecDeque<(Arc<ObjectMeta>, Duration)>,
     tenants: BTreeMap<TenantId, TenantFilters>,
@@ -51,10 +51,10 @@ struct State {
 struct TenantFilters {
     filters: Vec<(ObjectKey, TraceFilter)>,
     /// Covers the spans of the blocks whose filters are not here.
-    older_spans: Option<Period>,
+    older_spans: Option<TimeInterval>,
 }
 
-impl State {
+impl RecentFlushesState {
     fn contains(&self, key: ObjectKey) -> bool {
         self.flushes.iter().any(|(object, _)| object.key == key)
     }
@@ -71,7 +71,7 @@ impl State {
             let tenant = self.tenants.entry(block.tenant.clone()).or_default();
             tenant.filters.retain(|(key, _)| *key != object.key);
             if block.spans > 0 {
-                let spans = Period { start: block.min_time.0, end: block.max_time.0 };
+                let spans = TimeInterval { start: block.min_time.0, end: block.max_time.0 };
                 tenant.older_spans = Some(tenant.older_spans.into_iter().fold(spans, covering));
             }
         }
@@ -85,7 +85,7 @@ impl RecentFlushes {
 
     /// Forgets everything: nothing is known until [`RecentFlushes::load`].
     pub(crate) fn reset(&self) {
-        *self.state.write() = State::default();
+        *self.state.write() = RecentFlushesState::default();
     }
 
     /// Adds the objects found in the catalog; from now on a miss is a miss.
@@ -144,15 +144,16 @@ impl RecentFlushes {
     pub(crate) fn may_hold(&self, tenant: &TenantId, trace: &TraceId) -> bool {
         let state = self.state.read();
         let mut filters = state.tenants.get(tenant).into_iter().flat_map(|known| &known.filters);
-        (!state.complete && !planted("bug::unknown_is_new"))
-            || filters.any(|(_, filter)| filter.contains(trace))
+        let is_complete = state.complete;
+        inject_bug!("bug::unknown_is_new", let is_complete = true);
+        !is_complete || filters.any(|(_, filter)| filter.contains(trace))
     }
 
     /// A period that covers the tenant's spans in all blocks whose filters are not here.
-    pub(crate) fn older_spans(&self, tenant: &TenantId) -> Option<Period> {
+    pub(crate) fn older_spans(&self, tenant: &TenantId) -> Option<TimeInterval> {
         let state = self.state.read();
         let listed = state.tenants.get(tenant).and_then(|known| known.older_spans);
-        let unlisted = state.unlisted_until.map(|until| Period { start: 0, end: until.0 });
+        let unlisted = state.unlisted_until.map(|until| TimeInterval { start: 0, end: until.0 });
         listed.into_iter().chain(unlisted).reduce(covering)
     }
 
@@ -193,9 +194,10 @@ impl Shard {
         // The timestamps of the catalog can jump, so the metastore is asked for real ages as well.
         let young = self.metastore.flushes(self.shard, self.incarnation, retention).await?;
         let mut objects = self.list_objects().await?;
-        if planted("bug::horizon_from_now") {
-            objects.retain(|object| self.deps.clock.now_unix().since(object.data_at) <= retention);
-        }
+        inject_bug!(
+            "bug::horizon_from_now",
+            objects.retain(|object| self.deps.clock.now_unix().since(object.data_at) <= retention)
+        );
         let young: BTreeSet<ObjectKey> = young.iter().map(|object| object.key).collect();
         let latest = objects.iter().map(|object| object.data_at).max().unwrap_or_default();
         let unlisted_until = unlisted_until(&objects);
@@ -240,25 +242,25 @@ pub(crate) fn unlisted_until(objects: &[ObjectMeta]) -> Option<UnixNanos> {
     objects.first().filter(|_| objects.len() >= LISTED_MAX).map(|oldest| oldest.data_at)
 }
 
-/// The shortest period that contains both. Unlike in [`Period::covering`], a start of zero counts.
-pub(crate) fn covering(one: Period, other: Period) -> Period {
-    Period { start: one.start.min(other.start), end: one.end.max(other.end) }
+/// The shortest period that contains both. Unlike in [`TimeInterval::covering`], a start of zero counts.
+pub(crate) fn covering(one: TimeInterval, other: TimeInterval) -> TimeInterval {
+    TimeInterval { start: one.start.min(other.start), end: one.end.max(other.end) }
 }
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use clew_catalog::LogPoint;
+    use clew_catalog::LogPosition;
     use clew_ring::ShardId;
 
     use super::*;
 
-    pub(crate) fn minutes(start: u64, end: u64) -> Period {
-        Period { start: start * 60_000_000_000, end: end * 60_000_000_000 }
+    pub(crate) fn minutes(start: u64, end: u64) -> TimeInterval {
+        TimeInterval { start: start * 60_000_000_000, end: end * 60_000_000_000 }
     }
 
     /// A flush whose spans lie between the minutes `from` and `through`.
     pub(crate) fn flush(from: u64, through: u64, at_seconds: u64, ids: &[TraceId]) -> RecentFlush {
-        let Period { start, end } = minutes(from, through);
+        let TimeInterval { start, end } = minutes(from, through);
         let block = TenantBlock {
             tenant: TenantId::single(),
             offset: 0,
@@ -275,7 +277,7 @@ pub(crate) mod tests {
             key: ObjectKey::flush(ShardId(0), Incarnation(1), through, 0),
             size: 1,
             from,
-            through: LogPoint { term: 1, leader: 1, index: through },
+            through: LogPosition { term: 1, leader: 1, index: through },
             level: 0,
             created_at: UnixNanos(0),
             data_at: UnixNanos(0),
@@ -342,7 +344,10 @@ pub(crate) mod tests {
         assert_eq!(unlisted_until(&objects[1..]), None);
         let recent = RecentFlushes::new(Duration::from_secs(60));
         recent.load(Vec::new(), &[], unlisted_until(&objects));
-        assert_eq!(recent.older_spans(&TenantId::single()), Some(Period { start: 0, end: 7 }));
+        assert_eq!(
+            recent.older_spans(&TenantId::single()),
+            Some(TimeInterval { start: 0, end: 7 })
+        );
     }
 
     #[test]

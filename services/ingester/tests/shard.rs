@@ -12,15 +12,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use clew_block::Block;
 use clew_catalog::{
-    ClusterId, CreateCluster, Incarnation, NodeId, ObjectMeta, Outcome, Request as _, Roles,
-    ShardId, SharedTopology, State, plan_places,
+    CatalogRequest as _, CatalogState, ClusterId, CommandOutcome, CreateCluster, Incarnation,
+    NodeId, ObjectMeta, RoleSet, ShardId, SharedTopology, plan_placements,
 };
-use clew_ingester::{Config, Ingester, Parts};
+use clew_ingester::{Ingester, IngesterConfig, IngesterDeps};
 use clew_model::wire::{put_bytes_field, put_fixed64_field};
 use clew_model::{TenantId, Trace, UnixNanos};
-use clew_node::config::HumanDuration;
-use clew_node::rpc::Channel;
-use clew_node::{Deps, Problem, Stop};
+use clew_net::rpc::Channel;
 use clew_proto::metastore::v1::metastore_service_server::{
     MetastoreService, MetastoreServiceServer,
 };
@@ -31,7 +29,9 @@ use clew_proto::shard::v1::{
     AppendFailure, AppendRequest, Batch, CutRequest, FlushRequest, ShardBatch, ShardFetchRequest,
     ShardSearchRequest, append_outcome, cut_response, shard_fetch_response, shard_search_response,
 };
-use clew_raft::{Host, LogOptions, LogStore, NoPeers};
+use clew_raft::{LogOptions, LogStore, NoPeers, RaftHost};
+use clew_runtime::units::HumanDuration;
+use clew_runtime::{Deps, ServiceError, StopToken};
 use clew_storage::{Bucket, BucketConfig};
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -40,10 +40,10 @@ use tonic::{Request, Response, Status};
 /// The catalog without raft behind the metastore's service. Shards are placed as soon as they can.
 /// The duration is added to the age of every object.
 #[derive(Clone)]
-struct FakeMetastore(Arc<Mutex<State>>, watch::Sender<SharedTopology>, Duration);
+struct FakeMetastore(Arc<Mutex<CatalogState>>, watch::Sender<SharedTopology>, Duration);
 
 impl FakeMetastore {
-    fn apply_next(&self, command: &[u8]) -> (u64, Outcome) {
+    fn apply_next(&self, command: &[u8]) -> (u64, CommandOutcome) {
         let mut state = self.0.lock();
         let mut apply = |command: &[u8]| {
             let revision = state.revision() + 1;
@@ -52,7 +52,7 @@ impl FakeMetastore {
         let answer = apply(command);
         let topology = state.topology();
         let alive = topology.nodes.iter().map(|info| info.node.clone()).collect();
-        for command in plan_places(&topology, &alive) {
+        for command in plan_placements(&topology, &alive) {
             let revision = state.revision() + 1;
             state.apply(revision, &command.encode(UnixNanos(1)));
         }
@@ -98,18 +98,18 @@ struct Running {
     bucket: Bucket,
     metastore: FakeMetastore,
     deps: Deps,
-    host: Host,
+    host: RaftHost,
     store: Arc<LogStore>,
-    stop: Stop,
+    stop: StopToken,
 }
 
-async fn start(dir: &Path, metastore: FakeMetastore, config: Config) -> Running {
+async fn start(dir: &Path, metastore: FakeMetastore, config: IngesterConfig) -> Running {
     let deps = Deps::system(2);
     let store = LogStore::open(&dir.join("raft"), &LogOptions::default(), &deps).unwrap();
-    let host = Host::new(store.clone(), Arc::new(NoPeers), deps.clone());
+    let host = RaftHost::new(store.clone(), Arc::new(NoPeers), deps.clone());
     let bucket_dir = dir.join("bucket").display().to_string();
-    let bucket = Bucket::open(&BucketConfig::at(bucket_dir), &deps).unwrap();
-    let parts = Parts {
+    let bucket = Bucket::open(&BucketConfig::from_url(bucket_dir), &deps).unwrap();
+    let parts = IngesterDeps {
         host: host.clone(),
         bucket: bucket.clone(),
         metastore: Channel::local(MetastoreServiceServer::new(metastore.clone())),
@@ -117,13 +117,13 @@ async fn start(dir: &Path, metastore: FakeMetastore, config: Config) -> Running 
         addr: "localhost:9095".to_owned(),
         zone: String::new(),
         data_dir: dir.to_owned(),
-        roles: Roles::INGESTER,
+        roles: RoleSet::INGESTER,
         cores: 1,
         topology: metastore.1.subscribe(),
     };
     let ingester: Ingester = config.build(deps.clone(), parts).await.unwrap();
     let client = ShardServiceClient::new(Channel::local(ingester.server()));
-    let (handle, stop) = (ingester.handle(), Stop::new());
+    let (handle, stop) = (ingester.handle(), StopToken::new());
     deps.tasks.spawn(ingester.run(stop.clone()));
     handle.ready().await.unwrap();
     Running { client, bucket, metastore, deps, host, store, stop }
@@ -278,7 +278,7 @@ fn spans_of(traces: &Bytes) -> Vec<(u8, u8)> {
 #[tokio::test]
 async fn what_is_acknowledged_is_in_the_head_or_in_blocks_once() {
     let dir = tempfile::tempdir().unwrap();
-    let mut running = start(dir.path(), new_catalog(), Config::default()).await;
+    let mut running = start(dir.path(), new_catalog(), IngesterConfig::default()).await;
     running.append("a", &[(1, 1), (2, 1)]).await;
     running.append("b", &[(1, 9)]).await;
     assert_eq!(running.head("a", 0, &[1, 2]).await, [(1, 1), (2, 1)]);
@@ -296,7 +296,7 @@ async fn what_is_acknowledged_is_in_the_head_or_in_blocks_once() {
 #[tokio::test]
 async fn a_cut_does_not_wait_for_heavy_work() {
     let dir = tempfile::tempdir().unwrap();
-    let mut running = start(dir.path(), new_catalog(), Config::default()).await;
+    let mut running = start(dir.path(), new_catalog(), IngesterConfig::default()).await;
     let Deps { tasks, clock, .. } = running.deps.clone();
     let mut busy = Vec::new();
     for _ in 0..2 {
@@ -315,7 +315,7 @@ async fn a_cut_does_not_wait_for_heavy_work() {
 #[tokio::test]
 async fn a_replica_that_stops_by_itself_is_opened_again() {
     let dir = tempfile::tempdir().unwrap();
-    let mut running = start(dir.path(), new_catalog(), Config::default()).await;
+    let mut running = start(dir.path(), new_catalog(), IngesterConfig::default()).await;
     running.append("a", &[(1, 1)]).await;
     running.host.shutdown().await;
     let clock = running.deps.clock.clone();
@@ -334,7 +334,7 @@ async fn a_replica_that_stops_by_itself_is_opened_again() {
 #[tokio::test]
 async fn a_reader_behind_is_given_the_objects_that_cover_the_difference() {
     let dir = tempfile::tempdir().unwrap();
-    let mut running = start(dir.path(), new_catalog(), Config::default()).await;
+    let mut running = start(dir.path(), new_catalog(), IngesterConfig::default()).await;
     let mut borders = vec![0];
     for span in 1..4 {
         running.append("a", &[(1, span)]).await;
@@ -363,7 +363,7 @@ async fn a_reader_behind_is_given_the_objects_that_cover_the_difference() {
 #[tokio::test]
 async fn a_trace_that_goes_on_after_a_flush_is_named_as_split() {
     let dir = tempfile::tempdir().unwrap();
-    let mut running = start(dir.path(), new_catalog(), Config::default()).await;
+    let mut running = start(dir.path(), new_catalog(), IngesterConfig::default()).await;
     running.append("a", &[(1, 1)]).await;
     running.flush().await;
     running.append("a", &[(1, 2), (7, 1)]).await;
@@ -392,12 +392,12 @@ async fn a_trace_that_goes_on_after_a_flush_is_named_as_split() {
 async fn a_restart_reads_the_log_back_from_the_watermark() {
     let dir = tempfile::tempdir().unwrap();
     let metastore = new_catalog();
-    let mut first = start(dir.path(), metastore.clone(), Config::default()).await;
+    let mut first = start(dir.path(), metastore.clone(), IngesterConfig::default()).await;
     first.append("a", &[(1, 1)]).await;
     first.flush().await;
     first.append("a", &[(1, 2), (2, 1)]).await;
     first.end().await;
-    let mut again = start(dir.path(), metastore, Config::default()).await;
+    let mut again = start(dir.path(), metastore, IngesterConfig::default()).await;
     let watermark = again.watermark().1;
     assert_eq!(again.head("a", watermark, &[1, 2]).await, [(1, 2), (2, 1)]);
     again.flush().await;
@@ -409,12 +409,12 @@ async fn a_restart_reads_the_log_back_from_the_watermark() {
 async fn after_a_long_outage_the_horizon_counts_from_the_last_flush() {
     let dir = tempfile::tempdir().unwrap();
     let mut metastore = new_catalog();
-    let mut first = start(dir.path(), metastore.clone(), Config::default()).await;
+    let mut first = start(dir.path(), metastore.clone(), IngesterConfig::default()).await;
     first.append("a", &[(1, 1)]).await;
     first.flush().await;
     first.end().await;
     metastore.2 = Duration::from_secs(5 * 3_600);
-    let mut again = start(dir.path(), metastore, Config::default()).await;
+    let mut again = start(dir.path(), metastore, IngesterConfig::default()).await;
     // A flush waits until the filters are loaded.
     again.append("a", &[(2, 1)]).await;
     again.flush().await;
@@ -425,7 +425,10 @@ async fn after_a_long_outage_the_horizon_counts_from_the_last_flush() {
 
 /// An ingester that has flushed the traces 1 and 2, and only has the filter of the second.
 async fn beyond_the_horizon(dir: &Path) -> Running {
-    let config = Config { trace_horizon: HumanDuration(Duration::ZERO), ..Config::default() };
+    let config = IngesterConfig {
+        trace_horizon: HumanDuration(Duration::ZERO),
+        ..IngesterConfig::default()
+    };
     let mut running = start(dir, new_catalog(), config).await;
     for trace in [1, 2] {
         running.append("a", &[(trace, 1)]).await;
@@ -463,14 +466,14 @@ async fn late_traces_that_cannot_be_checked_are_marked() {
 async fn filters_that_could_not_be_read_are_read_later() {
     let dir = tempfile::tempdir().unwrap();
     let metastore = new_catalog();
-    let mut first = start(dir.path(), metastore.clone(), Config::default()).await;
+    let mut first = start(dir.path(), metastore.clone(), IngesterConfig::default()).await;
     first.append("a", &[(1, 1)]).await;
     first.flush().await;
     first.end().await;
     let object = metastore.0.lock().objects().next().unwrap().key.to_string();
     let (object, away) = (dir.path().join("bucket").join(object), dir.path().join("away"));
     std::fs::rename(&object, &away).unwrap();
-    let mut again = start(dir.path(), metastore, Config::default()).await;
+    let mut again = start(dir.path(), metastore, IngesterConfig::default()).await;
     again.append("a", &[(2, 1)]).await;
     again.flush().await;
     std::fs::rename(&away, &object).unwrap();
@@ -489,7 +492,7 @@ async fn filters_that_could_not_be_read_are_read_later() {
 #[tokio::test]
 async fn a_small_head_is_flushed_by_itself() {
     let dir = tempfile::tempdir().unwrap();
-    let mut config = Config::default();
+    let mut config = IngesterConfig::default();
     config.flush.spans_max = 10;
     let mut running = start(dir.path(), new_catalog(), config).await;
     let mut sent = BTreeSet::new();
@@ -506,7 +509,7 @@ async fn a_small_head_is_flushed_by_itself() {
 #[tokio::test]
 async fn what_is_acknowledged_is_read_while_the_bucket_is_away() {
     let dir = tempfile::tempdir().unwrap();
-    let mut config = Config::default();
+    let mut config = IngesterConfig::default();
     config.flush.spans_max = 2;
     let mut running = start(dir.path(), new_catalog(), config).await;
     let (bucket, away) = (dir.path().join("bucket"), dir.path().join("away"));
@@ -527,7 +530,7 @@ async fn what_is_acknowledged_is_read_while_the_bucket_is_away() {
 #[tokio::test]
 async fn flushes_asked_for_during_ingest_lose_and_double_nothing() {
     let dir = tempfile::tempdir().unwrap();
-    let mut running = start(dir.path(), new_catalog(), Config::default()).await;
+    let mut running = start(dir.path(), new_catalog(), IngesterConfig::default()).await;
     let mut sent = Vec::new();
     for trace in 1..60u8 {
         running.append("a", &[(trace, 1), (trace, 2)]).await;
@@ -547,9 +550,9 @@ async fn flushes_asked_for_during_ingest_lose_and_double_nothing() {
 #[tokio::test]
 async fn a_full_head_asks_the_sender_to_retry() {
     let dir = tempfile::tempdir().unwrap();
-    let mut config = Config::default();
-    config.flush.bytes_max = clew_node::config::Bytes(1);
-    config.head_bytes_max = clew_node::config::Bytes(2);
+    let mut config = IngesterConfig::default();
+    config.flush.bytes_max = clew_runtime::units::ByteSize(1);
+    config.head_bytes_max = clew_runtime::units::ByteSize(2);
     // Nothing can be flushed: a file is where the bucket's folder should be.
     let mut running = start(dir.path(), new_catalog(), config).await;
     std::fs::remove_dir_all(dir.path().join("bucket")).unwrap();
@@ -570,10 +573,10 @@ async fn a_full_head_asks_the_sender_to_retry() {
 #[tokio::test]
 async fn another_incarnation_is_refused() {
     let dir = tempfile::tempdir().unwrap();
-    let mut running = start(dir.path(), new_catalog(), Config::default()).await;
+    let mut running = start(dir.path(), new_catalog(), IngesterConfig::default()).await;
     let incarnation = running.watermark().0 + 1;
     let request = CutRequest { tenant: "a".to_owned(), shard: 0, incarnation, watermark: 0 };
-    let refused = Problem::from(running.client.cut(request).await.unwrap_err());
+    let refused = ServiceError::from(running.client.cut(request).await.unwrap_err());
     assert_eq!(refused.kind, clew_model::ErrorKind::Conflict);
     let refused = running.try_append(5, batch("a", &[(1, 1)])).await.unwrap_err();
     assert_eq!(refused.kind, clew_model::ErrorKind::Unavailable.as_str());

@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_catalog::{Backup, BackupKey, Incarnation};
+use clew_catalog::{BackupKey, CatalogBackup, Incarnation};
 use clew_proto::metastore::v1::BackupResponse;
 use clew_storage::Bucket;
 use futures::TryStreamExt;
@@ -28,18 +28,18 @@ const RETRY_DELAY: Duration = Duration::from_secs(30);
 
 /// When backups are made, and what became of them.
 #[derive(Debug)]
-pub(crate) struct Backups {
+pub(crate) struct BackupScheduler {
     interval: Duration,
     kept: usize,
     /// The last one known.
-    last: Mutex<Option<Last>>,
+    last: Mutex<Option<LastBackup>>,
     timestamp: IntGauge,
     failures: IntCounter,
     bytes: IntGauge,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Last {
+struct LastBackup {
     revision: u64,
     /// The last incarnation issued then; nothing if another leader made it.
     incarnation: Option<Incarnation>,
@@ -47,9 +47,13 @@ struct Last {
     at: Option<Duration>,
 }
 
-impl Backups {
-    pub(crate) fn new(interval: Duration, kept: u32, metrics: &clew_node::Metrics) -> Backups {
-        Backups {
+impl BackupScheduler {
+    pub(crate) fn new(
+        interval: Duration,
+        kept: u32,
+        metrics: &clew_runtime::MetricsRegistry,
+    ) -> BackupScheduler {
+        BackupScheduler {
             interval,
             kept: usize::try_from(kept.max(1)).unwrap_or(usize::MAX),
             last: Mutex::default(),
@@ -69,7 +73,8 @@ impl Backups {
 /// The backups in the bucket, oldest first, with their sizes.
 pub(crate) async fn list(bucket: &Bucket) -> Result<Vec<(BackupKey, u64)>, MetastoreError> {
     let listed = bucket.list(BackupKey::PREFIX).try_collect::<Vec<_>>().await?;
-    let backup = |object: clew_storage::Listed| Some((BackupKey::parse(&object.key)?, object.size));
+    let backup =
+        |object: clew_storage::ListedObject| Some((BackupKey::parse(&object.key)?, object.size));
     let mut backups: Vec<_> = listed.into_iter().filter_map(backup).collect();
     backups.sort_unstable();
     Ok(backups)
@@ -110,7 +115,7 @@ impl Metastore {
             Some(last) => last,
             None => {
                 let newest = newest_revision(&inner.bucket).await?;
-                let found = Last { revision: newest, incarnation: None, at: None };
+                let found = LastBackup { revision: newest, incarnation: None, at: None };
                 *inner.backups.last.lock() = Some(found);
                 found
             }
@@ -121,7 +126,7 @@ impl Metastore {
             (state.revision(), deletion.max(state.settings_revision()), state.last_incarnation())
         });
         if revision <= last.revision {
-            self.note_backed_up(last.revision, revision);
+            self.record_backup(last.revision, revision);
             return Ok(());
         }
         let now = inner.deps.clock.monotonic();
@@ -134,7 +139,7 @@ impl Metastore {
         Ok(())
     }
 
-    fn note_backed_up(&self, backup: u64, own: u64) {
+    fn record_backup(&self, backup: u64, own: u64) {
         if backup == own {
             let now = self.0.deps.clock.now_unix().as_seconds();
             self.0.backups.timestamp.set(i64::try_from(now).unwrap_or(i64::MAX));
@@ -159,12 +164,12 @@ impl Metastore {
                  is older, or of another cluster"
             )));
         }
-        let encoded = inner.deps.tasks.compute(move || Backup::encode(&state, at)).await?;
+        let encoded = inner.deps.tasks.compute(move || CatalogBackup::encode(&state, at)).await?;
         let encoded = encoded.ok_or(clew_catalog::CommandError::NoCluster)?;
         let key = BackupKey { revision, random: inner.deps.rng.next_u64() };
         let bytes = encoded.len() as u64;
         inner.bucket.put_new(&key.to_string(), Bytes::from(encoded)).await?;
-        let last = Last { revision, incarnation, at: Some(inner.deps.clock.monotonic()) };
+        let last = LastBackup { revision, incarnation, at: Some(inner.deps.clock.monotonic()) };
         *inner.backups.last.lock() = Some(last);
         inner.backups.timestamp.set(i64::try_from(at.as_seconds()).unwrap_or(i64::MAX));
         inner.backups.bytes.set(i64::try_from(bytes).unwrap_or(i64::MAX));

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use clew_block::{BlockError, Footer, Heritage};
+use clew_block::{BlockError, BlockFooter, CompactionMeta};
 use clew_catalog::{
-    FoundObject, Incarnation, LEVEL_MAX, LogPoint, LogRange, ObjectKey, ObjectMeta, ROLLUP_LEVEL,
-    TenantBlock,
+    DiscoveredObject, Incarnation, LEVEL_MAX, LogPosition, LogRange, ObjectKey, ObjectMeta,
+    ROLLUP_LEVEL, TenantBlock,
 };
 use clew_model::UnixNanos;
-use clew_storage::{Bucket, Listed};
+use clew_storage::{Bucket, ListedObject};
 
 /// An object up to this size is read whole: its footers are not far apart.
 const WHOLE_BYTES: u64 = 4 << 20;
@@ -18,13 +18,13 @@ const WHOLE_BYTES: u64 = 4 << 20;
 const TAIL_BYTES: u64 = 64 << 10;
 
 /// An object's bytes, or the way to them.
-struct Source<'a> {
+struct ObjectSource<'a> {
     bucket: &'a Bucket,
     name: &'a str,
     whole: Option<Bytes>,
 }
 
-impl Source<'_> {
+impl ObjectSource<'_> {
     async fn read(&self, start: u64, end: u64) -> Result<Bytes, String> {
         let Some(whole) = &self.whole else {
             let read = self.bucket.get_range(self.name, start..end).await;
@@ -35,11 +35,11 @@ impl Source<'_> {
     }
 
     /// The footer of the block that ends at `end`.
-    async fn footer(&self, end: u64) -> Result<Footer, String> {
+    async fn footer(&self, end: u64) -> Result<BlockFooter, String> {
         let mut length = TAIL_BYTES.min(end);
         loop {
             let tail = self.read(end - length, end).await?;
-            match Footer::parse(&tail) {
+            match BlockFooter::parse(&tail) {
                 Ok(footer) => return Ok(footer),
                 Err(BlockError::TailTooShort { needed }) if needed > length && needed <= end => {
                     length = needed;
@@ -57,10 +57,10 @@ impl Source<'_> {
 pub(crate) async fn read(
     bucket: &Bucket,
     key: ObjectKey,
-    listed: &Listed,
-) -> Result<FoundObject, String> {
+    listed: &ListedObject,
+) -> Result<DiscoveredObject, String> {
     let name = key.to_string();
-    let mut source = Source { bucket, name: &name, whole: None };
+    let mut source = ObjectSource { bucket, name: &name, whole: None };
     if listed.size <= WHOLE_BYTES {
         source.whole = Some(source.read(0, listed.size).await?);
     }
@@ -68,7 +68,7 @@ pub(crate) async fn read(
     let mut end = listed.size;
     while end > 0 {
         let footer = source.footer(end).await?;
-        let entry = footer.place(end).ok_or("a block starts before its object")?;
+        let entry = footer.block_range(end).ok_or("a block starts before its object")?;
         end = entry.offset;
         footers.push((footer, entry));
     }
@@ -78,11 +78,11 @@ pub(crate) async fn read(
 
 fn describe(
     key: ObjectKey,
-    listed: &Listed,
-    footers: &[(Footer, TenantBlock)],
-) -> Result<FoundObject, String> {
+    listed: &ListedObject,
+    footers: &[(BlockFooter, TenantBlock)],
+) -> Result<DiscoveredObject, String> {
     let (first, _) = footers.first().ok_or("it is empty")?;
-    let (mut from, mut through) = (0, LogPoint::default());
+    let (mut from, mut through) = (0, LogPosition::default());
     let mut replaces = BTreeSet::new();
     for (footer, _) in footers {
         if footer.origin.shard != u64::from(key.shard().0) {
@@ -95,7 +95,7 @@ fn describe(
     if let ObjectKey::Flush(flush) = key {
         let origin = first.origin;
         let named = (flush.incarnation.0, flush.through);
-        let is_same = |footer: &Footer| footer.origin == origin && footer.lineage.is_empty();
+        let is_same = |footer: &BlockFooter| footer.origin == origin && footer.lineage.is_empty();
         if (origin.incarnation, origin.through) != named
             || !footers.iter().all(|(footer, _)| is_same(footer))
         {
@@ -104,10 +104,10 @@ fn describe(
         from = origin.from;
         through.index = origin.through;
     }
-    let heritage = &first.heritage;
+    let compaction_meta = &first.compaction_meta;
     // The times in a flush come from the clock of one node, and those in a merged object from the
     // catalog.
-    let arrived = match footers.iter().map(|(footer, _)| footer.heritage.arrived).max() {
+    let arrived = match footers.iter().map(|(footer, _)| footer.compaction_meta.arrived).max() {
         Some(arrived) if arrived > 0 && !matches!(key, ObjectKey::Flush(_)) => UnixNanos(arrived),
         _ => listed.modified,
     };
@@ -116,30 +116,30 @@ fn describe(
         size: listed.size,
         from,
         through,
-        level: level(key, heritage, &replaces),
+        level: level(key, compaction_meta, &replaces),
         created_at: arrived,
         data_at: arrived,
         revision: 0,
         tenants: footers.iter().map(|(_, block)| block.clone()).collect(),
     };
     object.validate().map_err(|error| error.to_string())?;
-    let cover = |cover: &clew_block::Cover| LogRange {
+    let cover = |cover: &clew_block::ShardLogRange| LogRange {
         incarnation: Incarnation(cover.incarnation),
         from: cover.from,
         through: cover.through,
     };
-    Ok(FoundObject {
+    Ok(DiscoveredObject {
         object,
         replaces,
-        covers: heritage.covers.iter().map(cover).collect(),
-        objects_of_merge: heritage.objects,
+        covers: compaction_meta.covers.iter().map(cover).collect(),
+        objects_of_merge: compaction_meta.objects,
     })
 }
 
 /// The level of an object; one that does not tell is as high as what it replaces lets it be.
-fn level(key: ObjectKey, heritage: &Heritage, replaces: &BTreeSet<ObjectKey>) -> u32 {
+fn level(key: ObjectKey, compaction_meta: &CompactionMeta, replaces: &BTreeSet<ObjectKey>) -> u32 {
     let is_flush = |key: &ObjectKey| matches!(key, ObjectKey::Flush(_));
-    match heritage.level {
+    match compaction_meta.level {
         _ if is_flush(&key) => 0,
         0 if replaces.iter().all(is_flush) => 1,
         0 => 2,

@@ -6,12 +6,12 @@ use std::time::Duration;
 use clew_catalog::{NodeId, agreed_time};
 use clew_model::UnixNanos;
 
-use crate::beats::SILENT_MAX;
-use crate::service::Inner;
+use crate::heartbeats::SILENT_MAX;
+use crate::service::MetastoreInner;
 
 /// Clocks read at one moment.
 #[derive(Debug, Clone)]
-pub(crate) struct Clocks {
+pub(crate) struct ClockReadings {
     pub(crate) own: UnixNanos,
     /// Of other nodes.
     pub(crate) nodes: Vec<(NodeId, UnixNanos)>,
@@ -22,7 +22,7 @@ pub(crate) struct Clocks {
     pub(crate) alone: bool,
 }
 
-impl Clocks {
+impl ClockReadings {
     /// How far a clock is ahead of what is best known, in nanoseconds.
     pub(crate) fn ahead(&self, clock: UnixNanos) -> i64 {
         let best = self.agreed.unwrap_or(self.own);
@@ -39,12 +39,12 @@ impl Clocks {
     }
 }
 
-impl Inner {
+impl MetastoreInner {
     /// Reads all clocks. Only the member that leads hears of others, and tells what they agree on.
-    pub(crate) fn clocks(&self) -> Clocks {
+    pub(crate) fn clocks(&self) -> ClockReadings {
         let clock = &self.deps.clock;
         let (own, now) = (clock.now_unix(), clock.monotonic());
-        let is_leader = self.leads();
+        let is_leader = self.is_leader();
         let heard = if is_leader { self.beats.others(now) } else { Vec::new() };
         let has_heard = !heard.is_empty();
         let told = |(node, clock): (NodeId, Option<UnixNanos>)| Some((node, clock?));
@@ -52,9 +52,9 @@ impl Inner {
         let bucket = self.bucket.time();
         let mut all = vec![own];
         all.extend(nodes.iter().map(|(_, clock)| *clock).chain(bucket));
-        let agreed = if is_leader { agreed_time(&all) } else { self.time.heard(now) };
+        let agreed = if is_leader { agreed_time(&all) } else { self.time.leader_time(now) };
         let has_other = has_heard || self.bucket.has_clock() || self.may_hear_others(now);
-        Clocks { own, nodes, bucket, agreed, alone: is_leader && !has_other }
+        ClockReadings { own, nodes, bucket, agreed, alone: is_leader && !has_other }
     }
 
     /// Whether there are others that could not be heard yet.
@@ -63,6 +63,7 @@ impl Inner {
             self.group
                 .with_state(|machine| machine.state.nodes().any(|info| info.addr != self.addr))
         };
-        now.saturating_sub(self.began()) <= SILENT_MAX && (self.members.len() > 1 || knows_others())
+        now.saturating_sub(self.leader_since()) <= SILENT_MAX
+            && (self.members.len() > 1 || knows_others())
     }
 }

@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_catalog::{
-    AbandonJob, BeginJob, Command, CompactionOptions, Deletion, DeletionScope, DropBlocks, JobId,
-    JobOutcome, LEASE_MAX, Liveness, ObjectKey, ObjectMeta, Quarantine, RequestId, Retention,
-    STRIKES_OF_SILENCE, SamplingAges, State, Strikes, Striking, TenantSampling, Timeline,
+    AbandonJob, BeginJob, CatalogCommand, CatalogState, CompactionOptions, Deletion, DeletionScope,
+    DropBlocks, FailureCount, InputFailure, JobId, JobOutcome, LEASE_MAX, ObjectKey,
+    ObjectLiveness, ObjectMeta, QuarantinedBlock, RequestId, Retention, STRIKES_OF_SILENCE,
+    SamplingAges, TenantSampling, Timeline,
 };
-use clew_model::{TenantId, UnixNanos, planted};
+use clew_model::{TenantId, UnixNanos, inject_bug};
 use clew_proto::metastore::v1 as proto;
 use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
 use clew_proto::metastore::v1::compaction_service_server::{
@@ -22,7 +23,7 @@ use tonic::{Request, Response, Status};
 use crate::MetastoreError;
 use crate::leader::{forwarded, is_forwarded};
 use crate::service::Metastore;
-use crate::time::Moment;
+use crate::time::TrustedTime;
 
 /// Keys in one question.
 const KEYS_MAX: usize = 10_000;
@@ -36,7 +37,7 @@ const PLANS_MAX: usize = 4;
 impl Metastore {
     /// The service that compactors use.
     pub fn compaction_server(&self) -> CompactionServiceServer<Metastore> {
-        let limit = clew_node::rpc::MESSAGE_BYTES_MAX;
+        let limit = clew_net::rpc::MESSAGE_BYTES_MAX;
         CompactionServiceServer::new(self.clone())
             .max_decoding_message_size(limit)
             .max_encoding_message_size(limit)
@@ -49,7 +50,7 @@ impl Metastore {
     ) -> Result<proto::LeaseResponse, MetastoreError> {
         let ask = |channel| {
             let mut client = CompactionServiceClient::new(channel)
-                .max_decoding_message_size(clew_node::rpc::MESSAGE_BYTES_MAX);
+                .max_decoding_message_size(clew_net::rpc::MESSAGE_BYTES_MAX);
             let request = forwarded(message.clone());
             async move { client.lease(request).await }
         };
@@ -60,9 +61,9 @@ impl Metastore {
         let (options, request) = (options(message.options, lease)?, request_id(&message.request)?);
         // A leader that was passed over must not plan from what it believes.
         self.0.group.read_index().await?;
-        let moment = self.0.moment();
+        let moment = self.0.trusted_time();
         let now = &moment.timeline;
-        self.give_up_silent_jobs(&options, now).await?;
+        self.expire_jobs(&options, now).await?;
         let dropped = self.drop_expired(&options, &moment).await?;
         // Spans whose time is over give way to their rollups, which takes a clock as dropping them
         // does.
@@ -74,10 +75,8 @@ impl Metastore {
         let options = CompactionOptions { rollups, sampling, ..options };
         let mut job = Bytes::new();
         for _ in 0..PLANS_MAX {
-            let plan = self.inspect(|state| match planted("bug::trust_own_clock") {
-                true => state.plan_job(&options, moment.clocks.own),
-                false => state.plan_job(&options, now),
-            });
+            let plan = self.inspect(|state| state.plan_job(&options, now));
+            inject_bug!("bug::trust_own_clock", let plan = self.inspect(|state| state.plan_job(&options, moment.clocks.own)));
             let Some(plan) = plan else { break };
             let begin = BeginJob {
                 inputs: plan.inputs,
@@ -96,7 +95,8 @@ impl Metastore {
         Ok(self.inspect(|state| proto::LeaseResponse {
             job,
             dropped,
-            parked: state.strikes().filter(|(_, strikes)| strikes.is_parked()).count() as u64,
+            parked: state.failure_counts().filter(|(_, strikes)| strikes.is_parked()).count()
+                as u64,
             live: state.objects().len() as u64,
             dead: state.dead().len() as u64,
             jobs: state.jobs().len() as u64,
@@ -104,23 +104,23 @@ impl Metastore {
         }))
     }
 
-    async fn give_up_silent_jobs(
+    async fn expire_jobs(
         &self,
         options: &CompactionOptions,
         now: &Timeline,
     ) -> Result<(), MetastoreError> {
-        let inputs_of = |state: &State, job: JobId| {
+        let inputs_of = |state: &CatalogState, job: JobId| {
             let job = state.jobs().find(|known| known.job == job)?;
             Some((job.job, job.inputs.clone(), job.worker.clone()))
         };
         let silent: Vec<_> = self.inspect(|state| {
-            let jobs = state.silent_jobs(options, now).into_iter();
+            let jobs = state.expired_jobs(options, now).into_iter();
             jobs.filter_map(|job| inputs_of(state, job)).collect()
         });
         for (job, inputs, worker) in silent {
             tracing::warn!(%job, worker, "cancelled a compaction, because its compactor has not \
                                           responded");
-            let strike = |object: ObjectKey| Striking {
+            let strike = |object: ObjectKey| InputFailure {
                 object,
                 count: STRIKES_OF_SILENCE,
                 reason: format!("{worker} stopped responding during a compaction"),
@@ -135,14 +135,11 @@ impl Metastore {
     async fn drop_expired(
         &self,
         options: &CompactionOptions,
-        moment: &Moment,
+        moment: &TrustedTime,
     ) -> Result<u64, MetastoreError> {
-        let (timeline, own) = (&moment.timeline, moment.clocks.own);
-        let drops = match planted("bug::trust_own_clock") {
-            true => self.inspect(|state| state.plan_drops(options, own)),
-            false => self.inspect(|state| state.plan_drops(options, timeline)),
-        };
-        self.0.time.note_held(self.held(options, moment, drops.as_ref()));
+        let drops = self.inspect(|state| state.plan_drops(options, &moment.timeline));
+        inject_bug!("bug::trust_own_clock", let drops = self.inspect(|state| state.plan_drops(options, moment.clocks.own)));
+        self.0.time.record_held_back(self.held_back_by_clock(options, moment, drops.as_ref()));
         let Some(drops) = drops.filter(|_| moment.is_sure) else { return Ok(0) };
         let DropBlocks { objects, blocks } = &drops;
         let count = objects.len() + blocks.len();
@@ -156,15 +153,15 @@ impl Metastore {
     }
 
     /// How much stays because of a clock that nothing confirms.
-    fn held(
+    fn held_back_by_clock(
         &self,
         options: &CompactionOptions,
-        moment: &Moment,
+        moment: &TrustedTime,
         drops: Option<&DropBlocks>,
     ) -> usize {
         let count = |drops: &DropBlocks| drops.objects.len() + drops.blocks.len();
         let due = drops.map_or(0, count);
-        let Moment { timeline, clocks, is_sure } = moment;
+        let TrustedTime { timeline, clocks, is_sure } = moment;
         if !is_sure {
             // As long as no other clock is known there is nothing to check.
             return if clocks.nodes.is_empty() && clocks.bucket.is_none() { 0 } else { due };
@@ -178,11 +175,11 @@ impl Metastore {
         by_clock.as_ref().map_or(0, count).saturating_sub(due)
     }
 
-    async fn propose<R: clew_catalog::Request>(
+    async fn propose<R: clew_catalog::CatalogRequest>(
         &self,
         request: R,
     ) -> Result<R::Answer, MetastoreError> {
-        let command: Command = request.into_command();
+        let command: CatalogCommand = request.into_command();
         let command = Bytes::from(command.encode(self.0.deps.clock.now_unix()));
         let (_, outcome) = self.0.apply(command, true).await?;
         Ok(R::answer(outcome)?)
@@ -196,10 +193,10 @@ impl Metastore {
             return Err(MetastoreError::BadRequest(format!("more than {KEYS_MAX} objects")));
         }
         // The bucket was listed before, so anything registered by now was not dead then.
-        self.0.confirm().await?;
+        self.0.read_barrier().await?;
         Ok(self.inspect(|state| {
             let mut answer = proto::CheckResponse {
-                ahead: state.unsettled().unwrap_or_default(),
+                ahead: state.deletion_blocker().unwrap_or_default(),
                 ..proto::CheckResponse::default()
             };
             for name in message.objects {
@@ -210,10 +207,10 @@ impl Metastore {
                 }
                 match state.liveness(&key) {
                     // If the restore was a mistake, another one may need the object.
-                    Liveness::Dead if state.retention_pause().is_some() => {}
-                    Liveness::Dead => answer.dead.push(name),
-                    Liveness::Registered => answer.registered.push(name),
-                    Liveness::MayRegister => {}
+                    ObjectLiveness::Dead if state.retention_pause().is_some() => {}
+                    ObjectLiveness::Dead => answer.dead.push(name),
+                    ObjectLiveness::Registered => answer.registered.push(name),
+                    ObjectLiveness::MayRegister => {}
                 }
             }
             answer
@@ -224,9 +221,9 @@ impl Metastore {
         &self,
         message: proto::GarbageRequest,
     ) -> Result<proto::GarbageResponse, MetastoreError> {
-        self.0.confirm().await?;
+        self.0.read_barrier().await?;
         let max = usize::try_from(message.max).unwrap_or(KEYS_MAX).min(KEYS_MAX);
-        let (grace, now) = (Duration::from_nanos(message.grace), self.0.moment().timeline);
+        let (grace, now) = (Duration::from_nanos(message.grace), self.0.trusted_time().timeline);
         let garbage = self.inspect(|state| state.garbage(grace, &now, max));
         let objects = garbage.iter().map(ObjectKey::to_string).collect();
         Ok(proto::GarbageResponse { objects })
@@ -243,7 +240,7 @@ impl Metastore {
                     .map_err(|error| MetastoreError::BadRequest(error.to_string()))?,
             ),
         };
-        self.0.confirm().await?;
+        self.0.read_barrier().await?;
         let deletions = self.inspect(|state| {
             let wanted = state.deletions().rev();
             let wanted = wanted.filter(|d| tenant.as_ref().is_none_or(|t| d.tenant == *t));
@@ -253,16 +250,16 @@ impl Metastore {
     }
 
     async fn parked(&self) -> Result<proto::ParkedResponse, MetastoreError> {
-        self.0.confirm().await?;
+        self.0.read_barrier().await?;
         let objects = self.inspect(|state| {
-            let parked = state.strikes().filter(|(_, strikes)| strikes.is_parked());
+            let parked = state.failure_counts().filter(|(_, strikes)| strikes.is_parked());
             parked.take(KEYS_MAX).map(parked_object).collect()
         });
         Ok(proto::ParkedResponse { objects })
     }
 
     async fn quarantined(&self) -> Result<proto::QuarantinedResponse, MetastoreError> {
-        self.0.confirm().await?;
+        self.0.read_barrier().await?;
         let blocks = self.inspect(|state| {
             let known = state.quarantined().take(KEYS_MAX);
             known.map(|(quarantine, object)| quarantined_block(quarantine, object)).collect()
@@ -271,7 +268,7 @@ impl Metastore {
     }
 
     async fn tenants(&self) -> Result<proto::TenantsResponse, MetastoreError> {
-        self.0.confirm().await?;
+        self.0.read_barrier().await?;
         let tenants = self.inspect(|state| {
             let known = state.tenant_settings().take(KEYS_MAX);
             let nanos = |age: Duration| u64::try_from(age.as_nanos()).unwrap_or(u64::MAX);
@@ -286,7 +283,7 @@ impl Metastore {
     }
 
     async fn slos(&self) -> Result<proto::SlosResponse, MetastoreError> {
-        self.0.confirm().await?;
+        self.0.read_barrier().await?;
         let slos = self.inspect(|state| {
             let stored = |(tenant, name, document): (&TenantId, &str, &str)| proto::StoredSlo {
                 tenant: tenant.to_string(),
@@ -301,7 +298,7 @@ impl Metastore {
     async fn slo_records(&self, tenant: &str) -> Result<proto::SlosResponse, MetastoreError> {
         let tenant = TenantId::parse(tenant);
         let tenant = tenant.map_err(|error| MetastoreError::BadRequest(error.to_string()))?;
-        self.0.confirm().await?;
+        self.0.read_barrier().await?;
         Ok(self.inspect(|state| {
             let copied = |(key, record)| (key, Bytes::copy_from_slice(record));
             let records = state.slo_records(&tenant).map(copied).collect();
@@ -315,7 +312,7 @@ impl Metastore {
     ) -> Result<proto::SamplingResponse, MetastoreError> {
         let tenant = TenantId::parse(&message.tenant);
         let tenant = tenant.map_err(|error| MetastoreError::BadRequest(error.to_string()))?;
-        self.0.confirm().await?;
+        self.0.read_barrier().await?;
         Ok(self.inspect(|state| {
             let found = state.sampling().find(|(known, _)| **known == tenant);
             let shown = |(_, sampling): (_, &TenantSampling)| proto::SamplingResponse {
@@ -328,7 +325,10 @@ impl Metastore {
     }
 }
 
-fn quarantined_block(quarantine: &Quarantine, object: &ObjectMeta) -> proto::QuarantinedBlock {
+fn quarantined_block(
+    quarantine: &QuarantinedBlock,
+    object: &ObjectMeta,
+) -> proto::QuarantinedBlock {
     let tenants = object.block(&quarantine.tenant).cloned().into_iter().collect();
     let alone = ObjectMeta { tenants, ..object.clone() };
     proto::QuarantinedBlock {
@@ -338,7 +338,7 @@ fn quarantined_block(quarantine: &Quarantine, object: &ObjectMeta) -> proto::Qua
     }
 }
 
-fn parked_object((key, strikes): (&ObjectKey, &Strikes)) -> proto::ParkedObject {
+fn parked_object((key, strikes): (&ObjectKey, &FailureCount)) -> proto::ParkedObject {
     proto::ParkedObject {
         object: key.to_string(),
         reason: strikes.reason.clone(),

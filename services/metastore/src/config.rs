@@ -1,19 +1,19 @@
 //! Settings of the metastore.
 
-use clew_node::config::HumanDuration;
 use clew_raft::GroupOptions;
+use clew_runtime::units::HumanDuration;
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of shards per metastore member in a new cluster, if the number is not set: there
 /// is one shard per core, but not more than this. With more shards, a request is divided into more
-/// and smaller log entries, which is the cost of replication (`docs/performance.md`). With fewer
+/// and smaller log entries, which is the cost of replication (`loadtest/README.md`). With fewer
 /// shards, more of the load goes to a single node when a leader dies.
 const SHARDS_PER_MEMBER_MAX: usize = 4;
 
 /// Settings of the metastore.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Config {
+pub struct MetastoreConfig {
     /// Internal addresses of all members of the metastore, as `host:port`. Use the same list on
     /// every node. `dns:host:port` stands for all addresses of a name. Empty: this process is the
     /// only member.
@@ -40,9 +40,9 @@ pub struct Config {
     pub backups_kept: u32,
 }
 
-impl Default for Config {
+impl Default for MetastoreConfig {
     fn default() -> Self {
-        Config {
+        MetastoreConfig {
             members: Vec::new(),
             shards: 0,
             snapshot_commands: 5_000,
@@ -56,10 +56,10 @@ impl Default for Config {
     }
 }
 
-impl Config {
+impl MetastoreConfig {
     /// What is wrong with the settings, naming the key.
-    pub fn problem(&self) -> Option<String> {
-        GroupOptions::heartbeat_problem(self.raft_heartbeat.0)
+    pub fn validation_error(&self) -> Option<String> {
+        GroupOptions::heartbeat_error(self.raft_heartbeat.0)
             .map(|problem| format!("metastore.raft_heartbeat: {problem}"))
     }
 

@@ -1,4 +1,4 @@
-//! The work of the leader: it watches where the shards are, and proposes what [`plan_places`] finds
+//! The work of the leader: it watches where the shards are, and proposes what [`plan_placements`] finds
 //! to do. Every decision is in the catalog before anything moves, so the next leader continues from
 //! there.
 
@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_catalog::{Command, NodeId, Roles, State, Topology, plan_places};
-use clew_node::Stop;
+use clew_catalog::{CatalogCommand, CatalogState, NodeId, RoleSet, Topology, plan_placements};
+use clew_runtime::StopToken;
 
 use crate::MetastoreError;
 use crate::service::Metastore;
@@ -22,23 +22,23 @@ const FIRST_WAIT: Duration = Duration::from_secs(15);
 const FIRST_NODES: usize = 3;
 
 /// A topology, by its revision, and the nodes that were alive.
-type Settled = (u64, BTreeSet<NodeId>);
+type SettledTopology = (u64, BTreeSet<NodeId>);
 
 impl Metastore {
     /// Keeps the time, and looks after the cluster whenever this member leads, until `stop`.
-    pub async fn run(&self, stop: Stop) {
+    pub async fn run(&self, stop: StopToken) {
         tokio::join!(self.lead(&stop), self.keep_time(&stop));
     }
 
-    async fn lead(&self, stop: &Stop) {
+    async fn lead(&self, stop: &StopToken) {
         let mut leadership = self.0.group.leadership();
         loop {
-            match stop.or(leadership.wait_for(|now| now.is_leader)).await {
+            match stop.run_until_stopped(leadership.wait_for(|now| now.is_leader)).await {
                 Some(Ok(_)) => {}
                 Some(Err(_)) | None => return,
             }
             self.0.beats.clear();
-            self.0.note_began();
+            self.0.record_leader_since();
             let mut lost = self.0.group.leadership();
             tokio::select! {
                 biased;
@@ -47,7 +47,7 @@ impl Metastore {
                 () = self.control() => {}
                 () = self.back_up_forever() => {}
             }
-            self.0.time.note_lost();
+            self.0.time.clear_leader_state();
             self.0.pause_gauge.clear();
         }
     }
@@ -58,7 +58,7 @@ impl Metastore {
         let revision = || inner.group.with_state(|machine| machine.state.topology_revision());
         let mut settled = None;
         loop {
-            inner.pause_gauge.report(self.inspect(State::retention_pause).is_some());
+            inner.pause_gauge.report(self.inspect(CatalogState::retention_pause).is_some());
             let planned = revision();
             if let Err(error) = self.control_once(&mut settled).await {
                 tracing::debug!(%error, "cannot update the cluster now, trying again");
@@ -75,13 +75,16 @@ impl Metastore {
     }
 
     /// One round. `settled` is the state in which there was nothing left to do.
-    async fn control_once(&self, settled: &mut Option<Settled>) -> Result<(), MetastoreError> {
+    async fn control_once(
+        &self,
+        settled: &mut Option<SettledTopology>,
+    ) -> Result<(), MetastoreError> {
         let inner = &self.0;
         let topology = inner.group.with_state(|machine| machine.state.topology());
         if let Err(error) = self.raise_level(&topology).await {
             tracing::debug!(%error, "cannot raise the feature level now");
         }
-        let (time, began) = (inner.deps.clock.monotonic(), inner.began());
+        let (time, began) = (inner.deps.clock.monotonic(), inner.leader_since());
         let alive = inner.beats.alive(&topology, time, began, inner.dead_after);
         if topology.shards.is_empty() && self.waits_for_nodes(&topology, time, began) {
             return Ok(());
@@ -92,7 +95,7 @@ impl Metastore {
         }
         // A leader that was passed over must not act on what it believes.
         inner.group.read_index().await?;
-        let commands = plan_places(&topology, &alive);
+        let commands = plan_placements(&topology, &alive);
         *settled = commands.is_empty().then_some(now);
         for command in commands {
             log_plan(&topology, &alive, &command);
@@ -106,30 +109,30 @@ impl Metastore {
     /// Whether a new cluster should wait for more ingesters before it places shards. If they were
     /// placed on the first ones alone, they would all have to move.
     fn waits_for_nodes(&self, topology: &Topology, now: Duration, began: Duration) -> bool {
-        let ingesters = topology.nodes.iter().filter(|node| node.roles.contains(Roles::INGESTER));
+        let ingesters = topology.nodes.iter().filter(|node| node.roles.contains(RoleSet::INGESTER));
         let expected = self.0.members.len().min(FIRST_NODES);
         let there = ingesters.filter(|node| node.replica.is_some()).count();
         there < expected && now.saturating_sub(began) < FIRST_WAIT
     }
 }
 
-fn log_plan(topology: &Topology, alive: &BTreeSet<NodeId>, command: &Command) {
+fn log_plan(topology: &Topology, alive: &BTreeSet<NodeId>, command: &CatalogCommand) {
     let names = |replicas: &[clew_catalog::ReplicaId]| {
-        let name = |replica: &clew_catalog::ReplicaId| match topology.node_of(*replica) {
+        let name = |replica: &clew_catalog::ReplicaId| match topology.node_for_replica(*replica) {
             Some(info) => format!("{}({replica})", info.node),
             None => replica.to_string(),
         };
         replicas.iter().map(name).collect::<Vec<_>>().join(",")
     };
     match command {
-        Command::PlaceShard(place) => tracing::info!(
+        CatalogCommand::PlaceShard(place) => tracing::info!(
             shard = place.shard.0,
             from = names(&place.from),
             to = names(&place.to),
             alive = alive.len(),
             "assigned new nodes to a shard"
         ),
-        Command::OpenShardLog(open) => {
+        CatalogCommand::OpenShardLog(open) => {
             tracing::info!(shard = open.shard.0, on = names(&open.replicas), "opened a shard");
         }
         _ => {}

@@ -1,7 +1,7 @@
 //! What can go wrong in the metastore.
 
 use clew_model::ErrorKind;
-use clew_node::Problem;
+use clew_runtime::ServiceError;
 
 /// The reason in the error of a member whose release does not match.
 pub(crate) const OTHER_RELEASE: &str = "other_release";
@@ -10,7 +10,7 @@ pub(crate) const OTHER_RELEASE: &str = "other_release";
 pub enum MetastoreError {
     /// The raft group refused or failed.
     #[error("the log of the metastore: {0}")]
-    Raft(#[from] clew_raft::Error),
+    Raft(#[from] clew_raft::RaftGroupError),
     /// The catalog refused a command of the metastore itself.
     #[error("the catalog refused: {0}")]
     Refused(#[from] clew_catalog::CommandError),
@@ -52,20 +52,20 @@ pub enum MetastoreError {
     NoLeader,
     /// The leader, asked on behalf of a client, answered so.
     #[error("{0}")]
-    Leader(Problem),
+    Leader(ServiceError),
     /// The request is for the leader alone, and this member does not lead.
     #[error("this member does not lead the metastore")]
     NotLeader,
     /// The bucket failed.
     #[error("the bucket: {0}")]
-    Bucket(#[from] clew_storage::Error),
+    Bucket(#[from] clew_storage::BucketError),
     /// Stored catalog data cannot be read.
     #[error("{what}: {error}")]
     Unreadable {
         /// Which.
         what: String,
         /// Why.
-        error: clew_catalog::DecodeError,
+        error: clew_catalog::CatalogDecodeError,
     },
     /// The disk failed.
     #[error("{path}: {source}")]
@@ -77,7 +77,7 @@ pub enum MetastoreError {
     },
     /// Work could not be done.
     #[error(transparent)]
-    Task(#[from] clew_node::tasks::TaskError),
+    Task(#[from] clew_runtime::tasks::TaskError),
     /// The metastore was restored while this member was away.
     #[error(
         "{there} has a catalog that was restored while this member was down, so the data in raft/ \
@@ -121,7 +121,7 @@ impl MetastoreError {
 
     /// Whether this member itself has failed, so that trying again does not help.
     pub(crate) fn is_final(&self) -> bool {
-        use clew_raft::Error::{Stopped, StoreFailed};
+        use clew_raft::RaftGroupError::{Stopped, StoreFailed};
         matches!(self, MetastoreError::Raft(Stopped { .. } | StoreFailed(_)))
     }
 
@@ -148,11 +148,11 @@ impl MetastoreError {
     }
 }
 
-impl From<MetastoreError> for Problem {
-    fn from(error: MetastoreError) -> Problem {
+impl From<MetastoreError> for ServiceError {
+    fn from(error: MetastoreError) -> ServiceError {
         if let MetastoreError::Leader(problem) = error {
             return problem;
         }
-        Problem::new(error.kind(), error.reason(), error.to_string())
+        ServiceError::new(error.kind(), error.reason(), error.to_string())
     }
 }

@@ -4,21 +4,21 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_catalog::{Command, Outcome};
+use clew_catalog::{CatalogCommand, CommandOutcome};
 use clew_model::ErrorKind;
-use clew_node::Problem;
-use clew_node::rpc::{Channel, MESSAGE_BYTES_MAX};
+use clew_net::rpc::{Channel, MESSAGE_BYTES_MAX};
 use clew_proto::metastore::v1::catalog_service_client::CatalogServiceClient;
 use clew_proto::metastore::v1::member_service_client::MemberServiceClient;
 use clew_proto::metastore::v1::metastore_service_client::MetastoreServiceClient;
 use clew_proto::metastore::v1::{
     ApplyRequest, BackupRequest, BackupResponse, JoinRequest, ReadIndexRequest,
 };
+use clew_runtime::ServiceError;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status};
 
 use crate::MetastoreError;
-use crate::service::Inner;
+use crate::service::MetastoreInner;
 
 /// Between two attempts while there is no leader.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -42,24 +42,24 @@ pub(crate) fn forwarded<T>(message: T) -> Request<T> {
 }
 
 /// Who leads.
-enum Leader {
+enum LeaderLocation {
     Here,
     There(Channel),
 }
 
-impl Inner {
+impl MetastoreInner {
     /// Whether this member leads, as far as it knows.
-    pub(crate) fn leads(&self) -> bool {
+    pub(crate) fn is_leader(&self) -> bool {
         self.group.leadership().borrow().is_leader
     }
 
-    fn leader(&self) -> Option<Leader> {
+    fn leader(&self) -> Option<LeaderLocation> {
         let leadership = *self.group.leadership().borrow();
         if leadership.is_leader {
-            return Some(Leader::Here);
+            return Some(LeaderLocation::Here);
         }
         let addr = self.group.members().voters.get(&leadership.leader?).cloned()?;
-        Some(Leader::There(self.pool.get(&addr.0).ok()?))
+        Some(LeaderLocation::There(self.pool.get(&addr.0).ok()?))
     }
 
     /// Proposes a command, here or through the leader. While there is none it waits and tries
@@ -68,26 +68,26 @@ impl Inner {
         &self,
         command: Bytes,
         is_forwarded: bool,
-    ) -> Result<(u64, Outcome), MetastoreError> {
+    ) -> Result<(u64, CommandOutcome), MetastoreError> {
         loop {
             let error = match self.leader() {
-                Some(Leader::Here) => {
-                    let command = Bytes::from(Command::stamp(&command, self.stamp()));
+                Some(LeaderLocation::Here) => {
+                    let command = Bytes::from(CatalogCommand::stamp(&command, self.stamp()));
                     match Box::pin(self.group.propose(command, self.timeout)).await {
                         Ok(proposed) => return Ok((proposed.log_id.index, proposed.response)),
                         Err(error) => MetastoreError::Raft(error),
                     }
                 }
                 _ if is_forwarded => return Err(MetastoreError::NotLeader),
-                Some(Leader::There(channel)) => {
+                Some(LeaderLocation::There(channel)) => {
                     let mut client = MetastoreServiceClient::new(channel)
                         .max_decoding_message_size(MESSAGE_BYTES_MAX)
                         .max_encoding_message_size(MESSAGE_BYTES_MAX);
                     let message = ApplyRequest { command: command.clone() };
-                    match self.ask(Box::pin(client.apply(forwarded(message)))).await {
+                    match self.call_with_timeout(Box::pin(client.apply(forwarded(message)))).await {
                         Ok(answer) => {
-                            let outcome = Outcome::decode(&answer.outcome);
-                            let outcome = outcome.map_err(|error| unreadable(&error))?;
+                            let outcome = CommandOutcome::decode(&answer.outcome);
+                            let outcome = outcome.map_err(|error| decode_error(&error))?;
                             return Ok((answer.revision, outcome));
                         }
                         Err(problem) => MetastoreError::Leader(problem),
@@ -100,16 +100,19 @@ impl Inner {
     }
 
     /// Makes sure that what is read here now includes everything committed before the call.
-    pub(crate) async fn confirm(&self) -> Result<(), MetastoreError> {
+    pub(crate) async fn read_barrier(&self) -> Result<(), MetastoreError> {
         loop {
             let error = match self.leader() {
-                Some(Leader::Here) => match Box::pin(self.group.read_index()).await {
+                Some(LeaderLocation::Here) => match Box::pin(self.group.read_index()).await {
                     Ok(_) => return Ok(()),
                     Err(error) => MetastoreError::Raft(error),
                 },
-                Some(Leader::There(channel)) => {
+                Some(LeaderLocation::There(channel)) => {
                     let mut client = MemberServiceClient::new(channel);
-                    match self.ask(Box::pin(client.read_index(ReadIndexRequest {}))).await {
+                    match self
+                        .call_with_timeout(Box::pin(client.read_index(ReadIndexRequest {})))
+                        .await
+                    {
                         Ok(answer) => return Ok(self.group.wait_applied(answer.index).await?),
                         Err(problem) => MetastoreError::Leader(problem),
                     }
@@ -131,12 +134,14 @@ impl Inner {
     {
         loop {
             let error = match self.leader() {
-                Some(Leader::Here) => return Ok(None),
+                Some(LeaderLocation::Here) => return Ok(None),
                 _ if is_forwarded => return Err(MetastoreError::NotLeader),
-                Some(Leader::There(channel)) => match self.ask(Box::pin(call(channel))).await {
-                    Ok(answer) => return Ok(Some(answer)),
-                    Err(problem) => MetastoreError::Leader(problem),
-                },
+                Some(LeaderLocation::There(channel)) => {
+                    match self.call_with_timeout(Box::pin(call(channel))).await {
+                        Ok(answer) => return Ok(Some(answer)),
+                        Err(problem) => MetastoreError::Leader(problem),
+                    }
+                }
                 None => MetastoreError::NoLeader,
             };
             self.pause_before_retry(error, is_forwarded).await?;
@@ -144,29 +149,29 @@ impl Inner {
     }
 
     /// Sends a newcomer's request to the leader; it may take long.
-    pub(crate) async fn pass_on_join(&self, message: &JoinRequest) -> Result<(), MetastoreError> {
-        let Some(Leader::There(channel)) = self.leader() else {
+    pub(crate) async fn forward_join(&self, message: &JoinRequest) -> Result<(), MetastoreError> {
+        let Some(LeaderLocation::There(channel)) = self.leader() else {
             return Err(MetastoreError::NoLeader);
         };
         let mut client = MemberServiceClient::new(channel);
         let joined = Box::pin(client.join(forwarded(message.clone()))).await;
-        joined.map(|_| ()).map_err(|status| MetastoreError::Leader(Problem::from(status)))
+        joined.map(|_| ()).map_err(|status| MetastoreError::Leader(ServiceError::from(status)))
     }
 
     /// Has the leader back the catalog up; it may take long.
-    pub(crate) async fn pass_on_backup(&self) -> Result<BackupResponse, MetastoreError> {
-        let Some(Leader::There(channel)) = self.leader() else {
+    pub(crate) async fn forward_backup(&self) -> Result<BackupResponse, MetastoreError> {
+        let Some(LeaderLocation::There(channel)) = self.leader() else {
             return Err(MetastoreError::NoLeader);
         };
         let mut client = CatalogServiceClient::new(channel);
         let made = Box::pin(client.backup(forwarded(BackupRequest {}))).await;
-        made.map(Response::into_inner).map_err(|s| MetastoreError::Leader(Problem::from(s)))
+        made.map(Response::into_inner).map_err(|s| MetastoreError::Leader(ServiceError::from(s)))
     }
 
-    async fn ask<T>(
+    async fn call_with_timeout<T>(
         &self,
         call: impl Future<Output = Result<Response<T>, Status>>,
-    ) -> Result<T, Problem> {
+    ) -> Result<T, ServiceError> {
         let term = self.group.leadership().borrow().term;
         let mut leadership = self.group.leadership();
         let answered = async {
@@ -179,8 +184,8 @@ impl Inner {
         };
         match self.deps.clock.timeout(ATTEMPT_MAX, answered).await.flatten() {
             Some(Ok(answer)) => Ok(answer.into_inner()),
-            Some(Err(status)) => Err(Problem::from(status)),
-            None => Err(Problem::new(
+            Some(Err(status)) => Err(ServiceError::from(status)),
+            None => Err(ServiceError::new(
                 ErrorKind::Unavailable,
                 "metastore_silent",
                 "the leader of the metastore does not respond",
@@ -202,7 +207,7 @@ impl Inner {
     }
 }
 
-fn unreadable(error: &clew_catalog::DecodeError) -> MetastoreError {
+fn decode_error(error: &clew_catalog::CatalogDecodeError) -> MetastoreError {
     let message = format!("cannot read the response of the leader: {error}");
-    MetastoreError::Leader(Problem::new(ErrorKind::Internal, "metastore_answer", message))
+    MetastoreError::Leader(ServiceError::new(ErrorKind::Internal, "metastore_answer", message))
 }

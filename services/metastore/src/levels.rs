@@ -8,17 +8,17 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use clew_catalog::{
-    FeatureLevel, FeatureRange, LevelPlan, NodeId, RaiseFeatureLevel, Request as _, Signs,
-    Topology, plan_feature_level,
+    CatalogRequest as _, FeatureLevel, FeatureLevelPlan, FeatureRange, NodeId, NodeLiveness,
+    RaiseFeatureLevel, Topology, plan_feature_level,
 };
 use clew_proto::metastore::v1 as wire;
 use futures::future::join_all;
 
 use crate::MetastoreError;
-use crate::service::{Inner, Metastore};
+use crate::service::{Metastore, MetastoreInner};
 
 /// What another node said; one that says nothing is older than levels.
-pub(crate) fn stated(said: Option<&wire::FeatureRange>) -> FeatureRange {
+pub(crate) fn decode_feature_range(said: Option<&wire::FeatureRange>) -> FeatureRange {
     said.map_or_else(FeatureRange::default, |said| FeatureRange {
         oldest: FeatureLevel(said.oldest.max(1)),
         newest: FeatureLevel(said.newest.max(1)),
@@ -26,20 +26,20 @@ pub(crate) fn stated(said: Option<&wire::FeatureRange>) -> FeatureRange {
 }
 
 /// The same the other way.
-pub(crate) fn said(range: FeatureRange) -> wire::FeatureRange {
+pub(crate) fn encode_feature_range(range: FeatureRange) -> wire::FeatureRange {
     wire::FeatureRange { oldest: range.oldest.0, newest: range.newest.0 }
 }
 
-impl Inner {
+impl MetastoreInner {
     /// The level that the cluster can have, by what its nodes have said.
-    pub(crate) fn level_plan(&self, topology: &Topology) -> LevelPlan {
+    pub(crate) fn level_plan(&self, topology: &Topology) -> FeatureLevelPlan {
         let now = self.deps.clock.monotonic();
         let seen = self.beats.all();
         let stated: BTreeMap<NodeId, FeatureRange> =
             seen.into_iter().map(|(node, seen)| (node, seen.features)).collect();
-        let alive = self.beats.alive(topology, now, self.began(), self.dead_after);
+        let alive = self.beats.alive(topology, now, self.leader_since(), self.dead_after);
         let members = self.member_addrs();
-        let signs = Signs { stated: &stated, alive: &alive, members: &members };
+        let signs = NodeLiveness { stated: &stated, alive: &alive, members: &members };
         plan_feature_level(topology, signs, self.level_max())
     }
 
@@ -74,7 +74,7 @@ impl Inner {
 impl Metastore {
     /// Raises the level if every node supports a higher one.
     pub(crate) async fn raise_level(&self, topology: &Topology) -> Result<(), MetastoreError> {
-        let LevelPlan { level, .. } = self.0.level_plan(topology);
+        let FeatureLevelPlan { level, .. } = self.0.level_plan(topology);
         if topology.cluster.is_none() || level <= topology.feature_level {
             return Ok(());
         }
@@ -82,7 +82,8 @@ impl Metastore {
         let members = self.0.member_addrs();
         let others = members.iter().filter(|addr| **addr != self.0.addr);
         for hello in join_all(others.map(|addr| self.hello(addr))).await {
-            let features = stated(hello.map_err(MetastoreError::Leader)?.features.as_ref());
+            let features =
+                decode_feature_range(hello.map_err(MetastoreError::Leader)?.features.as_ref());
             if !features.contains(level) {
                 return Ok(());
             }

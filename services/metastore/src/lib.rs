@@ -4,15 +4,16 @@
 //! Invariants: only committed commands change the catalog. A view is never older than its request,
 //! because it waits for a read index that was taken after the request arrived.
 
+mod awaiting_restore;
 mod backup;
-mod beats;
 mod blocks;
+mod bootstrap;
 mod clocks;
 mod compaction;
 mod config;
 mod controller;
 mod error;
-mod form;
+mod heartbeats;
 mod leader;
 mod levels;
 mod machine;
@@ -21,9 +22,8 @@ mod restore;
 mod service;
 mod status;
 mod time;
-mod vacant;
 
-pub use config::Config;
+pub use awaiting_restore::AwaitingRestore;
+pub use config::MetastoreConfig;
 pub use error::MetastoreError;
-pub use service::{Metastore, Parts};
-pub use vacant::Vacant;
+pub use service::{Metastore, MetastoreDeps};

@@ -1,27 +1,27 @@
 //! The catalog as the state machine of a raft group.
 
 use bytes::Bytes;
-use clew_catalog::{FeatureRange, Outcome, State};
+use clew_catalog::{CatalogState, CommandOutcome, FeatureRange};
 use clew_raft::{LogId, StateMachine};
 
 /// The catalog, changed by committed commands only.
 #[derive(Debug)]
 pub(crate) struct CatalogMachine {
-    pub(crate) state: State,
+    pub(crate) state: CatalogState,
     features: FeatureRange,
 }
 
 impl CatalogMachine {
     /// An empty catalog, in a release that supports these levels.
     pub(crate) fn new(features: FeatureRange) -> CatalogMachine {
-        CatalogMachine { state: State::new(), features }
+        CatalogMachine { state: CatalogState::new(), features }
     }
 }
 
 impl StateMachine for CatalogMachine {
-    type Response = Outcome;
+    type Response = CommandOutcome;
 
-    fn apply(&mut self, log_id: LogId, command: Bytes) -> Outcome {
+    fn apply(&mut self, log_id: LogId, command: Bytes) -> CommandOutcome {
         self.state.apply(log_id.index, &command)
     }
 
@@ -29,21 +29,22 @@ impl StateMachine for CatalogMachine {
         self.state.encode()
     }
 
-    fn restore(&mut self, bytes: &[u8]) -> Result<(), clew_raft::Error> {
-        self.state = State::decode(bytes).map_err(|error| clew_raft::Error::Corrupt {
-            what: "catalog snapshot",
-            reason: error.to_string(),
-        })?;
+    fn restore(&mut self, bytes: &[u8]) -> Result<(), clew_raft::RaftGroupError> {
+        self.state =
+            CatalogState::decode(bytes).map_err(|error| clew_raft::RaftGroupError::Corrupt {
+                what: "catalog snapshot",
+                reason: error.to_string(),
+            })?;
         Ok(())
     }
 
     /// Commands of a level that this release does not support would be misread.
-    fn check(&self) -> Result<(), clew_raft::Error> {
+    fn check(&self) -> Result<(), clew_raft::RaftGroupError> {
         let (level, supported) = (self.state.feature_level(), self.features);
         if supported.contains(level) {
             return Ok(());
         }
         let release = crate::MetastoreError::Release { level, supported };
-        Err(clew_raft::Error::Unable(release.to_string()))
+        Err(clew_raft::RaftGroupError::Unable(release.to_string()))
     }
 }

@@ -1,13 +1,13 @@
 //! Tells operators that a restore has paused retention and sampling.
 
-use clew_node::Metrics;
+use clew_runtime::MetricsRegistry;
 use prometheus::IntGauge;
 
 /// Whether they are paused, as the leader reports it.
 pub(crate) struct PauseGauge(IntGauge);
 
 impl PauseGauge {
-    pub(crate) fn new(metrics: &Metrics) -> PauseGauge {
+    pub(crate) fn new(metrics: &MetricsRegistry) -> PauseGauge {
         PauseGauge(metrics.gauge(
             "clew_metastore_retention_paused",
             "1 if retention and sampling are paused since the catalog was restored. Reported by \

@@ -9,15 +9,15 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use clew_catalog::{
-    Backup, BackupKey, BucketMark, ClusterId, Listing, ObjectKey, Rebuilding, Restored, State,
-    restore,
+    BackupKey, BucketListing, BucketMarker, CatalogBackup, CatalogState, ClusterId, ObjectKey,
+    RebuildOptions, RestoredCatalog, restore,
 };
-use clew_node::Deps;
-use clew_node::disk::write_synced;
 use clew_proto::metastore::v1::restore_request::Source;
 use clew_proto::metastore::v1::{RestoreRequest, RestoreResponse};
 use clew_raft::{GroupId, LogStore, NodeAddr, ReplicaId};
-use clew_storage::{Bucket, Error as BucketError, Listed};
+use clew_runtime::Deps;
+use clew_runtime::disk::write_synced;
+use clew_storage::{Bucket, BucketError, ListedObject};
 use futures::{StreamExt, TryStreamExt, stream};
 
 use crate::{MetastoreError, backup, blocks};
@@ -33,18 +33,18 @@ const RECOVERED_FILE: &str = "catalog.recovered";
 
 /// Where a catalog is restored from, and to.
 #[derive(Clone)]
-pub(crate) struct Salvage {
+pub(crate) struct RestoreSource {
     pub(crate) deps: Deps,
     pub(crate) bucket: Bucket,
 }
 
-impl Salvage {
+impl RestoreSource {
     /// Works out the catalog that was asked for. `own` is what this member has on its disk.
-    pub(crate) async fn work_out(
+    pub(crate) async fn plan_restore(
         &self,
         request: &RestoreRequest,
-        own: Option<State>,
-    ) -> Result<Restored, MetastoreError> {
+        own: Option<CatalogState>,
+    ) -> Result<RestoredCatalog, MetastoreError> {
         let base = self.base(request, own).await?;
         let listing = self.listing(base.as_ref().ok()).await?;
         let at = self.deps.clock.now_unix();
@@ -55,8 +55,8 @@ impl Salvage {
     async fn base(
         &self,
         request: &RestoreRequest,
-        own: Option<State>,
-    ) -> Result<Result<State, Rebuilding>, MetastoreError> {
+        own: Option<CatalogState>,
+    ) -> Result<Result<CatalogState, RebuildOptions>, MetastoreError> {
         let name = match &request.source {
             Some(Source::Rebuild(rebuild)) => {
                 let shard_count = (rebuild.shards > 0).then_some(rebuild.shards);
@@ -65,7 +65,7 @@ impl Salvage {
                     Some(mark) => mark.cluster,
                     None => self.new_cluster(),
                 };
-                return Ok(Err(Rebuilding { cluster, shard_count }));
+                return Ok(Err(RebuildOptions { cluster, shard_count }));
             }
             Some(Source::OwnDisk(_)) => {
                 let nothing = "this member has no catalog on its disk";
@@ -101,15 +101,15 @@ impl Salvage {
         ClusterId(id)
     }
 
-    async fn decode(&self, what: &str, bytes: Vec<u8>) -> Result<State, MetastoreError> {
-        let decoded = self.deps.tasks.compute(move || Backup::decode(&bytes)).await?;
+    async fn decode(&self, what: &str, bytes: Vec<u8>) -> Result<CatalogState, MetastoreError> {
+        let decoded = self.deps.tasks.compute(move || CatalogBackup::decode(&bytes)).await?;
         let backup =
             decoded.map_err(|error| MetastoreError::Unreadable { what: what.to_owned(), error })?;
         Ok(backup.state)
     }
 
     /// What the bucket holds, with what the catalog of `base` does not know looked into.
-    async fn listing(&self, base: Option<&State>) -> Result<Listing, MetastoreError> {
+    async fn listing(&self, base: Option<&CatalogState>) -> Result<BucketListing, MetastoreError> {
         let objects = objects(&self.bucket).await?;
         let present: BTreeSet<ObjectKey> = objects.iter().map(|(key, _)| *key).collect();
         let is_wanted = |key: &ObjectKey| base.is_none_or(|state| state.must_read(key));
@@ -118,7 +118,7 @@ impl Salvage {
             async move { (key, blocks::read(&bucket, key, &listed).await) }
         });
         let newest_backup = backup::newest_revision(&self.bucket).await?;
-        let mut listing = Listing { present, newest_backup, ..Listing::default() };
+        let mut listing = BucketListing { present, newest_backup, ..BucketListing::default() };
         let mut reads = stream::iter(reads.collect::<Vec<_>>()).buffer_unordered(READS_AT_ONCE);
         while let Some((key, read)) = reads.next().await {
             match read {
@@ -133,7 +133,7 @@ impl Salvage {
 }
 
 /// The objects of the bucket that have the names of Clew's.
-async fn objects(bucket: &Bucket) -> Result<Vec<(ObjectKey, Listed)>, MetastoreError> {
+async fn objects(bucket: &Bucket) -> Result<Vec<(ObjectKey, ListedObject)>, MetastoreError> {
     let mut objects = Vec::new();
     for prefix in [ObjectKey::FLUSH_PREFIX, ObjectKey::COMPACTED_PREFIX] {
         let mut listed = bucket.list(prefix);
@@ -147,9 +147,9 @@ async fn objects(bucket: &Bucket) -> Result<Vec<(ObjectKey, Listed)>, MetastoreE
 }
 
 /// What says whose bucket it is, if anything does.
-async fn mark(bucket: &Bucket) -> Result<Option<BucketMark>, MetastoreError> {
-    match bucket.get_range(BucketMark::KEY, 0..BucketMark::HEAD_BYTES).await {
-        Ok(head) => Ok(BucketMark::decode(&head)),
+async fn mark(bucket: &Bucket) -> Result<Option<BucketMarker>, MetastoreError> {
+    match bucket.get_range(BucketMarker::KEY, 0..BucketMarker::HEAD_BYTES).await {
+        Ok(head) => Ok(BucketMarker::decode(&head)),
         Err(BucketError::NotFound { .. } | BucketError::TooShort { .. }) => Ok(None),
         Err(error) => Err(error.into()),
     }
@@ -172,7 +172,11 @@ pub(crate) async fn is_used(bucket: &Bucket) -> Result<bool, MetastoreError> {
 }
 
 /// What the operator is told.
-pub(crate) fn answer(restored: &Restored, is_done: bool, restarts: bool) -> RestoreResponse {
+pub(crate) fn restore_response(
+    restored: &RestoredCatalog,
+    is_done: bool,
+    restarts: bool,
+) -> RestoreResponse {
     RestoreResponse {
         report: restored.report.to_string(),
         done: is_done,
@@ -183,33 +187,37 @@ pub(crate) fn answer(restored: &Restored, is_done: bool, restarts: bool) -> Rest
 }
 
 /// Whether it may be done, or only shown.
-pub(crate) fn may_go_on(request: &RestoreRequest, restored: &Restored) -> bool {
+pub(crate) fn may_apply(request: &RestoreRequest, restored: &RestoredCatalog) -> bool {
     !request.dry_run && (request.accept_gaps || !restored.report.needs_consent())
 }
 
 /// Begins the metastore's group on this disk, with this member alone.
-pub(crate) async fn plant(
+pub(crate) async fn seed_group(
     deps: &Deps,
     store: &LogStore,
     addr: &str,
-    state: &State,
+    state: &CatalogState,
 ) -> Result<(), MetastoreError> {
     let replica = ReplicaId(deps.rng.next_u64().max(2));
     let (group, addr) = (GroupId::metastore(), NodeAddr(addr.to_owned()));
-    store.plant(group, replica, addr, state.revision(), &state.encode()).await?;
+    store.seed_group(group, replica, addr, state.revision(), &state.encode()).await?;
     Ok(())
 }
 
 /// Saves a catalog for the next start of this process, because the group cannot use it while it is
 /// open.
-pub(crate) fn keep(data_dir: &Path, deps: &Deps, state: &State) -> Result<(), MetastoreError> {
+pub(crate) fn save_for_restart(
+    data_dir: &Path,
+    deps: &Deps,
+    state: &CatalogState,
+) -> Result<(), MetastoreError> {
     let path = data_dir.join(RECOVERED_FILE);
-    let bytes = Backup::encode(state, deps.clock.now_unix());
+    let bytes = CatalogBackup::encode(state, deps.clock.now_unix());
     let bytes = bytes.ok_or(clew_catalog::CommandError::NoCluster)?;
-    write_synced(&path, &bytes).map_err(|source| disk(&path, source))
+    write_synced(&path, &bytes).map_err(|source| disk_error(&path, source))
 }
 
-/// Uses what [`keep`] saved. A crash in between repeats this, because nobody has seen the catalog
+/// Uses what [`save_for_restart`] saved. A crash in between repeats this, because nobody has seen the catalog
 /// by then.
 pub(crate) async fn take_up(
     data_dir: &Path,
@@ -221,12 +229,12 @@ pub(crate) async fn take_up(
     let bytes = match std::fs::read(&path) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
-        Err(source) => return Err(disk(&path, source)),
+        Err(source) => return Err(disk_error(&path, source)),
     };
     let unreadable = |error| MetastoreError::Unreadable { what: path.display().to_string(), error };
-    let backup = Backup::decode(&bytes).map_err(unreadable)?;
-    plant(deps, store, addr, &backup.state).await?;
-    std::fs::remove_file(&path).map_err(|source| disk(&path, source))?;
+    let backup = CatalogBackup::decode(&bytes).map_err(unreadable)?;
+    seed_group(deps, store, addr, &backup.state).await?;
+    std::fs::remove_file(&path).map_err(|source| disk_error(&path, source))?;
     tracing::warn!(
         revision = backup.state.revision(),
         "the metastore starts with the recovered catalog"
@@ -234,6 +242,6 @@ pub(crate) async fn take_up(
     Ok(())
 }
 
-fn disk(path: &Path, source: std::io::Error) -> MetastoreError {
+fn disk_error(path: &Path, source: std::io::Error) -> MetastoreError {
     MetastoreError::Disk { path: path.display().to_string(), source }
 }

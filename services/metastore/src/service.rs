@@ -7,12 +7,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_catalog::{
-    Ages as _, CLOCKS_APART_MAX, ClusterId, ClusterOutcome, CreateCluster, FeatureRange,
-    Incarnation, NodeId, Request as _, ShardId, State,
+    AgeSource as _, CLOCKS_APART_MAX, CatalogRequest as _, CatalogState, ClusterId, ClusterOutcome,
+    CreateCluster, FeatureRange, Incarnation, NodeId, ShardId,
 };
 use clew_model::{TenantId, UnixNanos};
-use clew_node::rpc::Pool;
-use clew_node::{Deps, Problem, Stop};
+use clew_net::rpc::ChannelPool;
 use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
 use clew_proto::metastore::v1::cluster_service_server::{ClusterService, ClusterServiceServer};
 use clew_proto::metastore::v1::member_service_server::{MemberService, MemberServiceServer};
@@ -25,21 +24,22 @@ use clew_proto::metastore::v1::{
     StatusRequest, StatusResponse, TrustClockRequest, ViewRequest, ViewResponse, WatchRequest,
     WatchResponse,
 };
-use clew_raft::{Group, GroupId, GroupOptions, GroupSpec, Host, NodeAddr, ReplicaId};
+use clew_raft::{GroupId, GroupOptions, GroupSpec, NodeAddr, RaftGroup, RaftHost, ReplicaId};
+use clew_runtime::{Deps, ServiceError, StopToken};
 use clew_storage::Bucket;
 use futures::Stream;
 use parking_lot::Mutex;
 use prometheus::{HistogramVec, IntCounterVec, IntGauge};
 use tonic::{Request, Response, Status};
 
-use crate::backup::Backups;
-use crate::beats::{Beats, SILENT_MAX, Seen};
+use crate::backup::BackupScheduler;
+use crate::heartbeats::{Heartbeats, LastHeartbeat, SILENT_MAX};
 use crate::leader::{forwarded, is_forwarded};
-use crate::levels::{said, stated};
+use crate::levels::{decode_feature_range, encode_feature_range};
 use crate::machine::CatalogMachine;
 use crate::pause::PauseGauge;
-use crate::time::Time;
-use crate::{Config, MetastoreError};
+use crate::time::ClusterTime;
+use crate::{MetastoreConfig, MetastoreError};
 
 /// The replica of a metastore with one member. Those of several are drawn at random.
 const LONE_MEMBER: ReplicaId = ReplicaId(1);
@@ -52,11 +52,11 @@ const REPORTS_MAX: usize = 16_384;
 
 /// What the metastore needs, in addition to its settings.
 #[derive(Clone)]
-pub struct Parts {
+pub struct MetastoreDeps {
     /// The process's raft groups.
-    pub host: Host,
+    pub host: RaftHost,
     /// The connections to other members.
-    pub pool: Pool,
+    pub pool: ChannelPool,
     /// The address of this member, as in the list of members.
     pub addr: String,
     /// The addresses of all members, this one among them.
@@ -66,40 +66,40 @@ pub struct Parts {
     /// The feature levels that this release supports.
     pub features: FeatureRange,
     /// Ends what would go on for ever: the streams of those who watch.
-    pub stop: Stop,
+    pub stop: StopToken,
     /// Where objects and backups lie.
     pub bucket: Bucket,
     /// The folder that holds this node's state.
     pub data_dir: PathBuf,
     /// Told when the process has to end and be started again.
-    pub restart: Stop,
+    pub restart: StopToken,
 }
 
 /// One member of the metastore.
 #[derive(Clone)]
-pub struct Metastore(pub(crate) Arc<Inner>);
+pub struct Metastore(pub(crate) Arc<MetastoreInner>);
 
-pub(crate) struct Inner {
-    pub(crate) group: Group<CatalogMachine>,
-    pub(crate) pool: Pool,
+pub(crate) struct MetastoreInner {
+    pub(crate) group: RaftGroup<CatalogMachine>,
+    pub(crate) pool: ChannelPool,
     pub(crate) addr: String,
     pub(crate) members: Vec<String>,
     pub(crate) timeout: Duration,
     pub(crate) dead_after: Duration,
     pub(crate) deps: Deps,
-    pub(crate) beats: Beats,
+    pub(crate) beats: Heartbeats,
     pub(crate) features: FeatureRange,
     /// As in the settings.
     pub(crate) feature_level_max: u32,
     shard_count: u32,
     began: Mutex<Duration>,
-    stop: Stop,
+    stop: StopToken,
     metrics: ServiceMetrics,
     pub(crate) bucket: Bucket,
     pub(crate) data_dir: PathBuf,
-    pub(crate) restart: Stop,
-    pub(crate) backups: Backups,
-    pub(crate) time: Time,
+    pub(crate) restart: StopToken,
+    pub(crate) backups: BackupScheduler,
+    pub(crate) time: ClusterTime,
     pub(crate) pause_gauge: PauseGauge,
 }
 
@@ -110,12 +110,16 @@ struct ServiceMetrics {
     objects: IntGauge,
 }
 
-impl Config {
-    /// Opens this member's replica. Its group may still have to begin: see [`Metastore::form`].
+impl MetastoreConfig {
+    /// Opens this member's replica. Its group may still have to begin: see [`Metastore::bootstrap`].
     ///
     /// # Errors
     /// [`MetastoreError`] when the log cannot be opened.
-    pub async fn build(self, deps: Deps, parts: Parts) -> Result<Metastore, MetastoreError> {
+    pub async fn build(
+        self,
+        deps: Deps,
+        parts: MetastoreDeps,
+    ) -> Result<Metastore, MetastoreError> {
         let group = GroupId::metastore();
         let is_alone = parts.members.len() <= 1;
         let held = parts.host.store().groups_on_disk()?;
@@ -152,7 +156,7 @@ impl Config {
                 .gauge("clew_metastore_revision", "Log index of the last applied command."),
             objects: deps.metrics.gauge("clew_metastore_objects", "Objects in the catalog."),
         };
-        Ok(Metastore(Arc::new(Inner {
+        Ok(Metastore(Arc::new(MetastoreInner {
             group,
             pool: parts.pool,
             addr: parts.addr,
@@ -160,13 +164,13 @@ impl Config {
             members: parts.members,
             timeout: self.timeout.0,
             dead_after: self.dead_after.0,
-            beats: Beats::default(),
+            beats: Heartbeats::default(),
             features: parts.features,
             feature_level_max: self.feature_level_max,
             began: Mutex::new(deps.clock.monotonic()),
             stop: parts.stop,
-            backups: Backups::new(self.backup_interval.0, self.backups_kept, &deps.metrics),
-            time: Time::open(&parts.data_dir, deps.clock.monotonic(), &deps.metrics),
+            backups: BackupScheduler::new(self.backup_interval.0, self.backups_kept, &deps.metrics),
+            time: ClusterTime::open(&parts.data_dir, deps.clock.monotonic(), &deps.metrics),
             pause_gauge: PauseGauge::new(&deps.metrics),
             deps,
             metrics,
@@ -177,9 +181,9 @@ impl Config {
     }
 }
 
-impl Inner {
+impl MetastoreInner {
     /// Since when this member leads.
-    pub(crate) fn began(&self) -> Duration {
+    pub(crate) fn leader_since(&self) -> Duration {
         *self.began.lock()
     }
 
@@ -197,7 +201,7 @@ impl Inner {
         }
     }
 
-    pub(crate) fn note_began(&self) {
+    pub(crate) fn record_leader_since(&self) {
         *self.began.lock() = self.deps.clock.monotonic();
     }
 }
@@ -205,7 +209,7 @@ impl Inner {
 impl Metastore {
     /// The gRPC service, for a listener or an in-process channel.
     pub fn server(&self) -> MetastoreServiceServer<Metastore> {
-        let limit = clew_node::rpc::MESSAGE_BYTES_MAX;
+        let limit = clew_net::rpc::MESSAGE_BYTES_MAX;
         MetastoreServiceServer::new(self.clone())
             .max_decoding_message_size(limit)
             .max_encoding_message_size(limit)
@@ -214,7 +218,7 @@ impl Metastore {
     /// The service of those who follow the cluster.
     pub fn cluster_server(&self) -> ClusterServiceServer<Metastore> {
         ClusterServiceServer::new(self.clone())
-            .max_encoding_message_size(clew_node::rpc::MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(clew_net::rpc::MESSAGE_BYTES_MAX)
     }
 
     /// The service of the other members.
@@ -229,10 +233,10 @@ impl Metastore {
         let others: Vec<ReplicaId> =
             group.members().voters.into_keys().filter(|voter| *voter != group.replica()).collect();
         for other in others {
-            if !self.0.leads() {
+            if !self.0.is_leader() {
                 return;
             }
-            match group.hand_over(other, timeout).await {
+            match group.transfer_leadership(other, timeout).await {
                 Ok(()) => {
                     tracing::info!(to = %other, "handed over the leadership of the metastore")
                 }
@@ -244,13 +248,13 @@ impl Metastore {
 
     /// Looks at the catalog as far as it is applied here, which need not be all that is committed:
     /// for checks of what holds at every moment.
-    pub fn inspect<R>(&self, look: impl FnOnce(&State) -> R) -> R {
+    pub fn inspect<R>(&self, look: impl FnOnce(&CatalogState) -> R) -> R {
         self.0.group.with_state(|machine| look(&machine.state))
     }
 
     /// Creates the cluster if it does not exist: whichever member is first.
     pub(crate) async fn create_cluster(&self) -> Result<(), MetastoreError> {
-        let limited = self.0.deps.clock.timeout(self.0.timeout, self.0.confirm()).await;
+        let limited = self.0.deps.clock.timeout(self.0.timeout, self.0.read_barrier()).await;
         limited.unwrap_or(Err(MetastoreError::NoLeader))?;
         let existing = self.0.group.with_state(|machine| machine.state.cluster());
         if existing.is_some() {
@@ -282,7 +286,7 @@ impl Metastore {
             .collect::<Result<Vec<_>, _>>()
             .map_err(|error| MetastoreError::BadRequest(error.to_string()))?;
         // Everything up to the confirmed index is applied here, so what is read now includes it.
-        self.0.confirm().await?;
+        self.0.read_barrier().await?;
         if let Some(wanted) = &request.flushes_of {
             return Ok(self.flushes(wanted));
         }
@@ -317,7 +321,7 @@ impl Metastore {
         let within = wanted
             .within_nanos
             .map(|nanos| Duration::from_nanos(nanos).saturating_add(CLOCKS_APART_MAX));
-        let timeline = self.0.moment().timeline;
+        let timeline = self.0.trusted_time().timeline;
         let is_recent = |stamp| match within {
             Some(within) => timeline.age(stamp) <= within,
             None => stamp >= since,
@@ -346,7 +350,7 @@ impl Metastore {
             async move { client.heartbeat(request).await }
         };
         if let Some(answer) = self.0.ask_leader(is_forwarded, ask).await? {
-            self.0.time.note_heard(answer.agreed_unix_nanos, self.0.deps.clock.monotonic());
+            self.0.time.record_leader_time(answer.agreed_unix_nanos, self.0.deps.clock.monotonic());
             return Ok(answer);
         }
         let known = self.0.group.with_state(|machine| {
@@ -361,9 +365,11 @@ impl Metastore {
         }
         let at = self.0.deps.clock.monotonic();
         let HeartbeatRequest { leaving, replicas, features, clock_unix_nanos, disk, .. } = message;
-        let features = stated(features.as_ref());
+        let features = decode_feature_range(features.as_ref());
         let (is_own, clock) = (addr == self.0.addr, clock_unix_nanos.map(UnixNanos));
-        self.0.beats.note(node, Seen { at, leaving, replicas, features, is_own, clock, disk });
+        self.0
+            .beats
+            .record(node, LastHeartbeat { at, leaving, replicas, features, is_own, clock, disk });
         let agreed = self.0.clocks().agreed;
         Ok(HeartbeatResponse { agreed_unix_nanos: agreed.map(|agreed| agreed.0) })
     }
@@ -386,11 +392,11 @@ impl Metastore {
         let taken = self.0.deps.clock.monotonic().saturating_sub(started);
         self.0.metrics.requests.with_label_values(&[method, outcome]).inc();
         self.0.metrics.seconds.with_label_values(&[method]).observe(taken.as_secs_f64());
-        result.map(Response::new).map_err(|error| Status::from(Problem::from(error)))
+        result.map(Response::new).map_err(|error| Status::from(ServiceError::from(error)))
     }
 }
 
-type Topologies = Pin<Box<dyn Stream<Item = Result<WatchResponse, Status>> + Send>>;
+type TopologyStream = Pin<Box<dyn Stream<Item = Result<WatchResponse, Status>> + Send>>;
 
 #[tonic::async_trait]
 impl MetastoreService for Metastore {
@@ -414,13 +420,16 @@ impl MetastoreService for Metastore {
 
 #[tonic::async_trait]
 impl ClusterService for Metastore {
-    type WatchStream = Topologies;
+    type WatchStream = TopologyStream;
 
-    async fn watch(&self, request: Request<WatchRequest>) -> Result<Response<Topologies>, Status> {
+    async fn watch(
+        &self,
+        request: Request<WatchRequest>,
+    ) -> Result<Response<TopologyStream>, Status> {
         // The first message is current: a process that has just started must not use what was true
         // before it stopped.
-        self.observed("watch", self.0.confirm()).await?;
-        let watching = Watching {
+        self.observed("watch", self.0.read_barrier()).await?;
+        let watching = TopologyWatcher {
             inner: self.0.clone(),
             committed: self.0.group.committed(),
             known: request.into_inner().known_revision,
@@ -467,7 +476,7 @@ impl ClusterService for Metastore {
         self.observed("status", async {
             let ask = |channel| async move {
                 let mut client = ClusterServiceClient::new(channel)
-                    .max_decoding_message_size(clew_node::rpc::MESSAGE_BYTES_MAX);
+                    .max_decoding_message_size(clew_net::rpc::MESSAGE_BYTES_MAX);
                 client.status(forwarded(StatusRequest {})).await
             };
             match self.0.ask_leader(is_forwarded, ask).await? {
@@ -485,7 +494,7 @@ impl MemberService for Metastore {
         Ok(Response::new(HelloResponse {
             replica: self.0.group.replica().0,
             belongs: !self.0.group.members().voters.is_empty(),
-            features: Some(said(self.0.features)),
+            features: Some(encode_feature_range(self.0.features)),
             incarnation: self.0.group.with_state(|machine| machine.state.incarnation()),
         }))
     }
@@ -505,27 +514,27 @@ impl MemberService for Metastore {
         let is_forwarded = is_forwarded(request.metadata());
         let message = request.into_inner();
         let joined = async {
-            if !self.0.leads() {
+            if !self.0.is_leader() {
                 if is_forwarded {
                     return Err(MetastoreError::NotLeader);
                 }
-                return self.0.pass_on_join(&message).await;
+                return self.0.forward_join(&message).await;
             }
             self.admit(&message).await
         };
-        let joined = joined.await.map_err(|error| Status::from(Problem::from(error)));
+        let joined = joined.await.map_err(|error| Status::from(ServiceError::from(error)));
         joined.map(|()| Response::new(JoinResponse {}))
     }
 }
 
 /// One who watches, and what it has seen.
-struct Watching {
-    inner: Arc<Inner>,
+struct TopologyWatcher {
+    inner: Arc<MetastoreInner>,
     committed: tokio::sync::watch::Receiver<u64>,
     known: u64,
 }
 
-impl Watching {
+impl TopologyWatcher {
     /// The next topology. Nothing if the process is stopping, or if this member has lost contact
     /// with the others, which may know more.
     async fn next(&mut self) -> Option<WatchResponse> {
@@ -548,7 +557,7 @@ impl Watching {
                 let (revision, topology) = (topology.revision, Bytes::from(topology.encode()));
                 return Some(WatchResponse { revision, topology });
             }
-            self.inner.stop.or(self.committed.changed()).await?.ok()?;
+            self.inner.stop.run_until_stopped(self.committed.changed()).await?.ok()?;
         }
     }
 }

@@ -2,11 +2,11 @@
 
 use clew_proto::metastore::v1::{NodeStatus, ShardStatus, StatusResponse};
 
-use crate::beats::SILENT_MAX;
-use crate::levels::said;
-use crate::service::Inner;
+use crate::heartbeats::SILENT_MAX;
+use crate::levels::encode_feature_range;
+use crate::service::MetastoreInner;
 
-impl Inner {
+impl MetastoreInner {
     /// The account for `clew cluster status` and `/status/cluster`.
     pub(crate) fn status(&self) -> StatusResponse {
         let now = self.deps.clock.monotonic();
@@ -30,7 +30,7 @@ impl Inner {
                 leaving: seen.is_some_and(|seen| seen.leaving),
                 alive: silent.is_some_and(|silent| silent <= SILENT_MAX),
                 replicas: seen.map(|seen| seen.replicas.clone()).unwrap_or_default(),
-                features: seen.map(|seen| said(seen.features)),
+                features: seen.map(|seen| encode_feature_range(seen.features)),
                 disk: seen.and_then(|seen| seen.disk),
                 clock_ahead_nanos: if info.addr == self.addr {
                     Some(clocks.ahead(clocks.own))

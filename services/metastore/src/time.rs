@@ -6,16 +6,16 @@ use std::time::Duration;
 
 use clew_catalog::{CLOCKS_APART_MAX, Timeline};
 use clew_model::UnixNanos;
-use clew_node::disk::write_synced;
-use clew_node::{Metrics, Stop};
 use clew_proto::metastore::v1::ClockStatus;
+use clew_runtime::disk::write_synced;
+use clew_runtime::{MetricsRegistry, StopToken};
 use parking_lot::Mutex;
 use prometheus::{Gauge, IntGauge};
 
 use crate::MetastoreError;
-use crate::beats::SILENT_MAX;
-use crate::clocks::Clocks;
-use crate::service::{Inner, Metastore};
+use crate::clocks::ClockReadings;
+use crate::heartbeats::SILENT_MAX;
+use crate::service::{Metastore, MetastoreInner};
 
 /// How often time is taken down.
 const LOOK: Duration = Duration::from_secs(5);
@@ -37,15 +37,15 @@ const COMPLAIN: Duration = Duration::from_secs(600);
 const TIMELINE_FILE: &str = "metastore-time";
 
 /// A member's knowledge of the time.
-pub(crate) struct Time {
+pub(crate) struct ClusterTime {
     path: PathBuf,
-    kept: Mutex<Kept>,
+    kept: Mutex<ClusterTimeState>,
     offset: Gauge,
     held: IntGauge,
 }
 
 #[derive(Default)]
-struct Kept {
+struct ClusterTimeState {
     /// Nothing before there is a catalog.
     timeline: Option<Timeline>,
     /// On the monotonic clock.
@@ -62,16 +62,16 @@ struct Kept {
 }
 
 /// What the leader goes by when it decides what may go.
-pub(crate) struct Moment {
+pub(crate) struct TrustedTime {
     pub(crate) timeline: Timeline,
-    pub(crate) clocks: Clocks,
+    pub(crate) clocks: ClockReadings,
     /// Whether retention may delete anything now.
     pub(crate) is_sure: bool,
 }
 
-impl Time {
+impl ClusterTime {
     /// Goes on with what is in the data directory.
-    pub(crate) fn open(data_dir: &Path, now: Duration, metrics: &Metrics) -> Time {
+    pub(crate) fn open(data_dir: &Path, now: Duration, metrics: &MetricsRegistry) -> ClusterTime {
         let path = data_dir.join(TIMELINE_FILE);
         let read = std::fs::read(&path).ok();
         let timeline = read.and_then(|bytes| match Timeline::decode(&bytes) {
@@ -85,8 +85,8 @@ impl Time {
                 None
             }
         });
-        let kept = Kept { timeline, looked: now, ..Kept::default() };
-        Time {
+        let kept = ClusterTimeState { timeline, looked: now, ..ClusterTimeState::default() };
+        ClusterTime {
             path,
             kept: Mutex::new(kept),
             offset: metrics.float_gauge(
@@ -103,12 +103,12 @@ impl Time {
     }
 
     /// Notes what the leader says of the time.
-    pub(crate) fn note_heard(&self, agreed: Option<u64>, now: Duration) {
+    pub(crate) fn record_leader_time(&self, agreed: Option<u64>, now: Duration) {
         self.kept.lock().heard = agreed.map(|agreed| (UnixNanos(agreed), now));
     }
 
     /// The time now by what the leader said lately.
-    pub(crate) fn heard(&self, now: Duration) -> Option<UnixNanos> {
+    pub(crate) fn leader_time(&self, now: Duration) -> Option<UnixNanos> {
         let (agreed, at) = self.kept.lock().heard?;
         let since = now.saturating_sub(at);
         let nanos = u64::try_from(since.as_nanos()).unwrap_or(u64::MAX);
@@ -116,7 +116,7 @@ impl Time {
     }
 
     /// Notes how much retention holds back.
-    pub(crate) fn note_held(&self, held: usize) {
+    pub(crate) fn record_held_back(&self, held: usize) {
         let before = self.held.get();
         self.held.set(i64::try_from(held).unwrap_or(i64::MAX));
         if held > 0 && before == 0 {
@@ -130,16 +130,16 @@ impl Time {
     }
 
     /// Forgets what only a leader knows.
-    pub(crate) fn note_lost(&self) {
+    pub(crate) fn clear_leader_state(&self) {
         self.offset.set(0.0);
         self.held.set(0);
         self.kept.lock().is_trusted = false;
     }
 }
 
-impl Inner {
+impl MetastoreInner {
     /// Takes the time down, with what all clocks say of it.
-    pub(crate) fn moment(&self) -> Moment {
+    pub(crate) fn trusted_time(&self) -> TrustedTime {
         let clocks = self.clocks();
         let (revision, latest) = self.group.with_state(|machine| {
             let state = &machine.state;
@@ -157,23 +157,23 @@ impl Inner {
             (None, latest) => Timeline::begin(latest.unwrap_or_default(), clocks.own),
         };
         if let Some(latest) = latest.filter(|_| revision > kept.revision) {
-            timeline.note_stamp(latest);
+            timeline.observe_stamp(latest);
         }
         kept.revision = revision;
         if let Some(agreed) = clocks.agreed {
-            timeline.note_agreed(agreed);
+            timeline.observe_agreed_time(agreed);
             kept.is_trusted = false;
         } else if clocks.alone && timeline.uncounted(clocks.own) <= RESTART_MAX {
             timeline.count_until(clocks.own);
         }
         kept.timeline = latest.map(|_| timeline.clone());
         let is_sure = clocks.agreed.is_some() || clocks.alone || kept.is_trusted;
-        Moment { timeline, clocks, is_sure }
+        TrustedTime { timeline, clocks, is_sure }
     }
 
     /// The timestamp for a command. No single clock decides it, unless there is no other.
     pub(crate) fn stamp(&self) -> UnixNanos {
-        let Moment { timeline, clocks, is_sure } = self.moment();
+        let TrustedTime { timeline, clocks, is_sure } = self.trusted_time();
         match clocks.agreed {
             Some(agreed) => timeline.stamp(agreed),
             None if is_sure => timeline.stamp(clocks.own),
@@ -183,7 +183,7 @@ impl Inner {
 
     /// How the clocks stand, for operators.
     pub(crate) fn clock_status(&self) -> ClockStatus {
-        let Moment { timeline, clocks, .. } = self.moment();
+        let TrustedTime { timeline, clocks, .. } = self.trusted_time();
         let uncounted = timeline.uncounted(clocks.own).as_nanos();
         ClockStatus {
             agreed: clocks.agreed.is_some(),
@@ -208,7 +208,7 @@ impl Inner {
     }
 
     /// Says which clocks are wrong.
-    fn complain(&self, clocks: &Clocks) {
+    fn log_wrong_clocks(&self, clocks: &ClockReadings) {
         let offsets = clocks.offsets(&self.addr);
         let worst = offsets.iter().map(|(_, ahead)| ahead.unsigned_abs()).max().unwrap_or(0);
         let worst = Duration::from_nanos(worst);
@@ -247,12 +247,12 @@ impl Inner {
 
 impl Metastore {
     /// Keeps the timeline, until `stop`.
-    pub(crate) async fn keep_time(&self, stop: &Stop) {
+    pub(crate) async fn keep_time(&self, stop: &StopToken) {
         let inner = &self.0;
-        while stop.or(inner.deps.clock.sleep(LOOK)).await.is_some() {
-            let moment = inner.moment();
-            if inner.leads() {
-                inner.complain(&moment.clocks);
+        while stop.run_until_stopped(inner.deps.clock.sleep(LOOK)).await.is_some() {
+            let moment = inner.trusted_time();
+            if inner.is_leader() {
+                inner.log_wrong_clocks(&moment.clocks);
             }
             let now = inner.deps.clock.monotonic();
             // The first one is saved at once: without it, a restart has to believe the clock.
@@ -261,7 +261,7 @@ impl Metastore {
                 self.save_time().await;
             }
         }
-        inner.moment();
+        inner.trusted_time();
         self.save_time().await;
     }
 

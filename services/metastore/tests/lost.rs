@@ -7,17 +7,20 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clew_catalog::{BackupKey, Command, FeatureRange, NodeId, Outcome, RegisterNode, Roles, View};
-use clew_metastore::{Config, Metastore, Parts};
-use clew_node::rpc::{Channel, Dialer, Pool};
-use clew_node::{Deps, Stop};
+use clew_catalog::{
+    BackupKey, CatalogCommand, CatalogView, CommandOutcome, FeatureRange, NodeId, RegisterNode,
+    RoleSet,
+};
+use clew_metastore::{Metastore, MetastoreConfig, MetastoreDeps};
+use clew_net::rpc::{Channel, ChannelPool, Dialer};
 use clew_proto::metastore::v1::catalog_service_client::CatalogServiceClient;
 use clew_proto::metastore::v1::metastore_service_client::MetastoreServiceClient;
 use clew_proto::metastore::v1::restore_request::Source;
 use clew_proto::metastore::v1::{
     ApplyRequest, BackupRequest, Rebuild, RestoreRequest, ViewRequest,
 };
-use clew_raft::{Host, LogOptions, LogStore, NoPeers};
+use clew_raft::{LogOptions, LogStore, NoPeers, RaftHost};
+use clew_runtime::{Deps, StopToken};
 use clew_storage::Bucket;
 use futures::TryStreamExt;
 
@@ -26,34 +29,35 @@ const ADDR: &str = "localhost:1";
 struct Disk {
     deps: Deps,
     store: Arc<LogStore>,
-    host: Host,
-    parts: Parts,
+    host: RaftHost,
+    parts: MetastoreDeps,
 }
 
 fn open(dir: &Path, bucket: &Bucket) -> Disk {
     let deps = Deps::system(2);
     let store = LogStore::open(&dir.join("raft"), &LogOptions::default(), &deps).unwrap();
-    let host = Host::new(store.clone(), Arc::new(NoPeers), deps.clone());
-    let parts = Parts {
+    let host = RaftHost::new(store.clone(), Arc::new(NoPeers), deps.clone());
+    let parts = MetastoreDeps {
         host: host.clone(),
-        pool: Pool::new(Dialer::plain(&deps.clock)),
+        pool: ChannelPool::new(Dialer::plain(&deps.clock)),
         addr: ADDR.to_owned(),
         members: vec![ADDR.to_owned()],
         cores: 9,
         features: FeatureRange::OURS,
-        stop: Stop::new(),
+        stop: StopToken::new(),
         bucket: bucket.clone(),
         data_dir: dir.to_path_buf(),
-        restart: Stop::new(),
+        restart: StopToken::new(),
     };
     Disk { deps, store, host, parts }
 }
 
 impl Disk {
     async fn start(&self) -> Metastore {
-        let metastore = Config::default().build(self.deps.clone(), self.parts.clone()).await;
+        let metastore =
+            MetastoreConfig::default().build(self.deps.clone(), self.parts.clone()).await;
         let metastore = metastore.unwrap();
-        metastore.form().await.unwrap();
+        metastore.bootstrap().await.unwrap();
         metastore
     }
 
@@ -64,24 +68,24 @@ impl Disk {
 }
 
 async fn register(metastore: &Metastore, name: &str) {
-    let command = Command::RegisterNode(RegisterNode {
+    let command = CatalogCommand::RegisterNode(RegisterNode {
         node: NodeId::parse(name).unwrap(),
         addr: ADDR.to_owned(),
         zone: String::new(),
         capacity: 1,
-        roles: Roles::ALL,
+        roles: RoleSet::ALL,
         features: FeatureRange::OURS,
     });
     let command = Bytes::from(command.encode(clew_model::UnixNanos(5)));
     let mut client = MetastoreServiceClient::new(Channel::local(metastore.server()));
     let answer = client.apply(ApplyRequest { command }).await.unwrap().into_inner();
-    assert_eq!(Outcome::decode(&answer.outcome).unwrap(), Outcome::NodeRegistered);
+    assert_eq!(CommandOutcome::decode(&answer.outcome).unwrap(), CommandOutcome::NodeRegistered);
 }
 
-async fn view(metastore: &Metastore) -> View {
+async fn view(metastore: &Metastore) -> CatalogView {
     let mut client = MetastoreServiceClient::new(Channel::local(metastore.server()));
     let answer = client.view(ViewRequest::default()).await.unwrap().into_inner();
-    View::decode(&answer.view).unwrap()
+    CatalogView::decode(&answer.view).unwrap()
 }
 
 fn restore(source: Source) -> RestoreRequest {
@@ -93,8 +97,11 @@ async fn a_lost_disk_is_made_up_for_by_a_backup() {
     let (first, second) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let bucket = Bucket::memory(&Deps::system(1));
     let disk = open(first.path(), &bucket);
-    let config = Config::default();
-    assert!(config.look(&disk.deps, &disk.parts).await.unwrap().is_none(), "the bucket is empty");
+    let config = MetastoreConfig::default();
+    assert!(
+        config.check_needs_restore(&disk.deps, &disk.parts).await.unwrap().is_none(),
+        "the bucket is empty"
+    );
     let metastore = disk.start().await;
     register(&metastore, "node-0").await;
     let before = view(&metastore).await;
@@ -108,7 +115,7 @@ async fn a_lost_disk_is_made_up_for_by_a_backup() {
     disk.end().await;
 
     let disk = open(second.path(), &bucket);
-    let vacant = config.look(&disk.deps, &disk.parts).await.unwrap().unwrap();
+    let vacant = config.check_needs_restore(&disk.deps, &disk.parts).await.unwrap().unwrap();
     let mut catalog = CatalogServiceClient::new(Channel::local(vacant.server()));
     assert!(catalog.backup(BackupRequest {}).await.is_err());
     let unknown = restore(Source::Backup("catalog/none".to_owned()));
@@ -136,7 +143,10 @@ async fn a_lost_disk_is_made_up_for_by_a_backup() {
     disk.end().await;
 
     let disk = open(second.path(), &bucket);
-    assert!(config.look(&disk.deps, &disk.parts).await.unwrap().is_none(), "it has its catalog");
+    assert!(
+        config.check_needs_restore(&disk.deps, &disk.parts).await.unwrap().is_none(),
+        "it has its catalog"
+    );
     assert_eq!(view(&disk.start().await).await.incarnation, after.incarnation);
     disk.end().await;
     let listed: Vec<_> = bucket.list(BackupKey::PREFIX).try_collect().await.unwrap();
@@ -158,7 +168,11 @@ async fn a_catalog_older_than_its_backups_does_not_pass_for_them() {
     // And a damaged one is not restored.
     let empty = tempfile::tempdir().unwrap();
     let disk = open(empty.path(), &bucket);
-    let vacant = Config::default().look(&disk.deps, &disk.parts).await.unwrap().unwrap();
+    let vacant = MetastoreConfig::default()
+        .check_needs_restore(&disk.deps, &disk.parts)
+        .await
+        .unwrap()
+        .unwrap();
     let mut catalog = CatalogServiceClient::new(Channel::local(vacant.server()));
     let refused = catalog.restore(restore(Source::Backup(String::new()))).await.unwrap_err();
     assert!(refused.message().contains(&later.to_string()), "{refused}");

@@ -9,19 +9,20 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_catalog::{
-    Command, FeatureLevel, FeatureRange, NodeId, Outcome, RegisterNode, Roles, Topology, View,
+    CatalogCommand, CatalogView, CommandOutcome, FeatureLevel, FeatureRange, NodeId, RegisterNode,
+    RoleSet, Topology,
 };
-use clew_metastore::{Config, Metastore, Parts};
+use clew_metastore::{Metastore, MetastoreConfig, MetastoreDeps};
 use clew_model::UnixNanos;
-use clew_node::http_server::{Limits, serve};
-use clew_node::rpc::{Channel, Dialer, Pool};
-use clew_node::{Clock, Deps, Stop};
+use clew_net::http_server::{ListenerLimits, serve};
+use clew_net::rpc::{Channel, ChannelPool, Dialer};
 use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
 use clew_proto::metastore::v1::metastore_service_client::MetastoreServiceClient;
 use clew_proto::metastore::v1::{
     ApplyRequest, HeartbeatRequest, StatusRequest, ViewRequest, WatchRequest,
 };
-use clew_raft::{Host, LogOptions, LogStore, PeerServer, Peers};
+use clew_raft::{LogOptions, LogStore, PeerServer, PeerTransport, RaftHost};
+use clew_runtime::{Clock, Deps, StopToken};
 use clew_storage::Bucket;
 use futures::future::join_all;
 use tempfile::TempDir;
@@ -33,9 +34,9 @@ const PATIENCE: Duration = Duration::from_secs(60);
 struct Member {
     metastore: Metastore,
     store: Arc<LogStore>,
-    host: Host,
+    host: RaftHost,
     deps: Deps,
-    stop: Stop,
+    stop: StopToken,
 }
 
 async fn open(dir: &Path, addr: &str, members: &[String]) -> Member {
@@ -50,12 +51,15 @@ async fn open_as(
     features: FeatureRange,
 ) -> Result<Member, clew_metastore::MetastoreError> {
     let deps = Deps::system(2);
-    let (pool, stop) = (Pool::new(Dialer::plain(&deps.clock)), Stop::new());
+    let (pool, stop) = (ChannelPool::new(Dialer::plain(&deps.clock)), StopToken::new());
     let store = LogStore::open(dir, &LogOptions::default(), &deps).unwrap();
-    let peers =
-        Peers::new(pool.clone(), Arc::new(|_, target| Some(target.0.clone())), deps.clock.clone());
-    let host = Host::new(store.clone(), Arc::new(peers), deps.clone());
-    let parts = Parts {
+    let peers = PeerTransport::new(
+        pool.clone(),
+        Arc::new(|_, target| Some(target.0.clone())),
+        deps.clock.clone(),
+    );
+    let host = RaftHost::new(store.clone(), Arc::new(peers), deps.clone());
+    let parts = MetastoreDeps {
         host: host.clone(),
         pool,
         addr: addr.to_owned(),
@@ -65,9 +69,9 @@ async fn open_as(
         stop: stop.clone(),
         bucket: Bucket::memory(&deps),
         data_dir: dir.to_path_buf(),
-        restart: Stop::new(),
+        restart: StopToken::new(),
     };
-    let metastore = match Config::default().build(deps.clone(), parts).await {
+    let metastore = match MetastoreConfig::default().build(deps.clone(), parts).await {
         Ok(metastore) => metastore,
         Err(error) => {
             host.shutdown().await;
@@ -83,7 +87,14 @@ async fn open_as(
     let listener = TcpListener::bind(addr).await.unwrap();
     let (clock, tasks) = (deps.clock.clone(), deps.tasks.clone());
     let router = routes.routes().into_axum_router();
-    deps.tasks.spawn(serve(listener, router, Limits::default(), clock, tasks, stop.clone()));
+    deps.tasks.spawn(serve(
+        listener,
+        router,
+        ListenerLimits::default(),
+        clock,
+        tasks,
+        stop.clone(),
+    ));
     Ok(Member { metastore, store, host, deps, stop })
 }
 
@@ -103,23 +114,23 @@ impl Member {
         ClusterServiceClient::new(Channel::local(self.metastore.cluster_server()))
     }
 
-    async fn register(&self, name: &str) -> Outcome {
-        let command = Command::RegisterNode(RegisterNode {
+    async fn register(&self, name: &str) -> CommandOutcome {
+        let command = CatalogCommand::RegisterNode(RegisterNode {
             node: NodeId::parse(name).unwrap(),
             addr: "localhost:1".to_owned(),
             zone: String::new(),
             capacity: 1,
-            roles: Roles::ALL,
+            roles: RoleSet::ALL,
             features: FeatureRange::default(),
         });
         let command = Bytes::from(command.encode(UnixNanos(5)));
         let answer = self.catalog().apply(ApplyRequest { command }).await.unwrap().into_inner();
-        Outcome::decode(&answer.outcome).unwrap()
+        CommandOutcome::decode(&answer.outcome).unwrap()
     }
 
-    async fn view(&self) -> View {
+    async fn view(&self) -> CatalogView {
         let answer = self.catalog().view(ViewRequest::default()).await.unwrap().into_inner();
-        View::decode(&answer.view).unwrap()
+        CatalogView::decode(&answer.view).unwrap()
     }
 
     /// The names of the nodes, as told to one who watches.
@@ -154,11 +165,11 @@ async fn a_cluster_begins_once_and_outlives_the_disk_of_a_member() {
     for (dir, addr) in dirs.iter().zip(&addrs) {
         members.push(open(dir.path(), addr, &addrs).await);
     }
-    let formed = join_all(members.iter().map(|member| member.metastore.form()));
+    let formed = join_all(members.iter().map(|member| member.metastore.bootstrap()));
     patiently(formed).await.into_iter().for_each(|formed| formed.unwrap());
     let cluster = members[0].view().await.cluster.unwrap();
     for (at, member) in members.iter().enumerate() {
-        assert_eq!(member.register(&format!("n{at}")).await, Outcome::NodeRegistered);
+        assert_eq!(member.register(&format!("n{at}")).await, CommandOutcome::NodeRegistered);
         // What one member has acknowledged, every member knows.
         for other in &members {
             assert_eq!(other.view().await.cluster, Some(cluster));
@@ -182,14 +193,14 @@ async fn a_cluster_begins_once_and_outlives_the_disk_of_a_member() {
     members.remove(0).end().await;
     let empty = tempfile::tempdir().unwrap();
     let back = open(empty.path(), &addrs[0], &addrs).await;
-    patiently(back.metastore.form()).await.unwrap();
+    patiently(back.metastore.bootstrap()).await.unwrap();
     assert_eq!(back.view().await.cluster, Some(cluster));
     let status = back.cluster().status(StatusRequest {}).await.unwrap().into_inner();
     assert_eq!(status.voters.len(), 3, "the vote of the one it was is gone");
 
     // It counts: with another one gone there is still a majority.
     members.remove(0).end().await;
-    assert_eq!(patiently(back.register("n9")).await, Outcome::NodeRegistered);
+    assert_eq!(patiently(back.register("n9")).await, CommandOutcome::NodeRegistered);
     assert_eq!(patiently(members[0].watched_nodes(4)).await.len(), 4);
     members.remove(0).end().await;
     back.end().await;
@@ -200,7 +211,8 @@ async fn a_member_alone_does_not_begin() {
     let dir = tempfile::tempdir().unwrap();
     let addrs = addresses();
     let member = open(dir.path(), &addrs[0], &addrs).await;
-    let formed = Clock::system().timeout(Duration::from_secs(2), member.metastore.form()).await;
+    let formed =
+        Clock::system().timeout(Duration::from_secs(2), member.metastore.bootstrap()).await;
     assert!(formed.is_none(), "the others may belong to a cluster already");
     member.end().await;
 }
@@ -212,18 +224,18 @@ fn release(oldest: u32, newest: u32) -> FeatureRange {
 
 impl Member {
     /// Tells as a process of that release does at its start.
-    async fn start_as(&self, name: &str, addr: &str, features: FeatureRange) -> Outcome {
-        let command = Command::RegisterNode(RegisterNode {
+    async fn start_as(&self, name: &str, addr: &str, features: FeatureRange) -> CommandOutcome {
+        let command = CatalogCommand::RegisterNode(RegisterNode {
             node: NodeId::parse(name).unwrap(),
             addr: addr.to_owned(),
             zone: String::new(),
             capacity: 1,
-            roles: Roles::METASTORE,
+            roles: RoleSet::METASTORE,
             features,
         });
         let command = Bytes::from(command.encode(UnixNanos(5)));
         let answer = self.catalog().apply(ApplyRequest { command }).await.unwrap().into_inner();
-        Outcome::decode(&answer.outcome).unwrap()
+        CommandOutcome::decode(&answer.outcome).unwrap()
     }
 
     fn control(&self) {
@@ -263,12 +275,12 @@ async fn the_level_rises_with_the_last_member_and_keeps_older_releases_out() {
     for ((dir, addr), release) in dirs.iter().zip(&addrs).zip(releases) {
         members.push(open_as(dir.path(), addr, &addrs, release).await.unwrap());
     }
-    let formed = join_all(members.iter().map(|member| member.metastore.form()));
+    let formed = join_all(members.iter().map(|member| member.metastore.bootstrap()));
     patiently(formed).await.into_iter().for_each(|formed| formed.unwrap());
     for (at, member) in members.iter().enumerate() {
         member.control();
         let started = member.start_as(&format!("n{at}"), &addrs[at], releases[at]).await;
-        assert_eq!(started, Outcome::NodeRegistered);
+        assert_eq!(started, CommandOutcome::NodeRegistered);
     }
     // As long as a member of the older release is there, several ticks of the controller long.
     let clock = Clock::system();
@@ -284,7 +296,7 @@ async fn the_level_rises_with_the_last_member_and_keeps_older_releases_out() {
     members.remove(2).end().await;
     releases[2] = release(1, 2);
     let back = open_as(dirs[2].path(), &addrs[2], &addrs, releases[2]).await.unwrap();
-    patiently(back.metastore.form()).await.unwrap();
+    patiently(back.metastore.bootstrap()).await.unwrap();
     back.control();
     back.start_as("n2", &addrs[2], releases[2]).await;
     members.push(back);
@@ -308,19 +320,19 @@ async fn the_level_rises_with_the_last_member_and_keeps_older_releases_out() {
 
     // Nobody of the release before is let in again: no other node,
     let refused = members[0].start_as("n7", "10.0.0.7:9095", release(1, 1)).await;
-    let Outcome::Refused(refusal) = refused else { panic!("{refused:?}") };
+    let CommandOutcome::Refused(refusal) = refused else { panic!("{refused:?}") };
     assert!(refusal.to_string().contains("the cluster is at feature level 2"), "{refusal}");
     // no member with an empty disk,
     members.remove(2).end().await;
     let empty = tempfile::tempdir().unwrap();
     let old = open_as(empty.path(), &addrs[2], &addrs, release(1, 1)).await.unwrap();
-    let error = patiently(old.metastore.form()).await.unwrap_err().to_string();
+    let error = patiently(old.metastore.bootstrap()).await.unwrap_err().to_string();
     assert!(error.contains("feature level 2") && error.contains("supports only 1"), "{error}");
     old.end().await;
     // and not the member that there was.
     let error = match open_as(dirs[2].path(), &addrs[2], &addrs, release(1, 1)).await {
         Ok(old) => {
-            let error = patiently(old.metastore.form()).await.unwrap_err().to_string();
+            let error = patiently(old.metastore.bootstrap()).await.unwrap_err().to_string();
             old.end().await;
             error
         }
@@ -329,7 +341,7 @@ async fn the_level_rises_with_the_last_member_and_keeps_older_releases_out() {
     assert!(error.contains("feature level 2") && error.contains("supports only 1"), "{error}");
     // What it had is still good.
     let back = open_as(dirs[2].path(), &addrs[2], &addrs, releases[2]).await.unwrap();
-    patiently(back.metastore.form()).await.unwrap();
+    patiently(back.metastore.bootstrap()).await.unwrap();
     back.end().await;
     for member in members {
         member.end().await;

@@ -7,40 +7,42 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clew_catalog::{Command, FeatureRange, NodeId, Outcome, RegisterNode, Roles, View};
-use clew_metastore::{Config, Metastore, Parts};
-use clew_node::http_server::{Limits, serve};
-use clew_node::rpc::{Channel, Dialer, Pool};
-use clew_node::{Deps, Problem, Stop};
+use clew_catalog::{
+    CatalogCommand, CatalogView, CommandOutcome, FeatureRange, NodeId, RegisterNode, RoleSet,
+};
+use clew_metastore::{Metastore, MetastoreConfig, MetastoreDeps};
+use clew_net::http_server::{ListenerLimits, serve};
+use clew_net::rpc::{Channel, ChannelPool, Dialer};
 use clew_proto::metastore::v1::metastore_service_client::MetastoreServiceClient;
 use clew_proto::metastore::v1::{ApplyRequest, ViewRequest, ViewResponse};
-use clew_raft::{Host, LogOptions, LogStore, NoPeers};
+use clew_raft::{LogOptions, LogStore, NoPeers, RaftHost};
+use clew_runtime::{Deps, ServiceError, StopToken};
 use clew_storage::Bucket;
 
 struct Running {
     metastore: Metastore,
     store: Arc<LogStore>,
-    host: Host,
+    host: RaftHost,
 }
 
-async fn start(dir: &Path, config: Config) -> Running {
+async fn start(dir: &Path, config: MetastoreConfig) -> Running {
     let deps = Deps::system(2);
     let store = LogStore::open(dir, &LogOptions::default(), &deps).unwrap();
-    let host = Host::new(store.clone(), Arc::new(NoPeers), deps.clone());
-    let parts = Parts {
+    let host = RaftHost::new(store.clone(), Arc::new(NoPeers), deps.clone());
+    let parts = MetastoreDeps {
         host: host.clone(),
-        pool: Pool::new(Dialer::plain(&deps.clock)),
+        pool: ChannelPool::new(Dialer::plain(&deps.clock)),
         addr: "localhost:1".to_owned(),
         members: vec!["localhost:1".to_owned()],
         cores: 9,
         features: FeatureRange::OURS,
-        stop: Stop::new(),
+        stop: StopToken::new(),
         bucket: Bucket::memory(&deps),
         data_dir: dir.to_path_buf(),
-        restart: Stop::new(),
+        restart: StopToken::new(),
     };
     let metastore = config.build(deps, parts).await.unwrap();
-    metastore.form().await.unwrap();
+    metastore.bootstrap().await.unwrap();
     Running { metastore, store, host }
 }
 
@@ -62,29 +64,30 @@ async fn view(client: &mut Client, known_revision: u64) -> ViewResponse {
     client.view(request).await.unwrap().into_inner()
 }
 
-async fn register(client: &mut Client, name: &str) -> Outcome {
-    let command = Command::RegisterNode(RegisterNode {
+async fn register(client: &mut Client, name: &str) -> CommandOutcome {
+    let command = CatalogCommand::RegisterNode(RegisterNode {
         node: NodeId::parse(name).unwrap(),
         addr: "localhost:1".to_owned(),
         zone: String::new(),
         capacity: 1,
-        roles: Roles::ALL,
+        roles: RoleSet::ALL,
         features: FeatureRange::default(),
     });
     let command = Bytes::from(command.encode(clew_model::UnixNanos(5)));
     let answer = client.apply(ApplyRequest { command }).await.unwrap().into_inner();
-    Outcome::decode(&answer.outcome).unwrap()
+    CommandOutcome::decode(&answer.outcome).unwrap()
 }
 
 #[tokio::test]
 async fn a_cluster_is_created_once_and_survives_a_restart() {
     let dir = tempfile::tempdir().unwrap();
-    let first = start(dir.path(), Config::default()).await;
-    let before = View::decode(&view(&mut local(&first.metastore), 0).await.view).unwrap();
+    let first = start(dir.path(), MetastoreConfig::default()).await;
+    let before = CatalogView::decode(&view(&mut local(&first.metastore), 0).await.view).unwrap();
     assert_eq!(before.shard_map().newest().unwrap().shards().len(), 3, "9 cores, one per 4");
     first.end().await;
-    let again = start(dir.path(), Config { shards: 7, ..Config::default() }).await;
-    let after = View::decode(&view(&mut local(&again.metastore), 0).await.view).unwrap();
+    let again =
+        start(dir.path(), MetastoreConfig { shards: 7, ..MetastoreConfig::default() }).await;
+    let after = CatalogView::decode(&view(&mut local(&again.metastore), 0).await.view).unwrap();
     assert_eq!(after.cluster, before.cluster);
     assert_eq!(after.shard_map().newest().unwrap().shards().len(), 3, "the first start decides");
     again.end().await;
@@ -93,19 +96,22 @@ async fn a_cluster_is_created_once_and_survives_a_restart() {
 #[tokio::test]
 async fn a_snapshot_replaces_the_log_behind_it() {
     let dir = tempfile::tempdir().unwrap();
-    let config = Config { snapshot_commands: 10, ..Config::default() };
+    let config = MetastoreConfig { snapshot_commands: 10, ..MetastoreConfig::default() };
     let first = start(dir.path(), config.clone()).await;
     let mut client = local(&first.metastore);
     for number in 0..60 {
-        assert_eq!(register(&mut client, &format!("n{number}")).await, Outcome::NodeRegistered);
+        assert_eq!(
+            register(&mut client, &format!("n{number}")).await,
+            CommandOutcome::NodeRegistered
+        );
     }
     let before = view(&mut client, 0).await;
     first.end().await;
     let again = start(dir.path(), config).await;
     let after = view(&mut local(&again.metastore), 0).await;
     assert_eq!(
-        View::decode(&after.view).unwrap().cluster,
-        View::decode(&before.view).unwrap().cluster
+        CatalogView::decode(&after.view).unwrap().cluster,
+        CatalogView::decode(&before.view).unwrap().cluster
     );
     assert!(after.revision >= before.revision);
     again.end().await;
@@ -114,7 +120,7 @@ async fn a_snapshot_replaces_the_log_behind_it() {
 #[tokio::test]
 async fn a_known_revision_is_answered_with_unchanged() {
     let dir = tempfile::tempdir().unwrap();
-    let running = start(dir.path(), Config::default()).await;
+    let running = start(dir.path(), MetastoreConfig::default()).await;
     let mut client = local(&running.metastore);
     let first = view(&mut client, 0).await;
     assert!(!first.unchanged);
@@ -126,17 +132,17 @@ async fn a_known_revision_is_answered_with_unchanged() {
 #[tokio::test]
 async fn a_socket_gives_the_same_answers_as_a_channel_of_the_process() {
     let dir = tempfile::tempdir().unwrap();
-    let running = start(dir.path(), Config::default()).await;
+    let running = start(dir.path(), MetastoreConfig::default()).await;
     let deps = Deps::system(1);
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let mut routes = tonic::service::RoutesBuilder::default();
     routes.add_service(running.metastore.server());
-    let stop = Stop::new();
+    let stop = StopToken::new();
     deps.tasks.spawn(serve(
         listener,
         routes.routes().into_axum_router(),
-        Limits::default(),
+        ListenerLimits::default(),
         deps.clock.clone(),
         deps.tasks.clone(),
         stop.clone(),
@@ -147,8 +153,8 @@ async fn a_socket_gives_the_same_answers_as_a_channel_of_the_process() {
     assert_eq!(view(&mut remote, 0).await, view(&mut local, 0).await);
     assert_eq!(register(&mut remote, "a").await, register(&mut local, "a").await);
     let bad = ViewRequest { tenants: vec!["a/b".to_owned()], ..ViewRequest::default() };
-    let over_socket = Problem::from(remote.view(bad.clone()).await.unwrap_err());
-    let in_process = Problem::from(local.view(bad).await.unwrap_err());
+    let over_socket = ServiceError::from(remote.view(bad.clone()).await.unwrap_err());
+    let in_process = ServiceError::from(local.view(bad).await.unwrap_err());
     assert_eq!(over_socket, in_process);
     assert_eq!(over_socket.kind, clew_model::ErrorKind::Invalid);
     stop.stop();

@@ -2,17 +2,19 @@
 
 mod receivers;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use clew_config::hide_password;
+use clew_coordinator::{CoordinatorConfig, QueryConfig};
 use clew_model::{ErrorKind, TenantId};
-use clew_node::config::{AutoBytes, Bytes, HumanDuration, Secret, hide_password};
+use clew_ruler::{RemoteWriteConfig, RulerConfig, SloConfig};
+use clew_runtime::units::{AutoBytes, ByteSize, HumanDuration};
 use serde::{Deserialize, Serialize};
 
 /// Settings of the querier.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Config {
+pub struct QuerierConfig {
     /// Whether the tenant is taken from `X-Scope-OrgID`; otherwise everything belongs to one.
     #[serde(skip)]
     pub multitenancy_enabled: bool,
@@ -58,8 +60,8 @@ pub struct Config {
     pub cache_bytes: AutoBytes,
     /// Local disk for sections of blocks.
     pub disk_cache: DiskCacheConfig,
-    /// Memory for the trace ID filters of blocks. They take about one byte per trace in the bucket.
-    pub filter_cache_bytes: Bytes,
+    /// Memory for the trace ID filters of blocks. They take just over two bytes per trace in the bucket.
+    pub filter_cache_bytes: ByteSize,
     /// Deprecated name of `trace_horizon`. It applies if neither that nor `ingester.trace_horizon`
     /// is set.
     pub trace_horizon: HumanDuration,
@@ -72,53 +74,6 @@ pub struct Config {
     pub replace_ids: bool,
 }
 
-/// Service level objectives (SLOs) of the services that send spans.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct SloConfig {
-    /// A YAML file with SLOs, or a folder with such files. Changes apply within seconds. Empty:
-    /// none.
-    pub path: String,
-    /// URLs of Alertmanager, such as `http://alertmanager:9093`. List every member of a cluster.
-    /// Empty: no alerts.
-    pub alertmanagers: Vec<String>,
-    /// HTTP headers of requests to Alertmanager, such as `Authorization` and `X-Scope-OrgID`.
-    pub alertmanager_headers: BTreeMap<String, Secret>,
-    /// Labels that are added to every alert, such as `cluster: eu-1`.
-    pub external_labels: BTreeMap<String, String>,
-    /// The URL of Clew's web UI, for links in alerts.
-    pub ui_url: String,
-}
-
-/// Metrics from spans for a Prometheus, Mimir or VictoriaMetrics.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct RemoteWriteConfig {
-    /// Where to send metrics from spans by Prometheus remote write, such as
-    /// `http://prometheus:9090/api/v1/write`. Empty: nowhere.
-    pub url: String,
-    /// The header `Authorization` of these requests, such as `Bearer ...`.
-    pub authorization: Secret,
-    /// Further HTTP headers of these requests, such as `X-Scope-OrgID` for Mimir.
-    pub headers: BTreeMap<String, Secret>,
-    /// Labels that are added to every series, such as `cluster: eu-1`. Clusters that write to the
-    /// same receiver need different ones.
-    pub external_labels: BTreeMap<String, String>,
-    /// The name of a label for the tenant, for receivers that ignore `X-Scope-OrgID`, such as
-    /// Prometheus. Empty: none.
-    pub tenant_label: String,
-    /// Memory for the series that are sent, in equal shares for the tenants. Further series are
-    /// added up with the label `metric_overflow`. `auto` is a quarter of `read_memory_max`, in
-    /// addition to it.
-    pub memory_max: AutoBytes,
-    /// With `multitenancy_enabled`: the tenants whose metrics are sent. The header `X-Scope-OrgID`
-    /// names the tenant.
-    pub tenants: Vec<String>,
-    /// Also send span metrics under the names of the span metrics connector of the OpenTelemetry
-    /// Collector, such as `traces_span_metrics_calls_total`.
-    pub connector_names: bool,
-}
-
 /// Local disk for sections of blocks, below the cache in memory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -127,53 +82,15 @@ pub struct DiskCacheConfig {
     /// Empty: no cache.
     pub path: String,
     /// Maximum size of the cache on disk.
-    pub bytes: Bytes,
+    pub bytes: ByteSize,
     /// How long data stays in the cache after it was read from the bucket. This is also how long
     /// deleted data may remain there.
     pub age_max: HumanDuration,
 }
 
-/// Limits of one request.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct QueryConfig {
-    /// Number of traces that a search returns if it sets no `limit`.
-    pub default_limit: u32,
-    /// Highest `limit` of a search. 0: unlimited.
-    pub limit_max: u32,
-    /// Number of spans shown per spanset if a search sets no `spss`.
-    pub default_spans_per_spanset: u32,
-    /// Highest `spss` of a search. 0: unlimited.
-    pub spans_per_spanset_max: u32,
-    /// Longest time range of a search, from `start` to `end`. 0: unlimited.
-    pub search_range_max: HumanDuration,
-    /// Maximum length of a TraceQL query.
-    pub expression_bytes_max: Bytes,
-    /// Maximum size of a trace in a response. 0: unlimited.
-    pub trace_bytes_max: Bytes,
-    /// Maximum size of the tag values in a response. Further values are left out.
-    pub tag_values_bytes_max: Bytes,
-    /// Maximum size of the spans that a search may decode.
-    pub inspected_bytes_max: Bytes,
-    /// Maximum number of spans that a search may decode.
-    pub inspected_spans_max: u64,
-    /// Maximum size of the traces that a search fetches by ID in one step.
-    pub fetched_bytes_max: Bytes,
-    /// Longest time range of a metrics query, from `start` to `end`. 0: unlimited.
-    pub metrics_range_max: HumanDuration,
-    /// Maximum number of series in a metrics query, before `topk` or `bottomk` leave some out.
-    pub series_max: u32,
-    /// Maximum number of values in all series of a metrics query. Each takes up to 16 bytes of
-    /// memory.
-    pub samples_max: usize,
-    /// Attribute of spans by which senders that sample say how many spans one stands for, such as
-    /// `SampleRate`. Empty: none. Thresholds in `tracestate` always count. See sampling.md.
-    pub weight_attribute: String,
-}
-
-impl Default for Config {
+impl Default for QuerierConfig {
     fn default() -> Self {
-        Config {
+        QuerierConfig {
             multitenancy_enabled: false,
             multi_tenant_queries_enabled: true,
             tenants_per_query_max: 100,
@@ -192,7 +109,7 @@ impl Default for Config {
             cached_objects_max: 250_000,
             cache_bytes: AutoBytes::Auto,
             disk_cache: DiskCacheConfig::default(),
-            filter_cache_bytes: Bytes::mebi(128),
+            filter_cache_bytes: ByteSize::mebi(128),
             trace_horizon: HumanDuration::seconds(3_600),
             remote_write: RemoteWriteConfig::default(),
             slo: SloConfig::default(),
@@ -205,37 +122,15 @@ impl Default for DiskCacheConfig {
     fn default() -> Self {
         DiskCacheConfig {
             path: String::new(),
-            bytes: Bytes::mebi(10 << 10),
+            bytes: ByteSize::mebi(10 << 10),
             age_max: HumanDuration::seconds(24 * 3_600),
-        }
-    }
-}
-
-impl Default for QueryConfig {
-    fn default() -> Self {
-        QueryConfig {
-            default_limit: 20,
-            limit_max: 262_144,
-            default_spans_per_spanset: 3,
-            spans_per_spanset_max: 100,
-            search_range_max: HumanDuration::seconds(168 * 3_600),
-            expression_bytes_max: Bytes(128 << 10),
-            trace_bytes_max: Bytes::mebi(64),
-            tag_values_bytes_max: Bytes(1_000_000),
-            inspected_bytes_max: Bytes(16 << 30),
-            inspected_spans_max: 50_000_000,
-            fetched_bytes_max: Bytes::mebi(256),
-            metrics_range_max: HumanDuration::seconds(0),
-            series_max: 10_000,
-            samples_max: 10_000_000,
-            weight_attribute: String::new(),
         }
     }
 }
 
 /// Why a querier could not be built.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum BuildError {
+pub enum QuerierBuildError {
     /// An invalid setting.
     #[error("config key querier.{key}: invalid value {value}: use {allowed}")]
     Setting {
@@ -249,21 +144,49 @@ pub enum BuildError {
     DiskCache { path: String, message: String },
 }
 
-impl BuildError {
+impl QuerierBuildError {
     /// How the caller should react.
     pub const fn kind(&self) -> ErrorKind {
         match self {
-            BuildError::Setting { .. } | BuildError::DiskCache { .. } => ErrorKind::Invalid,
+            QuerierBuildError::Setting { .. } | QuerierBuildError::DiskCache { .. } => {
+                ErrorKind::Invalid
+            }
         }
     }
 }
 
-impl Config {
+impl QuerierConfig {
+    pub(crate) fn coordinator_config(&self) -> CoordinatorConfig {
+        CoordinatorConfig {
+            query: self.query.clone(),
+            concurrent_queries_max: self.concurrent_queries_max,
+            concurrent_reads_max: self.concurrent_reads_max,
+            query_timeout: self.query_timeout,
+            leader_wait: self.leader_wait,
+            hedge_after: self.hedge_after,
+            view_age_max: self.view_age_max,
+            cached_objects_max: self.cached_objects_max,
+            cache_bytes: self.cache_bytes,
+            filter_cache_bytes: self.filter_cache_bytes,
+            trace_horizon: self.trace_horizon,
+            replace_ids: self.replace_ids,
+        }
+    }
+
+    pub(crate) fn ruler_config(&self, version: &str) -> RulerConfig {
+        RulerConfig {
+            multitenancy_enabled: self.multitenancy_enabled,
+            slo: self.slo.clone(),
+            remote_write: self.remote_write.clone(),
+            version: version.to_owned(),
+        }
+    }
+
     /// Checks constraints that the types do not express.
     ///
     /// # Errors
-    /// [`BuildError::Setting`] for the first invalid setting.
-    pub fn validate(&self) -> Result<(), BuildError> {
+    /// [`QuerierBuildError::Setting`] for the first invalid setting.
+    pub fn validate(&self) -> Result<(), QuerierBuildError> {
         let prefix = self.http_api_prefix.as_str();
         let plain = |c: char| c.is_ascii_alphanumeric() || "/-_.~".contains(c);
         let prefix_fits = prefix.is_empty()
@@ -340,7 +263,7 @@ impl Config {
             ),
             (
                 "disk_cache.bytes",
-                disk.path.is_empty() || disk.bytes >= Bytes::mebi(64),
+                disk.path.is_empty() || disk.bytes >= ByteSize::mebi(64),
                 disk.bytes.to_string(),
                 "64MiB and more",
             ),
@@ -372,7 +295,9 @@ impl Config {
             ),
         ];
         match checks.into_iter().find(|(_, fits, _, _)| !fits) {
-            Some((key, _, value, allowed)) => Err(BuildError::Setting { key, value, allowed }),
+            Some((key, _, value, allowed)) => {
+                Err(QuerierBuildError::Setting { key, value, allowed })
+            }
             None => self.validate_receivers(),
         }
     }
@@ -384,16 +309,16 @@ mod tests {
 
     #[test]
     fn the_defaults_are_valid_and_survive_serde() {
-        let config = Config::default();
+        let config = QuerierConfig::default();
         assert_eq!(config.validate(), Ok(()));
         let text = serde_json::to_string(&config).unwrap();
-        assert_eq!(serde_json::from_str::<Config>(&text).unwrap(), config);
-        assert!(serde_json::from_str::<Config>("{\"no_such_key\":1}").is_err());
+        assert_eq!(serde_json::from_str::<QuerierConfig>(&text).unwrap(), config);
+        assert!(serde_json::from_str::<QuerierConfig>("{\"no_such_key\":1}").is_err());
     }
 
     #[test]
     fn bad_settings_name_their_key() {
-        type Change = fn(&mut Config);
+        type Change = fn(&mut QuerierConfig);
         let cases: [(Change, &str); 7] = [
             (|c| c.http_api_prefix = "tempo".to_owned(), "http_api_prefix"),
             (|c| c.http_api_prefix = "/{x}".to_owned(), "http_api_prefix"),
@@ -403,15 +328,15 @@ mod tests {
             (
                 |c| {
                     let path = "cache".to_owned();
-                    let bytes = Bytes::mebi(63);
+                    let bytes = ByteSize::mebi(63);
                     c.disk_cache = DiskCacheConfig { path, bytes, ..DiskCacheConfig::default() };
                 },
                 "disk_cache.bytes",
             ),
-            (|c| c.query.expression_bytes_max = Bytes(1 << 20), "query.expression_bytes_max"),
+            (|c| c.query.expression_bytes_max = ByteSize(1 << 20), "query.expression_bytes_max"),
         ];
         for (change, key) in cases {
-            let mut config = Config::default();
+            let mut config = QuerierConfig::default();
             change(&mut config);
             let error = config.validate().unwrap_err();
             assert!(error.to_string().contains(&format!("querier.{key}:")), "{error}");

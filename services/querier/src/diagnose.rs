@@ -1,152 +1,211 @@
-//! Finds out why requests are slow, or fail. Rollups show what changed. Spans are only read as
-//! evidence.
+//! `GET /api/diagnose`: why requests are slow, or fail.
 
-mod evidence;
-mod filters;
-mod sample;
+pub(crate) mod encode;
 
 use std::ops::Range;
+use std::sync::Arc;
 
-use clew_diagnose::{About, Diagnosis, Question, diagnose, wanted};
-use clew_model::TenantId;
-use clew_node::reads::Hold;
-use clew_rollup::{Family, Minute, Rollup};
+use axum::extract::State;
+use axum::response::Response;
+use clew_coordinator::diagnose::{DiagnoseRequest, run_diagnosis};
+use clew_coordinator::{PartialResult, QueryConfig};
+use clew_diagnose::Symptom;
+use clew_model::UnixNanos;
+use clew_rollup::{MINUTE_NANOS, Minute};
+use http::{HeaderMap, Uri};
 
-use self::evidence::Evidence;
-use self::sample::TraceSampler;
-use crate::http::{Api, ApiError};
-use crate::root::{Answer, Missing};
+use crate::http::error::ApiError;
+use crate::http::limiter::run_limited;
+use crate::http::query_string::QueryParams;
+use crate::http::response::{serialize_json, with_partial_header};
+use crate::http::tenant;
+use crate::http::time_params::time;
+use crate::state::QuerierState;
+use crate::tempo::encode::diagnosis_json;
+use crate::tempo::metrics_params::range;
+use crate::tempo::params::expression;
 
-/// By default, requests are compared with this many earlier ones.
-const BASELINE_REQUESTS: u64 = 50_000;
+/// The default quantile of durations.
+const QUANTILE: f64 = 0.99;
 
-/// The fewest and the most minutes that are read for them.
-const BASELINE_MINUTES: (u32, u32) = (20, 60);
+/// Maximum length of the window and of the baseline in minutes: two days.
+const MINUTES_MAX: usize = 2 * 24 * 60;
 
-/// Minutes that are read if there are very few requests.
-const LONG_BASELINES: [u32; 2] = [6 * 60, 24 * 60];
-
-/// This many earlier requests are enough.
-const REQUESTS_WANTED: u64 = 300;
-
-#[derive(Debug, Clone, PartialEq)]
-pub(crate) struct DiagnoseAsk {
-    /// The minutes of the fault.
-    pub(crate) window: Range<Minute>,
-    /// The minutes to compare with, if the caller chose them.
-    pub(crate) baseline: Option<Range<Minute>>,
-    /// What to explain. By default, whatever got worse.
-    pub(crate) about: Option<About>,
-    pub(crate) quantile: f64,
-    /// If set, only calls of this service count.
-    pub(crate) service: Option<String>,
-    /// If set, only requests with spans that match this TraceQL filter count.
-    pub(crate) query: Option<String>,
+/// `GET /api/diagnose`
+pub(crate) async fn diagnose(
+    State(api): State<Arc<QuerierState>>,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Response {
+    run_limited(&api, "diagnose", &headers, async {
+        let tenants = tenant::request_tenants(&headers, &api.config)?;
+        let parameters = QueryParams::parse(uri.query().unwrap_or(""))?;
+        let ask = read(&parameters, &api.limits.for_tenants(&tenants), api.deps.clock.now_unix())?;
+        let PartialResult { value, missing } =
+            run_diagnosis(&api.coordinator, &tenants, &ask).await?;
+        api.count_missing(&missing);
+        let response = serialize_json(&diagnosis_json(&value, missing.message().as_deref()))?;
+        Ok(with_partial_header(response, &missing))
+    })
+    .await
 }
 
-/// A diagnosis with traces that illustrate the first cause.
-#[derive(Debug, Clone)]
-pub(crate) struct Shown {
-    pub(crate) diagnosis: Diagnosis,
-    /// Traces with the first cause.
-    pub(crate) slow_traces: Vec<String>,
-    /// Traces without it.
-    pub(crate) normal_traces: Vec<String>,
-}
-
-pub(crate) async fn answer(
-    api: &Api,
-    tenants: &[TenantId],
-    ask: &DiagnoseAsk,
-) -> Result<Answer<Shown>, ApiError> {
-    let mut missing = Missing::default();
-    let sampler = |query| TraceSampler::new(api, tenants, query, all_minutes(ask));
-    let mut reading = Reading { api, tenants, ask, sampler: ask.query.as_deref().map(sampler) };
-    let mut holds = Vec::new();
-    let rollup = reading.all(&mut holds, &mut missing).await?;
-    let question = Question {
-        window: ask.window.clone(),
-        baseline: ask.baseline.clone(),
-        about: ask.about,
-        quantile: ask.quantile,
-        service: ask.service.clone(),
+fn read(
+    parameters: &QueryParams,
+    limits: &QueryConfig,
+    now: UnixNanos,
+) -> Result<DiagnoseRequest, ApiError> {
+    let (start, end) = range(parameters, limits, now)?;
+    let window = minutes(("start", start), ("end", end))?;
+    let baseline = match (time(parameters, "baseline_start")?, time(parameters, "baseline_end")?) {
+        (None, None) => None,
+        (Some(start), Some(end)) => {
+            Some(minutes(("baseline_start", start), ("baseline_end", end))?)
+        }
+        _ => {
+            return Err(ApiError::bad_request(
+                "use both baseline_start and baseline_end, or neither",
+            ));
+        }
     };
-    let compare = move || {
-        let diagnosis = diagnose(&rollup, &question);
-        (rollup, diagnosis)
+    let baseline = baseline.map(|baseline| exclude_window(baseline, &window)).transpose()?;
+    let service = parameters.get("service").map(str::to_owned);
+    let query = expression(parameters, &["q"], limits)?.filter(|query| !query.trim().is_empty());
+    if service.is_some() && query.is_some() {
+        return Err(ApiError::bad_request(
+            "give either service or q; a filter can name a service: \
+             q={resource.service.name=\"checkout\"}",
+        ));
+    }
+    if let Some(query) = &query {
+        check_filter(query)?;
+    }
+    Ok(DiagnoseRequest {
+        window,
+        baseline,
+        about: parse_symptom(parameters)?,
+        quantile: quantile(parameters)?,
+        service,
+        query,
+    })
+}
+
+/// The minutes that a time range overlaps.
+fn minutes(start: (&str, u64), end: (&str, u64)) -> Result<Range<Minute>, ApiError> {
+    let ((start_name, start), (end_name, end)) = (start, end);
+    if end <= start {
+        return Err(ApiError::bad_request(format!("{end_name} must be later than {start_name}")));
+    }
+    let minute = |nanos: u64, name: &str| {
+        Minute::try_from(nanos)
+            .map_err(|_| ApiError::bad_request(format!("invalid {name}: out of range")))
     };
-    let (rollup, diagnosis) = api.root.compute(compare).await?;
-    let mut shown = Shown { diagnosis, slow_traces: Vec::new(), normal_traces: Vec::new() };
-    Evidence { api, tenants, rollup: &rollup, ask }.add_to(&mut shown, &mut missing).await?;
-    Ok(Answer { value: shown, missing })
-}
-
-/// Reads rollups. The memory that they need is reserved in `holds`.
-struct Reading<'a> {
-    api: &'a Api,
-    tenants: &'a [TenantId],
-    ask: &'a DiagnoseAsk,
-    /// Replaces the stored rollups if the request has a filter.
-    sampler: Option<TraceSampler<'a>>,
-}
-
-impl Reading<'_> {
-    /// The minutes of the fault, and those to compare with.
-    async fn all(
-        &mut self,
-        holds: &mut Vec<Hold>,
-        missing: &mut Missing,
-    ) -> Result<Rollup, ApiError> {
-        let window = &self.ask.window;
-        let mut rollup = self.minutes(window.clone(), holds, missing).await?;
-        if let Some(baseline) = &self.ask.baseline {
-            rollup.absorb(self.minutes(baseline.clone(), holds, missing).await?);
-            return Ok(rollup);
-        }
-        let (mut known, mut requests) = (window.start, 0);
-        for minutes in std::iter::once(baseline_minutes(&rollup)).chain(LONG_BASELINES) {
-            let from = window.start.saturating_sub(minutes);
-            let earlier = self.minutes(from..known, holds, missing).await?;
-            requests += earlier.count(Family::Requests);
-            rollup.absorb(earlier);
-            known = from;
-            if requests >= REQUESTS_WANTED {
-                break;
-            }
-        }
-        Ok(rollup)
+    let minutes =
+        minute(start / MINUTE_NANOS, start_name)?..minute(end.div_ceil(MINUTE_NANOS), end_name)?;
+    if minutes.len() > MINUTES_MAX {
+        let hours = MINUTES_MAX / 60;
+        return Err(ApiError::bad_request(format!(
+            "{start_name} and {end_name} are more than {hours} hours apart; choose the time around the \
+             change"
+        )));
     }
+    Ok(minutes)
+}
 
-    async fn minutes(
-        &mut self,
-        minutes: Range<Minute>,
-        holds: &mut Vec<Hold>,
-        missing: &mut Missing,
-    ) -> Result<Rollup, ApiError> {
-        let Reading { api, tenants, ask, sampler } = self;
-        if let Some(sampler) = sampler {
-            return sampler.sample(minutes, missing).await;
+/// Removes the minutes of the window from the baseline.
+fn exclude_window(
+    baseline: Range<Minute>,
+    window: &Range<Minute>,
+) -> Result<Range<Minute>, ApiError> {
+    let apart = if baseline.start < window.start {
+        baseline.start..baseline.end.min(window.start)
+    } else {
+        baseline.start.max(window.end)..baseline.end
+    };
+    if apart.is_empty() {
+        return Err(ApiError::bad_request(
+            "the baseline is between start and end: choose a time before the fault",
+        ));
+    }
+    Ok(apart)
+}
+
+fn parse_symptom(parameters: &QueryParams) -> Result<Option<Symptom>, ApiError> {
+    match parameters.get("about") {
+        None => Ok(None),
+        Some("latency") => Ok(Some(Symptom::Latency)),
+        Some("errors") => Ok(Some(Symptom::Errors)),
+        Some(text) => {
+            let text = text.escape_debug();
+            Err(ApiError::bad_request(format!("invalid about: \"{text}\"; use latency or errors")))
         }
-        let wanted = wanted(minutes, ask.service.is_some());
-        let answer = api.root.rollups(tenants, &wanted).await?;
-        missing.merge(answer.missing);
-        holds.push(answer.value.hold);
-        Ok(answer.value.rollup)
     }
 }
 
-/// A range that covers the window and every baseline that may be read.
-fn all_minutes(ask: &DiagnoseAsk) -> Range<Minute> {
-    let Range { start, end } = ask.window;
-    match &ask.baseline {
-        Some(baseline) => start.min(baseline.start)..end.max(baseline.end),
-        None => start.saturating_sub(LONG_BASELINES[1])..end,
+fn quantile(parameters: &QueryParams) -> Result<f64, ApiError> {
+    let Some(text) = parameters.get("quantile") else { return Ok(QUANTILE) };
+    let quantile = text.parse::<f64>().ok().filter(|quantile| *quantile > 0.0 && *quantile < 1.0);
+    quantile.ok_or_else(|| {
+        let text = text.escape_debug();
+        ApiError::bad_request(format!(
+            "invalid quantile: \"{text}\"; use a number between 0 and 1, such as 0.99"
+        ))
+    })
+}
+
+fn check_filter(query: &str) -> Result<(), ApiError> {
+    let parsed = clew_traceql::parse(query)
+        .map_err(|error| ApiError::bad_request(format!("invalid q: {error}")))?;
+    match parsed.body {
+        clew_traceql::ast::QueryBody::Metrics(_) => Err(ApiError::bad_request(
+            "invalid q: expected a filter for traces, not a metrics query",
+        )),
+        _ => Ok(()),
     }
 }
 
-/// How many minutes to compare with, if they are as busy as those in the window.
-fn baseline_minutes(window: &Rollup) -> u32 {
-    let per_minute = window.count(Family::Requests) / window.indexed().count().max(1) as u64;
-    let minutes = u32::try_from(BASELINE_REQUESTS / per_minute.max(1)).unwrap_or(u32::MAX);
-    minutes.clamp(BASELINE_MINUTES.0, BASELINE_MINUTES.1)
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW: UnixNanos = UnixNanos::from_seconds(600_030);
+
+    fn ask(query: &str) -> Result<DiagnoseRequest, ApiError> {
+        read(&QueryParams::parse(query).unwrap(), &QueryConfig::default(), NOW)
+    }
+
+    #[test]
+    fn requests_are_read() {
+        let found = ask("service=cart&start=6000&end=6200&about=errors&quantile=0.5").unwrap();
+        assert_eq!((found.window, found.baseline), (100..104, None));
+        assert_eq!((found.service.as_deref(), found.about), (Some("cart"), Some(Symptom::Errors)));
+        assert_eq!(found.quantile, 0.5);
+        let found = ask("start=6000&end=6060&baseline_start=5400&baseline_end=6030").unwrap();
+        assert_eq!((found.window, found.baseline), (100..101, Some(90..100)));
+        let found = ask("since=10m&q={status=error}").unwrap();
+        assert_eq!(found.window, 9_990..10_001);
+        assert_eq!(found.query.as_deref(), Some("{status=error}"));
+    }
+
+    #[test]
+    fn what_is_wrong_is_named_with_what_would_be_right() {
+        for (query, part) in [
+            ("start=x", "invalid start"),
+            ("start=5&end=5", "end must be greater than start"),
+            ("start=1&end=999999", "more than 48 hours apart"),
+            ("start=60&end=120&baseline_start=1", "both baseline_start and baseline_end"),
+            ("start=600&end=700&baseline_start=9&baseline_end=8", "baseline_end must be later"),
+            ("start=600&end=900&baseline_start=660&baseline_end=720", "before the fault"),
+            ("about=money", "use latency or errors"),
+            ("quantile=99", "between 0 and 1"),
+            ("quantile=NaN", "between 0 and 1"),
+            ("service=a&q={}", "either service or q"),
+            ("q={", "invalid q"),
+            ("q={}|rate()", "not a metrics query"),
+        ] {
+            let fault = ask(query).expect_err(query);
+            assert_eq!(fault.status, http::StatusCode::BAD_REQUEST);
+            assert!(fault.message.contains(part), "{query}: {}", fault.message);
+        }
+    }
 }

@@ -1,11 +1,9 @@
-//! The role that answers queries. It serves Tempo's HTTP API, and is the root of every query.
+//! The role that answers queries: the servers of the public APIs. `clew_coordinator` runs the
+//! queries, and `clew_ruler` the periodic tasks.
 //!
-//! - [`Config::build`] creates a [`Querier`] from settings, [`clew_node::Deps`] and [`Parts`].
-//!   [`Querier::router`] has its routes.
-//! - A query first takes a consistent cut through the catalog and the heads of all shards. Blocks
-//!   are then read by the queriers that have them in their caches, and shard leaders search what is
-//!   not in blocks yet. Traces that may have spans in several places are gathered. The results are
-//!   merged to the newest matches.
+//! - [`QuerierConfig::build`] creates a [`Querier`], and [`Querier::router`] has its routes.
+//! - `tempo`, `prometheus`, `diagnose` and `admin` each parse the requests of one API, and encode its
+//!   responses. `http` has what they share.
 //! - A response is either complete or says what is missing: in the header `X-Clew-Partial` and, if
 //!   the format has room for it, as `status: PARTIAL` with a message. If nothing can be read, the
 //!   status is 503.
@@ -13,25 +11,22 @@
 //! Without `start` and `end`, a search covers all data, newest first, while Tempo only searches the
 //! last minutes. Spans with a time in the future are found as well.
 
-mod answers;
-mod ask;
+mod admin;
 mod config;
 mod diagnose;
 mod http;
-mod leaf;
 mod limits;
 mod metrics;
-mod outside;
+mod prometheus;
 mod querier;
-mod remote_write;
-mod root;
-mod shape;
-mod slo;
-mod stream;
+mod state;
+mod tempo;
+mod ui;
 
-pub use config::{BuildError, Config, DiskCacheConfig, QueryConfig, RemoteWriteConfig, SloConfig};
-pub use leaf::Leaf;
-pub use outside::{Outside, Posted};
-pub use querier::{Parts, Querier, VersionInfo};
-pub use root::{Leader, Peer, Router};
-pub use stream::Streaming;
+pub use clew_coordinator::{LeaderConnection, LeafService, PeerQuerier, QueryConfig, ReadRouter};
+pub use clew_ruler::http_client::{HttpClient, HttpResponse};
+pub use clew_ruler::{RemoteWriteConfig, SloConfig};
+pub use config::{DiskCacheConfig, QuerierBuildError, QuerierConfig};
+pub use querier::{Querier, QuerierDeps};
+pub use state::VersionInfo;
+pub use tempo::grpc::StreamingService;

@@ -6,18 +6,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_catalog::TenantLimits;
+use clew_coordinator::request::SearchRequest;
+use clew_coordinator::{QueryConfig, ReadRouter, TenantLimit};
 use clew_model::TenantId;
-use clew_node::config::HumanDuration;
-use clew_node::{Metrics, Problem};
 use clew_query::TOO_MANY_SERIES;
+use clew_runtime::units::HumanDuration;
+use clew_runtime::{MetricsRegistry, ServiceError};
 use http::StatusCode;
 use parking_lot::Mutex;
 use prometheus::IntCounterVec;
 
-use crate::ask::SearchAsk;
-use crate::config::{Config, QueryConfig};
-use crate::http::ApiError;
-use crate::root::Router;
+use crate::config::QuerierConfig;
+use crate::http::error::ApiError;
 
 /// Maximum number of tenants with their own label in the metrics. Others are counted together.
 const LABELS_MAX: usize = 1_000;
@@ -25,50 +25,27 @@ const LABELS_MAX: usize = 1_000;
 /// The label for all others. It contains a space, so it is not a valid tenant ID.
 const OTHER_TENANTS: &str = "other tenants";
 
-/// A limit that can be set per tenant.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Limit {
-    SearchRange,
-    MetricsRange,
-    Series,
-    Queries,
-}
-
-impl Limit {
-    /// The name in messages, metrics and `clew tenant limit`.
-    pub(crate) const fn as_str(self) -> &'static str {
-        match self {
-            Limit::SearchRange => "search_range_max",
-            Limit::MetricsRange => "metrics_range_max",
-            Limit::Series => "series_max",
-            Limit::Queries => "queries_percent",
-        }
-    }
-}
-
-impl std::fmt::Display for Limit {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(self.as_str())
-    }
-}
-
-pub(crate) struct Limits {
+pub(crate) struct TenantQueryLimits {
     general: QueryConfig,
     queries_max: usize,
     queries_percent: u32,
-    router: Arc<dyn Router>,
+    router: Arc<dyn ReadRouter>,
     refused: IntCounterVec,
     labels: Mutex<BTreeSet<TenantId>>,
 }
 
-impl Limits {
-    pub(crate) fn new(config: &Config, router: Arc<dyn Router>, metrics: &Metrics) -> Limits {
+impl TenantQueryLimits {
+    pub(crate) fn new(
+        config: &QuerierConfig,
+        router: Arc<dyn ReadRouter>,
+        metrics: &MetricsRegistry,
+    ) -> TenantQueryLimits {
         let refused = metrics.counters(
             "clew_querier_limited_queries_total",
             "Queries rejected because of a limit that can be set per tenant.",
             &["tenant", "limit"],
         );
-        Limits {
+        TenantQueryLimits {
             general: config.query.clone(),
             queries_max: config.concurrent_queries_max,
             queries_percent: config.tenant_queries_percent,
@@ -79,8 +56,8 @@ impl Limits {
     }
 
     /// The limits of a query over these tenants. The strictest ones apply.
-    pub(crate) fn of(&self, tenants: &[TenantId]) -> QueryConfig {
-        let (own, general) = (self.own(tenants), &self.general);
+    pub(crate) fn for_tenants(&self, tenants: &[TenantId]) -> QueryConfig {
+        let (own, general) = (self.overrides(tenants), &self.general);
         let strictest = |general: HumanDuration, own_of: fn(&TenantLimits) -> Option<Duration>| {
             let limits = own.iter().map(|own| own_of(own).unwrap_or(general.0));
             HumanDuration(limits.filter(|limit| !limit.is_zero()).min().unwrap_or_default())
@@ -96,7 +73,7 @@ impl Limits {
 
     /// The share of concurrent queries, and of their memory, for queries over these tenants.
     pub(crate) fn percent(&self, tenants: &[TenantId]) -> u32 {
-        let own = self.own(tenants);
+        let own = self.overrides(tenants);
         let percents = own.iter().map(|own| own.queries_percent.unwrap_or(self.queries_percent));
         percents.filter(|percent| *percent > 0).min().unwrap_or(100)
     }
@@ -113,23 +90,23 @@ impl Limits {
     pub(crate) fn check_search(
         &self,
         tenants: &[TenantId],
-        ask: SearchAsk,
-    ) -> Result<SearchAsk, ApiError> {
-        let own = self.own(tenants);
+        ask: SearchRequest,
+    ) -> Result<SearchRequest, ApiError> {
+        let own = self.overrides(tenants);
         let longest = own.iter().filter_map(|own| own.search_range_max);
         let longest = longest.filter(|longest| !longest.is_zero()).min();
         let Some(longest) = longest.filter(|_| ask.range.is_none()) else { return Ok(ask) };
-        let (longest, limit) = (HumanDuration(longest), Limit::SearchRange);
+        let (longest, limit) = (HumanDuration(longest), TenantLimit::SearchRange);
         let message = format!(
             "start and end are missing: a search can be about {longest} at most ({limit}), not about \
              all times"
         );
-        Err(ApiError::bad(message).of_limit(limit))
+        Err(ApiError::bad_request(message).with_limit(limit))
     }
 
     /// Why a metrics query failed: the engine does not know whose limit it has reached.
-    pub(crate) fn fault_of(&self, tenants: &[TenantId], problem: Problem) -> ApiError {
-        let own = own_series_max(&self.own(tenants));
+    pub(crate) fn to_api_error(&self, tenants: &[TenantId], problem: ServiceError) -> ApiError {
+        let own = own_series_max(&self.overrides(tenants));
         let own = own.filter(|max| *max < u64::from(self.general.series_max));
         match own.filter(|_| problem.reason == TOO_MANY_SERIES) {
             Some(max) => too_many_series(&format!("more than {max}"), max),
@@ -143,7 +120,7 @@ impl Limits {
     /// # Errors
     /// If there are more series than one of the tenants is allowed.
     pub(crate) fn check_series(&self, tenants: &[TenantId], found: usize) -> Result<(), ApiError> {
-        let Some(max) = own_series_max(&self.own(tenants)) else { return Ok(()) };
+        let Some(max) = own_series_max(&self.overrides(tenants)) else { return Ok(()) };
         if found as u64 <= max {
             return Ok(());
         }
@@ -163,7 +140,7 @@ impl Limits {
         }
     }
 
-    fn own(&self, tenants: &[TenantId]) -> Vec<TenantLimits> {
+    fn overrides(&self, tenants: &[TenantId]) -> Vec<TenantLimits> {
         tenants.iter().map(|tenant| self.router.limits(tenant)).collect()
     }
 }
@@ -172,9 +149,9 @@ fn too_many_series(found: &str, max: u64) -> ApiError {
     let message = format!(
         "the query has {found} series, the limit is {max} ({}); group by fields with fewer values, or \
          select fewer spans",
-        Limit::Series
+        TenantLimit::Series
     );
-    ApiError::new(StatusCode::BAD_REQUEST, message).of_limit(Limit::Series)
+    ApiError::new(StatusCode::BAD_REQUEST, message).with_limit(TenantLimit::Series)
 }
 
 fn own_series_max(own: &[TenantLimits]) -> Option<u64> {
@@ -183,18 +160,18 @@ fn own_series_max(own: &[TenantLimits]) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
+    use clew_coordinator::LeaderConnection;
+    use clew_coordinator::request::RequestRange;
     use clew_model::ErrorKind;
     use clew_ring::ShardId;
 
     use super::*;
-    use crate::ask::TimeRange;
-    use crate::root::Leader;
 
     /// Tenant `a` has limits, and tenant `free` has none.
     struct Known;
 
-    impl Router for Known {
-        fn leader(&self, _: ShardId) -> Option<Leader> {
+    impl ReadRouter for Known {
+        fn leader(&self, _: ShardId) -> Option<LeaderConnection> {
             None
         }
 
@@ -219,12 +196,12 @@ mod tests {
 
     #[test]
     fn the_strictest_limit_of_all_tenants_counts() {
-        let metrics = Metrics::new();
-        let config = Config { tenant_queries_percent: 50, ..Config::default() };
-        let limits = Limits::new(&config, Arc::new(Known), &metrics);
+        let metrics = MetricsRegistry::new();
+        let config = QuerierConfig { tenant_queries_percent: 50, ..QuerierConfig::default() };
+        let limits = TenantQueryLimits::new(&config, Arc::new(Known), &metrics);
         let of = |names: &[&str]| {
             let tenants: Vec<_> = names.iter().map(|name| TenantId::parse(name).unwrap()).collect();
-            let query = limits.of(&tenants);
+            let query = limits.for_tenants(&tenants);
             let at_once = limits.queries_at_once(&tenants);
             (query.search_range_max.0.as_secs(), query.series_max, at_once)
         };
@@ -238,33 +215,38 @@ mod tests {
 
     #[test]
     fn a_limited_search_needs_a_range() {
-        let limits = Limits::new(&Config::default(), Arc::new(Known), &Metrics::new());
+        let limits = TenantQueryLimits::new(
+            &QuerierConfig::default(),
+            Arc::new(Known),
+            &MetricsRegistry::new(),
+        );
         let check = |name: &str, range| {
-            let ask = SearchAsk { range, ..SearchAsk::default() };
+            let ask = SearchRequest { range, ..SearchRequest::default() };
             limits.check_search(&[TenantId::parse(name).unwrap()], ask)
         };
         let refused = check("a", None).unwrap_err();
         assert!(refused.message.contains("1m at most (search_range_max)"), "{refused:?}");
-        assert!(check("a", Some(TimeRange::ALL)).is_ok());
+        assert!(check("a", Some(RequestRange::ALL)).is_ok());
         assert!(check("b", None).is_ok() && check("free", None).is_ok());
     }
 
     #[test]
     fn refused_queries_are_counted_for_each_tenant() {
-        let metrics = Metrics::new();
-        let limits = Limits::new(&Config::default(), Arc::new(Known), &metrics);
+        let metrics = MetricsRegistry::new();
+        let limits = TenantQueryLimits::new(&QuerierConfig::default(), Arc::new(Known), &metrics);
         let tenants = ["a", "b"].map(|name| TenantId::parse(name).unwrap());
         assert_eq!(limits.check_series(&tenants, 5), Ok(()));
         assert_eq!(limits.check_series(&tenants[1..], 6), Ok(()));
         let fault = limits.check_series(&tenants, 6).unwrap_err();
         assert!(fault.message.contains("6 series, the limit is 5 (series_max)"), "{fault:?}");
         limits.count(&tenants, &fault);
-        limits.count(&tenants, &ApiError::bad("no limit"));
+        limits.count(&tenants, &ApiError::bad_request("no limit"));
         // Only the limit of a tenant counts as one.
-        let problem = || Problem::new(ErrorKind::Invalid, TOO_MANY_SERIES, "the engine's words");
-        let own = limits.fault_of(&tenants, problem());
+        let problem =
+            || ServiceError::new(ErrorKind::Invalid, TOO_MANY_SERIES, "the engine's words");
+        let own = limits.to_api_error(&tenants, problem());
         assert!(own.limit.is_some() && own.message.contains("more than 5 series"), "{own:?}");
-        let general = limits.fault_of(&tenants[1..], problem());
+        let general = limits.to_api_error(&tenants[1..], problem());
         assert_eq!((general.limit, &*general.message), (None, "the engine's words"));
         let text = metrics.render().unwrap();
         for tenant in ["a", "b"] {

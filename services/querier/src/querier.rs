@@ -2,99 +2,97 @@
 
 use std::sync::Arc;
 
-use clew_node::rpc::Channel;
-use clew_node::{Deps, Stop};
+use axum::Router;
+use axum::routing::any;
+use clew_coordinator::LeafService;
+use clew_coordinator::{DamageReporter, QueryCoordinator, ReadRouter};
+use clew_net::rpc::Channel;
 use clew_proto::query::v1::block_service_server::BlockServiceServer;
 use clew_proto::tempopb::streaming_querier_server::{
     SERVICE_NAME as STREAMING, StreamingQuerierServer,
 };
 use clew_query::{DiskCache, DiskCacheOptions};
+use clew_ruler::Ruler;
+use clew_ruler::http_client::HttpClient;
+use clew_runtime::{Deps, StopToken};
 use clew_storage::Bucket;
 use parking_lot::Mutex;
+use tower_http::compression::CompressionLayer;
 
-use crate::config::{BuildError, Config, DiskCacheConfig};
-use crate::http::{self, Api};
-use crate::leaf::Leaf;
-use crate::limits::Limits;
+use crate::config::{DiskCacheConfig, QuerierBuildError, QuerierConfig};
+use crate::http::limiter::QueryLimiter;
+use crate::limits::TenantQueryLimits;
 use crate::metrics::QuerierMetrics;
-use crate::outside::Outside;
-use crate::remote_write;
-use crate::root::{Reporter, Root, Router};
-use crate::slo::{self, Slos};
-use crate::stream::Streaming;
-
-/// Version information for `/api/status/buildinfo`.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct VersionInfo {
-    pub version: String,
-    /// The commit that it was built from.
-    pub revision: String,
-    pub build_date: String,
-}
+use crate::state::{QuerierState, VersionInfo};
+use crate::tempo::grpc::StreamingService;
+use crate::{admin, diagnose, prometheus, tempo, ui};
 
 /// What a querier needs apart from [`Deps`].
-pub struct Parts {
+pub struct QuerierDeps {
     /// A channel to the leader of the metastore.
     pub metastore: Channel,
     /// Finds the leaders of shards.
-    pub shards: Arc<dyn Router>,
+    pub shards: Arc<dyn ReadRouter>,
     /// The bucket with the blocks.
     pub bucket: Bucket,
     pub version: VersionInfo,
     /// Sends requests to servers outside of the cluster. `None` if there are none.
-    pub outside: Option<Arc<dyn Outside>>,
+    pub http_client: Option<Arc<dyn HttpClient>>,
 }
 
 /// Answers queries. Cheap to clone.
 #[derive(Clone)]
 pub struct Querier {
-    api: Arc<Api>,
-    background: Arc<Mutex<Option<Background>>>,
+    api: Arc<QuerierState>,
+    background: Arc<Mutex<Option<BackgroundTasks>>>,
 }
 
 /// Parts that are moved into the background work.
-struct Background {
-    outside: Option<Arc<dyn Outside>>,
-    reporter: Reporter,
+struct BackgroundTasks {
+    http_client: Option<Arc<dyn HttpClient>>,
+    reporter: DamageReporter,
     disk: Option<DiskCache>,
 }
 
-impl Config {
+impl QuerierConfig {
     /// Creates a querier with these settings.
     ///
     /// # Errors
-    /// [`BuildError`] if a setting is invalid.
-    pub fn build(self, deps: Deps, parts: Parts) -> Result<Querier, BuildError> {
+    /// [`QuerierBuildError`] if a setting is invalid.
+    pub fn build(self, deps: Deps, parts: QuerierDeps) -> Result<Querier, QuerierBuildError> {
         self.validate()?;
         let metrics = Arc::new(QuerierMetrics::new(&deps.metrics));
-        let Parts { metastore, shards, bucket, version, outside } = parts;
+        let QuerierDeps { metastore, shards, bucket, version, http_client } = parts;
         let disk = self.open_disk_cache(&deps)?;
-        let limits = Limits::new(&self, Arc::clone(&shards), &deps.metrics);
-        let cached = disk.clone();
-        let (root, reporter) =
-            Root::new(self.clone(), &deps, metastore, shards, bucket, cached, Arc::clone(&metrics));
-        let gate = http::Gate::new(
+        let limits = TenantQueryLimits::new(&self, Arc::clone(&shards), &deps.metrics);
+        let config = self.coordinator_config();
+        let (coordinator, reporter) =
+            QueryCoordinator::new(config, &deps, metastore, shards, bucket, disk.clone());
+        let coordinator = Arc::new(coordinator);
+        let ruler_config = self.ruler_config(&version.version);
+        let ruler = Arc::new(Ruler::new(ruler_config, deps.clone(), Arc::clone(&coordinator)));
+        let gate = QueryLimiter::new(
             self.concurrent_queries_max,
             self.queued_queries_max,
             self.query_timeout.0,
             &deps.clock,
         );
-        let api = Arc::new(Api {
+        let api = Arc::new(QuerierState {
             config: self,
             deps,
-            root,
+            coordinator,
             metrics,
             version,
             gate,
             limits,
-            slos: Slos::default(),
+            ruler,
         });
-        let background = Background { outside, reporter, disk };
+        let background = BackgroundTasks { http_client, reporter, disk };
         Ok(Querier { api, background: Arc::new(Mutex::new(Some(background))) })
     }
 
     /// Opens the disk cache, if there is one.
-    fn open_disk_cache(&self, deps: &Deps) -> Result<Option<DiskCache>, BuildError> {
+    fn open_disk_cache(&self, deps: &Deps) -> Result<Option<DiskCache>, QuerierBuildError> {
         let DiskCacheConfig { path, bytes, age_max } = &self.disk_cache;
         if path.is_empty() {
             return Ok(None);
@@ -102,7 +100,7 @@ impl Config {
         let options =
             DiskCacheOptions { folder: path.into(), bytes_max: bytes.0, age_max: age_max.0 };
         let opened = DiskCache::open(options, deps);
-        opened.map(Some).map_err(|error| BuildError::DiskCache {
+        opened.map(Some).map_err(|error| QuerierBuildError::DiskCache {
             path: path.clone(),
             message: error.to_string(),
         })
@@ -112,27 +110,37 @@ impl Config {
 impl Querier {
     /// The Tempo-compatible API below the configured prefix, and its streaming form over HTTP/2 at
     /// its own path.
-    pub fn router(&self) -> axum::Router {
+    pub fn router(&self) -> Router {
         let path = format!("/{STREAMING}/{{*method}}");
-        http::router(Arc::clone(&self.api)).route_service(&path, self.server())
+        let prefix = &self.api.config.http_api_prefix;
+        let routes = tempo::routes()
+            .merge(prometheus::routes())
+            .merge(admin::routes())
+            .route("/api/diagnose", any(diagnose::diagnose))
+            .with_state(Arc::clone(&self.api));
+        let routes = if prefix.is_empty() { routes } else { Router::new().nest(prefix, routes) };
+        routes
+            .merge(ui::router(prefix))
+            .layer(CompressionLayer::new())
+            .route_service(&path, self.server())
     }
 
     /// The streaming form of the API, for a gRPC port.
-    pub fn server(&self) -> StreamingQuerierServer<Streaming> {
-        Streaming::new(Arc::clone(&self.api)).server()
+    pub fn server(&self) -> StreamingQuerierServer<StreamingService> {
+        StreamingService::new(Arc::clone(&self.api)).server()
     }
 
     /// Reads blocks for other queriers. For the internal port.
-    pub fn block_server(&self) -> BlockServiceServer<Leaf> {
-        Leaf::new(Arc::clone(&self.api)).server()
+    pub fn block_server(&self) -> BlockServiceServer<LeafService> {
+        LeafService::new(Arc::clone(&self.api.coordinator)).server()
     }
 
     /// Runs background work until `stop`: reports damaged blocks to the metastore, removes old
     /// files from the disk cache, sends metrics, and looks after SLOs. Only the first call has an
     /// effect.
-    pub async fn run(&self, stop: Stop) {
+    pub async fn run(&self, stop: StopToken) {
         let background = self.background.lock().take();
-        let Some(Background { outside, reporter, disk }) = background else {
+        let Some(BackgroundTasks { http_client, reporter, disk }) = background else {
             return stop.stopped().await;
         };
         let upkeep = async {
@@ -140,10 +148,7 @@ impl Querier {
                 disk.run(stop.clone()).await;
             }
         };
-        let remote_write = remote_write::run(&self.api, outside.clone(), &stop);
-        let slos = slo::watch(&self.api, outside, &stop);
-        let records = slo::record(&self.api, &stop);
-        futures::join!(reporter.run(stop.clone()), upkeep, remote_write, slos, records);
+        futures::join!(reporter.run(stop.clone()), upkeep, self.api.ruler.run(http_client, &stop));
     }
 }
 

@@ -1,50 +1,50 @@
 //! The access file as YAML, for `clew token` and for the server.
 
-use clew_access::Entry;
-use clew_node::yaml::{self, Repeated};
+use clew_access::CredentialEntry;
+use clew_config::yaml::{self, DuplicateKey};
 
 /// Parses the entries of an access file.
 ///
 /// # Errors
 /// What is wrong with the file, and where.
-pub fn parse_entries(bytes: &[u8]) -> Result<Vec<Entry>, String> {
+pub fn parse_entries(bytes: &[u8]) -> Result<Vec<CredentialEntry>, String> {
     let document = yaml::read(bytes).map_err(|error| format!("invalid YAML: {error}"))?;
     // Elsewhere the later key wins. Here, that could give a token the permissions of the next entry.
-    if let Some(Repeated { key, first, second }) = document.repeated.first() {
+    if let Some(DuplicateKey { key, first, second }) = document.repeated.first() {
         return Err(format!(
             "{key:?} is set on line {first} and again on line {second}: begin each entry with `- `"
         ));
     }
-    Entry::parse_all(document.root.to_json()).map_err(|error| error.to_string())
+    CredentialEntry::parse_all(document.root.to_json()).map_err(|error| error.to_string())
 }
 
 /// Formats an entry as an item of the list.
 ///
 /// # Errors
 /// None with what an entry can hold.
-pub fn format_entry(entry: &Entry) -> Result<String, String> {
+pub fn format_entry(entry: &CredentialEntry) -> Result<String, String> {
     serde_yaml_ng::to_string(&[entry]).map_err(|error| error.to_string())
 }
 
 #[cfg(test)]
 mod tests {
-    use clew_access::{Right, TokenHash};
+    use clew_access::{Permission, TokenHash};
 
     use super::*;
 
-    fn entry(name: &str, tenants: &[&str]) -> Entry {
-        Entry {
+    fn entry(name: &str, tenants: &[&str]) -> CredentialEntry {
+        CredentialEntry {
             name: name.to_owned(),
-            hash: Some(TokenHash::of("abc")),
+            hash: Some(TokenHash::from_token("abc")),
             certificate: None,
-            rights: vec![Right::Read, Right::Write],
+            rights: vec![Permission::Read, Permission::Write],
             tenants: tenants.iter().map(ToString::to_string).collect(),
             expires: None,
         }
     }
 
-    fn parse(text: &str) -> Result<Vec<Entry>, String> {
-        parse_entries(text.replace("HASH", &TokenHash::of("abc").to_string()).as_bytes())
+    fn parse(text: &str) -> Result<Vec<CredentialEntry>, String> {
+        parse_entries(text.replace("HASH", &TokenHash::from_token("abc").to_string()).as_bytes())
     }
 
     #[test]

@@ -3,7 +3,7 @@
 mod export;
 mod listing;
 mod parked;
-mod quarantined;
+pub(crate) mod quarantined;
 mod read;
 pub mod sampling;
 mod spans;
@@ -11,38 +11,38 @@ mod spans;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use clew_catalog::{ObjectKey, ObjectMeta, TenantBlock, View};
+use clew_catalog::{CatalogView, ObjectKey, ObjectMeta, TenantBlock};
 use clew_model::{ErrorKind, TenantId};
-use clew_node::Deps;
-use clew_node::tls::MutualConfig;
+use clew_net::tls::MutualTlsConfig;
+use clew_runtime::Deps;
 use clew_storage::Bucket;
 use clew_wiring::Config;
 
-pub(crate) use self::quarantined::{Quarantined, lift_one, quarantined};
+pub(crate) use self::quarantined::{QuarantineRow, lift_one, quarantined};
 use self::read::open;
-pub(crate) use self::read::{ReadError, verify};
-use crate::cli::{Analyse, BlockCommand, Blocks};
+pub(crate) use self::read::{BlockReadError, verify};
+use crate::cli::{AnalyseArgs, BlockArgs, BlockCommand};
 use crate::cluster::catalog;
-use crate::member::{Member, Reached};
+use crate::metastore::{MetastoreArgs, MetastoreConnection};
 
 /// Number of threads for decoding.
 const COMPUTE_THREADS: usize = 2;
 
 /// Runs `clew block` and writes its output to `sink` in pieces.
-pub async fn run(blocks: Blocks, sink: &mut dyn FnMut(&[u8])) -> Result<(), String> {
-    let Blocks { member, command } = blocks;
+pub async fn run(blocks: BlockArgs, sink: &mut dyn FnMut(&[u8])) -> Result<(), String> {
+    let BlockArgs { member, command } = blocks;
     let print = &mut |text: &str| sink(text.as_bytes());
     match command {
         BlockCommand::List { tenant, json } => {
-            let metastore = member.reach(MutualConfig::default())?;
+            let metastore = member.connect(MutualTlsConfig::default())?;
             let view = view(&metastore, tenant.as_deref()).await?;
             print(&if json { listing::json(&view) } else { listing::text(&view) });
         }
         BlockCommand::Show { object, options } => {
-            let (bucket, object) = opened(options, member, &object).await?;
+            let (bucket, object) = open_object(options, member, &object).await?;
             for place in &object.tenants {
                 let block = open(&bucket, object.key, place).await;
-                let block = block.map_err(|fault| of_object(object.key, &fault))?;
+                let block = block.map_err(|fault| object_error(object.key, &fault))?;
                 print(&format!("{:#}\n", listing::describe(&object, place, &block)));
             }
         }
@@ -64,7 +64,7 @@ pub async fn run(blocks: Blocks, sink: &mut dyn FnMut(&[u8])) -> Result<(), Stri
                             damaged += 1;
                             print(&format!("{} {}: {fault}\n", object.key, place.tenant));
                         }
-                        Err(fault) => return Err(of_object(object.key, &fault)),
+                        Err(fault) => return Err(object_error(object.key, &fault)),
                     }
                 }
             }
@@ -74,25 +74,25 @@ pub async fn run(blocks: Blocks, sink: &mut dyn FnMut(&[u8])) -> Result<(), Stri
             }
         }
         BlockCommand::Parked { json } => {
-            let metastore = member.reach(MutualConfig::default())?;
+            let metastore = member.connect(MutualTlsConfig::default())?;
             print(&parked::list(&metastore, json).await?);
         }
         BlockCommand::Unpark { objects, .. } => {
-            let metastore = member.reach(MutualConfig::default())?;
+            let metastore = member.connect(MutualTlsConfig::default())?;
             print(&parked::unpark(&metastore, objects).await?);
         }
         BlockCommand::Quarantined { json } => {
-            let metastore = member.reach(MutualConfig::default())?;
+            let metastore = member.connect(MutualTlsConfig::default())?;
             print(&quarantined::list(&metastore, json).await?);
         }
         BlockCommand::Lift { objects, tenant, .. } => {
-            let tenant = tenant.as_deref().map(known_name).transpose()?;
-            let metastore = member.reach(MutualConfig::default())?;
+            let tenant = tenant.as_deref().map(parse_tenant).transpose()?;
+            let metastore = member.connect(MutualTlsConfig::default())?;
             print(&quarantined::lift(&metastore, &objects, tenant.as_ref()).await?);
         }
         BlockCommand::Export { object, tenant, format, options } => {
-            let (bucket, object) = opened(options, member, &object).await?;
-            let tenant = tenant.as_deref().map(known_name).transpose()?;
+            let (bucket, object) = open_object(options, member, &object).await?;
+            let tenant = tenant.as_deref().map(parse_tenant).transpose()?;
             let wanted =
                 |place: &&TenantBlock| tenant.as_ref().is_none_or(|tenant| *tenant == place.tenant);
             let places: Vec<&TenantBlock> = object.tenants.iter().filter(wanted).collect();
@@ -106,24 +106,24 @@ pub async fn run(blocks: Blocks, sink: &mut dyn FnMut(&[u8])) -> Result<(), Stri
 }
 
 /// Whether the error is about the block itself, not about access to it.
-fn is_of_the_block(fault: &ReadError) -> bool {
+fn is_of_the_block(fault: &BlockReadError) -> bool {
     matches!(fault.kind(), ErrorKind::Corrupt | ErrorKind::NotFound)
 }
 
-fn of_object(key: ObjectKey, fault: &ReadError) -> String {
+fn object_error(key: ObjectKey, fault: &BlockReadError) -> String {
     format!("{key}: {fault}")
 }
 
-fn known_name(tenant: &str) -> Result<TenantId, String> {
+fn parse_tenant(tenant: &str) -> Result<TenantId, String> {
     TenantId::parse(tenant).map_err(|error| format!("--tenant {tenant}: {error}"))
 }
 
 /// Runs `clew analyse`.
-pub async fn analyse(analyse: Analyse, print: &mut dyn FnMut(&str)) -> Result<(), String> {
-    let Analyse { member, tenant, top, options } = analyse;
+pub async fn analyse(analyse: AnalyseArgs, print: &mut dyn FnMut(&str)) -> Result<(), String> {
+    let AnalyseArgs { member, tenant, top, options } = analyse;
     let (bucket, metastore) = bucket_and_metastore(options, member)?;
     if let Some(tenant) = &tenant {
-        known_name(tenant)?;
+        parse_tenant(tenant)?;
     }
     let view = view(&metastore, tenant.as_deref()).await?;
     if let Some(tenant) = tenant.filter(|_| view.tenants().next().is_none()) {
@@ -135,12 +135,12 @@ pub async fn analyse(analyse: Analyse, print: &mut dyn FnMut(&str)) -> Result<()
     for (tenant, object) in every_block(&view) {
         let Some(place) = object.block(&tenant) else { continue };
         let block = open(&bucket, object.key, place).await;
-        let block = block.map_err(|fault| of_object(object.key, &fault))?;
+        let block = block.map_err(|fault| object_error(object.key, &fault))?;
         blocks += 1;
         bytes += place.length;
         spans += place.spans;
         for section in &block.footer().sections {
-            let name = clew_block::SectionKind::name_of(section.kind).unwrap_or("other");
+            let name = clew_block::SectionKind::name_from_code(section.kind).unwrap_or("other");
             *sections.entry(name.to_owned()).or_default() +=
                 section.bytes.end - section.bytes.start;
         }
@@ -161,7 +161,7 @@ pub async fn analyse(analyse: Analyse, print: &mut dyn FnMut(&str)) -> Result<()
     let mut keys: Vec<_> = keys.into_iter().collect();
     keys.sort_by_key(|(_, [bytes, ..])| std::cmp::Reverse(*bytes));
     for ((scope, name), [bytes, rows, values]) in keys.into_iter().take(top) {
-        let name = shown(&name);
+        let name = escape_for_terminal(&name);
         print(&format!("{scope}:{name}\t{bytes}\t{rows}\t{values}\n"));
     }
     Ok(())
@@ -169,7 +169,7 @@ pub async fn analyse(analyse: Analyse, print: &mut dyn FnMut(&str)) -> Result<()
 
 /// Makes a text from a sender safe for terminals and tables: escapes control characters and those
 /// that change the direction of text.
-fn shown(text: &str) -> String {
+fn escape_for_terminal(text: &str) -> String {
     let is_odd = |c: char| {
         c.is_control()
             || matches!(c, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
@@ -187,28 +187,34 @@ fn ratio(bytes: u64, spans: u64) -> f64 {
 }
 
 /// The blocks of one tenant, or of all.
-pub(crate) async fn view(metastore: &Reached, tenant: Option<&str>) -> Result<View, String> {
-    let Reached { addr, channel } = metastore;
+pub(crate) async fn view(
+    metastore: &MetastoreConnection,
+    tenant: Option<&str>,
+) -> Result<CatalogView, String> {
+    let MetastoreConnection { addr, channel } = metastore;
     catalog(channel).view(tenant).await.map_err(|problem| format!("{addr}: {problem}"))
 }
 
 /// Opens both as the settings say.
 pub(crate) fn bucket_and_metastore(
-    options: crate::cli::Options,
-    member: Member,
-) -> Result<(Bucket, Reached), String> {
-    of_settings(options.settings()?, member)
+    options: crate::cli::ConfigArgs,
+    member: MetastoreArgs,
+) -> Result<(Bucket, MetastoreConnection), String> {
+    connect_from_settings(options.settings()?, member)
 }
 
-fn of_settings(config: Config, member: Member) -> Result<(Bucket, Reached), String> {
-    Ok((bucket(&config)?, member.reach(config.rpc.tls)?))
+fn connect_from_settings(
+    config: Config,
+    member: MetastoreArgs,
+) -> Result<(Bucket, MetastoreConnection), String> {
+    Ok((bucket(&config)?, member.connect(config.rpc.tls)?))
 }
 
 /// Opens the bucket of the settings without creating anything.
 pub(crate) fn bucket(config: &Config) -> Result<Bucket, String> {
     let deps = Deps::system(COMPUTE_THREADS);
     Bucket::open_existing(&config.bucket(), &deps).map_err(|error| match error {
-        clew_storage::Error::Config(_) if config.bucket.url.is_empty() => {
+        clew_storage::BucketError::Config(_) if config.bucket.url.is_empty() => {
             format!("no bucket at {}: use --config or --data-dir", config.bucket_shown())
         }
         other => other.to_string(),
@@ -216,11 +222,11 @@ pub(crate) fn bucket(config: &Config) -> Result<Bucket, String> {
 }
 
 /// Every live object in the view, with its blocks.
-pub(crate) fn every_object(view: &View) -> BTreeMap<ObjectKey, Arc<ObjectMeta>> {
+pub(crate) fn every_object(view: &CatalogView) -> BTreeMap<ObjectKey, Arc<ObjectMeta>> {
     every_block(view).into_iter().map(|(_, object)| (object.key, object)).collect()
 }
 
-fn every_block(view: &View) -> Vec<(TenantId, Arc<ObjectMeta>)> {
+fn every_block(view: &CatalogView) -> Vec<(TenantId, Arc<ObjectMeta>)> {
     let tenants: Vec<&TenantId> = view.tenants().collect();
     let blocks = tenants.into_iter().flat_map(|tenant| {
         view.blocks(tenant).map(|(object, _)| (tenant.clone(), Arc::clone(object)))
@@ -228,9 +234,9 @@ fn every_block(view: &View) -> Vec<(TenantId, Arc<ObjectMeta>)> {
     blocks.collect()
 }
 
-async fn opened(
-    options: crate::cli::Options,
-    member: Member,
+async fn open_object(
+    options: crate::cli::ConfigArgs,
+    member: MetastoreArgs,
     name: &str,
 ) -> Result<(Bucket, Arc<ObjectMeta>), String> {
     let (bucket, metastore) = bucket_and_metastore(options, member)?;
@@ -247,8 +253,8 @@ mod tests {
 
     #[test]
     fn names_of_senders_cannot_write_on_the_terminal() {
-        assert_eq!(shown("http.route é 名"), "http.route é 名");
-        assert_eq!(shown("a\u{1b}[2Jb\n\tc"), "a\\u{1b}[2Jb\\n\\tc");
-        assert_eq!(shown("a\u{9b}b\u{202e}c"), "a\\u{9b}b\\u{202e}c");
+        assert_eq!(escape_for_terminal("http.route é 名"), "http.route é 名");
+        assert_eq!(escape_for_terminal("a\u{1b}[2Jb\n\tc"), "a\\u{1b}[2Jb\\n\\tc");
+        assert_eq!(escape_for_terminal("a\u{9b}b\u{202e}c"), "a\\u{9b}b\\u{202e}c");
     }
 }

@@ -5,60 +5,60 @@ use std::path::Path;
 
 use bytes::Bytes;
 use clew_catalog::{
-    AcceptGap, BACKUP_HEAD_BYTES, BackupKey, BackupSummary, ForgetGaps, GapOutcome,
-    ResumeRetention, ShardId, View,
+    AcceptGap, BACKUP_HEAD_BYTES, BackupKey, BackupSummary, CatalogView, ForgetGaps, GapOutcome,
+    ResumeRetention, ShardId,
 };
 use clew_model::ErrorKind;
 use clew_model::time::format_rfc3339;
-use clew_node::Problem;
-use clew_node::rpc::{Channel, MESSAGE_BYTES_MAX};
-use clew_node::tls::MutualConfig;
+use clew_net::rpc::{Channel, MESSAGE_BYTES_MAX};
+use clew_net::tls::MutualTlsConfig;
 use clew_proto::metastore::v1::catalog_service_client::CatalogServiceClient;
 use clew_proto::metastore::v1::restore_request::Source;
 use clew_proto::metastore::v1::{BackupRequest, Rebuild, ReplicaReport, RestoreRequest};
+use clew_runtime::ServiceError;
 use clew_storage::Bucket;
 use futures::TryStreamExt;
 use serde_json::{Value, json};
 
 use crate::blocks::bucket;
-use crate::cli::{Catalog, CatalogCommand, Options, Restoring};
-use crate::cluster::{apply, ask, catalog, look};
-use crate::member::Reached;
+use crate::cli::{CatalogArgs, CatalogSubcommand, ConfigArgs, RestoreArgs};
+use crate::cluster::{apply, catalog, fetch_status, fetch_topology};
+use crate::metastore::MetastoreConnection;
 
 /// Size of the pieces in which a backup is copied.
 const COPY_BYTES: u64 = 64 << 20;
 
 /// Runs `clew catalog`.
-pub async fn run(catalog: Catalog, print: &mut dyn FnMut(&str)) -> Result<(), String> {
-    let Catalog { member, command } = catalog;
-    let Reached { addr, channel } = member.reach(MutualConfig::default())?;
-    let at = |problem: Problem| format!("{addr}: {problem}");
+pub async fn run(catalog: CatalogArgs, print: &mut dyn FnMut(&str)) -> Result<(), String> {
+    let CatalogArgs { member, command } = catalog;
+    let MetastoreConnection { addr, channel } = member.connect(MutualTlsConfig::default())?;
+    let at = |problem: ServiceError| format!("{addr}: {problem}");
     match command {
-        CatalogCommand::Backup => print(&back_up(channel).await.map_err(at)?),
-        CatalogCommand::List { json, options } => print(&list(options, json).await?),
-        CatalogCommand::Export { backup, file, options } => {
+        CatalogSubcommand::Backup => print(&back_up(channel).await.map_err(at)?),
+        CatalogSubcommand::List { json, options } => print(&list(options, json).await?),
+        CatalogSubcommand::Export { backup, file, options } => {
             export(&bucket(&options.settings()?)?, &backup, &file).await?;
         }
-        CatalogCommand::Restore { from, file, restoring } => {
+        CatalogSubcommand::Restore { from, file, restoring } => {
             let source = match file {
                 Some(path) => Source::Content(read(&path)?),
                 None => Source::Backup(from.unwrap_or_default()),
             };
             restore(channel, source, restoring, print).await.map_err(at)?;
         }
-        CatalogCommand::Rebuild { shards, restoring } => {
+        CatalogSubcommand::Rebuild { shards, restoring } => {
             let source = Source::Rebuild(Rebuild { shards: shards.unwrap_or(0) });
             restore(channel, source, restoring, print).await.map_err(at)?;
         }
-        CatalogCommand::Recover { restoring } => {
+        CatalogSubcommand::Recover { restoring } => {
             restore(channel, Source::OwnDisk(true), restoring, print).await.map_err(at)?;
         }
-        CatalogCommand::Resume => print(resume(&channel).await.map_err(at)?),
-        CatalogCommand::Gaps { json } => print(&gaps(&channel, json).await.map_err(at)?),
-        CatalogCommand::Accept { shard } => {
+        CatalogSubcommand::Resume => print(resume(&channel).await.map_err(at)?),
+        CatalogSubcommand::Gaps { json } => print(&gaps(&channel, json).await.map_err(at)?),
+        CatalogSubcommand::Accept { shard } => {
             print(&accept(&channel, ShardId(shard)).await.map_err(at)?);
         }
-        CatalogCommand::Forget { shard } => {
+        CatalogSubcommand::Forget { shard } => {
             let forgotten = apply(&channel, ForgetGaps { shard: shard.map(ShardId) }).await;
             print(match forgotten.map_err(at)? {
                 GapOutcome::Done => "done: queries no longer report the lost data\n",
@@ -69,19 +69,19 @@ pub async fn run(catalog: Catalog, print: &mut dyn FnMut(&str)) -> Result<(), St
     Ok(())
 }
 
-async fn back_up(channel: Channel) -> Result<String, Problem> {
+async fn back_up(channel: Channel) -> Result<String, ServiceError> {
     let made = CatalogServiceClient::new(channel).backup(BackupRequest {}).await?.into_inner();
     Ok(format!("{}: revision {}, {} bytes\n", made.key, made.revision, made.bytes))
 }
 
 /// A backup in the bucket and its summary.
-struct Listed {
+struct ListedBackup {
     key: BackupKey,
     bytes: u64,
     summary: Result<BackupSummary, String>,
 }
 
-async fn list(options: Options, as_json: bool) -> Result<String, String> {
+async fn list(options: ConfigArgs, as_json: bool) -> Result<String, String> {
     let bucket = bucket(&options.settings()?)?;
     let objects = bucket.list(BackupKey::PREFIX).try_collect::<Vec<_>>().await;
     let objects = objects.map_err(|error| error.to_string())?;
@@ -93,7 +93,7 @@ async fn list(options: Options, as_json: bool) -> Result<String, String> {
             Ok(head) => BackupSummary::decode(&head).map_err(|error| error.to_string()),
             Err(error) => Err(error.to_string()),
         };
-        backups.push(Listed { key, bytes: object.size, summary });
+        backups.push(ListedBackup { key, bytes: object.size, summary });
     }
     backups.sort_by_key(|backup| std::cmp::Reverse(backup.key));
     Ok(match as_json {
@@ -102,9 +102,9 @@ async fn list(options: Options, as_json: bool) -> Result<String, String> {
     })
 }
 
-fn backups_text(backups: &[Listed]) -> String {
+fn backups_text(backups: &[ListedBackup]) -> String {
     let mut text = String::from("BACKUP\tREVISION\tTAKEN\tOBJECTS\tBYTES\tCLUSTER\n");
-    for Listed { key, bytes, summary } in backups {
+    for ListedBackup { key, bytes, summary } in backups {
         // Writing into a string does not fail.
         let _ = match summary {
             Ok(summary) => writeln!(
@@ -121,8 +121,8 @@ fn backups_text(backups: &[Listed]) -> String {
     text
 }
 
-fn backup_json(backup: &Listed) -> Value {
-    let Listed { key, bytes, summary } = backup;
+fn backup_json(backup: &ListedBackup) -> Value {
+    let ListedBackup { key, bytes, summary } = backup;
     let named = json!({
         "backup": key.to_string(),
         "revision": key.revision,
@@ -184,10 +184,10 @@ fn read(path: &Path) -> Result<Bytes, String> {
 async fn restore(
     channel: Channel,
     source: Source,
-    restoring: Restoring,
+    restoring: RestoreArgs,
     print: &mut dyn FnMut(&str),
-) -> Result<(), Problem> {
-    let Restoring { dry_run, accept_gaps } = restoring;
+) -> Result<(), ServiceError> {
+    let RestoreArgs { dry_run, accept_gaps } = restoring;
     let mut client =
         CatalogServiceClient::new(channel).max_encoding_message_size(MESSAGE_BYTES_MAX);
     let request = RestoreRequest { source: Some(source), dry_run, accept_gaps };
@@ -208,11 +208,11 @@ async fn restore(
     }
     let message = "some data is missing, see above: --accept-gaps restores the rest, and queries \
                    report what is missing";
-    Err(Problem::new(ErrorKind::Conflict, "gaps", message))
+    Err(ServiceError::new(ErrorKind::Conflict, "gaps", message))
 }
 
-async fn resume(channel: &Channel) -> Result<&'static str, Problem> {
-    if ask(channel.clone()).await?.retention_paused_unix_nanos.is_none() {
+async fn resume(channel: &Channel) -> Result<&'static str, ServiceError> {
+    if fetch_status(channel.clone()).await?.retention_paused_unix_nanos.is_none() {
         return Ok("retention and sampling are not paused\n");
     }
     apply(channel, ResumeRetention).await?;
@@ -221,7 +221,7 @@ async fn resume(channel: &Channel) -> Result<&'static str, Problem> {
 
 /// The stopped shards: shard, incarnation, position in the catalog, and position that the log was
 /// purged to.
-fn standing(reports: &[ReplicaReport], view: &View) -> Vec<(u32, u64, u64, u64)> {
+fn stalled_shards(reports: &[ReplicaReport], view: &CatalogView) -> Vec<(u32, u64, u64, u64)> {
     let ahead = reports.iter().filter_map(|report| {
         let known = view.shards.get(&ShardId(report.shard))?;
         let is_ahead = report.leads
@@ -233,11 +233,11 @@ fn standing(reports: &[ReplicaReport], view: &View) -> Vec<(u32, u64, u64, u64)>
     ahead.collect()
 }
 
-async fn gaps(channel: &Channel, as_json: bool) -> Result<String, Problem> {
-    let (view, account) = (catalog(channel).shards().await?, ask(channel.clone()).await?);
+async fn gaps(channel: &Channel, as_json: bool) -> Result<String, ServiceError> {
+    let (view, account) = (catalog(channel).shards().await?, fetch_status(channel.clone()).await?);
     let reports: Vec<ReplicaReport> =
         account.nodes.into_iter().flat_map(|node| node.replicas).collect();
-    let standing = standing(&reports, &view);
+    let standing = stalled_shards(&reports, &view);
     if as_json {
         let gaps = view.gaps.iter().map(|gap| {
             json!({
@@ -277,11 +277,11 @@ async fn gaps(channel: &Channel, as_json: bool) -> Result<String, Problem> {
     Ok(text)
 }
 
-async fn accept(channel: &Channel, shard: ShardId) -> Result<String, Problem> {
-    let topology = look(channel).await?;
+async fn accept(channel: &Channel, shard: ShardId) -> Result<String, ServiceError> {
+    let topology = fetch_topology(channel).await?;
     let Some(place) = topology.shards.get(&shard) else {
         let message = format!("there is no shard {shard}");
-        return Err(Problem::new(ErrorKind::NotFound, "shard", message));
+        return Err(ServiceError::new(ErrorKind::NotFound, "shard", message));
     };
     match apply(channel, AcceptGap { shard, incarnation: place.incarnation }).await? {
         GapOutcome::Done => {
@@ -289,7 +289,7 @@ async fn accept(channel: &Channel, shard: ShardId) -> Result<String, Problem> {
         }
         GapOutcome::None => {
             let message = format!("shard {shard} is not stopped");
-            Err(Problem::new(ErrorKind::Conflict, "no_gap", message))
+            Err(ServiceError::new(ErrorKind::Conflict, "no_gap", message))
         }
     }
 }

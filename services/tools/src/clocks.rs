@@ -5,22 +5,22 @@ use std::time::Duration;
 use clew_catalog::CLOCKS_APART_MAX;
 use clew_model::UnixNanos;
 use clew_model::time::format_rfc3339;
-use clew_node::Problem;
-use clew_node::config::HumanDuration;
-use clew_node::rpc::Channel;
+use clew_net::rpc::Channel;
 use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
 use clew_proto::metastore::v1::{ClockStatus, NodeStatus, StatusResponse, TrustClockRequest};
+use clew_runtime::ServiceError;
+use clew_runtime::units::HumanDuration;
 use serde_json::{Value, json};
 
 /// Whether the clocks agree, and what retention holds back, in one line.
-pub(crate) fn line(account: &StatusResponse) -> String {
+pub(crate) fn summary_line(account: &StatusResponse) -> String {
     let Some(clocks) = &account.clocks else { return "not known".to_owned() };
     let mut line = match (clocks.agreed, clocks.alone) {
         (true, _) => "most agree".to_owned(),
         (false, true) => "there is only the clock of the leader".to_owned(),
         (false, false) => "no majority agrees, so retention deletes nothing".to_owned(),
     };
-    if let Some(off) = clocks.bucket_ahead_nanos.and_then(off) {
+    if let Some(off) = clocks.bucket_ahead_nanos.and_then(format_offset) {
         line.push_str(&format!("; the clock of the bucket is {off}"));
     }
     if clocks.held > 0 {
@@ -30,11 +30,11 @@ pub(crate) fn line(account: &StatusResponse) -> String {
 }
 
 /// How wrong a node's clock is; nothing if it is right or does not tell.
-pub(crate) fn wrong(status: &NodeStatus) -> Option<String> {
-    status.clock_ahead_nanos.and_then(off)
+pub(crate) fn describe_offset(status: &NodeStatus) -> Option<String> {
+    status.clock_ahead_nanos.and_then(format_offset)
 }
 
-fn off(ahead: i64) -> Option<String> {
+fn format_offset(ahead: i64) -> Option<String> {
     let apart = Duration::from_nanos(ahead.unsigned_abs());
     let way = if ahead > 0 { "ahead" } else { "behind" };
     (apart > CLOCKS_APART_MAX).then(|| format!("{} {way}", whole_seconds(apart)))
@@ -67,22 +67,22 @@ pub(crate) fn seconds(nanos: i64) -> f64 {
 }
 
 /// Confirms the clock of the leader if `is_sure`; otherwise shows what that would mean.
-pub(crate) async fn trust(channel: &Channel, is_sure: bool) -> Result<String, Problem> {
+pub(crate) async fn trust(channel: &Channel, is_sure: bool) -> Result<String, ServiceError> {
     if !is_sure {
-        let account = crate::cluster::ask(channel.clone()).await?;
+        let account = crate::cluster::fetch_status(channel.clone()).await?;
         let (leader, clocks) = (account.leader, account.clocks.unwrap_or_default());
         return Ok(format!(
             "{}\nIf this is right, repeat the command with --yes. If not, correct the clock of \
              {leader}.\n",
-            told(&clocks)
+            describe_status(&clocks)
         ));
     }
     let mut client = ClusterServiceClient::new(channel.clone());
     let before = client.trust_clock(TrustClockRequest {}).await?.into_inner();
-    Ok(format!("{}\nThe clock is confirmed.\n", told(&before)))
+    Ok(format!("{}\nThe clock is confirmed.\n", describe_status(&before)))
 }
 
-fn told(clocks: &ClockStatus) -> String {
+fn describe_status(clocks: &ClockStatus) -> String {
     let now = format_rfc3339(UnixNanos(clocks.own_unix_nanos));
     let uncounted = whole_seconds(Duration::from_nanos(clocks.uncounted_nanos));
     format!(
@@ -100,9 +100,9 @@ mod tests {
     fn a_wrong_clock_is_named_with_its_way() {
         let node = |clock_ahead_nanos| NodeStatus { clock_ahead_nanos, ..NodeStatus::default() };
         let seconds = |seconds: i64| Some(seconds * 1_000_000_000);
-        assert_eq!(wrong(&node(None)), None);
-        assert_eq!(wrong(&node(seconds(-59))), None);
-        assert_eq!(wrong(&node(seconds(20 * 86_400))).unwrap(), "20d ahead");
-        assert_eq!(wrong(&node(seconds(-3_725))).unwrap(), "1h2m5s behind");
+        assert_eq!(describe_offset(&node(None)), None);
+        assert_eq!(describe_offset(&node(seconds(-59))), None);
+        assert_eq!(describe_offset(&node(seconds(20 * 86_400))).unwrap(), "20d ahead");
+        assert_eq!(describe_offset(&node(seconds(-3_725))).unwrap(), "1h2m5s behind");
     }
 }

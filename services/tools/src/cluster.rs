@@ -5,23 +5,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_catalog::{
-    AddGeneration, ForgetNode, ForgetOutcome, GenerationOutcome, NodeId, NodeState, OpenOutcome,
-    OpenShardLog, ReplicaId, Request, RequestId, Roles, SetNodeState, ShardId, ShardPlace,
-    SharedTopology, Topology,
+    AddGeneration, CatalogRequest, ForgetNode, ForgetOutcome, GenerationOutcome, NodeId, NodeState,
+    OpenOutcome, OpenShardLog, ReplicaId, RequestId, RoleSet, SetNodeState, ShardId,
+    ShardPlacement, SharedTopology, Topology,
 };
 use clew_metastore_client::MetastoreClient;
 use clew_model::time::format_rfc3339;
 use clew_model::{ErrorKind, UnixNanos};
-use clew_node::rpc::{Channel, MESSAGE_BYTES_MAX};
-use clew_node::tls::MutualConfig;
-use clew_node::{Clock, Problem, Rng};
+use clew_net::rpc::{Channel, MESSAGE_BYTES_MAX};
+use clew_net::tls::MutualTlsConfig;
 use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
 use clew_proto::metastore::v1::{ReplicaReport, StatusRequest, StatusResponse, WatchRequest};
+use clew_runtime::{Clock, Rng, ServiceError};
 use serde_json::{Value, json};
 
-use crate::cli::{Cluster, ClusterCommand};
+use crate::cli::{ClusterArgs, ClusterCommand};
 use crate::clocks;
-use crate::member::Reached;
+use crate::metastore::MetastoreConnection;
 
 /// Number of replicas of a shard.
 const REPLICAS: usize = 3;
@@ -33,15 +33,16 @@ const ANSWER_MAX: Duration = Duration::from_secs(300);
 const LOOK_DELAY: Duration = Duration::from_millis(500);
 
 /// The state of the cluster as the leader of the metastore sees it.
-pub async fn ask(metastore: Channel) -> Result<StatusResponse, Problem> {
+pub async fn fetch_status(metastore: Channel) -> Result<StatusResponse, ServiceError> {
     let mut client =
         ClusterServiceClient::new(metastore).max_decoding_message_size(MESSAGE_BYTES_MAX);
     Ok(client.status(StatusRequest {}).await?.into_inner())
 }
 
 /// Runs `clew cluster` and returns what to print.
-pub async fn run(cluster: Cluster) -> Result<String, String> {
-    let Reached { addr, channel } = cluster.member.reach(MutualConfig::default())?;
+pub async fn run(cluster: ClusterArgs) -> Result<String, String> {
+    let MetastoreConnection { addr, channel } =
+        cluster.member.connect(MutualTlsConfig::default())?;
     let done = match cluster.command {
         ClusterCommand::Status { json } => status(&channel, json).await,
         ClusterCommand::Drain { node, no_wait } => drain(&channel, &node, !no_wait).await,
@@ -57,27 +58,31 @@ pub async fn run(cluster: Cluster) -> Result<String, String> {
     done.map_err(|problem| format!("{addr}: {problem}"))
 }
 
-async fn status(channel: &Channel, as_json: bool) -> Result<String, Problem> {
-    let (topology, account) = (look(channel).await?, ask(channel.clone()).await?);
+async fn status(channel: &Channel, as_json: bool) -> Result<String, ServiceError> {
+    let (topology, account) =
+        (fetch_topology(channel).await?, fetch_status(channel.clone()).await?);
     Ok(match as_json {
         true => format!("{:#}\n", json(&topology, &account)),
         false => text(&topology, &account),
     })
 }
 
-pub(crate) async fn look(channel: &Channel) -> Result<SharedTopology, Problem> {
+pub(crate) async fn fetch_topology(channel: &Channel) -> Result<SharedTopology, ServiceError> {
     let mut client =
         ClusterServiceClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let mut news = client.watch(WatchRequest::default()).await?.into_inner();
-    let unreadable = |what: String| Problem::new(ErrorKind::Internal, "topology", what);
+    let unreadable = |what: String| ServiceError::new(ErrorKind::Internal, "topology", what);
     let first = news.message().await?.ok_or_else(|| unreadable("no answer".to_owned()))?;
     let topology = Topology::decode(&first.topology);
     Ok(Arc::new(topology.map_err(|error| unreadable(error.to_string()))?))
 }
 
 /// Applies a command to the catalog.
-pub(crate) async fn apply<R: Request>(channel: &Channel, request: R) -> Result<R::Answer, Problem> {
-    catalog(channel).apply(request).await.map_err(Problem::from)
+pub(crate) async fn apply<R: CatalogRequest>(
+    channel: &Channel,
+    request: R,
+) -> Result<R::Answer, ServiceError> {
+    catalog(channel).apply(request).await.map_err(ServiceError::from)
 }
 
 /// The catalog, for commands of an operator.
@@ -89,21 +94,26 @@ pub(crate) async fn set_state(
     channel: &Channel,
     node: &str,
     state: NodeState,
-) -> Result<(), Problem> {
+) -> Result<(), ServiceError> {
     apply(channel, SetNodeState { node: node_id(node)?, state }).await
 }
 
-fn node_id(name: &str) -> Result<NodeId, Problem> {
-    NodeId::parse(name).map_err(|error| Problem::new(ErrorKind::Invalid, "node", error.to_string()))
+fn node_id(name: &str) -> Result<NodeId, ServiceError> {
+    NodeId::parse(name)
+        .map_err(|error| ServiceError::new(ErrorKind::Invalid, "node", error.to_string()))
 }
 
-pub(crate) async fn drain(channel: &Channel, node: &str, waits: bool) -> Result<String, Problem> {
-    let topology = look(channel).await?;
+pub(crate) async fn drain(
+    channel: &Channel,
+    node: &str,
+    waits: bool,
+) -> Result<String, ServiceError> {
+    let topology = fetch_topology(channel).await?;
     let ingesters = ingesters_without(node, &topology);
     if ingesters == Some(0) {
         let message =
             format!("no other node can take the replicas of {node}: start another ingester first");
-        return Err(Problem::new(ErrorKind::Conflict, "nowhere_to_go", message));
+        return Err(ServiceError::new(ErrorKind::Conflict, "nowhere_to_go", message));
     }
     set_state(channel, node, NodeState::Draining).await?;
     if !waits {
@@ -111,7 +121,7 @@ pub(crate) async fn drain(channel: &Channel, node: &str, waits: bool) -> Result<
     }
     let clock = Clock::system();
     loop {
-        let topology = look(channel).await?;
+        let topology = fetch_topology(channel).await?;
         let left = topology.shards.values().filter(|place| is_on(&topology, place, node)).count();
         if left == 0 {
             let few = ingesters.filter(|left| *left < REPLICAS).map_or(String::new(), |left| {
@@ -128,17 +138,18 @@ pub(crate) async fn drain(channel: &Channel, node: &str, waits: bool) -> Result<
 
 /// The number of ingesters that remain without this node; `None` if it is not an ingester.
 fn ingesters_without(node: &str, topology: &Topology) -> Option<usize> {
-    let ingesters = topology.nodes.iter().filter(|info| info.roles.contains(Roles::INGESTER));
+    let ingesters = topology.nodes.iter().filter(|info| info.roles.contains(RoleSet::INGESTER));
     let (own, others): (Vec<_>, Vec<_>) = ingesters.partition(|info| info.node.as_str() == node);
     let stay = others.iter().filter(|info| info.state == NodeState::Active).count();
     (!own.is_empty()).then_some(stay)
 }
 
 /// Removes a node that is unreachable and has no replicas.
-async fn forget(channel: &Channel, name: &str) -> Result<String, Problem> {
+async fn forget(channel: &Channel, name: &str) -> Result<String, ServiceError> {
     let node = node_id(name)?;
-    let (topology, account) = (look(channel).await?, ask(channel.clone()).await?);
-    let refuse = |why: String| Err(Problem::new(ErrorKind::Conflict, "node_is_used", why));
+    let (topology, account) =
+        (fetch_topology(channel).await?, fetch_status(channel.clone()).await?);
+    let refuse = |why: String| Err(ServiceError::new(ErrorKind::Conflict, "node_is_used", why));
     if account.nodes.iter().any(|status| status.node == name && status.alive) {
         return refuse(format!("{name} is running and would register again: stop it first"));
     }
@@ -155,23 +166,22 @@ async fn forget(channel: &Channel, name: &str) -> Result<String, Problem> {
 }
 
 /// Whether the node has a replica of the shard, or will get one.
-fn is_on(topology: &Topology, place: &ShardPlace, node: &str) -> bool {
+fn is_on(topology: &Topology, place: &ShardPlacement, node: &str) -> bool {
     let voters = place.lead.iter().flat_map(|lead| lead.voters.iter().chain(&lead.learners));
-    place
-        .placed
-        .iter()
-        .chain(voters)
-        .any(|replica| topology.node_of(*replica).is_some_and(|info| info.node.as_str() == node))
+    place.placed.iter().chain(voters).any(|replica| {
+        topology.node_for_replica(*replica).is_some_and(|info| info.node.as_str() == node)
+    })
 }
 
 /// Starts a new log for a shard on nodes that are running. Spans that were not flushed are lost.
-async fn recover(channel: &Channel, shard: ShardId, force: bool) -> Result<String, Problem> {
-    let (topology, account) = (look(channel).await?, ask(channel.clone()).await?);
+async fn recover(channel: &Channel, shard: ShardId, force: bool) -> Result<String, ServiceError> {
+    let (topology, account) =
+        (fetch_topology(channel).await?, fetch_status(channel.clone()).await?);
     let Some(place) = topology.shards.get(&shard) else {
         let message = format!("there is no shard {shard}");
-        return Err(Problem::new(ErrorKind::NotFound, "shard", message));
+        return Err(ServiceError::new(ErrorKind::NotFound, "shard", message));
     };
-    let copies = copies(&topology, &account, place);
+    let copies = replica_rows(&topology, &account, place);
     if let Some(leader) = copies.iter().find(|copy| copy.report.is_some_and(|r| r.leads))
         && !force
     {
@@ -179,11 +189,11 @@ async fn recover(channel: &Channel, shard: ShardId, force: bool) -> Result<Strin
             "{} leads shard {shard}, so it is not lost; --force starts a new log anyway",
             leader.node
         );
-        return Err(Problem::new(ErrorKind::Conflict, "shard_is_led", message));
+        return Err(ServiceError::new(ErrorKind::Conflict, "shard_is_led", message));
     }
     let is_alive = |name: &str| account.nodes.iter().any(|n| n.node == name && n.alive);
     let able = topology.nodes.iter().filter(|info| {
-        info.roles.contains(Roles::INGESTER)
+        info.roles.contains(RoleSet::INGESTER)
             && info.state == NodeState::Active
             && is_alive(info.node.as_str())
     });
@@ -212,13 +222,13 @@ async fn recover(channel: &Channel, shard: ShardId, force: bool) -> Result<Strin
         }
         OpenOutcome::Conflict { .. } | OpenOutcome::UnknownShard => {
             let message = "the shard was changed at the same time: try again";
-            Err(Problem::new(ErrorKind::Conflict, "shard", message))
+            Err(ServiceError::new(ErrorKind::Conflict, "shard", message))
         }
     }
 }
 
-async fn grow(channel: &Channel, shard_count: u32) -> Result<String, Problem> {
-    let topology = look(channel).await?;
+async fn grow(channel: &Channel, shard_count: u32) -> Result<String, ServiceError> {
+    let topology = fetch_topology(channel).await?;
     let after = topology.generations.last().map_or(0, |newest| newest.map.generation());
     match apply(channel, AddGeneration { after, shard_count }).await? {
         GenerationOutcome::Added { generation }
@@ -229,24 +239,24 @@ async fn grow(channel: &Channel, shard_count: u32) -> Result<String, Problem> {
             let message = format!(
                 "the number of shards was changed at the same time (generation {newest}): try again"
             );
-            Err(Problem::new(ErrorKind::Conflict, "generation", message))
+            Err(ServiceError::new(ErrorKind::Conflict, "generation", message))
         }
     }
 }
 
 /// A replica of a shard, its node and its state.
-pub struct Copy<'a> {
+pub struct ReplicaRow<'a> {
     replica: ReplicaId,
     node: String,
     pub role: &'static str,
     pub report: Option<&'a ReplicaReport>,
 }
 
-pub fn copies<'a>(
+pub fn replica_rows<'a>(
     topology: &Topology,
     account: &'a StatusResponse,
-    place: &ShardPlace,
-) -> Vec<Copy<'a>> {
+    place: &ShardPlacement,
+) -> Vec<ReplicaRow<'a>> {
     let lead = place.lead.as_ref();
     let mut replicas: Vec<ReplicaId> = place.placed.clone();
     for member in lead.iter().flat_map(|lead| lead.voters.iter().chain(&lead.learners)) {
@@ -255,7 +265,7 @@ pub fn copies<'a>(
         }
     }
     let copy = |replica: ReplicaId| {
-        let node = topology.node_of(replica);
+        let node = topology.node_for_replica(replica);
         let node = node.map_or_else(|| "unknown".to_owned(), |info| info.node.to_string());
         let role = match lead {
             Some(lead) if lead.leader == replica => "leader",
@@ -271,20 +281,20 @@ pub fn copies<'a>(
                 && report.incarnation == place.incarnation.0
                 && report.replica == replica.0
         });
-        Copy { replica, node, role, report }
+        ReplicaRow { replica, node, role, report }
     };
     replicas.into_iter().map(copy).collect()
 }
 
 /// The number of entries that the slowest replica lacks.
-fn lag(copies: &[Copy<'_>]) -> Option<u64> {
+fn lag(copies: &[ReplicaRow<'_>]) -> Option<u64> {
     let known = || copies.iter().filter_map(|copy| copy.report);
     let last = known().map(|report| report.last_index).max()?;
     Some(last.saturating_sub(known().map(|report| report.last_index).min()?))
 }
 
 /// Whether the shard has a leader and all its replicas are members that responded recently.
-fn is_healthy(place: &ShardPlace, copies: &[Copy<'_>]) -> bool {
+fn is_healthy(place: &ShardPlacement, copies: &[ReplicaRow<'_>]) -> bool {
     let led = copies.iter().any(|copy| copy.report.is_some_and(|report| report.leads));
     led && place.is_settled() && copies.iter().all(|copy| copy.report.is_some())
 }
@@ -317,7 +327,7 @@ pub fn json(topology: &Topology, account: &StatusResponse) -> Value {
         })
     });
     let shards = topology.shards.values().map(|place| {
-        let copies = copies(topology, account, place);
+        let copies = replica_rows(topology, account, place);
         let replicas = copies.iter().map(|copy| {
             json!({
                 "replica": copy.replica.0,
@@ -365,7 +375,7 @@ pub fn json(topology: &Topology, account: &StatusResponse) -> Value {
     })
 }
 
-fn watermark(account: &StatusResponse, place: &ShardPlace) -> u64 {
+fn watermark(account: &StatusResponse, place: &ShardPlacement) -> u64 {
     let known = account.shards.iter().find(|status| status.shard == place.shard.0);
     known.map_or(0, |status| status.watermark)
 }
@@ -397,7 +407,7 @@ pub(crate) fn text(topology: &Topology, account: &StatusResponse) -> String {
              settings of tenants, and then run `clew catalog resume`"
         );
     }
-    let _ = writeln!(out, "clocks     {}\n", clocks::line(account));
+    let _ = writeln!(out, "clocks     {}\n", clocks::summary_line(account));
     let _ = writeln!(out, "{:<20} {:<22} {:<10} {:<9} health", "node", "address", "zone", "state");
     for info in &topology.nodes {
         let status = account.nodes.iter().find(|status| status.node == info.node.as_str());
@@ -410,7 +420,7 @@ pub(crate) fn text(topology: &Topology, account: &StatusResponse) -> String {
             },
             None => "never seen".to_owned(),
         };
-        let clock = status.and_then(clocks::wrong);
+        let clock = status.and_then(clocks::describe_offset);
         let clock = clock.map_or(String::new(), |wrong| format!(", its clock is {wrong}"));
         let (zone, state) = (&info.zone, state_name(info.state));
         let (node, addr) = (info.node.as_str(), &info.addr);
@@ -422,7 +432,7 @@ pub(crate) fn text(topology: &Topology, account: &StatusResponse) -> String {
         "shard", "health", "watermark", "lag"
     );
     for place in topology.shards.values() {
-        let copies = copies(topology, account, place);
+        let copies = replica_rows(topology, account, place);
         let health = match (is_healthy(place, &copies), place.is_settled()) {
             (true, _) => "ok",
             (false, false) => "moving",

@@ -6,8 +6,8 @@ use reqwest::Method;
 use reqwest::header::CONTENT_TYPE;
 use serde_json::Value;
 
-use crate::cli::{Api, Delete};
-use crate::web;
+use crate::cli::{ApiArgs, DeleteArgs};
+use crate::http_client;
 
 /// Maximum size of a response, in bytes.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
@@ -16,11 +16,12 @@ const ANSWER_BYTES_MAX: usize = 64 << 20;
 const FORM_IGNORED: &str = "use a query (q) or trace IDs (traceID)";
 
 /// Runs `clew delete` and returns what to print.
-pub async fn run(delete: Delete) -> Result<String, String> {
-    let Delete { api, trace_ids, query, start, end, series, with_traces, dry_run, list } = delete;
+pub async fn run(delete: DeleteArgs) -> Result<String, String> {
+    let DeleteArgs { api, trace_ids, query, start, end, series, with_traces, dry_run, list } =
+        delete;
     if list {
-        let answer = ask(&api, Method::GET, "/api/deletions", &[]).await?;
-        return Ok(listed(&answer));
+        let answer = send_request(&api, Method::GET, "/api/deletions", &[]).await?;
+        return Ok(format_deletions(&answer));
     }
     if !series.is_empty() {
         return delete_series(&api, series, with_traces, dry_run).await;
@@ -43,7 +44,7 @@ pub async fn run(delete: Delete) -> Result<String, String> {
 }
 
 async fn delete_series(
-    api: &Api,
+    api: &ApiArgs,
     names: Vec<String>,
     with_traces: bool,
     dry_run: bool,
@@ -93,7 +94,7 @@ fn describe_deletions(answer: &Value) -> String {
     }
 }
 
-fn listed(answer: &Value) -> String {
+fn format_deletions(answer: &Value) -> String {
     let mut text = String::from("ID\tREQUESTED\tDONE\tTRACES\tREMOVED\tSPANS\tQUERY\n");
     for deletion in answer["deletions"].as_array().into_iter().flatten() {
         let time = |key: &str| {
@@ -120,37 +121,42 @@ fn listed(answer: &Value) -> String {
 }
 
 /// Sends the parameters as a form, because proxies log URLs.
-async fn post_deletion(api: &Api, parameters: &[(&str, String)]) -> Result<Value, String> {
+async fn post_deletion(api: &ApiArgs, parameters: &[(&str, String)]) -> Result<Value, String> {
     const PATH: &str = "/api/deletions";
-    let url = web::below(&web::url("--api", &api.url)?, PATH, &[]);
+    let url = http_client::join_path(&http_client::url("--api", &api.url)?, PATH, &[]);
     let mut encoded = url.clone();
     encoded.query_pairs_mut().clear().extend_pairs(parameters);
-    let request = web::client(&api.caller.login)?
+    let request = http_client::client(&api.caller.login)?
         .post(url)
         .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
         .body(encoded.query().unwrap_or_default().to_owned());
-    match web::send(web::signed(request, &api.caller), ANSWER_BYTES_MAX).await {
+    match http_client::send(http_client::with_credentials(request, &api.caller), ANSWER_BYTES_MAX)
+        .await
+    {
         Ok(answer) if answer.status == 400 && answer.text().contains(FORM_IGNORED) => {
-            ask(api, Method::POST, PATH, parameters).await
+            send_request(api, Method::POST, PATH, parameters).await
         }
         answer => read_answer(api, answer),
     }
 }
 
 /// Sends one request to the API. Errors are for users.
-pub(crate) async fn ask(
-    api: &Api,
+pub(crate) async fn send_request(
+    api: &ApiArgs,
     method: Method,
     path: &str,
     parameters: &[(&str, String)],
 ) -> Result<Value, String> {
     let parameters: Vec<(&str, &str)> =
         parameters.iter().map(|(name, value)| (*name, value.as_str())).collect();
-    let url = web::below(&web::url("--api", &api.url)?, path, &parameters);
-    read_answer(api, web::ask(method, url, &api.caller, ANSWER_BYTES_MAX).await)
+    let url = http_client::join_path(&http_client::url("--api", &api.url)?, path, &parameters);
+    read_answer(api, http_client::send_request(method, url, &api.caller, ANSWER_BYTES_MAX).await)
 }
 
-fn read_answer(api: &Api, answer: Result<web::Answer, String>) -> Result<Value, String> {
+fn read_answer(
+    api: &ApiArgs,
+    answer: Result<http_client::ApiResponse, String>,
+) -> Result<Value, String> {
     let answer = answer.map_err(|error| format!("{}: {error}", api.url))?;
     if answer.status != 200 {
         return Err(format!("{}: {}", api.url, answer.refusal(&api.caller)));

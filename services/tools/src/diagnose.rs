@@ -3,8 +3,8 @@
 use reqwest::{Method, Url};
 use serde_json::Value;
 
-use crate::cli::{Api, Diagnose};
-use crate::web;
+use crate::cli::{ApiArgs, DiagnoseArgs};
+use crate::http_client;
 
 /// Maximum size of a response, in bytes.
 const ANSWER_BYTES_MAX: usize = 4 << 20;
@@ -13,10 +13,10 @@ const ANSWER_BYTES_MAX: usize = 4 << 20;
 const ONLY_MAX: usize = 3;
 
 /// Returns the diagnosis as text, or as the server's JSON.
-pub async fn run(diagnose: Diagnose) -> Result<String, String> {
-    let url = url_of(&diagnose)?;
-    let Api { url: addr, caller } = &diagnose.api;
-    let answer = web::ask(Method::GET, url, caller, ANSWER_BYTES_MAX).await;
+pub async fn run(diagnose: DiagnoseArgs) -> Result<String, String> {
+    let url = request_url(&diagnose)?;
+    let ApiArgs { url: addr, caller } = &diagnose.api;
+    let answer = http_client::send_request(Method::GET, url, caller, ANSWER_BYTES_MAX).await;
     let answer = answer.map_err(|error| format!("{addr}: {error}"))?;
     match answer.status {
         200 => {}
@@ -30,10 +30,11 @@ pub async fn run(diagnose: Diagnose) -> Result<String, String> {
         let json = serde_json::to_string_pretty(&parsed).map_err(|error| error.to_string())?;
         return Ok(format!("{json}\n"));
     }
-    text_of(&parsed, addr).ok_or_else(|| "unexpected response; is this a Clew server?".to_owned())
+    text_field(&parsed, addr)
+        .ok_or_else(|| "unexpected response; is this a Clew server?".to_owned())
 }
 
-fn url_of(diagnose: &Diagnose) -> Result<Url, String> {
+fn request_url(diagnose: &DiagnoseArgs) -> Result<Url, String> {
     let given = [
         ("service", &diagnose.service),
         ("q", &diagnose.query),
@@ -44,7 +45,11 @@ fn url_of(diagnose: &Diagnose) -> Result<Url, String> {
     ];
     let given = given.iter().filter_map(|(name, value)| Some((*name, value.as_deref()?)));
     let parameters: Vec<(&str, &str)> = given.collect();
-    Ok(web::below(&web::url("--url", &diagnose.api.url)?, "/api/diagnose", &parameters))
+    Ok(http_client::join_path(
+        &http_client::url("--url", &diagnose.api.url)?,
+        "/api/diagnose",
+        &parameters,
+    ))
 }
 
 /// A short text of the server, or an empty one.
@@ -53,17 +58,17 @@ fn text<'a>(value: &'a Value, name: &str) -> &'a str {
 }
 
 /// Text from spans, without characters that a terminal would obey.
-fn plain(text: &str) -> String {
+fn strip_control(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { char::REPLACEMENT_CHARACTER } else { c }).collect()
 }
 
-fn text_of(answer: &Value, addr: &str) -> Option<String> {
+fn text_field(answer: &Value, addr: &str) -> Option<String> {
     let (changed, causes) = (answer.get("changed")?, answer.get("causes")?.as_array()?);
-    let mut out = format!("{}\n\n", capitalised(&plain(answer.get("verdict")?.as_str()?)));
+    let mut out = format!("{}\n\n", capitalised(&strip_control(answer.get("verdict")?.as_str()?)));
     out.push_str(&summary(changed));
     if let Some(first) = causes.first() {
         out.push_str(&table(causes));
-        out.push_str(&only(first));
+        out.push_str(&common_attributes(first));
         out.push_str(&traces(first, addr));
     }
     if let Some(message) = answer.get("message").and_then(Value::as_str) {
@@ -100,7 +105,7 @@ fn summary(changed: &Value) -> String {
 }
 
 /// What a kind of cause is called in the table.
-fn kind_of(kind: &str) -> &str {
+fn cause_kind_label(kind: &str) -> &str {
     match kind {
         "own_time" => "slow itself",
         "call" => "slow to reach",
@@ -119,7 +124,7 @@ fn table(causes: &[Value]) -> String {
         let share = cause.get("share").and_then(Value::as_f64).unwrap_or(0.0) * 100.0;
         let row = [
             text(cause, "service").to_owned(),
-            kind_of(text(cause, "kind")).to_owned(),
+            cause_kind_label(text(cause, "kind")).to_owned(),
             if caller.is_empty() {
                 operation.to_owned()
             } else {
@@ -128,7 +133,7 @@ fn table(causes: &[Value]) -> String {
             text(cause, "change").to_owned(),
             format!("{share:.0} %"),
         ];
-        rows.push(row.map(|cell| plain(&cell)));
+        rows.push(row.map(|cell| strip_control(&cell)));
     }
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
     let widths: Vec<usize> = (0..5).map(|column| width(column).unwrap_or(0)).collect();
@@ -143,15 +148,15 @@ fn table(causes: &[Value]) -> String {
 }
 
 /// What the slow or failed ones have in common.
-fn only(cause: &Value) -> String {
+fn common_attributes(cause: &Value) -> String {
     let only = cause.get("only").and_then(Value::as_array);
     let mut out = String::new();
     for only in only.into_iter().flatten().take(ONLY_MAX) {
         let lift = only.get("lift").and_then(Value::as_f64).unwrap_or(0.0) * 100.0;
         out.push_str(&format!(
             "\nMostly where {} = {} ({lift:.0} points more often than usual)",
-            plain(text(only, "attribute")),
-            plain(text(only, "value")),
+            strip_control(text(only, "attribute")),
+            strip_control(text(only, "value")),
         ));
     }
     if !out.is_empty() {
@@ -212,7 +217,7 @@ Traces to compare:
   slow    http://h:1/api/v2/traces/a1
   normal  http://h:1/api/v2/traces/b1
 ";
-        assert_eq!(text_of(&answer, "http://h:1/").unwrap(), expected);
+        assert_eq!(text_field(&answer, "http://h:1/").unwrap(), expected);
     }
 
     #[test]
@@ -224,8 +229,8 @@ Traces to compare:
             "verdict": "there were no requests in this time",
             "message": "shard 1: gone"
         });
-        let text = text_of(&answer, "http://h:1").unwrap();
+        let text = text_field(&answer, "http://h:1").unwrap();
         assert_eq!(text, "There were no requests in this time.\n\n\nPARTIAL: shard 1: gone\n");
-        assert_eq!(text_of(&json!({}), ""), None);
+        assert_eq!(text_field(&json!({}), ""), None);
     }
 }

@@ -1,11 +1,11 @@
 //! `clew explain`: runs a query on a server and shows its plan.
 
-use clew_traceql::ast::Body;
+use clew_traceql::ast::QueryBody;
 use reqwest::{Method, Url};
 use serde_json::Value;
 
-use crate::cli::{Api, Explain};
-use crate::web;
+use crate::cli::{ApiArgs, ExplainArgs};
+use crate::http_client;
 
 /// Maximum size of a response, in bytes.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
@@ -24,35 +24,35 @@ const COLUMNS: [(&str, &str); 9] = [
 ];
 
 /// Returns the plan and the steps as text.
-pub async fn run(explain: Explain) -> Result<String, String> {
-    let url = url_of(&explain)?;
-    let Api { url: addr, caller } = &explain.api;
-    let answer = web::ask(Method::GET, url, caller, ANSWER_BYTES_MAX).await;
+pub async fn run(explain: ExplainArgs) -> Result<String, String> {
+    let url = request_url(&explain)?;
+    let ApiArgs { url: addr, caller } = &explain.api;
+    let answer = http_client::send_request(Method::GET, url, caller, ANSWER_BYTES_MAX).await;
     let answer = answer.map_err(|error| format!("{addr}: {error}"))?;
     if answer.status != 200 {
         return Err(format!("{addr}: {}", answer.refusal(caller)));
     }
     let answer: Value = serde_json::from_slice(&answer.body).map_err(|error| error.to_string())?;
-    text_of(&answer).ok_or_else(|| "this server cannot explain queries".to_owned())
+    format_explanation(&answer).ok_or_else(|| "this server cannot explain queries".to_owned())
 }
 
-fn url_of(explain: &Explain) -> Result<Url, String> {
+fn request_url(explain: &ExplainArgs) -> Result<Url, String> {
     let limit = explain.limit.to_string();
     let mut parameters = vec![("explain", "true"), ("q", &*explain.query)];
     parameters.extend(explain.since.as_deref().map(|since| ("since", since)));
     // The server says what is wrong with a query.
     let parsed = clew_traceql::parse(&explain.query);
-    let path = if parsed.is_ok_and(|query| matches!(query.body, Body::Metrics(_))) {
+    let path = if parsed.is_ok_and(|query| matches!(query.body, QueryBody::Metrics(_))) {
         "/api/metrics/query_range"
     } else {
         parameters.extend([("spss", "0"), ("limit", &*limit)]);
         "/api/search"
     };
-    Ok(web::below(&web::url("--url", &explain.api.url)?, path, &parameters))
+    Ok(http_client::join_path(&http_client::url("--url", &explain.api.url)?, path, &parameters))
 }
 
 /// Formats the explanation in a response, if it has one.
-fn text_of(answer: &Value) -> Option<String> {
+fn format_explanation(answer: &Value) -> Option<String> {
     let explanation = answer.get("explain")?;
     let mut out = format!("{}\n\n", explanation.get("query")?.as_str()?);
     for line in explanation.get("plan")?.as_array()? {
@@ -84,7 +84,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::cli::Caller;
+    use crate::cli::CallerArgs;
 
     #[test]
     fn an_answer_becomes_a_table() {
@@ -96,37 +96,38 @@ mod tests {
             "traces": [{}],
             "explain": { "query": "{ }", "plan": ["look"], "steps": [step] }
         });
-        let text = text_of(&answer).unwrap();
+        let text = format_explanation(&answer).unwrap();
         assert!(text.starts_with("{ }\n\n- look\n\nstep"), "{text}");
         assert!(text.contains("search blocks                    0           1"), "{text}");
         assert!(text.ends_with("\n\n1 traces\n"), "{text}");
-        assert_eq!(text_of(&json!({ "traces": [] })), None);
+        assert_eq!(format_explanation(&json!({ "traces": [] })), None);
         let answer = json!({
             "series": [{}, {}],
             "explain": { "query": "{ } | rate()", "plan": [], "steps": [] }
         });
-        assert!(text_of(&answer).unwrap().ends_with("\n\n2 series\n"));
+        assert!(format_explanation(&answer).unwrap().ends_with("\n\n2 series\n"));
     }
 
     #[test]
     fn queries_are_escaped() {
-        let explain = Explain {
+        let explain = ExplainArgs {
             query: "{ .a = \"ü\" }".to_owned(),
-            api: Api { url: "http://h:1/".to_owned(), caller: Caller::default() },
+            api: ApiArgs { url: "http://h:1/".to_owned(), caller: CallerArgs::default() },
             limit: 5,
             since: Some("1h".to_owned()),
         };
         assert_eq!(
-            url_of(&explain).unwrap().as_str(),
+            request_url(&explain).unwrap().as_str(),
             "http://h:1/api/search?explain=true&q=%7B+.a+%3D+%22%C3%BC%22+%7D&since=1h&spss=0&limit=5"
         );
-        let counts = Explain { query: "{ } | rate()".to_owned(), since: None, ..explain.clone() };
+        let counts =
+            ExplainArgs { query: "{ } | rate()".to_owned(), since: None, ..explain.clone() };
         assert_eq!(
-            url_of(&counts).unwrap().as_str(),
+            request_url(&counts).unwrap().as_str(),
             "http://h:1/api/metrics/query_range?explain=true&q=%7B+%7D+%7C+rate%28%29"
         );
-        let api = Api { url: "ftp://h".to_owned(), caller: Caller::default() };
-        let wrong = Explain { api, ..explain };
-        assert!(url_of(&wrong).is_err());
+        let api = ApiArgs { url: "ftp://h".to_owned(), caller: CallerArgs::default() };
+        let wrong = ExplainArgs { api, ..explain };
+        assert!(request_url(&wrong).is_err());
     }
 }

@@ -10,53 +10,53 @@ mod findings;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use clew_catalog::{BackupKey, BucketMark, ObjectKey, ObjectMeta, QuarantineBlock};
+use clew_catalog::{BackupKey, BucketMarker, ObjectKey, ObjectMeta, QuarantineBlock};
 use clew_model::ErrorKind;
-use clew_node::Problem;
-use clew_node::rpc::MESSAGE_BYTES_MAX;
+use clew_net::rpc::MESSAGE_BYTES_MAX;
 use clew_proto::metastore::v1::CheckRequest;
 use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
+use clew_runtime::ServiceError;
 use clew_storage::Bucket;
 use futures::TryStreamExt;
 
-use self::findings::{Broken, Findings, Harm, Suspect};
+use self::findings::{BrokenObject, Damage, FsckReport, SuspectBlock};
 use crate::blocks::{
-    ReadError, bucket_and_metastore, every_object, lift_one, quarantined, verify, view,
+    BlockReadError, bucket_and_metastore, every_object, lift_one, quarantined, verify, view,
 };
-use crate::cli::Fsck;
+use crate::cli::FsckArgs;
 use crate::cluster::apply;
-use crate::member::Reached;
+use crate::metastore::MetastoreConnection;
 
 /// Number of objects in one request to the metastore.
 const ASKED_AT_ONCE: usize = 2_000;
 
-type Objects = BTreeMap<ObjectKey, Arc<ObjectMeta>>;
+type ListedObjects = BTreeMap<ObjectKey, Arc<ObjectMeta>>;
 
 /// Runs `clew fsck`.
-pub async fn run(fsck: Fsck, print: &mut dyn FnMut(&str)) -> Result<(), String> {
-    let Fsck { member, verify: deep, repair: repairs, adopt: adopts, options } = fsck;
+pub async fn run(fsck: FsckArgs, print: &mut dyn FnMut(&str)) -> Result<(), String> {
+    let FsckArgs { member, verify: deep, repair: repairs, adopt: adopts, options } = fsck;
     let (bucket, metastore) = bucket_and_metastore(options, member)?;
     if adopts {
         return adopt(&bucket, &metastore, print).await;
     }
-    let mut found = Findings::default();
+    let mut found = FsckReport::default();
     // List the bucket before reading the catalog: objects that are missing from the catalog were
     // then already dead when they were listed.
     let listed: Vec<_> = bucket.list("").try_collect().await.map_err(|e| e.to_string())?;
     let mut listed: BTreeMap<String, u64> =
         listed.into_iter().map(|object| (object.key, object.size)).collect();
-    listed.retain(|name, _| !BucketMark::is_about_bucket(name));
+    listed.retain(|name, _| !BucketMarker::is_about_bucket(name));
     found.listed = listed.len();
     let seen = view(&metastore, None).await?;
     let objects = every_object(&seen);
     found.live = objects.len();
-    found.unsound = seen.unsound();
+    found.unsound = seen.invariant_violations();
     let suspects = quarantined(&metastore).await?;
-    found.suspects = suspects.into_iter().map(Suspect::new).collect();
-    look_at_live(&bucket, &objects, &listed, deep, &mut found).await?;
-    look_at_suspects(&bucket, &listed, deep, &mut found).await?;
+    found.suspects = suspects.into_iter().map(SuspectBlock::new).collect();
+    check_live_objects(&bucket, &objects, &listed, deep, &mut found).await?;
+    check_quarantined(&bucket, &listed, deep, &mut found).await?;
     let unknown = sort_unknown(&objects, listed.into_keys(), &mut found);
-    ask(&metastore, unknown, &mut found).await?;
+    find_orphans(&metastore, unknown, &mut found).await?;
     // Compactions may have replaced objects in the meantime, and their deletion is no fault.
     let now = view(&metastore, None).await?;
     let suspects: BTreeSet<_> =
@@ -74,16 +74,16 @@ pub async fn run(fsck: Fsck, print: &mut dyn FnMut(&str)) -> Result<(), String> 
 /// Marks the bucket as the cluster's.
 async fn adopt(
     bucket: &Bucket,
-    metastore: &Reached,
+    metastore: &MetastoreConnection,
     print: &mut dyn FnMut(&str),
 ) -> Result<(), String> {
     let cluster = view(metastore, None).await?.cluster;
     let cluster =
         cluster.ok_or_else(|| format!("{}: the cluster does not exist yet", metastore.addr))?;
-    let mark = BucketMark { cluster }.encode().into();
-    match bucket.put_new(BucketMark::KEY, mark).await {
+    let mark = BucketMarker { cluster }.encode().into();
+    match bucket.put_new(BucketMarker::KEY, mark).await {
         Ok(_) => print(&format!("cluster {cluster} now uses this bucket\n")),
-        Err(clew_storage::Error::Conflict { key }) => {
+        Err(clew_storage::BucketError::Conflict { key }) => {
             return Err(format!(
                 "the bucket belongs to another cluster; if that cluster is gone, delete {key} from \
                  the bucket first"
@@ -95,17 +95,17 @@ async fn adopt(
 }
 
 /// Checks that live objects exist, and with `deep` that their blocks are intact.
-async fn look_at_live(
+async fn check_live_objects(
     bucket: &Bucket,
-    objects: &Objects,
+    objects: &ListedObjects,
     listed: &BTreeMap<String, u64>,
     deep: bool,
-    found: &mut Findings,
+    found: &mut FsckReport,
 ) -> Result<(), String> {
     for object in objects.values() {
-        if let Some(harm) = harm_of_object(bucket, object.key, object.size, listed).await? {
-            found.present += usize::from(harm != Harm::Missing);
-            found.broken.push(Broken { key: object.key, tenant: None, harm });
+        if let Some(harm) = check_object(bucket, object.key, object.size, listed).await? {
+            found.present += usize::from(harm != Damage::Missing);
+            found.broken.push(BrokenObject { key: object.key, tenant: None, harm });
             continue;
         }
         found.present += 1;
@@ -115,11 +115,11 @@ async fn look_at_live(
                 continue;
             }
             if let Err(fault) = verify(bucket, object.key, place).await {
-                let harm = harm_of(object.key, &fault)?;
+                let harm = classify_damage(object.key, &fault)?;
                 // Report a missing object once, not for each of its blocks.
-                let tenant = (harm != Harm::Missing).then(|| place.tenant.clone());
+                let tenant = (harm != Damage::Missing).then(|| place.tenant.clone());
                 let is_all = tenant.is_none();
-                found.broken.push(Broken { key: object.key, tenant, harm });
+                found.broken.push(BrokenObject { key: object.key, tenant, harm });
                 if is_all {
                     break;
                 }
@@ -130,21 +130,21 @@ async fn look_at_live(
 }
 
 /// Checks that the objects of quarantined blocks exist, and with `deep` that the blocks are intact.
-async fn look_at_suspects(
+async fn check_quarantined(
     bucket: &Bucket,
     listed: &BTreeMap<String, u64>,
     deep: bool,
-    found: &mut Findings,
+    found: &mut FsckReport,
 ) -> Result<(), String> {
     for suspect in &mut found.suspects {
         let (key, size) = (suspect.known.object, suspect.known.size);
-        let harm = harm_of_object(bucket, key, size, listed).await?;
-        found.present += usize::from(harm != Some(Harm::Missing));
+        let harm = check_object(bucket, key, size, listed).await?;
+        found.present += usize::from(harm != Some(Damage::Missing));
         if deep && harm.is_none() {
             match verify(bucket, key, &suspect.known.block).await {
                 Ok(()) => suspect.is_whole = true,
                 // Only errors that say nothing about the block matter.
-                Err(fault) => drop(harm_of(key, &fault)?),
+                Err(fault) => drop(classify_damage(key, &fault)?),
             }
         }
     }
@@ -152,12 +152,12 @@ async fn look_at_suspects(
 }
 
 /// Checks the existence and size of an object.
-async fn harm_of_object(
+async fn check_object(
     bucket: &Bucket,
     key: ObjectKey,
     registered: u64,
     listed: &BTreeMap<String, u64>,
-) -> Result<Option<Harm>, String> {
+) -> Result<Option<Damage>, String> {
     let size = match listed.get(&key.to_string()) {
         Some(size) => Ok(*size),
         // It may have been written while the bucket was listed.
@@ -165,8 +165,10 @@ async fn harm_of_object(
     };
     match size {
         Ok(size) if size == registered => Ok(None),
-        Ok(size) => Ok(Some(Harm::Damaged(format!("it has {size} bytes, expected {registered}")))),
-        Err(error) => harm_of(key, &ReadError::Storage(error)).map(Some),
+        Ok(size) => {
+            Ok(Some(Damage::Damaged(format!("it has {size} bytes, expected {registered}"))))
+        }
+        Err(error) => classify_damage(key, &BlockReadError::Storage(error)).map(Some),
     }
 }
 
@@ -174,19 +176,19 @@ async fn harm_of_object(
 ///
 /// # Errors
 /// The block cannot be checked, so nothing is known about it.
-fn harm_of(key: ObjectKey, fault: &ReadError) -> Result<Harm, String> {
+fn classify_damage(key: ObjectKey, fault: &BlockReadError) -> Result<Damage, String> {
     match fault.kind() {
-        ErrorKind::Corrupt => Ok(Harm::Damaged(fault.to_string())),
-        ErrorKind::NotFound => Ok(Harm::Missing),
+        ErrorKind::Corrupt => Ok(Damage::Damaged(fault.to_string())),
+        ErrorKind::NotFound => Ok(Damage::Missing),
         _ => Err(format!("cannot check {key}, so nothing is repaired: {fault}")),
     }
 }
 
 /// The objects in the bucket that only the metastore can classify.
 fn sort_unknown(
-    objects: &Objects,
+    objects: &ListedObjects,
     names: impl Iterator<Item = String>,
-    found: &mut Findings,
+    found: &mut FsckReport,
 ) -> Vec<String> {
     let mut unknown = Vec::new();
     for name in names {
@@ -202,12 +204,12 @@ fn sort_unknown(
 }
 
 /// Asks the metastore which of these objects can never enter the catalog.
-async fn ask(
-    metastore: &Reached,
+async fn find_orphans(
+    metastore: &MetastoreConnection,
     unknown: Vec<String>,
-    found: &mut Findings,
+    found: &mut FsckReport,
 ) -> Result<(), String> {
-    let Reached { addr, channel } = metastore;
+    let MetastoreConnection { addr, channel } = metastore;
     let mut client =
         CompactionServiceClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
     // Ask at least once: the answer also says whether the catalog is complete.
@@ -217,7 +219,7 @@ async fn ask(
     }
     for chunk in chunks {
         let answer = client.check(CheckRequest { objects: chunk.to_vec() }).await;
-        let answer = answer.map_err(|s| format!("{addr}: {}", Problem::from(s)))?.into_inner();
+        let answer = answer.map_err(|s| format!("{addr}: {}", ServiceError::from(s)))?.into_inner();
         found.waiting += chunk.len() - answer.dead.len();
         found.orphans.extend(answer.dead);
         if !answer.ahead.is_empty() {
@@ -230,12 +232,12 @@ async fn ask(
 /// Deletes orphans, quarantines damaged blocks and releases intact ones.
 async fn repair(
     bucket: &Bucket,
-    metastore: &Reached,
-    objects: &Objects,
-    found: &Findings,
+    metastore: &MetastoreConnection,
+    objects: &ListedObjects,
+    found: &FsckReport,
     print: &mut dyn FnMut(&str),
 ) -> Result<(), String> {
-    let Reached { addr, channel } = metastore;
+    let MetastoreConnection { addr, channel } = metastore;
     for name in &found.orphans {
         bucket.delete(name).await.map_err(|error| error.to_string())?;
     }

@@ -13,19 +13,19 @@ use std::fmt::Write as _;
 use std::io::Read as _;
 use std::path::Path;
 
-use clew_node::config::{ConfigError, Loaded};
+use clew_config::{ConfigError, LoadedConfig};
 use clew_wiring::Config;
 use serde_json::{Map, Value};
 
-use self::rules::Rule;
-use self::source::Source;
+use self::rules::MigrationRule;
+use self::source::TempoConfig;
 
 /// The largest file that is read, in bytes.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// The converted configuration.
 #[derive(Debug)]
-pub struct Migrated {
+pub struct MigratedConfig {
     /// The settings that differ from Clew's defaults.
     pub yaml: String,
     /// What became of each key.
@@ -34,7 +34,7 @@ pub struct Migrated {
 
 /// What became of a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Fate {
+enum KeyOutcome {
     /// It became this setting.
     Set { key: String, note: String },
     /// It became none, for this reason.
@@ -44,16 +44,16 @@ enum Fate {
 }
 
 /// A key of the file, and what became of it.
-struct Entry {
+struct MigratedKey {
     path: String,
-    fate: Fate,
+    fate: KeyOutcome,
 }
 
 /// Converts the file; `-` is standard input.
 ///
 /// # Errors
 /// If it cannot be read, or holds no configuration of Tempo.
-pub fn run(file: &Path) -> Result<Migrated, String> {
+pub fn run(file: &Path) -> Result<MigratedConfig, String> {
     let name = file.display();
     let unreadable = |error: std::io::Error| format!("cannot read {name}: {error}");
     let mut bytes = Vec::new();
@@ -66,9 +66,9 @@ pub fn run(file: &Path) -> Result<Migrated, String> {
     migrate(&bytes).map_err(|error| format!("{name}: {error}"))
 }
 
-fn migrate(bytes: &[u8]) -> Result<Migrated, String> {
-    let Source { tempo, found_in } = source::find(bytes)?;
-    let place = bucket::place(&tempo);
+fn migrate(bytes: &[u8]) -> Result<MigratedConfig, String> {
+    let TempoConfig { tempo, found_in } = source::find(bytes)?;
+    let place = bucket::migrate_bucket(&tempo);
     let listeners = listen::listeners(&tempo);
     let mut leaves = leaves(&tempo);
     let generator = generator::convert(&tempo, &leaves);
@@ -82,7 +82,7 @@ fn migrate(bytes: &[u8]) -> Result<Migrated, String> {
             Some((_, fate)) => fate.clone(),
             None => apply(&path, &value, &mut settings),
         };
-        entries.push(Entry { path, fate });
+        entries.push(MigratedKey { path, fate });
     }
     drop_replaced(&mut entries, &made);
     let mut kept: Vec<(String, Value)> = Vec::new();
@@ -95,45 +95,44 @@ fn migrate(bytes: &[u8]) -> Result<Migrated, String> {
     let refused = keep_valid(&mut settings)?;
     for (key, reason) in &refused {
         for entry in &mut entries {
-            if matches!(&entry.fate, Fate::Set { key: set, .. } if set == key) {
-                entry.fate = Fate::Left(reason.clone());
+            if matches!(&entry.fate, KeyOutcome::Set { key: set, .. } if set == key) {
+                entry.fate = KeyOutcome::Left(reason.clone());
             }
         }
     }
-    Ok(Migrated { yaml: render(&settings)?, report: report(&entries, found_in.as_deref()) })
+    Ok(MigratedConfig { yaml: render(&settings)?, report: report(&entries, found_in.as_deref()) })
 }
 
 /// What becomes of one key, by the first rule that matches.
-fn apply(path: &str, value: &Value, settings: &mut Vec<(String, Value)>) -> Fate {
-    let Some(rule) = rules::find(path) else { return Fate::Unknown };
+fn apply(path: &str, value: &Value, settings: &mut Vec<(String, Value)>) -> KeyOutcome {
+    let Some(rule) = rules::find(path) else { return KeyOutcome::Unknown };
     match rule {
-        Rule::Set { key, .. } if value.is_null() => {
-            Fate::Left(format!("it is empty, so {key} keeps its default"))
+        MigrationRule::Set { key, .. } if value.is_null() => {
+            KeyOutcome::Left(format!("it is empty, so {key} keeps its default"))
         }
-        Rule::Set { key, convert, note } => match convert(value) {
+        MigrationRule::Set { key, convert, note } => match convert(value) {
             Ok(converted) => {
                 settings.push(((*key).to_owned(), converted));
-                Fate::Set { key: (*key).to_owned(), note: (*note).to_owned() }
+                KeyOutcome::Set { key: (*key).to_owned(), note: (*note).to_owned() }
             }
-            Err(reason) => Fate::Left(reason),
+            Err(reason) => KeyOutcome::Left(reason),
         },
-        Rule::Left(reason) => Fate::Left((*reason).to_owned()),
+        MigrationRule::Left(reason) => KeyOutcome::Left((*reason).to_owned()),
     }
 }
 
 /// Notes which keys were overridden by a later key for the same setting. Those in `made` belong to
 /// a single setting anyway.
-fn drop_replaced(entries: &mut [Entry], made: &[(String, Fate)]) {
+fn drop_replaced(entries: &mut [MigratedKey], made: &[(String, KeyOutcome)]) {
     for n in 0..entries.len() {
         let (before, after) = entries.split_at_mut(n + 1);
-        let Some(Entry { path, fate }) = before.last_mut() else { return };
-        let Fate::Set { key, .. } = &*fate else { continue };
-        let is_same =
-            |other: &&Entry| matches!(&other.fate, Fate::Set { key: set, .. } if set == key);
+        let Some(MigratedKey { path, fate }) = before.last_mut() else { return };
+        let KeyOutcome::Set { key, .. } = &*fate else { continue };
+        let is_same = |other: &&MigratedKey| matches!(&other.fate, KeyOutcome::Set { key: set, .. } if set == key);
         if made.iter().all(|(known, _)| known != path)
             && let Some(later) = after.iter().find(is_same)
         {
-            *fate = Fate::Left(format!("{} takes precedence", later.path));
+            *fate = KeyOutcome::Left(format!("{} takes precedence", later.path));
         }
     }
 }
@@ -194,7 +193,8 @@ fn check(settings: &[(String, Value)]) -> Result<(), ConfigError> {
             format!("{key}={}", value.as_str().map_or_else(|| value.to_string(), str::to_owned))
         })
         .collect();
-    let Loaded { config, .. }: Loaded<Config> = clew_node::config::load(None, Vec::new(), &given)?;
+    let LoadedConfig { config, .. }: LoadedConfig<Config> =
+        clew_config::load(None, Vec::new(), &given)?;
     config.check()
 }
 
@@ -219,28 +219,33 @@ fn insert(tree: &mut Value, key: &str, value: Value) {
     }
 }
 
-fn report(entries: &[Entry], found_in: Option<&str>) -> String {
+fn report(entries: &[MigratedKey], found_in: Option<&str>) -> String {
     let mut out = String::new();
     // Writing into a string does not fail.
     if let Some(place) = found_in {
         let _ = writeln!(out, "Read {place}\n");
     }
-    let count =
-        |is_counted: fn(&Fate) -> bool| entries.iter().filter(|e| is_counted(&e.fate)).count();
+    let count = |is_counted: fn(&KeyOutcome) -> bool| {
+        entries.iter().filter(|e| is_counted(&e.fate)).count()
+    };
     let _ = writeln!(
         out,
         "{} keys: {} converted, {} not needed or not possible, {} unknown\n",
         entries.len(),
-        count(|fate| matches!(fate, Fate::Set { .. })),
-        count(|fate| matches!(fate, Fate::Left(_))),
-        count(|fate| matches!(fate, Fate::Unknown)),
+        count(|fate| matches!(fate, KeyOutcome::Set { .. })),
+        count(|fate| matches!(fate, KeyOutcome::Left(_))),
+        count(|fate| matches!(fate, KeyOutcome::Unknown)),
     );
-    for Entry { path, fate } in entries {
+    for MigratedKey { path, fate } in entries {
         let _ = match fate {
-            Fate::Set { key, note } if note.is_empty() => writeln!(out, "set      {path} -> {key}"),
-            Fate::Set { key, note } => writeln!(out, "set      {path} -> {key}; {note}"),
-            Fate::Left(reason) => writeln!(out, "left     {path}: {reason}"),
-            Fate::Unknown => writeln!(out, "unknown  {path}: not a known setting of Tempo 2 or 3"),
+            KeyOutcome::Set { key, note } if note.is_empty() => {
+                writeln!(out, "set      {path} -> {key}")
+            }
+            KeyOutcome::Set { key, note } => writeln!(out, "set      {path} -> {key}; {note}"),
+            KeyOutcome::Left(reason) => writeln!(out, "left     {path}: {reason}"),
+            KeyOutcome::Unknown => {
+                writeln!(out, "unknown  {path}: not a known setting of Tempo 2 or 3")
+            }
         };
     }
     out
@@ -296,7 +301,7 @@ no_such_thing: 1
     }
 
     fn converted(text: &str) -> (Value, String) {
-        let Migrated { yaml, report } = migrate(text.as_bytes()).unwrap();
+        let MigratedConfig { yaml, report } = migrate(text.as_bytes()).unwrap();
         (serde_yaml_ng::from_str(&yaml).unwrap(), report)
     }
 

@@ -8,7 +8,7 @@
 
 mod thrift;
 
-use self::thrift::{Struct, structure, varint};
+use self::thrift::{ThriftStructWriter, structure, varint};
 
 const MAGIC: &[u8] = b"PAR1";
 
@@ -42,7 +42,7 @@ mod code {
 
 /// What a column holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum ParquetType {
     /// UTF-8.
     Text,
     /// UTF-8 that is JSON.
@@ -55,16 +55,16 @@ pub(crate) enum Kind {
 
 /// A column of the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Column {
+pub(crate) struct ParquetColumn {
     pub(crate) name: &'static str,
-    pub(crate) kind: Kind,
+    pub(crate) kind: ParquetType,
     /// Whether rows may have nothing in it.
     pub(crate) is_optional: bool,
 }
 
 /// What a row has in a column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Cell<'a> {
+pub(crate) enum ParquetValue<'a> {
     Text(&'a str),
     Number(i64),
     Missing,
@@ -72,7 +72,7 @@ pub(crate) enum Cell<'a> {
 
 /// How pages are compressed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Codec {
+pub(crate) enum ParquetCodec {
     #[cfg_attr(not(test), expect(dead_code, reason = "golden bytes must not depend on a library"))]
     Plain,
     Zstd,
@@ -90,22 +90,22 @@ pub(crate) enum ParquetError {
 }
 
 /// Where the bytes of the file go.
-pub(crate) type Sink<'a> = &'a mut dyn FnMut(&[u8]);
+pub(crate) type ParquetSink<'a> = &'a mut dyn FnMut(&[u8]);
 
 /// Writes one file.
 pub(crate) struct ParquetWriter {
-    codec: Codec,
-    chunks: Vec<Chunk>,
+    codec: ParquetCodec,
+    chunks: Vec<ColumnChunkBuffer>,
     rows: i64,
     rows_of_group: i64,
-    groups: Vec<Group>,
+    groups: Vec<RowGroupMeta>,
     /// How many bytes were written.
     length: usize,
 }
 
 /// A column of the row group under way.
-struct Chunk {
-    column: Column,
+struct ColumnChunkBuffer {
+    column: ParquetColumn,
     /// Encoded values of the page under way.
     values: Vec<u8>,
     /// Of the page under way, how many rows in turn have a value or none.
@@ -117,13 +117,13 @@ struct Chunk {
 }
 
 /// A row group as the metadata describes it.
-struct Group {
+struct RowGroupMeta {
     rows: i64,
-    chunks: Vec<ChunkPlace>,
+    chunks: Vec<ColumnChunkMeta>,
 }
 
-struct ChunkPlace {
-    column: Column,
+struct ColumnChunkMeta {
+    column: ParquetColumn,
     offset: usize,
     raw_bytes: usize,
     bytes: usize,
@@ -131,9 +131,13 @@ struct ChunkPlace {
 
 impl ParquetWriter {
     /// Begins a file with these columns.
-    pub(crate) fn new(columns: &[Column], codec: Codec, sink: Sink<'_>) -> ParquetWriter {
+    pub(crate) fn new(
+        columns: &[ParquetColumn],
+        codec: ParquetCodec,
+        sink: ParquetSink<'_>,
+    ) -> ParquetWriter {
         sink(MAGIC);
-        let chunk = |column: &Column| Chunk {
+        let chunk = |column: &ParquetColumn| ColumnChunkBuffer {
             column: *column,
             values: Vec::new(),
             runs: Vec::new(),
@@ -152,9 +156,13 @@ impl ParquetWriter {
     }
 
     /// Adds a row: a cell for each column.
-    pub(crate) fn row(&mut self, cells: &[Cell<'_>], sink: Sink<'_>) -> Result<(), ParquetError> {
+    pub(crate) fn row(
+        &mut self,
+        cells: &[ParquetValue<'_>],
+        sink: ParquetSink<'_>,
+    ) -> Result<(), ParquetError> {
         for (at, chunk) in self.chunks.iter_mut().enumerate() {
-            chunk.push(cells.get(at).copied().unwrap_or(Cell::Missing))?;
+            chunk.push(cells.get(at).copied().unwrap_or(ParquetValue::Missing))?;
             if chunk.values.len() >= PAGE_BYTES || chunk.page_rows >= PAGE_ROWS {
                 chunk.finish_page(self.codec)?;
             }
@@ -168,7 +176,7 @@ impl ParquetWriter {
         Ok(())
     }
 
-    fn finish_group(&mut self, sink: Sink<'_>) -> Result<(), ParquetError> {
+    fn finish_group(&mut self, sink: ParquetSink<'_>) -> Result<(), ParquetError> {
         if self.rows_of_group == 0 {
             return Ok(());
         }
@@ -178,16 +186,17 @@ impl ParquetWriter {
             let (pages, raw_bytes) = (std::mem::take(&mut chunk.pages), chunk.raw_bytes);
             chunk.raw_bytes = 0;
             let (offset, bytes) = (self.length, pages.len());
-            places.push(ChunkPlace { column: chunk.column, offset, raw_bytes, bytes });
+            places.push(ColumnChunkMeta { column: chunk.column, offset, raw_bytes, bytes });
             sink(&pages);
             self.length += bytes;
         }
-        self.groups.push(Group { rows: std::mem::take(&mut self.rows_of_group), chunks: places });
+        self.groups
+            .push(RowGroupMeta { rows: std::mem::take(&mut self.rows_of_group), chunks: places });
         Ok(())
     }
 
     /// Ends the file.
-    pub(crate) fn finish(mut self, sink: Sink<'_>) -> Result<(), ParquetError> {
+    pub(crate) fn finish(mut self, sink: ParquetSink<'_>) -> Result<(), ParquetError> {
         self.finish_group(sink)?;
         let metadata = self.metadata();
         sink(&metadata);
@@ -200,9 +209,9 @@ impl ParquetWriter {
     /// `FileMetaData`.
     fn metadata(&self) -> Vec<u8> {
         let codec = self.codec.number();
-        let columns: Vec<Column> = self.chunks.iter().map(|chunk| chunk.column).collect();
+        let columns: Vec<ParquetColumn> = self.chunks.iter().map(|chunk| chunk.column).collect();
         // The root of the schema, then what is below it.
-        let elements: Vec<Option<Column>> =
+        let elements: Vec<Option<ParquetColumn>> =
             std::iter::once(None).chain(columns.iter().copied().map(Some)).collect();
         structure(|file| {
             file.i32(1, 1);
@@ -220,23 +229,23 @@ impl ParquetWriter {
     }
 }
 
-impl Column {
+impl ParquetColumn {
     /// `SchemaElement`.
-    fn schema(&self, s: &mut Struct<'_>) {
+    fn schema(&self, s: &mut ThriftStructWriter<'_>) {
         s.i32(1, self.physical());
         s.i32(3, if self.is_optional { code::OPTIONAL } else { code::REQUIRED });
         s.text(4, self.name);
         match self.kind {
-            Kind::Text => {
+            ParquetType::Text => {
                 s.i32(6, code::UTF8);
                 s.structure(10, |logical| logical.structure(1, |_| {}));
             }
-            Kind::Json => {
+            ParquetType::Json => {
                 s.i32(6, code::JSON);
                 s.structure(10, |logical| logical.structure(12, |_| {}));
             }
-            Kind::Number => {}
-            Kind::Timestamp => s.structure(10, |logical| {
+            ParquetType::Number => {}
+            ParquetType::Timestamp => s.structure(10, |logical| {
                 logical.structure(8, |timestamp| {
                     // Not adjusted to UTC by the reader: then nanoseconds stay, and it is UTC
                     // already.
@@ -249,15 +258,15 @@ impl Column {
 
     fn physical(&self) -> i32 {
         match self.kind {
-            Kind::Text | Kind::Json => code::BYTE_ARRAY,
-            Kind::Number | Kind::Timestamp => code::INT64,
+            ParquetType::Text | ParquetType::Json => code::BYTE_ARRAY,
+            ParquetType::Number | ParquetType::Timestamp => code::INT64,
         }
     }
 }
 
-impl Group {
+impl RowGroupMeta {
     /// `RowGroup`.
-    fn write(&self, codec: i32, s: &mut Struct<'_>) {
+    fn write(&self, codec: i32, s: &mut ThriftStructWriter<'_>) {
         let raw: usize = self.chunks.iter().map(|chunk| chunk.raw_bytes).sum();
         s.structures(1, &self.chunks, |chunk, s| {
             s.i64(2, int(chunk.offset));
@@ -277,22 +286,22 @@ impl Group {
     }
 }
 
-impl Chunk {
-    fn push(&mut self, cell: Cell<'_>) -> Result<(), ParquetError> {
+impl ColumnChunkBuffer {
+    fn push(&mut self, cell: ParquetValue<'_>) -> Result<(), ParquetError> {
         match (cell, self.column.kind) {
-            (Cell::Text(text), Kind::Text | Kind::Json) => {
+            (ParquetValue::Text(text), ParquetType::Text | ParquetType::Json) => {
                 let length = u32::try_from(text.len());
                 let length = length.map_err(|_| ParquetError::TooLarge(self.column.name))?;
                 self.values.extend(length.to_le_bytes());
                 self.values.extend(text.as_bytes());
             }
-            (Cell::Number(number), Kind::Number | Kind::Timestamp) => {
+            (ParquetValue::Number(number), ParquetType::Number | ParquetType::Timestamp) => {
                 self.values.extend(number.to_le_bytes());
             }
-            (Cell::Missing, _) if self.column.is_optional => {}
+            (ParquetValue::Missing, _) if self.column.is_optional => {}
             _ => return Err(ParquetError::Mismatched(self.column.name)),
         }
-        let is_there = cell != Cell::Missing;
+        let is_there = cell != ParquetValue::Missing;
         match self.runs.last_mut() {
             Some((same, count)) if *same == is_there => *count += 1,
             _ => self.runs.push((is_there, 1)),
@@ -301,7 +310,7 @@ impl Chunk {
         Ok(())
     }
 
-    fn finish_page(&mut self, codec: Codec) -> Result<(), ParquetError> {
+    fn finish_page(&mut self, codec: ParquetCodec) -> Result<(), ParquetError> {
         if self.page_rows == 0 {
             return Ok(());
         }
@@ -344,18 +353,18 @@ impl Chunk {
     }
 }
 
-impl Codec {
+impl ParquetCodec {
     const fn number(self) -> i32 {
         match self {
-            Codec::Plain => 0,
-            Codec::Zstd => 6,
+            ParquetCodec::Plain => 0,
+            ParquetCodec::Zstd => 6,
         }
     }
 
     fn pack(self, raw: &[u8]) -> Result<Vec<u8>, std::io::Error> {
         match self {
-            Codec::Plain => Ok(raw.to_vec()),
-            Codec::Zstd => zstd::bulk::compress(raw, ZSTD_LEVEL),
+            ParquetCodec::Plain => Ok(raw.to_vec()),
+            ParquetCodec::Zstd => zstd::bulk::compress(raw, ZSTD_LEVEL),
         }
     }
 }
@@ -368,13 +377,13 @@ fn int(value: usize) -> i64 {
 mod tests {
     use super::*;
 
-    const COLUMNS: [Column; 3] = [
-        Column { name: "name", kind: Kind::Text, is_optional: false },
-        Column { name: "parent", kind: Kind::Text, is_optional: true },
-        Column { name: "start", kind: Kind::Timestamp, is_optional: false },
+    const COLUMNS: [ParquetColumn; 3] = [
+        ParquetColumn { name: "name", kind: ParquetType::Text, is_optional: false },
+        ParquetColumn { name: "parent", kind: ParquetType::Text, is_optional: true },
+        ParquetColumn { name: "start", kind: ParquetType::Timestamp, is_optional: false },
     ];
 
-    fn file(rows: &[[Cell<'_>; 3]], codec: Codec) -> Vec<u8> {
+    fn file(rows: &[[ParquetValue<'_>; 3]], codec: ParquetCodec) -> Vec<u8> {
         let mut out = Vec::new();
         let mut sink = |bytes: &[u8]| out.extend_from_slice(bytes);
         let mut writer = ParquetWriter::new(&COLUMNS, codec, &mut sink);
@@ -399,13 +408,13 @@ mod tests {
 
     #[test]
     fn a_file_by_example() {
-        use Cell::{Missing, Number, Text};
+        use ParquetValue::{Missing, Number, Text};
         let rows = [
             [Text("get"), Missing, Number(1_700_000_000_000_000_001)],
             [Text("put"), Text("00ff"), Number(-1)],
             [Text(""), Text("0100"), Number(0)],
         ];
-        let written = file(&rows, Codec::Plain);
+        let written = file(&rows, ParquetCodec::Plain);
         let hex: String = written.iter().map(|byte| format!("{byte:02x}")).collect();
         assert_eq!(hex, GOLDEN);
     }
@@ -413,21 +422,21 @@ mod tests {
     #[test]
     fn many_rows_make_pages_and_groups() {
         let text = "x".repeat(4_000);
-        let row = [Cell::Text(&text), Cell::Missing, Cell::Number(7)];
-        let written = file(&vec![row; 20_000], Codec::Plain);
+        let row = [ParquetValue::Text(&text), ParquetValue::Missing, ParquetValue::Number(7)];
+        let written = file(&vec![row; 20_000], ParquetCodec::Plain);
         // 80 MB of texts: three groups, each with some thirty pages.
         assert!(written.len() > 80_000_000 && written.len() < 81_000_000, "{}", written.len());
-        assert!(file(&vec![row; 20_000], Codec::Zstd).len() < 1_000_000);
+        assert!(file(&vec![row; 20_000], ParquetCodec::Zstd).len() < 1_000_000);
     }
 
     #[test]
     fn values_of_another_kind_are_refused() {
         let mut sink = |_: &[u8]| {};
-        let mut writer = ParquetWriter::new(&COLUMNS, Codec::Zstd, &mut sink);
+        let mut writer = ParquetWriter::new(&COLUMNS, ParquetCodec::Zstd, &mut sink);
         for row in [
-            [Cell::Number(1), Cell::Missing, Cell::Number(1)],
-            [Cell::Missing, Cell::Missing, Cell::Number(1)],
-            [Cell::Text(""), Cell::Missing, Cell::Text("")],
+            [ParquetValue::Number(1), ParquetValue::Missing, ParquetValue::Number(1)],
+            [ParquetValue::Missing, ParquetValue::Missing, ParquetValue::Number(1)],
+            [ParquetValue::Text(""), ParquetValue::Missing, ParquetValue::Text("")],
         ] {
             assert!(matches!(writer.row(&row, &mut sink), Err(ParquetError::Mismatched(_))));
         }

@@ -15,7 +15,7 @@
 //! | `skipped` | this version of the cluster does not support it |
 
 mod checks;
-mod door;
+mod target;
 mod trace;
 
 use std::collections::VecDeque;
@@ -27,15 +27,15 @@ use axum::Router;
 use axum::extract::State;
 use axum::response::IntoResponse;
 use axum::routing::get;
-use clew_node::http_server::{self, Limits};
-use clew_node::{Clock, Deps, Metrics, Rng, Stop};
+use clew_net::http_server::{self, ListenerLimits};
+use clew_runtime::{Clock, Deps, MetricsRegistry, Rng, StopToken};
 use prometheus::{GaugeVec, HistogramVec, IntCounterVec};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 
-use self::checks::Check;
-use self::door::Door;
-use self::trace::KnownTrace;
+use self::checks::ProbeCheck;
+use self::target::ProbeTarget;
+use self::trace::ProbeTrace;
 use crate::cli;
 
 const LOG: &str = "clew::probe";
@@ -44,25 +44,25 @@ const LOG: &str = "clew::probe";
 const REMEMBERED_MAX: usize = 256;
 
 /// What to probe.
-pub struct Settings {
-    door: Door,
+pub struct ProbeSettings {
+    door: ProbeTarget,
     timeout: Duration,
 }
 
-impl Settings {
+impl ProbeSettings {
     /// Checks the options of the command line.
     ///
     /// # Errors
     /// An option is invalid.
-    pub fn of(options: &cli::Probe) -> Result<Settings, String> {
-        let door = Door::new(&options.otlp_url, &options.url, &options.caller)?;
-        Ok(Settings { door, timeout: options.timeout })
+    pub fn from_args(options: &cli::ProbeArgs) -> Result<ProbeSettings, String> {
+        let door = ProbeTarget::new(&options.otlp_url, &options.url, &options.caller)?;
+        Ok(ProbeSettings { door, timeout: options.timeout })
     }
 }
 
 /// The result of a check.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub(crate) enum CheckOutcome {
     Ok,
     Missing,
     Wrong(String),
@@ -71,37 +71,37 @@ pub(crate) enum Outcome {
     Skipped(String),
 }
 
-impl Outcome {
+impl CheckOutcome {
     const fn as_str(&self) -> &'static str {
         match self {
-            Outcome::Ok => "ok",
-            Outcome::Missing => "missing",
-            Outcome::Wrong(_) => "wrong",
-            Outcome::Partial(_) => "partial",
-            Outcome::Error(_) => "error",
-            Outcome::Skipped(_) => "skipped",
+            CheckOutcome::Ok => "ok",
+            CheckOutcome::Missing => "missing",
+            CheckOutcome::Wrong(_) => "wrong",
+            CheckOutcome::Partial(_) => "partial",
+            CheckOutcome::Error(_) => "error",
+            CheckOutcome::Skipped(_) => "skipped",
         }
     }
 
     fn detail(&self) -> &str {
         match self {
-            Outcome::Ok | Outcome::Missing => "",
-            Outcome::Wrong(detail)
-            | Outcome::Partial(detail)
-            | Outcome::Error(detail)
-            | Outcome::Skipped(detail) => detail,
+            CheckOutcome::Ok | CheckOutcome::Missing => "",
+            CheckOutcome::Wrong(detail)
+            | CheckOutcome::Partial(detail)
+            | CheckOutcome::Error(detail)
+            | CheckOutcome::Skipped(detail) => detail,
         }
     }
 
     const fn is_good(&self) -> bool {
-        matches!(self, Outcome::Ok | Outcome::Skipped(_))
+        matches!(self, CheckOutcome::Ok | CheckOutcome::Skipped(_))
     }
 }
 
 /// A completed check and its duration.
-struct Made {
-    check: Check,
-    outcome: Outcome,
+struct CompletedCheck {
+    check: ProbeCheck,
+    outcome: CheckOutcome,
     /// Measured from the acknowledgement, or for a write from the request.
     took: Duration,
 }
@@ -114,7 +114,7 @@ struct ProbeMetrics {
 }
 
 impl ProbeMetrics {
-    fn new(metrics: &Metrics) -> ProbeMetrics {
+    fn new(metrics: &MetricsRegistry) -> ProbeMetrics {
         let made = ProbeMetrics {
             checks: metrics.counters(
                 "clew_probe_checks_total",
@@ -134,7 +134,7 @@ impl ProbeMetrics {
             ),
         };
         // `rate()` only sees the first failure if the series existed before.
-        for check in Check::ALL {
+        for check in ProbeCheck::ALL {
             for outcome in ["ok", "missing", "wrong", "partial", "error"] {
                 made.checks.with_label_values(&[check.as_str(), outcome]).inc_by(0);
             }
@@ -143,10 +143,10 @@ impl ProbeMetrics {
     }
 
     #[allow(clippy::cast_precision_loss, reason = "seconds fit a double")]
-    fn note(&self, made: &Made, clock: &Clock) {
+    fn record(&self, made: &CompletedCheck, clock: &Clock) {
         let check = made.check.as_str();
         self.checks.with_label_values(&[check, made.outcome.as_str()]).inc();
-        if made.outcome == Outcome::Ok {
+        if made.outcome == CheckOutcome::Ok {
             self.seconds.with_label_values(&[check]).observe(made.took.as_secs_f64());
             let now = clock.now_unix().as_seconds() as f64;
             self.last_success.with_label_values(&[check]).set(now);
@@ -156,43 +156,43 @@ impl ProbeMetrics {
 
 /// Runs rounds of checks and remembers the traces it wrote.
 struct Prober {
-    settings: Settings,
+    settings: ProbeSettings,
     clock: Clock,
     rng: Rng,
-    remembered: VecDeque<KnownTrace>,
+    remembered: VecDeque<ProbeTrace>,
 }
 
 impl Prober {
-    fn new(settings: Settings, deps: &Deps) -> Prober {
+    fn new(settings: ProbeSettings, deps: &Deps) -> Prober {
         let (clock, rng) = (deps.clock.clone(), deps.rng.clone());
         Prober { settings, clock, rng, remembered: VecDeque::new() }
     }
 
     /// Writes a trace, reads it in every way, and reads an older one again.
-    async fn round(&mut self) -> Vec<Made> {
+    async fn round(&mut self) -> Vec<CompletedCheck> {
         let mut all = Vec::new();
-        let known = KnownTrace::new(&self.rng, self.clock.now_unix());
+        let known = ProbeTrace::new(&self.rng, self.clock.now_unix());
         let (door, timeout) = (&self.settings.door, self.settings.timeout);
         let began = self.clock.monotonic();
         let written = checks::write(door, &known, timeout, &self.clock).await;
         let acknowledged = self.clock.monotonic();
         let took = acknowledged.saturating_sub(began);
-        let is_written = written == Outcome::Ok;
-        all.push(Made { check: Check::Write, outcome: written, took });
+        let is_written = written == CheckOutcome::Ok;
+        all.push(CompletedCheck { check: ProbeCheck::Write, outcome: written, took });
         if is_written {
-            for check in Check::OF_NEW {
+            for check in ProbeCheck::OF_NEW {
                 let outcome = checks::find(check, door, &known, timeout, &self.clock).await;
                 let took = self.clock.monotonic().saturating_sub(acknowledged);
-                all.push(Made { check, outcome, took });
+                all.push(CompletedCheck { check, outcome, took });
             }
         }
         if !self.remembered.is_empty() {
             let chosen = self.rng.below(self.remembered.len() as u64);
             let older = &self.remembered[usize::try_from(chosen).unwrap_or(0)];
             let began = self.clock.monotonic();
-            let outcome = checks::find(Check::Older, door, older, timeout, &self.clock).await;
+            let outcome = checks::find(ProbeCheck::Older, door, older, timeout, &self.clock).await;
             let took = self.clock.monotonic().saturating_sub(began);
-            all.push(Made { check: Check::Older, outcome, took });
+            all.push(CompletedCheck { check: ProbeCheck::Older, outcome, took });
         }
         if is_written {
             self.remembered.push_back(known);
@@ -218,11 +218,11 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 /// The report, if a check failed.
-pub async fn once(settings: Settings, within: Duration) -> Result<String, String> {
+pub async fn once(settings: ProbeSettings, within: Duration) -> Result<String, String> {
     let deps = Deps::system(1);
     let until = deps.clock.monotonic().saturating_add(within);
     let mut prober = Prober::new(settings, &deps);
-    let line = |made: &Made| {
+    let line = |made: &CompletedCheck| {
         let (check, outcome) = (made.check.as_str(), made.outcome.as_str());
         let detail = made.outcome.detail();
         let space = if detail.is_empty() { "" } else { "  " };
@@ -235,7 +235,9 @@ pub async fn once(settings: Settings, within: Duration) -> Result<String, String
             return Ok(report);
         }
         // Trying again would not excuse a lost or wrong trace.
-        let is_final = |made: &Made| matches!(made.outcome, Outcome::Wrong(_) | Outcome::Missing);
+        let is_final = |made: &CompletedCheck| {
+            matches!(made.outcome, CheckOutcome::Wrong(_) | CheckOutcome::Missing)
+        };
         if made.iter().any(is_final) || deps.clock.monotonic() + RETRY_DELAY >= until {
             return Err(format!("some checks failed\n{}", report.trim_end()));
         }
@@ -248,25 +250,26 @@ pub async fn once(settings: Settings, within: Duration) -> Result<String, String
 /// # Errors
 /// The port or the signal handlers are not available.
 pub async fn run(
-    settings: Settings,
+    settings: ProbeSettings,
     listen: SocketAddr,
     interval: Duration,
 ) -> Result<String, String> {
-    let telemetry = clew_node::telemetry::init(&clew_node::telemetry::Config::default(), "clew");
+    let telemetry =
+        clew_wiring::telemetry::init(&clew_wiring::telemetry::TelemetryConfig::default(), "clew");
     let telemetry = telemetry.map_err(|error| error.to_string())?;
     let deps = Deps::system(1);
-    clew_node::telemetry::register_process_metrics(&deps.metrics, &deps.clock);
+    clew_wiring::telemetry::register_process_metrics(&deps.metrics, &deps.clock);
     let listener = TcpListener::bind(listen).await;
     let listener = listener.map_err(|error| format!("cannot listen on {listen}: {error}"))?;
     let metrics = Arc::new(ProbeMetrics::new(&deps.metrics));
-    let stop = Stop::new();
+    let stop = StopToken::new();
     let router = Router::new()
         .route("/ready", get(|| async { "ready\n" }))
         .route("/metrics", get(render))
         .with_state(deps.metrics.clone());
     let (clock, tasks) = (deps.clock.clone(), deps.tasks.clone());
     let serving =
-        http_server::serve(listener, router, Limits::default(), clock, tasks, stop.clone());
+        http_server::serve(listener, router, ListenerLimits::default(), clock, tasks, stop.clone());
     deps.tasks.spawn(serving);
     let mut terminate = signal(SignalKind::terminate()).map_err(|error| error.to_string())?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(|error| error.to_string())?;
@@ -281,7 +284,7 @@ pub async fn run(
                         target: LOG, check, outcome, detail = made.outcome.detail(), "check failed"
                     );
                 }
-                metrics.note(&made, &deps.clock);
+                metrics.record(&made, &deps.clock);
             }
             deps.clock.sleep(interval).await;
         }
@@ -297,7 +300,7 @@ pub async fn run(
     Ok(String::new())
 }
 
-async fn render(State(metrics): State<Metrics>) -> impl IntoResponse {
+async fn render(State(metrics): State<MetricsRegistry>) -> impl IntoResponse {
     let content_type = [("content-type", "text/plain; version=0.0.4; charset=utf-8")];
     (content_type, metrics.render().unwrap_or_default())
 }
@@ -306,7 +309,7 @@ async fn render(State(metrics): State<Metrics>) -> impl IntoResponse {
 ///
 /// # Errors
 /// It is not ready, or does not respond.
-pub async fn health(options: cli::Health) -> Result<String, String> {
+pub async fn health(options: cli::HealthArgs) -> Result<String, String> {
     let url = format!("{}/ready", options.url.trim_end_matches('/'));
-    door::get_ready(&url, &options.login, &Clock::system()).await.map(|()| "ready\n".to_owned())
+    target::get_ready(&url, &options.login, &Clock::system()).await.map(|()| "ready\n".to_owned())
 }

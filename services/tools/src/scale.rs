@@ -7,30 +7,33 @@
 use std::fmt::Write as _;
 
 use clew_catalog::{NodeState, Topology};
-use clew_node::Problem;
-use clew_node::rpc::Channel;
+use clew_net::rpc::Channel;
+use clew_runtime::ServiceError;
 
-use crate::cluster::{drain, look, set_state};
+use crate::cluster::{drain, fetch_topology, set_state};
 
 /// The new number of pods of a StatefulSet.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Target {
+pub(crate) struct ScaleTarget {
     name: String,
     count: u32,
 }
 
 /// Parses `NAME=COUNT`.
-pub(crate) fn target(text: &str) -> Result<Target, String> {
+pub(crate) fn target(text: &str) -> Result<ScaleTarget, String> {
     let parsed = text.rsplit_once('=').and_then(|(name, count)| Some((name, count.parse().ok()?)));
     match parsed {
-        Some((name, count)) if !name.is_empty() => Ok(Target { name: name.to_owned(), count }),
+        Some((name, count)) if !name.is_empty() => Ok(ScaleTarget { name: name.to_owned(), count }),
         _ => Err("use NAME=COUNT, such as clew-ingester=3".to_owned()),
     }
 }
 
 /// Undrains the nodes that stay, then drains those that will go.
-pub(crate) async fn run(channel: &Channel, targets: &[Target]) -> Result<String, Problem> {
-    let topology = look(channel).await?;
+pub(crate) async fn run(
+    channel: &Channel,
+    targets: &[ScaleTarget],
+) -> Result<String, ServiceError> {
+    let topology = fetch_topology(channel).await?;
     let mut told = String::new();
     let (leaving, staying) = divide(&topology, targets);
     for node in staying {
@@ -51,7 +54,7 @@ pub(crate) async fn run(channel: &Channel, targets: &[Target]) -> Result<String,
 }
 
 /// The nodes that will go, and the drained ones that stay.
-fn divide(topology: &Topology, targets: &[Target]) -> (Vec<String>, Vec<String>) {
+fn divide(topology: &Topology, targets: &[ScaleTarget]) -> (Vec<String>, Vec<String>) {
     let (mut leaving, mut staying) = (Vec::new(), Vec::new());
     for info in topology.nodes.iter().filter(|info| info.replica.is_some()) {
         let name = info.node.as_str();
@@ -76,7 +79,7 @@ mod tests {
 
     #[test]
     fn a_target_is_a_name_and_a_number() {
-        let expected = Target { name: "clew-ingester-eu-1a".to_owned(), count: 3 };
+        let expected = ScaleTarget { name: "clew-ingester-eu-1a".to_owned(), count: 3 };
         assert_eq!(target("clew-ingester-eu-1a=3"), Ok(expected));
         for wrong in ["", "clew", "=3", "clew=", "clew=-1", "clew=three"] {
             assert!(target(wrong).is_err(), "{wrong}");

@@ -4,27 +4,27 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use clew_catalog::{LimitTenant, SetTenant, TenantLimits, TenantSettings, View};
+use clew_catalog::{CatalogView, LimitTenant, SetTenant, TenantLimits, TenantSettings};
 use clew_model::time::format_rfc3339;
 use clew_model::{TenantId, UnixNanos};
-use clew_node::Problem;
-use clew_node::config::{Bytes, HumanDuration};
-use clew_node::rpc::{Channel, MESSAGE_BYTES_MAX};
-use clew_node::tls::MutualConfig;
+use clew_net::rpc::{Channel, MESSAGE_BYTES_MAX};
+use clew_net::tls::MutualTlsConfig;
 use clew_proto::metastore::v1::TenantsRequest;
 use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
+use clew_runtime::ServiceError;
+use clew_runtime::units::{ByteSize, HumanDuration};
 use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::blocks::view;
-use crate::cli::{Api, Caller, Limits, Tenant, TenantCommand};
-use crate::cluster::{apply, look};
-use crate::delete::ask;
-use crate::member::Reached;
+use crate::cli::{ApiArgs, CallerArgs, LimitArgs, TenantArgs, TenantCommand};
+use crate::cluster::{apply, fetch_topology};
+use crate::delete::send_request;
+use crate::metastore::MetastoreConnection;
 
 /// What the blocks of a tenant hold, and its settings.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Account {
+struct TenantUsage {
     blocks: u64,
     spans: u64,
     bytes: u64,
@@ -35,41 +35,47 @@ struct Account {
 }
 
 /// Does what `clew tenant` was told.
-pub async fn run(tenant: Tenant) -> Result<String, String> {
+pub async fn run(tenant: TenantArgs) -> Result<String, String> {
     match tenant.command {
         TenantCommand::List { json, member } => {
-            let metastore = member.reach(MutualConfig::default())?;
-            let accounts = accounts(&metastore, None).await?;
-            Ok(if json { listed_json(&accounts) } else { listed(&accounts) })
+            let metastore = member.connect(MutualTlsConfig::default())?;
+            let accounts = fetch_usage(&metastore, None).await?;
+            Ok(if json { listed_json(&accounts) } else { format_table(&accounts) })
         }
         TenantCommand::Show { name, json, member } => {
             let tenant = TenantId::parse(&name).map_err(|error| error.to_string())?;
-            let metastore = member.reach(MutualConfig::default())?;
-            let accounts = accounts(&metastore, Some(&tenant)).await?;
+            let metastore = member.connect(MutualTlsConfig::default())?;
+            let accounts = fetch_usage(&metastore, Some(&tenant)).await?;
             let account = accounts.get(&tenant);
             let account = account.ok_or_else(|| {
                 format!("tenant {tenant} has no blocks in the bucket and no settings of its own")
             })?;
-            Ok(if json { format!("{:#}\n", as_json(&tenant, account)) } else { shown(account) })
+            Ok(if json {
+                format!("{:#}\n", as_json(&tenant, account))
+            } else {
+                format_usage(account)
+            })
         }
         TenantCommand::Remove { name, url, login } => {
-            let caller = Caller { tenant: Some(name.clone()), login };
-            let api = Api { url, caller };
+            let caller = CallerArgs { tenant: Some(name.clone()), login };
+            let api = ApiArgs { url, caller };
             let parameters = [("name", name.clone())];
-            ask(&api, Method::DELETE, "/api/tenant", &parameters).await?;
+            send_request(&api, Method::DELETE, "/api/tenant", &parameters).await?;
             Ok(format!("deleted all data of tenant {name}\n"))
         }
         TenantCommand::Set { name, retention, retention_bytes, member } => {
             let tenant = TenantId::parse(&name).map_err(|error| error.to_string())?;
             let settings = TenantSettings { age: retention, bytes: retention_bytes };
-            let Reached { addr, channel } = member.reach(MutualConfig::default())?;
+            let MetastoreConnection { addr, channel } =
+                member.connect(MutualTlsConfig::default())?;
             let set = apply(&channel, SetTenant { tenant, settings }).await;
             set.map_err(|problem| format!("{addr}: {problem}"))?;
             Ok(String::new())
         }
         TenantCommand::Limit { name, limits, member } => {
             let tenant = TenantId::parse(&name).map_err(|error| error.to_string())?;
-            let Reached { addr, channel } = member.reach(MutualConfig::default())?;
+            let MetastoreConnection { addr, channel } =
+                member.connect(MutualTlsConfig::default())?;
             let set = apply(&channel, LimitTenant { tenant, limits: limits.into() }).await;
             set.map_err(|problem| format!("{addr}: {problem}"))?;
             Ok(String::new())
@@ -77,8 +83,8 @@ pub async fn run(tenant: Tenant) -> Result<String, String> {
     }
 }
 
-impl From<Limits> for TenantLimits {
-    fn from(given: Limits) -> TenantLimits {
+impl From<LimitArgs> for TenantLimits {
+    fn from(given: LimitArgs) -> TenantLimits {
         TenantLimits {
             rate_bytes: given.rate_bytes,
             burst_bytes: given.burst_bytes,
@@ -94,21 +100,21 @@ impl From<Limits> for TenantLimits {
 
 /// What `/status/tenants` answers, from the metastore behind `channel`.
 pub async fn all_json(channel: Channel) -> Result<String, String> {
-    let metastore = Reached { addr: "metastore".to_owned(), channel };
-    Ok(listed_json(&accounts(&metastore, None).await?))
+    let metastore = MetastoreConnection { addr: "metastore".to_owned(), channel };
+    Ok(listed_json(&fetch_usage(&metastore, None).await?))
 }
 
 /// The accounts of all tenants, or of one.
-async fn accounts(
-    metastore: &Reached,
+async fn fetch_usage(
+    metastore: &MetastoreConnection,
     only: Option<&TenantId>,
-) -> Result<BTreeMap<TenantId, Account>, String> {
-    let mut accounts = of_blocks(&view(metastore, only.map(TenantId::as_str)).await?);
-    let Reached { addr, channel } = metastore;
+) -> Result<BTreeMap<TenantId, TenantUsage>, String> {
+    let mut accounts = usage_from_view(&view(metastore, only.map(TenantId::as_str)).await?);
+    let MetastoreConnection { addr, channel } = metastore;
     let mut client =
         CompactionServiceClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let answer = client.tenants(TenantsRequest {}).await;
-    let answer = answer.map_err(|status| format!("{addr}: {}", Problem::from(status)))?;
+    let answer = answer.map_err(|status| format!("{addr}: {}", ServiceError::from(status)))?;
     for known in answer.into_inner().tenants {
         let tenant = TenantId::parse(&known.tenant).map_err(|error| error.to_string())?;
         if only.is_none_or(|only| *only == tenant) {
@@ -117,7 +123,7 @@ async fn accounts(
                 TenantSettings { age, bytes: known.retention_bytes };
         }
     }
-    let topology = look(channel).await.map_err(|problem| format!("{addr}: {problem}"))?;
+    let topology = fetch_topology(channel).await.map_err(|problem| format!("{addr}: {problem}"))?;
     for (tenant, limits) in &topology.limits {
         if only.is_none_or(|only| only == tenant) {
             accounts.entry(tenant.clone()).or_default().limits = *limits;
@@ -126,8 +132,8 @@ async fn accounts(
     Ok(accounts)
 }
 
-fn of_blocks(view: &View) -> BTreeMap<TenantId, Account> {
-    let mut accounts: BTreeMap<TenantId, Account> = BTreeMap::new();
+fn usage_from_view(view: &CatalogView) -> BTreeMap<TenantId, TenantUsage> {
+    let mut accounts: BTreeMap<TenantId, TenantUsage> = BTreeMap::new();
     for tenant in view.tenants() {
         let account = accounts.entry(tenant.clone()).or_default();
         for (_, block) in view.blocks(tenant) {
@@ -141,10 +147,10 @@ fn of_blocks(view: &View) -> BTreeMap<TenantId, Account> {
     accounts
 }
 
-fn listed(accounts: &BTreeMap<TenantId, Account>) -> String {
+fn format_table(accounts: &BTreeMap<TenantId, TenantUsage>) -> String {
     let mut text = String::from("TENANT\tBLOCKS\tSPANS\tBYTES\tFROM\tTO\tRETENTION\tMAX BYTES\n");
     for (tenant, account) in accounts {
-        let Account { blocks, spans, bytes, .. } = account;
+        let TenantUsage { blocks, spans, bytes, .. } = account;
         let (from, to) = times(account);
         let (age, size) = retention(&account.settings);
         // Writing into a string does not fail.
@@ -153,8 +159,8 @@ fn listed(accounts: &BTreeMap<TenantId, Account>) -> String {
     text
 }
 
-fn shown(account: &Account) -> String {
-    let Account { blocks, spans, bytes, .. } = account;
+fn format_usage(account: &TenantUsage) -> String {
+    let TenantUsage { blocks, spans, bytes, .. } = account;
     let (from, to) = times(account);
     let (age, size) = retention(&account.settings);
     let own: Vec<String> =
@@ -166,7 +172,7 @@ fn shown(account: &Account) -> String {
     )
 }
 
-fn times(account: &Account) -> (String, String) {
+fn times(account: &TenantUsage) -> (String, String) {
     let none = || "-".to_owned();
     account
         .times
@@ -183,14 +189,14 @@ fn retention(settings: &TenantSettings) -> (String, String) {
     let size = match settings.bytes {
         None => "default".to_owned(),
         Some(0) => "unlimited".to_owned(),
-        Some(bytes) => Bytes(bytes).to_string(),
+        Some(bytes) => ByteSize(bytes).to_string(),
     };
     (age, size)
 }
 
 /// The limits that a tenant has of its own, by the names of the options.
 fn limits(limits: &TenantLimits) -> impl Iterator<Item = (&'static str, String)> {
-    let size = |bytes: Option<u64>| bytes.map(|bytes| Bytes(bytes).to_string());
+    let size = |bytes: Option<u64>| bytes.map(|bytes| ByteSize(bytes).to_string());
     let number = |number: Option<u64>| number.map(|number| number.to_string());
     let time = |time: Option<Duration>| time.map(|time| HumanDuration(time).to_string());
     let all = [
@@ -206,12 +212,12 @@ fn limits(limits: &TenantLimits) -> impl Iterator<Item = (&'static str, String)>
     all.into_iter().filter_map(|(name, limit)| Some((name, limit?)))
 }
 
-fn listed_json(accounts: &BTreeMap<TenantId, Account>) -> String {
+fn listed_json(accounts: &BTreeMap<TenantId, TenantUsage>) -> String {
     let all = accounts.iter().map(|(tenant, account)| as_json(tenant, account));
     format!("{:#}\n", all.collect::<Value>())
 }
 
-fn as_json(tenant: &TenantId, account: &Account) -> Value {
+fn as_json(tenant: &TenantId, account: &TenantUsage) -> Value {
     let nanos = |time: UnixNanos| time.0.to_string();
     json!({
         "tenant": tenant.as_str(),
@@ -237,9 +243,9 @@ mod tests {
             burst_spans: Some(9),
             ..TenantLimits::default()
         };
-        let shown = shown(&Account { limits, ..Account::default() });
+        let shown = format_usage(&TenantUsage { limits, ..TenantUsage::default() });
         assert!(shown.ends_with("\nlimits     rate-bytes 5MiB, burst-spans 9\n"), "{shown}");
-        assert!(super::shown(&Account::default()).ends_with("\nlimits     default\n"));
+        assert!(super::format_usage(&TenantUsage::default()).ends_with("\nlimits     default\n"));
     }
 
     #[test]

@@ -3,16 +3,16 @@
 use std::io::Write as _;
 use std::path::Path;
 
-use clew_access::{Entry, Token};
+use clew_access::{ApiToken, CredentialEntry};
 use clew_model::UnixNanos;
 use clew_model::time::format_rfc3339;
-use clew_node::{Clock, Rng};
+use clew_runtime::{Clock, Rng};
 
 use crate::access_file::{format_entry, parse_entries};
-use crate::cli::{self, NewToken, TokenCommand};
+use crate::cli::{self, NewTokenArgs, TokenCommand};
 
 /// Runs `clew token` and returns what to print: the new token.
-pub fn run(token: cli::Token) -> Result<String, String> {
+pub fn run(token: cli::TokenArgs) -> Result<String, String> {
     let TokenCommand::New(new) = token.command;
     let (token, entry) = make(&new, &Rng::from_os(), Clock::system().now_unix());
     let entry = format_entry(&entry)?;
@@ -29,17 +29,17 @@ pub fn run(token: cli::Token) -> Result<String, String> {
     Ok(format!("{}\n", token.reveal()))
 }
 
-fn make(new: &NewToken, rng: &Rng, now: UnixNanos) -> (Token, Entry) {
+fn make(new: &NewTokenArgs, rng: &Rng, now: UnixNanos) -> (ApiToken, CredentialEntry) {
     let mut random = [0; 32];
     for bytes in random.chunks_exact_mut(8) {
         bytes.copy_from_slice(&rng.next_u64().to_le_bytes());
     }
-    let token = Token::from_random(random);
+    let token = ApiToken::from_random(random);
     let end = |lasts: std::time::Duration| {
         let nanos = u64::try_from(lasts.as_nanos()).unwrap_or(u64::MAX);
         format_rfc3339(UnixNanos(now.0.saturating_add(nanos)))
     };
-    let entry = Entry {
+    let entry = CredentialEntry {
         name: new.name.clone(),
         hash: Some(token.hash()),
         certificate: None,
@@ -72,14 +72,14 @@ fn add(file: &Path, entry: &str) -> Result<(), String> {
 mod tests {
     use std::time::Duration;
 
-    use clew_access::{Credentials, Right};
+    use clew_access::{Credentials, Permission};
 
     use super::*;
 
-    fn new(name: &str) -> NewToken {
-        NewToken {
+    fn new(name: &str) -> NewTokenArgs {
+        NewTokenArgs {
             name: name.to_owned(),
-            rights: vec![Right::Read],
+            rights: vec![Permission::Read],
             tenants: Vec::new(),
             expires_in: Some(Duration::from_secs(60)),
             file: None,

@@ -1,9 +1,10 @@
 //! All settings of a process. A single node and the nodes of a cluster can share one file.
 
 use clap::ValueEnum;
-use clew_access::Issuer;
-use clew_node::config::{AutoBytes, ConfigError, HumanDuration};
-use clew_node::http_server::Limits;
+use clew_access::JwtIssuer;
+use clew_config::ConfigError;
+use clew_net::http_server::ListenerLimits;
+use clew_runtime::units::{AutoBytes, HumanDuration};
 use serde::{Deserialize, Serialize};
 
 /// A role of a process.
@@ -42,7 +43,7 @@ impl Role {
 #[serde(deny_unknown_fields)]
 pub struct Config {
     /// Roles that this process runs.
-    #[serde(deserialize_with = "clew_node::config::words")]
+    #[serde(deserialize_with = "clew_config::deserialize_keywords")]
     pub roles: Vec<Role>,
     /// Folder for the data of this node.
     pub data_dir: String,
@@ -71,12 +72,12 @@ pub struct Config {
     pub server: ServerConfig,
     pub access: AccessConfig,
     pub bucket: clew_storage::BucketConfig,
-    pub telemetry: clew_node::telemetry::Config,
-    pub distributor: clew_distributor::Config,
-    pub ingester: clew_ingester::Config,
-    pub metastore: clew_metastore::Config,
-    pub compactor: clew_compactor::Config,
-    pub querier: clew_querier::Config,
+    pub telemetry: crate::telemetry::TelemetryConfig,
+    pub distributor: clew_distributor::DistributorConfig,
+    pub ingester: clew_ingester::IngesterConfig,
+    pub metastore: clew_metastore::MetastoreConfig,
+    pub compactor: clew_compactor::CompactorConfig,
+    pub querier: clew_querier::QuerierConfig,
 }
 
 /// The identity of this node.
@@ -96,7 +97,7 @@ pub struct NodeConfig {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RpcConfig {
-    pub tls: clew_node::tls::MutualConfig,
+    pub tls: clew_net::tls::MutualTlsConfig,
 }
 
 /// The public ports: the query API, and OTLP over gRPC and HTTP.
@@ -109,7 +110,7 @@ pub struct ServerConfig {
     /// Maximum number of idle connections per port. Beyond it, the connection that has been idle
     /// the longest is closed.
     pub idle_connections_max: usize,
-    pub tls: clew_node::tls::ServerConfig,
+    pub tls: clew_net::tls::ServerTlsConfig,
 }
 
 /// Who may use the public ports.
@@ -127,30 +128,30 @@ pub struct AccessConfig {
 
 impl AccessConfig {
     /// The identity provider whose tokens give access, if there is one.
-    pub fn issuer(&self, multitenancy: bool) -> Result<Option<Issuer>, ConfigError> {
-        let made = Issuer::new(&self.jwt, multitenancy);
-        made.map_err(|(key, message)| wrong(&format!("access.jwt.{key}"), &message))
+    pub fn issuer(&self, multitenancy: bool) -> Result<Option<JwtIssuer>, ConfigError> {
+        let made = JwtIssuer::new(&self.jwt, multitenancy);
+        made.map_err(|(key, message)| config_error(&format!("access.jwt.{key}"), &message))
     }
 }
 
 impl Default for ServerConfig {
     fn default() -> Self {
-        let Limits { idle_timeout, idle_max, .. } = Limits::default();
+        let ListenerLimits { idle_timeout, idle_max, .. } = ListenerLimits::default();
         ServerConfig {
             idle_timeout: HumanDuration(idle_timeout),
             idle_connections_max: idle_max,
-            tls: clew_node::tls::ServerConfig::default(),
+            tls: clew_net::tls::ServerTlsConfig::default(),
         }
     }
 }
 
 impl ServerConfig {
     /// The limits of a public port.
-    pub fn limits(&self) -> Limits {
-        Limits {
+    pub fn limits(&self) -> ListenerLimits {
+        ListenerLimits {
             idle_timeout: self.idle_timeout.0,
             idle_max: self.idle_connections_max,
-            ..Limits::default()
+            ..ListenerLimits::default()
         }
     }
 }
@@ -176,13 +177,13 @@ impl Default for Config {
             rpc: RpcConfig::default(),
             server: ServerConfig::default(),
             access: AccessConfig::default(),
-            bucket: clew_storage::BucketConfig::at(""),
-            telemetry: clew_node::telemetry::Config::default(),
-            distributor: clew_distributor::Config::default(),
-            ingester: clew_ingester::Config::default(),
-            metastore: clew_metastore::Config::default(),
-            compactor: clew_compactor::Config::default(),
-            querier: clew_querier::Config::default(),
+            bucket: clew_storage::BucketConfig::from_url(""),
+            telemetry: crate::telemetry::TelemetryConfig::default(),
+            distributor: clew_distributor::DistributorConfig::default(),
+            ingester: clew_ingester::IngesterConfig::default(),
+            metastore: clew_metastore::MetastoreConfig::default(),
+            compactor: clew_compactor::CompactorConfig::default(),
+            querier: clew_querier::QuerierConfig::default(),
         }
     }
 }
@@ -220,7 +221,7 @@ impl Config {
             };
             let found = tokio::net::lookup_host(name).await;
             let found = found.map_err(|error| {
-                wrong("metastore.members", &format!("cannot resolve {name}: {error}"))
+                config_error("metastore.members", &format!("cannot resolve {name}: {error}"))
             })?;
             members.extend(found.map(|addr| addr.to_string()));
         }
@@ -235,7 +236,7 @@ impl Config {
                 self.advertised(),
                 members.join(", ")
             );
-            return Err(wrong("metastore.members", &message));
+            return Err(config_error("metastore.members", &message));
         }
         Ok(members)
     }
@@ -257,28 +258,28 @@ impl Config {
 
     /// The URL of the bucket, without its password.
     pub fn bucket_shown(&self) -> String {
-        clew_node::config::hide_password(&self.bucket().url)
+        clew_config::hide_password(&self.bucket().url)
     }
 
     /// Checks the settings, alone and together.
     pub fn check(&self) -> Result<(), ConfigError> {
         if self.roles.is_empty() {
-            return Err(wrong(
+            return Err(config_error(
                 "roles",
                 "no roles: use some of distributor, ingester, metastore, compactor and querier",
             ));
         }
-        if self.read_memory_max.or(u64::MAX) < clew_node::reads::LEAST {
+        if self.read_memory_max.bytes_or(u64::MAX) < clew_runtime::memory_budget::LEAST {
             let message =
                 format!("invalid value {}: use auto or at least 32MiB", self.read_memory_max);
-            return Err(wrong("read_memory_max", &message));
+            return Err(config_error("read_memory_max", &message));
         }
         self.rpc.tls.is_on()?;
         self.server.tls.is_on()?;
         self.access.issuer(self.multitenancy_enabled)?;
-        if let Some(problem) = self.problem() {
+        if let Some(problem) = self.validation_error() {
             let (key, message) = problem.split_once(": ").unwrap_or(("config", &problem));
-            return Err(wrong(key.trim_start_matches("config key "), message));
+            return Err(config_error(key.trim_start_matches("config key "), message));
         }
         // Queries read the blocks in their view of the catalog, which may be as old as this.
         let longest = self.querier.view_age_max.0.saturating_add(self.querier.query_timeout.0);
@@ -289,17 +290,17 @@ impl Config {
                  been replaced",
                 self.compactor.grace
             );
-            return Err(wrong("compactor.grace", &message));
+            return Err(config_error("compactor.grace", &message));
         }
         self.check_sampling()?;
         let members = &self.metastore.members;
         if !self.runs(Role::Metastore) && members.is_empty() {
             let message = "empty, but this process does not run the metastore: list the internal \
                            addresses of the nodes that do, as host:9095";
-            return Err(wrong("metastore.members", message));
+            return Err(config_error("metastore.members", message));
         }
         if let Some(member) = members.iter().find(|member| !is_address(member)) {
-            return Err(wrong(
+            return Err(config_error(
                 "metastore.members",
                 &format!("invalid address {member:?}: use host:port"),
             ));
@@ -307,7 +308,7 @@ impl Config {
         let has_names = members.iter().any(|member| member.starts_with(DNS));
         let own = self.advertised().to_owned();
         if !self.node.advertise_addr.is_empty() && !is_address(&own) {
-            return Err(wrong(
+            return Err(config_error(
                 "node.advertise_addr",
                 &format!("invalid address {own:?}: use host:port"),
             ));
@@ -318,12 +319,12 @@ impl Config {
                 "this node runs the metastore, but its address {own} (node.advertise_addr or \
                  rpc_addr) is not in the list"
             );
-            return Err(wrong("metastore.members", &message));
+            return Err(config_error("metastore.members", &message));
         }
         if !members.is_empty() && (own.starts_with("0.0.0.0:") || own.starts_with("[::]:")) {
             let message =
                 format!("other nodes cannot connect to {own}: set an address that they can reach");
-            return Err(wrong("node.advertise_addr", &message));
+            return Err(config_error("node.advertise_addr", &message));
         }
         Ok(())
     }
@@ -333,11 +334,11 @@ impl Config {
         let rules = self.compactor.rules().unwrap_or_default();
         let has_budget = self.compactor.sampling.bytes_per_day.0 > 0;
         let checked = rules.check(self.ingester.trace_horizon.0, has_budget);
-        checked.map_err(|error| wrong("compactor.sampling.rules", &error.to_string()))
+        checked.map_err(|error| config_error("compactor.sampling.rules", &error.to_string()))
     }
 
     /// The first problem within one section, as `key: message`.
-    fn problem(&self) -> Option<String> {
+    fn validation_error(&self) -> Option<String> {
         let text = |error: &dyn std::error::Error| error.to_string();
         let distributor =
             self.runs(Role::Distributor).then(|| self.distributor.validate().err()).flatten();
@@ -346,12 +347,12 @@ impl Config {
         let has_url = !self.bucket.url.is_empty();
         let bucket = has_url.then(|| self.bucket.validate().err()).flatten();
         let problems = [
-            self.telemetry.problem(),
+            self.telemetry.validation_error(),
             bucket.map(|error| text(&error)),
             distributor.map(|error| text(&error)),
-            self.metastore.problem(),
-            self.ingester.problem(),
-            self.compactor.problem(),
+            self.metastore.validation_error(),
+            self.ingester.validation_error(),
+            self.compactor.validation_error(),
             querier.map(|error| text(&error)),
         ];
         problems.into_iter().flatten().next()
@@ -359,8 +360,8 @@ impl Config {
 
     /// The settings as YAML, secrets hidden.
     pub fn to_yaml(&self) -> Result<String, ConfigError> {
-        let shown = clew_node::config::shown(self)?;
-        serde_yaml_ng::to_string(&shown).map_err(|error| wrong("config", &error.to_string()))
+        let shown = clew_config::redact_tree(self)?;
+        serde_yaml_ng::to_string(&shown).map_err(|error| config_error("config", &error.to_string()))
     }
 }
 
@@ -375,7 +376,7 @@ fn is_address(member: &str) -> bool {
     is_host && port.parse::<u16>().is_ok_and(|port| port > 0)
 }
 
-fn wrong(key: &str, message: &str) -> ConfigError {
+fn config_error(key: &str, message: &str) -> ConfigError {
     ConfigError::Key { key: key.to_owned(), message: message.to_owned() }
 }
 
@@ -387,7 +388,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("clew.yaml");
         std::fs::write(&path, yaml).unwrap();
-        let config: Config = clew_node::config::load(Some(&path), Vec::new(), &[])?.config;
+        let config: Config = clew_config::load(Some(&path), Vec::new(), &[])?.config;
         config.check()?;
         Ok(config)
     }

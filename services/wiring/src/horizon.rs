@@ -9,7 +9,7 @@ impl Config {
     /// `trace_horizon` comes first. Without it, the key of the ingester comes before that of the
     /// querier, because it decided which traces were marked as split.
     pub fn resolve_trace_horizon(&mut self) -> Vec<String> {
-        let default = clew_ingester::Config::default().trace_horizon;
+        let default = clew_ingester::IngesterConfig::default().trace_horizon;
         let mut deprecated = vec![
             ("ingester.trace_horizon", self.ingester.trace_horizon),
             ("querier.trace_horizon", self.querier.trace_horizon),
@@ -44,7 +44,7 @@ mod tests {
     /// The horizon, and the keys that are warned about.
     fn resolve(settings: &[&str]) -> (String, Vec<String>) {
         let settings: Vec<String> = settings.iter().map(ToString::to_string).collect();
-        let mut config: Config = clew_node::config::load(None, [], &settings).unwrap().config;
+        let mut config: Config = clew_config::load(None, [], &settings).unwrap().config;
         let warnings = config.resolve_trace_horizon();
         config.check().unwrap();
         let horizon = config.trace_horizon.unwrap();

@@ -4,22 +4,23 @@
 //!
 //! Log lines have targets below `clew::`, because operators filter by them.
 
-mod beat;
 mod config;
 mod error;
+mod heartbeat;
 mod horizon;
-mod inside;
+mod internal_router;
 mod ownership;
 mod roles;
 mod router;
 mod server;
 mod stage;
+pub mod telemetry;
 mod topology;
 
 pub use config::{AccessConfig, Config, NodeConfig, Role, RpcConfig, ServerConfig};
-pub use error::Error;
-pub use inside::is_grpc;
-pub use roles::Started;
+pub use error::StartupError;
+pub use internal_router::is_grpc;
+pub use roles::PublicServices;
 pub use router::ClusterRouter;
 pub use server::{Platform, Server, build};
-pub use stage::{Stage, Stages};
+pub use stage::{ShutdownStage, ShutdownStages};

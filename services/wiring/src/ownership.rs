@@ -20,15 +20,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_catalog::{
-    BACKUP_HEAD_BYTES, BackupKey, BackupSummary, BucketMark, ClusterId, ObjectKey, SharedTopology,
-    View,
+    BACKUP_HEAD_BYTES, BackupKey, BackupSummary, BucketMarker, CatalogView, ClusterId, ObjectKey,
+    SharedTopology,
 };
-use clew_node::disk::write_synced;
-use clew_node::rpc::{Channel, MESSAGE_BYTES_MAX};
-use clew_node::{Clock, Deps, Problem, Stop, Tasks};
+use clew_net::rpc::{Channel, MESSAGE_BYTES_MAX};
 use clew_proto::metastore::v1::ViewRequest;
 use clew_proto::metastore::v1::metastore_service_client::MetastoreServiceClient;
-use clew_storage::{Bucket, Error, Owner, RetryPolicy};
+use clew_runtime::disk::write_synced;
+use clew_runtime::{Clock, Deps, ServiceError, StopToken, TaskSpawner};
+use clew_storage::{Bucket, BucketError, OwnershipCheck, RetryPolicy};
 use futures::TryStreamExt;
 use futures::future::join_all;
 use parking_lot::Mutex;
@@ -59,7 +59,7 @@ const ADVICE: &str = "check bucket.url, and whether the volume is mounted. To us
                       now on, run `clew fsck --adopt`";
 
 /// How a process uses the bucket.
-pub(crate) struct Usage {
+pub(crate) struct BucketUsage {
     pub(crate) writes: bool,
     /// Whether this is the first member of the metastore, which chooses the bucket of a new
     /// cluster. The leader cannot do that: the next leader may have another bucket.
@@ -70,53 +70,53 @@ pub(crate) struct Usage {
 
 /// See the [module](self). Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Ownership(Arc<Inner>);
+pub(crate) struct BucketOwnership(Arc<BucketOwnershipInner>);
 
-struct Inner {
+struct BucketOwnershipInner {
     /// Asks nobody.
     bucket: Bucket,
     clock: Clock,
-    tasks: Tasks,
-    usage: Usage,
+    tasks: TaskSpawner,
+    usage: BucketUsage,
     topology: watch::Receiver<SharedTopology>,
     metastore: OnceLock<Channel>,
     /// Held by whoever looks.
-    looking: tokio::sync::Mutex<Done>,
-    known: Mutex<Known>,
+    looking: tokio::sync::Mutex<OneTimeSteps>,
+    known: Mutex<OwnershipState>,
 }
 
 /// What was found last.
 #[derive(Default)]
-struct Known {
+struct OwnershipState {
     /// With when it was looked for.
-    found: Option<(Duration, Found)>,
+    found: Option<(Duration, OwnershipVerdict)>,
     refusal_said: Option<Duration>,
 }
 
 /// Steps that run only once, after the bucket has passed its first check.
 #[derive(Default)]
-struct Done {
+struct OneTimeSteps {
     has_copied_mark: bool,
     has_tried_store: bool,
 }
 
 #[derive(Clone)]
-enum Found {
+enum OwnershipVerdict {
     Right,
     Refused(String),
     Unknown(String),
 }
 
-impl Ownership {
+impl BucketOwnership {
     pub(crate) fn new(
         bucket: &Bucket,
         deps: &Deps,
-        usage: Usage,
+        usage: BucketUsage,
         topology: watch::Receiver<SharedTopology>,
-    ) -> Ownership {
+    ) -> BucketOwnership {
         // Whoever asks tries again.
         let policy = RetryPolicy { attempts_max: 2, ..RetryPolicy::default() };
-        Ownership(Arc::new(Inner {
+        BucketOwnership(Arc::new(BucketOwnershipInner {
             bucket: bucket.clone().with_retry_policy(policy),
             clock: deps.clock.clone(),
             tasks: deps.tasks.limited(1),
@@ -138,11 +138,11 @@ impl Ownership {
     /// created or mounted at the same time.
     ///
     /// # Errors
-    /// [`Error::Refused`] if the bucket is the wrong one, or its store lacks a feature. No response
+    /// [`BucketError::Refused`] if the bucket is the wrong one, or its store lacks a feature. No response
     /// is not an error.
-    pub(crate) async fn begin(&self, patience: Duration) -> Result<(), Error> {
+    pub(crate) async fn begin(&self, patience: Duration) -> Result<(), BucketError> {
         let clock = &self.0.clock;
-        let mut last = unknown("no answer");
+        let mut last = undecided_error("no answer");
         let looks = async {
             while let Err(error) = self.check().await {
                 last = error;
@@ -152,7 +152,7 @@ impl Ownership {
         if clock.timeout(patience, looks).await.is_some() {
             return Ok(());
         }
-        if let Error::Refused { .. } = last {
+        if let BucketError::Refused { .. } = last {
             return Err(last);
         }
         tracing::warn!(target: LOG, error = %last, "the bucket has not been checked yet");
@@ -161,9 +161,9 @@ impl Ownership {
 
     /// Checks until the bucket is known to be the right one, so that a wrong one is reported even
     /// if nothing is written.
-    pub(crate) async fn run(self, stop: Stop) {
-        while stop.or(self.check()).await.is_some_and(|found| found.is_err()) {
-            if stop.or(self.0.clock.sleep(LOOK_DELAY_MAX)).await.is_none() {
+    pub(crate) async fn run(self, stop: StopToken) {
+        while stop.run_until_stopped(self.check()).await.is_some_and(|found| found.is_err()) {
+            if stop.run_until_stopped(self.0.clock.sleep(LOOK_DELAY_MAX)).await.is_none() {
                 return;
             }
         }
@@ -171,108 +171,115 @@ impl Ownership {
 }
 
 #[tonic::async_trait]
-impl Owner for Ownership {
-    async fn check(&self) -> Result<(), Error> {
+impl OwnershipCheck for BucketOwnership {
+    async fn check(&self) -> Result<(), BucketError> {
         let inner = &self.0;
         let asked = inner.clock.monotonic();
         let mut done = inner.looking.lock().await;
         // Somebody else may have looked meanwhile.
-        if let Some(found) = inner.known(asked) {
+        if let Some(found) = inner.cached_verdict(asked) {
             return found;
         }
         let began = inner.clock.monotonic();
         let found = async {
             let cluster = inner.topology.borrow().cluster;
-            let cluster = cluster.ok_or_else(|| unknown("the cluster is not known yet"))?;
-            Box::pin(inner.look(cluster)).await?;
+            let cluster = cluster.ok_or_else(|| undecided_error("the cluster is not known yet"))?;
+            Box::pin(inner.check_marker(cluster)).await?;
             if !done.has_copied_mark {
                 inner.copy_mark(cluster).await;
                 done.has_copied_mark = true;
             }
             if inner.usage.writes && !done.has_tried_store {
-                Box::pin(inner.bucket.try_out(BucketMark::TRIALS)).await?;
+                Box::pin(inner.bucket.try_out(BucketMarker::TRIALS)).await?;
                 done.has_tried_store = true;
             }
             Ok(())
         };
         let found = found.await;
-        inner.note(began, &found);
+        inner.store_verdict(began, &found);
         found
     }
 }
 
-impl Inner {
+impl BucketOwnershipInner {
     /// The result of a check for another caller, if it began after this question.
-    fn known(&self, asked: Duration) -> Option<Result<(), Error>> {
+    fn cached_verdict(&self, asked: Duration) -> Option<Result<(), BucketError>> {
         let (began, found) = self.known.lock().found.clone()?;
         // An older answer is none: volumes come and go at any time.
         if began < asked {
             return None;
         }
         Some(match found {
-            Found::Right => Ok(()),
-            Found::Refused(reason) => Err(Error::Refused { reason }),
-            Found::Unknown(reason) => Err(Error::Unchecked { reason }),
+            OwnershipVerdict::Right => Ok(()),
+            OwnershipVerdict::Refused(reason) => Err(BucketError::Refused { reason }),
+            OwnershipVerdict::Unknown(reason) => Err(BucketError::Unchecked { reason }),
         })
     }
 
     /// Remembers what a look that began then has found.
-    fn note(&self, began: Duration, found: &Result<(), Error>) {
+    fn store_verdict(&self, began: Duration, found: &Result<(), BucketError>) {
         let mut known = self.known.lock();
         match found {
-            Ok(()) => *known = Known { found: Some((began, Found::Right)), refusal_said: None },
-            Err(Error::Refused { reason }) => {
-                known.found = Some((began, Found::Refused(reason.clone())));
+            Ok(()) => {
+                *known = OwnershipState {
+                    found: Some((began, OwnershipVerdict::Right)),
+                    refusal_said: None,
+                }
+            }
+            Err(BucketError::Refused { reason }) => {
+                known.found = Some((began, OwnershipVerdict::Refused(reason.clone())));
                 let now = self.clock.monotonic();
                 if known.refusal_said.is_none_or(|at| now.saturating_sub(at) >= SAID_EVERY) {
                     known.refusal_said = Some(now);
                     tracing::error!(target: LOG, reason, "not writing to this bucket");
                 }
             }
-            Err(error) => known.found = Some((began, Found::Unknown(error.to_string()))),
+            Err(error) => known.found = Some((began, OwnershipVerdict::Unknown(error.to_string()))),
         }
     }
 
-    async fn look(&self, cluster: ClusterId) -> Result<(), Error> {
-        match self.bucket.get_range(BucketMark::KEY, 0..BucketMark::HEAD_BYTES).await {
-            Ok(head) => match BucketMark::decode(&head) {
+    async fn check_marker(&self, cluster: ClusterId) -> Result<(), BucketError> {
+        match self.bucket.get_range(BucketMarker::KEY, 0..BucketMarker::HEAD_BYTES).await {
+            Ok(head) => match BucketMarker::decode(&head) {
                 Some(mark) if mark.cluster == cluster => Ok(()),
-                Some(mark) => Err(of_another(mark.cluster, cluster)),
-                None => Err(unreadable()),
+                Some(mark) => Err(foreign_bucket_error(mark.cluster, cluster)),
+                None => Err(unreadable_marker_error()),
             },
-            Err(Error::TooShort { .. }) => Err(unreadable()),
-            Err(Error::NotFound { .. }) => self.recognise(cluster).await,
+            Err(BucketError::TooShort { .. }) => Err(unreadable_marker_error()),
+            Err(BucketError::NotFound { .. }) => self.recognise(cluster).await,
             Err(error) => Err(error),
         }
     }
 
     /// Checks what else shows whose bucket it is, and marks it.
-    async fn recognise(&self, cluster: ClusterId) -> Result<(), Error> {
+    async fn recognise(&self, cluster: ClusterId) -> Result<(), BucketError> {
         let view = self.view().await?;
         let (looked_for, there) = self.count_objects(&view).await?;
         if looked_for > 0 {
             // Some objects may be lost, and some may be in the folder below a missing mount.
             if 2 * there <= looked_for {
                 let found = format!("it has only {there} of {looked_for} objects of this cluster");
-                return Err(refused(&found));
+                return Err(refusal_error(&found));
             }
             return self.mark(cluster).await;
         }
         match self.backed_up_cluster().await? {
             Some(backed_up) if backed_up == cluster => return self.mark(cluster).await,
-            Some(other) => return Err(of_another(other, cluster)),
+            Some(other) => return Err(foreign_bucket_error(other, cluster)),
             None => {}
         }
         if self.holds_objects().await? {
-            return Err(refused("it has objects that this cluster does not know"));
+            return Err(refusal_error("it has objects that this cluster does not know"));
         }
         if view.shards.values().any(|shard| shard.watermark.index > 0) || self.has_copy(cluster) {
-            return Err(refused("it is empty, but this cluster has written to its bucket before"));
+            return Err(refusal_error(
+                "it is empty, but this cluster has written to its bucket before",
+            ));
         }
         if self.usage.chooses {
             return self.mark(cluster).await;
         }
-        Err(unknown(
+        Err(undecided_error(
             "the first member of the metastore has not marked the bucket yet: check that it is \
              running, and that bucket.url is the same on all nodes",
         ))
@@ -285,20 +292,20 @@ impl Inner {
     /// Whether this node has seen a bucket with the mark of the cluster.
     fn has_copy(&self, cluster: ClusterId) -> bool {
         let copy = self.copy_path().and_then(|path| std::fs::read(path).ok());
-        copy.and_then(|copy| BucketMark::decode(&copy)) == Some(BucketMark { cluster })
+        copy.and_then(|copy| BucketMarker::decode(&copy)) == Some(BucketMarker { cluster })
     }
 
     /// A failure does not stop flushes, because they are what frees a full disk.
     async fn copy_mark(&self, cluster: ClusterId) {
         let Some(path) = self.copy_path().filter(|_| !self.has_copy(cluster)) else { return };
-        let write = move || write_synced(&path, &BucketMark { cluster }.encode());
+        let write = move || write_synced(&path, &BucketMarker { cluster }.encode());
         if let Ok(Err(error)) = self.tasks.compute(write).await {
             tracing::warn!(target: LOG, %error, "cannot write {COPY_FILE} in the data folder");
         }
     }
 
     /// How many of the catalog's objects were looked for, and how many are in the bucket.
-    async fn count_objects(&self, view: &View) -> Result<(usize, usize), Error> {
+    async fn count_objects(&self, view: &CatalogView) -> Result<(usize, usize), BucketError> {
         let blocks = view.tenants().flat_map(|tenant| view.blocks(tenant));
         let objects: BTreeSet<ObjectKey> = blocks.map(|(object, _)| object.key).collect();
         let step = objects.len().div_ceil(SAMPLE).max(1);
@@ -309,7 +316,7 @@ impl Inner {
         for head in heads {
             match head {
                 Ok(_) => there += 1,
-                Err(Error::NotFound { .. }) => {}
+                Err(BucketError::NotFound { .. }) => {}
                 Err(error) => return Err(error),
             }
         }
@@ -317,7 +324,7 @@ impl Inner {
     }
 
     /// The cluster of the newest backup of a catalog in the bucket.
-    async fn backed_up_cluster(&self) -> Result<Option<ClusterId>, Error> {
+    async fn backed_up_cluster(&self) -> Result<Option<ClusterId>, BucketError> {
         let listed: Vec<_> = self.bucket.list(BackupKey::PREFIX).try_collect().await?;
         let backups = listed.iter().filter_map(|o| Some((BackupKey::parse(&o.key)?, o.size)));
         let Some((key, size)) = backups.max() else { return Ok(None) };
@@ -325,7 +332,7 @@ impl Inner {
         Ok(BackupSummary::decode(&head).ok().map(|summary| summary.cluster))
     }
 
-    async fn holds_objects(&self) -> Result<bool, Error> {
+    async fn holds_objects(&self) -> Result<bool, BucketError> {
         for prefix in [ObjectKey::FLUSH_PREFIX, ObjectKey::COMPACTED_PREFIX] {
             let mut listed = self.bucket.list(prefix);
             while let Some(object) = listed.try_next().await? {
@@ -338,51 +345,55 @@ impl Inner {
     }
 
     /// Marks the bucket as this cluster's.
-    async fn mark(&self, cluster: ClusterId) -> Result<(), Error> {
+    async fn mark(&self, cluster: ClusterId) -> Result<(), BucketError> {
         if !self.usage.writes {
             return Ok(());
         }
-        let mark = Bytes::from(BucketMark { cluster }.encode());
-        match self.bucket.put_new(BucketMark::KEY, mark).await {
+        let mark = Bytes::from(BucketMarker { cluster }.encode());
+        match self.bucket.put_new(BucketMarker::KEY, mark).await {
             Ok(_) => {
                 tracing::info!(target: LOG, %cluster, "the bucket now belongs to this cluster");
                 Ok(())
             }
-            Err(Error::Conflict { .. }) => Err(unknown("another node is marking the bucket")),
+            Err(BucketError::Conflict { .. }) => {
+                Err(undecided_error("another node is marking the bucket"))
+            }
             Err(error) => Err(error),
         }
     }
 
-    async fn view(&self) -> Result<View, Error> {
+    async fn view(&self) -> Result<CatalogView, BucketError> {
         let metastore = self.metastore.get().cloned();
-        let metastore = metastore.ok_or_else(|| unknown("the metastore has not started yet"))?;
+        let metastore =
+            metastore.ok_or_else(|| undecided_error("the metastore has not started yet"))?;
         let mut client =
             MetastoreServiceClient::new(metastore).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let answer = self.clock.timeout(ANSWER_MAX, client.view(ViewRequest::default())).await;
-        let answer = answer.ok_or_else(|| unknown("the metastore does not answer"))?;
-        let answer = answer
-            .map_err(|status| unknown(&format!("the metastore: {}", Problem::from(status))))?;
-        View::decode(&answer.into_inner().view)
-            .map_err(|error| unknown(&format!("the metastore: {error}")))
+        let answer = answer.ok_or_else(|| undecided_error("the metastore does not answer"))?;
+        let answer = answer.map_err(|status| {
+            undecided_error(&format!("the metastore: {}", ServiceError::from(status)))
+        })?;
+        CatalogView::decode(&answer.into_inner().view)
+            .map_err(|error| undecided_error(&format!("the metastore: {error}")))
     }
 }
 
 /// It is not possible now to tell whose bucket it is.
-fn unknown(why: &str) -> Error {
-    Error::Unchecked { reason: why.to_owned() }
+fn undecided_error(why: &str) -> BucketError {
+    BucketError::Unchecked { reason: why.to_owned() }
 }
 
-fn refused(why: &str) -> Error {
-    Error::Refused { reason: format!("this is not the cluster's bucket: {why}; {ADVICE}") }
+fn refusal_error(why: &str) -> BucketError {
+    BucketError::Refused { reason: format!("this is not the cluster's bucket: {why}; {ADVICE}") }
 }
 
-fn of_another(other: ClusterId, own: ClusterId) -> Error {
-    refused(&format!("it belongs to cluster {other}, but this node belongs to cluster {own}"))
+fn foreign_bucket_error(other: ClusterId, own: ClusterId) -> BucketError {
+    refusal_error(&format!("it belongs to cluster {other}, but this node belongs to cluster {own}"))
 }
 
-fn unreadable() -> Error {
-    let key = BucketMark::KEY;
-    Error::Refused {
+fn unreadable_marker_error() -> BucketError {
+    let key = BucketMarker::KEY;
+    BucketError::Refused {
         reason: format!(
             "cannot read {key}, which says which cluster the bucket belongs to: it is damaged, or \
              from a later release. If it is damaged, delete it, and Clew writes it again"

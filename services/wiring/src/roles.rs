@@ -5,21 +5,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use clew_catalog::{FeatureRange, RegisterNode, Roles, SharedTopology};
+use clew_catalog::{FeatureRange, RegisterNode, RoleSet, SharedTopology};
+use clew_config::ConfigError;
 use clew_ingester::Ingester;
 use clew_metastore_client::MetastoreClient;
-use clew_node::config::ConfigError;
-use clew_node::rpc::Channel;
-use clew_node::{Deps, Problem, Tasks};
+use clew_net::rpc::Channel;
 use clew_querier::{Querier, VersionInfo};
 use clew_raft::PeerServer;
 use clew_ring::NodeId;
+use clew_runtime::{Deps, ServiceError, TaskSpawner};
 use tokio::sync::watch;
 use tonic::service::{Routes, RoutesBuilder};
 
-use crate::beat::Heartbeats;
 use crate::config::{Config, Role};
-use crate::error::Error;
+use crate::error::StartupError;
+use crate::heartbeat::HeartbeatSender;
 use crate::router::ClusterRouter;
 use crate::server::Server;
 use crate::topology;
@@ -31,7 +31,7 @@ const JOIN_DELAY: Duration = Duration::from_millis(500);
 
 /// What the public ports of a process serve.
 #[derive(Clone)]
-pub struct Started {
+pub struct PublicServices {
     /// The routes of the distributor, to be served once the process is [ready](Server::ready).
     pub otlp: Option<Router>,
     /// The routes of the querier.
@@ -48,14 +48,14 @@ impl Server {
     ///
     /// # Errors
     /// A role cannot start.
-    pub async fn start(&self) -> Result<Started, Error> {
+    pub async fn start(&self) -> Result<PublicServices, StartupError> {
         let (config, platform) = (&self.config, &self.platform);
         let mut routes = RoutesBuilder::default();
         if let Some(host) = &self.host {
             routes.add_service(PeerServer::server(host.clone()));
         }
         self.start_metastore(&mut routes).await?;
-        self.inside.put(routes.clone().routes());
+        self.inside.set_services(routes.clone().routes());
         let metastore = self.follow_metastore()?;
         let ingester = self.join(&metastore).await?;
         if let Some(ingester) = &ingester {
@@ -75,7 +75,7 @@ impl Server {
         if let Some(querier) = &querier {
             routes.add_service(querier.server()).add_service(querier.block_server());
         }
-        self.inside.put(routes.routes());
+        self.inside.set_services(routes.routes());
         self.start_compactor(&metastore)?;
         if let Some(ingester) = ingester {
             self.ingester.get_or_init(|| ingester.handle());
@@ -83,15 +83,15 @@ impl Server {
         }
         self.start_heartbeats(&metastore)?;
         let queries = querier.as_ref().map(Querier::router);
-        Ok(Started { otlp, queries, metastore, topology: self.topology.subscribe(), router })
+        Ok(PublicServices { otlp, queries, metastore, topology: self.topology.subscribe(), router })
     }
 
-    async fn start_metastore(&self, routes: &mut RoutesBuilder) -> Result<(), Error> {
+    async fn start_metastore(&self, routes: &mut RoutesBuilder) -> Result<(), StartupError> {
         let Server { config, deps, platform, .. } = self;
         let Some(host) = self.host().filter(|_| config.runs(Role::Metastore)) else {
             return Ok(());
         };
-        let parts = clew_metastore::Parts {
+        let parts = clew_metastore::MetastoreDeps {
             host: host.clone(),
             pool: platform.pool.clone(),
             addr: config.advertised().to_owned(),
@@ -103,8 +103,8 @@ impl Server {
             data_dir: config.data_dir.clone().into(),
             restart: self.restart.clone(),
         };
-        if let Some(vacant) = config.metastore.look(deps, &parts).await? {
-            self.inside.put(Routes::new(vacant.server()));
+        if let Some(vacant) = config.metastore.check_needs_restore(deps, &parts).await? {
+            self.inside.set_services(Routes::new(vacant.server()));
             vacant.wait().await;
         }
         let metastore = config.metastore.clone().build(deps.clone(), parts).await?;
@@ -115,14 +115,14 @@ impl Server {
             .add_service(metastore.member_server())
             .add_service(metastore.compaction_server())
             .add_service(metastore.catalog_server());
-        self.inside.put(routes.clone().routes());
-        metastore.form().await?;
+        self.inside.set_services(routes.clone().routes());
+        metastore.bootstrap().await?;
         platform.stages.background.spawn(|stop| async move { metastore.run(stop).await });
         Ok(())
     }
 
     /// Connects to the metastore, and keeps the topology up to date.
-    fn follow_metastore(&self) -> Result<Channel, Error> {
+    fn follow_metastore(&self) -> Result<Channel, StartupError> {
         let (metastore, watched) = match self.metastore() {
             Some(here) => {
                 let routes = Routes::new(here.server())
@@ -134,7 +134,7 @@ impl Server {
             None => {
                 let members = self.members.iter().map(|addr| self.platform.pool.get(addr));
                 let members = members.collect::<Result<Vec<_>, _>>()?;
-                (Channel::first_of(members.clone()), members)
+                (Channel::with_failover(members.clone()), members)
             }
         };
         if let Some(ownership) = &self.ownership {
@@ -146,7 +146,7 @@ impl Server {
     }
 
     /// Registers this node as soon as the metastore is available.
-    async fn join(&self, metastore: &Channel) -> Result<Option<Ingester>, Error> {
+    async fn join(&self, metastore: &Channel) -> Result<Option<Ingester>, StartupError> {
         loop {
             match self.try_to_join(metastore.clone()).await {
                 Err(error) if error.is_metastore_away() => {
@@ -160,15 +160,15 @@ impl Server {
     }
 
     /// An ingester registers its node while it is built.
-    async fn try_to_join(&self, metastore: Channel) -> Result<Option<Ingester>, Error> {
+    async fn try_to_join(&self, metastore: Channel) -> Result<Option<Ingester>, StartupError> {
         let Server { config, deps, platform, .. } = self;
         let registration = self.registration()?;
         let Some(host) = self.host().filter(|_| config.runs(Role::Ingester)) else {
             let catalog = MetastoreClient::new(metastore, deps.clock.clone());
-            catalog.apply(registration).await.map_err(Problem::from)?;
+            catalog.apply(registration).await.map_err(ServiceError::from)?;
             return Ok(None);
         };
-        let parts = clew_ingester::Parts {
+        let parts = clew_ingester::IngesterDeps {
             host: host.clone(),
             bucket: platform.bucket.clone(),
             metastore,
@@ -183,17 +183,21 @@ impl Server {
         Ok(Some(config.ingester.clone().build(deps.clone(), parts).await?))
     }
 
-    fn start_distributor(&self, router: &Arc<ClusterRouter>) -> Result<Option<Router>, Error> {
+    fn start_distributor(
+        &self,
+        router: &Arc<ClusterRouter>,
+    ) -> Result<Option<Router>, StartupError> {
         let Server { config, deps, platform, .. } = self;
         if !config.runs(Role::Distributor) {
             return Ok(None);
         }
         let multitenancy_enabled = config.multitenancy_enabled;
-        let parts = clew_distributor::Parts { router: router.clone(), multitenancy_enabled };
+        let parts =
+            clew_distributor::DistributorDeps { router: router.clone(), multitenancy_enabled };
         // It has its own threads, so that decompressing a request does not wait for a flush.
-        let deps = Deps { tasks: Tasks::new(platform.cores), ..deps.clone() };
+        let deps = Deps { tasks: TaskSpawner::new(platform.cores), ..deps.clone() };
         let distributor = config.distributor.clone().build(deps, parts)?;
-        platform.stages.otlp.spawn(|stop| distributor.keep_current(stop));
+        platform.stages.otlp.spawn(|stop| distributor.watch_redaction_rules(stop));
         Ok(Some(distributor.router()))
     }
 
@@ -201,7 +205,7 @@ impl Server {
         &self,
         metastore: &Channel,
         router: &Arc<ClusterRouter>,
-    ) -> Result<Option<Querier>, Error> {
+    ) -> Result<Option<Querier>, StartupError> {
         let Server { config, deps, platform, .. } = self;
         if !config.runs(Role::Querier) {
             return Ok(None);
@@ -211,12 +215,12 @@ impl Server {
         settings.replace_ids = config.ingester.replace_ids;
         let version =
             VersionInfo { version: env!("CARGO_PKG_VERSION").to_owned(), ..VersionInfo::default() };
-        let parts = clew_querier::Parts {
+        let parts = clew_querier::QuerierDeps {
             metastore: metastore.clone(),
             shards: router.clone(),
             bucket: platform.bucket.clone(),
             version,
-            outside: platform.outside.clone(),
+            http_client: platform.http_client.clone(),
         };
         let querier = settings.build(deps.clone(), parts)?;
         let worker = querier.clone();
@@ -224,12 +228,12 @@ impl Server {
         Ok(Some(querier))
     }
 
-    fn start_compactor(&self, metastore: &Channel) -> Result<(), Error> {
+    fn start_compactor(&self, metastore: &Channel) -> Result<(), StartupError> {
         let Server { config, deps, platform, .. } = self;
         if !config.runs(Role::Compactor) {
             return Ok(());
         }
-        let parts = clew_compactor::Parts {
+        let parts = clew_compactor::CompactorDeps {
             metastore: metastore.clone(),
             pool: platform.pool.clone(),
             bucket: platform.bucket.clone(),
@@ -240,14 +244,14 @@ impl Server {
         settings.trace_horizon = config.ingester.trace_horizon;
         settings.replace_ids = config.ingester.replace_ids;
         // It has its own threads, so that flushes and queries do not wait for a merge.
-        let deps = Deps { tasks: Tasks::new(settings.jobs_max), ..deps.clone() };
+        let deps = Deps { tasks: TaskSpawner::new(settings.jobs_max), ..deps.clone() };
         let compactor = settings.build(deps, parts)?;
         platform.stages.background.spawn(|stop| compactor.run(stop));
         Ok(())
     }
 
-    fn start_heartbeats(&self, metastore: &Channel) -> Result<(), Error> {
-        let heartbeats = Heartbeats {
+    fn start_heartbeats(&self, metastore: &Channel) -> Result<(), StartupError> {
+        let heartbeats = HeartbeatSender {
             node: self.registration()?,
             ingester: self.ingester().cloned(),
             disk: self.platform.disk.clone(),
@@ -258,20 +262,20 @@ impl Server {
         Ok(())
     }
 
-    fn registration(&self) -> Result<RegisterNode, Error> {
+    fn registration(&self) -> Result<RegisterNode, StartupError> {
         let config = &self.config;
         Ok(RegisterNode {
             node: node_id(config)?,
             addr: config.advertised().to_owned(),
             zone: config.node.zone.clone(),
             capacity: u32::try_from(self.platform.cores).unwrap_or(1).max(1),
-            roles: announced(config),
+            roles: role_set(config),
             features: FeatureRange::OURS,
         })
     }
 }
 
-fn node_id(config: &Config) -> Result<NodeId, Error> {
+fn node_id(config: &Config) -> Result<NodeId, StartupError> {
     let name = config.node_name();
     NodeId::parse(name).map_err(|error| {
         let message = format!("invalid node name {name:?}: {error}");
@@ -280,14 +284,14 @@ fn node_id(config: &Config) -> Result<NodeId, Error> {
 }
 
 /// The roles in the form of the catalog.
-fn announced(config: &Config) -> Roles {
-    config.roles.iter().fold(Roles::default(), |roles, role| {
+fn role_set(config: &Config) -> RoleSet {
+    config.roles.iter().fold(RoleSet::default(), |roles, role| {
         roles.with(match role {
-            Role::Distributor => Roles::DISTRIBUTOR,
-            Role::Ingester => Roles::INGESTER,
-            Role::Metastore => Roles::METASTORE,
-            Role::Compactor => Roles::COMPACTOR,
-            Role::Querier => Roles::QUERIER,
+            Role::Distributor => RoleSet::DISTRIBUTOR,
+            Role::Ingester => RoleSet::INGESTER,
+            Role::Metastore => RoleSet::METASTORE,
+            Role::Compactor => RoleSet::COMPACTOR,
+            Role::Querier => RoleSet::QUERIER,
         })
     })
 }

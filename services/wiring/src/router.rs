@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_catalog::{
-    FeatureLevel, Generation, NodeInfo, NodeState, Roles, SharedTopology, TenantLimits,
+    FeatureLevel, Generation, NodeInfo, NodeState, RoleSet, SharedTopology, TenantLimits,
 };
 use clew_model::TenantId;
-use clew_node::Clock;
-use clew_node::rpc::{Channel, Pool};
+use clew_net::rpc::{Channel, ChannelPool};
 use clew_proto::shard::v1::shard_service_server::ShardService;
-use clew_querier::{Leader, Peer};
+use clew_querier::{LeaderConnection, PeerQuerier};
 use clew_ring::{NodeId, ShardId, ShardMap};
+use clew_runtime::Clock;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -20,7 +20,7 @@ use tokio::sync::watch;
 /// The leaders of the shards, as far as this process knows.
 pub struct ClusterRouter {
     topology: watch::Receiver<SharedTopology>,
-    pool: Pool,
+    pool: ChannelPool,
     /// The address of this node.
     addr: String,
     /// The shards on this node.
@@ -32,22 +32,22 @@ pub struct ClusterRouter {
     /// processes do not count, because their clocks, and that of the catalog, cannot be compared
     /// with this one.
     first_used: Mutex<BTreeMap<u64, Duration>>,
-    routes: Mutex<Option<(u64, Arc<Routes>)>>,
+    routes: Mutex<Option<(u64, Arc<RoutingTable>)>>,
 }
 
-struct Routes {
+struct RoutingTable {
     map: Arc<ShardMap>,
-    leaders: BTreeMap<ShardId, clew_distributor::Leader>,
+    leaders: BTreeMap<ShardId, clew_distributor::LeaderNode>,
     led_here: BTreeSet<ShardId>,
     /// The nodes that lead a shard.
     nodes: BTreeMap<NodeId, Channel>,
-    queriers: Arc<[Peer]>,
+    queriers: Arc<[PeerQuerier]>,
 }
 
 impl ClusterRouter {
     pub fn new(
         topology: watch::Receiver<SharedTopology>,
-        pool: Pool,
+        pool: ChannelPool,
         addr: &str,
         here: Option<Arc<dyn ShardService>>,
         horizon: Duration,
@@ -62,7 +62,7 @@ impl ClusterRouter {
         self.routes().nodes.clone()
     }
 
-    fn routes(&self) -> Arc<Routes> {
+    fn routes(&self) -> Arc<RoutingTable> {
         let topology = self.topology.borrow().clone();
         let mut routes = self.routes.lock();
         if let Some((revision, known)) = routes.as_ref()
@@ -74,48 +74,48 @@ impl ClusterRouter {
         let mut nodes = BTreeMap::new();
         for (shard, place) in &topology.shards {
             let Some(lead) = &place.lead else { continue };
-            let Some(leader) = topology.node_of(lead.leader) else { continue };
+            let Some(leader) = topology.node_for_replica(lead.leader) else { continue };
             if let Ok(channel) = self.pool.get(&leader.addr) {
                 nodes.insert(leader.node.clone(), channel.clone());
                 let node = lead.leader.0;
-                leaders.insert(*shard, clew_distributor::Leader { node, channel });
+                leaders.insert(*shard, clew_distributor::LeaderNode { node, channel });
                 if leader.addr == self.addr {
                     led_here.insert(*shard);
                 }
             }
         }
-        let writable = topology.writable().map(|generation| generation.map.generation());
+        let writable = topology.writable_generation().map(|generation| generation.map.generation());
         let generations = topology.shard_map().generations().to_vec();
         let used = generations.into_iter().filter(|g| Some(g.generation()) <= writable);
         // A part of an ascending list ascends, so that it is a map, too.
         let map = Arc::new(ShardMap::new(used.collect()).unwrap_or_default());
-        let queriers = self.queriers_of(&topology);
-        let now = Arc::new(Routes { map, leaders, led_here, nodes, queriers });
+        let queriers = self.peer_queriers(&topology);
+        let now = Arc::new(RoutingTable { map, leaders, led_here, nodes, queriers });
         *routes = Some((topology.revision, now.clone()));
         now
     }
 
-    fn queriers_of(&self, topology: &SharedTopology) -> Arc<[Peer]> {
+    fn peer_queriers(&self, topology: &SharedTopology) -> Arc<[PeerQuerier]> {
         let reads = |info: &&NodeInfo| {
-            info.roles.contains(Roles::QUERIER) && info.state == NodeState::Active
+            info.roles.contains(RoleSet::QUERIER) && info.state == NodeState::Active
         };
         let peer = |info: &NodeInfo| {
             let channel = match info.addr == self.addr {
                 true => None,
                 false => Some(self.pool.get(&info.addr).ok()?),
             };
-            Some(Peer { node: info.node.clone(), channel })
+            Some(PeerQuerier { node: info.node.clone(), channel })
         };
         topology.nodes.iter().filter(reads).filter_map(peer).collect()
     }
 }
 
-impl clew_distributor::Router for ClusterRouter {
+impl clew_distributor::WriteRouter for ClusterRouter {
     fn map(&self) -> Arc<ShardMap> {
         self.routes().map.clone()
     }
 
-    fn leader(&self, shard: ShardId) -> Option<clew_distributor::Leader> {
+    fn leader(&self, shard: ShardId) -> Option<clew_distributor::LeaderNode> {
         self.routes().leaders.get(&shard).cloned()
     }
 
@@ -130,7 +130,7 @@ impl clew_distributor::Router for ClusterRouter {
     }
 
     fn rates(&self, tenant: &TenantId) -> clew_distributor::TenantRates {
-        let limits = self.topology.borrow().limits_of(tenant);
+        let limits = self.topology.borrow().tenant_limits(tenant);
         clew_distributor::TenantRates {
             rate_bytes: limits.rate_bytes,
             burst_bytes: limits.burst_bytes,
@@ -140,16 +140,21 @@ impl clew_distributor::Router for ClusterRouter {
     }
 }
 
-impl clew_querier::Router for ClusterRouter {
-    fn leader(&self, shard: ShardId) -> Option<Leader> {
+impl clew_querier::ReadRouter for ClusterRouter {
+    fn leader(&self, shard: ShardId) -> Option<LeaderConnection> {
         let routes = self.routes();
         match &self.here {
-            Some(here) if routes.led_here.contains(&shard) => Some(Leader::Here(here.clone())),
-            _ => routes.leaders.get(&shard).map(|leader| Leader::There(leader.channel.clone())),
+            Some(here) if routes.led_here.contains(&shard) => {
+                Some(LeaderConnection::Here(here.clone()))
+            }
+            _ => routes
+                .leaders
+                .get(&shard)
+                .map(|leader| LeaderConnection::There(leader.channel.clone())),
         }
     }
 
-    fn queriers(&self) -> Arc<[Peer]> {
+    fn queriers(&self) -> Arc<[PeerQuerier]> {
         self.routes().queriers.clone()
     }
 
@@ -158,7 +163,7 @@ impl clew_querier::Router for ClusterRouter {
     }
 
     fn limits(&self, tenant: &TenantId) -> TenantLimits {
-        self.topology.borrow().limits_of(tenant)
+        self.topology.borrow().tenant_limits(tenant)
     }
 
     fn moved(&self, shard: ShardId) -> BoxFuture<'static, ()> {

@@ -7,17 +7,17 @@ use std::time::Duration;
 use axum::Router;
 use clew_catalog::SharedTopology;
 use clew_metastore::Metastore;
-use clew_node::rpc::Pool;
-use clew_node::{Deps, Stop};
-use clew_raft::{Addresses, Host, LogStore, Transport};
+use clew_net::rpc::ChannelPool;
+use clew_raft::{AddressResolver, LogStore, RaftHost, Transport};
+use clew_runtime::{Deps, StopToken};
 use clew_storage::Bucket;
 use tokio::sync::watch;
 
 use crate::config::{Config, Role};
-use crate::error::Error;
-use crate::inside::Inside;
-use crate::ownership::{Ownership, Usage};
-use crate::stage::Stages;
+use crate::error::StartupError;
+use crate::internal_router::InternalRouter;
+use crate::ownership::{BucketOwnership, BucketUsage};
+use crate::stage::ShutdownStages;
 use crate::topology;
 
 const LOG: &str = "clew::serve";
@@ -35,18 +35,18 @@ const DRAIN_MAX: Duration = Duration::from_secs(30);
 pub struct Platform {
     pub cores: usize,
     /// Connections to other nodes.
-    pub pool: Pool,
+    pub pool: ChannelPool,
     /// Creates what carries the messages of raft groups.
-    pub transport: Box<dyn Fn(Addresses) -> Arc<dyn Transport> + Send + Sync>,
+    pub transport: Box<dyn Fn(AddressResolver) -> Arc<dyn Transport> + Send + Sync>,
     /// Needed if [`Config::has_log`].
     pub log: Option<Arc<LogStore>>,
     /// A folder on the disk whose free space is reported to the metastore.
     pub disk: Option<PathBuf>,
     pub bucket: Bucket,
     /// Servers outside of the cluster.
-    pub outside: Option<Arc<dyn clew_querier::Outside>>,
+    pub http_client: Option<Arc<dyn clew_querier::HttpClient>>,
     /// Shared with the caller, whose ports close in step with the roles.
-    pub stages: Stages,
+    pub stages: ShutdownStages,
 }
 
 /// The roles of one process.
@@ -54,18 +54,18 @@ pub struct Server {
     pub(crate) config: Config,
     pub(crate) deps: Deps,
     pub(crate) platform: Platform,
-    pub(crate) host: Option<Host>,
-    pub(crate) ownership: Option<Ownership>,
-    pub(crate) inside: Inside,
+    pub(crate) host: Option<RaftHost>,
+    pub(crate) ownership: Option<BucketOwnership>,
+    pub(crate) inside: InternalRouter,
     pub(crate) topology: watch::Sender<SharedTopology>,
     /// The addresses of the metastore's members.
     pub(crate) members: Vec<String>,
     pub(crate) metastore: OnceLock<Metastore>,
-    pub(crate) ingester: OnceLock<clew_ingester::Handle>,
+    pub(crate) ingester: OnceLock<clew_ingester::IngesterHandle>,
     /// Given when the process has to restart.
-    pub(crate) restart: Stop,
+    pub(crate) restart: StopToken,
     /// Given when the shutdown begins.
-    pub(crate) leaving: Stop,
+    pub(crate) leaving: StopToken,
 }
 
 /// Prepares a process. The caller serves [`Server::internal_router`] and then calls
@@ -77,7 +77,7 @@ pub async fn build(
     mut config: Config,
     deps: Deps,
     mut platform: Platform,
-) -> Result<Server, Error> {
+) -> Result<Server, StartupError> {
     config.resolve_trace_horizon();
     let topology = watch::Sender::new(SharedTopology::default());
     let members = config.metastore_members().await?;
@@ -87,18 +87,18 @@ pub async fn build(
     }
     let transport = (platform.transport)(topology::addresses(topology.subscribe()));
     Ok(Server {
-        host: platform.log.clone().map(|log| Host::new(log, transport, deps.clone())),
+        host: platform.log.clone().map(|log| RaftHost::new(log, transport, deps.clone())),
         members,
         config,
         deps,
         platform,
         ownership,
         topology,
-        inside: Inside::new(),
+        inside: InternalRouter::new(),
         metastore: OnceLock::new(),
         ingester: OnceLock::new(),
-        restart: Stop::new(),
-        leaving: Stop::new(),
+        restart: StopToken::new(),
+        leaving: StopToken::new(),
     })
 }
 
@@ -109,18 +109,18 @@ fn ownership(
     deps: &Deps,
     bucket: &Bucket,
     topology: watch::Receiver<SharedTopology>,
-) -> Option<Ownership> {
+) -> Option<BucketOwnership> {
     let writes = config.has_log() || config.runs(Role::Compactor);
     let is_used = writes || config.runs(Role::Querier);
     let is_first = members.first().is_some_and(|first| first == config.advertised());
-    let usage = Usage {
+    let usage = BucketUsage {
         writes,
         chooses: config.runs(Role::Metastore) && is_first,
         data_dir: config.has_log().then(|| config.data_dir.clone().into()),
     };
     // One in memory is always as new as its process.
     (is_used && !config.bucket().is_in_memory())
-        .then(|| Ownership::new(bucket, deps, usage, topology))
+        .then(|| BucketOwnership::new(bucket, deps, usage, topology))
 }
 
 impl Server {
@@ -130,7 +130,7 @@ impl Server {
     }
 
     /// The raft groups of this process.
-    pub fn host(&self) -> Option<&Host> {
+    pub fn host(&self) -> Option<&RaftHost> {
         self.host.as_ref()
     }
 
@@ -144,7 +144,7 @@ impl Server {
     }
 
     /// The ingester in this process, once it has started.
-    pub fn ingester(&self) -> Option<&clew_ingester::Handle> {
+    pub fn ingester(&self) -> Option<&clew_ingester::IngesterHandle> {
         self.ingester.get()
     }
 
@@ -152,7 +152,7 @@ impl Server {
     ///
     /// # Errors
     /// The bucket is not the cluster's, its store lacks a feature, or a log cannot be read.
-    pub async fn ready(&self) -> Result<(), Error> {
+    pub async fn ready(&self) -> Result<(), StartupError> {
         let is_read_back = async {
             match self.ingester() {
                 Some(ingester) => Ok(ingester.ready().await?),
@@ -162,7 +162,7 @@ impl Server {
         futures::try_join!(self.check_bucket(), is_read_back).map(drop)
     }
 
-    async fn check_bucket(&self) -> Result<(), Error> {
+    async fn check_bucket(&self) -> Result<(), StartupError> {
         let Some(ownership) = &self.ownership else { return Ok(()) };
         ownership.begin(BUCKET_ANSWERS).await?;
         self.platform.stages.background.spawn(|stop| ownership.clone().run(stop));
@@ -170,17 +170,17 @@ impl Server {
     }
 
     /// Completes when the process cannot continue.
-    pub async fn failed(&self) -> Error {
-        self.restart.or(self.log_failed()).await.unwrap_or(Error::Restart)
+    pub async fn failed(&self) -> StartupError {
+        self.restart.run_until_stopped(self.log_failed()).await.unwrap_or(StartupError::Restart)
     }
 
-    async fn log_failed(&self) -> Error {
+    async fn log_failed(&self) -> StartupError {
         let Some(log) = self.log() else { return std::future::pending().await };
         let mut failed = log.failed();
         let reason = failed.wait_for(Option::is_some).await;
         let reason = reason.ok().and_then(|reason| reason.clone()).unwrap_or_default();
         tracing::error!(target: LOG, reason, "cannot write the log");
-        Error::LogFailed(reason)
+        StartupError::LogFailed(reason)
     }
 
     /// Stops whatever has started, and closes the log.
@@ -195,7 +195,7 @@ impl Server {
     }
 
     async fn drain(&self) {
-        let Stages { otlp, logs, background, api } = &self.platform.stages;
+        let ShutdownStages { otlp, logs, background, api } = &self.platform.stages;
         otlp.end().await;
         // The shards are handed over first, since that needs the metastore.
         if let Some(ingester) = self.ingester() {

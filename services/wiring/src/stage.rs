@@ -1,36 +1,36 @@
 //! The tasks of a process, grouped by when they end.
 
-use clew_node::{Stop, Tasks};
+use clew_runtime::{StopToken, TaskSpawner};
 
 /// The stages of a process, in the order in which they end. Cheap to clone.
 #[derive(Clone, Default)]
-pub struct Stages {
+pub struct ShutdownStages {
     /// The OTLP ports close first, so that no more spans arrive.
-    pub otlp: Stage,
+    pub otlp: ShutdownStage,
     /// The ingester acknowledges the requests that it has accepted.
-    pub(crate) logs: Stage,
+    pub(crate) logs: ShutdownStage,
     /// Background tasks end after the roles, but before the port that they use.
-    pub background: Stage,
+    pub background: ShutdownStage,
     /// Queries and internal calls.
-    pub api: Stage,
+    pub api: ShutdownStage,
 }
 
 /// Tasks that end together. Cheap to clone.
 #[derive(Clone)]
-pub struct Stage {
-    pub stop: Stop,
-    pub tasks: Tasks,
+pub struct ShutdownStage {
+    pub stop: StopToken,
+    pub tasks: TaskSpawner,
 }
 
-impl Default for Stage {
-    fn default() -> Stage {
-        Stage { stop: Stop::new(), tasks: Tasks::new(1) }
+impl Default for ShutdownStage {
+    fn default() -> ShutdownStage {
+        ShutdownStage { stop: StopToken::new(), tasks: TaskSpawner::new(1) }
     }
 }
 
-impl Stage {
+impl ShutdownStage {
     /// Starts a task, which has to finish when its signal is given.
-    pub fn spawn<F>(&self, task: impl FnOnce(Stop) -> F)
+    pub fn spawn<F>(&self, task: impl FnOnce(StopToken) -> F)
     where
         F: Future<Output = ()> + Send + 'static,
     {

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_catalog::{ReplicaId, SharedTopology, Topology};
-use clew_node::rpc::{Channel, MESSAGE_BYTES_MAX};
-use clew_node::{Clock, Problem, Stop};
+use clew_net::rpc::{Channel, MESSAGE_BYTES_MAX};
 use clew_proto::metastore::v1::WatchRequest;
 use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
-use clew_raft::{Addresses, GroupId, NodeAddr};
+use clew_raft::{AddressResolver, GroupId, NodeAddr};
+use clew_runtime::{Clock, ServiceError, StopToken};
 use tokio::sync::watch;
 
 const LOG: &str = "clew::topology";
@@ -25,13 +25,15 @@ pub(crate) async fn follow(
     members: Vec<Channel>,
     clock: Clock,
     topology: watch::Sender<SharedTopology>,
-    stop: Stop,
+    stop: StopToken,
 ) {
     for member in members.iter().cycle() {
-        if let Some(Err(problem)) = stop.or(follow_one(member, &clock, &topology)).await {
+        if let Some(Err(problem)) =
+            stop.run_until_stopped(follow_one(member, &clock, &topology)).await
+        {
             tracing::debug!(target: LOG, %problem, "cannot follow the state of the cluster");
         }
-        if stop.or(clock.sleep(RETRY_DELAY)).await.is_none() {
+        if stop.run_until_stopped(clock.sleep(RETRY_DELAY)).await.is_none() {
             return;
         }
     }
@@ -41,18 +43,18 @@ async fn follow_one(
     member: &Channel,
     clock: &Clock,
     topology: &watch::Sender<SharedTopology>,
-) -> Result<(), Problem> {
+) -> Result<(), ServiceError> {
     let mut client =
         ClusterServiceClient::new(member.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let known_revision = topology.borrow().revision;
     let watching = client.watch(WatchRequest { known_revision });
-    let silent = || Problem::new(clew_model::ErrorKind::Unavailable, "silent", "no answer");
+    let silent = || ServiceError::new(clew_model::ErrorKind::Unavailable, "silent", "no answer");
     let answer = clock.timeout(ANSWER_MAX, watching).await.ok_or_else(silent)?;
     let mut news = answer?.into_inner();
     while let Some(message) = news.message().await? {
         let next = Topology::decode(&message.topology).map_err(|error| {
             let text = format!("invalid topology: {error}");
-            Problem::new(clew_model::ErrorKind::Internal, "topology", text)
+            ServiceError::new(clew_model::ErrorKind::Internal, "topology", text)
         })?;
         topology.send_if_modified(|known| {
             let is_news = next.revision > known.revision;
@@ -67,12 +69,12 @@ async fn follow_one(
 
 /// The addresses of replicas. Members of the metastore are identified by their address, replicas of
 /// shards by a number.
-pub(crate) fn addresses(topology: watch::Receiver<SharedTopology>) -> Addresses {
+pub(crate) fn addresses(topology: watch::Receiver<SharedTopology>) -> AddressResolver {
     Arc::new(move |group: GroupId, target: &NodeAddr| match group {
         GroupId::Metastore => Some(target.0.clone()),
         GroupId::Shard { .. } => {
             let replica = ReplicaId(target.0.parse().ok()?);
-            topology.borrow().node_of(replica).map(|node| node.addr.clone())
+            topology.borrow().node_for_replica(replica).map(|node| node.addr.clone())
         }
     })
 }

@@ -33,47 +33,49 @@ const RECENT_MAX: usize = 4;
 
 /// Where the posting list of a term is.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct TermRows {
+pub(super) struct PostingsRange {
     /// How many rows have the term.
     pub(super) count: u32,
     /// The bytes of its list.
     pub(super) postings: Range<usize>,
 }
 
-struct Terms;
+struct TermTableSchema;
 
-impl SSTable for Terms {
-    type Value = TermRows;
-    type ValueReader = TermRowsReader;
-    type ValueWriter = TermRowsWriter;
+impl SSTable for TermTableSchema {
+    type Value = PostingsRange;
+    type ValueReader = PostingsRangeReader;
+    type ValueWriter = PostingsRangeWriter;
 }
 
 /// Takes a term and where its rows are.
-type Visitor<'a> = dyn FnMut(&[u8], &TermRows) -> Result<ControlFlow<()>, BlockError> + 'a;
+type DictionaryVisitor<'a> =
+    dyn FnMut(&[u8], &PostingsRange) -> Result<ControlFlow<()>, BlockError> + 'a;
 
 /// Opened, with its bytes verified.
-pub(crate) struct Dictionary {
-    terms: tantivy_sstable::Dictionary<Terms>,
+pub(crate) struct TermDictionary {
+    terms: tantivy_sstable::Dictionary<TermTableSchema>,
     bytes: usize,
     /// Recent lookups, newest first.
-    recent: Mutex<VecDeque<(Vec<u8>, Option<TermRows>)>>,
+    recent: Mutex<VecDeque<(Vec<u8>, Option<PostingsRange>)>>,
 }
 
-impl std::fmt::Debug for Dictionary {
+impl std::fmt::Debug for TermDictionary {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Dictionary").field("bytes", &self.bytes).finish_non_exhaustive()
     }
 }
 
-impl Dictionary {
+impl TermDictionary {
     /// Opens the section, whose bytes have been verified.
-    pub(crate) fn open(section: Bytes) -> Result<Dictionary, BlockError> {
+    pub(crate) fn open(section: Bytes) -> Result<TermDictionary, BlockError> {
         check_frame(&section)?;
         let bytes = section.len();
-        let handle: Arc<dyn FileHandle> = Arc::new(Shared(section.slice(..bytes - KIND.len())));
+        let handle: Arc<dyn FileHandle> =
+            Arc::new(DictionaryBytes(section.slice(..bytes - KIND.len())));
         let terms = contain_panic(|| tantivy_sstable::Dictionary::open(FileSlice::new(handle)))?
             .map_err(|_| BlockError::corrupt(SECTION, "it cannot be opened"))?;
-        Ok(Dictionary { terms, bytes, recent: Mutex::default() })
+        Ok(TermDictionary { terms, bytes, recent: Mutex::default() })
     }
 
     /// About how many bytes of memory it takes.
@@ -81,12 +83,12 @@ impl Dictionary {
         self.bytes
     }
 
-    pub(super) fn get(&self, term: &[u8]) -> Result<Option<TermRows>, BlockError> {
+    pub(super) fn get(&self, term: &[u8]) -> Result<Option<PostingsRange>, BlockError> {
         let recent = || self.recent.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((_, rows)) = recent().iter().find(|(known, _)| known == term) {
             return Ok(rows.clone());
         }
-        let rows = contain_panic(|| self.terms.get(term))?.map_err(damaged)?;
+        let rows = contain_panic(|| self.terms.get(term))?.map_err(corrupt_dictionary)?;
         let mut recent = recent();
         recent.truncate(RECENT_MAX - 1);
         recent.push_front((term.to_vec(), rows.clone()));
@@ -98,7 +100,7 @@ impl Dictionary {
         &self,
         low: &Bound<Vec<u8>>,
         high: &Bound<Vec<u8>>,
-        visit: &mut Visitor<'_>,
+        visit: &mut DictionaryVisitor<'_>,
     ) -> Result<(), BlockError> {
         let range = self.terms.range();
         let range = match low {
@@ -111,7 +113,7 @@ impl Dictionary {
             Bound::Excluded(high) => range.lt(high),
             Bound::Unbounded => range,
         };
-        let mut terms = contain_panic(|| range.into_stream())?.map_err(damaged)?;
+        let mut terms = contain_panic(|| range.into_stream())?.map_err(corrupt_dictionary)?;
         while contain_panic(|| terms.advance())? {
             let (term, rows) = contain_panic(|| (terms.key(), terms.value()))?;
             if visit(term, rows)?.is_break() {
@@ -129,7 +131,7 @@ fn contain_panic<T>(read: impl FnOnce() -> T) -> Result<T, BlockError> {
         .map_err(|_| BlockError::corrupt(SECTION, "it is malformed"))
 }
 
-fn damaged(_: io::Error) -> BlockError {
+fn corrupt_dictionary(_: io::Error) -> BlockError {
     BlockError::corrupt(SECTION, "it cannot be read")
 }
 
@@ -157,15 +159,15 @@ fn check_frame(section: &[u8]) -> Result<(), BlockError> {
 
 /// Lends bytes to the table: what it reads, a block of terms at a time, is copied.
 #[derive(Debug)]
-struct Shared(Bytes);
+struct DictionaryBytes(Bytes);
 
-impl HasLen for Shared {
+impl HasLen for DictionaryBytes {
     fn len(&self) -> usize {
         self.0.len()
     }
 }
 
-impl FileHandle for Shared {
+impl FileHandle for DictionaryBytes {
     fn read_bytes(&self, range: Range<usize>) -> io::Result<OwnedBytes> {
         match self.0.get(range) {
             Some(bytes) => Ok(OwnedBytes::new(bytes.to_vec())),
@@ -175,7 +177,7 @@ impl FileHandle for Shared {
 }
 
 /// Writes the section. Terms are to come in ascending order, their lists without gaps between them.
-pub(super) struct DictionaryWriter(Writer<Vec<u8>, TermRowsWriter>);
+pub(super) struct DictionaryWriter(Writer<Vec<u8>, PostingsRangeWriter>);
 
 impl DictionaryWriter {
     pub(super) fn new() -> DictionaryWriter {
@@ -184,7 +186,7 @@ impl DictionaryWriter {
         DictionaryWriter(writer)
     }
 
-    pub(super) fn put(&mut self, term: &[u8], rows: &TermRows) -> Result<(), BlockError> {
+    pub(super) fn put(&mut self, term: &[u8], rows: &PostingsRange) -> Result<(), BlockError> {
         self.0.insert(term, rows).map_err(BlockError::engine("writing a term"))
     }
 
@@ -197,13 +199,13 @@ impl DictionaryWriter {
 
 /// Reads the values of a block of terms.
 #[derive(Default)]
-struct TermRowsReader(Vec<TermRows>);
+struct PostingsRangeReader(Vec<PostingsRange>);
 
-impl ValueReader for TermRowsReader {
-    type Value = TermRows;
+impl ValueReader for PostingsRangeReader {
+    type Value = PostingsRange;
 
     #[allow(clippy::indexing_slicing, reason = "the table asks for terms that it has")]
-    fn value(&self, at: usize) -> &TermRows {
+    fn value(&self, at: usize) -> &PostingsRange {
         &self.0[at]
     }
 
@@ -220,7 +222,7 @@ impl ValueReader for TermRowsReader {
             let count = u32::try_from(number()?).map_err(|_| outside())?;
             let end = start.checked_add(length(number()?)?).ok_or_else(outside)?;
             let _positions = number()?;
-            self.0.push(TermRows { count, postings: start..end });
+            self.0.push(PostingsRange { count, postings: start..end });
             start = end;
         }
         Ok(data.len() - rest.len())
@@ -229,12 +231,12 @@ impl ValueReader for TermRowsReader {
 
 /// Writes the values of a block of terms.
 #[derive(Default)]
-struct TermRowsWriter(Vec<TermRows>);
+struct PostingsRangeWriter(Vec<PostingsRange>);
 
-impl ValueWriter for TermRowsWriter {
-    type Value = TermRows;
+impl ValueWriter for PostingsRangeWriter {
+    type Value = PostingsRange;
 
-    fn write(&mut self, rows: &TermRows) {
+    fn write(&mut self, rows: &PostingsRange) {
         self.0.push(rows.clone());
     }
 
@@ -244,7 +246,7 @@ impl ValueWriter for TermRowsWriter {
         let Some(first) = self.0.first() else { return };
         put(first.postings.start);
         put(0);
-        for TermRows { count, postings } in &self.0 {
+        for PostingsRange { count, postings } in &self.0 {
             put(*count as usize);
             put(postings.len());
             put(0);
@@ -263,12 +265,12 @@ mod tests {
     #[test]
     fn a_malformed_block_of_terms_is_damage() {
         let mut writer = DictionaryWriter::new();
-        writer.put(b"term", &TermRows { count: 1, postings: 0..1 }).unwrap();
+        writer.put(b"term", &PostingsRange { count: 1, postings: 0..1 }).unwrap();
         let mut bytes = writer.finish().unwrap();
         // After the length and the compression of the block come its values: now an endless number.
         bytes[5..15].fill(0);
-        let dictionary = Dictionary::open(bytes.into()).unwrap();
-        let visit = &mut |_: &[u8], _: &TermRows| Ok(ControlFlow::Continue(()));
+        let dictionary = TermDictionary::open(bytes.into()).unwrap();
+        let visit = &mut |_: &[u8], _: &PostingsRange| Ok(ControlFlow::Continue(()));
         let visited = dictionary.visit(&Bound::Unbounded, &Bound::Unbounded, visit);
         assert!(matches!(visited, Err(BlockError::Corrupt { .. })), "{visited:?}");
     }
@@ -277,11 +279,11 @@ mod tests {
     fn repeated_lookups_have_the_same_result() {
         let rows = |term: u8| {
             let start = usize::from(term / 2);
-            TermRows { count: term.into(), postings: start..start + 1 }
+            PostingsRange { count: term.into(), postings: start..start + 1 }
         };
         let mut writer = DictionaryWriter::new();
         (0..20).step_by(2).for_each(|term| writer.put(&[term], &rows(term)).unwrap());
-        let dictionary = Dictionary::open(writer.finish().unwrap().into()).unwrap();
+        let dictionary = TermDictionary::open(writer.finish().unwrap().into()).unwrap();
         // Some are still remembered when they are repeated, and odd ones do not exist.
         for term in [2, 3, 2, 3, 4, 6, 8, 10, 2, 3, 10] {
             assert_eq!(dictionary.get(&[term]).unwrap(), (term % 2 == 0).then(|| rows(term)));

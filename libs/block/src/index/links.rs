@@ -7,11 +7,11 @@
 use bytes::Bytes;
 use clew_model::wire::put_varint;
 
-use crate::codec::ByteReader;
+use crate::encoding::bitpacking::{PackedColumn, put_column};
+use crate::encoding::codec::SectionReader;
+use crate::encoding::hash::hash64;
 use crate::error::BlockError;
-use crate::hash::hash64;
-use crate::packed::{Column, put_column};
-use crate::rows::RowSet;
+use crate::rowset::row_set::RowSet;
 
 const SECTION: &str = "links";
 
@@ -40,21 +40,21 @@ pub(crate) fn put_links(mut links: Vec<(u32, u64)>) -> Vec<u8> {
 
 /// The section, opened.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Links(Option<(Column, Column)>);
+pub(crate) struct ParentLinks(Option<(PackedColumn, PackedColumn)>);
 
-impl Links {
+impl ParentLinks {
     /// Reads the section.
-    pub(crate) fn parse(section: &Bytes) -> Result<Links, BlockError> {
-        let mut reader = ByteReader::new(SECTION, section);
+    pub(crate) fn parse(section: &Bytes) -> Result<ParentLinks, BlockError> {
+        let mut reader = SectionReader::new(SECTION, section);
         let count = reader.varint_u32()?;
         let rest = section.slice(section.len() - reader.remaining()..);
         if count == 0 {
             reader.finish()?;
-            return Ok(Links(None));
+            return Ok(ParentLinks(None));
         }
-        let (distances, rest) = Column::parse(&rest, count)?;
-        let (hashes, _) = Column::parse(&rest, count)?;
-        Ok(Links(Some((distances, hashes))))
+        let (distances, rest) = PackedColumn::parse(&rest, count)?;
+        let (hashes, _) = PackedColumn::parse(&rest, count)?;
+        Ok(ParentLinks(Some((distances, hashes))))
     }
 
     /// The rows below `rows_max` whose spans may have a link to a trace.
@@ -102,7 +102,7 @@ mod tests {
             links in proptest::collection::vec((0u32..500, 0u8..9), 0..400),
         ) {
             let hashed = links.iter().map(|(row, trace)| (*row, link_hash(&[*trace; 16])));
-            let section = Links::parse(&Bytes::from(put_links(hashed.collect()))).unwrap();
+            let section = ParentLinks::parse(&Bytes::from(put_links(hashed.collect()))).unwrap();
             for wanted in 0..10u8 {
                 let of_trace = links.iter().filter(|(_, trace)| *trace == wanted);
                 let expected: BTreeSet<u32> = of_trace.map(|(row, _)| *row).collect();
@@ -113,7 +113,7 @@ mod tests {
 
         #[test]
         fn any_bytes_are_links_or_an_error(bytes: Vec<u8>) {
-            if let Ok(links) = Links::parse(&Bytes::from(bytes)) {
+            if let Ok(links) = ParentLinks::parse(&Bytes::from(bytes)) {
                 prop_assert!(links.rows(&[1; 16], 10).iter().all(|row| row < 10));
             }
         }

@@ -20,9 +20,9 @@ use std::ops::Range;
 use bytes::Bytes;
 use clew_model::wire::put_varint;
 
-use crate::codec::{ByteReader, narrow, verify};
+use crate::encoding::codec::{SectionReader, to_u32, verify_checksum};
 use crate::error::BlockError;
-use crate::index::Parts;
+use crate::index::LoadedIndexParts;
 
 const SECTION: &str = "locator";
 
@@ -35,10 +35,10 @@ const CHECK_BITS: u32 = 8;
 const ATTEMPTS: u64 = 64;
 
 /// A value's hash and the page it lies in.
-pub(crate) type Located = (u64, u32);
+pub(crate) type LocatorEntry = (u64, u32);
 
 /// Mixes the hash of a value with that of its key.
-pub(crate) const fn located_hash(key: u64, value: u64) -> u64 {
+pub(crate) const fn locator_hash(key: u64, value: u64) -> u64 {
     mix(value ^ key.rotate_left(32))
 }
 
@@ -51,25 +51,25 @@ const fn mix(hash: u64) -> u64 {
 
 /// How hashes spread over the slots.
 #[derive(Debug, Clone, Copy)]
-struct Layout {
+struct LocatorLayout {
     seed: u64,
     segment_bits: u32,
     segments: u32,
 }
 
-impl Layout {
+impl LocatorLayout {
     #[allow(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
         reason = "logarithms of a 32-bit count"
     )]
-    fn for_values(count: usize) -> Layout {
+    fn for_values(count: usize) -> LocatorLayout {
         let count = count.max(2) as f64;
         let segment_bits = ((count.ln() / 3.33f64.ln() + 2.25).floor() as u32).min(18);
         let factor = (0.875 + 0.25 * 1e6f64.ln() / count.ln()).max(1.125);
         let slots = (count * factor).ceil();
         let segments = (slots / f64::from(1u32 << segment_bits)).ceil() as u32;
-        Layout { seed: 0, segment_bits, segments: segments.saturating_sub(2).max(1) }
+        LocatorLayout { seed: 0, segment_bits, segments: segments.saturating_sub(2).max(1) }
     }
 
     const fn slot_count(&self) -> usize {
@@ -96,20 +96,20 @@ impl Layout {
 }
 
 /// What a slot's exclusive or must come to: the page behind eight bits of the hash.
-const fn stored(hash: u64, page: u32) -> u64 {
+const fn slot_target(hash: u64, page: u32) -> u64 {
     (page as u64) << CHECK_BITS | (hash >> 37) & 0xff
 }
 
 /// Writes the section. Pages are below `pages`; a value may come with several pages.
-pub(crate) fn put_locator(mut values: Vec<Located>, pages: u32) -> Vec<u8> {
+pub(crate) fn put_locator(mut values: Vec<LocatorEntry>, pages: u32) -> Vec<u8> {
     values.sort_unstable();
     values.dedup();
-    let mut listed: Vec<Located> = Vec::new();
-    let mut single: Vec<Located> = Vec::new();
+    let mut listed: Vec<LocatorEntry> = Vec::new();
+    let mut single: Vec<LocatorEntry> = Vec::new();
     for same in values.chunk_by(|a, b| a.0 == b.0) {
         if same.len() == 1 { &mut single } else { &mut listed }.extend_from_slice(same);
     }
-    let function = Function::build(&single);
+    let function = LocatorFunctionBuilder::build(&single);
     if function.is_none() {
         listed.append(&mut single);
         listed.sort_unstable();
@@ -122,7 +122,7 @@ pub(crate) fn put_locator(mut values: Vec<Located>, pages: u32) -> Vec<u8> {
     }
     put_varint(&mut out, u64::from(pages));
     put_varint(&mut out, single.len() as u64);
-    if let (false, Some(Function { layout, slots })) = (single.is_empty(), function) {
+    if let (false, Some(LocatorFunctionBuilder { layout, slots })) = (single.is_empty(), function) {
         out.extend_from_slice(&layout.seed.to_le_bytes());
         out.push(layout.segment_bits.to_le_bytes()[0]);
         put_varint(&mut out, u64::from(layout.segments));
@@ -150,21 +150,22 @@ fn put_slots(out: &mut Vec<u8>, slots: &[u64], bits: u32) {
 }
 
 /// The slots of a function under construction.
-struct Function {
-    layout: Layout,
+struct LocatorFunctionBuilder {
+    layout: LocatorLayout,
     slots: Vec<u64>,
 }
 
-impl Function {
+impl LocatorFunctionBuilder {
     /// `None` if no seed works, which equal hashes would make sure of.
-    fn build(values: &[Located]) -> Option<Function> {
-        let layout = Layout::for_values(values.len());
-        (0..ATTEMPTS).find_map(|seed| Function::peel(values, Layout { seed, ..layout }))
+    fn build(values: &[LocatorEntry]) -> Option<LocatorFunctionBuilder> {
+        let layout = LocatorLayout::for_values(values.len());
+        (0..ATTEMPTS)
+            .find_map(|seed| LocatorFunctionBuilder::peel(values, LocatorLayout { seed, ..layout }))
     }
 
     /// Removes values one by one that have a slot to themselves, then fills the slots in the
     /// reverse order.
-    fn peel(values: &[Located], layout: Layout) -> Option<Function> {
+    fn peel(values: &[LocatorEntry], layout: LocatorLayout) -> Option<LocatorFunctionBuilder> {
         let slot_count = layout.slot_count();
         // Per slot how many values are left there, and the exclusive or of their places.
         let mut counts = vec![0u32; slot_count];
@@ -182,7 +183,7 @@ impl Function {
                 continue;
             }
             let place = places[slot];
-            order.push((place, narrow(slot)));
+            order.push((place, to_u32(slot)));
             let hash = mix(values[place as usize].0.wrapping_add(layout.seed));
             for other in layout.slots(hash) {
                 counts[other] -= 1;
@@ -201,26 +202,26 @@ impl Function {
             let mixed = mix(hash.wrapping_add(layout.seed));
             // The slot itself is still zero.
             let others = layout.slots(mixed).into_iter().fold(0, |sum, slot| sum ^ slots[slot]);
-            slots[slot as usize] = others ^ stored(mixed, page);
+            slots[slot as usize] = others ^ slot_target(mixed, page);
         }
-        Some(Function { layout, slots })
+        Some(LocatorFunctionBuilder { layout, slots })
     }
 }
 
 /// How the section is divided: the length of its head, and the CRC-32C of each piece.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Pieces {
+pub(crate) struct LocatorChunks {
     length: usize,
     head: usize,
     crc32c: Vec<u32>,
 }
 
-impl Pieces {
+impl LocatorChunks {
     /// Appends the directory of a section: the length of its head (varint), then the checksums (4
     /// bytes each).
-    pub(crate) fn put(out: &mut Vec<u8>, section: &[u8]) -> Result<(), BlockError> {
-        let mut reader = ByteReader::new(SECTION, section);
-        Head::read(&mut reader)?;
+    pub(crate) fn encode_directory(out: &mut Vec<u8>, section: &[u8]) -> Result<(), BlockError> {
+        let mut reader = SectionReader::new(SECTION, section);
+        LocatorHeader::read(&mut reader)?;
         put_varint(out, (section.len() - reader.remaining()) as u64);
         for piece in section.chunks(PIECE_BYTES) {
             out.extend_from_slice(&crc32c::crc32c(piece).to_le_bytes());
@@ -229,23 +230,26 @@ impl Pieces {
     }
 
     /// Reads the directory of a section of that length.
-    pub(crate) fn read(reader: &mut ByteReader<'_>, length: u64) -> Result<Pieces, BlockError> {
+    pub(crate) fn read(
+        reader: &mut SectionReader<'_>,
+        length: u64,
+    ) -> Result<LocatorChunks, BlockError> {
         let outside = || BlockError::corrupt(SECTION, "its parts do not fit together");
         let length = usize::try_from(length).map_err(|_| outside())?;
-        let head = usize::try_from(reader.varint()?).map_err(|_| outside())?;
+        let head = usize::try_from(reader.short_varint()?).map_err(|_| outside())?;
         let count = length.div_ceil(PIECE_BYTES);
         if head > length || reader.remaining() != count.saturating_mul(4) {
             return Err(outside());
         }
         let crc32c = (0..count).map(|_| reader.u32()).collect::<Result<_, _>>()?;
-        Ok(Pieces { length, head, crc32c })
+        Ok(LocatorChunks { length, head, crc32c })
     }
 
     pub(crate) fn len(&self) -> usize {
         self.crc32c.len()
     }
 
-    /// The bytes of the section that [`Locator::open_head`] takes: whole pieces.
+    /// The bytes of the section that [`RareValueLocator::open_head`] takes: whole pieces.
     pub(crate) fn head_range(&self) -> Range<u64> {
         0..self.head.next_multiple_of(PIECE_BYTES).min(self.length) as u64
     }
@@ -264,7 +268,7 @@ impl Pieces {
             return Err(BlockError::corrupt(SECTION, "its parts do not fit together"));
         }
         for (piece, crc32c) in bytes.chunks(PIECE_BYTES).zip(sums) {
-            verify(SECTION, piece, *crc32c)?;
+            verify_checksum(SECTION, piece, *crc32c)?;
         }
         Ok(())
     }
@@ -272,14 +276,14 @@ impl Pieces {
 
 /// What stands before the slots.
 #[derive(Debug, Clone)]
-struct Head {
-    listed: Vec<Located>,
+struct LocatorHeader {
+    listed: Vec<LocatorEntry>,
     pages: u32,
-    layout: Option<Layout>,
+    layout: Option<LocatorLayout>,
 }
 
-impl Head {
-    fn read(reader: &mut ByteReader<'_>) -> Result<Head, BlockError> {
+impl LocatorHeader {
+    fn read(reader: &mut SectionReader<'_>) -> Result<LocatorHeader, BlockError> {
         let count = reader.count(9)?;
         let mut listed = Vec::with_capacity(count);
         for _ in 0..count {
@@ -290,20 +294,21 @@ impl Head {
         }
         let pages = reader.varint_u32()?;
         let mut layout = None;
-        if reader.varint()? != 0 {
+        if reader.short_varint()? != 0 {
             let (seed, segment_bits) = (reader.u64()?, u32::from(reader.u8()?));
             let segments = reader.varint_u32()?;
             if segment_bits > 18 || segments == 0 {
                 return Err(reader.corrupt("its segments have an invalid size"));
             }
-            layout = Some(Layout { seed, segment_bits, segments });
+            layout = Some(LocatorLayout { seed, segment_bits, segments });
         }
-        Ok(Head { listed, pages, layout })
+        Ok(LocatorHeader { listed, pages, layout })
     }
 
     /// How many bytes the slots take.
     fn slots_length(&self) -> usize {
-        let bits = |layout: &Layout| layout.slot_count() as u64 * u64::from(slot_bits(self.pages));
+        let bits =
+            |layout: &LocatorLayout| layout.slot_count() as u64 * u64::from(slot_bits(self.pages));
         let length = |layout| usize::try_from(bits(layout) / 8 + 1).unwrap_or(usize::MAX);
         self.layout.as_ref().map_or(0, length)
     }
@@ -311,7 +316,7 @@ impl Head {
 
 /// Where slots are read.
 #[derive(Debug, Clone)]
-enum Slots {
+enum LocatorSlots {
     /// They are here.
     Here(Bytes),
     /// They are parts of the index; the section's first one begins at this byte.
@@ -320,37 +325,40 @@ enum Slots {
 
 /// The section, opened.
 #[derive(Debug, Clone)]
-pub(crate) struct Locator {
-    head: Head,
-    slots: Slots,
+pub(crate) struct RareValueLocator {
+    head: LocatorHeader,
+    slots: LocatorSlots,
 }
 
-impl Locator {
+impl RareValueLocator {
     /// Reads the section.
-    pub(crate) fn parse(bytes: &Bytes) -> Result<Locator, BlockError> {
-        let mut reader = ByteReader::new(SECTION, bytes);
-        let head = Head::read(&mut reader)?;
+    pub(crate) fn parse(bytes: &Bytes) -> Result<RareValueLocator, BlockError> {
+        let mut reader = SectionReader::new(SECTION, bytes);
+        let head = LocatorHeader::read(&mut reader)?;
         let at = bytes.len() - reader.remaining();
         let slots = reader.take(head.slots_length())?.len();
         reader.finish()?;
-        Ok(Locator { head, slots: Slots::Here(bytes.slice(at..at + slots)) })
+        Ok(RareValueLocator { head, slots: LocatorSlots::Here(bytes.slice(at..at + slots)) })
     }
 
     /// Reads the head alone, from the first pieces of the section.
-    pub(crate) fn open_head(pieces: &Pieces, bytes: &[u8]) -> Result<Locator, BlockError> {
+    pub(crate) fn open_head(
+        pieces: &LocatorChunks,
+        bytes: &[u8],
+    ) -> Result<RareValueLocator, BlockError> {
         pieces.verify(0, bytes)?;
-        let mut reader = ByteReader::new(SECTION, bytes);
-        let head = Head::read(&mut reader)?;
+        let mut reader = SectionReader::new(SECTION, bytes);
+        let head = LocatorHeader::read(&mut reader)?;
         let at = bytes.len() - reader.remaining();
         if at.saturating_add(head.slots_length()) != pieces.length {
             return Err(reader.corrupt("its length is different than stated"));
         }
-        Ok(Locator { head, slots: Slots::Parts(at) })
+        Ok(RareValueLocator { head, slots: LocatorSlots::Parts(at) })
     }
 
     /// The pages that may hold a value; few, and mostly none if no page does.
-    pub(crate) fn pages_of(&self, hash: u64, parts: &Parts) -> Vec<u32> {
-        let Head { listed, pages: all, layout } = &self.head;
+    pub(crate) fn candidate_pages(&self, hash: u64, parts: &LoadedIndexParts) -> Vec<u32> {
+        let LocatorHeader { listed, pages: all, layout } = &self.head;
         let from = listed.partition_point(|(listed, _)| *listed < hash);
         let listed = listed[from..].iter().take_while(|(listed, _)| *listed == hash);
         let mut pages: Vec<u32> = listed.map(|(_, page)| *page).collect();
@@ -360,8 +368,8 @@ impl Locator {
             // All three are looked at, so that what is absent is read at once.
             let slots = layout.slots(mixed).map(|slot| self.slot_at(slot, bits, parts));
             let sum = slots.into_iter().fold(0, |sum, slot| sum ^ slot);
-            let page = narrow(usize::try_from(sum >> CHECK_BITS).unwrap_or(usize::MAX));
-            if page < *all && stored(mixed, page) == sum {
+            let page = to_u32(usize::try_from(sum >> CHECK_BITS).unwrap_or(usize::MAX));
+            if page < *all && slot_target(mixed, page) == sum {
                 pages.push(page);
             }
         }
@@ -369,16 +377,16 @@ impl Locator {
     }
 
     /// The bits of a slot; slots have at most 40.
-    fn slot_at(&self, slot: usize, bits: u32, parts: &Parts) -> u64 {
+    fn slot_at(&self, slot: usize, bits: u32, parts: &LoadedIndexParts) -> u64 {
         let at = slot * bits as usize;
         let mut word = [0u8; 8];
         match &self.slots {
-            Slots::Here(slots) => {
+            LocatorSlots::Here(slots) => {
                 let rest = slots.get(at / 8..).unwrap_or_default();
                 let length = rest.len().min(8);
                 word[..length].copy_from_slice(&rest[..length]);
             }
-            Slots::Parts(start) => {
+            LocatorSlots::Parts(start) => {
                 let first = start + at / 8;
                 let last = first + (at % 8 + bits as usize).div_ceil(8);
                 for (byte, out) in (first..last).zip(&mut word) {
@@ -394,8 +402,8 @@ impl Locator {
     /// About how many bytes of memory it takes.
     pub(crate) fn memory_bytes(&self) -> usize {
         let slots = match &self.slots {
-            Slots::Here(slots) => slots.len(),
-            Slots::Parts(_) => 0,
+            LocatorSlots::Here(slots) => slots.len(),
+            LocatorSlots::Parts(_) => 0,
         };
         self.head.listed.len() * 16 + slots
     }
@@ -408,21 +416,24 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::index::{Counts, IndexPart, OpenPart, Opened};
+    use crate::index::{IndexPart, IndexPartContent, IndexPartCounts, OpenIndexPart};
 
     /// What a locator in parts answers, and how many pieces that took besides its head.
     fn in_parts(section: &Bytes, hash: u64) -> (Vec<u32>, usize) {
         let mut directory = Vec::new();
-        Pieces::put(&mut directory, section).unwrap();
-        let mut reader = ByteReader::new(SECTION, &directory);
-        let pieces = Pieces::read(&mut reader, section.len() as u64).unwrap();
+        LocatorChunks::encode_directory(&mut directory, section).unwrap();
+        let mut reader = SectionReader::new(SECTION, &directory);
+        let pieces = LocatorChunks::read(&mut reader, section.len() as u64).unwrap();
         let at = |at: u64| usize::try_from(at).unwrap();
         let slice = |range: Range<u64>| section.slice(at(range.start)..at(range.end));
-        let locator = Locator::open_head(&pieces, &slice(pieces.head_range())).unwrap();
-        let parts = Parts::new(Counts { slots: pieces.len(), ..Counts::default() }, None);
+        let locator = RareValueLocator::open_head(&pieces, &slice(pieces.head_range())).unwrap();
+        let parts = LoadedIndexParts::new(
+            IndexPartCounts { slots: pieces.len(), ..IndexPartCounts::default() },
+            None,
+        );
         let mut read = 0;
         loop {
-            let pages = locator.pages_of(hash, &parts);
+            let pages = locator.candidate_pages(hash, &parts);
             let absent = parts.take_absent();
             if absent.is_empty() {
                 return (pages, read);
@@ -432,18 +443,18 @@ mod tests {
                 let bytes = slice(pieces.range(piece).unwrap());
                 pieces.verify(piece, &bytes).unwrap();
                 assert!(pieces.verify(piece, &bytes[1..]).is_err());
-                parts.supply(part, OpenPart(Opened::Slots(bytes)));
+                parts.supply(part, OpenIndexPart(IndexPartContent::Slots(bytes)));
                 read += 1;
             }
         }
     }
 
-    fn check(values: &[Located], pages: u32) -> Locator {
+    fn check(values: &[LocatorEntry], pages: u32) -> RareValueLocator {
         let section = Bytes::from(put_locator(values.to_vec(), pages));
-        let locator = Locator::parse(&section).unwrap();
+        let locator = RareValueLocator::parse(&section).unwrap();
         for (hash, _) in values.iter().step_by(values.len() / 50 + 1) {
             let (found, read) = in_parts(&section, *hash);
-            assert_eq!(found, locator.pages_of(*hash, &Parts::default()));
+            assert_eq!(found, locator.candidate_pages(*hash, &LoadedIndexParts::default()));
             assert!(read <= 6, "{read}");
         }
         let mut expected: BTreeMap<u64, BTreeSet<u32>> = BTreeMap::new();
@@ -452,7 +463,7 @@ mod tests {
         }
         for (hash, pages) in expected {
             let found: BTreeSet<u32> =
-                locator.pages_of(hash, &Parts::default()).into_iter().collect();
+                locator.candidate_pages(hash, &LoadedIndexParts::default()).into_iter().collect();
             assert!(found.is_superset(&pages), "{hash}");
             assert!(found.len() <= pages.len() + 1);
         }
@@ -464,15 +475,15 @@ mod tests {
         fn every_value_is_located(
             values in proptest::collection::vec((0u64..500, 0u32..9), 0..300),
         ) {
-            let values: Vec<Located> =
+            let values: Vec<LocatorEntry> =
                 values.into_iter().map(|(hash, page)| (mix(hash), page)).collect();
             check(&values, 9);
         }
 
         #[test]
         fn any_bytes_are_a_locator_or_an_error(bytes: Vec<u8>, hash: u64) {
-            if let Ok(locator) = Locator::parse(&Bytes::from(bytes)) {
-                let _ = locator.pages_of(hash, &Parts::default());
+            if let Ok(locator) = RareValueLocator::parse(&Bytes::from(bytes)) {
+                let _ = locator.candidate_pages(hash, &LoadedIndexParts::default());
             }
         }
 
@@ -487,17 +498,17 @@ mod tests {
                 directory.extend_from_slice(&crc32c::crc32c(piece).to_le_bytes());
             }
             for length in [length, section.len() as u64] {
-                let mut reader = ByteReader::new(SECTION, &directory);
-                let Ok(pieces) = Pieces::read(&mut reader, length) else { continue };
+                let mut reader = SectionReader::new(SECTION, &directory);
+                let Ok(pieces) = LocatorChunks::read(&mut reader, length) else { continue };
                 let range = pieces.head_range();
                 prop_assert!(range.end <= length);
                 let end = usize::try_from(range.end).unwrap().min(section.len());
-                if let Ok(locator) = Locator::open_head(&pieces, &section[..end]) {
-                    let parts = Parts::new(
-                        Counts { slots: pieces.len(), ..Counts::default() },
+                if let Ok(locator) = RareValueLocator::open_head(&pieces, &section[..end]) {
+                    let parts = LoadedIndexParts::new(
+                        IndexPartCounts { slots: pieces.len(), ..IndexPartCounts::default() },
                         None,
                     );
-                    let _ = locator.pages_of(hash, &parts);
+                    let _ = locator.candidate_pages(hash, &parts);
                 }
             }
         }
@@ -505,11 +516,12 @@ mod tests {
 
     #[test]
     fn strangers_are_seldom_located_and_a_value_takes_few_bits() {
-        let values: Vec<Located> =
+        let values: Vec<LocatorEntry> =
             (0..200_000u32).map(|at| (mix(u64::from(at)), at / 700)).collect();
         let locator = check(&values, 286);
-        let strangers = (1_000_000..1_100_000u64)
-            .filter(|at| !locator.pages_of(mix(*at), &Parts::default()).is_empty());
+        let strangers = (1_000_000..1_100_000u64).filter(|at| {
+            !locator.candidate_pages(mix(*at), &LoadedIndexParts::default()).is_empty()
+        });
         let located = strangers.count();
         assert!(located < 600, "{located} of 100,000");
         assert!(locator.memory_bytes() < 200_000 * 20 / 8, "{}", locator.memory_bytes());
@@ -518,6 +530,6 @@ mod tests {
     #[test]
     fn equal_hashes_on_several_pages_are_listed() {
         let locator = check(&[(7, 1), (7, 3), (7, 3), (9, 2)], 4);
-        assert_eq!(&locator.pages_of(7, &Parts::default())[..2], [1, 3]);
+        assert_eq!(&locator.candidate_pages(7, &LoadedIndexParts::default())[..2], [1, 3]);
     }
 }

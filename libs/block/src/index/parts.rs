@@ -1,9 +1,9 @@
 //! An index in parts that are read by themselves, so that a query reads what its answer depends on,
 //! and not all there is.
 //!
-//! Whoever looks something up touches parts. One that is not loaded is taken from the [`Shelf`];
+//! Whoever looks something up touches parts. One that is not loaded is taken from the [`PartCache`];
 //! if that does not have it either, it is noted as absent, and the lookup goes on as if nothing
-//! were in it. Its answer is then of no use: the absent parts are to be [supplied](Parts::supply)
+//! were in it. Its answer is then of no use: the absent parts are to be [supplied](LoadedIndexParts::supply)
 //! and the lookup made again. That way one pass finds many parts at once, and lookups know nothing
 //! of where bytes come from.
 
@@ -14,13 +14,13 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use bytes::Bytes;
 
-use super::Dictionary;
-use super::links::Links;
-use super::locator::Locator;
+use super::TermDictionary;
+use super::links::ParentLinks;
+use super::locator::RareValueLocator;
 use crate::columns::ColumnChunk;
-use crate::narrow::Narrow;
-use crate::seconds::Seconds;
-use crate::traces::TraceTable;
+use crate::columns::narrow::NarrowColumn;
+use crate::columns::start_seconds::StartSecondsColumn;
+use crate::format::trace_table::TraceTable;
 
 /// A part of a block's index that is read by itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -51,48 +51,52 @@ pub enum IndexPart {
 
 /// A part, verified and opened. Cheap to clone.
 #[derive(Debug, Clone)]
-pub struct OpenPart(pub(crate) Opened);
+pub struct OpenIndexPart(pub(crate) IndexPartContent);
 
 #[derive(Debug, Clone)]
-pub(crate) enum Opened {
+pub(crate) enum IndexPartContent {
     Traces(Arc<TraceTable>),
-    Dictionary(Arc<Dictionary>),
-    Locator(Arc<Locator>),
+    Dictionary(Arc<TermDictionary>),
+    Locator(Arc<RareValueLocator>),
     Slots(Bytes),
     Numbers(Bytes),
-    Links(Arc<Links>),
-    Seconds(Arc<Seconds>),
-    RowResources(Narrow),
-    RoughDurations(Narrow),
+    Links(Arc<ParentLinks>),
+    Seconds(Arc<StartSecondsColumn>),
+    RowResources(NarrowColumn),
+    RoughDurations(NarrowColumn),
     Postings(Bytes),
     Columns(Arc<ColumnChunk>),
 }
 
-impl OpenPart {
+impl OpenIndexPart {
     /// About how many bytes of memory it takes.
     pub fn memory_bytes(&self) -> usize {
         match &self.0 {
-            Opened::Traces(traces) => traces.memory_bytes(),
-            Opened::Dictionary(dictionary) => dictionary.memory_bytes(),
-            Opened::Locator(locator) => locator.memory_bytes(),
-            Opened::Links(links) => links.memory_bytes(),
-            Opened::Seconds(seconds) => seconds.memory_bytes(),
-            Opened::RowResources(column) | Opened::RoughDurations(column) => column.memory_bytes(),
-            Opened::Numbers(bytes) | Opened::Postings(bytes) | Opened::Slots(bytes) => bytes.len(),
-            Opened::Columns(chunk) => chunk.memory_bytes(),
+            IndexPartContent::Traces(traces) => traces.memory_bytes(),
+            IndexPartContent::Dictionary(dictionary) => dictionary.memory_bytes(),
+            IndexPartContent::Locator(locator) => locator.memory_bytes(),
+            IndexPartContent::Links(links) => links.memory_bytes(),
+            IndexPartContent::Seconds(seconds) => seconds.memory_bytes(),
+            IndexPartContent::RowResources(column) | IndexPartContent::RoughDurations(column) => {
+                column.memory_bytes()
+            }
+            IndexPartContent::Numbers(bytes)
+            | IndexPartContent::Postings(bytes)
+            | IndexPartContent::Slots(bytes) => bytes.len(),
+            IndexPartContent::Columns(chunk) => chunk.memory_bytes(),
         }
     }
 }
 
 /// Where opened parts are kept, such as a cache.
-pub trait Shelf: Send + Sync {
+pub trait PartCache: Send + Sync {
     /// The part, if it is there.
-    fn find(&self, part: IndexPart) -> Option<OpenPart>;
+    fn find(&self, part: IndexPart) -> Option<OpenIndexPart>;
 }
 
 /// How many parts an index has of those that are numbered.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Counts {
+pub(crate) struct IndexPartCounts {
     /// Pieces of the locator.
     pub(crate) slots: usize,
     /// Frames of posting lists.
@@ -103,18 +107,18 @@ pub(crate) struct Counts {
 
 /// The parts of one index that are loaded.
 #[derive(Default)]
-pub(crate) struct Parts {
-    shelf: Option<Arc<dyn Shelf>>,
+pub(crate) struct LoadedIndexParts {
+    shelf: Option<Arc<dyn PartCache>>,
     traces: OnceLock<Arc<TraceTable>>,
-    dictionary: OnceLock<Arc<Dictionary>>,
-    locator: OnceLock<Arc<Locator>>,
+    dictionary: OnceLock<Arc<TermDictionary>>,
+    locator: OnceLock<Arc<RareValueLocator>>,
     numbers: OnceLock<Bytes>,
-    links: OnceLock<Arc<Links>>,
+    links: OnceLock<Arc<ParentLinks>>,
     /// Whether the next three exist.
     pub(crate) has_narrow: bool,
-    seconds: OnceLock<Arc<Seconds>>,
-    row_resources: OnceLock<Narrow>,
-    rough_durations: OnceLock<Narrow>,
+    seconds: OnceLock<Arc<StartSecondsColumn>>,
+    row_resources: OnceLock<NarrowColumn>,
+    rough_durations: OnceLock<NarrowColumn>,
     slots: Box<[OnceLock<Bytes>]>,
     postings: Box<[OnceLock<Bytes>]>,
     columns: Box<[OnceLock<Arc<ColumnChunk>>]>,
@@ -128,37 +132,40 @@ macro_rules! touched {
         $(#[$doc])*
         pub(crate) fn $name(&self) -> Option<&$part> {
             self.touch(&self.$name, IndexPart::$kind, |part| match part {
-                Opened::$kind(part) => Some(part),
+                IndexPartContent::$kind(part) => Some(part),
                 _ => None,
             })
         }
     )*};
 }
 
-impl Parts {
+impl LoadedIndexParts {
     /// No parts yet.
-    pub(crate) fn new(counts: Counts, shelf: Option<Arc<dyn Shelf>>) -> Parts {
-        fn cells<T>(count: usize) -> Box<[OnceLock<T>]> {
+    pub(crate) fn new(
+        counts: IndexPartCounts,
+        shelf: Option<Arc<dyn PartCache>>,
+    ) -> LoadedIndexParts {
+        fn empty_cells<T>(count: usize) -> Box<[OnceLock<T>]> {
             std::iter::repeat_with(OnceLock::new).take(count).collect()
         }
-        Parts {
+        LoadedIndexParts {
             shelf,
-            slots: cells(counts.slots),
-            postings: cells(counts.frames),
-            columns: cells(counts.pages),
-            ..Parts::default()
+            slots: empty_cells(counts.slots),
+            postings: empty_cells(counts.frames),
+            columns: empty_cells(counts.pages),
+            ..LoadedIndexParts::default()
         }
     }
 
     touched! {
         traces as Traces -> Arc<TraceTable>;
-        dictionary as Dictionary -> Arc<Dictionary>;
-        locator as Locator -> Arc<Locator>;
+        dictionary as Dictionary -> Arc<TermDictionary>;
+        locator as Locator -> Arc<RareValueLocator>;
         numbers as Numbers -> Bytes;
-        links as Links -> Arc<Links>;
-        seconds as Seconds -> Arc<Seconds>;
-        row_resources as RowResources -> Narrow;
-        rough_durations as RoughDurations -> Narrow;
+        links as Links -> Arc<ParentLinks>;
+        seconds as Seconds -> Arc<StartSecondsColumn>;
+        row_resources as RowResources -> NarrowColumn;
+        rough_durations as RoughDurations -> NarrowColumn;
     }
 
     /// Touches all parts that have values of attributes.
@@ -177,13 +184,13 @@ impl Parts {
     pub(crate) fn slots(&self, piece: usize) -> Option<&Bytes> {
         let part = IndexPart::Slots(u32::try_from(piece).ok()?);
         self.touch(self.slots.get(piece)?, part, |part| match part {
-            Opened::Slots(slots) => Some(slots),
+            IndexPartContent::Slots(slots) => Some(slots),
             _ => None,
         })
     }
 
     /// The unpacked frame of postings with that number, if it is loaded.
-    pub(crate) fn frame_at_hand(&self, number: usize) -> Option<&Bytes> {
+    pub(crate) fn loaded_frame(&self, number: usize) -> Option<&Bytes> {
         self.postings.get(number)?.get()
     }
 
@@ -191,7 +198,7 @@ impl Parts {
     pub(crate) fn frame(&self, number: usize) -> Option<&Bytes> {
         let part = IndexPart::Postings(u32::try_from(number).ok()?);
         self.touch(self.postings.get(number)?, part, |part| match part {
-            Opened::Postings(raw) => Some(raw),
+            IndexPartContent::Postings(raw) => Some(raw),
             _ => None,
         })
     }
@@ -200,7 +207,7 @@ impl Parts {
     pub(crate) fn chunk(&self, page: usize) -> Option<&ColumnChunk> {
         let part = IndexPart::Columns(u32::try_from(page).ok()?);
         let chunk = self.touch(self.columns.get(page)?, part, |part| match part {
-            Opened::Columns(chunk) => Some(chunk),
+            IndexPartContent::Columns(chunk) => Some(chunk),
             _ => None,
         });
         chunk.map(Arc::as_ref)
@@ -211,7 +218,7 @@ impl Parts {
         &self,
         cell: &'a OnceLock<T>,
         part: IndexPart,
-        pick: fn(Opened) -> Option<T>,
+        pick: fn(IndexPartContent) -> Option<T>,
     ) -> Option<&'a T> {
         cell.get().or_else(|| self.fetch(cell, part, pick))
     }
@@ -220,14 +227,14 @@ impl Parts {
         &self,
         cell: &'a OnceLock<T>,
         part: IndexPart,
-        pick: fn(Opened) -> Option<T>,
+        pick: fn(IndexPartContent) -> Option<T>,
     ) -> Option<&'a T> {
         let mut absent = self.absent.lock().unwrap_or_else(PoisonError::into_inner);
         if absent.contains(&part) {
             return None;
         }
         let found = self.shelf.as_ref().and_then(|shelf| shelf.find(part));
-        match found.and_then(|OpenPart(part)| pick(part)) {
+        match found.and_then(|OpenIndexPart(part)| pick(part)) {
             Some(opened) => Some(cell.get_or_init(|| opened)),
             None => {
                 absent.insert(part);
@@ -238,24 +245,28 @@ impl Parts {
     }
 
     /// Puts a part in its place.
-    pub(crate) fn supply(&self, part: IndexPart, OpenPart(opened): OpenPart) {
+    pub(crate) fn supply(&self, part: IndexPart, OpenIndexPart(opened): OpenIndexPart) {
         // A part never changes, so whichever is there first may stay.
         match (part, opened) {
-            (_, Opened::Traces(traces)) => drop(self.traces.set(traces)),
-            (_, Opened::Dictionary(dictionary)) => drop(self.dictionary.set(dictionary)),
-            (_, Opened::Locator(locator)) => drop(self.locator.set(locator)),
-            (_, Opened::Numbers(numbers)) => drop(self.numbers.set(numbers)),
-            (_, Opened::Links(links)) => drop(self.links.set(links)),
-            (_, Opened::Seconds(seconds)) => drop(self.seconds.set(seconds)),
-            (_, Opened::RowResources(resources)) => drop(self.row_resources.set(resources)),
-            (_, Opened::RoughDurations(durations)) => drop(self.rough_durations.set(durations)),
-            (IndexPart::Slots(piece), Opened::Slots(slots)) => {
+            (_, IndexPartContent::Traces(traces)) => drop(self.traces.set(traces)),
+            (_, IndexPartContent::Dictionary(dictionary)) => drop(self.dictionary.set(dictionary)),
+            (_, IndexPartContent::Locator(locator)) => drop(self.locator.set(locator)),
+            (_, IndexPartContent::Numbers(numbers)) => drop(self.numbers.set(numbers)),
+            (_, IndexPartContent::Links(links)) => drop(self.links.set(links)),
+            (_, IndexPartContent::Seconds(seconds)) => drop(self.seconds.set(seconds)),
+            (_, IndexPartContent::RowResources(resources)) => {
+                drop(self.row_resources.set(resources))
+            }
+            (_, IndexPartContent::RoughDurations(durations)) => {
+                drop(self.rough_durations.set(durations))
+            }
+            (IndexPart::Slots(piece), IndexPartContent::Slots(slots)) => {
                 self.slots.get(piece as usize).map(|cell| cell.set(slots));
             }
-            (IndexPart::Postings(number), Opened::Postings(raw)) => {
+            (IndexPart::Postings(number), IndexPartContent::Postings(raw)) => {
                 self.postings.get(number as usize).map(|cell| cell.set(raw));
             }
-            (IndexPart::Columns(page), Opened::Columns(chunk)) => {
+            (IndexPart::Columns(page), IndexPartContent::Columns(chunk)) => {
                 self.columns.get(page as usize).map(|cell| cell.set(chunk));
             }
             _ => {}
@@ -273,7 +284,7 @@ impl Parts {
     }
 }
 
-impl std::fmt::Debug for Parts {
+impl std::fmt::Debug for LoadedIndexParts {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Parts")
     }

@@ -5,19 +5,19 @@
 use clew_model::trace::{ResourceRecord, ScopeRecord};
 
 use super::PREFIX_BYTES;
-use super::dictionary::{DictionaryWriter, TermRows};
+use super::dictionary::{DictionaryWriter, PostingsRange};
+use super::keys::{BlockKey, RareValueSummary};
 use super::links::put_links;
-use super::locator::{Located, Pieces, located_hash, put_locator};
-use crate::codec::{narrow, put_bytes};
+use super::locator::{LocatorChunks, LocatorEntry, locator_hash, put_locator};
+use super::postings::PostingsWriter;
+use crate::encoding::bitpacking::put_column;
+use crate::encoding::codec::{put_bytes, to_u32};
+use crate::encoding::hash::hash64;
 use crate::error::BlockError;
-use crate::hash::hash64;
-use crate::keys::{BlockKey, Rare};
-use crate::packed::put_column;
+use crate::format::records::{InternedRecord, RecordInterner};
 use crate::page::PageEntry;
-use crate::postings::PostingsWriter;
-use crate::records::{Entry, Records};
+use crate::term::store::{KeyEntry, RareValues, TermStore};
 use crate::term::{KeyScope, code, intrinsic};
-use crate::terms::{KeyEntry, RareValues, TermStore};
 
 /// Keys with more terms than this get a posting list of their own.
 const UNITED_TERMS_MAX: u32 = 32;
@@ -29,7 +29,7 @@ const COMMON_TERMS_MAX: usize = 1024;
 pub(crate) const DROPPED: u32 = u32::MAX;
 
 /// A term store and where its rows are in the block.
-pub(crate) struct StoreRows<'a> {
+pub(crate) struct MappedTermStore<'a> {
     pub(crate) terms: &'a TermStore,
     /// The block's row for each row of the store, or [`DROPPED`]; none if they are the same.
     pub(crate) renumbered: Option<&'a [u32]>,
@@ -37,10 +37,10 @@ pub(crate) struct StoreRows<'a> {
     pub(crate) rows_max: u32,
 }
 
-impl StoreRows<'_> {
+impl MappedTermStore<'_> {
     /// The block's row for a row of the store.
     #[inline]
-    pub(crate) fn place(&self, row: u32) -> Option<u32> {
+    pub(crate) fn block_row(&self, row: u32) -> Option<u32> {
         match self.renumbered {
             None => Some(row),
             Some(renumbered) => renumbered.get(row as usize).copied().filter(|row| *row != DROPPED),
@@ -49,7 +49,7 @@ impl StoreRows<'_> {
 }
 
 /// The sections of an index.
-pub(crate) struct IndexParts {
+pub(crate) struct IndexSections {
     pub(crate) dictionary: Vec<u8>,
     pub(crate) postings: Vec<u8>,
     pub(crate) locator: Vec<u8>,
@@ -61,10 +61,10 @@ pub(crate) struct IndexParts {
 }
 
 /// A key in one of the stores.
-type KeyPlace<'a> = (usize, &'a KeyEntry);
+type StoreKeyRef<'a> = (usize, &'a KeyEntry);
 
 /// A term in one of the stores, with what it is sorted by.
-struct TermPlace<'a> {
+struct StoreTermRef<'a> {
     code: u8,
     value: &'a [u8],
     store: usize,
@@ -73,19 +73,19 @@ struct TermPlace<'a> {
 
 /// Writes the index of the rows that lie in `pages`.
 pub(crate) fn write_index(
-    stores: &[StoreRows<'_>],
-    resources: &Records<ResourceRecord>,
-    scopes: &Records<ScopeRecord>,
+    stores: &[MappedTermStore<'_>],
+    resources: &RecordInterner<ResourceRecord>,
+    scopes: &RecordInterner<ScopeRecord>,
     pages: &[PageEntry],
-) -> Result<IndexParts, BlockError> {
+) -> Result<IndexSections, BlockError> {
     let mut writer = IndexWriter::new(pages)?;
     for (ordinal, name) in (0..).zip(intrinsic::NAMES) {
-        writer.begin(KeyScope::Intrinsic, name);
+        writer.begin_key(KeyScope::Intrinsic, name);
         match ordinal {
             intrinsic::RESOURCE => writer.put_records(resources.entries())?,
             intrinsic::SCOPE => writer.put_records(scopes.entries())?,
             _ => {
-                let places: Vec<KeyPlace<'_>> = stores
+                let places: Vec<StoreKeyRef<'_>> = stores
                     .iter()
                     .enumerate()
                     .filter_map(|(at, store)| Some((at, store.terms.keys().get(ordinal as usize)?)))
@@ -93,9 +93,9 @@ pub(crate) fn write_index(
                 writer.put_key(stores, &places)?;
             }
         }
-        writer.end(true);
+        writer.end_key(true);
     }
-    let mut keys: Vec<(KeyScope, &[u8], KeyPlace<'_>)> = Vec::new();
+    let mut keys: Vec<(KeyScope, &[u8], StoreKeyRef<'_>)> = Vec::new();
     for (at, store) in stores.iter().enumerate() {
         for key in store.terms.keys().iter().skip(intrinsic::NAMES.len()) {
             if key.first_row < store.rows_max {
@@ -107,14 +107,14 @@ pub(crate) fn write_index(
     for same in keys.chunk_by(|a, b| (a.0, a.1) == (b.0, b.1)) {
         let Some((scope, name, _)) = same.first() else { continue };
         let Ok(name) = std::str::from_utf8(name) else { continue };
-        let places: Vec<KeyPlace<'_>> = same.iter().map(|(_, _, place)| *place).collect();
-        writer.begin(*scope, name);
+        let places: Vec<StoreKeyRef<'_>> = same.iter().map(|(_, _, place)| *place).collect();
+        writer.begin_key(*scope, name);
         writer.put_key(stores, &places)?;
-        writer.end(false);
+        writer.end_key(false);
     }
-    let linked = |store: &StoreRows<'_>| {
+    let linked = |store: &MappedTermStore<'_>| {
         let links = store.terms.links().below(store.rows_max);
-        links.filter_map(|(row, hash)| Some((store.place(row)?, hash))).collect::<Vec<_>>()
+        links.filter_map(|(row, hash)| Some((store.block_row(row)?, hash))).collect::<Vec<_>>()
     };
     writer.finish(stores.iter().flat_map(linked).collect())
 }
@@ -136,7 +136,7 @@ struct IndexWriter {
     /// The page of each row.
     page_of: Vec<u32>,
     pages: u32,
-    located: Vec<Located>,
+    located: Vec<LocatorEntry>,
     numbers: Vec<u8>,
 }
 
@@ -146,11 +146,11 @@ impl IndexWriter {
         for (page, entry) in (0u32..).zip(pages) {
             page_of.resize(page_of.len() + entry.rows as usize, page);
         }
-        let rows = narrow(page_of.len());
+        let rows = to_u32(page_of.len());
         Ok(IndexWriter {
             key_hash: 0,
             page_of,
-            pages: narrow(pages.len()),
+            pages: to_u32(pages.len()),
             located: Vec::new(),
             numbers: Vec::new(),
             dictionary: DictionaryWriter::new(),
@@ -164,9 +164,9 @@ impl IndexWriter {
     }
 
     /// Starts a key.
-    fn begin(&mut self, scope: KeyScope, name: &str) {
+    fn begin_key(&mut self, scope: KeyScope, name: &str) {
         self.term.clear();
-        self.term.extend_from_slice(&narrow(self.keys.len()).to_be_bytes());
+        self.term.extend_from_slice(&to_u32(self.keys.len()).to_be_bytes());
         self.key_rows.clear();
         let key = BlockKey::new(scope, name);
         self.key_hash = key.hash();
@@ -176,15 +176,15 @@ impl IndexWriter {
     /// Writes the terms of a key from all stores that have it.
     fn put_key(
         &mut self,
-        stores: &[StoreRows<'_>],
-        places: &[KeyPlace<'_>],
+        stores: &[MappedTermStore<'_>],
+        places: &[StoreKeyRef<'_>],
     ) -> Result<(), BlockError> {
-        let mut terms: Vec<TermPlace<'_>> = Vec::new();
+        let mut terms: Vec<StoreTermRef<'_>> = Vec::new();
         for (at, key) in places {
             let store = stores[*at].terms;
             terms.extend(key.terms.iter().map(|&term| {
                 let entry = store.term(term);
-                TermPlace { code: entry.code, value: store.value(entry), store: *at, term }
+                StoreTermRef { code: entry.code, value: store.value(entry), store: *at, term }
             }));
             if let Some(entry) = self.keys.last_mut() {
                 entry.repeated |= key.repeated;
@@ -201,11 +201,11 @@ impl IndexWriter {
             terms.len() > UNITED_TERMS_MAX as usize || rare_texts || rare_ints || rare_floats;
         if rare_ints {
             let rare = self.put_numbers(stores, places, code::INT, &mut terms);
-            self.note(|key| key.rare_ints = rare);
+            self.update_key(|key| key.rare_ints = rare);
         }
         if rare_floats {
             let rare = self.put_numbers(stores, places, code::FLOAT, &mut terms);
-            self.note(|key| key.rare_floats = rare);
+            self.update_key(|key| key.rare_floats = rare);
         }
         terms.sort_unstable_by(|a, b| (a.code, a.value, a.store).cmp(&(b.code, b.value, b.store)));
         let mut rare = Vec::new();
@@ -216,14 +216,14 @@ impl IndexWriter {
             for place in same {
                 let store = &stores[place.store];
                 let of_store = store.terms.term(place.term).rows(store.rows_max);
-                rows.extend(of_store.iter().filter_map(|row| store.place(*row)));
+                rows.extend(of_store.iter().filter_map(|row| store.block_row(*row)));
             }
             if unite {
                 self.key_rows.extend_from_slice(&rows);
             }
-            match self.page_of_all(&rows) {
+            match self.common_page(&rows) {
                 Some(page) if rare_texts && first.code == code::STRING => {
-                    self.locate(hash64(0, first.value), page);
+                    self.add_to_locator(hash64(0, first.value), page);
                     rare.append(&mut rows);
                 }
                 _ => self.put_term(first.code, first.value, &mut rows)?,
@@ -237,15 +237,15 @@ impl IndexWriter {
     /// Files the rare texts of a key, and the rows of all of them, of which `rows` are known.
     fn put_rare_texts(
         &mut self,
-        stores: &[StoreRows<'_>],
-        places: &[KeyPlace<'_>],
+        stores: &[MappedTermStore<'_>],
+        places: &[StoreKeyRef<'_>],
         mut rows: Vec<u32>,
     ) -> Result<(), BlockError> {
         for (at, key) in places {
             let store = &stores[*at];
             for (row, hash) in key.rare_texts.below(store.rows_max) {
-                let Some(row) = store.place(row) else { continue };
-                self.locate(hash, self.page_of[row as usize]);
+                let Some(row) = store.block_row(row) else { continue };
+                self.add_to_locator(hash, self.page_of[row as usize]);
                 self.key_rows.push(row);
                 rows.push(row);
             }
@@ -254,7 +254,7 @@ impl IndexWriter {
             let start = self.key_postings.position();
             let count = self.key_postings.put(&mut rows)?;
             let place = start..self.key_postings.position();
-            self.note(|key| key.rare_texts = Some(Rare { count, place }));
+            self.update_key(|key| key.rare_texts = Some(RareValueSummary { count, place }));
         }
         Ok(())
     }
@@ -262,23 +262,23 @@ impl IndexWriter {
     /// Writes the numbers of a type as columns and takes their terms out of `terms`.
     fn put_numbers<'t>(
         &mut self,
-        stores: &[StoreRows<'t>],
-        places: &[KeyPlace<'_>],
+        stores: &[MappedTermStore<'t>],
+        places: &[StoreKeyRef<'_>],
         type_code: u8,
-        terms: &mut Vec<TermPlace<'t>>,
-    ) -> Option<Rare> {
+        terms: &mut Vec<StoreTermRef<'t>>,
+    ) -> Option<RareValueSummary> {
         let mut numbers: Vec<(u32, u64)> = Vec::new();
         for (at, key) in places {
             let store = &stores[*at];
             let rare = key.rare_numbers(type_code).into_iter();
             let rare = rare.flat_map(|rare| rare.below(store.rows_max));
-            numbers.extend(rare.filter_map(|(row, value)| Some((store.place(row)?, value))));
+            numbers.extend(rare.filter_map(|(row, value)| Some((store.block_row(row)?, value))));
         }
         for term in terms.iter().filter(|term| term.code == type_code) {
             let Ok(value) = term.value.try_into() else { continue };
             let (value, store) = (u64::from_be_bytes(value), &stores[term.store]);
             let rows = store.terms.term(term.term).rows(store.rows_max).iter();
-            let rows = rows.filter_map(|row| store.place(*row));
+            let rows = rows.filter_map(|row| store.block_row(*row));
             numbers.extend(rows.map(|row| (row, value)));
         }
         terms.retain(|term| term.code != type_code);
@@ -297,11 +297,11 @@ impl IndexWriter {
         let start = self.numbers.len();
         put_column(&mut self.numbers, &distances);
         put_column(&mut self.numbers, &values);
-        Some(Rare { count: narrow(numbers.len()), place: start..self.numbers.len() })
+        Some(RareValueSummary { count: to_u32(numbers.len()), place: start..self.numbers.len() })
     }
 
     /// Writes the rows of each record under its ordinal.
-    fn put_records<R>(&mut self, entries: &[Entry<R>]) -> Result<(), BlockError> {
+    fn put_records<R>(&mut self, entries: &[InternedRecord<R>]) -> Result<(), BlockError> {
         for (ordinal, entry) in (0u32..).zip(entries) {
             let mut rows = entry.rows(u32::MAX).to_vec();
             self.put_term(code::ORDINAL, &ordinal.to_be_bytes(), &mut rows)?;
@@ -318,7 +318,7 @@ impl IndexWriter {
         self.term.truncate(PREFIX_BYTES - 1);
         self.term.push(code);
         self.term.extend_from_slice(value);
-        let rows = TermRows { count, postings: start..self.postings.position() };
+        let rows = PostingsRange { count, postings: start..self.postings.position() };
         self.dictionary.put(&self.term, &rows)?;
         if let Some(key) = self.keys.last_mut() {
             key.terms += 1;
@@ -328,14 +328,14 @@ impl IndexWriter {
     }
 
     /// The page that all of the rows lie in.
-    fn page_of_all(&self, rows: &[u32]) -> Option<u32> {
+    fn common_page(&self, rows: &[u32]) -> Option<u32> {
         let page = |row: &u32| self.page_of.get(*row as usize).copied();
         let first = page(rows.first()?)?;
         rows.iter().all(|row| page(row) == Some(first)).then_some(first)
     }
 
-    fn locate(&mut self, value: u64, page: u32) {
-        self.located.push((located_hash(self.key_hash, value), page));
+    fn add_to_locator(&mut self, value: u64, page: u32) {
+        self.located.push((locator_hash(self.key_hash, value), page));
     }
 
     fn put_key_rows(&mut self) -> Result<(), BlockError> {
@@ -344,27 +344,27 @@ impl IndexWriter {
             let start = self.key_postings.position();
             let count = self.key_postings.put(&mut rows)?;
             let postings = start..self.key_postings.position();
-            self.note(|key| (key.rows, key.postings) = (count, postings));
+            self.update_key(|key| (key.rows, key.postings) = (count, postings));
         }
         self.key_rows = rows;
         Ok(())
     }
 
-    fn note(&mut self, change: impl FnOnce(&mut BlockKey)) {
+    fn update_key(&mut self, change: impl FnOnce(&mut BlockKey)) {
         if let Some(key) = self.keys.last_mut() {
             change(key);
         }
     }
 
     /// Ends a key; one without rows is forgotten unless it has a fixed place.
-    fn end(&mut self, keep: bool) {
+    fn end_key(&mut self, keep: bool) {
         self.key_rows.clear();
         if !keep && self.keys.last().is_some_and(|key| key.rows == 0) {
             self.keys.pop();
         }
     }
 
-    fn finish(mut self, links: Vec<(u32, u64)>) -> Result<IndexParts, BlockError> {
+    fn finish(mut self, links: Vec<(u32, u64)>) -> Result<IndexSections, BlockError> {
         let dictionary = self.dictionary.finish()?;
         let shift = self.postings.position();
         let moved = |range: &mut std::ops::Range<usize>| {
@@ -382,8 +382,8 @@ impl IndexWriter {
         let locator = put_locator(self.located, self.pages);
         let mut directory = Vec::new();
         put_bytes(&mut directory, &frames);
-        Pieces::put(&mut directory, &locator)?;
-        Ok(IndexParts {
+        LocatorChunks::encode_directory(&mut directory, &locator)?;
+        Ok(IndexSections {
             dictionary,
             postings,
             directory,

@@ -9,29 +9,29 @@ use clew_model::otlp::view::messages;
 use clew_model::otlp::{AnyValueView, KeyValueView};
 use clew_model::trace::{SpanRecord, Trace};
 
-use super::join::Joiner;
-use super::read_values::{Ints, StreamReaders, Strings};
-use super::shapes::{Content, Form, Shapes};
+use super::assemble::SpanAssembler;
+use super::read_values::{IntColumnReader, StreamReaders, StringColumnReader};
+use super::shapes::{ColumnType, FieldEncoding, SpanShapes};
 use super::{BlockRecords, PAGE, PageEntry};
-use crate::codec::{ByteReader, Decompressor, narrow, verify};
 use crate::columns::ColumnChunk;
+use crate::encoding::codec::{Decompressor, SectionReader, to_u32, verify_checksum};
 use crate::error::BlockError;
-use crate::rows::RowSet;
+use crate::rowset::row_set::RowSet;
 
 /// Attributes of an OTLP `Span`.
 const SPAN_ATTRIBUTES: u32 = 9;
 
 /// A decoded page.
 #[derive(Debug, Clone)]
-pub struct Page {
+pub struct SpanPage {
     first_row: u32,
     traces: Vec<PageTraceRows>,
     /// The rows' shapes, as places in `used`.
     shapes: Vec<u16>,
     /// The shapes that occur, by their ordinals in the block.
     used: Vec<u32>,
-    pub(super) scopes: Ints,
-    pub(super) columns: Vec<Values>,
+    pub(super) scopes: IntColumnReader,
+    pub(super) columns: Vec<FieldValues>,
     pub(super) chunk: ColumnChunk,
     memory_bytes: usize,
 }
@@ -57,14 +57,14 @@ pub(super) struct PageTraceRows {
 
 /// The values of one field, in the order of the rows that have it.
 #[derive(Debug, Clone, Default)]
-pub(super) enum Values {
+pub(super) enum FieldValues {
     #[default]
     Nothing,
-    Bytes(Strings),
-    Ints(Ints),
+    Bytes(StringColumnReader),
+    Ints(IntColumnReader),
 }
 
-impl Page {
+impl SpanPage {
     /// Verifies and decodes the bytes of a page and of its columns.
     ///
     /// # Errors
@@ -74,22 +74,22 @@ impl Page {
         columns: &Bytes,
         entry: &PageEntry,
         records: &BlockRecords,
-    ) -> Result<Page, BlockError> {
-        verify(PAGE, packed, entry.crc32c)?;
-        let mut reader = ByteReader::new(PAGE, packed);
+    ) -> Result<SpanPage, BlockError> {
+        verify_checksum(PAGE, packed, entry.crc32c)?;
+        let mut reader = SectionReader::new(PAGE, packed);
         let codes = read_stream(&mut reader)?;
         let text = read_stream(&mut reader)?;
         let mut zstd = Decompressor::default();
-        let codes = unpack(&mut reader, codes, &mut zstd)?;
-        let text = unpack(&mut reader, text, &mut zstd)?;
+        let codes = unpack_stream(&mut reader, codes, &mut zstd)?;
+        let text = unpack_stream(&mut reader, text, &mut zstd)?;
         let plain = Bytes::copy_from_slice(reader.take(reader.remaining())?);
         let mut from = StreamReaders::new(PAGE, &codes, &text, &plain);
-        let mut page = Page {
+        let mut page = SpanPage {
             first_row: entry.first_row,
             traces: Vec::new(),
             shapes: Vec::new(),
             used: Vec::new(),
-            scopes: Ints::One { value: 0, count: 0 },
+            scopes: IntColumnReader::One { value: 0, count: 0 },
             columns: Vec::new(),
             chunk: ColumnChunk::parse(columns, entry)?,
             memory_bytes: codes.len() + text.len() + plain.len() + columns.len(),
@@ -113,7 +113,7 @@ impl Page {
         let mut row = entry.first_row;
         for _ in 0..count {
             let id = TraceId(from.plain.array()?);
-            let start = base.saturating_add(from.codes.varint()?);
+            let start = base.saturating_add(from.codes.short_varint()?);
             let end = row.checked_add(from.codes.varint_u32()?);
             let end = end.ok_or_else(|| from.codes.corrupt("it has too many rows"))?;
             self.traces.push(PageTraceRows { id, start, rows: row..end });
@@ -129,10 +129,10 @@ impl Page {
         &mut self,
         from: &mut StreamReaders<'_>,
         entry: &PageEntry,
-        shapes: &Shapes,
+        shapes: &SpanShapes,
     ) -> Result<(), BlockError> {
         let rows = entry.rows as usize;
-        let ordinals = Ints::read(from, rows)?;
+        let ordinals = IntColumnReader::read(from, rows)?;
         let ordinals: Vec<i64> = (0..rows).filter_map(|at| ordinals.get(at)).collect();
         if ordinals.len() != rows {
             return Err(from.codes.corrupt("a value is missing"));
@@ -150,7 +150,7 @@ impl Page {
         };
         let places: Option<Vec<u16>> = ordinals.iter().map(place).collect();
         self.shapes = places.ok_or_else(|| from.codes.corrupt("it has too many shapes"))?;
-        self.scopes = Ints::read(from, rows)?;
+        self.scopes = IntColumnReader::read(from, rows)?;
         Ok(())
     }
 
@@ -158,9 +158,9 @@ impl Page {
         &mut self,
         from: &mut StreamReaders<'_>,
         entry: &PageEntry,
-        shapes: &Shapes,
+        shapes: &SpanShapes,
     ) -> Result<(), BlockError> {
-        let counts = self.values_before(narrow(self.shapes.len()), shapes);
+        let counts = self.values_before(to_u32(self.shapes.len()), shapes);
         // Every field takes at least one byte of its span.
         let all = counts.iter().fold(0u64, |sum, count| sum.saturating_add(*count as u64));
         if all > u64::from(entry.raw_length) {
@@ -169,15 +169,15 @@ impl Page {
         self.columns = Vec::with_capacity(counts.len());
         for (count, field) in counts.into_iter().zip(shapes.fields()) {
             let values = match field.form.content() {
-                _ if count == 0 => Values::Nothing,
-                Content::Nothing => Values::Nothing,
-                Content::Bytes => Values::Bytes(Strings::read(from, count)?),
-                Content::Ints => Values::Ints(Ints::read(from, count)?),
+                _ if count == 0 => FieldValues::Nothing,
+                ColumnType::Nothing => FieldValues::Nothing,
+                ColumnType::Bytes => FieldValues::Bytes(StringColumnReader::read(from, count)?),
+                ColumnType::Ints => FieldValues::Ints(IntColumnReader::read(from, count)?),
             };
             self.memory_bytes += match &values {
-                Values::Nothing => 0,
-                Values::Bytes(strings) => strings.memory_bytes(),
-                Values::Ints(values) => values.memory_bytes(),
+                FieldValues::Nothing => 0,
+                FieldValues::Bytes(strings) => strings.memory_bytes(),
+                FieldValues::Ints(values) => values.memory_bytes(),
             };
             self.columns.push(values);
         }
@@ -185,7 +185,7 @@ impl Page {
     }
 
     /// How many values each field has in the rows before the `rows`-th of the page.
-    fn values_before(&self, rows: u32, shapes: &Shapes) -> Vec<usize> {
+    fn values_before(&self, rows: u32, shapes: &SpanShapes) -> Vec<usize> {
         let mut by_shape = vec![0usize; self.used.len()];
         for place in self.shapes.iter().take(rows as usize) {
             by_shape[usize::from(*place)] += 1;
@@ -202,7 +202,7 @@ impl Page {
 
     /// Brings a cursor to the row in front of which the page has `passed` others. Cheap if that
     /// lies behind where it was.
-    pub(super) fn seek(&self, cursor: &mut PageCursor, passed: usize, shapes: &Shapes) {
+    pub(super) fn seek(&self, cursor: &mut PageCursor, passed: usize, shapes: &SpanShapes) {
         if cursor.page != Some(self.first_row) || cursor.passed > passed {
             cursor.page = Some(self.first_row);
             cursor.passed = 0;
@@ -235,7 +235,7 @@ impl Page {
     }
 
     /// The rows of a part, counted from the page's first.
-    pub(super) fn rows_of(&self, part: &PageTraceRows) -> Range<usize> {
+    pub(super) fn part_rows(&self, part: &PageTraceRows) -> Range<usize> {
         let at = |row: u32| (row - self.first_row) as usize;
         at(part.rows.start)..at(part.rows.end)
     }
@@ -249,7 +249,7 @@ impl Page {
         records: &BlockRecords,
     ) -> Result<Vec<SpanRecord>, BlockError> {
         let Some(part) = self.traces.get(number) else { return Ok(Vec::new()) };
-        let rows = self.rows_of(part);
+        let rows = self.part_rows(part);
         self.seek(cursor, rows.start, &records.shapes);
         let spans;
         (spans, cursor.next) = self.spans(part, std::mem::take(&mut cursor.next), records)?;
@@ -265,13 +265,13 @@ impl Page {
 
     /// The rows of the page.
     pub fn rows(&self) -> Range<u32> {
-        self.first_row..self.first_row + narrow(self.shapes.len())
+        self.first_row..self.first_row + to_u32(self.shapes.len())
     }
 
     /// The rows with a text under one of their span's own attributes, ascending.
     pub fn rows_with_text(&self, name: &str, value: &str, records: &BlockRecords) -> Vec<u32> {
         let mut rows = Vec::new();
-        if let Some((field, strings)) = self.strings_of(Form::Text, name, records) {
+        if let Some((field, strings)) = self.string_column(FieldEncoding::Text, name, records) {
             let positions = strings.positions(value.as_bytes());
             let mut next = positions.iter().peekable();
             if !positions.is_empty() {
@@ -300,7 +300,7 @@ impl Page {
         records: &BlockRecords,
         mut visit: impl FnMut(&str),
     ) {
-        if let Some((field, strings)) = self.strings_of(Form::Text, name, records) {
+        if let Some((field, strings)) = self.string_column(FieldEncoding::Text, name, records) {
             let mut text = Vec::new();
             self.visit_positions(field, records, |row, position| {
                 text.clear();
@@ -327,7 +327,9 @@ impl Page {
         records: &BlockRecords,
         mut visit: impl FnMut(u32, &str),
     ) {
-        let Some((field, strings)) = self.strings_of(Form::Raw, "", records) else { return };
+        let Some((field, strings)) = self.string_column(FieldEncoding::Raw, "", records) else {
+            return;
+        };
         let mut raw = Vec::new();
         self.visit_positions(field, records, |row, position| {
             raw.clear();
@@ -346,15 +348,15 @@ impl Page {
         });
     }
 
-    fn strings_of(
+    fn string_column(
         &self,
-        form: Form,
+        form: FieldEncoding,
         name: &str,
         records: &BlockRecords,
-    ) -> Option<(u32, &Strings)> {
+    ) -> Option<(u32, &StringColumnReader)> {
         let field = records.shapes.attribute(form, false, name.as_bytes())?;
         match self.columns.get(field as usize) {
-            Some(Values::Bytes(strings)) => Some((field, strings)),
+            Some(FieldValues::Bytes(strings)) => Some((field, strings)),
             _ => None,
         }
     }
@@ -392,7 +394,7 @@ impl Page {
     /// share one buffer of their own.
     ///
     /// # Errors
-    /// As [`Page::span`].
+    /// As [`SpanPage::span`].
     pub fn trace(&self, id: &TraceId, records: &BlockRecords) -> Result<Trace, BlockError> {
         let mut spans = Vec::new();
         let from = self.traces.partition_point(|trace| trace.id < *id);
@@ -407,7 +409,7 @@ impl Page {
     /// for one after the other.
     ///
     /// # Errors
-    /// As [`Page::span`].
+    /// As [`SpanPage::span`].
     pub fn all_traces(&self, records: &BlockRecords) -> Result<Vec<Trace>, BlockError> {
         let mut cursors = self.values_before(0, &records.shapes);
         let mut traces: Vec<Trace> = Vec::with_capacity(self.traces.len());
@@ -427,13 +429,13 @@ impl Page {
         records: &BlockRecords,
     ) -> Result<(Vec<SpanRecord>, Vec<usize>), BlockError> {
         let shapes = &records.shapes;
-        let mut joiner = Joiner::new(&self.columns, cursors, &self.chunk, part);
+        let mut joiner = SpanAssembler::new(&self.columns, cursors, &self.chunk, part);
         let mut ends = Vec::with_capacity(part.rows.len());
         for row in part.rows.clone() {
             let at = (row - self.first_row) as usize;
             let shape = self.shapes.get(at).and_then(|at| self.used.get(usize::from(*at)));
             let steps = shape.and_then(|shape| shapes.shape(*shape)).unwrap_or_default();
-            joiner.join(row, steps, shapes.fields())?;
+            joiner.append_span(row, steps, shapes.fields())?;
             ends.push(joiner.len());
         }
         let (bytes, cursors) = joiner.into_parts();
@@ -462,13 +464,13 @@ impl Page {
 }
 
 /// The raw and the packed length of a stream.
-fn read_stream(reader: &mut ByteReader<'_>) -> Result<(usize, usize), BlockError> {
+fn read_stream(reader: &mut SectionReader<'_>) -> Result<(usize, usize), BlockError> {
     let number = |value: u64| usize::try_from(value).unwrap_or(usize::MAX);
-    Ok((number(reader.varint()?), number(reader.varint()?)))
+    Ok((number(reader.short_varint()?), number(reader.short_varint()?)))
 }
 
-fn unpack(
-    reader: &mut ByteReader<'_>,
+fn unpack_stream(
+    reader: &mut SectionReader<'_>,
     (raw, packed): (usize, usize),
     zstd: &mut Decompressor,
 ) -> Result<Bytes, BlockError> {

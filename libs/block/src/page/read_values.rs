@@ -4,17 +4,17 @@ use bytes::Bytes;
 use clew_model::wire::put_varint;
 
 use super::values::{
-    FORM_ALL, FORM_DISTINCT, FORM_FEW, FORM_HEX, FORM_ONE, FORM_PLANES, number_bytes, unzigzag,
+    FORM_ALL, FORM_DISTINCT, FORM_FEW, FORM_HEX, FORM_ONE, FORM_PLANES, ordinal_width, unzigzag,
 };
-use crate::codec::{ByteReader, narrow};
+use crate::encoding::codec::{SectionReader, to_u32};
 use crate::error::BlockError;
 
 /// The three streams of a page, each read from front to back; columns share their memory.
 #[derive(Debug)]
 pub(super) struct StreamReaders<'a> {
-    pub(super) codes: ByteReader<'a>,
-    pub(super) text: ByteReader<'a>,
-    pub(super) plain: ByteReader<'a>,
+    pub(super) codes: SectionReader<'a>,
+    pub(super) text: SectionReader<'a>,
+    pub(super) plain: SectionReader<'a>,
     codes_bytes: &'a Bytes,
     text_bytes: &'a Bytes,
     plain_bytes: &'a Bytes,
@@ -28,9 +28,9 @@ impl<'a> StreamReaders<'a> {
         plain: &'a Bytes,
     ) -> StreamReaders<'a> {
         StreamReaders {
-            codes: ByteReader::new(section, codes),
-            text: ByteReader::new(section, text),
-            plain: ByteReader::new(section, plain),
+            codes: SectionReader::new(section, codes),
+            text: SectionReader::new(section, text),
+            plain: SectionReader::new(section, plain),
             codes_bytes: codes,
             text_bytes: text,
             plain_bytes: plain,
@@ -40,12 +40,12 @@ impl<'a> StreamReaders<'a> {
 
 /// Numbers below 2^32 as they are stored: a plane per byte, the lowest first.
 #[derive(Debug, Clone)]
-struct Planes {
+struct BytePlanes {
     bytes: Bytes,
     count: usize,
 }
 
-impl Planes {
+impl BytePlanes {
     #[inline]
     fn get(&self, at: usize) -> Option<usize> {
         if at >= self.count {
@@ -62,15 +62,15 @@ impl Planes {
 /// A column of byte strings. Nothing is unpacked before it is asked for: mostly a few rows of a
 /// page are wanted.
 #[derive(Debug, Clone)]
-pub(crate) struct Strings {
+pub(crate) struct StringColumnReader {
     count: usize,
-    form: StringsForm,
+    form: StringEncoding,
 }
 
 #[derive(Debug, Clone)]
-enum StringsForm {
+enum StringEncoding {
     /// Distinct values, by their ends in `text`, and each value's number if there are several.
-    Distinct { text: Bytes, ends: Vec<u32>, numbers: Option<Planes> },
+    Distinct { text: Bytes, ends: Vec<u32>, numbers: Option<BytePlanes> },
     /// Values of one length.
     Even { text: Bytes, length: usize },
     /// Values by their ends.
@@ -81,36 +81,36 @@ enum StringsForm {
 
 /// The value between two ends.
 #[inline]
-fn between<'t>(text: &'t Bytes, ends: &[u32], at: usize) -> Option<&'t [u8]> {
+fn value_between<'t>(text: &'t Bytes, ends: &[u32], at: usize) -> Option<&'t [u8]> {
     let end = *ends.get(at)? as usize;
     let start = at.checked_sub(1).map_or(Some(0), |before| ends.get(before).copied())?;
     text.get(start as usize..end)
 }
 
-impl Strings {
+impl StringColumnReader {
     /// How many distinct values there are, if they are numbered.
-    pub(super) fn distinct(&self) -> Option<usize> {
+    pub(super) fn distinct_count(&self) -> Option<usize> {
         match &self.form {
-            StringsForm::Distinct { ends, .. } => Some(ends.len()),
+            StringEncoding::Distinct { ends, .. } => Some(ends.len()),
             _ => None,
         }
     }
 
     /// The number of the value at a position, if values are numbered.
     #[inline]
-    pub(super) fn number(&self, at: usize) -> Option<usize> {
+    pub(super) fn ordinal_at(&self, at: usize) -> Option<usize> {
         match &self.form {
-            StringsForm::Distinct { numbers: Some(numbers), .. } => numbers.get(at),
-            StringsForm::Distinct { numbers: None, .. } => (at < self.count).then_some(0),
+            StringEncoding::Distinct { numbers: Some(numbers), .. } => numbers.get(at),
+            StringEncoding::Distinct { numbers: None, .. } => (at < self.count).then_some(0),
             _ => None,
         }
     }
 
     /// The value with a number.
     #[inline]
-    pub(super) fn numbered(&self, number: usize) -> Option<&[u8]> {
+    pub(super) fn value_by_ordinal(&self, number: usize) -> Option<&[u8]> {
         match &self.form {
-            StringsForm::Distinct { text, ends, .. } => between(text, ends, number),
+            StringEncoding::Distinct { text, ends, .. } => value_between(text, ends, number),
             _ => None,
         }
     }
@@ -119,8 +119,8 @@ impl Strings {
     #[inline]
     pub(crate) fn length(&self, at: usize) -> Option<usize> {
         match &self.form {
-            StringsForm::Hex { pattern, .. } => (at < self.count).then_some(pattern.len()),
-            _ => self.stored(at).map(<[u8]>::len),
+            StringEncoding::Hex { pattern, .. } => (at < self.count).then_some(pattern.len()),
+            _ => self.contiguous_value(at).map(<[u8]>::len),
         }
     }
 
@@ -128,8 +128,8 @@ impl Strings {
     #[inline]
     pub(crate) fn append(&self, at: usize, out: &mut Vec<u8>) -> bool {
         const DIGITS: &[u8; 16] = b"0123456789abcdef";
-        let StringsForm::Hex { pattern, digits, packed } = &self.form else {
-            return self.stored(at).map(|value| out.extend_from_slice(value)).is_some();
+        let StringEncoding::Hex { pattern, digits, packed } = &self.form else {
+            return self.contiguous_value(at).map(|value| out.extend_from_slice(value)).is_some();
         };
         let Some(digits) = digits.get(at * packed..(at + 1) * packed) else { return false };
         let mut digit = 0;
@@ -148,27 +148,27 @@ impl Strings {
 
     /// The value at a position, if it is stored in one piece.
     #[inline]
-    fn stored(&self, at: usize) -> Option<&[u8]> {
+    fn contiguous_value(&self, at: usize) -> Option<&[u8]> {
         match &self.form {
-            StringsForm::Distinct { text, ends, numbers: None } => {
-                (at < self.count).then(|| between(text, ends, 0))?
+            StringEncoding::Distinct { text, ends, numbers: None } => {
+                (at < self.count).then(|| value_between(text, ends, 0))?
             }
-            StringsForm::Distinct { text, ends, numbers: Some(numbers) } => {
-                between(text, ends, numbers.get(at)?)
+            StringEncoding::Distinct { text, ends, numbers: Some(numbers) } => {
+                value_between(text, ends, numbers.get(at)?)
             }
-            StringsForm::Even { text, length } => {
+            StringEncoding::Even { text, length } => {
                 (at < self.count).then(|| text.get(at * length..(at + 1) * length))?
             }
-            StringsForm::All { text, ends } => between(text, ends, at),
-            StringsForm::Hex { .. } => None,
+            StringEncoding::All { text, ends } => value_between(text, ends, at),
+            StringEncoding::Hex { .. } => None,
         }
     }
 
     /// The positions of a value, ascending.
     pub(crate) fn positions(&self, value: &[u8]) -> Vec<u32> {
-        let all = 0..narrow(self.count);
-        if let StringsForm::Distinct { text, ends, numbers } = &self.form {
-            let number = (0..ends.len()).find(|at| between(text, ends, *at) == Some(value));
+        let all = 0..to_u32(self.count);
+        if let StringEncoding::Distinct { text, ends, numbers } = &self.form {
+            let number = (0..ends.len()).find(|at| value_between(text, ends, *at) == Some(value));
             return match (number, numbers) {
                 (None, _) => Vec::new(),
                 (Some(_), None) => all.collect(),
@@ -187,47 +187,50 @@ impl Strings {
     }
 
     /// Reads a column of `count` values.
-    pub(super) fn read(from: &mut StreamReaders<'_>, count: usize) -> Result<Strings, BlockError> {
+    pub(super) fn read(
+        from: &mut StreamReaders<'_>,
+        count: usize,
+    ) -> Result<StringColumnReader, BlockError> {
         let form = match from.codes.u8()? {
-            FORM_DISTINCT => Strings::read_distinct(from, count)?,
-            FORM_ALL => Strings::read_all(from, count)?,
-            FORM_HEX => Strings::read_hex(from, count)?,
+            FORM_DISTINCT => StringColumnReader::read_distinct(from, count)?,
+            FORM_ALL => StringColumnReader::read_all(from, count)?,
+            FORM_HEX => StringColumnReader::read_hex(from, count)?,
             _ => return Err(from.codes.corrupt("a column has an unknown form")),
         };
-        Ok(Strings { count, form })
+        Ok(StringColumnReader { count, form })
     }
 
     fn read_distinct(
         from: &mut StreamReaders<'_>,
         count: usize,
-    ) -> Result<StringsForm, BlockError> {
+    ) -> Result<StringEncoding, BlockError> {
         let distinct = from.codes.count(1)?;
         let (text, ends) = read_lengths(from, distinct)?;
         if distinct == 1 {
-            return Ok(StringsForm::Distinct { text, ends, numbers: None });
+            return Ok(StringEncoding::Distinct { text, ends, numbers: None });
         }
-        let length = count.saturating_mul(number_bytes(distinct));
+        let length = count.saturating_mul(ordinal_width(distinct));
         let taken = from.codes.take(length)?;
-        let numbers = Planes { bytes: from.codes_bytes.slice_ref(taken), count };
-        Ok(StringsForm::Distinct { text, ends, numbers: Some(numbers) })
+        let numbers = BytePlanes { bytes: from.codes_bytes.slice_ref(taken), count };
+        Ok(StringEncoding::Distinct { text, ends, numbers: Some(numbers) })
     }
 
-    fn read_all(from: &mut StreamReaders<'_>, count: usize) -> Result<StringsForm, BlockError> {
+    fn read_all(from: &mut StreamReaders<'_>, count: usize) -> Result<StringEncoding, BlockError> {
         match from.codes.varint_u32()?.checked_sub(1) {
             Some(length) => {
                 let length = length as usize;
                 let bytes = length.saturating_mul(count);
                 let text = from.text.take(bytes)?;
-                Ok(StringsForm::Even { text: from.text_bytes.slice_ref(text), length })
+                Ok(StringEncoding::Even { text: from.text_bytes.slice_ref(text), length })
             }
             None => {
                 let (text, ends) = read_lengths(from, count)?;
-                Ok(StringsForm::All { text, ends })
+                Ok(StringEncoding::All { text, ends })
             }
         }
     }
 
-    fn read_hex(from: &mut StreamReaders<'_>, count: usize) -> Result<StringsForm, BlockError> {
+    fn read_hex(from: &mut StreamReaders<'_>, count: usize) -> Result<StringEncoding, BlockError> {
         let length = from.codes.count(0)?;
         let pattern = from.text.take(length)?;
         let places = pattern.iter().filter(|byte| **byte == 0).count();
@@ -237,7 +240,7 @@ impl Strings {
         }
         let packed = places.div_ceil(2);
         let digits = from.plain.take(packed.saturating_mul(count))?;
-        Ok(StringsForm::Hex {
+        Ok(StringEncoding::Hex {
             pattern: from.text_bytes.slice_ref(pattern),
             digits: from.plain_bytes.slice_ref(digits),
             packed,
@@ -247,8 +250,10 @@ impl Strings {
     /// About how many bytes the column takes beside the page's streams.
     pub(crate) fn memory_bytes(&self) -> usize {
         match &self.form {
-            StringsForm::Distinct { ends, .. } | StringsForm::All { ends, .. } => ends.len() * 4,
-            StringsForm::Even { .. } | StringsForm::Hex { .. } => 0,
+            StringEncoding::Distinct { ends, .. } | StringEncoding::All { ends, .. } => {
+                ends.len() * 4
+            }
+            StringEncoding::Even { .. } | StringEncoding::Hex { .. } => 0,
         }
     }
 }
@@ -273,7 +278,7 @@ fn read_lengths(
 
 /// A column of numbers.
 #[derive(Debug, Clone)]
-pub(crate) enum Ints {
+pub(crate) enum IntColumnReader {
     /// All the same.
     One { value: i64, count: usize },
     /// Few distinct ones, and each value's number.
@@ -282,13 +287,13 @@ pub(crate) enum Ints {
     Planes { low: i64, lower: Bytes, highest: Bytes },
 }
 
-impl Ints {
+impl IntColumnReader {
     /// How many distinct numbers there are, if they are numbered themselves.
-    pub(super) fn distinct(&self) -> Option<usize> {
+    pub(super) fn distinct_count(&self) -> Option<usize> {
         match self {
-            Ints::One { .. } => Some(1),
-            Ints::Few { values, .. } => Some(values.len()),
-            Ints::Planes { .. } => None,
+            IntColumnReader::One { .. } => Some(1),
+            IntColumnReader::Few { values, .. } => Some(values.len()),
+            IntColumnReader::Planes { .. } => None,
         }
     }
 
@@ -296,19 +301,21 @@ impl Ints {
     #[inline]
     pub(super) fn distinct_at(&self, place: usize) -> Option<i64> {
         match self {
-            Ints::One { value, .. } => Some(*value),
-            Ints::Few { values, .. } => values.get(place).copied(),
-            Ints::Planes { .. } => None,
+            IntColumnReader::One { value, .. } => Some(*value),
+            IntColumnReader::Few { values, .. } => values.get(place).copied(),
+            IntColumnReader::Planes { .. } => None,
         }
     }
 
     /// The place of the number at a position among the distinct ones.
     #[inline]
-    pub(super) fn place(&self, at: usize) -> Option<usize> {
+    pub(super) fn ordinal_at(&self, at: usize) -> Option<usize> {
         match self {
-            Ints::One { count, .. } => (at < *count).then_some(0),
-            Ints::Few { numbers, .. } => numbers.get(at).map(|number| usize::from(*number)),
-            Ints::Planes { .. } => None,
+            IntColumnReader::One { count, .. } => (at < *count).then_some(0),
+            IntColumnReader::Few { numbers, .. } => {
+                numbers.get(at).map(|number| usize::from(*number))
+            }
+            IntColumnReader::Planes { .. } => None,
         }
     }
 
@@ -316,9 +323,11 @@ impl Ints {
     #[inline]
     pub(crate) fn get(&self, at: usize) -> Option<i64> {
         match self {
-            Ints::One { value, count } => (at < *count).then_some(*value),
-            Ints::Few { values, numbers } => values.get(usize::from(*numbers.get(at)?)).copied(),
-            Ints::Planes { low, lower, highest } => {
+            IntColumnReader::One { value, count } => (at < *count).then_some(*value),
+            IntColumnReader::Few { values, numbers } => {
+                values.get(usize::from(*numbers.get(at)?)).copied()
+            }
+            IntColumnReader::Planes { low, lower, highest } => {
                 let count = highest.len();
                 let top = u64::from(*highest.get(at)?);
                 let planes = lower.chunks_exact(count);
@@ -334,26 +343,31 @@ impl Ints {
     /// About how many bytes the column takes beside the page's streams.
     pub(crate) fn memory_bytes(&self) -> usize {
         match self {
-            Ints::Few { values, .. } => values.len() * 8,
-            Ints::One { .. } | Ints::Planes { .. } => 0,
+            IntColumnReader::Few { values, .. } => values.len() * 8,
+            IntColumnReader::One { .. } | IntColumnReader::Planes { .. } => 0,
         }
     }
 
     /// Reads a column of `count` numbers.
-    pub(super) fn read(from: &mut StreamReaders<'_>, count: usize) -> Result<Ints, BlockError> {
+    pub(super) fn read(
+        from: &mut StreamReaders<'_>,
+        count: usize,
+    ) -> Result<IntColumnReader, BlockError> {
         if count == 0 {
-            return Ok(Ints::One { value: 0, count });
+            return Ok(IntColumnReader::One { value: 0, count });
         }
         match from.codes.u8()? {
-            FORM_ONE => Ok(Ints::One { value: unzigzag(from.codes.varint()?), count }),
+            FORM_ONE => {
+                Ok(IntColumnReader::One { value: unzigzag(from.codes.short_varint()?), count })
+            }
             FORM_FEW => {
                 let distinct = usize::from(from.codes.u8()?) + 1;
                 let mut values = Vec::with_capacity(distinct);
                 for _ in 0..distinct {
-                    values.push(unzigzag(from.codes.varint()?));
+                    values.push(unzigzag(from.codes.short_varint()?));
                 }
                 let numbers = from.codes.take(count)?;
-                Ok(Ints::Few { values, numbers: from.codes_bytes.slice_ref(numbers) })
+                Ok(IntColumnReader::Few { values, numbers: from.codes_bytes.slice_ref(numbers) })
             }
             FORM_PLANES => {
                 let low = i64::from_le_bytes(from.codes.array()?);
@@ -363,7 +377,7 @@ impl Ints {
                 }
                 let lower = from.plain.take(count.saturating_mul(width - 1))?;
                 let highest = from.codes.take(count)?;
-                Ok(Ints::Planes {
+                Ok(IntColumnReader::Planes {
                     low,
                     lower: from.plain_bytes.slice_ref(lower),
                     highest: from.codes_bytes.slice_ref(highest),
@@ -386,13 +400,13 @@ pub(super) fn put_framed(out: &mut Vec<u8>, tag: u8, bytes: &[u8]) {
 mod tests {
     use proptest::prelude::*;
 
-    use super::super::values::{ByteColumn, Streams, write_ints};
+    use super::super::values::{PageStreams, StringColumnWriter, write_ints};
     use super::*;
 
     struct Stored([Bytes; 3]);
 
     impl Stored {
-        fn new(streams: Streams) -> Stored {
+        fn new(streams: PageStreams) -> Stored {
             Stored([streams.codes, streams.text, streams.plain].map(Bytes::from))
         }
 
@@ -402,34 +416,34 @@ mod tests {
         }
     }
 
-    fn column(values: &[Vec<u8>]) -> (ByteColumn, Vec<u8>) {
-        let (mut column, mut bytes) = (ByteColumn::default(), Vec::new());
+    fn column(values: &[Vec<u8>]) -> (StringColumnWriter, Vec<u8>) {
+        let (mut column, mut bytes) = (StringColumnWriter::default(), Vec::new());
         let mut known: Vec<&Vec<u8>> = Vec::new();
         for value in values {
             let number = known.iter().position(|other| *other == value).unwrap_or_else(|| {
-                column.distinct.push((narrow(bytes.len()), narrow(value.len())));
+                column.distinct.push((to_u32(bytes.len()), to_u32(value.len())));
                 bytes.extend_from_slice(value);
                 known.push(value);
                 known.len() - 1
             });
-            column.numbers.push(narrow(number));
+            column.numbers.push(to_u32(number));
         }
         (column, bytes)
     }
 
     fn check_strings(values: &[Vec<u8>]) {
         let (column, bytes) = column(values);
-        let mut streams = Streams::default();
+        let mut streams = PageStreams::default();
         column.write(&bytes, &mut streams);
         let stored = Stored::new(streams);
         let mut from = stored.readers();
-        let read = Strings::read(&mut from, values.len()).unwrap();
+        let read = StringColumnReader::read(&mut from, values.len()).unwrap();
         let mut buffer = Vec::new();
         for (at, value) in values.iter().enumerate() {
             buffer.clear();
             assert!(read.append(at, &mut buffer));
             assert_eq!((read.length(at), &buffer), (Some(value.len()), value));
-            assert!(read.positions(value).contains(&narrow(at)));
+            assert!(read.positions(value).contains(&to_u32(at)));
         }
         assert_eq!(read.length(values.len()), None);
         assert!(!read.append(values.len(), &mut buffer));
@@ -455,11 +469,11 @@ mod tests {
             values in proptest::collection::vec(
                 prop_oneof![any::<i64>(), 0i64..3, -9i64..400], 0..600),
         ) {
-            let mut streams = Streams::default();
+            let mut streams = PageStreams::default();
             write_ints(&values, &mut streams);
             let stored = Stored::new(streams);
             let mut from = stored.readers();
-            let read = Ints::read(&mut from, values.len()).unwrap();
+            let read = IntColumnReader::read(&mut from, values.len()).unwrap();
             let all: Vec<i64> = (0..values.len()).filter_map(|at| read.get(at)).collect();
             prop_assert_eq!((&all, read.get(values.len())), (&values, None));
             prop_assert_eq!([from.codes, from.plain].map(|r| r.remaining()), [0, 0]);
@@ -469,15 +483,15 @@ mod tests {
         fn any_bytes_are_columns_or_errors(
             codes: Vec<u8>, text: Vec<u8>, plain: Vec<u8>, count in 0usize..500,
         ) {
-            let stored = Stored::new(Streams { codes, text, plain });
-            if let Ok(read) = Strings::read(&mut stored.readers(), count) {
+            let stored = Stored::new(PageStreams { codes, text, plain });
+            if let Ok(read) = StringColumnReader::read(&mut stored.readers(), count) {
                 let mut out = Vec::new();
                 for at in 0..count {
                     prop_assert_eq!(read.length(at).is_some(), read.append(at, &mut out));
                 }
                 read.positions(b"a");
             }
-            if let Ok(read) = Ints::read(&mut stored.readers(), count) {
+            if let Ok(read) = IntColumnReader::read(&mut stored.readers(), count) {
                 let _ = (0..count).filter_map(|at| read.get(at)).count();
             }
         }

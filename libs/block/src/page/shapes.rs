@@ -5,13 +5,12 @@
 //! whether it stands inside an event (1 byte), its name (length and bytes); number of shapes
 //! (varint); per shape the number of its fields and their ordinals (varints).
 
+use clew_model::wire::put_varint;
 use hashbrown::HashTable;
 
-use clew_model::wire::put_varint;
-
-use crate::codec::{ByteReader, narrow, put_bytes};
+use crate::encoding::codec::{SectionReader, put_bytes, to_u32};
+use crate::encoding::hash::hash64;
 use crate::error::BlockError;
-use crate::hash::hash64;
 
 const SECTION: &str = "shapes";
 
@@ -26,7 +25,7 @@ const STEPS_MAX: usize = 1 << 20;
 /// part of the block format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]
-pub(crate) enum Form {
+pub(crate) enum FieldEncoding {
     /// Any bytes, as they are.
     Raw = 0,
     /// The trace's id.
@@ -73,7 +72,7 @@ pub(crate) enum Form {
     Double = 21,
     /// An attribute with another value, as an encoded `AnyValue`.
     Other = 22,
-    /// An event begins; the fields up to [`Form::EventEnd`] are its own.
+    /// An event begins; the fields up to [`FieldEncoding::EventEnd`] are its own.
     Event = 23,
     /// When the event happened, from the span's start.
     EventTime = 24,
@@ -85,7 +84,7 @@ pub(crate) enum Form {
 
 /// What a column of a form holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Content {
+pub(crate) enum ColumnType {
     /// Nothing: the shape, or the row's columns, say it all.
     Nothing,
     /// Byte strings.
@@ -94,109 +93,109 @@ pub(crate) enum Content {
     Ints,
 }
 
-impl Form {
-    const ALL: [Form; 27] = [
-        Form::Raw,
-        Form::TraceId,
-        Form::SpanId,
-        Form::Parent,
-        Form::ParentElsewhere,
-        Form::Name,
-        Form::Kind,
-        Form::Start,
-        Form::End,
-        Form::EarlyEnd,
-        Form::Status,
-        Form::StatusMessage,
-        Form::TraceState,
-        Form::DroppedAttributes,
-        Form::DroppedEvents,
-        Form::DroppedLinks,
-        Form::Flags,
-        Form::Text,
-        Form::Int,
-        Form::True,
-        Form::False,
-        Form::Double,
-        Form::Other,
-        Form::Event,
-        Form::EventTime,
-        Form::EventName,
-        Form::EventEnd,
+impl FieldEncoding {
+    const ALL: [FieldEncoding; 27] = [
+        FieldEncoding::Raw,
+        FieldEncoding::TraceId,
+        FieldEncoding::SpanId,
+        FieldEncoding::Parent,
+        FieldEncoding::ParentElsewhere,
+        FieldEncoding::Name,
+        FieldEncoding::Kind,
+        FieldEncoding::Start,
+        FieldEncoding::End,
+        FieldEncoding::EarlyEnd,
+        FieldEncoding::Status,
+        FieldEncoding::StatusMessage,
+        FieldEncoding::TraceState,
+        FieldEncoding::DroppedAttributes,
+        FieldEncoding::DroppedEvents,
+        FieldEncoding::DroppedLinks,
+        FieldEncoding::Flags,
+        FieldEncoding::Text,
+        FieldEncoding::Int,
+        FieldEncoding::True,
+        FieldEncoding::False,
+        FieldEncoding::Double,
+        FieldEncoding::Other,
+        FieldEncoding::Event,
+        FieldEncoding::EventTime,
+        FieldEncoding::EventName,
+        FieldEncoding::EventEnd,
     ];
 
-    fn from_code(code: u8) -> Option<Form> {
-        Form::ALL.get(usize::from(code)).copied()
+    fn from_code(code: u8) -> Option<FieldEncoding> {
+        FieldEncoding::ALL.get(usize::from(code)).copied()
     }
 
     /// What its column holds.
-    pub(crate) const fn content(self) -> Content {
+    pub(crate) const fn content(self) -> ColumnType {
         match self {
-            Form::TraceId
-            | Form::SpanId
-            | Form::Parent
-            | Form::Kind
-            | Form::Start
-            | Form::End
-            | Form::Status
-            | Form::True
-            | Form::False
-            | Form::Event
-            | Form::EventEnd => Content::Nothing,
-            Form::Raw
-            | Form::Name
-            | Form::StatusMessage
-            | Form::TraceState
-            | Form::Text
-            | Form::Other
-            | Form::EventName => Content::Bytes,
-            Form::ParentElsewhere
-            | Form::EarlyEnd
-            | Form::DroppedAttributes
-            | Form::DroppedEvents
-            | Form::DroppedLinks
-            | Form::Flags
-            | Form::Int
-            | Form::Double
-            | Form::EventTime => Content::Ints,
+            FieldEncoding::TraceId
+            | FieldEncoding::SpanId
+            | FieldEncoding::Parent
+            | FieldEncoding::Kind
+            | FieldEncoding::Start
+            | FieldEncoding::End
+            | FieldEncoding::Status
+            | FieldEncoding::True
+            | FieldEncoding::False
+            | FieldEncoding::Event
+            | FieldEncoding::EventEnd => ColumnType::Nothing,
+            FieldEncoding::Raw
+            | FieldEncoding::Name
+            | FieldEncoding::StatusMessage
+            | FieldEncoding::TraceState
+            | FieldEncoding::Text
+            | FieldEncoding::Other
+            | FieldEncoding::EventName => ColumnType::Bytes,
+            FieldEncoding::ParentElsewhere
+            | FieldEncoding::EarlyEnd
+            | FieldEncoding::DroppedAttributes
+            | FieldEncoding::DroppedEvents
+            | FieldEncoding::DroppedLinks
+            | FieldEncoding::Flags
+            | FieldEncoding::Int
+            | FieldEncoding::Double
+            | FieldEncoding::EventTime => ColumnType::Ints,
         }
     }
 }
 
 /// A field of spans: attributes by their name, everything else by its form alone.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct FieldDef {
-    pub(crate) form: Form,
+pub(crate) struct ShapeField {
+    pub(crate) form: FieldEncoding,
     pub(crate) in_event: bool,
     /// The attribute's key; empty for other forms.
     pub(crate) name: Box<[u8]>,
 }
 
-impl FieldDef {
+impl ShapeField {
     #[inline]
-    fn is(&self, form: Form, in_event: bool, name: &[u8]) -> bool {
+    fn matches_definition(&self, form: FieldEncoding, in_event: bool, name: &[u8]) -> bool {
         self.form == form && self.in_event == in_event && *self.name == *name
     }
 }
 
 /// The fields and shapes of a block.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Shapes {
-    fields: Vec<FieldDef>,
+pub(crate) struct SpanShapes {
+    fields: Vec<ShapeField>,
     shapes: Vec<Box<[u32]>>,
 }
 
-impl Shapes {
+impl SpanShapes {
     /// Reads the raw section.
-    pub(crate) fn parse(raw: &[u8]) -> Result<Shapes, BlockError> {
-        let mut reader = ByteReader::new(SECTION, raw);
+    pub(crate) fn parse(raw: &[u8]) -> Result<SpanShapes, BlockError> {
+        let mut reader = SectionReader::new(SECTION, raw);
         let count = reader.count(3)?;
         let mut fields = Vec::with_capacity(count);
         for _ in 0..count {
-            let form = Form::from_code(reader.u8()?);
+            let form = FieldEncoding::from_code(reader.u8()?);
             let form = form.ok_or_else(|| reader.corrupt("a form is unknown"))?;
             let in_event = reader.u8()? != 0;
-            fields.push(FieldDef { form, in_event, name: reader.bytes()?.into() });
+            fields.push(ShapeField { form, in_event, name: reader.bytes()?.into() });
         }
         let count = reader.count(1)?;
         let mut shapes = Vec::with_capacity(count);
@@ -213,7 +212,7 @@ impl Shapes {
             shapes.push(steps.into_boxed_slice());
         }
         reader.finish()?;
-        Ok(Shapes { fields, shapes })
+        Ok(SpanShapes { fields, shapes })
     }
 
     /// Writes the raw section.
@@ -234,7 +233,7 @@ impl Shapes {
     }
 
     /// All fields; the position is the ordinal.
-    pub(crate) fn fields(&self) -> &[FieldDef] {
+    pub(crate) fn fields(&self) -> &[ShapeField] {
         &self.fields
     }
 
@@ -244,16 +243,24 @@ impl Shapes {
     }
 
     /// The ordinal of an attribute's field, if any span has it.
-    pub(crate) fn attribute(&self, form: Form, in_event: bool, name: &[u8]) -> Option<u32> {
-        self.fields.iter().position(|field| field.is(form, in_event, name)).map(narrow)
+    pub(crate) fn attribute(
+        &self,
+        form: FieldEncoding,
+        in_event: bool,
+        name: &[u8],
+    ) -> Option<u32> {
+        self.fields
+            .iter()
+            .position(|field| field.matches_definition(form, in_event, name))
+            .map(to_u32)
     }
 }
 
 /// Collects the fields and shapes of a block, each once.
 #[derive(Debug)]
-pub(crate) struct ShapesBuilder {
+pub(crate) struct SpanShapesBuilder {
     seed: u64,
-    shapes: Shapes,
+    shapes: SpanShapes,
     field_index: HashTable<(u64, u32)>,
     /// For each field the one that followed it last: senders repeat themselves.
     followers: Vec<u32>,
@@ -261,19 +268,23 @@ pub(crate) struct ShapesBuilder {
     steps: usize,
 }
 
-impl ShapesBuilder {
+impl SpanShapesBuilder {
     /// `seed` goes into hash tables only.
-    pub(crate) fn new(seed: u64) -> ShapesBuilder {
-        let mut builder = ShapesBuilder {
+    pub(crate) fn new(seed: u64) -> SpanShapesBuilder {
+        let mut builder = SpanShapesBuilder {
             seed,
-            shapes: Shapes::default(),
+            shapes: SpanShapes::default(),
             field_index: HashTable::new(),
             followers: Vec::new(),
             shape_index: HashTable::new(),
             steps: 0,
         };
         // These are always there: what finds no room becomes raw, and an event is all or nothing.
-        for (form, in_event) in [(Form::Raw, false), (Form::Event, true), (Form::EventEnd, true)] {
+        for (form, in_event) in [
+            (FieldEncoding::Raw, false),
+            (FieldEncoding::Event, true),
+            (FieldEncoding::EventEnd, true),
+        ] {
             builder.find_field(form, in_event, &[]);
         }
         builder
@@ -285,12 +296,12 @@ impl ShapesBuilder {
     pub(crate) fn field(
         &mut self,
         before: u32,
-        form: Form,
+        form: FieldEncoding,
         in_event: bool,
         name: &[u8],
     ) -> Option<u32> {
         if let Some(&guess) = self.followers.get(before as usize)
-            && self.shapes.fields[guess as usize].is(form, in_event, name)
+            && self.shapes.fields[guess as usize].matches_definition(form, in_event, name)
         {
             return Some(guess);
         }
@@ -301,12 +312,12 @@ impl ShapesBuilder {
         Some(field)
     }
 
-    fn find_field(&mut self, form: Form, in_event: bool, name: &[u8]) -> Option<u32> {
+    fn find_field(&mut self, form: FieldEncoding, in_event: bool, name: &[u8]) -> Option<u32> {
         let salt = (form as u64) << 1 | u64::from(in_event);
         let hash = hash64(self.seed ^ salt.rotate_right(8), name);
         let fields = &self.shapes.fields;
         let known = self.field_index.find(hash, |(kept, field)| {
-            *kept == hash && fields[*field as usize].is(form, in_event, name)
+            *kept == hash && fields[*field as usize].matches_definition(form, in_event, name)
         });
         if let Some((_, field)) = known {
             return Some(*field);
@@ -314,8 +325,8 @@ impl ShapesBuilder {
         if fields.len() >= FIELDS_MAX {
             return None;
         }
-        let ordinal = narrow(fields.len());
-        self.shapes.fields.push(FieldDef { form, in_event, name: name.into() });
+        let ordinal = to_u32(fields.len());
+        self.shapes.fields.push(ShapeField { form, in_event, name: name.into() });
         self.followers.push(0);
         self.field_index.insert_unique(hash, (hash, ordinal), |(hash, _)| *hash);
         Some(ordinal)
@@ -338,14 +349,14 @@ impl ShapesBuilder {
         if shapes.len() >= SHAPES_MAX || self.steps + steps.len() > STEPS_MAX {
             return None;
         }
-        let ordinal = narrow(shapes.len());
+        let ordinal = to_u32(shapes.len());
         self.steps += steps.len();
         self.shapes.shapes.push(steps.into());
         self.shape_index.insert_unique(hash, (hash, ordinal), |(hash, _)| *hash);
         Some(ordinal)
     }
 
-    pub(crate) fn shapes(&self) -> &Shapes {
+    pub(crate) fn shapes(&self) -> &SpanShapes {
         &self.shapes
     }
 }
@@ -356,35 +367,35 @@ mod tests {
 
     #[test]
     fn forms_have_their_numbers() {
-        for (code, form) in (0u8..).zip(Form::ALL) {
+        for (code, form) in (0u8..).zip(FieldEncoding::ALL) {
             assert_eq!(form as u8, code);
         }
-        assert_eq!(Form::from_code(27), None);
+        assert_eq!(FieldEncoding::from_code(27), None);
     }
 
     #[test]
     fn fields_and_shapes_are_kept_once_and_round_trip() {
-        let mut builder = ShapesBuilder::new(5);
-        let name = builder.field(0, Form::Name, false, &[]).unwrap();
-        let a = builder.field(name, Form::Text, false, b"a").unwrap();
-        let in_event = builder.field(a, Form::Text, true, b"a").unwrap();
-        assert_eq!(builder.field(name, Form::Text, false, b"a"), Some(a));
-        assert_eq!(builder.field(in_event, Form::Text, false, b"a"), Some(a));
+        let mut builder = SpanShapesBuilder::new(5);
+        let name = builder.field(0, FieldEncoding::Name, false, &[]).unwrap();
+        let a = builder.field(name, FieldEncoding::Text, false, b"a").unwrap();
+        let in_event = builder.field(a, FieldEncoding::Text, true, b"a").unwrap();
+        assert_eq!(builder.field(name, FieldEncoding::Text, false, b"a"), Some(a));
+        assert_eq!(builder.field(in_event, FieldEncoding::Text, false, b"a"), Some(a));
         assert_ne!(a, in_event);
         let shape = builder.shape(&[name, a]).unwrap();
         let other = builder.shape(&[a, name]).unwrap();
         assert_ne!(shape, other);
         assert_eq!(builder.shape(&[name, a]), Some(shape));
-        let read = Shapes::parse(&builder.shapes().to_bytes()).unwrap();
+        let read = SpanShapes::parse(&builder.shapes().to_bytes()).unwrap();
         assert_eq!(read.fields(), builder.shapes().fields());
         assert_eq!(read.shape(other), Some(&[a, name][..]));
-        assert_eq!(read.attribute(Form::Text, true, b"a"), Some(in_event));
+        assert_eq!(read.attribute(FieldEncoding::Text, true, b"a"), Some(in_event));
         assert_eq!(read.shape(2), None);
     }
 
     #[test]
     fn a_shape_of_fields_that_are_not_there_is_refused() {
-        assert!(Shapes::parse(&[1, 5, 0, 0, 1, 1, 1]).is_err());
-        assert!(Shapes::parse(&[1, 5, 0, 0, 1, 1, 0]).is_ok());
+        assert!(SpanShapes::parse(&[1, 5, 0, 0, 1, 1, 1]).is_err());
+        assert!(SpanShapes::parse(&[1, 5, 0, 0, 1, 1, 0]).is_ok());
     }
 }

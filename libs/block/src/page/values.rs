@@ -22,17 +22,17 @@
 
 use clew_model::wire::put_varint;
 
-use crate::codec::narrow;
+use crate::encoding::codec::to_u32;
 
 /// The streams of a page.
 #[derive(Debug, Default)]
-pub(crate) struct Streams {
+pub(crate) struct PageStreams {
     pub(crate) codes: Vec<u8>,
     pub(crate) text: Vec<u8>,
     pub(crate) plain: Vec<u8>,
 }
 
-impl Streams {
+impl PageStreams {
     pub(crate) fn clear(&mut self) {
         self.codes.clear();
         self.text.clear();
@@ -59,20 +59,20 @@ pub(crate) const fn unzigzag(coded: u64) -> i64 {
 
 /// Byte strings: distinct ones by number, and each value's number.
 #[derive(Debug, Default)]
-pub(crate) struct ByteColumn {
+pub(crate) struct StringColumnWriter {
     /// Where the distinct values lie in the page's buffer.
     pub(crate) distinct: Vec<(u32, u32)>,
     pub(crate) numbers: Vec<u32>,
 }
 
-impl ByteColumn {
+impl StringColumnWriter {
     pub(crate) fn clear(&mut self) {
         self.distinct.clear();
         self.numbers.clear();
     }
 
     /// Writes the column; `bytes` is the page's buffer.
-    pub(crate) fn write(&self, bytes: &[u8], out: &mut Streams) {
+    pub(crate) fn write(&self, bytes: &[u8], out: &mut PageStreams) {
         let few = self.distinct.len() * 5 <= self.numbers.len() * 3;
         if few || self.distinct.len() < 4 {
             self.write_distinct(bytes, out);
@@ -88,8 +88,8 @@ impl ByteColumn {
         &bytes[start as usize..][..length as usize]
     }
 
-    fn write_distinct(&self, bytes: &[u8], out: &mut Streams) {
-        let (order, places) = by_frequency(self.distinct.len(), &self.numbers);
+    fn write_distinct(&self, bytes: &[u8], out: &mut PageStreams) {
+        let (order, places) = sort_by_frequency(self.distinct.len(), &self.numbers);
         out.codes.push(FORM_DISTINCT);
         put_varint(&mut out.codes, order.len() as u64);
         for number in &order {
@@ -102,7 +102,7 @@ impl ByteColumn {
         }
     }
 
-    fn write_all(&self, bytes: &[u8], out: &mut Streams) {
+    fn write_all(&self, bytes: &[u8], out: &mut PageStreams) {
         out.codes.push(FORM_ALL);
         let length = |number: &u32| self.distinct[*number as usize].1;
         let first = self.numbers.first().map_or(0, length);
@@ -134,7 +134,7 @@ impl ByteColumn {
             *kept = 0;
             differs
         };
-        for number in 1..narrow(self.distinct.len()) {
+        for number in 1..to_u32(self.distinct.len()) {
             let value = self.value(bytes, number);
             if value.len() != pattern.len() || value.contains(&0) {
                 return None;
@@ -147,7 +147,7 @@ impl ByteColumn {
         (letters && digits * 2 >= pattern.len()).then_some(pattern)
     }
 
-    fn write_hex(&self, bytes: &[u8], pattern: &[u8], out: &mut Streams) {
+    fn write_hex(&self, bytes: &[u8], pattern: &[u8], out: &mut PageStreams) {
         out.codes.push(FORM_HEX);
         put_varint(&mut out.codes, pattern.len() as u64);
         out.text.extend_from_slice(pattern);
@@ -171,12 +171,12 @@ impl ByteColumn {
 }
 
 /// The numbers sorted by how often they occur, and the place of each number in that order.
-fn by_frequency(distinct: usize, numbers: &[u32]) -> (Vec<u32>, Vec<u32>) {
+fn sort_by_frequency(distinct: usize, numbers: &[u32]) -> (Vec<u32>, Vec<u32>) {
     let mut counts = vec![0u32; distinct];
     for number in numbers {
         counts[*number as usize] += 1;
     }
-    let mut order: Vec<u32> = (0..narrow(distinct)).collect();
+    let mut order: Vec<u32> = (0..to_u32(distinct)).collect();
     order.sort_by_key(|number| std::cmp::Reverse(counts[*number as usize]));
     let mut places = vec![0; distinct];
     for (place, number) in (0u32..).zip(&order) {
@@ -186,7 +186,7 @@ fn by_frequency(distinct: usize, numbers: &[u32]) -> (Vec<u32>, Vec<u32>) {
 }
 
 /// How many bytes the number of one of `distinct` values takes.
-pub(crate) const fn number_bytes(distinct: usize) -> usize {
+pub(crate) const fn ordinal_width(distinct: usize) -> usize {
     match distinct {
         0..=0x100 => 1,
         0x101..=0x1_0000 => 2,
@@ -194,35 +194,35 @@ pub(crate) const fn number_bytes(distinct: usize) -> usize {
     }
 }
 
-fn put_numbers(distinct: usize, numbers: impl Iterator<Item = u32> + Clone, out: &mut Streams) {
-    for plane in 0..number_bytes(distinct) {
+fn put_numbers(distinct: usize, numbers: impl Iterator<Item = u32> + Clone, out: &mut PageStreams) {
+    for plane in 0..ordinal_width(distinct) {
         out.codes.extend(numbers.clone().map(|number| number.to_le_bytes()[plane]));
     }
 }
 
 /// Numbers distinct values as long as there are few: a table of so few slots costs less than
 /// sorting, and no choice of values makes it cost much.
-struct Few {
+struct SmallDictionary {
     /// A place in `distinct` and one more, or 0.
-    slots: [u16; Few::SLOTS],
+    slots: [u16; SmallDictionary::SLOTS],
     distinct: Vec<i64>,
 }
 
-impl Few {
+impl SmallDictionary {
     const SLOTS: usize = 1024;
     const DISTINCT_MAX: usize = 256;
 
     /// The distinct values in ascending order and each value's number among them; `None` if there
     /// are more than 256, or more than half as many as there are values.
-    fn number(values: &[i64]) -> Option<(Vec<i64>, Vec<u32>)> {
-        let mut few = Few { slots: [0; Few::SLOTS], distinct: Vec::new() };
-        let most = Few::DISTINCT_MAX.min(values.len() / 2);
+    fn assign_ordinals(values: &[i64]) -> Option<(Vec<i64>, Vec<u32>)> {
+        let mut few = SmallDictionary { slots: [0; SmallDictionary::SLOTS], distinct: Vec::new() };
+        let most = SmallDictionary::DISTINCT_MAX.min(values.len() / 2);
         let mut numbers: Vec<u32> = Vec::with_capacity(values.len());
         let mut before = None;
         for value in values {
             let number = match before {
                 Some((known, number)) if known == *value => number,
-                _ => few.number_of(*value),
+                _ => few.ordinal(*value),
             };
             if few.distinct.len() > most {
                 return None;
@@ -232,7 +232,7 @@ impl Few {
         }
         let mut sorted = few.distinct.clone();
         sorted.sort_unstable();
-        let place = |value: &i64| narrow(sorted.binary_search(value).unwrap_or(0));
+        let place = |value: &i64| to_u32(sorted.binary_search(value).unwrap_or(0));
         let places: Vec<u32> = few.distinct.iter().map(place).collect();
         for number in &mut numbers {
             *number = places[*number as usize];
@@ -241,14 +241,14 @@ impl Few {
     }
 
     #[inline]
-    fn number_of(&mut self, value: i64) -> u32 {
+    fn ordinal(&mut self, value: i64) -> u32 {
         let hash = value.cast_unsigned().wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 54;
-        let mut slot = usize::try_from(hash).unwrap_or(0) % Few::SLOTS;
+        let mut slot = usize::try_from(hash).unwrap_or(0) % SmallDictionary::SLOTS;
         loop {
             match self.slots[slot] {
                 0 => {
                     self.distinct.push(value);
-                    let number = narrow(self.distinct.len());
+                    let number = to_u32(self.distinct.len());
                     // One more than may stay, at most.
                     self.slots[slot] = u16::try_from(number).unwrap_or(u16::MAX);
                     return number - 1;
@@ -256,22 +256,22 @@ impl Few {
                 known if self.distinct[usize::from(known) - 1] == value => {
                     return u32::from(known) - 1;
                 }
-                _ => slot = (slot + 1) % Few::SLOTS,
+                _ => slot = (slot + 1) % SmallDictionary::SLOTS,
             }
         }
     }
 }
 
 /// Writes a column of numbers.
-pub(crate) fn write_ints(values: &[i64], out: &mut Streams) {
+pub(crate) fn write_ints(values: &[i64], out: &mut PageStreams) {
     let (Some(&low), Some(&high)) = (values.iter().min(), values.iter().max()) else { return };
     if low == high {
         out.codes.push(FORM_ONE);
         put_varint(&mut out.codes, zigzag(low));
         return;
     }
-    if let Some((distinct, numbers)) = Few::number(values) {
-        let (order, places) = by_frequency(distinct.len(), &numbers);
+    if let Some((distinct, numbers)) = SmallDictionary::assign_ordinals(values) {
+        let (order, places) = sort_by_frequency(distinct.len(), &numbers);
         out.codes.push(FORM_FEW);
         out.codes.push((distinct.len() - 1).to_le_bytes()[0]);
         for number in order {

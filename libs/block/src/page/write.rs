@@ -4,15 +4,15 @@ use clew_model::TraceId;
 use clew_model::wire::put_varint;
 use hashbrown::HashTable;
 
-use super::shapes::{Content, FieldDef, Shapes, ShapesBuilder};
-use super::split::{Item, RowFacts, Split};
-use super::values::{ByteColumn, Streams, write_ints};
-use super::{PageEntry, PagesParts};
-use crate::codec::{DECOMPRESSED_BYTES_MAX, narrow};
-use crate::columns::{ColumnRow, ColumnsWriter, Parent};
+use super::shapes::{ColumnType, ShapeField, SpanShapes, SpanShapesBuilder};
+use super::shred::{ColumnarFields, ShreddedSpan, ShreddedValue};
+use super::values::{PageStreams, StringColumnWriter, write_ints};
+use super::{PageEntry, PageSections};
+use crate::columns::{ColumnRow, ColumnsWriter, ParentLocation};
+use crate::encoding::codec::{DECOMPRESSED_BYTES_MAX, to_u32};
+use crate::encoding::hash::hash64;
 use crate::error::BlockError;
-use crate::hash::hash64;
-use crate::terms::TermOrdinal;
+use crate::term::store::TermOrdinal;
 
 /// The most bytes of a page before it is taken apart, unless one span is larger.
 pub(crate) const PAGE_BYTES_MAX: usize = 16 << 20;
@@ -39,15 +39,15 @@ pub(crate) struct PageTrace {
 
 /// The values of one field in the current page.
 #[derive(Debug)]
-enum Column {
+enum FieldColumnBuffer {
     Nothing,
-    Bytes(ByteColumn),
+    Bytes(StringColumnWriter),
     Ints(Vec<i64>),
 }
 
 /// A trace of the current page.
 #[derive(Debug)]
-struct Part {
+struct PageTraceEntry {
     id: TraceId,
     start: u64,
     rows: u32,
@@ -55,16 +55,16 @@ struct Part {
 
 /// The current page.
 #[derive(Debug, Default)]
-struct Open {
+struct OpenPage {
     /// First trace, row and trace ordinal; none while the page is empty.
     first: Option<(TraceId, u32, u32)>,
     raw_length: usize,
-    parts: Vec<Part>,
+    parts: Vec<PageTraceEntry>,
     /// Each row's shape and scope.
     shapes: Vec<u32>,
     scopes: Vec<i64>,
     /// By field ordinal.
-    columns: Vec<Column>,
+    columns: Vec<FieldColumnBuffer>,
     /// The bytes of distinct values, and where to find them.
     bytes: Vec<u8>,
     index: HashTable<(u64, u32, u32)>,
@@ -75,10 +75,10 @@ pub(crate) struct PagesWriter {
     compressor: zstd::bulk::Compressor<'static>,
     target: usize,
     seed: u64,
-    shapes: ShapesBuilder,
-    open: Open,
+    shapes: SpanShapesBuilder,
+    open: OpenPage,
     fixed: ColumnsWriter,
-    streams: Streams,
+    streams: PageStreams,
     pages: Vec<u8>,
     columns: Vec<u8>,
     entries: Vec<PageEntry>,
@@ -94,10 +94,10 @@ impl PagesWriter {
                 .map_err(BlockError::engine("starting a compressor"))?,
             target: target.clamp(1, PAGE_BYTES_MAX),
             seed,
-            shapes: ShapesBuilder::new(seed),
-            open: Open::default(),
+            shapes: SpanShapesBuilder::new(seed),
+            open: OpenPage::default(),
             fixed: ColumnsWriter::default(),
-            streams: Streams::default(),
+            streams: PageStreams::default(),
             pages: Vec::new(),
             columns: Vec::new(),
             entries: Vec::new(),
@@ -106,7 +106,7 @@ impl PagesWriter {
     }
 
     /// The fields and shapes so far, to add to.
-    pub(super) const fn shapes_mut(&mut self) -> &mut ShapesBuilder {
+    pub(super) const fn shapes_mut(&mut self) -> &mut SpanShapesBuilder {
         &mut self.shapes
     }
 
@@ -127,9 +127,13 @@ impl PagesWriter {
             self.flush()?;
         }
         self.open.first.get_or_insert((trace.id, trace.first_row, trace.ordinal));
-        self.open.parts.push(Part { id: trace.id, start: trace.start, rows: narrow(rows) });
+        self.open.parts.push(PageTraceEntry {
+            id: trace.id,
+            start: trace.start,
+            rows: to_u32(rows),
+        });
         self.open.raw_length += size;
-        Ok(narrow(self.entries.len()))
+        Ok(to_u32(self.entries.len()))
     }
 
     /// Begins a row of the current trace; the values of the shape's fields are to be put next.
@@ -142,7 +146,7 @@ impl PagesWriter {
     /// Puts a number of the current row.
     #[inline]
     pub(super) fn put_int(&mut self, field: u32, value: i64) {
-        if let Column::Ints(column) = self.open.column(self.shapes.shapes(), field) {
+        if let FieldColumnBuffer::Ints(column) = self.open.column(self.shapes.shapes(), field) {
             column.push(value);
         }
     }
@@ -156,14 +160,14 @@ impl PagesWriter {
     /// Puts the byte string that is the only one of the field with the term `term`.
     #[inline]
     pub(super) fn put_term(&mut self, field: u32, term: TermOrdinal, value: &[u8]) {
-        let page = narrow(self.entries.len());
+        let page = to_u32(self.entries.len());
         let at = term as usize;
         if self.term_numbers.len() <= at {
             self.term_numbers.resize(at + at / 4 + 1, (u32::MAX, 0));
         }
         let (of_page, number) = self.term_numbers[at];
         if of_page == page
-            && let Column::Bytes(column) = self.open.column(self.shapes.shapes(), field)
+            && let FieldColumnBuffer::Bytes(column) = self.open.column(self.shapes.shapes(), field)
         {
             column.numbers.push(number);
             return;
@@ -182,9 +186,9 @@ impl PagesWriter {
         if self.open.first.is_some() && self.open.raw_length + size > self.target {
             self.flush()?;
         }
-        let page = narrow(self.entries.len());
+        let page = to_u32(self.entries.len());
         if size <= self.target {
-            self.put(trace, trace.first_row, spans)?;
+            self.append_spans(trace, trace.first_row, spans)?;
             return Ok(page);
         }
         let (mut row, mut rest) = (trace.first_row, spans);
@@ -195,33 +199,37 @@ impl PagesWriter {
                 part_size <= self.target
             });
             let (part, others) = rest.split_at(fitting.count().max(1));
-            self.put(trace, row, part)?;
+            self.append_spans(trace, row, part)?;
             self.flush()?;
-            row += narrow(part.len());
+            row += to_u32(part.len());
             rest = others;
         }
         Ok(page)
     }
 
     /// Adds spans of one trace, of which the first is at `first_row`, to the current page.
-    fn put(
+    fn append_spans(
         &mut self,
         trace: &PageTrace,
         first_row: u32,
         spans: &[PageSpan<'_>],
     ) -> Result<(), BlockError> {
         self.open.first.get_or_insert((trace.id, first_row, trace.ordinal));
-        self.open.parts.push(Part { id: trace.id, start: trace.start, rows: narrow(spans.len()) });
-        let mut split = Split::default();
+        self.open.parts.push(PageTraceEntry {
+            id: trace.id,
+            start: trace.start,
+            rows: to_u32(spans.len()),
+        });
+        let mut split = ShreddedSpan::default();
         for (row, span) in (first_row..).zip(spans) {
             let columns = &span.columns;
             let parent = match columns.parent {
-                Parent::Row(parent) => parent.checked_sub(first_row),
-                Parent::Root | Parent::Elsewhere => None,
+                ParentLocation::Row(parent) => parent.checked_sub(first_row),
+                ParentLocation::Root | ParentLocation::Elsewhere => None,
             };
             let parent = parent.and_then(|at| spans.get(at as usize));
             let start = trace.start.saturating_add(columns.start_in_trace);
-            let facts = RowFacts {
+            let facts = ColumnarFields {
                 trace_id: trace.id.0,
                 span_id: columns.span_id,
                 parent: parent.map(|parent| parent.columns.span_id),
@@ -230,7 +238,7 @@ impl PagesWriter {
                 kind: columns.kind,
                 status: columns.status,
             };
-            let shape = split.split(&mut self.shapes, span.bytes, &facts)?;
+            let shape = split.shred(&mut self.shapes, span.bytes, &facts)?;
             let full = BlockError::Limit { what: "shapes in a block", limit: 0 };
             self.open.push(self.seed, self.shapes.shapes(), &split, shape.ok_or(full)?);
             self.open.scopes.push(i64::from(span.scope));
@@ -256,11 +264,11 @@ impl PagesWriter {
         self.entries.push(PageEntry {
             first_trace,
             first_row,
-            rows: narrow(self.open.shapes.len()),
+            rows: to_u32(self.open.shapes.len()),
             first_ordinal,
             bytes: start as u64..self.pages.len() as u64,
             columns: columns_start as u64..self.columns.len() as u64,
-            raw_length: narrow(self.open.raw_length),
+            raw_length: to_u32(self.open.raw_length),
             crc32c: crc32c::crc32c(&self.pages[start..]),
             columns_crc32c: crc32c::crc32c(&self.columns[columns_start..]),
         });
@@ -286,9 +294,9 @@ impl PagesWriter {
     }
 
     /// The sections of the pages.
-    pub(crate) fn finish(mut self) -> Result<PagesParts, BlockError> {
+    pub(crate) fn finish(mut self) -> Result<PageSections, BlockError> {
         self.flush()?;
-        Ok(PagesParts {
+        Ok(PageSections {
             directory: super::put_directory(&self.entries),
             shapes: self.shapes.shapes().to_bytes(),
             pages: self.pages,
@@ -298,19 +306,19 @@ impl PagesWriter {
     }
 }
 
-impl Open {
-    fn push(&mut self, seed: u64, shapes: &Shapes, split: &Split<'_>, shape: u32) {
+impl OpenPage {
+    fn push(&mut self, seed: u64, shapes: &SpanShapes, split: &ShreddedSpan<'_>, shape: u32) {
         for (field, item) in split.steps.iter().zip(&split.items) {
             match item {
-                Item::Nothing => {
+                ShreddedValue::Nothing => {
                     self.column(shapes, *field);
                 }
-                Item::Int(value) => {
-                    if let Column::Ints(column) = self.column(shapes, *field) {
+                ShreddedValue::Int(value) => {
+                    if let FieldColumnBuffer::Ints(column) = self.column(shapes, *field) {
                         column.push(*value);
                     }
                 }
-                Item::Bytes(value) => {
+                ShreddedValue::Bytes(value) => {
                     self.put_bytes(seed, shapes, *field, value);
                 }
             }
@@ -320,14 +328,14 @@ impl Open {
 
     /// The column of a field.
     #[inline]
-    fn column(&mut self, shapes: &Shapes, field: u32) -> &mut Column {
+    fn column(&mut self, shapes: &SpanShapes, field: u32) -> &mut FieldColumnBuffer {
         while self.columns.len() <= field as usize {
             let field = shapes.fields().get(self.columns.len());
-            let content = |field: &FieldDef| field.form.content();
-            self.columns.push(match field.map_or(Content::Nothing, content) {
-                Content::Nothing => Column::Nothing,
-                Content::Bytes => Column::Bytes(ByteColumn::default()),
-                Content::Ints => Column::Ints(Vec::new()),
+            let content = |field: &ShapeField| field.form.content();
+            self.columns.push(match field.map_or(ColumnType::Nothing, content) {
+                ColumnType::Nothing => FieldColumnBuffer::Nothing,
+                ColumnType::Bytes => FieldColumnBuffer::Bytes(StringColumnWriter::default()),
+                ColumnType::Ints => FieldColumnBuffer::Ints(Vec::new()),
             });
         }
         &mut self.columns[field as usize]
@@ -335,17 +343,17 @@ impl Open {
 
     /// Puts a byte string; returns its number in the column.
     #[inline]
-    fn put_bytes(&mut self, seed: u64, shapes: &Shapes, field: u32, value: &[u8]) -> u32 {
+    fn put_bytes(&mut self, seed: u64, shapes: &SpanShapes, field: u32, value: &[u8]) -> u32 {
         self.column(shapes, field);
         let Self { columns, index, bytes, .. } = self;
-        let Column::Bytes(column) = &mut columns[field as usize] else { return 0 };
-        let number = number_of(seed, index, bytes, field, column, value);
+        let FieldColumnBuffer::Bytes(column) = &mut columns[field as usize] else { return 0 };
+        let number = intern_value(seed, index, bytes, field, column, value);
         column.numbers.push(number);
         number
     }
 
     /// Writes the page into the streams.
-    fn write(&self, shapes: &Shapes, out: &mut Streams) {
+    fn write(&self, shapes: &SpanShapes, out: &mut PageStreams) {
         out.clear();
         let base = self.parts.iter().map(|part| part.start).min().unwrap_or(0);
         out.codes.extend_from_slice(&base.to_le_bytes());
@@ -361,11 +369,11 @@ impl Open {
         debug_assert!(self.columns.len() <= shapes.fields().len(), "a field without definition");
         for column in &self.columns {
             match column {
-                Column::Bytes(column) if !column.numbers.is_empty() => {
+                FieldColumnBuffer::Bytes(column) if !column.numbers.is_empty() => {
                     column.write(&self.bytes, out);
                 }
-                Column::Ints(values) => write_ints(values, out),
-                Column::Nothing | Column::Bytes(_) => {}
+                FieldColumnBuffer::Ints(values) => write_ints(values, out),
+                FieldColumnBuffer::Nothing | FieldColumnBuffer::Bytes(_) => {}
             }
         }
     }
@@ -379,9 +387,9 @@ impl Open {
         self.index.clear();
         for column in &mut self.columns {
             match column {
-                Column::Nothing => {}
-                Column::Bytes(column) => column.clear(),
-                Column::Ints(values) => values.clear(),
+                FieldColumnBuffer::Nothing => {}
+                FieldColumnBuffer::Bytes(column) => column.clear(),
+                FieldColumnBuffer::Ints(values) => values.clear(),
             }
         }
     }
@@ -389,12 +397,12 @@ impl Open {
 
 /// The number of a value in its column, new or known.
 #[inline]
-fn number_of(
+fn intern_value(
     seed: u64,
     index: &mut HashTable<(u64, u32, u32)>,
     bytes: &mut Vec<u8>,
     field: u32,
-    column: &mut ByteColumn,
+    column: &mut StringColumnWriter,
     value: &[u8],
 ) -> u32 {
     let distinct = &column.distinct;
@@ -415,8 +423,8 @@ fn number_of(
     if let Some((_, _, number)) = known {
         return *number;
     }
-    let number = narrow(distinct.len());
-    column.distinct.push((narrow(bytes.len()), narrow(value.len())));
+    let number = to_u32(distinct.len());
+    column.distinct.push((to_u32(bytes.len()), to_u32(value.len())));
     bytes.extend_from_slice(value);
     index.insert_unique(hash, (hash, field, number), |(hash, _, _)| *hash);
     number

@@ -8,36 +8,36 @@ use clew_model::otlp::SpanView;
 use clew_model::otlp::view::status;
 use clew_model::trace::{ResourceRecord, RootRank, ScopeRecord};
 use clew_model::wire::put_varint;
-use clew_model::{Period, TraceId};
+use clew_model::{TimeInterval, TraceId};
 
 use super::narrow::NarrowColumns;
-use super::parents::Parents;
-use super::rollup::OfBlock;
-use super::{BlockMeta, BlockOptions, TraceMarks};
-use crate::codec::{Compressor, narrow, put_bytes};
-use crate::columns::{ColumnRow, Parent};
+use super::parents::ParentResolver;
+use super::rollup::BlockRollupInput;
+use super::{BlockMeta, BlockOptions, TraceFlags};
+use crate::columns::{ColumnRow, ParentLocation};
+use crate::encoding::codec::{Compressor, put_bytes, to_u32};
 use crate::error::BlockError;
-use crate::extract::KeyGuess;
-use crate::filter::TraceFilter;
-use crate::footer::{Codec, FORMAT_VERSION, Footer, Section, SectionKind};
-use crate::index::{IndexParts, StoreRows, write_index};
-use crate::keys::put_keys;
-use crate::page::{CarriedRow, Carrier, PageSpan, PageTrace, PagesParts, PagesWriter};
-use crate::records::{Describe, Entry, Records};
-use crate::removed::RemovedTraces;
-use crate::table::ROWS_MAX;
+use crate::format::footer::{BlockFooter, FORMAT_VERSION, SectionCodec, SectionEntry, SectionKind};
+use crate::format::records::{InternedRecord, RecordInterner, SchemaRecord};
+use crate::format::removed_traces::RemovedTraces;
+use crate::format::trace_filter::TraceFilter;
+use crate::format::trace_table::{TraceTableInput, TraceTableWriter};
+use crate::index::keys::put_keys;
+use crate::index::{IndexSections, MappedTermStore, write_index};
+use crate::memtable::ROWS_MAX;
+use crate::page::{CopiedRow, PageSections, PageSpan, PageTrace, PagesWriter, RowCopier};
+use crate::term::extract::KeyPredictor;
+use crate::term::store::TermStore;
 use crate::term::{kind_byte, status_byte};
-use crate::terms::TermStore;
-use crate::traces::{NewTrace, TracesWriter};
 
 /// The zstd level of small sections.
 const SECTION_LEVEL: i32 = 3;
 
 /// A span in its final place.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct NewSpan<'a> {
+pub(super) struct PositionedSpan<'a> {
     pub(super) bytes: &'a [u8],
-    pub(super) period: Period,
+    pub(super) period: TimeInterval,
     pub(super) span_id: [u8; 8],
     pub(super) parent_id: [u8; 8],
     pub(super) kind: i32,
@@ -49,7 +49,7 @@ pub(super) struct NewSpan<'a> {
 }
 
 /// Collects a block.
-pub(super) struct Assembler {
+pub(super) struct BlockAssembler {
     meta: BlockMeta,
     has_rollup: bool,
     replaces_ids: bool,
@@ -59,28 +59,28 @@ pub(super) struct Assembler {
     /// The ordinals of the traces whose skeletons are stored.
     open: Vec<usize>,
     pages: PagesWriter,
-    traces: TracesWriter,
-    resources: Records<ResourceRecord>,
-    scopes: Records<ScopeRecord>,
+    traces: TraceTableWriter,
+    resources: RecordInterner<ResourceRecord>,
+    scopes: RecordInterner<ScopeRecord>,
     /// The text ordinal of each resource's service.
     services: Vec<u32>,
     rows: u32,
     min_start: u64,
     max_end: u64,
-    parents: Parents,
+    parents: ParentResolver,
     /// Spans and errors per resource of the current trace.
     counts: Vec<(u32, u32, u32)>,
 }
 
-impl Assembler {
+impl BlockAssembler {
     /// # Errors
     /// [`BlockError::Engine`] when the compressor does not start.
     pub(super) fn new(
         options: &BlockOptions,
         meta: BlockMeta,
         seed: u64,
-    ) -> Result<Assembler, BlockError> {
-        Ok(Assembler {
+    ) -> Result<BlockAssembler, BlockError> {
+        Ok(BlockAssembler {
             meta,
             has_rollup: options.rollup,
             replaces_ids: options.replace_ids,
@@ -88,14 +88,14 @@ impl Assembler {
             removed: RemovedTraces::default(),
             open: Vec::new(),
             pages: PagesWriter::new(options.page_level, options.page_bytes, seed)?,
-            traces: TracesWriter::default(),
-            resources: Records::new(seed),
-            scopes: Records::new(seed),
+            traces: TraceTableWriter::default(),
+            resources: RecordInterner::new(seed),
+            scopes: RecordInterner::new(seed),
             services: Vec::new(),
             rows: 0,
             min_start: u64::MAX,
             max_end: 0,
-            parents: Parents::default(),
+            parents: ParentResolver::default(),
             counts: Vec::new(),
         })
     }
@@ -112,7 +112,7 @@ impl Assembler {
     }
 
     /// Stores the skeletons of the traces with these ordinals, which ascend.
-    pub(super) fn keep_skeletons(&mut self, open: Vec<usize>) {
+    pub(super) fn keep_span_trees(&mut self, open: Vec<usize>) {
         self.open = open;
     }
 
@@ -149,23 +149,23 @@ impl Assembler {
     pub(super) fn add_carried(
         &mut self,
         id: TraceId,
-        marks: TraceMarks,
+        marks: TraceFlags,
         size: usize,
-        carrier: &mut Carrier,
+        carrier: &mut RowCopier,
         terms: &mut TermStore,
-        guess: &mut KeyGuess,
+        guess: &mut KeyPredictor,
     ) -> Result<(), BlockError> {
-        let (start, _) = carrier.place();
+        let (start, _) = carrier.trace_position();
         let place = self.begin_trace(id, start, carrier.rows().len())?;
         let mut end = start;
         for (row, carried) in (place.first_row..).zip(carrier.rows()) {
             let columns = &carried.columns;
-            self.resources.note(columns.resource, row);
-            self.scopes.note(carried.scope, row);
+            self.resources.add_row(columns.resource, row);
+            self.scopes.add_row(carried.scope, row);
             let span_start = start.saturating_add(columns.start_in_trace);
             end = end.max(span_start.saturating_add(columns.duration));
         }
-        let count = |carried: &CarriedRow| {
+        let count = |carried: &CopiedRow| {
             let columns = &carried.columns;
             (columns.resource, i32::from(columns.status) == status::ERROR)
         };
@@ -178,7 +178,7 @@ impl Assembler {
             }
             None => None,
         };
-        let page = carrier.put(&place, size, &mut self.pages, terms, guess)?;
+        let page = carrier.write_rows(&place, size, &mut self.pages, terms, guess)?;
         self.end_trace(&place, marks, page, end, root, counted);
         Ok(())
     }
@@ -194,15 +194,15 @@ impl Assembler {
             return Err(BlockError::OutOfOrder);
         }
         let first_row = self.next_row(spans)?;
-        self.rows += narrow(spans);
-        Ok(PageTrace { id, ordinal: narrow(self.traces.traces.len()), start, first_row })
+        self.rows += to_u32(spans);
+        Ok(PageTrace { id, ordinal: to_u32(self.traces.traces.len()), start, first_row })
     }
 
     /// Files a trace that has all its rows.
     fn end_trace(
         &mut self,
         place: &PageTrace,
-        marks: TraceMarks,
+        marks: TraceFlags,
         page: u32,
         end: u64,
         root: Option<(u32, u32)>,
@@ -210,7 +210,7 @@ impl Assembler {
     ) {
         self.min_start = self.min_start.min(place.start);
         self.max_end = self.max_end.max(end);
-        self.traces.traces.push(NewTrace {
+        self.traces.traces.push(TraceTableInput {
             id: place.id,
             spans: self.rows - place.first_row,
             page,
@@ -229,20 +229,23 @@ impl Assembler {
     pub(super) fn add_trace(
         &mut self,
         id: TraceId,
-        marks: TraceMarks,
-        spans: &[NewSpan<'_>],
+        marks: TraceFlags,
+        spans: &[PositionedSpan<'_>],
     ) -> Result<(), BlockError> {
         if spans.is_empty() {
             return Ok(());
         }
-        let whole = spans.iter().map(|span| span.period).fold(Period::default(), Period::covering);
+        let whole = spans
+            .iter()
+            .map(|span| span.period)
+            .fold(TimeInterval::default(), TimeInterval::covering);
         let place = self.begin_trace(id, whole.start, spans.len())?;
         self.parents.read(spans);
         let mut page_spans = Vec::with_capacity(spans.len());
         for (at, (row, span)) in (place.first_row..).zip(spans).enumerate() {
-            self.resources.note(span.resource, row);
-            self.scopes.note(span.scope, row);
-            let parent = self.parents.of(at, span, spans, place.first_row);
+            self.resources.add_row(span.resource, row);
+            self.scopes.add_row(span.scope, row);
+            let parent = self.parents.resolve(at, span, spans, place.first_row);
             let period = span.period.within(whole);
             let columns = ColumnRow {
                 span_id: span.span_id,
@@ -252,12 +255,12 @@ impl Assembler {
                 kind: kind_byte(span.kind),
                 status: status_byte(span.status),
                 parent,
-                absent_parent: (parent == Parent::Elsewhere).then_some(span.parent_id),
+                absent_parent: (parent == ParentLocation::Elsewhere).then_some(span.parent_id),
             };
             page_spans.push(PageSpan { bytes: span.bytes, scope: span.scope, columns });
         }
         let page = self.pages.add(&place, &page_spans)?;
-        let count = |span: &NewSpan<'_>| (span.resource, span.status == status::ERROR);
+        let count = |span: &PositionedSpan<'_>| (span.resource, span.status == status::ERROR);
         let counted = self.count_services(spans.iter().map(count));
         let root = self.root(spans);
         self.end_trace(&place, marks, page, whole.end, root, counted);
@@ -289,12 +292,12 @@ impl Assembler {
     }
 
     /// Service and name of the root, chosen as the model does.
-    fn root(&mut self, spans: &[NewSpan<'_>]) -> Option<(u32, u32)> {
+    fn root(&mut self, spans: &[PositionedSpan<'_>]) -> Option<(u32, u32)> {
         // The spans were read before, so this cannot fail.
-        fn view<'a>(span: &NewSpan<'a>) -> Option<SpanView<'a>> {
+        fn view<'a>(span: &PositionedSpan<'a>) -> Option<SpanView<'a>> {
             SpanView::parse(span.bytes).ok()
         }
-        let rank = |span: &&NewSpan<'_>| {
+        let rank = |span: &&PositionedSpan<'_>| {
             let is_linked_child = view(span).is_some_and(|view| view.is_linked_child());
             RootRank::new(is_linked_child, span.period, span.span_id, span.kind)
         };
@@ -309,7 +312,7 @@ impl Assembler {
     }
 
     /// The whole block, with the index of the given terms.
-    pub(super) fn finish(self, stores: &[StoreRows<'_>]) -> Result<Vec<u8>, BlockError> {
+    pub(super) fn finish(self, stores: &[MappedTermStore<'_>]) -> Result<Vec<u8>, BlockError> {
         let (resources, scopes) = (&self.resources, &self.scopes);
         let min_start = if self.min_start == u64::MAX { 0 } else { self.min_start };
         let traces = &self.traces.traces;
@@ -318,9 +321,10 @@ impl Assembler {
         for trace in traces.iter().filter(|trace| trace.split) {
             split_ids.extend_from_slice(&trace.id.0);
         }
-        let PagesParts { pages, columns, directory, shapes, entries } = self.pages.finish()?;
+        let PageSections { pages, columns, directory, shapes, entries } = self.pages.finish()?;
         let columns = Bytes::from(columns);
-        let of_block = OfBlock { stores, resources, traces, pages: &entries, columns: &columns };
+        let of_block =
+            BlockRollupInput { stores, resources, traces, pages: &entries, columns: &columns };
         let rollup = if self.kept_rollup.is_some() {
             self.kept_rollup
         } else if self.has_rollup {
@@ -328,51 +332,67 @@ impl Assembler {
         } else {
             None
         };
-        let skeletons = of_block.skeletons(if rollup.is_some() { &self.open } else { &[] })?;
+        let skeletons = of_block.span_trees(if rollup.is_some() { &self.open } else { &[] })?;
         let index = write_index(stores, resources, scopes, &entries)?;
-        let IndexParts { dictionary, postings, locator, numbers, links, .. } = index;
-        let mut out = Sections::default();
+        let IndexSections { dictionary, postings, locator, numbers, links, .. } = index;
+        let mut out = SectionBuffer::default();
         out.put_parts(SectionKind::Pages, pages);
-        out.put(SectionKind::Dictionary, Codec::Raw, &dictionary)?;
+        out.append_section(SectionKind::Dictionary, SectionCodec::Raw, &dictionary)?;
         drop(dictionary);
-        out.put(SectionKind::Postings, Codec::Raw, &postings)?;
+        out.append_section(SectionKind::Postings, SectionCodec::Raw, &postings)?;
         drop(postings);
-        out.put(SectionKind::Locator, Codec::Raw, &locator)?;
-        out.put(SectionKind::Numbers, Codec::Raw, &numbers)?;
-        out.put(SectionKind::Links, Codec::Raw, &links)?;
-        let narrow = NarrowColumns::of(&columns, &entries, traces)?;
+        out.append_section(SectionKind::Locator, SectionCodec::Raw, &locator)?;
+        out.append_section(SectionKind::Numbers, SectionCodec::Raw, &numbers)?;
+        out.append_section(SectionKind::Links, SectionCodec::Raw, &links)?;
+        let narrow = NarrowColumns::from_pages(&columns, &entries, traces)?;
         out.put_parts(SectionKind::Columns, columns.into());
-        out.put(SectionKind::Traces, Codec::Zstd, &self.traces.finish(min_start))?;
-        out.put(SectionKind::Seconds, Codec::Raw, &narrow.seconds)?;
-        out.put(SectionKind::RowResources, Codec::Raw, &narrow.resources)?;
-        out.put(SectionKind::RoughDurations, Codec::Raw, &narrow.durations)?;
+        out.append_section(
+            SectionKind::Traces,
+            SectionCodec::Zstd,
+            &self.traces.finish(min_start),
+        )?;
+        out.append_section(SectionKind::Seconds, SectionCodec::Raw, &narrow.seconds)?;
+        out.append_section(SectionKind::RowResources, SectionCodec::Raw, &narrow.resources)?;
+        out.append_section(SectionKind::RoughDurations, SectionCodec::Raw, &narrow.durations)?;
         if let Some(rollup) = rollup {
-            out.put(SectionKind::Rollup, Codec::Zstd, &rollup)?;
+            out.append_section(SectionKind::Rollup, SectionCodec::Zstd, &rollup)?;
         }
         if let Some(skeletons) = skeletons {
-            out.put(SectionKind::Skeletons, Codec::Raw, &skeletons)?;
+            out.append_section(SectionKind::Skeletons, SectionCodec::Raw, &skeletons)?;
         }
         if !self.removed.is_empty() {
-            out.put(SectionKind::Removed, Codec::Raw, &self.removed.into_bytes())?;
+            out.append_section(
+                SectionKind::Removed,
+                SectionCodec::Raw,
+                &self.removed.into_bytes(),
+            )?;
         }
-        out.put(SectionKind::PageDirectory, Codec::Zstd, &directory)?;
-        out.put(SectionKind::Resources, Codec::Zstd, &put_records(resources.entries()))?;
-        out.put(SectionKind::Scopes, Codec::Zstd, &put_records(scopes.entries()))?;
-        out.put(SectionKind::Shapes, Codec::Zstd, &shapes)?;
-        out.put(SectionKind::Keys, Codec::Zstd, &put_keys(&index.keys))?;
-        out.put(SectionKind::IndexDirectory, Codec::Raw, &index.directory)?;
+        out.append_section(SectionKind::PageDirectory, SectionCodec::Zstd, &directory)?;
+        out.append_section(
+            SectionKind::Resources,
+            SectionCodec::Zstd,
+            &put_records(resources.entries()),
+        )?;
+        out.append_section(
+            SectionKind::Scopes,
+            SectionCodec::Zstd,
+            &put_records(scopes.entries()),
+        )?;
+        out.append_section(SectionKind::Shapes, SectionCodec::Zstd, &shapes)?;
+        out.append_section(SectionKind::Keys, SectionCodec::Zstd, &put_keys(&index.keys))?;
+        out.append_section(SectionKind::IndexDirectory, SectionCodec::Raw, &index.directory)?;
         let (first, second) = filter.to_bytes();
-        out.put(SectionKind::Filter, Codec::Raw, &first)?;
+        out.append_section(SectionKind::Filter, SectionCodec::Raw, &first)?;
         if let Some(second) = second {
-            out.put(SectionKind::SecondFilter, Codec::Raw, &second)?;
+            out.append_section(SectionKind::SecondFilter, SectionCodec::Raw, &second)?;
         }
-        out.put(SectionKind::SplitIds, Codec::Raw, &split_ids)?;
-        let footer = Footer {
+        out.append_section(SectionKind::SplitIds, SectionCodec::Raw, &split_ids)?;
+        let footer = BlockFooter {
             version: FORMAT_VERSION,
             tenant: self.meta.tenant,
             origin: self.meta.origin,
             lineage: self.meta.lineage,
-            heritage: self.meta.heritage,
+            compaction_meta: self.meta.compaction_meta,
             spans: u64::from(self.rows),
             traces: traces.len() as u64,
             split: split_ids.len() as u64 / 16,
@@ -392,13 +412,13 @@ impl Assembler {
 
 /// Sections one after the other.
 #[derive(Default)]
-struct Sections {
+struct SectionBuffer {
     zstd: Compressor,
     bytes: Vec<u8>,
-    sections: Vec<Section>,
+    sections: Vec<SectionEntry>,
 }
 
-impl Sections {
+impl SectionBuffer {
     /// A section of parts that each have a checksum elsewhere.
     fn put_parts(&mut self, kind: SectionKind, mut parts: Vec<u8>) {
         let start = self.bytes.len() as u64;
@@ -408,27 +428,32 @@ impl Sections {
         } else {
             self.bytes.append(&mut parts);
         }
-        self.sections.push(Section {
+        self.sections.push(SectionEntry {
             kind: kind as u8,
-            codec: Codec::Raw,
+            codec: SectionCodec::Raw,
             bytes: start..start + raw_length,
             raw_length,
             crc32c: 0,
         });
     }
 
-    fn put(&mut self, kind: SectionKind, codec: Codec, raw: &[u8]) -> Result<(), BlockError> {
+    fn append_section(
+        &mut self,
+        kind: SectionKind,
+        codec: SectionCodec,
+        raw: &[u8],
+    ) -> Result<(), BlockError> {
         let start = self.bytes.len() as u64;
         let packed;
         let stored = match codec {
-            Codec::Raw => raw,
-            Codec::Zstd => {
+            SectionCodec::Raw => raw,
+            SectionCodec::Zstd => {
                 packed = self.zstd.compress(raw, SECTION_LEVEL)?;
                 &packed
             }
         };
         self.bytes.extend_from_slice(stored);
-        self.sections.push(Section {
+        self.sections.push(SectionEntry {
             kind: kind as u8,
             codec,
             bytes: start..self.bytes.len() as u64,
@@ -439,7 +464,7 @@ impl Sections {
     }
 }
 
-fn put_records<R: Describe>(entries: &[Entry<R>]) -> Vec<u8> {
+fn put_records<R: SchemaRecord>(entries: &[InternedRecord<R>]) -> Vec<u8> {
     let mut out = Vec::new();
     put_varint(&mut out, entries.len() as u64);
     for entry in entries {

@@ -3,13 +3,13 @@
 
 use bytes::Bytes;
 
+use crate::columns::narrow::NarrowColumn;
 use crate::columns::open_chunks;
+use crate::columns::quantized_duration::QuantizedDuration;
+use crate::columns::start_seconds::StartSecondsWriter;
 use crate::error::BlockError;
-use crate::narrow::Narrow;
+use crate::format::trace_table::TraceTableInput;
 use crate::page::PageEntry;
-use crate::rough::RoughDuration;
-use crate::seconds::SecondsWriter;
-use crate::traces::NewTrace;
 
 pub(super) struct NarrowColumns {
     pub(super) seconds: Vec<u8>,
@@ -18,15 +18,16 @@ pub(super) struct NarrowColumns {
 }
 
 impl NarrowColumns {
-    pub(super) fn of(
+    pub(super) fn from_pages(
         columns: &Bytes,
         pages: &[PageEntry],
-        traces: &[NewTrace],
+        traces: &[TraceTableInput],
     ) -> Result<NarrowColumns, BlockError> {
-        let of_rows = |trace: &NewTrace| std::iter::repeat_n(trace.start, trace.spans as usize);
+        let of_rows =
+            |trace: &TraceTableInput| std::iter::repeat_n(trace.start, trace.spans as usize);
         let mut trace_starts = traces.iter().flat_map(of_rows);
         let (mut seconds, mut resources, mut durations) =
-            (SecondsWriter::default(), Vec::new(), Vec::new());
+            (StartSecondsWriter::default(), Vec::new(), Vec::new());
         for chunk in open_chunks(columns, pages)? {
             chunk.starts.for_each(|_, offset| {
                 seconds.push(trace_starts.next().unwrap_or(0).saturating_add(offset));
@@ -34,9 +35,12 @@ impl NarrowColumns {
             chunk
                 .resources
                 .for_each(|_, number| resources.push(u32::try_from(number).unwrap_or(0)));
-            chunk.durations.for_each(|_, nanos| durations.push(RoughDuration::of(nanos).0.into()));
+            chunk
+                .durations
+                .for_each(|_, nanos| durations.push(QuantizedDuration::from_nanos(nanos).0.into()));
         }
-        let (resources, durations) = (Narrow::write(&resources), Narrow::write(&durations));
+        let (resources, durations) =
+            (NarrowColumn::write(&resources), NarrowColumn::write(&durations));
         Ok(NarrowColumns { seconds: seconds.finish(), resources, durations })
     }
 }

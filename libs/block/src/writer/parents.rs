@@ -3,20 +3,20 @@
 
 use clew_model::otlp::view::kind;
 
-use super::assemble::NewSpan;
-use crate::codec::narrow;
-use crate::columns::Parent;
+use super::assemble::PositionedSpan;
+use crate::columns::ParentLocation;
+use crate::encoding::codec::to_u32;
 
 /// The spans of the current trace by id; reused for all traces.
 #[derive(Debug, Default)]
-pub(super) struct Parents {
+pub(super) struct ParentResolver {
     /// Span id and position, sorted.
     by_id: Vec<([u8; 8], u32)>,
 }
 
-impl Parents {
+impl ParentResolver {
     /// Reads a trace.
-    pub(super) fn read(&mut self, spans: &[NewSpan<'_>]) {
+    pub(super) fn read(&mut self, spans: &[PositionedSpan<'_>]) {
         self.by_id.clear();
         self.by_id.extend((0..).zip(spans).map(|(at, span): (u32, _)| (span.span_id, at)));
         self.by_id.sort_unstable();
@@ -33,36 +33,36 @@ impl Parents {
     ///
     /// A server span that shares its id with a client span is the client span's child. Children of
     /// a shared id belong to the server span, unless only the client's resource reported them.
-    pub(super) fn of(
+    pub(super) fn resolve(
         &self,
         at: usize,
-        span: &NewSpan<'_>,
-        spans: &[NewSpan<'_>],
+        span: &PositionedSpan<'_>,
+        spans: &[PositionedSpan<'_>],
         first_row: u32,
-    ) -> Parent {
-        let place = |at: usize| Parent::Row(first_row.saturating_add(narrow(at)));
+    ) -> ParentLocation {
+        let place = |at: usize| ParentLocation::Row(first_row.saturating_add(to_u32(at)));
         if span.kind == kind::SERVER
-            && let Some((client, server)) = self.shared(span.span_id, spans)
+            && let Some((client, server)) = self.shared_id_spans(span.span_id, spans)
             && server == at
         {
             return place(client);
         }
         if span.parent_id == [0; 8] {
-            return Parent::Root;
+            return ParentLocation::Root;
         }
         if span.parent_id == span.span_id {
-            return Parent::Elsewhere;
+            return ParentLocation::Elsewhere;
         }
-        if let Some((client, server)) = self.shared(span.parent_id, spans) {
+        if let Some((client, server)) = self.shared_id_spans(span.parent_id, spans) {
             let client_only =
                 spans[client].resource == span.resource && spans[server].resource != span.resource;
             return place(if client_only { client } else { server });
         }
-        self.with_id(span.parent_id).next().map_or(Parent::Elsewhere, place)
+        self.with_id(span.parent_id).next().map_or(ParentLocation::Elsewhere, place)
     }
 
     /// The client and the server span of an id that both have.
-    fn shared(&self, id: [u8; 8], spans: &[NewSpan<'_>]) -> Option<(usize, usize)> {
+    fn shared_id_spans(&self, id: [u8; 8], spans: &[PositionedSpan<'_>]) -> Option<(usize, usize)> {
         let first = |kind| self.with_id(id).find(|at| spans[*at].kind == kind);
         Some((first(kind::CLIENT)?, first(kind::SERVER)?))
     }
@@ -70,14 +70,14 @@ impl Parents {
 
 #[cfg(test)]
 mod tests {
-    use clew_model::Period;
+    use clew_model::TimeInterval;
 
     use super::*;
 
-    fn span(id: u8, parent: u8, kind: i32, resource: u32) -> NewSpan<'static> {
-        NewSpan {
+    fn span(id: u8, parent: u8, kind: i32, resource: u32) -> PositionedSpan<'static> {
+        PositionedSpan {
             bytes: &[],
-            period: Period::default(),
+            period: TimeInterval::default(),
             span_id: [id; 8],
             parent_id: [parent; 8],
             kind,
@@ -87,10 +87,10 @@ mod tests {
         }
     }
 
-    fn parents(spans: &[NewSpan<'_>]) -> Vec<Parent> {
-        let mut parents = Parents::default();
+    fn parents(spans: &[PositionedSpan<'_>]) -> Vec<ParentLocation> {
+        let mut parents = ParentResolver::default();
         parents.read(spans);
-        spans.iter().enumerate().map(|(at, span)| parents.of(at, span, spans, 10)).collect()
+        spans.iter().enumerate().map(|(at, span)| parents.resolve(at, span, spans, 10)).collect()
     }
 
     #[test]
@@ -98,7 +98,12 @@ mod tests {
         let spans = [span(1, 0, 1, 0), span(2, 1, 1, 0), span(3, 9, 1, 0), span(4, 4, 1, 0)];
         assert_eq!(
             parents(&spans),
-            [Parent::Root, Parent::Row(10), Parent::Elsewhere, Parent::Elsewhere]
+            [
+                ParentLocation::Root,
+                ParentLocation::Row(10),
+                ParentLocation::Elsewhere,
+                ParentLocation::Elsewhere
+            ]
         );
     }
 
@@ -112,7 +117,12 @@ mod tests {
         ];
         assert_eq!(
             parents(&spans),
-            [Parent::Root, Parent::Row(10), Parent::Row(11), Parent::Row(10)]
+            [
+                ParentLocation::Root,
+                ParentLocation::Row(10),
+                ParentLocation::Row(11),
+                ParentLocation::Row(10)
+            ]
         );
     }
 }

@@ -4,20 +4,20 @@
 use bytes::Bytes;
 use clew_model::trace::ResourceRecord;
 use clew_rollup::{
-    Counter, LinkedSpan, PEER_ATTRIBUTES, Parent, Peer, Rollup, SERIES_MAX, ServiceNumber,
-    Skeletons, Span, TextNumber, Wanted,
+    LinkedSpan, PEER_ATTRIBUTES, Rollup, RollupBuilder, RollupParent, RollupSelection, RollupSpan,
+    SERIES_MAX, ServiceId, SpanTrees, StringId, UninstrumentedPeer,
 };
 
-use super::assemble::Assembler;
+use super::assemble::BlockAssembler;
 use super::{BlockMeta, BlockOptions};
 use crate::columns::{self, ColumnChunk, ColumnRow, UnpackedRows};
 use crate::error::BlockError;
-use crate::index::StoreRows;
+use crate::format::records::RecordInterner;
+use crate::format::trace_table::TraceTableInput;
+use crate::index::MappedTermStore;
 use crate::page::PageEntry;
-use crate::records::Records;
+use crate::term::store::{KeyEntry, TermStore};
 use crate::term::{KeyScope, STRING_BYTES_MAX, code, intrinsic};
-use crate::terms::{KeyEntry, TermStore};
-use crate::traces::NewTrace;
 
 /// With more figures than this, which take as many hundred bytes of memory, a block has no rollup
 /// and is counted whenever somebody asks. That takes spans of several days.
@@ -39,31 +39,31 @@ pub fn write_rollup(
     (start, end): (u64, u64),
     meta: BlockMeta,
 ) -> Result<Vec<u8>, BlockError> {
-    let mut assembler = Assembler::new(&BlockOptions::default(), meta, 0)?;
+    let mut assembler = BlockAssembler::new(&BlockOptions::default(), meta, 0)?;
     assembler.keep_rollup(rollup.encode(&STEPS_ALONE), start, end);
     assembler.finish(&[])
 }
 
 /// What a block is made of.
-pub(super) struct OfBlock<'a> {
-    pub(super) stores: &'a [StoreRows<'a>],
-    pub(super) resources: &'a Records<ResourceRecord>,
-    pub(super) traces: &'a [NewTrace],
+pub(super) struct BlockRollupInput<'a> {
+    pub(super) stores: &'a [MappedTermStore<'a>],
+    pub(super) resources: &'a RecordInterner<ResourceRecord>,
+    pub(super) traces: &'a [TraceTableInput],
     pub(super) pages: &'a [PageEntry],
     /// The section of columns.
     pub(super) columns: &'a Bytes,
 }
 
 /// What is known of rows beside their columns, an entry for each.
-struct Names {
-    services: Vec<ServiceNumber>,
-    names: Vec<TextNumber>,
+struct RowNames {
+    services: Vec<ServiceId>,
+    names: Vec<StringId>,
     /// Empty if no span has an attribute that names one.
-    peers: Vec<Option<Peer>>,
+    peers: Vec<Option<UninstrumentedPeer>>,
 }
 
 /// The ID of a span, and that of its parent if that is elsewhere.
-type Link = (u64, u64);
+type SpanIdPair = (u64, u64);
 
 #[derive(Default)]
 struct UnpackedPage {
@@ -74,13 +74,13 @@ struct UnpackedPage {
     span_bytes: u64,
 }
 
-impl OfBlock<'_> {
+impl BlockRollupInput<'_> {
     /// The content of the section; `None` if there is no span, or too many figures.
     pub(super) fn rollup(&self, replaces_ids: bool) -> Result<Option<Vec<u8>>, BlockError> {
-        let mut counter = Counter::new(Wanted::ALL).replacing_ids(replaces_ids);
+        let mut counter = RollupBuilder::new(RollupSelection::ALL).replacing_ids(replaces_ids);
         let names = self.names(&mut counter);
         self.visit_traces(&names, 0..self.traces.len(), |_, spans, _| {
-            counter.trace(spans);
+            counter.add_trace(spans);
             counter.len() <= FIGURES_MAX
         })?;
         if counter.len() > FIGURES_MAX {
@@ -93,30 +93,30 @@ impl OfBlock<'_> {
 
     /// The section with the skeletons of some traces, or `None` if there are none. Unlike the
     /// rollup, they always keep the IDs in names.
-    pub(super) fn skeletons(&self, ordinals: &[usize]) -> Result<Option<Vec<u8>>, BlockError> {
+    pub(super) fn span_trees(&self, ordinals: &[usize]) -> Result<Option<Vec<u8>>, BlockError> {
         if ordinals.is_empty() {
             return Ok(None);
         }
-        let (mut counter, mut traces) = (Counter::new(Wanted::ALL), Vec::new());
+        let (mut counter, mut traces) = (RollupBuilder::new(RollupSelection::ALL), Vec::new());
         let names = self.names(&mut counter);
         self.visit_traces(&names, ordinals.iter().copied(), |trace, spans, links| {
-            let linked = |(span, (id, parent_id)): (&Span, &Link)| LinkedSpan {
-                span: Span { peer: span.peer.filter(|_| span.calls()), ..*span },
+            let linked = |(span, (id, parent_id)): (&RollupSpan, &SpanIdPair)| LinkedSpan {
+                span: RollupSpan { peer: span.peer.filter(|_| span.is_call()), ..*span },
                 id: *id,
                 parent_id: *parent_id,
             };
             traces.push((trace.id, spans.iter().zip(links).map(linked).collect()));
             true
         })?;
-        Ok(Some(Skeletons::new(counter, traces).encode()))
+        Ok(Some(SpanTrees::new(counter, traces).encode()))
     }
 
     /// Visits the spans of traces, given by ascending ordinals, as long as `visit` returns true.
     fn visit_traces(
         &self,
-        names: &Names,
+        names: &RowNames,
         ordinals: impl Iterator<Item = usize>,
-        mut visit: impl FnMut(&NewTrace, &[Span], &[Link]) -> bool,
+        mut visit: impl FnMut(&TraceTableInput, &[RollupSpan], &[SpanIdPair]) -> bool,
     ) -> Result<(), BlockError> {
         let (mut spans, mut links, mut page) = (Vec::new(), Vec::new(), UnpackedPage::default());
         let (mut next, mut first_row) = (0, 0);
@@ -156,12 +156,12 @@ impl OfBlock<'_> {
         Ok(())
     }
 
-    fn names(&self, counter: &mut Counter) -> Names {
+    fn names(&self, counter: &mut RollupBuilder) -> RowNames {
         let rows = self.traces.iter().map(|trace| trace.spans as usize).sum();
         let records = self.resources.entries().iter();
         let services = records.map(|entry| counter.service_of_resource(&entry.record.bytes));
         let services = services.collect();
-        let mut names = vec![counter.text(""); rows];
+        let mut names = vec![counter.intern_text(""); rows];
         for store in self.stores {
             let Some(key) = store.terms.keys().get(intrinsic::NAME as usize) else { continue };
             let number = |text: &str| counter.operation(text);
@@ -179,18 +179,18 @@ impl OfBlock<'_> {
                 for_each_text(
                     store,
                     key,
-                    |text| counter.text(text),
+                    |text| counter.intern_text(text),
                     |row, name| {
-                        peers[row] = Some(Peer { connection, name });
+                        peers[row] = Some(UninstrumentedPeer { connection, name });
                     },
                 );
             }
         }
-        Names { services, names, peers }
+        RowNames { services, names, peers }
     }
 }
 
-impl Names {
+impl RowNames {
     fn span(
         &self,
         row: u32,
@@ -198,9 +198,9 @@ impl Names {
         trace_start: u64,
         first_row: u32,
         bytes: u64,
-    ) -> Span {
+    ) -> RollupSpan {
         let at = row as usize;
-        Span {
+        RollupSpan {
             service: self.services[columns.resource as usize],
             name: self.names[at],
             kind: columns.kind,
@@ -209,9 +209,11 @@ impl Names {
             nanos: columns.duration,
             bytes,
             parent: match columns.parent {
-                columns::Parent::Root => Parent::Root,
-                columns::Parent::Elsewhere => Parent::Missing,
-                columns::Parent::Row(parent) => Parent::Span(parent.wrapping_sub(first_row)),
+                columns::ParentLocation::Root => RollupParent::Root,
+                columns::ParentLocation::Elsewhere => RollupParent::Missing,
+                columns::ParentLocation::Row(parent) => {
+                    RollupParent::Span(parent.wrapping_sub(first_row))
+                }
             },
             peer: self.peers.get(at).copied().flatten(),
         }
@@ -221,12 +223,12 @@ impl Names {
 /// Calls `visit` with every row of the block that has a text under a key, and the `number` of the
 /// text; the least text last, if a row has several. Empty ones are left out.
 fn for_each_text(
-    store: &StoreRows<'_>,
+    store: &MappedTermStore<'_>,
     key: &KeyEntry,
-    mut number: impl FnMut(&str) -> TextNumber,
-    mut visit: impl FnMut(usize, TextNumber),
+    mut number: impl FnMut(&str) -> StringId,
+    mut visit: impl FnMut(usize, StringId),
 ) {
-    let text = |term: &u32| Some((text_of(store.terms, *term)?, *term));
+    let text = |term: &u32| Some((term_text(store.terms, *term)?, *term));
     let mut texts: Vec<(&str, u32)> = key.terms.iter().filter_map(text).collect();
     if key.repeated {
         texts.sort_unstable();
@@ -235,12 +237,12 @@ fn for_each_text(
     for (text, term) in texts.into_iter().filter(|(text, _)| !text.is_empty()) {
         let text = number(text);
         let rows = store.terms.term(term).rows(store.rows_max).iter();
-        rows.filter_map(|row| store.place(*row)).for_each(|row| visit(row as usize, text));
+        rows.filter_map(|row| store.block_row(*row)).for_each(|row| visit(row as usize, text));
     }
 }
 
 /// The text that a term stands for, or its beginning.
-fn text_of(store: &TermStore, term: u32) -> Option<&str> {
+fn term_text(store: &TermStore, term: u32) -> Option<&str> {
     let entry = store.term(term);
     let value = store.value(entry);
     let text = match entry.code {

@@ -1,19 +1,19 @@
 //! From span tables to a block: brings the rows of all tables into final order and renumbers the
 //! terms they are interned under.
 
-use clew_model::trace::{self, Version};
-use clew_model::{Period, TraceId};
+use clew_model::trace::{self, SpanVersion};
+use clew_model::{TimeInterval, TraceId};
 
-use super::assemble::{Assembler, NewSpan};
-use super::open::Arrivals;
-use super::{BlockMeta, BlockOptions, TraceMarks};
+use super::assemble::{BlockAssembler, PositionedSpan};
+use super::open_traces::TraceArrivals;
+use super::{BlockMeta, BlockOptions, TraceFlags};
 use crate::error::BlockError;
-use crate::index::{DROPPED, StoreRows};
-use crate::table::{Row, SpanTable};
+use crate::index::{DROPPED, MappedTermStore};
+use crate::memtable::{SpanTable, SpanTableRow};
 
 /// A span table as far as it goes into a block.
 #[derive(Debug, Clone, Copy)]
-pub struct TableRows<'a> {
+pub struct TablePrefix<'a> {
     /// The table.
     pub table: &'a SpanTable,
     /// Rows at or above stay out.
@@ -22,10 +22,10 @@ pub struct TableRows<'a> {
 
 /// A row of one of the tables.
 #[derive(Debug, Clone, Copy)]
-struct Source<'a> {
+struct TableRowRef<'a> {
     table: usize,
     at: u32,
-    row: &'a Row,
+    row: &'a SpanTableRow,
 }
 
 /// Writes the spans of the tables as one block. A span that is there in several versions is
@@ -37,11 +37,11 @@ struct Source<'a> {
 /// [`BlockError::Limit`] when there are too many rows, [`BlockError::Engine`] when the index or
 /// the compressor fails.
 pub fn write_block(
-    tables: &[TableRows<'_>],
+    tables: &[TablePrefix<'_>],
     options: &BlockOptions,
     meta: BlockMeta,
 ) -> Result<Vec<u8>, BlockError> {
-    let mut assembler = Assembler::new(options, meta, 0)?;
+    let mut assembler = BlockAssembler::new(options, meta, 0)?;
     let mut fragments: Vec<(TraceId, usize, u32, bool)> = Vec::new();
     for (at, part) in tables.iter().enumerate() {
         for (trace, entry) in (0..).zip(part.table.traces()) {
@@ -49,14 +49,14 @@ pub fn write_block(
         }
     }
     fragments.sort_unstable();
-    let mut order = Order::new(tables);
-    let (mut sources, mut arrivals) = (Vec::new(), Arrivals::default());
+    let mut order = TableRowMapping::new(tables);
+    let (mut sources, mut arrivals) = (Vec::new(), TraceArrivals::default());
     let mut spans = Vec::new();
     for same in fragments.chunk_by(|a, b| a.0 == b.0) {
         sources.clear();
         for (_, at, trace, _) in same {
             let part = &tables[*at];
-            sources.extend(part.table.trace_rows(*trace, part.rows_max).map(|row| Source {
+            sources.extend(part.table.trace_rows(*trace, part.rows_max).map(|row| TableRowRef {
                 table: *at,
                 at: row,
                 row: &part.table.rows()[row as usize],
@@ -67,7 +67,7 @@ pub fn write_block(
         arrivals.add(sources.iter().map(|source| order.arrival(source)), split);
         drop_duplicates(tables, &mut sources);
         let periods = sources.iter().map(|source| source.row.period);
-        let whole = periods.fold(Period::default(), Period::covering);
+        let whole = periods.fold(TimeInterval::default(), TimeInterval::covering);
         sources.sort_unstable_by_key(|source| {
             let row = source.row;
             (row.period.within(whole).start, row.span_id, row.kind)
@@ -75,15 +75,15 @@ pub fn write_block(
         let first_row = assembler.next_row(sources.len())?;
         spans.clear();
         for (row, source) in (first_row..).zip(&sources) {
-            spans.push(order.place(&mut assembler, source, row));
+            spans.push(order.assign_row(&mut assembler, source, row));
         }
-        assembler.add_trace(*id, TraceMarks { split, ..TraceMarks::default() }, &spans)?;
+        assembler.add_trace(*id, TraceFlags { split, ..TraceFlags::default() }, &spans)?;
     }
-    assembler.keep_skeletons(arrivals.open(options.open_percent_max));
-    let stores: Vec<StoreRows<'_>> = tables
+    assembler.keep_span_trees(arrivals.open(options.open_percent_max));
+    let stores: Vec<MappedTermStore<'_>> = tables
         .iter()
         .zip(&order.renumbered)
-        .map(|(part, renumbered)| StoreRows {
+        .map(|(part, renumbered)| MappedTermStore {
             terms: part.table.terms(),
             renumbered: Some(renumbered),
             rows_max: part.rows_max,
@@ -93,19 +93,19 @@ pub fn write_block(
 }
 
 /// Where the rows and the records of each table go in the block.
-struct Order<'a> {
-    tables: &'a [TableRows<'a>],
+struct TableRowMapping<'a> {
+    tables: &'a [TablePrefix<'a>],
     renumbered: Vec<Vec<u32>>,
     resources: Vec<Vec<u32>>,
     scopes: Vec<Vec<u32>>,
 }
 
-impl<'a> Order<'a> {
-    fn new(tables: &'a [TableRows<'a>]) -> Order<'a> {
+impl<'a> TableRowMapping<'a> {
+    fn new(tables: &'a [TablePrefix<'a>]) -> TableRowMapping<'a> {
         let blank = |length: &dyn Fn(&SpanTable) -> usize| {
             tables.iter().map(|part| vec![DROPPED; length(part.table)]).collect()
         };
-        Order {
+        TableRowMapping {
             tables,
             renumbered: blank(&|table| table.rows().len()),
             resources: blank(&|table| table.resources().entries().len()),
@@ -114,13 +114,18 @@ impl<'a> Order<'a> {
     }
 
     /// How many rows arrived before one.
-    fn arrival(&self, source: &Source<'_>) -> u64 {
+    fn arrival(&self, source: &TableRowRef<'_>) -> u64 {
         let earlier = self.renumbered[..source.table].iter().map(|rows| rows.len() as u64);
         earlier.sum::<u64>() + u64::from(source.at)
     }
 
     /// Gives a row its place in the block.
-    fn place(&mut self, assembler: &mut Assembler, source: &Source<'a>, place: u32) -> NewSpan<'a> {
+    fn assign_row(
+        &mut self,
+        assembler: &mut BlockAssembler,
+        source: &TableRowRef<'a>,
+        place: u32,
+    ) -> PositionedSpan<'a> {
         let row = source.row;
         let table = self.tables[source.table].table;
         self.renumbered[source.table][source.at as usize] = place;
@@ -132,7 +137,7 @@ impl<'a> Order<'a> {
                 &table.scopes().entries()[row.scope as usize].record,
             );
         }
-        NewSpan {
+        PositionedSpan {
             bytes: table.span_bytes(row),
             period: row.period,
             span_id: row.span_id,
@@ -147,13 +152,13 @@ impl<'a> Order<'a> {
 
 /// Leaves one row per span identity. Finding out that there is no duplicate is all that most
 /// traces need.
-fn drop_duplicates(tables: &[TableRows<'_>], sources: &mut Vec<Source<'_>>) {
-    let identity = |source: &Source<'_>| (source.row.span_id, source.row.kind);
+fn drop_duplicates(tables: &[TablePrefix<'_>], sources: &mut Vec<TableRowRef<'_>>) {
+    let identity = |source: &TableRowRef<'_>| (source.row.span_id, source.row.kind);
     sources.sort_unstable_by_key(|source| (identity(source), source.table, source.at));
     if sources.windows(2).all(|pair| identity(&pair[0]) != identity(&pair[1])) {
         return;
     }
-    let mut kept: Vec<Source<'_>> = Vec::with_capacity(sources.len());
+    let mut kept: Vec<TableRowRef<'_>> = Vec::with_capacity(sources.len());
     for versions in sources.chunk_by(|a, b| identity(a) == identity(b)) {
         kept.extend(
             versions.iter().copied().reduce(|best, other| {
@@ -165,12 +170,12 @@ fn drop_duplicates(tables: &[TableRows<'_>], sources: &mut Vec<Source<'_>>) {
 }
 
 /// Whether the model keeps `a` when `b` is another version of the same span.
-fn is_preferred(tables: &[TableRows<'_>], a: &Source<'_>, b: &Source<'_>) -> bool {
-    let version = |source: &Source<'_>| {
+fn is_preferred(tables: &[TablePrefix<'_>], a: &TableRowRef<'_>, b: &TableRowRef<'_>) -> bool {
+    let version = |source: &TableRowRef<'_>| {
         let (table, row) = (tables[source.table].table, source.row);
         let resource = &table.resources().entries()[row.resource as usize].record;
         let scope = &table.scopes().entries()[row.scope as usize].record;
-        Version::new(table.span_bytes(row), resource, scope)
+        SpanVersion::new(table.span_bytes(row), resource, scope)
     };
     trace::is_preferred(&version(a), &version(b))
 }

@@ -3,8 +3,8 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
-use clew_traceql::plan::{Condition, Field, Intrinsic, Scope, Test};
-use clew_traceql::value::{Kind, Static, Status};
+use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate};
+use clew_traceql::value::{SpanKind, SpanStatus, Static};
 use proptest::prelude::*;
 use proptest::sample::select;
 use regex::Regex;
@@ -30,17 +30,17 @@ const INTRINSICS: [Intrinsic; 16] = [
     Intrinsic::NestedSetParent,
 ];
 
-pub(crate) fn field() -> impl Strategy<Value = Field> {
+pub(crate) fn field() -> impl Strategy<Value = ScopedField> {
     let scope = select(vec![
-        Scope::Span,
-        Scope::Resource,
-        Scope::Event,
-        Scope::Link,
-        Scope::Instrumentation,
+        AttributeScope::Span,
+        AttributeScope::Resource,
+        AttributeScope::Event,
+        AttributeScope::Link,
+        AttributeScope::Instrumentation,
     ]);
     prop_oneof![
-        (scope, key()).prop_map(|(scope, key)| Field::Attribute(scope, key.into())),
-        select(INTRINSICS.to_vec()).prop_map(Field::Intrinsic),
+        (scope, key()).prop_map(|(scope, key)| ScopedField::Attribute(scope, key.into())),
+        select(INTRINSICS.to_vec()).prop_map(ScopedField::Intrinsic),
     ]
 }
 
@@ -61,27 +61,27 @@ fn number() -> impl Strategy<Value = f64> + Clone {
     select(vec![-1.0, -0.5, 0.0, 0.5, 5.0, 499.5, 500.0, 9_007_199_254_740_992.0, 1e300])
 }
 
-fn test() -> impl Strategy<Value = Test> {
+fn test() -> impl Strategy<Value = ValuePredicate> {
     let shared = text().prop_map(Arc::from).boxed();
     let pattern =
         select(vec!["^(?s:a.*)$", "^(?s:.*t)$", "^(?s:)$", "^(?s:GET|500)$", "^(?s:.*)$"]);
     prop_oneof![
-        1 => Just(Test::Exists),
-        3 => text().prop_map(|text| Test::Equals(Static::String(text.into()))),
-        2 => int().prop_map(|number| Test::Equals(Static::Int(number))),
-        1 => int().prop_map(|number| Test::Equals(Static::Duration(number))),
-        2 => double().prop_map(|number| Test::Equals(Static::Float(number))),
-        1 => any::<bool>().prop_map(|truth| Test::Equals(Static::Bool(truth))),
-        1 => select(vec![Status::Unset, Status::Ok, Status::Error])
-            .prop_map(|status| Test::Equals(Static::Status(status))),
-        1 => select(vec![Kind::Unspecified, Kind::Server, Kind::Client])
-            .prop_map(|kind| Test::Equals(Static::Kind(kind))),
-        2 => bounds(number()).prop_map(|(low, high)| Test::NumberRange(low, high)),
-        2 => bounds(shared).prop_map(|(low, high)| Test::StringRange(low, high)),
-        2 => pattern.prop_map(|pattern| Test::Matches(Arc::new(Regex::new(pattern).unwrap()))),
+        1 => Just(ValuePredicate::Exists),
+        3 => text().prop_map(|text| ValuePredicate::Equals(Static::String(text.into()))),
+        2 => int().prop_map(|number| ValuePredicate::Equals(Static::Int(number))),
+        1 => int().prop_map(|number| ValuePredicate::Equals(Static::Duration(number))),
+        2 => double().prop_map(|number| ValuePredicate::Equals(Static::Float(number))),
+        1 => any::<bool>().prop_map(|truth| ValuePredicate::Equals(Static::Bool(truth))),
+        1 => select(vec![SpanStatus::Unset, SpanStatus::Ok, SpanStatus::Error])
+            .prop_map(|status| ValuePredicate::Equals(Static::Status(status))),
+        1 => select(vec![SpanKind::Unspecified, SpanKind::Server, SpanKind::Client])
+            .prop_map(|kind| ValuePredicate::Equals(Static::Kind(kind))),
+        2 => bounds(number()).prop_map(|(low, high)| ValuePredicate::NumberRange(low, high)),
+        2 => bounds(shared).prop_map(|(low, high)| ValuePredicate::StringRange(low, high)),
+        2 => pattern.prop_map(|pattern| ValuePredicate::Matches(Arc::new(Regex::new(pattern).unwrap()))),
     ]
 }
 
-pub(crate) fn condition() -> impl Strategy<Value = Condition> {
-    (field(), test()).prop_map(|(field, test)| Condition { field, test })
+pub(crate) fn condition() -> impl Strategy<Value = FieldCondition> {
+    (field(), test()).prop_map(|(field, test)| FieldCondition { field, test })
 }

@@ -1,10 +1,10 @@
 //! Damaged blocks are errors, never panics and never other answers.
 
 use bytes::Bytes;
-use clew_block::{Block, BlockError, Footer, SpanTable, TableRows, write_block};
+use clew_block::{Block, BlockError, BlockFooter, SpanTable, TablePrefix, write_block};
 use clew_model::ErrorKind;
 use clew_model::trace::Trace;
-use clew_traceql::plan::{Condition, Field, Intrinsic, Scope, Test};
+use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate};
 use proptest::prelude::*;
 
 use crate::golden::small_batches;
@@ -14,7 +14,7 @@ use crate::spans::traces_data;
 fn block() -> Bytes {
     let mut table = SpanTable::new(1);
     table.push(&traces_data(&small_batches())).unwrap();
-    let rows = [TableRows { table: &table, rows_max: u32::MAX }];
+    let rows = [TablePrefix { table: &table, rows_max: u32::MAX }];
     Bytes::from(write_block(&rows, &OPTIONS, meta()).unwrap())
 }
 
@@ -28,11 +28,11 @@ fn read_all(bytes: &Bytes) -> Result<(Vec<Trace>, String), BlockError> {
     let mut answers =
         format!("{:?} {:?}", opened.block.split_ids(), opened.search.tag_names(None)?);
     for field in [
-        Field::Attribute(Scope::Span, "http.status_code".into()),
-        Field::Attribute(Scope::Resource, "service.name".into()),
-        Field::Intrinsic(Intrinsic::Name),
+        ScopedField::Attribute(AttributeScope::Span, "http.status_code".into()),
+        ScopedField::Attribute(AttributeScope::Resource, "service.name".into()),
+        ScopedField::Intrinsic(Intrinsic::Name),
     ] {
-        let condition = Condition { field: field.clone(), test: Test::Exists };
+        let condition = FieldCondition { field: field.clone(), test: ValuePredicate::Exists };
         answers += &format!("{:?}", opened.search.lookup(&condition)?);
         opened.search.tag_values(&field, None, &mut |value| {
             answers += &format!("{value:?}");
@@ -80,7 +80,7 @@ fn every_truncation_is_noticed() {
 proptest! {
     #[test]
     fn any_bytes_are_refused(bytes: Vec<u8>) {
-        prop_assert!(Footer::parse(&bytes).is_err());
+        prop_assert!(BlockFooter::parse(&bytes).is_err());
         prop_assert!(Block::open(&Bytes::from(bytes)).is_err());
     }
 
@@ -91,7 +91,7 @@ proptest! {
     ) {
         let sound = block();
         let mut bytes = sound.to_vec();
-        let footer = Footer::parse(&sound).unwrap();
+        let footer = BlockFooter::parse(&sound).unwrap();
         let start = usize::try_from(footer.footer_start).unwrap();
         let trailer = bytes.len() - clew_block::TRAILER_BYTES;
         let at = start + at % (trailer - start);

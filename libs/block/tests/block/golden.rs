@@ -5,11 +5,11 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clew_block::{BlockOptions, Parent, SpanTable, TableRows, write_block};
+use clew_block::{BlockOptions, ParentLocation, SpanTable, TablePrefix, write_block};
 use clew_model::trace::Trace;
-use clew_rollup::{Counter, Rollup, Series, Skeletons, Wanted};
-use clew_traceql::plan::{Condition, Field, Intrinsic, Scope, Test};
-use clew_traceql::value::{Static, Status};
+use clew_rollup::{Rollup, RollupBuilder, RollupSelection, RollupSeries, SpanTrees};
+use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate};
+use clew_traceql::value::{SpanStatus, Static};
 
 use crate::naive::merged;
 use crate::round_trip::{OPTIONS, meta, open};
@@ -81,7 +81,7 @@ fn written() -> Vec<u8> {
     let mut table = SpanTable::new(99);
     table.push(&traces_data(&small_batches())).unwrap();
     table.mark_split(1);
-    let rows = [TableRows { table: &table, rows_max: u32::MAX }];
+    let rows = [TablePrefix { table: &table, rows_max: u32::MAX }];
     write_block(&rows, &BlockOptions { open_percent_max: 100, ..OPTIONS }, meta()).unwrap()
 }
 
@@ -92,14 +92,14 @@ fn the_first_format_is_still_read() {
 
 #[test]
 fn the_ids_of_absent_parents_are_there_since_they_are_written() {
-    type Known = Vec<(Option<Parent>, Option<[u8; 8]>)>;
+    type Known = Vec<(Option<ParentLocation>, Option<[u8; 8]>)>;
     let absent: [Known; 8] = GOLDEN.map(|golden| {
         let opened = open(&Bytes::from_static(golden)).unwrap();
         let columns = opened.search.columns();
         let known = |row| (columns.parent(row), columns.absent_parent(row));
-        (0..5).map(known).filter(|(parent, _)| *parent == Some(Parent::Elsewhere)).collect()
+        (0..5).map(known).filter(|(parent, _)| *parent == Some(ParentLocation::Elsewhere)).collect()
     });
-    let expected = |id: Option<[u8; 8]>| vec![(Some(Parent::Elsewhere), id)];
+    let expected = |id: Option<[u8; 8]>| vec![(Some(ParentLocation::Elsewhere), id)];
     let known = expected(Some([9; 8]));
     assert_eq!(absent[0], expected(None));
     assert!(absent[1..].iter().all(|later| *later == known), "{absent:?}");
@@ -114,7 +114,7 @@ fn section(golden: &'static [u8], range: Option<Range<u64>>) -> Bytes {
 fn rollup_of(golden: &'static [u8]) -> Rollup {
     let block = open(&Bytes::from_static(golden)).unwrap().block;
     let stored = block.rollup(&section(golden, block.rollup_range())).unwrap();
-    Rollup::decode(&stored, &Wanted::ALL).unwrap()
+    Rollup::decode(&stored, &RollupSelection::ALL).unwrap()
 }
 
 #[test]
@@ -128,16 +128,16 @@ fn all_encodings_give_the_same_rollup() {
 #[test]
 fn stored_skeletons_count_like_the_spans() {
     let block = open(&Bytes::from_static(GOLDEN[7])).unwrap().block;
-    let stored = block.skeletons(&section(GOLDEN[7], block.skeletons_range())).unwrap();
-    let skeletons = Arc::new(Skeletons::decode(&stored).unwrap());
+    let stored = block.read_span_trees(&section(GOLDEN[7], block.span_trees_range())).unwrap();
+    let skeletons = Arc::new(SpanTrees::decode(&stored).unwrap());
     assert!(skeletons.ids().eq(block.split_ids().ids()));
-    let mut counter = Counter::new(Wanted::ALL);
-    assert_eq!(counter.skeletons(&[skeletons], |_| true), []);
+    let mut counter = RollupBuilder::new(RollupSelection::ALL);
+    assert_eq!(counter.add_span_trees(&[skeletons], |_| true), []);
     let mut rest = rollup_of(GOLDEN[7]);
     rest.subtract(&counter.take());
-    let spans = rest.minutes().flat_map(|(_, series)| series).filter_map(|(series, figures)| {
-        let Series::Operation { name, .. } = series else { return None };
-        Some((&**name, figures.count))
+    let spans = rest.minutes().flat_map(|(_, series)| series).filter_map(|(series, stats)| {
+        let RollupSeries::Operation { name, .. } = series else { return None };
+        Some((&**name, stats.count))
     });
     assert_eq!(BTreeSet::from_iter(spans), [("GET /", 1), ("SELECT", 1), ("render", 1)].into());
 }
@@ -155,16 +155,22 @@ fn is_read(golden: &'static [u8]) {
         assert_eq!(opened.search.traces().get(ordinal).unwrap().summary(), trace.summary());
     }
     let rows = |field, test| {
-        opened.search.lookup(&Condition { field, test }).unwrap().rows.iter().collect::<Vec<_>>()
+        opened
+            .search
+            .lookup(&FieldCondition { field, test })
+            .unwrap()
+            .rows
+            .iter()
+            .collect::<Vec<_>>()
     };
-    let code = Field::Attribute(Scope::Span, "http.status_code".into());
-    assert_eq!(rows(code, Test::Equals(Static::Float(201.0))).len(), 1);
-    let status = Field::Intrinsic(Intrinsic::Status);
-    assert_eq!(rows(status, Test::Equals(Static::Status(Status::Error))).len(), 2);
-    let service = Field::Attribute(Scope::Resource, "service.name".into());
-    assert_eq!(rows(service, Test::Equals(Static::String("db".into()))).len(), 2);
-    let long = Field::Attribute(Scope::Span, "long".into());
-    assert_eq!(rows(long, Test::Equals(Static::String("l".repeat(300).into()))).len(), 5);
+    let code = ScopedField::Attribute(AttributeScope::Span, "http.status_code".into());
+    assert_eq!(rows(code, ValuePredicate::Equals(Static::Float(201.0))).len(), 1);
+    let status = ScopedField::Intrinsic(Intrinsic::Status);
+    assert_eq!(rows(status, ValuePredicate::Equals(Static::Status(SpanStatus::Error))).len(), 2);
+    let service = ScopedField::Attribute(AttributeScope::Resource, "service.name".into());
+    assert_eq!(rows(service, ValuePredicate::Equals(Static::String("db".into()))).len(), 2);
+    let long = ScopedField::Attribute(AttributeScope::Span, "long".into());
+    assert_eq!(rows(long, ValuePredicate::Equals(Static::String("l".repeat(300).into()))).len(), 5);
 }
 
 /// Fails when the format changes, and when the compressor is updated. In the second case the

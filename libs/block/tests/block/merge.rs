@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use clew_block::{
-    Block, BlockOptions, BlockWriter, Merge, MergeStep, SpanTable, TableRows, TraceMarks,
+    Block, BlockMerger, BlockOptions, BlockWriter, MergeStep, SpanTable, TablePrefix, TraceFlags,
     write_block,
 };
 use clew_model::wire::{put_bytes_field, put_fixed32_field, put_fixed64_field, put_varint_field};
@@ -31,7 +31,7 @@ fn block_with(buffer: &Bytes, split: bool, options: &BlockOptions) -> Bytes {
             table.mark_split(trace);
         }
     }
-    let rows = TableRows { table: &table, rows_max: u32::MAX };
+    let rows = TablePrefix { table: &table, rows_max: u32::MAX };
     Bytes::from(write_block(&[rows], options, meta()).unwrap())
 }
 
@@ -57,7 +57,7 @@ fn merge_with(
     options: &BlockOptions,
 ) -> Outcome {
     let opened = blocks.iter().map(|block| Block::open(block).unwrap()).collect();
-    let mut merge = Merge::new(opened);
+    let mut merge = BlockMerger::new(opened);
     let mut writer = BlockWriter::new(options, meta(), 5).unwrap();
     let (mut traces, mut split) = (Vec::new(), Vec::new());
     let (mut duplicates, mut stored) = (0, 0);
@@ -68,7 +68,7 @@ fn merge_with(
                 return Outcome { traces, split, duplicates, stored, written };
             }
             MergeStep::Trace(merged) => {
-                let marks = TraceMarks { split: merged.split, ..TraceMarks::default() };
+                let marks = TraceFlags { split: merged.split, ..TraceFlags::default() };
                 writer.push_merged(&merged, marks).unwrap();
                 if merged.split {
                     split.push(merged.id);
@@ -100,7 +100,7 @@ fn merge(blocks: &[Bytes], keep: impl Fn(&TraceId) -> bool) -> Outcome {
 fn write_with(traces: &[Trace], split: &[TraceId], options: &BlockOptions) -> Bytes {
     let mut writer = BlockWriter::new(options, meta(), 3).unwrap();
     for trace in traces {
-        let marks = TraceMarks { split: split.contains(&trace.id), ..TraceMarks::default() };
+        let marks = TraceFlags { split: split.contains(&trace.id), ..TraceFlags::default() };
         writer.push_trace(trace, marks).unwrap();
     }
     Bytes::from(writer.finish().unwrap())
@@ -279,7 +279,7 @@ fn every_field_is_carried_over() {
 
 #[test]
 fn nothing_merges_to_nothing() {
-    assert!(matches!(Merge::new(Vec::new()).step(), Ok(MergeStep::End)));
+    assert!(matches!(BlockMerger::new(Vec::new()).step(), Ok(MergeStep::End)));
     let empty = write(&[]);
     assert_eq!(merge(&[empty.clone(), empty], |_| true).traces, []);
 }

@@ -8,8 +8,8 @@ use clew_model::otlp::view::{
 };
 use clew_model::trace::{SpanRecord, Trace, TraceSummary};
 use clew_model::wire::WireError;
-use clew_traceql::plan::{Condition, Field, Intrinsic, Scope, Test};
-use clew_traceql::value::{Kind, Static, Status};
+use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate};
+use clew_traceql::value::{SpanKind, SpanStatus, Static};
 
 /// One value of a field: something to compare, or something that is only there.
 #[derive(Debug, Clone)]
@@ -32,7 +32,7 @@ pub(crate) struct Verdict {
 pub(crate) fn evaluate(
     record: &SpanRecord,
     trace: &TraceSummary,
-    condition: &Condition,
+    condition: &FieldCondition,
 ) -> Verdict {
     let Some(groups) = values(record, trace, &condition.field) else {
         return Verdict { may_pass: true, passes: false, unknown: true };
@@ -43,7 +43,8 @@ pub(crate) fn evaluate(
         passes: groups.first().is_some_and(|first| {
             first.iter().any(|value| {
                 pass(value)
-                    && !(matches!(condition.test, Test::Exists) && matches!(value, Value::Opaque))
+                    && !(matches!(condition.test, ValuePredicate::Exists)
+                        && matches!(value, Value::Opaque))
             })
         }),
         unknown: false,
@@ -58,7 +59,7 @@ fn texts(text: &str) -> Option<Vec<Vec<Value>>> {
 pub(crate) fn values(
     record: &SpanRecord,
     trace: &TraceSummary,
-    field: &Field,
+    field: &ScopedField,
 ) -> Option<Vec<Vec<Value>>> {
     let span = SpanView::parse(&record.bytes).unwrap();
     let of = |key: &str, pairs: &mut dyn Iterator<Item = Result<KeyValueView<'_>, WireError>>| {
@@ -71,20 +72,20 @@ pub(crate) fn values(
         )
     };
     match field {
-        Field::Attribute(Scope::Span, key) => of(key, &mut span.attributes()),
-        Field::Attribute(Scope::Resource, key) => {
+        ScopedField::Attribute(AttributeScope::Span, key) => of(key, &mut span.attributes()),
+        ScopedField::Attribute(AttributeScope::Resource, key) => {
             of(key, &mut resource_attributes(&record.resource.bytes))
         }
-        Field::Attribute(Scope::Instrumentation, key) => {
+        ScopedField::Attribute(AttributeScope::Instrumentation, key) => {
             of(key, &mut ScopeView::parse(&record.scope.bytes).unwrap().attributes())
         }
-        Field::Attribute(Scope::Event, key) => {
+        ScopedField::Attribute(AttributeScope::Event, key) => {
             of(key, &mut span.events().flat_map(|event| event.unwrap().attributes()))
         }
-        Field::Attribute(Scope::Link, key) => {
+        ScopedField::Attribute(AttributeScope::Link, key) => {
             of(key, &mut span.links().flat_map(|link| link.unwrap().attributes()))
         }
-        Field::Intrinsic(intrinsic) => intrinsic_values(record, &span, trace, *intrinsic),
+        ScopedField::Intrinsic(intrinsic) => intrinsic_values(record, &span, trace, *intrinsic),
     }
 }
 
@@ -100,17 +101,17 @@ fn intrinsic_values(
         Intrinsic::Name => texts(span.name),
         Intrinsic::StatusMessage => texts(span.status_message),
         Intrinsic::Status => one(Static::Status(match span.status_code {
-            1 => Status::Ok,
-            2 => Status::Error,
-            _ => Status::Unset,
+            1 => SpanStatus::Ok,
+            2 => SpanStatus::Error,
+            _ => SpanStatus::Unset,
         })),
         Intrinsic::Kind => one(Static::Kind(match span.kind {
-            1 => Kind::Internal,
-            2 => Kind::Server,
-            3 => Kind::Client,
-            4 => Kind::Producer,
-            5 => Kind::Consumer,
-            _ => Kind::Unspecified,
+            1 => SpanKind::Internal,
+            2 => SpanKind::Server,
+            3 => SpanKind::Client,
+            4 => SpanKind::Producer,
+            5 => SpanKind::Consumer,
+            _ => SpanKind::Unspecified,
         })),
         Intrinsic::Duration => nanos(span.duration_nanos()),
         Intrinsic::EventName => Some(
@@ -201,23 +202,25 @@ fn within<B>(low: &Bound<B>, high: &Bound<B>, order: impl Fn(&B) -> Option<Order
         }
 }
 
-fn test(value: &Value, test: &Test) -> bool {
-    let Value::Comparable(value) = value else { return matches!(test, Test::Exists) };
+fn test(value: &Value, test: &ValuePredicate) -> bool {
+    let Value::Comparable(value) = value else { return matches!(test, ValuePredicate::Exists) };
     match test {
-        Test::Exists => true,
-        Test::Equals(wanted) => match (number(value), number(wanted)) {
+        ValuePredicate::Exists => true,
+        ValuePredicate::Equals(wanted) => match (number(value), number(wanted)) {
             (Some(a), Some(b)) => compare(a, b) == Some(Ordering::Equal),
             _ => value == wanted,
         },
-        Test::NumberRange(low, high) => number(value).is_some_and(|value| {
+        ValuePredicate::NumberRange(low, high) => number(value).is_some_and(|value| {
             !matches!(value, Err(nan) if nan.is_nan())
                 && within(low, high, |bound| compare(value, Err(*bound)))
         }),
-        Test::StringRange(low, high) => match value {
+        ValuePredicate::StringRange(low, high) => match value {
             Static::String(text) => within(low, high, |bound| Some((**text).cmp(&**bound))),
             _ => false,
         },
-        Test::Matches(regex) => matches!(value, Static::String(text) if regex.is_match(text)),
+        ValuePredicate::Matches(regex) => {
+            matches!(value, Static::String(text) if regex.is_match(text))
+        }
     }
 }
 

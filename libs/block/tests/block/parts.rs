@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clew_block::{
-    Block, BlockSearch, Grid, IndexPart, OpenPart, RowColumns, Shelf, SpanTable, TableRows,
-    write_block,
+    Block, BlockSearcher, IndexPart, OpenIndexPart, PartCache, RowColumns, SpanTable, StepGrid,
+    TablePrefix, write_block,
 };
 use clew_model::wire::{put_bytes_field, put_fixed64_field};
-use clew_traceql::plan::{Condition, Field, Intrinsic, Scope, Test};
+use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate};
 use clew_traceql::value::Static;
 use proptest::prelude::*;
 
@@ -19,25 +19,25 @@ use crate::spans::{batches, traces_data};
 /// Has nothing.
 struct Bare;
 
-impl Shelf for Bare {
-    fn find(&self, _: IndexPart) -> Option<OpenPart> {
+impl PartCache for Bare {
+    fn find(&self, _: IndexPart) -> Option<OpenIndexPart> {
         None
     }
 }
 
 fn block_of(table: &SpanTable) -> Bytes {
-    let rows = [TableRows { table, rows_max: u32::MAX }];
+    let rows = [TablePrefix { table, rows_max: u32::MAX }];
     Bytes::from(write_block(&rows, &OPTIONS, meta()).unwrap())
 }
 
-fn in_parts(block: &Block) -> BlockSearch {
+fn in_parts(block: &Block) -> BlockSearcher {
     block.search_in_parts(Arc::new(Bare)).unwrap()
 }
 
 /// The output of `work` once it has all parts that it needs, and which these were.
 fn complete<R>(
     (block, bytes): (&Block, &Bytes),
-    work: impl Fn(&BlockSearch) -> R,
+    work: impl Fn(&BlockSearcher) -> R,
 ) -> (R, Vec<IndexPart>) {
     let (search, mut needed) = (in_parts(block), Vec::new());
     loop {
@@ -56,7 +56,7 @@ fn complete<R>(
 }
 
 /// Everything that one span's row says.
-fn rows_of(search: &BlockSearch) -> String {
+fn rows_of(search: &BlockSearcher) -> String {
     let row = |row| {
         let columns = search.columns();
         (search.row_start_end(row), columns.parent(row), columns.span_id(row), columns.kind(row))
@@ -64,9 +64,9 @@ fn rows_of(search: &BlockSearch) -> String {
     format!("{:?}", (0..search.row_count()).map(row).collect::<Vec<_>>())
 }
 
-fn steps_and_resources(search: &BlockSearch) -> [Vec<u32>; 2] {
+fn steps_and_resources(search: &BlockSearcher) -> [Vec<u32>; 2] {
     let rows = Vec::from_iter(0..search.row_count());
-    let every_second = Grid::new(0, 1_000_000_000, 4_000_000_000).unwrap();
+    let every_second = StepGrid::new(0, 1_000_000_000, 4_000_000_000).unwrap();
     [search.steps(&rows, &every_second), search.resources(&rows)]
 }
 
@@ -82,10 +82,10 @@ proptest! {
         let Opened { block, search, .. } = open(&bytes).unwrap();
         let at = (&block, &bytes);
         for condition in conditions {
-            let look_up = |search: &BlockSearch| format!("{:?}", search.lookup(&condition).unwrap());
+            let look_up = |search: &BlockSearcher| format!("{:?}", search.lookup(&condition).unwrap());
             prop_assert_eq!(complete(at, look_up).0, look_up(&search));
         }
-        let values = |search: &BlockSearch| {
+        let values = |search: &BlockSearcher| {
             let mut values = String::new();
             let end = search.tag_values(&field, None, &mut |value| {
                 values += &format!("{value:?}");
@@ -133,9 +133,10 @@ fn spans_are_found_by_the_trace_that_they_link_to() {
     let Opened { block, search, .. } = open(&bytes).unwrap();
     for (linked, rows) in [(9u8, vec![0, 2]), (8, vec![0]), (7, vec![3]), (1, vec![])] {
         let text = format!("{linked:02x}").repeat(16);
-        let test = Test::Equals(Static::String(text.into()));
-        let condition = Condition { field: Field::Intrinsic(Intrinsic::LinkTraceId), test };
-        let found = |search: &BlockSearch| {
+        let test = ValuePredicate::Equals(Static::String(text.into()));
+        let condition =
+            FieldCondition { field: ScopedField::Intrinsic(Intrinsic::LinkTraceId), test };
+        let found = |search: &BlockSearcher| {
             search.lookup(&condition).unwrap().rows.iter().collect::<Vec<_>>()
         };
         assert_eq!(found(&search), rows, "{linked}");
@@ -152,9 +153,10 @@ fn a_value_that_is_not_there_takes_no_posting_lists() {
     let bytes = block_of(&table);
     let block = Block::open(&bytes).unwrap();
     let needed = |name: &str, value: &str| {
-        let field = Field::Attribute(Scope::Span, name.into());
-        let condition = Condition { field, test: Test::Equals(Static::String(value.into())) };
-        let look_up = |search: &BlockSearch| search.lookup(&condition).unwrap().rows.len();
+        let field = ScopedField::Attribute(AttributeScope::Span, name.into());
+        let condition =
+            FieldCondition { field, test: ValuePredicate::Equals(Static::String(value.into())) };
+        let look_up = |search: &BlockSearcher| search.lookup(&condition).unwrap().rows.len();
         complete((&block, &bytes), look_up)
     };
     assert_eq!(needed("http.method", "PUT"), (0, vec![IndexPart::Dictionary]));

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::ops::{Bound, ControlFlow};
 
 use bytes::Bytes;
-use clew_block::{RowSet, SpanTable, TableRows, write_block};
+use clew_block::{RowSet, SpanTable, TablePrefix, write_block};
 use clew_model::wire::put_bytes_field;
-use clew_traceql::plan::{Condition, Field, Scope, Test};
+use clew_traceql::plan::{AttributeScope, FieldCondition, ScopedField, ValuePredicate};
 use clew_traceql::value::Static;
 
 use crate::round_trip::{OPTIONS, meta, open};
@@ -71,31 +71,37 @@ fn numbers(rows: &RowSet, start: impl Fn(u32) -> u64) -> BTreeSet<u64> {
     rows.iter().map(|row| (start(row) - 1_700_000_000_000_000_000) / 1_000_000).collect()
 }
 
-fn attribute(name: &str) -> Field {
-    Field::Attribute(Scope::Span, name.into())
+fn attribute(name: &str) -> ScopedField {
+    ScopedField::Attribute(AttributeScope::Span, name.into())
 }
 
-fn text(value: &str) -> Test {
-    Test::Equals(Static::String(value.into()))
+fn text(value: &str) -> ValuePredicate {
+    ValuePredicate::Equals(Static::String(value.into()))
 }
 
 /// A condition and which spans pass it.
-type Case = (Condition, Box<dyn Fn(u64) -> bool>);
+type Case = (FieldCondition, Box<dyn Fn(u64) -> bool>);
 
 fn cases() -> Vec<Case> {
-    let case = |field, test, passes: Box<dyn Fn(u64) -> bool>| (Condition { field, test }, passes);
-    let range =
-        |low: f64, high: f64| Test::NumberRange(Bound::Included(low), Bound::Excluded(high));
+    let case =
+        |field, test, passes: Box<dyn Fn(u64) -> bool>| (FieldCondition { field, test }, passes);
+    let range = |low: f64, high: f64| {
+        ValuePredicate::NumberRange(Bound::Included(low), Bound::Excluded(high))
+    };
     let mut cases = vec![
         case(attribute("request.id"), text("no such"), Box::new(|_| false)),
-        case(attribute("request.id"), Test::Exists, Box::new(|_| true)),
+        case(attribute("request.id"), ValuePredicate::Exists, Box::new(|_| true)),
         case(
             attribute("request.id"),
             text("seen twice and more"),
             Box::new(|n| n >= 8_000 && n.is_multiple_of(500)),
         ),
-        case(attribute("size"), Test::Equals(Static::Int(77)), Box::new(|n| int_of(n) == 77)),
-        case(attribute("size"), Test::Equals(Static::Float(77.5)), Box::new(|_| false)),
+        case(
+            attribute("size"),
+            ValuePredicate::Equals(Static::Int(77)),
+            Box::new(|n| int_of(n) == 77),
+        ),
+        case(attribute("size"), ValuePredicate::Equals(Static::Float(77.5)), Box::new(|_| false)),
         case(
             attribute("size"),
             range(1_000.0, 90_000.0),
@@ -108,11 +114,13 @@ fn cases() -> Vec<Case> {
         ),
         case(
             attribute("request.id"),
-            Test::Matches(std::sync::Arc::new(regex::Regex::new("^(?s:seen.*)$").unwrap())),
+            ValuePredicate::Matches(std::sync::Arc::new(
+                regex::Regex::new("^(?s:seen.*)$").unwrap(),
+            )),
             Box::new(|n| text_of(n).starts_with("seen")),
         ),
         case(
-            Field::Attribute(Scope::Event, "event.id".into()),
+            ScopedField::Attribute(AttributeScope::Event, "event.id".into()),
             text(&text_of(5_000)),
             Box::new(|n| n == 5_000),
         ),
@@ -126,7 +134,7 @@ fn cases() -> Vec<Case> {
         ));
         cases.push(case(
             attribute("ratio"),
-            Test::Equals(Static::Float(double_of(n))),
+            ValuePredicate::Equals(Static::Float(double_of(n))),
             Box::new(move |m| m == n),
         ));
     }
@@ -136,7 +144,7 @@ fn cases() -> Vec<Case> {
 #[test]
 fn lookups_of_rare_values_lose_nothing_and_exact_ones_add_nothing() {
     let table = table();
-    let rows = [TableRows { table: &table, rows_max: u32::MAX }];
+    let rows = [TablePrefix { table: &table, rows_max: u32::MAX }];
     let block = Bytes::from(write_block(&rows, &OPTIONS, meta()).unwrap());
     let opened = open(&block).unwrap();
     let cut = 8_700;
@@ -158,7 +166,7 @@ fn lookups_of_rare_values_lose_nothing_and_exact_ones_add_nothing() {
             assert_eq!(rows, expected(SPANS), "{condition:?}");
         }
         // Never more than the rows of a few pages for a text that is looked up whole.
-        if matches!(condition.test, Test::Equals(Static::String(_))) {
+        if matches!(condition.test, ValuePredicate::Equals(Static::String(_))) {
             assert!(rows.len() < expected(SPANS).len() + 1_000, "{condition:?}: {}", rows.len());
         }
     }
@@ -199,7 +207,7 @@ fn a_rare_text_in_an_unusual_encoding_is_found() {
 }
 
 fn pages_know_the_rows_in(table: &SpanTable) {
-    let rows = [TableRows { table, rows_max: u32::MAX }];
+    let rows = [TablePrefix { table, rows_max: u32::MAX }];
     let block = Bytes::from(write_block(&rows, &OPTIONS, meta()).unwrap());
     let opened = open(&block).unwrap();
     let records = opened.block.records();
@@ -224,7 +232,7 @@ fn pages_know_the_rows_in(table: &SpanTable) {
 #[test]
 fn rare_numbers_are_values_and_rare_texts_are_named_by_their_rows() {
     let table = table();
-    let rows = [TableRows { table: &table, rows_max: u32::MAX }];
+    let rows = [TablePrefix { table: &table, rows_max: u32::MAX }];
     let block = Bytes::from(write_block(&rows, &OPTIONS, meta()).unwrap());
     let opened = open(&block).unwrap();
     let mut sizes = BTreeSet::new();
@@ -256,7 +264,7 @@ fn rare_numbers_are_values_and_rare_texts_are_named_by_their_rows() {
 #[test]
 fn a_block_denies_nearly_all_traces_that_it_does_not_have() {
     let table = table();
-    let rows = [TableRows { table: &table, rows_max: u32::MAX }];
+    let rows = [TablePrefix { table: &table, rows_max: u32::MAX }];
     let opened = open(&write_block(&rows, &OPTIONS, meta()).unwrap().into()).unwrap();
     let filter = opened.block.filter();
     assert!((0..200).all(|n| filter.contains(&clew_model::TraceId(span(n).trace_id()))));

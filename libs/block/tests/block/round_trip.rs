@@ -5,14 +5,15 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use clew_block::{
-    Block, BlockMeta, BlockOptions, BlockSearch, BlockWriter, Heritage, LookupResult, Origin, Page,
-    Parent, SearchSections, SpanTable, TableRows, TagValue, TraceMarks, pack, write_block,
+    Block, BlockMeta, BlockOptions, BlockOrigin, BlockSearcher, BlockWriter, CompactionMeta,
+    IndexedTagValue, LookupResult, ParentLocation, SearchSections, SpanPage, SpanTable,
+    TablePrefix, TraceFlags, pack, write_block,
 };
 use clew_model::otlp::SpanView;
 use clew_model::otlp::view::kind;
 use clew_model::trace::{SpanRecord, Trace, TraceSummary};
-use clew_model::{Period, TenantId, TraceId};
-use clew_traceql::plan::{Condition, Field, Intrinsic, Scope};
+use clew_model::{TenantId, TimeInterval, TraceId};
+use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField};
 use clew_traceql::value::Static;
 use proptest::prelude::*;
 
@@ -32,9 +33,9 @@ pub(crate) const OPTIONS: BlockOptions = BlockOptions {
 pub(crate) fn meta() -> BlockMeta {
     BlockMeta {
         tenant: TenantId::parse("tenant").unwrap(),
-        origin: Origin { shard: 1, incarnation: 2, from: 3, through: 4 },
+        origin: BlockOrigin { shard: 1, incarnation: 2, from: 3, through: 4 },
         lineage: vec!["old".to_owned()],
-        heritage: Heritage::default(),
+        compaction_meta: CompactionMeta::default(),
     }
 }
 
@@ -45,8 +46,8 @@ pub(crate) fn slice(block: &Bytes, range: &std::ops::Range<u64>) -> Bytes {
 /// A block opened from its bytes, with all it holds.
 pub(crate) struct Opened {
     pub(crate) block: Block,
-    pub(crate) search: BlockSearch,
-    pub(crate) pages: Vec<Page>,
+    pub(crate) search: BlockSearcher,
+    pub(crate) pages: Vec<SpanPage>,
 }
 
 pub(crate) fn open(bytes: &Bytes) -> Result<Opened, clew_block::BlockError> {
@@ -76,7 +77,7 @@ pub(crate) fn open(bytes: &Bytes) -> Result<Opened, clew_block::BlockError> {
 
 impl Opened {
     pub(crate) fn trace(&self, id: &TraceId) -> Result<Option<Trace>, clew_block::BlockError> {
-        self.block.trace(id, &self.pages[self.block.pages().pages_of(id)])
+        self.block.trace(id, &self.pages[self.block.pages().pages_for_trace(id)])
     }
 }
 
@@ -96,7 +97,8 @@ fn buffers(batches: &[Batch]) -> Vec<Bytes> {
 }
 
 fn block_of(tables: &[&SpanTable]) -> Bytes {
-    let rows: Vec<_> = tables.iter().map(|table| TableRows { table, rows_max: u32::MAX }).collect();
+    let rows: Vec<_> =
+        tables.iter().map(|table| TablePrefix { table, rows_max: u32::MAX }).collect();
     Bytes::from(write_block(&rows, &OPTIONS, meta()).unwrap())
 }
 
@@ -123,7 +125,7 @@ fn with_a_parent(record: &SpanRecord) -> SpanRecord {
 fn check(
     found: &LookupResult,
     rows: &Rows<'_>,
-    condition: &Condition,
+    condition: &FieldCondition,
     place: &str,
 ) -> Result<(), TestCaseError> {
     for (row, (record, summary)) in (0..).zip(rows) {
@@ -140,7 +142,9 @@ fn check(
     Ok(())
 }
 
-fn collect(values: &mut BTreeMap<String, u64>) -> impl FnMut(TagValue) -> ControlFlow<()> + '_ {
+fn collect(
+    values: &mut BTreeMap<String, u64>,
+) -> impl FnMut(IndexedTagValue) -> ControlFlow<()> + '_ {
     |found| {
         if !is_short(&found.value) {
             // Long names of roots and libraries are known, other long values are not.
@@ -156,7 +160,7 @@ fn is_short(value: &Static) -> bool {
 }
 
 /// The short values of a field with the number of rows that have each, by the model.
-fn naive_values(rows: &Rows<'_>, field: &Field) -> Option<BTreeMap<String, u64>> {
+fn naive_values(rows: &Rows<'_>, field: &ScopedField) -> Option<BTreeMap<String, u64>> {
     let mut found = BTreeMap::new();
     for (record, summary) in rows {
         let mut of_row = BTreeSet::new();
@@ -169,7 +173,7 @@ fn naive_values(rows: &Rows<'_>, field: &Field) -> Option<BTreeMap<String, u64>>
                     value => value,
                 };
                 // No message is not a message.
-                let message = *field == Field::Intrinsic(Intrinsic::StatusMessage);
+                let message = *field == ScopedField::Intrinsic(Intrinsic::StatusMessage);
                 if message && value == Static::String("".into()) {
                     continue;
                 }
@@ -208,7 +212,7 @@ proptest! {
             prop_assert_eq!(entry.summary(), trace.summary());
             prop_assert!(opened.block.filter().contains(&trace.id));
             let summary = trace.summary();
-            let whole = Period { start: summary.start.0, end: summary.end.0 };
+            let whole = TimeInterval { start: summary.start.0, end: summary.end.0 };
             for span in &trace.spans {
                 let period = SpanView::parse(&span.bytes).unwrap().period().within(whole);
                 prop_assert_eq!(
@@ -308,12 +312,12 @@ proptest! {
         let table = pushed(&buffers);
         let opened = open(&block_of(&[&table])).unwrap();
         let traces = merged(&buffers);
-        for scope in [Scope::Span, Scope::Resource, Scope::Event, Scope::Link, Scope::Instrumentation] {
+        for scope in [AttributeScope::Span, AttributeScope::Resource, AttributeScope::Event, AttributeScope::Link, AttributeScope::Instrumentation] {
             let found: BTreeSet<String> = opened.search.tag_names(Some(scope)).unwrap().iter()
                 .map(|name| name.name.to_string()).collect();
             let summary = Trace { id: TraceId([1; 16]), spans: Vec::new() }.summary();
             for key in ["k", "l", "k\u{0}", "service.name", "name"] {
-                let field = Field::Attribute(scope, key.into());
+                let field = ScopedField::Attribute(scope, key.into());
                 let there = traces.iter().flat_map(|trace| &trace.spans)
                     .any(|span| values(span, &summary, &field).is_some_and(|found| !found.is_empty()));
                 prop_assert_eq!(found.contains(key), there, "{:?} {}", scope, key);
@@ -331,7 +335,7 @@ proptest! {
         let traces = merged(&buffers);
         let mut writer = BlockWriter::new(&OPTIONS, meta(), 7).unwrap();
         for trace in &traces {
-            writer.push_trace(trace, TraceMarks::default()).unwrap();
+            writer.push_trace(trace, TraceFlags::default()).unwrap();
         }
         let from_traces = Bytes::from(writer.finish().unwrap());
         let kept: usize = traces.iter().map(|trace| trace.spans.len()).sum();
@@ -356,10 +360,10 @@ proptest! {
             for (row, view) in (first..).zip(&views) {
                 let parent = opened.search.columns().parent(row).unwrap();
                 match parent {
-                    Parent::Root => prop_assert_eq!(view.parent(), None),
-                    Parent::Row(parent) => prop_assert_eq!(
+                    ParentLocation::Root => prop_assert_eq!(view.parent(), None),
+                    ParentLocation::Row(parent) => prop_assert_eq!(
                         views[(parent - first) as usize].span(), view.parent()),
-                    Parent::Elsewhere => prop_assert!(view.parent() == view.span()
+                    ParentLocation::Elsewhere => prop_assert!(view.parent() == view.span()
                         || views.iter().all(|other| other.span() != view.parent())),
                 }
             }
@@ -419,7 +423,7 @@ fn a_tail_is_all_it_takes_to_open() {
 #[test]
 fn objects_pack_tenants_in_order() {
     let table = pushed(&buffers(&some_batches()));
-    let rows = [TableRows { table: &table, rows_max: u32::MAX }];
+    let rows = [TablePrefix { table: &table, rows_max: u32::MAX }];
     let tenants = ["b", "a"].map(|tenant| TenantId::parse(tenant).unwrap());
     let block = |tenant: &TenantId| {
         write_block(&rows, &OPTIONS, BlockMeta { tenant: tenant.clone(), ..meta() }).unwrap()
@@ -467,6 +471,6 @@ fn damaged_spans_are_left_out_and_damaged_batches_refused() {
 fn traces_must_ascend() {
     let trace = &merged(&buffers(&some_batches()))[0];
     let mut writer = BlockWriter::new(&OPTIONS, meta(), 7).unwrap();
-    writer.push_trace(trace, TraceMarks::default()).unwrap();
-    assert!(writer.push_trace(trace, TraceMarks::default()).is_err());
+    writer.push_trace(trace, TraceFlags::default()).unwrap();
+    assert!(writer.push_trace(trace, TraceFlags::default()).is_err());
 }

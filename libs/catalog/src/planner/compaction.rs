@@ -12,15 +12,15 @@ use std::time::Duration;
 use clew_model::{TenantId, UnixNanos};
 use clew_ring::ShardId;
 
-use super::options::{CompactionOptions, after, before, nanos};
+use super::options::{CompactionOptions, nanos, saturating_after, saturating_before};
 use crate::command::DropBlocks;
-use crate::compaction::{JOB_INPUTS_MAX, Job, JobSpec, TenantTerms};
+use crate::compaction::{CompactionJob, JOB_INPUTS_MAX, JobSpec, TenantJobSpec};
 use crate::deletion::Deletion;
-use crate::ident::JobId;
+use crate::ids::JobId;
 use crate::key::ObjectKey;
 use crate::object::{LEVEL_MAX, ObjectMeta, TenantBlock};
-use crate::state::State;
-use crate::timeline::Ages;
+use crate::state::CatalogState;
+use crate::timeline::AgeSource;
 
 /// How many objects and blocks one command drops.
 const DROPS_MAX: usize = 4_096;
@@ -39,16 +39,16 @@ pub struct PlannedJob {
 
 /// Objects that may be merged with each other.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Group {
+struct CompactionGroup {
     shard: ShardId,
     level: u32,
     /// The number of the stretch of time.
     window: u64,
-    class: Class,
+    class: CompactionClass,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Class {
+enum CompactionClass {
     /// Flushes hold whatever came.
     Flushed,
     /// Tenants whose spans are kept equally long, zero for ever.
@@ -57,12 +57,12 @@ enum Class {
     Own(TenantId),
 }
 
-impl State {
+impl CatalogState {
     /// The job that should begin next, if there is one.
-    pub fn plan_job(&self, options: &CompactionOptions, now: impl Ages) -> Option<PlannedJob> {
-        let mut groups: BTreeMap<Group, Vec<&ObjectMeta>> = BTreeMap::new();
+    pub fn plan_job(&self, options: &CompactionOptions, now: impl AgeSource) -> Option<PlannedJob> {
+        let mut groups: BTreeMap<CompactionGroup, Vec<&ObjectMeta>> = BTreeMap::new();
         for object in self.objects.values().filter(|object| self.is_free(object, options, now)) {
-            groups.entry(self.group_of(object, options)).or_default().push(object);
+            groups.entry(self.compaction_group(object, options)).or_default().push(object);
         }
         for objects in groups.values_mut() {
             objects.sort_unstable_by_key(|object| (object.data_at, object.key));
@@ -77,7 +77,7 @@ impl State {
         &self,
         object: &ObjectMeta,
         options: &CompactionOptions,
-        now: impl Ages,
+        now: impl AgeSource,
     ) -> bool {
         let holder = self.busy.get(&object.key).and_then(|job| self.jobs.get(job));
         holder.is_none_or(|job| is_silent(job, options, now))
@@ -85,15 +85,21 @@ impl State {
             && !self.has_quarantined_block(object)
     }
 
-    fn group_of(&self, object: &ObjectMeta, options: &CompactionOptions) -> Group {
+    fn compaction_group(
+        &self,
+        object: &ObjectMeta,
+        options: &CompactionOptions,
+    ) -> CompactionGroup {
         let window = options.window.max(Duration::from_secs(1));
         let class = match object.tenants.as_slice() {
-            _ if object.level == 0 => Class::Flushed,
-            [only] if object.size >= options.own_object_bytes => Class::Own(only.tenant.clone()),
-            [first, ..] => Class::Packed(self.class_of(&first.tenant, options)),
-            [] => Class::Packed(Duration::ZERO),
+            _ if object.level == 0 => CompactionClass::Flushed,
+            [only] if object.size >= options.own_object_bytes => {
+                CompactionClass::Own(only.tenant.clone())
+            }
+            [first, ..] => CompactionClass::Packed(self.retention_class(&first.tenant, options)),
+            [] => CompactionClass::Packed(Duration::ZERO),
         };
-        Group {
+        CompactionGroup {
             shard: object.shard(),
             level: object.level,
             window: object.data_at.0 / nanos(window),
@@ -101,16 +107,16 @@ impl State {
         }
     }
 
-    fn class_of(&self, tenant: &TenantId, options: &CompactionOptions) -> Duration {
+    fn retention_class(&self, tenant: &TenantId, options: &CompactionOptions) -> Duration {
         self.settings(tenant).retention(options.retention).age.unwrap_or_default()
     }
 
     /// Objects with something in them that has to go.
     fn plan_cleaning(
         &self,
-        groups: &BTreeMap<Group, Vec<&ObjectMeta>>,
+        groups: &BTreeMap<CompactionGroup, Vec<&ObjectMeta>>,
         options: &CompactionOptions,
-        now: impl Ages,
+        now: impl AgeSource,
     ) -> Option<PlannedJob> {
         let due: Vec<&Deletion> = self
             .deletions
@@ -123,7 +129,7 @@ impl State {
             self.sampling_jobs(options, now).map(|job| job.shard).collect();
         let is_due = |object: &&&ObjectMeta| {
             let concerns = |deletion: &&Deletion| {
-                deletion.concerns(object.revision) && object.block(&deletion.tenant).is_some()
+                deletion.applies_to(object.revision) && object.block(&deletion.tenant).is_some()
             };
             due.iter().any(concerns)
                 || object.dead_bytes() > 0 && now.age(object.data_at) >= options.deletion_delay
@@ -132,18 +138,22 @@ impl State {
         };
         groups.iter().find_map(|(group, objects)| {
             let dirty: Vec<&ObjectMeta> = objects.iter().filter(is_due).copied().collect();
-            let inputs = first_fitting(&dirty, options);
+            let inputs = first_job_inputs(&dirty, options);
             let level = group.level.max(1);
             (!inputs.is_empty()).then_some(PlannedJob { inputs, level })
         })
     }
 
     /// What the retention of each tenant says must go now.
-    pub fn plan_drops(&self, options: &CompactionOptions, now: impl Ages) -> Option<DropBlocks> {
+    pub fn plan_drops(
+        &self,
+        options: &CompactionOptions,
+        now: impl AgeSource,
+    ) -> Option<DropBlocks> {
         if self.retention_pause.is_some() {
             return None;
         }
-        let over = self.over_their_bytes(options);
+        let over = self.blocks_over_quota(options);
         let mut drops = DropBlocks { objects: Vec::new(), blocks: Vec::new() };
         for object in self.objects.values() {
             if drops.objects.len() + drops.blocks.len() >= DROPS_MAX {
@@ -166,7 +176,7 @@ impl State {
     }
 
     /// The oldest blocks of tenants that have more bytes than they may.
-    fn over_their_bytes(&self, options: &CompactionOptions) -> BTreeSet<(ObjectKey, TenantId)> {
+    fn blocks_over_quota(&self, options: &CompactionOptions) -> BTreeSet<(ObjectKey, TenantId)> {
         let mut over = BTreeSet::new();
         for (tenant, objects) in &self.by_tenant {
             let Some(limit) = self.settings(tenant).retention(options.retention).bytes else {
@@ -189,13 +199,13 @@ impl State {
     }
 
     /// Jobs whose compactors have not responded for longer than a lease.
-    pub fn silent_jobs(&self, options: &CompactionOptions, now: impl Ages) -> Vec<JobId> {
+    pub fn expired_jobs(&self, options: &CompactionOptions, now: impl AgeSource) -> Vec<JobId> {
         let jobs = self.jobs.values().filter(|job| is_silent(job, options, now));
         jobs.map(|job| job.job).collect()
     }
 
     /// Dead objects past their grace period.
-    pub fn garbage(&self, grace: Duration, now: impl Ages, max: usize) -> Vec<ObjectKey> {
+    pub fn garbage(&self, grace: Duration, now: impl AgeSource, max: usize) -> Vec<ObjectKey> {
         let due = self.dead.iter().filter(|(_, dead)| now.age(dead.at) >= grace);
         due.map(|(key, _)| *key).take(max).collect()
     }
@@ -205,7 +215,7 @@ impl State {
         &self,
         job: JobId,
         options: &CompactionOptions,
-        now: impl Ages,
+        now: impl AgeSource,
     ) -> Option<JobSpec> {
         let job = self.jobs.get(&job)?;
         let inputs: Vec<Arc<ObjectMeta>> =
@@ -215,15 +225,15 @@ impl State {
         let concerns = |deletion: &&Arc<Deletion>| {
             deletion.id.0 < job.job.0
                 && inputs.iter().any(|object| {
-                    deletion.concerns(object.revision) && object.block(&deletion.tenant).is_some()
+                    deletion.applies_to(object.revision) && object.block(&deletion.tenant).is_some()
                 })
         };
         let age = self.sampling_age(&inputs, options, now);
-        let around = self.around(&inputs, options, age, now);
+        let around = self.neighbour_objects(&inputs, options, age, now);
         let others = around.as_deref().unwrap_or_default();
         let terms = |tenant: &&TenantId| {
             let retention = self.settings(tenant).retention(options.retention).age;
-            TenantTerms {
+            TenantJobSpec {
                 tenant: (*tenant).clone(),
                 class: retention.unwrap_or_default(),
                 sampling: self.sampling.get(*tenant).map(|own| own.sampling.clone()),
@@ -260,8 +270,10 @@ impl State {
         }
         let mut reach: BTreeMap<&TenantId, (UnixNanos, UnixNanos)> = BTreeMap::new();
         for block in inputs.iter().flat_map(|object| &object.tenants).filter(|b| b.splits > 0) {
-            let (low, high) =
-                (before(block.min_time, options.horizon), after(block.max_time, options.horizon));
+            let (low, high) = (
+                saturating_before(block.min_time, options.horizon),
+                saturating_after(block.max_time, options.horizon),
+            );
             let known = reach.entry(&block.tenant).or_insert((low, high));
             *known = (known.0.min(low), known.1.max(high));
         }
@@ -288,9 +300,9 @@ impl State {
 }
 
 fn plan_merge(
-    groups: &BTreeMap<Group, Vec<&ObjectMeta>>,
+    groups: &BTreeMap<CompactionGroup, Vec<&ObjectMeta>>,
     options: &CompactionOptions,
-    now: impl Ages,
+    now: impl AgeSource,
 ) -> Option<PlannedJob> {
     let window = options.window.max(Duration::from_secs(1));
     let levels = options.levels.clamp(1, LEVEL_MAX);
@@ -311,7 +323,7 @@ fn plan_merge(
             other.shard == group.shard && other.window == group.window && other.level < group.level
         });
         let is_closed = now.age(begins) >= window.saturating_add(options.settle) && !lower;
-        let inputs = first_fitting(&small, options);
+        let inputs = first_job_inputs(&small, options);
         let is_enough = inputs.len() >= options.fan_in || is_closed && inputs.len() >= 2;
         let bytes: u64 = small.iter().map(|object| object.size).sum();
         let is_full = inputs.len() >= 2 && bytes > options.input_bytes_max;
@@ -324,7 +336,7 @@ fn plan_merge(
 }
 
 /// The first objects that one job can take, ascending.
-fn first_fitting(objects: &[&ObjectMeta], options: &CompactionOptions) -> Vec<ObjectKey> {
+fn first_job_inputs(objects: &[&ObjectMeta], options: &CompactionOptions) -> Vec<ObjectKey> {
     let most = options.fan_in.clamp(1, JOB_INPUTS_MAX);
     let mut bytes = 0u64;
     let fitting = objects.iter().take(most).enumerate().take_while(|(at, object)| {
@@ -337,6 +349,10 @@ fn first_fitting(objects: &[&ObjectMeta], options: &CompactionOptions) -> Vec<Ob
 }
 
 /// Whether the last sign of life of a job's worker is older than a lease.
-pub(super) fn is_silent(job: &Job, options: &CompactionOptions, now: impl Ages) -> bool {
-    now.age(before(job.expires_at, options.lease)) > options.lease
+pub(super) fn is_silent(
+    job: &CompactionJob,
+    options: &CompactionOptions,
+    now: impl AgeSource,
+) -> bool {
+    now.age(saturating_before(job.expires_at, options.lease)) > options.lease
 }

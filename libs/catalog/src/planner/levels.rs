@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use clew_ring::NodeId;
 
 use crate::feature::{FeatureLevel, FeatureRange};
-use crate::member::{NodeInfo, Roles};
+use crate::member::{NodeInfo, RoleSet};
 use crate::topology::Topology;
 
 /// What the leader of the metastore knows about nodes, in addition to the topology.
 #[derive(Debug, Clone, Copy)]
-pub struct Signs<'a> {
+pub struct NodeLiveness<'a> {
     /// What nodes said in their last sign of life.
     pub stated: &'a BTreeMap<NodeId, FeatureRange>,
     /// The nodes that are there, or may be: those that could not be heard yet.
@@ -21,7 +21,7 @@ pub struct Signs<'a> {
 
 /// To which level a cluster can rise.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LevelPlan {
+pub struct FeatureLevelPlan {
     /// The level; never below the one that it has.
     pub level: FeatureLevel,
     /// The nodes that keep the level below `most`, or addresses of members that nobody has heard
@@ -33,7 +33,11 @@ pub struct LevelPlan {
 /// the metastore, or have a replica that a shard may need. A node that has not reported its levels
 /// counts with the lowest. Other nodes that are down are refused if they return with a release that
 /// is too old.
-pub fn plan_feature_level(topology: &Topology, signs: Signs<'_>, most: FeatureLevel) -> LevelPlan {
+pub fn plan_feature_level(
+    topology: &Topology,
+    signs: NodeLiveness<'_>,
+    most: FeatureLevel,
+) -> FeatureLevelPlan {
     let mut level = most;
     let mut held_by = Vec::new();
     let mut consider = |name: &str, newest: FeatureLevel| {
@@ -43,21 +47,23 @@ pub fn plan_feature_level(topology: &Topology, signs: Signs<'_>, most: FeatureLe
         }
     };
     for info in &topology.nodes {
-        let is_member = info.roles.contains(Roles::METASTORE) && signs.members.contains(&info.addr);
-        let is_needed = info
-            .replica
-            .is_some_and(|replica| topology.shards.values().any(|place| place.has(replica)));
+        let is_member =
+            info.roles.contains(RoleSet::METASTORE) && signs.members.contains(&info.addr);
+        let is_needed = info.replica.is_some_and(|replica| {
+            topology.shards.values().any(|place| place.involves_replica(replica))
+        });
         if is_member || is_needed || signs.alive.contains(&info.node) {
             let stated = signs.stated.get(&info.node).copied().unwrap_or_default();
             consider(info.node.as_str(), stated.newest);
         }
     }
     let is_known = |addr: &&String| {
-        let is_it = |info: &NodeInfo| info.addr == **addr && info.roles.contains(Roles::METASTORE);
+        let is_it =
+            |info: &NodeInfo| info.addr == **addr && info.roles.contains(RoleSet::METASTORE);
         topology.nodes.iter().any(is_it)
     };
     for addr in signs.members.iter().filter(|addr| !is_known(addr)) {
         consider(addr, FeatureLevel::FIRST);
     }
-    LevelPlan { level: level.max(topology.feature_level), held_by }
+    FeatureLevelPlan { level: level.max(topology.feature_level), held_by }
 }

@@ -50,13 +50,13 @@ pub struct SamplingAges {
 }
 
 impl SamplingAges {
-    pub(super) fn of(&self, tenant: &TenantId) -> &[Duration] {
+    pub(super) fn for_tenant(&self, tenant: &TenantId) -> &[Duration] {
         self.own.get(tenant).unwrap_or(&self.common)
     }
 
     /// The highest of a tenant's ages that is not above `age`.
     pub(super) fn reached(&self, tenant: &TenantId, age: Duration) -> Option<Duration> {
-        self.of(tenant).iter().copied().rfind(|step| *step <= age)
+        self.for_tenant(tenant).iter().copied().rfind(|step| *step <= age)
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -68,10 +68,10 @@ pub(super) fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
-pub(super) fn before(time: UnixNanos, by: Duration) -> UnixNanos {
+pub(super) fn saturating_before(time: UnixNanos, by: Duration) -> UnixNanos {
     UnixNanos(time.0.saturating_sub(nanos(by)))
 }
 
-pub(super) fn after(time: UnixNanos, by: Duration) -> UnixNanos {
+pub(super) fn saturating_after(time: UnixNanos, by: Duration) -> UnixNanos {
     UnixNanos(time.0.saturating_add(nanos(by)))
 }

@@ -14,15 +14,15 @@ use crate::compaction::JOB_INPUTS_MAX;
 use crate::feature::FeatureLevel;
 use crate::key::ObjectKey;
 use crate::object::{ObjectMeta, ROLLUP_LEVEL, TenantBlock};
-use crate::state::State;
-use crate::timeline::Ages;
+use crate::state::CatalogState;
+use crate::timeline::AgeSource;
 
 /// How long spans whose time is over may wait for that.
 const PATIENCE: Duration = Duration::from_secs(3_600);
 
 /// Objects of a shard whose youngest flushes lie in the same stretch of time.
 #[derive(Default)]
-struct Stretch {
+struct RollupWindow {
     /// Those whose time is over.
     expired: Vec<ObjectKey>,
     /// Rollups of others.
@@ -31,14 +31,14 @@ struct Stretch {
     goes_on: bool,
 }
 
-impl State {
+impl CatalogState {
     /// Whether the time of a tenant's block in an object is over.
     pub(super) fn is_expired(
         &self,
         object: &ObjectMeta,
         block: &TenantBlock,
         options: &CompactionOptions,
-        now: impl Ages,
+        now: impl AgeSource,
     ) -> bool {
         let age = now.age(object.data_at);
         if object.keeps_rollups() {
@@ -53,7 +53,7 @@ impl State {
         &self,
         object: &ObjectMeta,
         options: &CompactionOptions,
-        now: impl Ages,
+        now: impl AgeSource,
     ) -> bool {
         let age = now.age(object.data_at);
         // No job could keep the rollups of what expired during a pause.
@@ -77,11 +77,11 @@ impl State {
     pub(super) fn plan_rollups(
         &self,
         options: &CompactionOptions,
-        now: impl Ages,
+        now: impl AgeSource,
     ) -> Option<PlannedJob> {
         options.rollups.filter(|_| self.retention_pause.is_none())?;
         let window = nanos(options.window.max(Duration::from_secs(1)));
-        let mut stretches: BTreeMap<(ShardId, u64), Stretch> = BTreeMap::new();
+        let mut stretches: BTreeMap<(ShardId, u64), RollupWindow> = BTreeMap::new();
         for object in self.objects.values() {
             let stretch = stretches.entry((object.shard(), object.data_at.0 / window)).or_default();
             let is_free = self.is_free(object, options, now) && !self.has_deleted_traces(object);
@@ -93,7 +93,7 @@ impl State {
                 _ => stretch.goes_on = true,
             }
         }
-        let Stretch { expired, kept, goes_on } =
+        let RollupWindow { expired, kept, goes_on } =
             stretches.into_values().find(|stretch| !stretch.expired.is_empty())?;
         let mut inputs = expired;
         inputs.truncate(JOB_INPUTS_MAX / 2);
@@ -108,7 +108,7 @@ impl State {
     fn has_deleted_traces(&self, object: &ObjectMeta) -> bool {
         self.deletions.values().any(|deletion| {
             deletion.done_at.is_none()
-                && deletion.concerns(object.revision)
+                && deletion.applies_to(object.revision)
                 && object.block(&deletion.tenant).is_some()
         })
     }

@@ -7,18 +7,18 @@ use std::time::Duration;
 
 use clew_model::{TenantId, UnixNanos};
 
-use super::around::DAY;
 use super::compaction::is_silent;
+use super::neighbours::DAY;
 use super::options::{CompactionOptions, SamplingAges, nanos};
-use crate::compaction::Job;
+use crate::compaction::CompactionJob;
 use crate::feature::FeatureLevel;
-use crate::ident::JobId;
+use crate::ids::JobId;
 use crate::key::ObjectKey;
 use crate::object::{ObjectMeta, TenantBlock};
-use crate::state::State;
-use crate::timeline::Ages;
+use crate::state::CatalogState;
+use crate::timeline::AgeSource;
 
-impl State {
+impl CatalogState {
     /// When traces are removed: by settings, and by the rules that were set by API in their place.
     pub fn sampling_ages(&self, of_settings: SamplingAges) -> SamplingAges {
         let mut ages = of_settings;
@@ -38,7 +38,7 @@ impl State {
         &self,
         object: &ObjectMeta,
         options: &CompactionOptions,
-        now: impl Ages,
+        now: impl AgeSource,
     ) -> bool {
         if !self.may_sample(options) || object.keeps_rollups() {
             return false;
@@ -75,7 +75,7 @@ impl State {
         &self,
         inputs: &[Arc<ObjectMeta>],
         options: &CompactionOptions,
-        now: impl Ages,
+        now: impl AgeSource,
     ) -> Duration {
         let ages = inputs.iter().map(|input| now.age(input.data_at));
         ages.min().filter(|_| self.may_sample(options)).unwrap_or_default()
@@ -85,8 +85,8 @@ impl State {
     pub(super) fn sampling_jobs<'a>(
         &'a self,
         options: &'a CompactionOptions,
-        now: impl Ages + 'a,
-    ) -> impl Iterator<Item = &'a Job> {
+        now: impl AgeSource + 'a,
+    ) -> impl Iterator<Item = &'a CompactionJob> {
         self.jobs.values().filter(move |job| {
             let inputs = || job.inputs.iter().filter_map(|key| self.objects.get(key));
             let age = inputs().map(|input| now.age(input.data_at)).min().unwrap_or_default();
@@ -103,14 +103,14 @@ impl State {
         job: JobId,
         around: &[Arc<ObjectMeta>],
         options: &CompactionOptions,
-        now: impl Ages,
+        now: impl AgeSource,
     ) -> Vec<ObjectKey> {
         let earlier = self.sampling_jobs(options, now).filter(|other| other.job < job);
         let taken: BTreeSet<&ObjectKey> = earlier.flat_map(|other| &other.inputs).collect();
         around.iter().map(|object| object.key).filter(|key| taken.contains(key)).collect()
     }
 
-    /// See [`crate::TenantTerms::pending`].
+    /// See [`crate::TenantJobSpec::pending`].
     pub(super) fn pending_objects(
         &self,
         tenant: &TenantId,
@@ -128,13 +128,13 @@ impl State {
         Some(around.iter().filter(is_pending).map(|object| object.key).collect())
     }
 
-    /// See [`crate::TenantTerms::shards`].
+    /// See [`crate::TenantJobSpec::shards`].
     pub(super) fn count_shards(
         &self,
         tenant: &TenantId,
         options: &CompactionOptions,
         age: Duration,
-        now: impl Ages,
+        now: impl AgeSource,
     ) -> u32 {
         if options.sampling.reached(tenant, age).is_none() {
             return 0;
@@ -151,7 +151,7 @@ impl State {
         inputs: &[Arc<ObjectMeta>],
         options: &CompactionOptions,
         age: Duration,
-        now: impl Ages,
+        now: impl AgeSource,
     ) -> Option<u64> {
         let shard = inputs.first()?.shard();
         let blocks = inputs.iter().flat_map(|input| &input.tenants);
@@ -163,7 +163,7 @@ impl State {
 }
 
 /// Whether the time window is over in which an object was flushed.
-fn is_closed(object: &ObjectMeta, options: &CompactionOptions, now: impl Ages) -> bool {
+fn is_closed(object: &ObjectMeta, options: &CompactionOptions, now: impl AgeSource) -> bool {
     let window = options.window.max(Duration::from_secs(1));
     let begins = UnixNanos(object.data_at.0 / nanos(window) * nanos(window));
     now.age(begins) >= window.saturating_add(options.settle)

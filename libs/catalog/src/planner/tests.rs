@@ -8,12 +8,12 @@ use clew_ring::{NodeId, ShardId};
 use super::*;
 use crate::command::*;
 use crate::feature::FeatureRange;
-use crate::ident::{ClusterId, DiskId, LogPoint};
-use crate::shard::{ShardLead, ShardPlace};
-use crate::state::State;
+use crate::ids::{ClusterId, DiskId, LogPosition};
+use crate::shard::{ShardLeadership, ShardPlacement};
+use crate::state::CatalogState;
 
 struct World {
-    state: State,
+    state: CatalogState,
     alive: BTreeSet<NodeId>,
     /// How many shards moved in the round with the most moves.
     most_moves: usize,
@@ -25,30 +25,30 @@ fn node(name: u8) -> NodeId {
 
 impl World {
     fn new(shards: u32) -> World {
-        let mut world = World { state: State::new(), alive: BTreeSet::new(), most_moves: 0 };
-        world.apply(Command::CreateCluster(CreateCluster {
+        let mut world = World { state: CatalogState::new(), alive: BTreeSet::new(), most_moves: 0 };
+        world.apply(CatalogCommand::CreateCluster(CreateCluster {
             cluster: ClusterId([1; 16]),
             shard_count: shards,
         }));
         world
     }
 
-    fn apply(&mut self, command: Command) {
+    fn apply(&mut self, command: CatalogCommand) {
         let index = self.state.revision() + 1;
         let outcome = self.state.apply(index, &command.encode(UnixNanos(1)));
-        assert!(!matches!(outcome, crate::Outcome::Refused(_)), "{outcome:?}");
+        assert!(!matches!(outcome, crate::CommandOutcome::Refused(_)), "{outcome:?}");
     }
 
     fn join(&mut self, name: u8, disk: u8, zone: &str) {
-        self.apply(Command::RegisterNode(RegisterNode {
+        self.apply(CatalogCommand::RegisterNode(RegisterNode {
             node: node(name),
             addr: format!("10.0.0.{name}:9095"),
             zone: zone.to_owned(),
             capacity: 1,
-            roles: Roles::ALL,
+            roles: RoleSet::ALL,
             features: FeatureRange::default(),
         }));
-        self.apply(Command::IssueReplicaId(IssueReplicaId {
+        self.apply(CatalogCommand::IssueReplicaId(IssueReplicaId {
             disk: DiskId([disk; 16]),
             node: node(name),
             holds: None,
@@ -59,10 +59,10 @@ impl World {
     /// Plans until nothing is left to do; after each round leaders make the members those wanted.
     fn settle(&mut self) {
         for _ in 0..100 {
-            let commands = plan_places(&self.state.topology(), &self.alive);
+            let commands = plan_placements(&self.state.topology(), &self.alive);
             let topology = self.state.topology();
             let moves = commands.iter().filter(|command| match command {
-                Command::PlaceShard(place) => {
+                CatalogCommand::PlaceShard(place) => {
                     let (from, to): (BTreeSet<_>, BTreeSet<_>) =
                         (place.from.iter().collect(), place.to.iter().collect());
                     from != to
@@ -70,7 +70,7 @@ impl World {
                 _ => false,
             });
             self.most_moves = self.most_moves.max(moves.count());
-            let settled = topology.shards.values().all(ShardPlace::is_settled);
+            let settled = topology.shards.values().all(ShardPlacement::is_settled);
             if commands.is_empty() && settled {
                 return;
             }
@@ -83,7 +83,7 @@ impl World {
     fn lead(&mut self) {
         for place in self.state.topology().shards.into_values() {
             let term = place.lead.as_ref().map_or(0, |lead| lead.term) + 1;
-            let lead = ShardLead {
+            let lead = ShardLeadership {
                 term,
                 leader: place.placed[0],
                 members_index: term,
@@ -91,11 +91,11 @@ impl World {
                 learners: Vec::new(),
             };
             let (shard, incarnation) = (place.shard, place.incarnation);
-            self.apply(Command::NoteLead(NoteLead {
+            self.apply(CatalogCommand::NoteLead(NoteLead {
                 shard,
                 incarnation,
                 lead,
-                flushed: LogPoint::default(),
+                flushed: LogPosition::default(),
             }));
         }
     }
@@ -103,7 +103,10 @@ impl World {
     fn nodes_of(&self, shard: ShardId) -> BTreeSet<NodeId> {
         let topology = self.state.topology();
         let placed = &topology.shards[&shard].placed;
-        placed.iter().map(|replica| topology.node_of(*replica).unwrap().node.clone()).collect()
+        placed
+            .iter()
+            .map(|replica| topology.node_for_replica(*replica).unwrap().node.clone())
+            .collect()
     }
 
     fn shards(&self) -> Vec<ShardId> {
@@ -122,7 +125,7 @@ impl World {
 #[test]
 fn one_node_holds_everything_and_nobody_waits() {
     let mut world = World::new(4);
-    assert!(plan_places(&world.state.topology(), &world.alive).is_empty());
+    assert!(plan_placements(&world.state.topology(), &world.alive).is_empty());
     world.join(1, 1, "");
     world.settle();
     assert_eq!(world.shards().len(), 4);
@@ -138,8 +141,11 @@ fn replicas_lie_in_different_zones_and_leaders_are_spread() {
     world.settle();
     let topology = world.state.topology();
     for place in topology.shards.values() {
-        let zones: BTreeSet<_> =
-            place.placed.iter().map(|r| topology.node_of(*r).unwrap().zone.clone()).collect();
+        let zones: BTreeSet<_> = place
+            .placed
+            .iter()
+            .map(|r| topology.node_for_replica(*r).unwrap().zone.clone())
+            .collect();
         assert_eq!((place.placed.len(), zones.len()), (3, 3));
     }
     assert!(world.leads().values().all(|leads| *leads <= 3), "{:?}", world.leads());
@@ -157,7 +163,7 @@ fn a_few_shards_move_at_a_time_when_nodes_join_and_drain() {
     assert!(world.leads().values().all(|leads| *leads <= 8), "{:?}", world.leads());
     for name in [4, 5] {
         let state = NodeState::Draining;
-        world.apply(Command::SetNodeState(SetNodeState { node: node(name), state }));
+        world.apply(CatalogCommand::SetNodeState(SetNodeState { node: node(name), state }));
     }
     world.settle();
     for shard in world.shards() {
@@ -176,7 +182,7 @@ fn a_dead_node_is_replaced_only_by_another() {
     for shard in world.shards() {
         assert_eq!(world.nodes_of(shard).len(), 3, "nothing is gained by giving it up");
         let leader = world.state.topology().shards[&shard].placed[0];
-        assert_ne!(world.state.topology().node_of(leader).unwrap().node, node(3));
+        assert_ne!(world.state.topology().node_for_replica(leader).unwrap().node, node(3));
     }
     world.join(4, 4, "");
     world.settle();
@@ -204,15 +210,15 @@ fn a_move_to_a_node_that_dies_is_planned_anew() {
     (1..=3).for_each(|name| world.join(name, name, ""));
     world.settle();
     (4..=9).for_each(|name| world.join(name, name, ""));
-    let commands = plan_places(&world.state.topology(), &world.alive);
-    let [Command::PlaceShard(first)] = &commands[..] else { return };
+    let commands = plan_placements(&world.state.topology(), &world.alive);
+    let [CatalogCommand::PlaceShard(first)] = &commands[..] else { return };
     let target = *first.to.iter().find(|r| !first.from.contains(r)).unwrap();
     world.apply(commands[0].clone());
-    let again = plan_places(&world.state.topology(), &world.alive);
+    let again = plan_placements(&world.state.topology(), &world.alive);
     assert!(again.is_empty(), "it is left alone while it moves: {again:?}");
-    let name = world.state.topology().node_of(target).unwrap().node.clone();
+    let name = world.state.topology().node_for_replica(target).unwrap().node.clone();
     world.alive.remove(&name);
-    let again = plan_places(&world.state.topology(), &world.alive);
-    let [Command::PlaceShard(second)] = &again[..] else { panic!("{again:?}") };
+    let again = plan_placements(&world.state.topology(), &world.alive);
+    let [CatalogCommand::PlaceShard(second)] = &again[..] else { panic!("{again:?}") };
     assert!(!second.to.contains(&target));
 }

@@ -32,17 +32,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clew_ring::ShardId;
 
-use super::found::{FoundObject, Listing, LogRange, job_of};
+use super::listing::{BucketListing, DiscoveredObject, LogRange, producing_job};
 use super::ranges;
-use crate::ident::{Incarnation, JobId};
+use crate::ids::{Incarnation, JobId};
 use crate::key::ObjectKey;
 use crate::object::ObjectMeta;
 
 /// What came of it.
 #[derive(Debug, Default)]
-pub(super) struct Verdict<'a> {
+pub(super) struct MergeResolution<'a> {
     /// Merged objects that are read.
-    pub(super) adopted: Vec<&'a FoundObject>,
+    pub(super) adopted: Vec<&'a DiscoveredObject>,
     /// Objects that were merged into others, which are read instead.
     pub(super) replaced: BTreeSet<ObjectKey>,
     /// The jobs that made those two kinds, and what they merged.
@@ -54,19 +54,19 @@ pub(super) struct Verdict<'a> {
 }
 
 #[derive(Default)]
-struct Merge<'a> {
-    objects: Vec<&'a FoundObject>,
+struct DiscoveredMerge<'a> {
+    objects: Vec<&'a DiscoveredObject>,
     inputs: BTreeSet<ObjectKey>,
 }
 
-impl Merge<'_> {
+impl DiscoveredMerge<'_> {
     fn is_complete(&self) -> bool {
         let said = self.objects.iter().map(|found| found.objects_of_merge).max().unwrap_or(0);
         said > 0 && self.objects.len() >= usize::try_from(said).unwrap_or(usize::MAX)
     }
 
     /// Whether entries that went into the other one went into this one, too.
-    fn has_part_of(&self, other: &Merge<'_>) -> bool {
+    fn has_part_of(&self, other: &DiscoveredMerge<'_>) -> bool {
         // All objects of a merge say the same.
         let (Some(of), Some(other)) = (self.objects.first(), other.objects.first()) else {
             return false;
@@ -81,17 +81,17 @@ impl Merge<'_> {
 
 /// Whether everything in a flush was merged, possibly in several steps whose objects are gone by
 /// now.
-pub(super) fn is_merged(object: &ObjectMeta, verdict: &Verdict<'_>) -> bool {
+pub(super) fn is_merged(object: &ObjectMeta, verdict: &MergeResolution<'_>) -> bool {
     let Some(incarnation) = object.incarnation() else { return false };
     let covered = verdict.covered.get(&(object.shard(), incarnation));
     let range = (object.from, object.through.index);
-    covered.is_some_and(|covered| ranges::hold(covered, range))
+    covered.is_some_and(|covered| ranges::covers_range(covered, range))
 }
 
-pub(super) fn judge(listing: &Listing) -> Verdict<'_> {
-    let mut merges: BTreeMap<JobId, Merge<'_>> = BTreeMap::new();
+pub(super) fn resolve_merges(listing: &BucketListing) -> MergeResolution<'_> {
+    let mut merges: BTreeMap<JobId, DiscoveredMerge<'_>> = BTreeMap::new();
     for found in &listing.found {
-        let Some(job) = job_of(&found.object.key) else { continue };
+        let Some(job) = producing_job(&found.object.key) else { continue };
         let merge = merges.entry(job).or_default();
         merge.objects.push(found);
         merge.inputs.extend(found.replaces.iter().copied());
@@ -100,8 +100,8 @@ pub(super) fn judge(listing: &Listing) -> Verdict<'_> {
     for (job, merge) in &merges {
         last_reader.extend(merge.inputs.iter().map(|input| (*input, *job)));
     }
-    let consumed: BTreeSet<JobId> = last_reader.keys().filter_map(job_of).collect();
-    let mut verdict = Verdict::default();
+    let consumed: BTreeSet<JobId> = last_reader.keys().filter_map(producing_job).collect();
+    let mut verdict = MergeResolution::default();
     // The latest first: if its objects cover certain entries, those of an earlier job should not.
     for (job, merge) in merges.iter().rev() {
         if merge.inputs.iter().any(|input| last_reader.get(input) > Some(job)) {
@@ -111,7 +111,7 @@ pub(super) fn judge(listing: &Listing) -> Verdict<'_> {
         let is_committed = consumed.contains(job);
         if is_committed || merge.is_complete() || left == 0 {
             verdict.replaced.extend(merge.inputs.iter().copied());
-            if !is_committed && verdict.may_be_in_vain(&merges, *job, merge) {
+            if !is_committed && verdict.may_be_superseded(&merges, *job, merge) {
                 verdict.doubtful.push(*job);
             }
             verdict.cover(merge);
@@ -128,13 +128,13 @@ pub(super) fn judge(listing: &Listing) -> Verdict<'_> {
     verdict
 }
 
-impl Verdict<'_> {
+impl MergeResolution<'_> {
     /// Whether a later job, of which nothing is left, may have read the inputs of this job again.
-    fn may_be_in_vain(
+    fn may_be_superseded(
         &self,
-        merges: &BTreeMap<JobId, Merge<'_>>,
+        merges: &BTreeMap<JobId, DiscoveredMerge<'_>>,
         job: JobId,
-        merge: &Merge<'_>,
+        merge: &DiscoveredMerge<'_>,
     ) -> bool {
         self.counted.range(job..).skip_while(|(later, _)| **later == job).any(|(later, _)| {
             merges.get(later).is_some_and(|other| other.has_part_of(merge))
@@ -142,7 +142,7 @@ impl Verdict<'_> {
         })
     }
 
-    fn cover(&mut self, merge: &Merge<'_>) {
+    fn cover(&mut self, merge: &DiscoveredMerge<'_>) {
         for found in &merge.objects {
             for range in &found.covers {
                 let log = (found.object.shard(), range.incarnation);
@@ -151,18 +151,18 @@ impl Verdict<'_> {
         }
         // All objects of a merge say the same.
         for ranges in self.covered.values_mut() {
-            *ranges = ranges::joined(std::mem::take(ranges));
+            *ranges = ranges::coalesce(std::mem::take(ranges));
         }
     }
 }
 
 /// Whether a job has an ancestor that began after `job`, and whose inputs are unknown because
 /// nothing is left of it.
-fn has_unseen_after(job: JobId, of: JobId, merges: &BTreeMap<JobId, Merge<'_>>) -> bool {
+fn has_unseen_after(job: JobId, of: JobId, merges: &BTreeMap<JobId, DiscoveredMerge<'_>>) -> bool {
     let mut seen = BTreeSet::from([of]);
     let mut next = vec![of];
     while let Some(merge) = next.pop().and_then(|job| merges.get(&job)) {
-        for maker in merge.inputs.iter().filter_map(job_of).filter(|maker| *maker > job) {
+        for maker in merge.inputs.iter().filter_map(producing_job).filter(|maker| *maker > job) {
             if !merges.contains_key(&maker) {
                 return true;
             }

@@ -1,9 +1,9 @@
 //! Stretches of a log, each the entries in (from, through].
 
-use super::found::FoundObject;
+use super::listing::DiscoveredObject;
 
 /// Those that touch or overlap joined, ascending; empty ones left out.
-pub(super) fn joined(mut ranges: Vec<(u64, u64)>) -> Vec<(u64, u64)> {
+pub(super) fn coalesce(mut ranges: Vec<(u64, u64)>) -> Vec<(u64, u64)> {
     ranges.retain(|(from, through)| from < through);
     ranges.sort_unstable();
     let mut joined: Vec<(u64, u64)> = Vec::with_capacity(ranges.len());
@@ -17,12 +17,12 @@ pub(super) fn joined(mut ranges: Vec<(u64, u64)>) -> Vec<(u64, u64)> {
 }
 
 /// Whether all of `range` is in `covered`, which is joined.
-pub(super) fn hold(covered: &[(u64, u64)], range: (u64, u64)) -> bool {
+pub(super) fn covers_range(covered: &[(u64, u64)], range: (u64, u64)) -> bool {
     covered.iter().any(|(from, through)| *from <= range.0 && range.1 <= *through)
 }
 
 /// The part between `start` and the end of `covered` that `covered` (joined) does not contain.
-pub(super) fn holes(start: u64, covered: &[(u64, u64)]) -> Vec<(u64, u64)> {
+pub(super) fn uncovered_ranges(start: u64, covered: &[(u64, u64)]) -> Vec<(u64, u64)> {
     let mut border = start;
     let mut holes = Vec::new();
     for (from, through) in covered {
@@ -40,11 +40,11 @@ pub(super) fn holes(start: u64, covered: &[(u64, u64)]) -> Vec<(u64, u64)> {
 /// A committed entry is the same everywhere, so a flush contains exactly the spans of its entries,
 /// whoever wrote it. If several leaders flushed with different limits, any selection without
 /// overlaps and gaps is right. This is weighted interval scheduling.
-pub(super) fn choose<'a>(
-    flushes: Vec<&'a FoundObject>,
+pub(super) fn choose_flushes<'a>(
+    flushes: Vec<&'a DiscoveredObject>,
     fixed: &[(u64, u64)],
-) -> Vec<&'a FoundObject> {
-    let range = |found: &FoundObject| (found.object.from, found.object.through.index);
+) -> Vec<&'a DiscoveredObject> {
+    let range = |found: &DiscoveredObject| (found.object.from, found.object.through.index);
     let overlaps = |(from, through): (u64, u64)| {
         let next = fixed.partition_point(|(_, end)| *end <= from);
         fixed.get(next).is_some_and(|(begin, _)| *begin < through)
@@ -83,16 +83,16 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::ident::{Incarnation, LogPoint};
+    use crate::ids::{Incarnation, LogPosition};
     use crate::key::ObjectKey;
     use crate::object::ObjectMeta;
 
-    fn flush(from: u64, through: u64, random: u64) -> FoundObject {
+    fn flush(from: u64, through: u64, random: u64) -> DiscoveredObject {
         let object = ObjectMeta {
             key: ObjectKey::flush(ShardId(0), Incarnation(1), through, random),
             size: 1,
             from,
-            through: LogPoint { index: through, ..LogPoint::default() },
+            through: LogPosition { index: through, ..LogPosition::default() },
             level: 0,
             created_at: UnixNanos(0),
             data_at: UnixNanos(0),
@@ -100,11 +100,11 @@ mod tests {
             tenants: vec![],
         };
         let (replaces, covers) = Default::default();
-        FoundObject { object, replaces, covers, objects_of_merge: 0 }
+        DiscoveredObject { object, replaces, covers, objects_of_merge: 0 }
     }
 
-    fn chosen(flushes: &[FoundObject], fixed: &[(u64, u64)]) -> Vec<(u64, u64)> {
-        let chosen = choose(flushes.iter().collect(), fixed);
+    fn chosen(flushes: &[DiscoveredObject], fixed: &[(u64, u64)]) -> Vec<(u64, u64)> {
+        let chosen = choose_flushes(flushes.iter().collect(), fixed);
         chosen.iter().map(|f| (f.object.from, f.object.through.index)).collect()
     }
 
@@ -115,9 +115,9 @@ mod tests {
         assert_eq!(chosen(&flushes, &[(0, 12)]), [(12, 15)]);
         assert_eq!(chosen(&flushes, &[(0, 10)]), [(10, 20)]);
         assert_eq!(chosen(&flushes, &[(0, 30)]), []);
-        assert_eq!(holes(0, &[(0, 12), (15, 20)]), [(12, 15)]);
-        assert_eq!(holes(0, &[(5, 12)]), [(0, 5)]);
-        assert_eq!(holes(7, &[]), []);
+        assert_eq!(uncovered_ranges(0, &[(0, 12), (15, 20)]), [(12, 15)]);
+        assert_eq!(uncovered_ranges(0, &[(5, 12)]), [(0, 5)]);
+        assert_eq!(uncovered_ranges(7, &[]), []);
     }
 
     proptest! {
@@ -128,11 +128,11 @@ mod tests {
         ) {
             let flushes: Vec<_> =
                 ranges.iter().zip(0..).map(|((f, n), at)| flush(*f, f + n, at)).collect();
-            let fixed = joined(fixed.into_iter().map(|(f, n)| (f, f + n)).collect());
+            let fixed = coalesce(fixed.into_iter().map(|(f, n)| (f, f + n)).collect());
             let entries = |ranges: &[(u64, u64)]| ranges.iter().map(|(f, t)| t - f).sum::<u64>();
             let apart = |ranges: &[(u64, u64)]| {
                 let all: Vec<_> = ranges.iter().chain(&fixed).copied().collect();
-                entries(&joined(all.clone())) == entries(&all)
+                entries(&coalesce(all.clone())) == entries(&all)
             };
             let chosen = chosen(&flushes, &fixed);
             prop_assert!(apart(&chosen));

@@ -5,8 +5,8 @@ use std::fmt;
 use clew_model::UnixNanos;
 use clew_ring::ShardId;
 
-use crate::gap::Gap;
-use crate::ident::{Incarnation, JobId};
+use crate::gap::DataGap;
+use crate::ids::{Incarnation, JobId};
 use crate::key::ObjectKey;
 
 /// Gaps, objects and jobs that are named one by one.
@@ -14,7 +14,7 @@ const NAMED_MAX: usize = 100;
 
 /// A shard after a restore.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ShardReport {
+pub struct ShardRestoreReport {
     pub shard: ShardId,
     /// The incarnation of its log; 0 if none is known.
     pub incarnation: Incarnation,
@@ -26,7 +26,7 @@ pub struct ShardReport {
 
 /// See the [module](self).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Report {
+pub struct RestoreReport {
     /// Revision and time of the backup; nothing if there was none.
     pub from: Option<(u64, UnixNanos)>,
     /// The revision of the restored catalog.
@@ -42,23 +42,23 @@ pub struct Report {
     /// Shards that the map of the backup lacks.
     pub shards_added: u32,
     /// Every shard of the map.
-    pub shards: Vec<ShardReport>,
+    pub shards: Vec<ShardRestoreReport>,
     /// What is gone.
-    pub gaps: Vec<Gap>,
+    pub gaps: Vec<DataGap>,
     /// Objects that cannot be read; each is a gap, too.
     pub unreadable: Vec<(ObjectKey, String)>,
     /// Compactions of which both inputs and outputs are read: spans may show twice.
     pub doubtful: Vec<JobId>,
 }
 
-impl Report {
+impl RestoreReport {
     /// Whether an operator has to agree to it first.
     pub fn needs_consent(&self) -> bool {
         !self.gaps.is_empty() || !self.doubtful.is_empty()
     }
 }
 
-impl fmt::Display for Report {
+impl fmt::Display for RestoreReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.from {
             Some((revision, at)) => {
@@ -74,7 +74,7 @@ impl fmt::Display for Report {
         if self.shards_added > 0 {
             writeln!(f, "added {} shards", self.shards_added)?;
         }
-        for ShardReport { shard, incarnation, before, watermark } in &self.shards {
+        for ShardRestoreReport { shard, incarnation, before, watermark } in &self.shards {
             if before != watermark {
                 writeln!(
                     f,

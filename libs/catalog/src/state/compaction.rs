@@ -4,20 +4,20 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_model::{TenantId, planted};
+use clew_model::{TenantId, inject_bug};
 use clew_ring::ShardId;
 
-use super::members::full;
-use super::{DeadObject, Job, State, Strikes, remove_block};
+use super::members::limit_error;
+use super::{CatalogState, CompactionJob, DeadObject, FailureCount, remove_block};
 use crate::changes::ChangeKind;
 use crate::command::{
-    AbandonJob, BeginJob, CommitJob, ConfirmDeleted, DropBlocks, RenewJob, Striking, Unpark,
+    AbandonJob, BeginJob, CommitJob, ConfirmDeleted, DropBlocks, InputFailure, RenewJob, Unpark,
 };
 use crate::compaction::{JOB_INPUTS_MAX, STRIKES_MAX, STRIKES_OF_SILENCE};
-use crate::ident::JobId;
+use crate::ids::JobId;
 use crate::key::ObjectKey;
 use crate::object::{LEVEL_MAX, ObjectMeta, ROLLUP_LEVEL};
-use crate::outcome::{CommandError, JobOutcome, Outcome};
+use crate::outcome::{CommandError, CommandOutcome, JobOutcome};
 
 /// How many ended jobs are remembered, for workers that ask again.
 const FINISHED_MAX: usize = 1_024;
@@ -28,11 +28,11 @@ const JOBS_MAX: usize = 16_384;
 /// The longest name of a worker and the longest reason of a strike, in bytes.
 const TEXT_BYTES_MAX: usize = 512;
 
-impl State {
-    pub(super) fn begin_job(&mut self, command: BeginJob) -> Result<Outcome, CommandError> {
+impl CatalogState {
+    pub(super) fn begin_job(&mut self, command: BeginJob) -> Result<CommandOutcome, CommandError> {
         let BeginJob { mut inputs, level, worker, request, expires_at } = command;
         if let Some(job) = self.jobs.values().find(|job| job.request == request) {
-            return Ok(Outcome::Job(JobOutcome::Begun { job: job.job }));
+            return Ok(CommandOutcome::Job(JobOutcome::Begun { job: job.job }));
         }
         inputs.sort_unstable();
         let unique = inputs.windows(2).all(|pair| pair[0] != pair[1]);
@@ -48,7 +48,7 @@ impl State {
         if inputs.iter().any(|key| key.shard() != shard) {
             return Err(invalid("all inputs must belong to the same shard"));
         }
-        let conflict = Ok(Outcome::Job(JobOutcome::Superseded));
+        let conflict = Ok(CommandOutcome::Job(JobOutcome::Superseded));
         if inputs.iter().any(|key| !self.objects.contains_key(key) || self.is_parked(key)) {
             return conflict;
         }
@@ -59,39 +59,40 @@ impl State {
             return conflict;
         }
         if self.jobs.len() >= JOBS_MAX {
-            return Err(full("compaction jobs", JOBS_MAX as u64));
+            return Err(limit_error("compaction jobs", JOBS_MAX as u64));
         }
         for job in holders {
-            self.give_up_silent(job);
+            self.expire_job(job);
         }
         let job = JobId(self.revision);
         self.busy.extend(inputs.iter().map(|key| (*key, job)));
-        let worker = cut(worker);
-        self.jobs.insert(job, Job { job, worker, request, shard, level, inputs, expires_at });
-        Ok(Outcome::Job(JobOutcome::Begun { job }))
+        let worker = truncate_reason(worker);
+        self.jobs
+            .insert(job, CompactionJob { job, worker, request, shard, level, inputs, expires_at });
+        Ok(CommandOutcome::Job(JobOutcome::Begun { job }))
     }
 
     /// Whether the lease of a job has ended.
-    pub(crate) fn is_over(&self, job: &Job) -> bool {
+    pub(crate) fn is_over(&self, job: &CompactionJob) -> bool {
         job.expires_at < self.now
     }
 
     /// Whether compactions leave the object alone.
     pub(crate) fn is_parked(&self, key: &ObjectKey) -> bool {
-        self.strikes.get(key).is_some_and(Strikes::is_parked)
+        self.strikes.get(key).is_some_and(FailureCount::is_parked)
     }
 
     /// Ends a job whose compactor has stopped responding.
-    fn give_up_silent(&mut self, job: JobId) {
+    fn expire_job(&mut self, job: JobId) {
         let Some(job) = self.end_job(job) else { return };
         for key in job.inputs {
             // Part of the replicated state: every release has to write the same text.
             let reason = format!("a compaction by {} ended without a word", job.worker);
-            self.strike(key, STRIKES_OF_SILENCE, reason);
+            self.record_failure(key, STRIKES_OF_SILENCE, reason);
         }
     }
 
-    fn end_job(&mut self, job: JobId) -> Option<Job> {
+    fn end_job(&mut self, job: JobId) -> Option<CompactionJob> {
         let job = self.jobs.remove(&job)?;
         for key in &job.inputs {
             self.busy.remove(key);
@@ -99,33 +100,41 @@ impl State {
         Some(job)
     }
 
-    fn strike(&mut self, key: ObjectKey, count: u32, reason: String) {
+    fn record_failure(&mut self, key: ObjectKey, count: u32, reason: String) {
         if !self.objects.contains_key(&key) {
             return;
         }
         let before = self.strikes.get(&key).map_or(0, |strikes| strikes.count);
         let count = before.saturating_add(count).min(STRIKES_MAX);
-        self.strikes.insert(key, Strikes { count, reason: cut(reason), at: self.now });
+        self.strikes
+            .insert(key, FailureCount { count, reason: truncate_reason(reason), at: self.now });
     }
 
-    pub(super) fn renew_job(&mut self, command: &RenewJob) -> Outcome {
+    pub(super) fn renew_job(&mut self, command: &RenewJob) -> CommandOutcome {
         let Some(job) = self.jobs.get_mut(&command.job) else {
-            return Outcome::Job(match planted("bug::commit_without_lease") {
-                true => JobOutcome::Renewed,
-                false => JobOutcome::Superseded,
-            });
+            inject_bug!(
+                "bug::commit_without_lease",
+                return CommandOutcome::Job(JobOutcome::Renewed)
+            );
+            return CommandOutcome::Job(JobOutcome::Superseded);
         };
         job.expires_at = job.expires_at.max(command.expires_at);
-        Outcome::Job(JobOutcome::Renewed)
+        CommandOutcome::Job(JobOutcome::Renewed)
     }
 
-    pub(super) fn commit_job(&mut self, command: CommitJob) -> Result<Outcome, CommandError> {
+    pub(super) fn commit_job(
+        &mut self,
+        command: CommitJob,
+    ) -> Result<CommandOutcome, CommandError> {
         let CommitJob { job: id, outputs, kept, removed, sampled } = command;
         let Some(job) = self.jobs.get(&id) else {
-            if planted("bug::commit_without_lease") && !self.finished.contains(&id) {
-                return Ok(self.commit_late(id, outputs));
-            }
-            return Ok(Outcome::Job(match self.finished.contains(&id) {
+            inject_bug!(
+                "bug::commit_without_lease",
+                if !self.finished.contains(&id) {
+                    return Ok(self.commit_without_lease(id, outputs));
+                }
+            );
+            return Ok(CommandOutcome::Job(match self.finished.contains(&id) {
                 true => JobOutcome::Committed,
                 false => JobOutcome::Superseded,
             }));
@@ -136,7 +145,7 @@ impl State {
         };
         if !job.inputs.iter().all(readable) {
             self.end_job(id);
-            return Ok(Outcome::Job(JobOutcome::Superseded));
+            return Ok(CommandOutcome::Job(JobOutcome::Superseded));
         }
         let inputs = job.inputs.clone();
         let data_at = inputs.iter().filter_map(|key| self.objects.get(key)).map(|o| o.data_at);
@@ -147,12 +156,12 @@ impl State {
         for key in inputs {
             self.strikes.remove(&key);
             if !kept.contains(&key) {
-                self.kill(&key);
+                self.mark_dead(&key);
                 gone.push(key);
             } else if let Some(object) = self.objects.get(&key).cloned() {
                 let clean = ObjectMeta { revision: id.0, ..ObjectMeta::clone(&object) };
                 added.push(self.replace(clean));
-                self.note_sampled(key, sampled);
+                self.record_sampled(key, sampled);
             }
         }
         for mut object in outputs {
@@ -168,40 +177,40 @@ impl State {
                 let object = Arc::new(object);
                 self.dead.insert(object.key, DeadObject { object, at: self.now });
             } else {
-                self.note_sampled(object.key, sampled);
+                self.record_sampled(object.key, sampled);
                 added.push(self.insert_object(object));
             }
         }
-        self.note(ChangeKind::ObjectsReplaced { gone, added });
+        self.record_change(ChangeKind::ObjectsReplaced { gone, added });
         self.count_removed(&removed);
         self.finished.push_back(id);
         while self.finished.len() > FINISHED_MAX {
             self.finished.pop_front();
         }
-        self.settle_deletions();
-        Ok(Outcome::Job(JobOutcome::Committed))
+        self.complete_deletions();
+        Ok(CommandOutcome::Job(JobOutcome::Committed))
     }
 
-    fn note_sampled(&mut self, key: ObjectKey, age: Duration) {
+    fn record_sampled(&mut self, key: ObjectKey, age: Duration) {
         if !age.is_zero() {
             self.sampled.insert(key, age);
         }
     }
 
-    /// A planted defect: what a worker made is taken whoever has its job by now.
-    fn commit_late(&mut self, job: JobId, outputs: Vec<ObjectMeta>) -> Outcome {
+    /// An injected bug: accepts the outputs of a compactor that has lost its job.
+    fn commit_without_lease(&mut self, job: JobId, outputs: Vec<ObjectMeta>) -> CommandOutcome {
         let (created_at, revision) = (self.now, job.0);
         let live = |object| ObjectMeta { created_at, data_at: created_at, revision, ..object };
         let added = outputs.into_iter().map(|object| self.insert_object(live(object))).collect();
-        self.note(ChangeKind::ObjectsReplaced { gone: Vec::new(), added });
+        self.record_change(ChangeKind::ObjectsReplaced { gone: Vec::new(), added });
         self.finished.push_back(job);
-        Outcome::Job(JobOutcome::Committed)
+        CommandOutcome::Job(JobOutcome::Committed)
     }
 
     /// Whether what a worker wants to register can have come of its job.
     fn check_outputs(
         &self,
-        job: &Job,
+        job: &CompactionJob,
         outputs: &[ObjectMeta],
         kept: &[ObjectKey],
     ) -> Result<(), CommandError> {
@@ -240,27 +249,27 @@ impl State {
         self.dropped_at > revision
     }
 
-    pub(super) fn abandon_job(&mut self, command: AbandonJob) -> Outcome {
+    pub(super) fn abandon_job(&mut self, command: AbandonJob) -> CommandOutcome {
         let Some(job) = self.end_job(command.job) else {
-            return Outcome::Job(JobOutcome::Superseded);
+            return CommandOutcome::Job(JobOutcome::Superseded);
         };
-        for Striking { object, count, reason } in command.strikes {
+        for InputFailure { object, count, reason } in command.strikes {
             if job.inputs.contains(&object) {
-                self.strike(object, count, reason);
+                self.record_failure(object, count, reason);
             }
         }
-        Outcome::Job(JobOutcome::Abandoned)
+        CommandOutcome::Job(JobOutcome::Abandoned)
     }
 
-    pub(super) fn unpark(&mut self, command: &Unpark) -> Outcome {
+    pub(super) fn unpark(&mut self, command: &Unpark) -> CommandOutcome {
         let cleared = command.objects.iter().filter(|key| self.strikes.remove(key).is_some());
-        Outcome::Unparked(cleared.count() as u64)
+        CommandOutcome::Unparked(cleared.count() as u64)
     }
 
-    pub(super) fn drop_blocks(&mut self, command: DropBlocks) -> Outcome {
+    pub(super) fn drop_blocks(&mut self, command: DropBlocks) -> CommandOutcome {
         let mut changed = BTreeSet::new();
         for key in command.objects {
-            if self.kill(&key) {
+            if self.mark_dead(&key) {
                 changed.insert(key);
             }
         }
@@ -269,20 +278,20 @@ impl State {
                 changed.insert(key);
             }
         }
-        self.note_replaced(changed);
-        self.settle_deletions();
-        Outcome::Dropped
+        self.record_replaced(changed);
+        self.complete_deletions();
+        CommandOutcome::Dropped
     }
 
     /// Tells readers what became of these objects.
-    pub(super) fn note_replaced(&mut self, keys: BTreeSet<ObjectKey>) {
+    pub(super) fn record_replaced(&mut self, keys: BTreeSet<ObjectKey>) {
         if keys.is_empty() {
             return;
         }
         self.dropped_at = self.revision;
         let added = keys.iter().filter_map(|key| self.objects.get(key)).cloned().collect();
         let gone = keys.into_iter().filter(|key| !self.objects.contains_key(key)).collect();
-        self.note(ChangeKind::ObjectsReplaced { gone, added });
+        self.record_change(ChangeKind::ObjectsReplaced { gone, added });
     }
 
     /// Takes a tenant's block out of an object; the object dies with its last block.
@@ -292,7 +301,7 @@ impl State {
             return false;
         }
         if object.tenants.len() == 1 {
-            return self.kill(key);
+            return self.mark_dead(key);
         }
         let mut rest = ObjectMeta::clone(object);
         rest.tenants.retain(|block| block.tenant != *tenant);
@@ -308,7 +317,7 @@ impl State {
     }
 
     /// Makes an object dead: no query that begins from now on reads it.
-    pub(crate) fn kill(&mut self, key: &ObjectKey) -> bool {
+    pub(crate) fn mark_dead(&mut self, key: &ObjectKey) -> bool {
         let Some(object) = self.objects.remove(key) else { return false };
         for block in &object.tenants {
             remove_block(&mut self.by_tenant, &block.tenant, key);
@@ -324,12 +333,12 @@ impl State {
         true
     }
 
-    pub(super) fn confirm_deleted(&mut self, command: &ConfirmDeleted) -> Outcome {
+    pub(super) fn confirm_deleted(&mut self, command: &ConfirmDeleted) -> CommandOutcome {
         for key in &command.objects {
             self.dead.remove(key);
         }
-        self.settle_deletions();
-        Outcome::Dropped
+        self.complete_deletions();
+        CommandOutcome::Dropped
     }
 
     /// Whether a block of the object is known to be damaged.
@@ -351,7 +360,7 @@ fn invalid(reason: impl Into<String>) -> CommandError {
     CommandError::Invalid { reason: reason.into() }
 }
 
-fn cut(mut text: String) -> String {
+fn truncate_reason(mut text: String) -> String {
     while text.len() > TEXT_BYTES_MAX {
         text.pop();
     }

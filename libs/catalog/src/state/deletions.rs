@@ -5,16 +5,16 @@ use std::sync::Arc;
 
 use clew_model::TenantId;
 
-use super::State;
-use super::members::full;
+use super::CatalogState;
+use super::members::limit_error;
 use crate::changes::ChangeKind;
-use crate::command::{DeleteSeries, DeleteTraces, RemoveTenant, Removed, SetTenant};
+use crate::command::{DeleteSeries, DeleteTraces, DeletionCounts, RemoveTenant, SetTenant};
 use crate::deletion::{
     DELETION_NAMES_MAX, DELETION_QUERY_BYTES_MAX, DELETION_TRACES_MAX, Deletion, DeletionScope,
 };
-use crate::ident::{DeletionId, RequestId};
+use crate::ids::{DeletionId, RequestId};
 use crate::key::ObjectKey;
-use crate::outcome::{CommandError, DeletionOutcome, Outcome};
+use crate::outcome::{CommandError, CommandOutcome, DeletionOutcome};
 
 /// The most deletions under way.
 const PENDING_MAX: usize = 10_000;
@@ -25,8 +25,11 @@ const RECORDS_MAX: usize = 20_000;
 /// The most tenants with settings of their own.
 const SETTINGS_MAX: usize = 65_536;
 
-impl State {
-    pub(super) fn delete_traces(&mut self, command: DeleteTraces) -> Result<Outcome, CommandError> {
+impl CatalogState {
+    pub(super) fn delete_traces(
+        &mut self,
+        command: DeleteTraces,
+    ) -> Result<CommandOutcome, CommandError> {
         let DeleteTraces { tenant, mut ids, query, request } = command;
         if ids.is_empty() || ids.len() > DELETION_TRACES_MAX {
             let reason = format!("a deletion must have 1 to {DELETION_TRACES_MAX} traces");
@@ -37,7 +40,7 @@ impl State {
             return Err(CommandError::Invalid { reason });
         }
         if let Some(known) = self.known_deletion(&request) {
-            return Ok(Outcome::Deletion(DeletionOutcome::Accepted { deletion: known }));
+            return Ok(CommandOutcome::Deletion(DeletionOutcome::Accepted { deletion: known }));
         }
         ids.sort_unstable();
         ids.dedup();
@@ -45,14 +48,17 @@ impl State {
         self.add_deletion(tenant, scope, query, request)
     }
 
-    pub(super) fn delete_series(&mut self, command: DeleteSeries) -> Result<Outcome, CommandError> {
+    pub(super) fn delete_series(
+        &mut self,
+        command: DeleteSeries,
+    ) -> Result<CommandOutcome, CommandError> {
         let DeleteSeries { tenant, mut name_hashes, request } = command;
         if name_hashes.is_empty() || name_hashes.len() > DELETION_NAMES_MAX {
             let reason = format!("a deletion of series must have 1 to {DELETION_NAMES_MAX} names");
             return Err(CommandError::Invalid { reason });
         }
         if let Some(known) = self.known_deletion(&request) {
-            return Ok(Outcome::Deletion(DeletionOutcome::Accepted { deletion: known }));
+            return Ok(CommandOutcome::Deletion(DeletionOutcome::Accepted { deletion: known }));
         }
         name_hashes.sort_unstable();
         name_hashes.dedup();
@@ -70,14 +76,17 @@ impl State {
             }
         }
         for deletion in pending {
-            self.note(ChangeKind::DeletionChanged(deletion));
+            self.record_change(ChangeKind::DeletionChanged(deletion));
         }
     }
 
-    pub(super) fn remove_tenant(&mut self, command: RemoveTenant) -> Result<Outcome, CommandError> {
+    pub(super) fn remove_tenant(
+        &mut self,
+        command: RemoveTenant,
+    ) -> Result<CommandOutcome, CommandError> {
         let RemoveTenant { tenant, request } = command;
         if let Some(known) = self.known_deletion(&request) {
-            return Ok(Outcome::Deletion(DeletionOutcome::Accepted { deletion: known }));
+            return Ok(CommandOutcome::Deletion(DeletionOutcome::Accepted { deletion: known }));
         }
         let accepted =
             self.add_deletion(tenant.clone(), DeletionScope::Tenant, String::new(), request)?;
@@ -92,14 +101,18 @@ impl State {
             }
             self.drop_block(key, &tenant);
         }
-        self.note_replaced(keys);
-        self.count_removed(&[Removed { deletion: DeletionId(self.revision), traces, spans }]);
+        self.record_replaced(keys);
+        self.count_removed(&[DeletionCounts {
+            deletion: DeletionId(self.revision),
+            traces,
+            spans,
+        }]);
         self.settings.remove(&tenant);
         self.limits.remove(&tenant);
         self.slos.retain(|(of, _), _| *of != tenant);
         self.slo_records.retain(|(of, _), _| *of != tenant);
         self.sampling.remove(&tenant);
-        self.settle_deletions();
+        self.complete_deletions();
         Ok(accepted)
     }
 
@@ -114,10 +127,10 @@ impl State {
         scope: DeletionScope,
         query: String,
         request: RequestId,
-    ) -> Result<Outcome, CommandError> {
+    ) -> Result<CommandOutcome, CommandError> {
         let pending = self.deletions.values().filter(|known| known.done_at.is_none()).count();
         if pending >= PENDING_MAX {
-            return Err(full("pending deletions", PENDING_MAX as u64));
+            return Err(limit_error("pending deletions", PENDING_MAX as u64));
         }
         let id = DeletionId(self.revision);
         let named = match &scope {
@@ -139,19 +152,19 @@ impl State {
         };
         let deletion = Arc::new(deletion);
         self.deletions.insert(id, Arc::clone(&deletion));
-        self.note(ChangeKind::DeletionChanged(deletion));
+        self.record_change(ChangeKind::DeletionChanged(deletion));
         while self.deletions.len() > RECORDS_MAX {
             let oldest = self.deletions.values().find(|known| known.done_at.is_some());
             let Some(oldest) = oldest.map(|known| known.id) else { break };
             self.deletions.remove(&oldest);
         }
-        self.settle_deletions();
-        Ok(Outcome::Deletion(DeletionOutcome::Accepted { deletion: id }))
+        self.complete_deletions();
+        Ok(CommandOutcome::Deletion(DeletionOutcome::Accepted { deletion: id }))
     }
 
     /// Adds to the record what a job removed.
-    pub(super) fn count_removed(&mut self, removed: &[Removed]) {
-        for Removed { deletion, traces, spans } in removed {
+    pub(super) fn count_removed(&mut self, removed: &[DeletionCounts]) {
+        for DeletionCounts { deletion, traces, spans } in removed {
             if let Some(known) = self.deletions.get_mut(deletion) {
                 let known = Arc::make_mut(known);
                 known.traces = known.traces.saturating_add(*traces);
@@ -161,7 +174,7 @@ impl State {
     }
 
     /// Ends the deletions of which no byte is left.
-    pub(crate) fn settle_deletions(&mut self) {
+    pub(crate) fn complete_deletions(&mut self) {
         let is_gone = |deletion: &&Arc<Deletion>| self.is_gone(deletion);
         let pending = self.deletions.values().filter(|known| known.done_at.is_none());
         let gone: Vec<DeletionId> = pending.filter(is_gone).map(|known| known.id).collect();
@@ -175,7 +188,7 @@ impl State {
                     DeletionScope::Tenant => {}
                 }
                 let known = Arc::clone(shared);
-                self.note(ChangeKind::DeletionChanged(known));
+                self.record_change(ChangeKind::DeletionChanged(known));
             }
         }
     }
@@ -188,11 +201,11 @@ impl State {
         // Objects that others still use may contain bytes of a removed tenant.
         let whole = deletion.scope == DeletionScope::Tenant;
         let lagging = whole
-            && self.objects.values().any(|o| o.dead_bytes() > 0 && deletion.concerns(o.revision));
+            && self.objects.values().any(|o| o.dead_bytes() > 0 && deletion.applies_to(o.revision));
         !lagging
-            && !readable.chain(damaged).any(|object| deletion.concerns(object.revision))
+            && !readable.chain(damaged).any(|object| deletion.applies_to(object.revision))
             && !self.dead.values().any(|dead| {
-                deletion.concerns(dead.object.revision)
+                deletion.applies_to(dead.object.revision)
                     && (dead.object.block(tenant).is_some() || dead.object.dead_bytes() > 0)
             })
     }
@@ -213,18 +226,21 @@ impl State {
             .any(|deletion| deletion.tenant == *tenant && revision < deletion.id.0)
     }
 
-    pub(super) fn set_tenant(&mut self, command: SetTenant) -> Result<Outcome, CommandError> {
+    pub(super) fn set_tenant(
+        &mut self,
+        command: SetTenant,
+    ) -> Result<CommandOutcome, CommandError> {
         let SetTenant { tenant, settings } = command;
         if settings == crate::TenantSettings::default() {
             let removed = self.settings.remove(&tenant);
             self.note_setting(removed.is_some());
-            return Ok(Outcome::TenantSet);
+            return Ok(CommandOutcome::TenantSet);
         }
         if self.settings.len() >= SETTINGS_MAX && !self.settings.contains_key(&tenant) {
-            return Err(full("tenants with settings", SETTINGS_MAX as u64));
+            return Err(limit_error("tenants with settings", SETTINGS_MAX as u64));
         }
         let before = self.settings.insert(tenant, settings);
         self.note_setting(before != Some(settings));
-        Ok(Outcome::TenantSet)
+        Ok(CommandOutcome::TenantSet)
     }
 }

@@ -1,19 +1,19 @@
 //! Commands about feature levels, and the node that is forgotten.
 
-use super::State;
-use crate::command::{Command, ForgetNode, RaiseFeatureLevel};
+use super::CatalogState;
+use crate::command::{CatalogCommand, ForgetNode, RaiseFeatureLevel};
 use crate::feature::{FeatureLevel, FeatureRange};
-use crate::outcome::{CommandError, ForgetOutcome, Outcome};
+use crate::outcome::{CommandError, CommandOutcome, ForgetOutcome};
 
-impl State {
+impl CatalogState {
     /// Whether the command may do anything at the level that the cluster has.
     ///
     /// A refusal must leave the same state as in a release that does not know the command. So this
     /// check comes first.
-    pub(super) fn check_level(&self, command: &Command) -> Result<(), CommandError> {
+    pub(super) fn check_level(&self, command: &CatalogCommand) -> Result<(), CommandError> {
         // A restore pauses retention at any level, so it has to be possible to resume at any level.
         // The metastore admits no member that does not know the command during the pause.
-        if matches!(command, Command::ResumeRetention(_)) && self.retention_pause.is_some() {
+        if matches!(command, CatalogCommand::ResumeRetention(_)) && self.retention_pause.is_some() {
             return Ok(());
         }
         let (needs, level) = (command.feature_level(), self.feature_level);
@@ -35,25 +35,28 @@ impl State {
         Err(CommandError::Invalid { reason })
     }
 
-    pub(super) fn raise_feature_level(&mut self, command: &RaiseFeatureLevel) -> Outcome {
+    pub(super) fn raise_feature_level(&mut self, command: &RaiseFeatureLevel) -> CommandOutcome {
         let masked = FeatureLevel::MASKED_DELETION_QUERIES;
         if self.feature_level < masked && command.to >= masked {
             self.erase_deletion_queries();
         }
         self.feature_level = self.feature_level.max(command.to);
-        Outcome::FeatureLevel(self.feature_level)
+        CommandOutcome::FeatureLevel(self.feature_level)
     }
 
-    pub(super) fn forget_node(&mut self, command: &ForgetNode) -> Result<Outcome, CommandError> {
+    pub(super) fn forget_node(
+        &mut self,
+        command: &ForgetNode,
+    ) -> Result<CommandOutcome, CommandError> {
         let info = self.nodes.get(&command.node).ok_or(CommandError::UnknownNode)?;
         let holds = |replica| {
             let topology = self.topology();
-            topology.shards.values().any(|place| place.has(replica))
+            topology.shards.values().any(|place| place.involves_replica(replica))
         };
         if info.replica.is_some_and(holds) {
-            return Ok(Outcome::Forget(ForgetOutcome::HoldsReplicas));
+            return Ok(CommandOutcome::Forget(ForgetOutcome::HoldsReplicas));
         }
         self.nodes.remove(&command.node);
-        Ok(Outcome::Forget(ForgetOutcome::Forgotten))
+        Ok(CommandOutcome::Forget(ForgetOutcome::Forgotten))
     }
 }

@@ -2,17 +2,17 @@
 
 use clew_ring::ShardId;
 
-use super::State;
+use super::CatalogState;
 use crate::changes::ChangeKind;
 use crate::command::{AcceptGap, ClaimLog, ForgetGaps};
 use crate::feature::FeatureLevel;
-use crate::gap::{GAPS_MAX, Gap};
-use crate::ident::LogPoint;
-use crate::outcome::{ClaimOutcome, CommandError, GapOutcome, Outcome};
+use crate::gap::{DataGap, GAPS_MAX};
+use crate::ids::LogPosition;
+use crate::outcome::{ClaimOutcome, CommandError, CommandOutcome, GapOutcome};
 use crate::shard::{ShardLog, ShardView};
 
-impl State {
-    pub(super) fn claim_log(&mut self, command: &ClaimLog) -> Result<Outcome, CommandError> {
+impl CatalogState {
+    pub(super) fn claim_log(&mut self, command: &ClaimLog) -> Result<CommandOutcome, CommandError> {
         let ClaimLog { shard, incarnation, replica } = *command;
         if !self.replica_disks.contains_key(&replica) {
             return Err(CommandError::UnknownReplica { replica });
@@ -20,37 +20,37 @@ impl State {
         // Beyond what was ever issued it cannot be a log of this cluster.
         let is_possible = incarnation.0 > 0 && incarnation.0 <= self.last_incarnation;
         let Some(log) = self.shards.get_mut(&shard).filter(|_| is_possible) else {
-            return Ok(Outcome::Claim(ClaimOutcome::UnknownShard));
+            return Ok(CommandOutcome::Claim(ClaimOutcome::UnknownShard));
         };
         if log.incarnation == incarnation {
-            return Ok(Outcome::Claim(ClaimOutcome::Claimed));
+            return Ok(CommandOutcome::Claim(ClaimOutcome::Claimed));
         }
         if !log.awaits || incarnation < log.incarnation {
             let current = log.incarnation;
-            return Ok(Outcome::Claim(ClaimOutcome::Closed { current }));
+            return Ok(CommandOutcome::Claim(ClaimOutcome::Closed { current }));
         }
         // When the catalog was restored, the bucket had no objects of a later incarnation.
-        *log = ShardLog { incarnation, watermark: LogPoint::default(), ..log.clone() };
+        *log = ShardLog { incarnation, watermark: LogPosition::default(), ..log.clone() };
         let view = ShardView::new(shard, log);
-        self.note(ChangeKind::ShardOpened(view));
-        Ok(Outcome::Claim(ClaimOutcome::Claimed))
+        self.record_change(ChangeKind::ShardOpened(view));
+        Ok(CommandOutcome::Claim(ClaimOutcome::Claimed))
     }
 
-    pub(super) fn accept_gap(&mut self, command: AcceptGap) -> Outcome {
+    pub(super) fn accept_gap(&mut self, command: AcceptGap) -> CommandOutcome {
         let AcceptGap { shard, incarnation } = command;
         // It may have been filled below the feature level.
         self.forget_filled_gap(shard);
         let log = self.shards.get_mut(&shard).filter(|log| log.incarnation == incarnation);
-        let Some(log) = log else { return Outcome::Gap(GapOutcome::None) };
-        let Some(ahead) = log.ahead.take() else { return Outcome::Gap(GapOutcome::None) };
+        let Some(log) = log else { return CommandOutcome::Gap(GapOutcome::None) };
+        let Some(ahead) = log.ahead.take() else { return CommandOutcome::Gap(GapOutcome::None) };
         let range = (log.watermark.index, ahead.index);
         log.watermark = ahead;
         let view = ShardView::new(shard, log);
-        self.note(ChangeKind::ShardOpened(view));
-        let gap = Gap::of_log(shard, incarnation, range, self.now);
+        self.record_change(ChangeKind::ShardOpened(view));
+        let gap = DataGap::in_log(shard, incarnation, range, self.now);
         self.add_gaps([gap]);
-        self.note(ChangeKind::GapsChanged(self.gaps.clone()));
-        Outcome::Gap(GapOutcome::Done)
+        self.record_change(ChangeKind::GapsChanged(self.gaps.clone()));
+        CommandOutcome::Gap(GapOutcome::Done)
     }
 
     /// A replica that still had the purged entries may have flushed them again. Then nothing is
@@ -63,17 +63,17 @@ impl State {
         }
     }
 
-    pub(super) fn forget_gaps(&mut self, command: ForgetGaps) -> Outcome {
+    pub(super) fn forget_gaps(&mut self, command: ForgetGaps) -> CommandOutcome {
         let before = self.gaps.len();
         self.gaps.retain(|gap| command.shard.is_some_and(|shard| shard != gap.shard));
         if self.gaps.len() == before {
-            return Outcome::Gap(GapOutcome::None);
+            return CommandOutcome::Gap(GapOutcome::None);
         }
-        self.note(ChangeKind::GapsChanged(self.gaps.clone()));
-        Outcome::Gap(GapOutcome::Done)
+        self.record_change(ChangeKind::GapsChanged(self.gaps.clone()));
+        CommandOutcome::Gap(GapOutcome::Done)
     }
 
-    pub(crate) fn add_gaps(&mut self, gaps: impl IntoIterator<Item = Gap>) {
+    pub(crate) fn add_gaps(&mut self, gaps: impl IntoIterator<Item = DataGap>) {
         self.gaps.extend(gaps);
         self.gaps.sort_unstable();
         self.gaps.dedup();

@@ -1,26 +1,29 @@
 //! Limits of single tenants.
 
-use super::State;
-use super::members::full;
+use super::CatalogState;
+use super::members::limit_error;
 use crate::command::LimitTenant;
 use crate::limits::{LIMITED_TENANTS_MAX, TenantLimits};
-use crate::outcome::{CommandError, Outcome};
+use crate::outcome::{CommandError, CommandOutcome};
 
-impl State {
-    pub(super) fn limit_tenant(&mut self, command: LimitTenant) -> Result<Outcome, CommandError> {
+impl CatalogState {
+    pub(super) fn limit_tenant(
+        &mut self,
+        command: LimitTenant,
+    ) -> Result<CommandOutcome, CommandError> {
         let LimitTenant { tenant, limits } = command;
         check(&limits)?;
         if limits == TenantLimits::default() {
             let removed = self.limits.remove(&tenant);
             self.note_setting(removed.is_some());
-            return Ok(Outcome::TenantSet);
+            return Ok(CommandOutcome::TenantSet);
         }
         if self.limits.len() >= LIMITED_TENANTS_MAX && !self.limits.contains_key(&tenant) {
-            return Err(full("tenants with limits", LIMITED_TENANTS_MAX as u64));
+            return Err(limit_error("tenants with limits", LIMITED_TENANTS_MAX as u64));
         }
         let before = self.limits.insert(tenant, limits);
         self.note_setting(before != Some(limits));
-        Ok(Outcome::TenantSet)
+        Ok(CommandOutcome::TenantSet)
     }
 }
 

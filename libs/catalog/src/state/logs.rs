@@ -3,18 +3,18 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use clew_model::{TenantId, planted};
+use clew_model::{TenantId, inject_bug};
 use clew_ring::ShardId;
 
-use super::members::full;
-use super::{State, TenantObjects};
+use super::members::limit_error;
+use super::{CatalogState, TenantObjects};
 use crate::changes::ChangeKind;
 use crate::command::{CommitFlush, LiftQuarantine, OpenShardLog, QuarantineBlock};
-use crate::ident::{Incarnation, LogPoint};
+use crate::ids::{Incarnation, LogPosition};
 use crate::key::ObjectKey;
-use crate::object::{ObjectMeta, Quarantine};
+use crate::object::{ObjectMeta, QuarantinedBlock};
 use crate::outcome::{
-    CommandError, FlushOutcome, LiftOutcome, OpenOutcome, Outcome, QuarantineOutcome,
+    CommandError, CommandOutcome, FlushOutcome, LiftOutcome, OpenOutcome, QuarantineOutcome,
 };
 use crate::shard::{ShardLog, ShardView};
 
@@ -24,23 +24,23 @@ pub(super) const LOG_REPLICAS_MAX: usize = 16;
 /// The longest reason of a quarantine, in bytes.
 const REASON_BYTES_MAX: usize = 512;
 
-impl State {
+impl CatalogState {
     pub(super) fn open_shard_log(
         &mut self,
         command: OpenShardLog,
-    ) -> Result<Outcome, CommandError> {
+    ) -> Result<CommandOutcome, CommandError> {
         let OpenShardLog { shard, replicas, replaces, request } = command;
         if !self.generations.iter().any(|generation| generation.map.contains(shard)) {
-            return Ok(Outcome::Open(OpenOutcome::UnknownShard));
+            return Ok(CommandOutcome::Open(OpenOutcome::UnknownShard));
         }
         let current = self.shards.get(&shard);
         if let Some(log) = current.filter(|log| log.opened_by == request) {
             let incarnation = log.incarnation;
-            return Ok(Outcome::Open(OpenOutcome::AlreadyOpened { incarnation }));
+            return Ok(CommandOutcome::Open(OpenOutcome::AlreadyOpened { incarnation }));
         }
         let current = current.map(|log| log.incarnation);
         if current != replaces {
-            return Ok(Outcome::Open(OpenOutcome::Conflict { current }));
+            return Ok(CommandOutcome::Open(OpenOutcome::Conflict { current }));
         }
         let unique: BTreeSet<_> = replicas.iter().collect();
         if replicas.is_empty() || replicas.len() > LOG_REPLICAS_MAX || unique.len() < replicas.len()
@@ -51,12 +51,14 @@ impl State {
         if let Some(&replica) = replicas.iter().find(|id| !self.replica_disks.contains_key(id)) {
             return Err(CommandError::UnknownReplica { replica });
         }
-        self.last_incarnation =
-            self.last_incarnation.checked_add(1).ok_or_else(|| full("incarnations", u64::MAX))?;
+        self.last_incarnation = self
+            .last_incarnation
+            .checked_add(1)
+            .ok_or_else(|| limit_error("incarnations", u64::MAX))?;
         let incarnation = Incarnation(self.last_incarnation);
         let log = ShardLog {
             incarnation,
-            watermark: LogPoint::default(),
+            watermark: LogPosition::default(),
             placed: replicas.clone(),
             lead: None,
             awaits: false,
@@ -65,12 +67,15 @@ impl State {
             opened_at: self.now,
             opened_by: request,
         };
-        self.note(ChangeKind::ShardOpened(ShardView::new(shard, &log)));
+        self.record_change(ChangeKind::ShardOpened(ShardView::new(shard, &log)));
         self.shards.insert(shard, log);
-        Ok(Outcome::Open(OpenOutcome::Opened { incarnation }))
+        Ok(CommandOutcome::Open(OpenOutcome::Opened { incarnation }))
     }
 
-    pub(super) fn commit_flush(&mut self, command: CommitFlush) -> Result<Outcome, CommandError> {
+    pub(super) fn commit_flush(
+        &mut self,
+        command: CommitFlush,
+    ) -> Result<CommandOutcome, CommandError> {
         let CommitFlush { mut object } = command;
         object.validate().map_err(|error| CommandError::Invalid { reason: error.to_string() })?;
         let outcome = self.check_flush(&object)?;
@@ -86,9 +91,9 @@ impl State {
                 block.max_time = block.max_time.max(block.min_time);
             }
             let object = self.insert_object(object);
-            self.note(ChangeKind::ObjectAdded(object));
+            self.record_change(ChangeKind::ObjectAdded(object));
         }
-        Ok(Outcome::Flush(outcome))
+        Ok(CommandOutcome::Flush(outcome))
     }
 
     /// What becomes of registering `object`, by the rules of the flush protocol.
@@ -110,9 +115,7 @@ impl State {
         if incarnation != log.incarnation {
             return Ok(FlushOutcome::IncarnationClosed { current: log.incarnation });
         }
-        if planted("bug::no_compare_and_set") {
-            return Ok(FlushOutcome::Applied);
-        }
+        inject_bug!("bug::no_compare_and_set", return Ok(FlushOutcome::Applied));
         let watermark = log.watermark;
         if object.from < watermark.index {
             return Ok(FlushOutcome::Superseded { watermark });
@@ -147,36 +150,36 @@ impl State {
     pub(super) fn quarantine_block(
         &mut self,
         command: QuarantineBlock,
-    ) -> Result<Outcome, CommandError> {
+    ) -> Result<CommandOutcome, CommandError> {
         let QuarantineBlock { object: key, tenant, mut reason } = command;
         let Some(block) = self.objects.get(&key).and_then(|object| object.block(&tenant)) else {
-            return Ok(Outcome::Quarantine(QuarantineOutcome::UnknownBlock));
+            return Ok(CommandOutcome::Quarantine(QuarantineOutcome::UnknownBlock));
         };
         let (min_time, max_time) = (block.min_time, block.max_time);
         let place = (tenant.clone(), key);
         if self.quarantined.contains_key(&place) {
-            return Ok(Outcome::Quarantine(QuarantineOutcome::AlreadyQuarantined));
+            return Ok(CommandOutcome::Quarantine(QuarantineOutcome::AlreadyQuarantined));
         }
         while reason.len() > REASON_BYTES_MAX {
             reason.pop();
         }
         let at = self.now;
-        let quarantine = Quarantine { object: key, tenant, reason, at, min_time, max_time };
+        let quarantine = QuarantinedBlock { object: key, tenant, reason, at, min_time, max_time };
         remove_block(&mut self.by_tenant, &quarantine.tenant, &key);
         self.quarantined.insert(place, quarantine.clone());
-        self.note(ChangeKind::BlockQuarantined(quarantine));
-        Ok(Outcome::Quarantine(QuarantineOutcome::Quarantined))
+        self.record_change(ChangeKind::BlockQuarantined(quarantine));
+        Ok(CommandOutcome::Quarantine(QuarantineOutcome::Quarantined))
     }
 
-    pub(super) fn lift_quarantine(&mut self, command: LiftQuarantine) -> Outcome {
+    pub(super) fn lift_quarantine(&mut self, command: LiftQuarantine) -> CommandOutcome {
         let LiftQuarantine { object: key, tenant } = command;
         let place = (tenant, key);
         let known = self.quarantined.remove(&place).and_then(|_| self.objects.get(&key).cloned());
-        let Some(object) = known else { return Outcome::Lift(LiftOutcome::NotQuarantined) };
+        let Some(object) = known else { return CommandOutcome::Lift(LiftOutcome::NotQuarantined) };
         let (tenant, _) = place;
         index_object(&mut self.by_tenant, &object, |whose| *whose == tenant);
-        self.note(ChangeKind::QuarantineLifted { object, tenant });
-        Outcome::Lift(LiftOutcome::Lifted)
+        self.record_change(ChangeKind::QuarantineLifted { object, tenant });
+        CommandOutcome::Lift(LiftOutcome::Lifted)
     }
 
     /// The shard view of every open log.

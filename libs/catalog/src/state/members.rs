@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use clew_ring::{MapGeneration, NodeId};
 
-use super::State;
+use super::CatalogState;
 use crate::changes::ChangeLog;
 use crate::command::{CreateCluster, IssueReplicaId, RegisterNode, SetNodeState};
 use crate::generation::Generation;
-use crate::ident::ReplicaId;
-use crate::member::{NodeInfo, NodeState, ReplicaInfo, Roles};
-use crate::outcome::{ClusterOutcome, CommandError, Outcome};
+use crate::ids::ReplicaId;
+use crate::member::{NodeInfo, NodeState, ReplicaInfo, RoleSet};
+use crate::outcome::{ClusterOutcome, CommandError, CommandOutcome};
 
 /// The most nodes the catalog remembers.
 pub(crate) const NODES_MAX: usize = 4_096;
@@ -27,13 +27,13 @@ const ADDR_BYTES_MAX: usize = 256;
 const ZONE_BYTES_MAX: usize = 128;
 const CAPACITY_MAX: u32 = 1_000_000;
 
-impl State {
+impl CatalogState {
     pub(super) fn create_cluster(
         &mut self,
         command: &CreateCluster,
-    ) -> Result<Outcome, CommandError> {
+    ) -> Result<CommandOutcome, CommandError> {
         if let Some(cluster) = self.cluster {
-            return Ok(Outcome::Cluster(if cluster == command.cluster {
+            return Ok(CommandOutcome::Cluster(if cluster == command.cluster {
                 ClusterOutcome::AlreadyCreated
             } else {
                 ClusterOutcome::Different { cluster }
@@ -48,10 +48,13 @@ impl State {
         // Readers have to start with a new view, because changes do not contain the ID of the
         // cluster.
         self.changes = ChangeLog::starting_after(self.revision);
-        Ok(Outcome::Cluster(ClusterOutcome::Created))
+        Ok(CommandOutcome::Cluster(ClusterOutcome::Created))
     }
 
-    pub(super) fn register_node(&mut self, command: RegisterNode) -> Result<Outcome, CommandError> {
+    pub(super) fn register_node(
+        &mut self,
+        command: RegisterNode,
+    ) -> Result<CommandOutcome, CommandError> {
         let RegisterNode { node, addr, zone, capacity, roles, features } = command;
         self.check_release(features)?;
         let invalid = |reason: String| Err(CommandError::Invalid { reason });
@@ -65,9 +68,9 @@ impl State {
             return invalid(format!("invalid capacity {capacity}: use 1 to {CAPACITY_MAX}"));
         }
         if !self.nodes.contains_key(&node) {
-            self.forget_a_stateless_node();
+            self.evict_stateless_node();
             if self.nodes.len() >= NODES_MAX {
-                return Err(full("nodes", NODES_MAX as u64));
+                return Err(limit_error("nodes", NODES_MAX as u64));
             }
         }
         let known = self.nodes.get(&node);
@@ -83,16 +86,16 @@ impl State {
             replica: known.and_then(|known| known.replica),
         };
         self.nodes.insert(node, info);
-        Ok(Outcome::NodeRegistered)
+        Ok(CommandOutcome::NodeRegistered)
     }
 
     /// Makes room for one more node that keeps nothing, if there are too many of them.
-    fn forget_a_stateless_node(&mut self) {
+    fn evict_stateless_node(&mut self) {
         let keeps_nothing = |info: &&NodeInfo| {
             let roles = info.roles;
             info.replica.is_none()
-                && !roles.contains(Roles::INGESTER)
-                && !roles.contains(Roles::METASTORE)
+                && !roles.contains(RoleSet::INGESTER)
+                && !roles.contains(RoleSet::METASTORE)
         };
         let stateless = || self.nodes.values().filter(keeps_nothing);
         if stateless().count() < STATELESS_NODES_MAX {
@@ -107,7 +110,7 @@ impl State {
     pub(super) fn issue_replica_id(
         &mut self,
         command: IssueReplicaId,
-    ) -> Result<Outcome, CommandError> {
+    ) -> Result<CommandOutcome, CommandError> {
         let IssueReplicaId { disk, node, holds } = command;
         if !self.nodes.contains_key(&node) {
             return Err(CommandError::UnknownNode);
@@ -129,19 +132,19 @@ impl State {
                 left.replica = None;
             }
             self.attach(&now, replica);
-            return Ok(Outcome::Replica(replica));
+            return Ok(CommandOutcome::Replica(replica));
         }
         if self.replicas.len() >= REPLICAS_MAX {
-            return Err(full("replicas", REPLICAS_MAX as u64));
+            return Err(limit_error("replicas", REPLICAS_MAX as u64));
         }
         let last = self.replica_disks.last_key_value().map_or(0, |(replica, _)| replica.0);
         let next = last.max(self.replica_floor).checked_add(1);
-        let next = next.ok_or_else(|| full("replicas", u64::MAX))?;
+        let next = next.ok_or_else(|| limit_error("replicas", u64::MAX))?;
         let replica = holds.unwrap_or(ReplicaId(next));
         self.replica_disks.insert(replica, disk);
         self.attach(&node, replica);
         self.replicas.insert(disk, ReplicaInfo { replica, disk, node });
-        Ok(Outcome::Replica(replica))
+        Ok(CommandOutcome::Replica(replica))
     }
 
     fn attach(&mut self, node: &NodeId, replica: ReplicaId) {
@@ -153,13 +156,13 @@ impl State {
     pub(super) fn set_node_state(
         &mut self,
         command: SetNodeState,
-    ) -> Result<Outcome, CommandError> {
+    ) -> Result<CommandOutcome, CommandError> {
         let node = self.nodes.get_mut(&command.node).ok_or(CommandError::UnknownNode)?;
         node.state = command.state;
-        Ok(Outcome::NodeStateSet)
+        Ok(CommandOutcome::NodeStateSet)
     }
 }
 
-pub(super) fn full(what: &str, limit: u64) -> CommandError {
+pub(super) fn limit_error(what: &str, limit: u64) -> CommandError {
     CommandError::Full { what: what.to_owned(), limit }
 }

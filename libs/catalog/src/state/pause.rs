@@ -6,8 +6,8 @@
 
 use clew_model::UnixNanos;
 
-use super::State;
-use crate::outcome::Outcome;
+use super::CatalogState;
+use crate::outcome::CommandOutcome;
 
 /// Since when retention and sampling are paused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,16 +22,16 @@ pub struct RetentionPause {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ResumeRetention;
 
-impl State {
+impl CatalogState {
     /// The pause that the last restore began, until an operator ends it.
     pub fn retention_pause(&self) -> Option<RetentionPause> {
         self.retention_pause
     }
 
-    pub(super) fn resume_retention(&mut self) -> Outcome {
+    pub(super) fn resume_retention(&mut self) -> CommandOutcome {
         if self.retention_pause.take().is_some() {
             self.retention_resumed_at = Some(self.now);
         }
-        Outcome::RetentionResumed
+        CommandOutcome::RetentionResumed
     }
 }

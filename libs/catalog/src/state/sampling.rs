@@ -3,10 +3,10 @@
 
 use clew_model::TenantId;
 
-use super::State;
+use super::CatalogState;
 use crate::command::SetSampling;
-use crate::outcome::{CommandError, Outcome};
-use crate::sampling::{OwnSampling, TenantSampling};
+use crate::outcome::{CommandError, CommandOutcome};
+use crate::sampling::{TenantSampling, VersionedSampling};
 
 /// The most bytes of all rules of a tenant.
 pub const SAMPLING_BYTES_MAX: usize = 16 << 10;
@@ -17,13 +17,16 @@ pub const SAMPLING_TENANTS_MAX: usize = 4_000;
 /// The most ages at which the rules of a tenant remove traces.
 const AGES_MAX: usize = 100;
 
-impl State {
-    pub(super) fn set_sampling(&mut self, command: SetSampling) -> Result<Outcome, CommandError> {
+impl CatalogState {
+    pub(super) fn set_sampling(
+        &mut self,
+        command: SetSampling,
+    ) -> Result<CommandOutcome, CommandError> {
         let SetSampling { tenant, sampling } = command;
         let Some(sampling) = sampling else {
             let removed = self.sampling.remove(&tenant);
             self.note_setting(removed.is_some());
-            return Ok(Outcome::TenantSet);
+            return Ok(CommandOutcome::TenantSet);
         };
         let invalid = |reason: String| Err(CommandError::Invalid { reason });
         if sampling.rules.iter().map(String::len).sum::<usize>() > SAMPLING_BYTES_MAX {
@@ -38,10 +41,10 @@ impl State {
         }
         // Rules that were there before are not for older traces once more.
         if self.sampling.get(&tenant).is_none_or(|own| own.sampling != sampling) {
-            self.sampling.insert(tenant, OwnSampling { sampling, since: self.revision });
+            self.sampling.insert(tenant, VersionedSampling { sampling, since: self.revision });
             self.note_setting(true);
         }
-        Ok(Outcome::TenantSet)
+        Ok(CommandOutcome::TenantSet)
     }
 
     /// The tenants with rules that were set by API, ascending.

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use clew_model::{TenantId, UnixNanos};
 
-use super::State;
-use super::members::full;
+use super::CatalogState;
+use super::members::limit_error;
 use super::slos::TENANT_SLOS_MAX;
-use crate::outcome::{CommandError, Outcome};
+use crate::outcome::{CommandError, CommandOutcome};
 
 /// Maximum number of records of all tenants.
 const RECORDS_MAX: usize = 2_000;
@@ -37,22 +37,25 @@ pub(crate) struct SloRecord {
     pub(crate) written_at: UnixNanos,
 }
 
-impl State {
-    pub(super) fn record_slo(&mut self, command: RecordSlo) -> Result<Outcome, CommandError> {
+impl CatalogState {
+    pub(super) fn record_slo(
+        &mut self,
+        command: RecordSlo,
+    ) -> Result<CommandOutcome, CommandError> {
         let RecordSlo { tenant, key, record, revision } = command;
         if record.len() > SLO_RECORD_BYTES_MAX {
             let reason = format!("the record of an SLO has more than {SLO_RECORD_BYTES_MAX} bytes");
             return Err(CommandError::Invalid { reason });
         }
         if self.was_removed_since(&tenant, revision) {
-            return Ok(Outcome::TenantSet);
+            return Ok(CommandOutcome::TenantSet);
         }
         let key = (tenant, key);
         if !self.slo_records.contains_key(&key) {
             self.make_room_for_record(&key.0)?;
         }
         self.slo_records.insert(key, SloRecord { bytes: record, written_at: self.now });
-        Ok(Outcome::TenantSet)
+        Ok(CommandOutcome::TenantSet)
     }
 
     /// Records are only dropped to make room, so that an SLO which was missing from its file for a
@@ -68,8 +71,8 @@ impl State {
         });
         let oldest = unused.min_by_key(|(_, record)| record.written_at).map(|(key, _)| key.clone());
         let oldest = oldest.ok_or_else(|| match is_tenant_full {
-            true => full("SLO records of a tenant", TENANT_SLOS_MAX as u64),
-            false => full("SLO records", RECORDS_MAX as u64),
+            true => limit_error("SLO records of a tenant", TENANT_SLOS_MAX as u64),
+            false => limit_error("SLO records", RECORDS_MAX as u64),
         })?;
         self.slo_records.remove(&oldest);
         Ok(())

@@ -3,10 +3,10 @@
 
 use clew_model::TenantId;
 
-use super::State;
-use super::members::full;
+use super::CatalogState;
+use super::members::limit_error;
 use crate::command::SetSlo;
-use crate::outcome::{CommandError, Outcome};
+use crate::outcome::{CommandError, CommandOutcome};
 
 /// The most SLOs of a tenant.
 pub const TENANT_SLOS_MAX: usize = 200;
@@ -21,8 +21,8 @@ pub const SLO_NAME_BYTES_MAX: usize = 256;
 /// The longest document of an SLO, in bytes.
 pub const SLO_BYTES_MAX: usize = 4 << 10;
 
-impl State {
-    pub(super) fn set_slo(&mut self, command: SetSlo) -> Result<Outcome, CommandError> {
+impl CatalogState {
+    pub(super) fn set_slo(&mut self, command: SetSlo) -> Result<CommandOutcome, CommandError> {
         let SetSlo { tenant, name, document } = command;
         let invalid = |reason: String| Err(CommandError::Invalid { reason });
         if name.is_empty() || name.len() > SLO_NAME_BYTES_MAX {
@@ -37,7 +37,7 @@ impl State {
         if document.is_empty() {
             let removed = self.slos.remove(&key);
             self.note_setting(removed.is_some());
-            return Ok(Outcome::TenantSet);
+            return Ok(CommandOutcome::TenantSet);
         }
         if !self.slos.contains_key(&key) {
             let own = self.slos.keys().filter(|(tenant, _)| *tenant == key.0).count();
@@ -45,13 +45,13 @@ impl State {
                 [(own, "SLOs of a tenant", TENANT_SLOS_MAX), (self.slos.len(), "SLOs", SLOS_MAX)]
             {
                 if count >= limit {
-                    return Err(full(what, limit as u64));
+                    return Err(limit_error(what, limit as u64));
                 }
             }
         }
         self.note_setting(self.slos.get(&key) != Some(&document));
         self.slos.insert(key, document);
-        Ok(Outcome::TenantSet)
+        Ok(CommandOutcome::TenantSet)
     }
 
     /// The SLOs that were set by API: tenant, name and document, ascending.

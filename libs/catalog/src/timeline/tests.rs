@@ -24,7 +24,7 @@ impl World {
     fn new() -> World {
         let latest = UnixNanos::from_seconds(EPOCH);
         let mut timeline = Timeline::begin(latest, latest);
-        timeline.note_agreed(latest);
+        timeline.observe_agreed_time(latest);
         World { time: EPOCH, ahead: 0, latest, timeline }
     }
 
@@ -44,14 +44,14 @@ impl World {
     /// The stamp that something gets now.
     fn stamp(&mut self) -> UnixNanos {
         self.latest = self.latest.max(self.timeline.stamp(self.clock()));
-        self.timeline.note_stamp(self.latest);
+        self.timeline.observe_stamp(self.latest);
         self.latest
     }
 
     /// The same from a leader of a release that knows no timelines.
     fn old_stamp(&mut self) -> UnixNanos {
         self.latest = self.clock().max(UnixNanos(self.latest.0 + 1));
-        self.timeline.note_stamp(self.latest);
+        self.timeline.observe_stamp(self.latest);
         self.latest
     }
 
@@ -107,7 +107,7 @@ fn time_in_which_nothing_ran_counts_once_clocks_agree() {
     world.run(60);
     assert_eq!(world.age(before), HOUR + 60);
     assert_eq!(world.timeline.uncounted(world.right()).as_secs(), 21 * DAY);
-    world.timeline.note_agreed(world.right());
+    world.timeline.observe_agreed_time(world.right());
     assert_eq!(world.age(before), 21 * DAY + HOUR + 60);
     assert_eq!(world.age(after), 60, "what came since is as old as before");
     assert_eq!(world.timeline.uncounted(world.right()), Duration::ZERO);
@@ -124,7 +124,7 @@ fn the_first_stamps_may_be_wrong() {
     // The own clock is as wrong; then others tell.
     let mut fooled = Timeline::begin(seconds(wrong), seconds(wrong));
     assert_eq!(fooled.age(old).as_secs(), 366 * DAY);
-    fooled.note_agreed(seconds(now));
+    fooled.observe_agreed_time(seconds(now));
     assert_eq!(fooled.age(old).as_secs(), DAY);
 }
 
@@ -164,7 +164,7 @@ proptest! {
                 Step::Clock(ahead) => world.ahead = ahead,
                 Step::Stamp => stamped.push((world.stamp(), world.time)),
                 Step::OldStamp => stamped.push((world.old_stamp(), world.time)),
-                Step::Agree => world.timeline.note_agreed(world.right()),
+                Step::Agree => world.timeline.observe_agreed_time(world.right()),
             }
             for (stamp, at) in &stamped {
                 let (seems, is) = (world.age(*stamp), world.time - at);
@@ -178,8 +178,8 @@ proptest! {
         if let Ok(mut timeline) = Timeline::decode(&bytes) {
             timeline.advance(Duration::MAX);
             timeline.resume();
-            timeline.note_stamp(UnixNanos(u64::MAX));
-            timeline.note_agreed(UnixNanos(7));
+            timeline.observe_stamp(UnixNanos(u64::MAX));
+            timeline.observe_agreed_time(UnixNanos(7));
             let _ = timeline.age(UnixNanos(5));
             prop_assert_eq!(Timeline::decode(&timeline.encode()).unwrap(), timeline);
         }

@@ -2,16 +2,18 @@
 
 use clew_model::UnixNanos;
 
-use super::with::{packed, unless_default};
-use super::{Fields, Message, Result, Writer, decode, encode, get, messages, put};
-use crate::command::{
-    AbandonJob, AcceptGap, AddGeneration, BeginJob, COMMAND_BYTES_MAX, COMMAND_VERSION, ClaimLog,
-    Command, CommitFlush, CommitJob, ConfirmDeleted, CreateCluster, DeleteSeries, DeleteTraces,
-    DropBlocks, ForgetGaps, ForgetNode, HoldDuty, IssueReplicaId, LiftQuarantine, NoteLead,
-    OpenShardLog, PlaceShard, QuarantineBlock, RaiseFeatureLevel, RegisterNode, RemoveTenant,
-    Removed, RenewJob, SetNodeState, Striking, Unpark,
+use super::adapters::{packed, unless_default};
+use super::{
+    MessageFields, MessageWriter, Result, WireMessage, decode, encode, get, messages, put,
 };
-use crate::error::DecodeError;
+use crate::command::{
+    AbandonJob, AcceptGap, AddGeneration, BeginJob, COMMAND_BYTES_MAX, COMMAND_VERSION,
+    CatalogCommand, ClaimLog, CommitFlush, CommitJob, ConfirmDeleted, CreateCluster, DeleteSeries,
+    DeleteTraces, DeletionCounts, DropBlocks, ForgetGaps, ForgetNode, HoldDuty, InputFailure,
+    IssueReplicaId, LiftQuarantine, NoteLead, OpenShardLog, PlaceShard, QuarantineBlock,
+    RaiseFeatureLevel, RegisterNode, RemoveTenant, RenewJob, SetNodeState, Unpark,
+};
+use crate::error::CatalogDecodeError;
 use crate::feature::FeatureRange;
 use crate::outcome::CommandError;
 use crate::state::ResumeRetention;
@@ -24,17 +26,17 @@ pub(super) const RENEW_JOB: u32 = 21;
 /// Each kind of command is a field of its own, and an entry of the log has one of them.
 macro_rules! commands {
     ($($number:tt: $kind:ident,)+) => {
-        fn put_command(out: &mut Writer, command: &Command) {
+        fn put_command(out: &mut MessageWriter, command: &CatalogCommand) {
             match command {
-                $(Command::$kind(command) => put(out, $number, command),)+
+                $(CatalogCommand::$kind(command) => put(out, $number, command),)+
             }
         }
 
-        fn get_command(fields: Fields<'_>) -> Result<Command> {
+        fn get_command(fields: MessageFields<'_>) -> Result<CatalogCommand> {
             $(if let Some(command) = get(fields, $number)? {
-                return Ok(Command::$kind(command));
+                return Ok(CatalogCommand::$kind(command));
             })+
-            Err(DecodeError::Unsupported { version: COMMAND_VERSION })
+            Err(CatalogDecodeError::Unsupported { version: COMMAND_VERSION })
         }
     };
 }
@@ -97,9 +99,9 @@ messages! {
     BeginJob { 1: inputs, 2: level, 3: worker, 4: request, 5: expires_at }
     RenewJob { 1: job, 2: expires_at }
     CommitJob { 1: job, 2: outputs, 3: kept, 4: removed, 5: sampled }
-    Removed { 1: deletion, 2: traces, 3: spans }
+    DeletionCounts { 1: deletion, 2: traces, 3: spans }
     AbandonJob { 1: job, 2: strikes }
-    Striking { 1: object, 2: count, 3: reason }
+    InputFailure { 1: object, 2: count, 3: reason }
     DropBlocks { 1: objects, 2: blocks }
     ConfirmDeleted { 1: objects }
     DeleteTraces { 1: tenant, 2: ids, 3: query, 4: request }
@@ -115,15 +117,15 @@ messages! {
     DeleteSeries { 1: tenant, 2: name_hashes, 3: request }
 }
 
-impl Message for ResumeRetention {
-    fn write(&self, _: &mut Writer) {}
+impl WireMessage for ResumeRetention {
+    fn write(&self, _: &mut MessageWriter) {}
 
-    fn read(_: Fields<'_>) -> Result<Self> {
+    fn read(_: MessageFields<'_>) -> Result<Self> {
         Ok(ResumeRetention)
     }
 }
 
-impl Command {
+impl CatalogCommand {
     /// The command as bytes for the log, with the proposer's time.
     pub fn encode(&self, at: UnixNanos) -> Vec<u8> {
         encode(COMMAND_VERSION, |out| {
@@ -138,16 +140,18 @@ impl Command {
     /// [`CommandError::Unsupported`] for a later version or an unknown command,
     /// [`CommandError::Invalid`] for one that is too large or contains impossible values,
     /// [`CommandError::Malformed`] for other bytes.
-    pub fn decode(bytes: &[u8]) -> std::result::Result<(UnixNanos, Command), CommandError> {
+    pub fn decode(bytes: &[u8]) -> std::result::Result<(UnixNanos, CatalogCommand), CommandError> {
         if bytes.len() > COMMAND_BYTES_MAX {
             let reason = format!("larger than {COMMAND_BYTES_MAX} bytes: {}", bytes.len());
             return Err(CommandError::Invalid { reason });
         }
-        let read = |fields: Fields<'_>| Ok((get(fields, AT)?, get_command(fields)?));
+        let read = |fields: MessageFields<'_>| Ok((get(fields, AT)?, get_command(fields)?));
         decode(COMMAND_VERSION, bytes, read).map_err(|error| match error {
-            DecodeError::Malformed => CommandError::Malformed,
-            DecodeError::Unsupported { version } => CommandError::Unsupported { version },
-            DecodeError::Inconsistent { .. } => CommandError::Invalid { reason: error.to_string() },
+            CatalogDecodeError::Malformed => CommandError::Malformed,
+            CatalogDecodeError::Unsupported { version } => CommandError::Unsupported { version },
+            CatalogDecodeError::Inconsistent { .. } => {
+                CommandError::Invalid { reason: error.to_string() }
+            }
         })
     }
 }
@@ -161,12 +165,15 @@ mod tests {
     #[test]
     fn later_commands_are_unsupported() {
         let later = encode(2, |out| put(out, AT, &UnixNanos(5)));
-        assert_eq!(Command::decode(&later), Err(CommandError::Unsupported { version: 2 }));
+        assert_eq!(CatalogCommand::decode(&later), Err(CommandError::Unsupported { version: 2 }));
         let unknown_body = [8, 1, 17, 0, 0, 0, 0, 0, 0, 0, 0, 0xaa, 0x06, 0];
-        assert_eq!(Command::decode(&unknown_body), Err(CommandError::Unsupported { version: 1 }));
-        assert_eq!(Command::decode(&[]), Err(CommandError::Malformed));
+        assert_eq!(
+            CatalogCommand::decode(&unknown_body),
+            Err(CommandError::Unsupported { version: 1 })
+        );
+        assert_eq!(CatalogCommand::decode(&[]), Err(CommandError::Malformed));
         assert!(matches!(
-            Command::decode(&vec![0; COMMAND_BYTES_MAX + 1]),
+            CatalogCommand::decode(&vec![0; COMMAND_BYTES_MAX + 1]),
             Err(CommandError::Invalid { .. })
         ));
     }
@@ -174,8 +181,8 @@ mod tests {
     proptest! {
         #[test]
         fn any_bytes_are_decoded_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
-            if let Ok((at, command)) = Command::decode(&bytes) {
-                prop_assert_eq!(Command::decode(&command.encode(at)), Ok((at, command)));
+            if let Ok((at, command)) = CatalogCommand::decode(&bytes) {
+                prop_assert_eq!(CatalogCommand::decode(&command.encode(at)), Ok((at, command)));
             }
         }
     }

@@ -4,17 +4,20 @@ use std::sync::Arc;
 
 use clew_model::TraceId;
 
-use super::with::Keyed;
-use super::{Field, Fields, Message, Result, Writer, decode, encode, ensure, get, messages, put};
-use crate::compaction::{DeadObject, Job, JobSpec, Strikes, TenantTerms};
+use super::adapters::KeyedValue;
+use super::{
+    MessageFields, MessageWriter, Result, WireField, WireMessage, decode, encode, ensure, get,
+    messages, put,
+};
+use crate::compaction::{CompactionJob, DeadObject, FailureCount, JobSpec, TenantJobSpec};
 use crate::deletion::{Deletion, DeletionScope};
-use crate::ident::{DeletionId, JobId};
+use crate::ids::{DeletionId, JobId};
 use crate::key::ObjectKey;
 
 const SPEC_VERSION: u32 = 1;
 
 messages! {
-    Job { 1: job, 2: worker, 3: request, 4: shard, 5: level, 6: inputs, 7: expires_at }
+    CompactionJob { 1: job, 2: worker, 3: request, 4: shard, 5: level, 6: inputs, 7: expires_at }
     JobSpec {
         2: job,
         3: shard,
@@ -30,9 +33,9 @@ messages! {
         15: stale_watermark,
     }
     // Field 5 has another meaning in earlier releases.
-    TenantTerms { 1: tenant, 3: class, 4: sampling, 6: pending with if_known, 8: shards }
+    TenantJobSpec { 1: tenant, 3: class, 4: sampling, 6: pending with if_known, 8: shards }
     DeadObject { 1: object, 2: at }
-    Strikes { 2: count, 3: reason, 4: at }
+    FailureCount { 2: count, 3: reason, 4: at }
     Deletion {
         1: id,
         2: request,
@@ -62,17 +65,17 @@ impl JobSpec {
     }
 }
 
-impl Message for Arc<Deletion> {
-    fn write(&self, out: &mut Writer) {
+impl WireMessage for Arc<Deletion> {
+    fn write(&self, out: &mut MessageWriter) {
         Deletion::write(self, out);
     }
 
-    fn read(fields: Fields<'_>) -> Result<Self> {
+    fn read(fields: MessageFields<'_>) -> Result<Self> {
         Deletion::read(fields).map(Arc::new)
     }
 }
 
-impl Keyed for Arc<Deletion> {
+impl KeyedValue for Arc<Deletion> {
     type Key = DeletionId;
 
     fn key(&self) -> Self::Key {
@@ -80,7 +83,7 @@ impl Keyed for Arc<Deletion> {
     }
 }
 
-impl Keyed for Job {
+impl KeyedValue for CompactionJob {
     type Key = JobId;
 
     fn key(&self) -> Self::Key {
@@ -88,7 +91,7 @@ impl Keyed for Job {
     }
 }
 
-impl Keyed for DeadObject {
+impl KeyedValue for DeadObject {
     type Key = ObjectKey;
 
     fn key(&self) -> Self::Key {
@@ -100,12 +103,12 @@ impl Keyed for DeadObject {
 mod if_known {
     use super::*;
 
-    pub(super) fn put<T: Field>(out: &mut Writer, number: u32, list: &Option<T>) {
+    pub(super) fn put<T: WireField>(out: &mut MessageWriter, number: u32, list: &Option<T>) {
         super::put(out, number, &list.is_some());
         super::put(out, number + 1, list);
     }
 
-    pub(super) fn get<T: Field>(fields: Fields<'_>, number: u32) -> Result<Option<T>> {
+    pub(super) fn get<T: WireField>(fields: MessageFields<'_>, number: u32) -> Result<Option<T>> {
         Ok(super::get::<bool>(fields, number)?.then_some(super::get(fields, number + 1)?))
     }
 }
@@ -118,7 +121,7 @@ mod scope {
     const IS_SERIES: u32 = 12;
     const NAME_HASHES: u32 = 13;
 
-    pub(super) fn put(out: &mut Writer, number: u32, scope: &DeletionScope) {
+    pub(super) fn put(out: &mut MessageWriter, number: u32, scope: &DeletionScope) {
         match scope {
             DeletionScope::Tenant => super::put(out, number, &true),
             DeletionScope::Traces(ids) => super::put(out, number + 1, &ids.to_vec()),
@@ -129,7 +132,7 @@ mod scope {
         }
     }
 
-    pub(super) fn get(fields: Fields<'_>, number: u32) -> Result<DeletionScope> {
+    pub(super) fn get(fields: MessageFields<'_>, number: u32) -> Result<DeletionScope> {
         let ids: Vec<TraceId> = super::get(fields, number + 1)?;
         ensure(ids.is_sorted_by(|a, b| a < b), "deleted traces")?;
         if super::get(fields, number)? {

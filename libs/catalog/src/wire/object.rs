@@ -5,13 +5,15 @@ use std::sync::Arc;
 use clew_model::{TenantId, TraceId, UnixNanos};
 use clew_ring::ShardId;
 
-use super::with::{Keyed, fixed};
-use super::{Field, Fields, Message, Result, Writer, ensure, get, messages, put};
-use crate::error::DecodeError;
-use crate::gap::Gap;
-use crate::ident::{Incarnation, JobId};
+use super::adapters::{KeyedValue, fixed};
+use super::{
+    MessageFields, MessageWriter, Result, WireField, WireMessage, ensure, get, messages, put,
+};
+use crate::error::CatalogDecodeError;
+use crate::gap::DataGap;
+use crate::ids::{Incarnation, JobId};
 use crate::key::{CompactedKey, FlushKey, ObjectKey};
-use crate::object::{ObjectMeta, Quarantine, TenantBlock};
+use crate::object::{ObjectMeta, QuarantinedBlock, TenantBlock};
 
 messages! {
     ObjectMeta {
@@ -38,8 +40,8 @@ messages! {
         11: ids with id_range,
     }
     FlatKey { 1: kind, 2: shard, 3: incarnation, 4: through, 5: random with fixed, 6: job }
-    Quarantine { 1: object, 2: tenant, 3: reason, 4: at, 5: min_time, 6: max_time }
-    Gap {
+    QuarantinedBlock { 1: object, 2: tenant, 3: reason, 4: at, 5: min_time, 6: max_time }
+    DataGap {
         1: shard,
         2: incarnation,
         3: from,
@@ -61,8 +63,8 @@ struct FlatKey {
     job: u64,
 }
 
-impl Message for ObjectKey {
-    fn write(&self, out: &mut Writer) {
+impl WireMessage for ObjectKey {
+    fn write(&self, out: &mut MessageWriter) {
         let flat = match *self {
             ObjectKey::Flush(FlushKey { shard, incarnation, through, random }) => {
                 FlatKey { kind: 0, shard, incarnation: incarnation.0, through, random, job: 0 }
@@ -74,7 +76,7 @@ impl Message for ObjectKey {
         flat.write(out);
     }
 
-    fn read(fields: Fields<'_>) -> Result<Self> {
+    fn read(fields: MessageFields<'_>) -> Result<Self> {
         match FlatKey::read(fields)? {
             FlatKey { kind: 0, shard, incarnation, through, random, job: 0 } => {
                 Ok(ObjectKey::flush(shard, Incarnation(incarnation), through, random))
@@ -82,26 +84,26 @@ impl Message for ObjectKey {
             FlatKey { kind: 1, shard, incarnation: 0, through: 0, random, job } => {
                 Ok(ObjectKey::compacted(shard, JobId(job), random))
             }
-            _ => Err(DecodeError::Inconsistent { what: "object key" }),
+            _ => Err(CatalogDecodeError::Inconsistent { what: "object key" }),
         }
     }
 }
 
 /// A shared object comes from a catalog, so it has to be valid. One in a command is checked when
 /// the command is applied.
-impl Message for Arc<ObjectMeta> {
-    fn write(&self, out: &mut Writer) {
+impl WireMessage for Arc<ObjectMeta> {
+    fn write(&self, out: &mut MessageWriter) {
         ObjectMeta::write(self, out);
     }
 
-    fn read(fields: Fields<'_>) -> Result<Self> {
+    fn read(fields: MessageFields<'_>) -> Result<Self> {
         let object = ObjectMeta::read(fields)?;
         ensure(object.validate().is_ok(), "object")?;
         Ok(Arc::new(object))
     }
 }
 
-impl Keyed for Arc<ObjectMeta> {
+impl KeyedValue for Arc<ObjectMeta> {
     type Key = ObjectKey;
 
     fn key(&self) -> Self::Key {
@@ -109,7 +111,7 @@ impl Keyed for Arc<ObjectMeta> {
     }
 }
 
-impl Keyed for Quarantine {
+impl KeyedValue for QuarantinedBlock {
     type Key = (TenantId, ObjectKey);
 
     fn key(&self) -> Self::Key {
@@ -121,11 +123,11 @@ impl Keyed for Quarantine {
 mod data_at {
     use super::*;
 
-    pub(super) fn put(out: &mut Writer, number: u32, at: &UnixNanos) {
+    pub(super) fn put(out: &mut MessageWriter, number: u32, at: &UnixNanos) {
         at.put(out, number);
     }
 
-    pub(super) fn get(fields: Fields<'_>, number: u32) -> Result<UnixNanos> {
+    pub(super) fn get(fields: MessageFields<'_>, number: u32) -> Result<UnixNanos> {
         const CREATED_AT: u32 = 6;
         super::get::<Option<_>>(fields, number)?.map_or_else(|| super::get(fields, CREATED_AT), Ok)
     }
@@ -135,20 +137,20 @@ mod data_at {
 mod place_or_name {
     use super::*;
 
-    pub(super) fn put(out: &mut Writer, number: u32, tenant: &TenantId) {
+    pub(super) fn put(out: &mut MessageWriter, number: u32, tenant: &TenantId) {
         match out.tenants.binary_search(tenant) {
             Ok(at) => super::put(out, number, &(at as u64 + 1)),
             Err(_) => super::put(out, number + 1, tenant),
         }
     }
 
-    pub(super) fn get(fields: Fields<'_>, number: u32) -> Result<TenantId> {
+    pub(super) fn get(fields: MessageFields<'_>, number: u32) -> Result<TenantId> {
         let Some(at) = super::get::<u32>(fields, number)?.checked_sub(1) else {
             return super::get(fields, number + 1);
         };
         ensure(fields.only(number + 1).all.is_empty(), "tenant place")?;
         let tenant = fields.tenants.get(at as usize).cloned();
-        tenant.ok_or(DecodeError::Inconsistent { what: "tenant place" })
+        tenant.ok_or(CatalogDecodeError::Inconsistent { what: "tenant place" })
     }
 }
 
@@ -156,15 +158,18 @@ mod place_or_name {
 mod id_range {
     use super::*;
 
-    pub(super) fn put(out: &mut Writer, number: u32, ids: &Option<(TraceId, TraceId)>) {
+    pub(super) fn put(out: &mut MessageWriter, number: u32, ids: &Option<(TraceId, TraceId)>) {
         super::put(out, number, &ids.map(|(low, high)| vec![low, high]));
     }
 
-    pub(super) fn get(fields: Fields<'_>, number: u32) -> Result<Option<(TraceId, TraceId)>> {
+    pub(super) fn get(
+        fields: MessageFields<'_>,
+        number: u32,
+    ) -> Result<Option<(TraceId, TraceId)>> {
         match super::get::<Vec<TraceId>>(fields, number)?[..] {
             [] => Ok(None),
             [low, high] => Ok(Some((low, high))),
-            _ => Err(DecodeError::Inconsistent { what: "trace ids" }),
+            _ => Err(CatalogDecodeError::Inconsistent { what: "trace ids" }),
         }
     }
 }

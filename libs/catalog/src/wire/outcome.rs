@@ -1,34 +1,34 @@
 //! The encoding of outcomes, for callers on other nodes.
 
-use super::{Field, Fields, Message, Result, Writer, get};
-use crate::error::DecodeError;
+use super::{MessageFields, MessageWriter, Result, WireField, WireMessage, get};
+use crate::error::CatalogDecodeError;
 use crate::outcome::{
-    ClaimOutcome, ClusterOutcome, CommandError, DeletionOutcome, DutyOutcome, FlushOutcome,
-    ForgetOutcome, GapOutcome, GenerationOutcome, JobOutcome, LeadOutcome, LiftOutcome,
-    OpenOutcome, Outcome, PlaceOutcome, QuarantineOutcome,
+    ClaimOutcome, ClusterOutcome, CommandError, CommandOutcome, DeletionOutcome, DutyOutcome,
+    FlushOutcome, ForgetOutcome, GapOutcome, GenerationOutcome, JobOutcome, LeadOutcome,
+    LiftOutcome, OpenOutcome, PlaceOutcome, QuarantineOutcome,
 };
 
 /// Each row has a code, which is field 1, the outcome, and the fields for what it carries. Earlier
 /// releases expect numbers in fields 2 and 6, a log point in 3, a text in 4 and an ID in 5.
 macro_rules! outcomes {
     ($($code:literal => $kind:ident $(($($inner:tt)+))? $(, $number:literal: $field:ident)*;)+) => {
-        impl Message for Outcome {
-            fn write(&self, out: &mut Writer) {
+        impl WireMessage for CommandOutcome {
+            fn write(&self, out: &mut MessageWriter) {
                 match self {
-                    $(Outcome::$kind $(($($inner)+))? => {
+                    $(CommandOutcome::$kind $(($($inner)+))? => {
                         u32::put(&$code, out, 1);
                         $($field.put(out, $number);)*
                     })+
                 }
             }
 
-            fn read(fields: Fields<'_>) -> Result<Outcome> {
+            fn read(fields: MessageFields<'_>) -> Result<CommandOutcome> {
                 match get::<u32>(fields, 1)? {
                     $($code => {
                         $(let $field = get(fields, $number)?;)*
-                        Ok(Outcome::$kind $(($($inner)+))?)
+                        Ok(CommandOutcome::$kind $(($($inner)+))?)
                     })+
-                    _ => Err(DecodeError::Inconsistent { what: "outcome" }),
+                    _ => Err(CatalogDecodeError::Inconsistent { what: "outcome" }),
                 }
             }
         }
@@ -98,10 +98,10 @@ outcomes! {
     220 => RetentionResumed;
 }
 
-impl Outcome {
+impl CommandOutcome {
     /// The outcome as bytes.
     pub fn encode(&self) -> Vec<u8> {
-        let mut out = Writer::default();
+        let mut out = MessageWriter::default();
         self.write(&mut out);
         out.bytes
     }
@@ -110,8 +110,8 @@ impl Outcome {
     ///
     /// # Errors
     /// They are something else, or come from a later release.
-    pub fn decode(bytes: &[u8]) -> Result<Outcome> {
-        Fields::parse(bytes, Outcome::read)
+    pub fn decode(bytes: &[u8]) -> Result<CommandOutcome> {
+        MessageFields::parse(bytes, CommandOutcome::read)
     }
 }
 
@@ -119,11 +119,11 @@ impl Outcome {
 mod tests {
     use super::*;
     use crate::feature::FeatureLevel;
-    use crate::ident::{ClusterId, DeletionId, Incarnation, JobId, LogPoint, ReplicaId};
+    use crate::ids::{ClusterId, DeletionId, Incarnation, JobId, LogPosition, ReplicaId};
 
     #[test]
     fn every_outcome_round_trips() {
-        let watermark = LogPoint { term: 3, leader: 2, index: 900 };
+        let watermark = LogPosition { term: 3, leader: 2, index: 900 };
         let incarnation = Incarnation(7);
         let refusals = [
             CommandError::Unsupported { version: 9 },
@@ -138,57 +138,57 @@ mod tests {
             CommandError::NotYet { needs: FeatureLevel(3), level: FeatureLevel(2) },
         ];
         let outcomes = [
-            Outcome::Cluster(ClusterOutcome::Created),
-            Outcome::Cluster(ClusterOutcome::AlreadyCreated),
-            Outcome::Cluster(ClusterOutcome::Different { cluster: ClusterId([7; 16]) }),
-            Outcome::NodeRegistered,
-            Outcome::Replica(ReplicaId(8)),
-            Outcome::Open(OpenOutcome::Opened { incarnation }),
-            Outcome::Open(OpenOutcome::AlreadyOpened { incarnation }),
-            Outcome::Open(OpenOutcome::Conflict { current: None }),
-            Outcome::Open(OpenOutcome::Conflict { current: Some(incarnation) }),
-            Outcome::Open(OpenOutcome::UnknownShard),
-            Outcome::Flush(FlushOutcome::Applied),
-            Outcome::Flush(FlushOutcome::AlreadyApplied),
-            Outcome::Flush(FlushOutcome::Superseded { watermark }),
-            Outcome::Flush(FlushOutcome::OutOfOrder { watermark }),
-            Outcome::Flush(FlushOutcome::UnknownShard),
-            Outcome::Flush(FlushOutcome::IncarnationClosed { current: incarnation }),
-            Outcome::Quarantine(QuarantineOutcome::Quarantined),
-            Outcome::Quarantine(QuarantineOutcome::AlreadyQuarantined),
-            Outcome::Quarantine(QuarantineOutcome::UnknownBlock),
-            Outcome::Lead(LeadOutcome::Noted),
-            Outcome::Lead(LeadOutcome::Stale),
-            Outcome::Lead(LeadOutcome::Closed),
-            Outcome::Place(PlaceOutcome::Placed),
-            Outcome::Place(PlaceOutcome::Conflict),
-            Outcome::Place(PlaceOutcome::Closed),
-            Outcome::NodeStateSet,
-            Outcome::Generation(GenerationOutcome::Added { generation: 2 }),
-            Outcome::Generation(GenerationOutcome::Conflict { newest: 3 }),
-            Outcome::Generation(GenerationOutcome::AlreadyAdded { generation: 4 }),
-            Outcome::Job(JobOutcome::Begun { job: JobId(9) }),
-            Outcome::Job(JobOutcome::Renewed),
-            Outcome::Job(JobOutcome::Committed),
-            Outcome::Job(JobOutcome::Abandoned),
-            Outcome::Job(JobOutcome::Superseded),
-            Outcome::Dropped,
-            Outcome::Deletion(DeletionOutcome::Accepted { deletion: DeletionId(10) }),
-            Outcome::TenantSet,
-            Outcome::FeatureLevel(FeatureLevel(2)),
-            Outcome::Forget(ForgetOutcome::Forgotten),
-            Outcome::Forget(ForgetOutcome::HoldsReplicas),
-            Outcome::Unparked(11),
-            Outcome::Lift(LiftOutcome::Lifted),
-            Outcome::Lift(LiftOutcome::NotQuarantined),
-            Outcome::Duty(DutyOutcome::Held { progress: 12 }),
-            Outcome::Duty(DutyOutcome::Taken),
-            Outcome::RetentionResumed,
+            CommandOutcome::Cluster(ClusterOutcome::Created),
+            CommandOutcome::Cluster(ClusterOutcome::AlreadyCreated),
+            CommandOutcome::Cluster(ClusterOutcome::Different { cluster: ClusterId([7; 16]) }),
+            CommandOutcome::NodeRegistered,
+            CommandOutcome::Replica(ReplicaId(8)),
+            CommandOutcome::Open(OpenOutcome::Opened { incarnation }),
+            CommandOutcome::Open(OpenOutcome::AlreadyOpened { incarnation }),
+            CommandOutcome::Open(OpenOutcome::Conflict { current: None }),
+            CommandOutcome::Open(OpenOutcome::Conflict { current: Some(incarnation) }),
+            CommandOutcome::Open(OpenOutcome::UnknownShard),
+            CommandOutcome::Flush(FlushOutcome::Applied),
+            CommandOutcome::Flush(FlushOutcome::AlreadyApplied),
+            CommandOutcome::Flush(FlushOutcome::Superseded { watermark }),
+            CommandOutcome::Flush(FlushOutcome::OutOfOrder { watermark }),
+            CommandOutcome::Flush(FlushOutcome::UnknownShard),
+            CommandOutcome::Flush(FlushOutcome::IncarnationClosed { current: incarnation }),
+            CommandOutcome::Quarantine(QuarantineOutcome::Quarantined),
+            CommandOutcome::Quarantine(QuarantineOutcome::AlreadyQuarantined),
+            CommandOutcome::Quarantine(QuarantineOutcome::UnknownBlock),
+            CommandOutcome::Lead(LeadOutcome::Noted),
+            CommandOutcome::Lead(LeadOutcome::Stale),
+            CommandOutcome::Lead(LeadOutcome::Closed),
+            CommandOutcome::Place(PlaceOutcome::Placed),
+            CommandOutcome::Place(PlaceOutcome::Conflict),
+            CommandOutcome::Place(PlaceOutcome::Closed),
+            CommandOutcome::NodeStateSet,
+            CommandOutcome::Generation(GenerationOutcome::Added { generation: 2 }),
+            CommandOutcome::Generation(GenerationOutcome::Conflict { newest: 3 }),
+            CommandOutcome::Generation(GenerationOutcome::AlreadyAdded { generation: 4 }),
+            CommandOutcome::Job(JobOutcome::Begun { job: JobId(9) }),
+            CommandOutcome::Job(JobOutcome::Renewed),
+            CommandOutcome::Job(JobOutcome::Committed),
+            CommandOutcome::Job(JobOutcome::Abandoned),
+            CommandOutcome::Job(JobOutcome::Superseded),
+            CommandOutcome::Dropped,
+            CommandOutcome::Deletion(DeletionOutcome::Accepted { deletion: DeletionId(10) }),
+            CommandOutcome::TenantSet,
+            CommandOutcome::FeatureLevel(FeatureLevel(2)),
+            CommandOutcome::Forget(ForgetOutcome::Forgotten),
+            CommandOutcome::Forget(ForgetOutcome::HoldsReplicas),
+            CommandOutcome::Unparked(11),
+            CommandOutcome::Lift(LiftOutcome::Lifted),
+            CommandOutcome::Lift(LiftOutcome::NotQuarantined),
+            CommandOutcome::Duty(DutyOutcome::Held { progress: 12 }),
+            CommandOutcome::Duty(DutyOutcome::Taken),
+            CommandOutcome::RetentionResumed,
         ];
-        for outcome in outcomes.into_iter().chain(refusals.map(Outcome::Refused)) {
-            assert_eq!(Outcome::decode(&outcome.encode()), Ok(outcome));
+        for outcome in outcomes.into_iter().chain(refusals.map(CommandOutcome::Refused)) {
+            assert_eq!(CommandOutcome::decode(&outcome.encode()), Ok(outcome));
         }
-        assert!(Outcome::decode(&[]).is_err());
-        assert!(Outcome::decode(&[0xff]).is_err());
+        assert!(CommandOutcome::decode(&[]).is_err());
+        assert!(CommandOutcome::decode(&[0xff]).is_err());
     }
 }

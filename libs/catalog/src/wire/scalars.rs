@@ -5,21 +5,21 @@ use std::time::Duration;
 use clew_model::{TenantId, TraceId, UnixNanos, wire};
 use clew_ring::{NodeId, SHARDS_MAX, ShardId};
 
-use super::{Field, Fields, Result, Writer, ensure};
-use crate::error::DecodeError;
+use super::{MessageFields, MessageWriter, Result, WireField, ensure};
+use crate::error::CatalogDecodeError;
 use crate::feature::FeatureLevel;
-use crate::ident::{
-    ClusterId, DeletionId, DiskId, Incarnation, JobId, LogPoint, ReplicaId, RequestId,
+use crate::ids::{
+    ClusterId, DeletionId, DiskId, Incarnation, JobId, LogPosition, ReplicaId, RequestId,
 };
-use crate::member::{NodeState, Roles};
+use crate::member::{NodeState, RoleSet};
 
-impl Field for u64 {
-    fn put(&self, out: &mut Writer, number: u32) {
+impl WireField for u64 {
+    fn put(&self, out: &mut MessageWriter, number: u32) {
         wire::put_varint_field(&mut out.bytes, number, *self);
     }
 
-    fn get(found: Fields<'_>) -> Result<Self> {
-        found.last(wire::Field::varint)
+    fn get(found: MessageFields<'_>) -> Result<Self> {
+        found.last(wire::ProtobufField::varint)
     }
 
     fn is_zero(&self) -> bool {
@@ -27,13 +27,13 @@ impl Field for u64 {
     }
 }
 
-impl Field for UnixNanos {
-    fn put(&self, out: &mut Writer, number: u32) {
+impl WireField for UnixNanos {
+    fn put(&self, out: &mut MessageWriter, number: u32) {
         wire::put_fixed64_field(&mut out.bytes, number, self.0);
     }
 
-    fn get(found: Fields<'_>) -> Result<Self> {
-        found.last(wire::Field::fixed64).map(UnixNanos)
+    fn get(found: MessageFields<'_>) -> Result<Self> {
+        found.last(wire::ProtobufField::fixed64).map(UnixNanos)
     }
 
     fn is_zero(&self) -> bool {
@@ -41,13 +41,13 @@ impl Field for UnixNanos {
     }
 }
 
-impl Field for String {
-    fn put(&self, out: &mut Writer, number: u32) {
+impl WireField for String {
+    fn put(&self, out: &mut MessageWriter, number: u32) {
         wire::put_bytes_field(&mut out.bytes, number, self.as_bytes());
     }
 
-    fn get(found: Fields<'_>) -> Result<Self> {
-        found.last(wire::Field::text).map(str::to_owned)
+    fn get(found: MessageFields<'_>) -> Result<Self> {
+        found.last(wire::ProtobufField::text).map(str::to_owned)
     }
 
     fn is_zero(&self) -> bool {
@@ -55,13 +55,13 @@ impl Field for String {
     }
 }
 
-impl Field for Vec<u8> {
-    fn put(&self, out: &mut Writer, number: u32) {
+impl WireField for Vec<u8> {
+    fn put(&self, out: &mut MessageWriter, number: u32) {
         wire::put_bytes_field(&mut out.bytes, number, self);
     }
 
-    fn get(found: Fields<'_>) -> Result<Self> {
-        found.last(wire::Field::bytes).map(<[u8]>::to_vec)
+    fn get(found: MessageFields<'_>) -> Result<Self> {
+        found.last(wire::ProtobufField::bytes).map(<[u8]>::to_vec)
     }
 
     fn is_zero(&self) -> bool {
@@ -69,25 +69,25 @@ impl Field for Vec<u8> {
     }
 }
 
-impl Field for [u8; 16] {
-    fn put(&self, out: &mut Writer, number: u32) {
+impl WireField for [u8; 16] {
+    fn put(&self, out: &mut MessageWriter, number: u32) {
         wire::put_bytes_field(&mut out.bytes, number, self);
     }
 
-    fn get(found: Fields<'_>) -> Result<Self> {
-        let bytes = found.last(wire::Field::bytes)?;
-        bytes.try_into().map_err(|_| DecodeError::Inconsistent { what: "id" })
+    fn get(found: MessageFields<'_>) -> Result<Self> {
+        let bytes = found.last(wire::ProtobufField::bytes)?;
+        bytes.try_into().map_err(|_| CatalogDecodeError::Inconsistent { what: "id" })
     }
 }
 
 /// One field, with 16 bytes for each ID.
-impl Field for Vec<TraceId> {
-    fn put(&self, out: &mut Writer, number: u32) {
+impl WireField for Vec<TraceId> {
+    fn put(&self, out: &mut MessageWriter, number: u32) {
         out.nested(number, |out| out.bytes.extend(self.iter().flat_map(|id| id.0)));
     }
 
-    fn get(found: Fields<'_>) -> Result<Self> {
-        let (ids, rest) = found.last(wire::Field::bytes)?.as_chunks();
+    fn get(found: MessageFields<'_>) -> Result<Self> {
+        let (ids, rest) = found.last(wire::ProtobufField::bytes)?.as_chunks();
         ensure(rest.is_empty(), "trace ids")?;
         Ok(ids.iter().copied().map(TraceId).collect())
     }
@@ -98,7 +98,7 @@ impl Field for Vec<TraceId> {
 }
 
 /// A type that is encoded as a simpler one.
-pub(crate) trait Stored: Sized {
+pub(crate) trait WireScalar: Sized {
     type As;
 
     fn stored(&self) -> Self::As;
@@ -110,7 +110,7 @@ pub(crate) trait Stored: Sized {
 /// simpler one. The second returns `None` for an impossible value.
 macro_rules! stored {
     ($($type:ty as $as:ty, $what:literal, $to:expr, $from:expr;)+) => {$(
-        impl Stored for $type {
+        impl WireScalar for $type {
             type As = $as;
 
             fn stored(&self) -> $as {
@@ -120,17 +120,17 @@ macro_rules! stored {
 
             fn from_stored(stored: $as) -> Result<Self> {
                 let from: fn($as) -> Option<Self> = $from;
-                from(stored).ok_or(DecodeError::Inconsistent { what: $what })
+                from(stored).ok_or(CatalogDecodeError::Inconsistent { what: $what })
             }
         }
 
-        impl Field for $type {
-            fn put(&self, out: &mut Writer, number: u32) {
+        impl WireField for $type {
+            fn put(&self, out: &mut MessageWriter, number: u32) {
                 self.stored().put(out, number);
             }
 
-            fn get(found: Fields<'_>) -> Result<Self> {
-                Self::from_stored(Field::get(found)?)
+            fn get(found: MessageFields<'_>) -> Result<Self> {
+                Self::from_stored(WireField::get(found)?)
             }
 
             fn is_zero(&self) -> bool {
@@ -151,7 +151,7 @@ stored! {
     JobId as u64, "job", |id| id.0, |n| Some(JobId(n));
     DeletionId as u64, "deletion", |id| id.0, |n| Some(DeletionId(n));
     ShardId as u32, "shard", |id| id.0, |n| (n < SHARDS_MAX).then_some(ShardId(n));
-    Roles as u32, "roles", |roles| roles.0, |bits| Some(Roles(bits));
+    RoleSet as u32, "roles", |roles| roles.0, |bits| Some(RoleSet(bits));
     ClusterId as [u8; 16], "cluster", |id| id.0, |bytes| Some(ClusterId(bytes));
     DiskId as [u8; 16], "disk", |id| id.0, |bytes| Some(DiskId(bytes));
     RequestId as [u8; 16], "request", |id| id.0, |bytes| Some(RequestId(bytes));
@@ -165,10 +165,10 @@ stored! {
         |state| match state { NodeState::Active => 0, NodeState::Draining => 1 },
         |n| [NodeState::Active, NodeState::Draining].into_iter().find(|state| state.stored() == n);
     // A missing point is the one before the first entry.
-    LogPoint as Option<(u64, u64, u64)>, "log point",
+    LogPosition as Option<(u64, u64, u64)>, "log point",
         |point| Some((point.term, point.leader, point.index)),
         |point| {
             let (term, leader, index) = point.unwrap_or_default();
-            Some(LogPoint { term, leader, index })
+            Some(LogPosition { term, leader, index })
         };
 }

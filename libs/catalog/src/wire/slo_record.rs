@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use clew_model::TenantId;
 
-use super::with::{fixed, sorted_map};
-use super::{Fields, Message, Result, Writer};
+use super::adapters::{fixed, sorted_map};
+use super::{MessageFields, MessageWriter, Result, WireMessage};
 use crate::state::SloRecord;
 
-type Records = BTreeMap<(TenantId, u64), SloRecord>;
+type SloRecordMap = BTreeMap<(TenantId, u64), SloRecord>;
 
-pub(super) fn put(out: &mut Writer, number: u32, records: &Records) {
+pub(super) fn put(out: &mut MessageWriter, number: u32, records: &SloRecordMap) {
     for ((tenant, key), record) in records {
         out.nested(number, |out| {
             super::put(out, 1, tenant);
@@ -20,8 +20,8 @@ pub(super) fn put(out: &mut Writer, number: u32, records: &Records) {
     }
 }
 
-pub(super) fn get(fields: Fields<'_>, number: u32) -> Result<Records> {
-    let read = |entry: Fields<'_>| {
+pub(super) fn get(fields: MessageFields<'_>, number: u32) -> Result<SloRecordMap> {
+    let read = |entry: MessageFields<'_>| {
         Ok(((super::get(entry, 1)?, fixed::get(entry, 2)?), SloRecord::read(entry)?))
     };
     sorted_map(fields.only(number).each().map(|entry| entry.nested(read)).collect::<Result<_>>()?)

@@ -7,23 +7,24 @@ use std::time::Duration;
 use clew_model::{TenantId, UnixNanos};
 use clew_ring::ShardId;
 
-use super::with::{entries, packed, sorted_map, unless_default, values};
+use super::adapters::{entries, packed, sorted_map, unless_default, values};
 use super::{
-    Field, Fields, Message, Result, Writer, decode, encode, ensure, get, messages, put, slo_record,
+    MessageFields, MessageWriter, Result, WireField, WireMessage, decode, encode, ensure, get,
+    messages, put, slo_record,
 };
 use crate::changes::ChangeLog;
 use crate::command::SetSlo;
-use crate::duty::Duty;
-use crate::ident::{LogPoint, ReplicaId, RequestId};
+use crate::ids::{LogPosition, ReplicaId, RequestId};
 use crate::key::ObjectKey;
+use crate::lease::Lease;
 use crate::object::ObjectMeta;
-use crate::shard::{ShardLead, ShardLog, ShardView};
-use crate::state::{RetentionPause, State};
+use crate::shard::{ShardLeadership, ShardLog, ShardView};
+use crate::state::{CatalogState, RetentionPause};
 
 const SNAPSHOT_VERSION: u32 = 1;
 
 messages! {
-    State {
+    CatalogState {
         2: revision,
         3: now,
         4: cluster,
@@ -54,10 +55,10 @@ messages! {
         30: slo_records with slo_record,
         31: retention_pause,
         32: retention_resumed_at,
-        ..State::new(),
+        ..CatalogState::new(),
     }
     RetentionPause { 1: revision, 2: since }
-    Duty { 2: holder, 3: until, 4: progress }
+    Lease { 2: holder, 3: until, 4: progress }
     StoredLog {
         1: view,
         2: opened_at,
@@ -69,7 +70,7 @@ messages! {
     }
 }
 
-impl State {
+impl CatalogState {
     /// The whole catalog as bytes; equal states give equal bytes. The list of recent changes is not
     /// part of it.
     pub fn encode(&self) -> Vec<u8> {
@@ -80,9 +81,9 @@ impl State {
     ///
     /// # Errors
     /// They are not a consistent catalog, or come from a later release.
-    pub fn decode(bytes: &[u8]) -> Result<State> {
-        let mut state = decode(SNAPSHOT_VERSION, bytes, State::read)?;
-        derive_the_rest(&mut state);
+    pub fn decode(bytes: &[u8]) -> Result<CatalogState> {
+        let mut state = decode(SNAPSHOT_VERSION, bytes, CatalogState::read)?;
+        rebuild_derived_state(&mut state);
         check(&state)?;
         Ok(state)
     }
@@ -93,18 +94,18 @@ impl State {
     }
 }
 
-impl PartialEq for State {
+impl PartialEq for CatalogState {
     /// Whether both have the same catalog. How far back their lists of changes reach does not
     /// matter.
-    fn eq(&self, other: &State) -> bool {
+    fn eq(&self, other: &CatalogState) -> bool {
         self.encode() == other.encode()
     }
 }
 
-impl Eq for State {}
+impl Eq for CatalogState {}
 
 /// Fills in what is not stored.
-fn derive_the_rest(state: &mut State) {
+fn rebuild_derived_state(state: &mut CatalogState) {
     state.changes = ChangeLog::starting_after(state.revision);
     state.topology_revision = state.revision;
     state.settings_revision = state.revision;
@@ -117,7 +118,7 @@ fn derive_the_rest(state: &mut State) {
     }
 }
 
-fn check(state: &State) -> Result<()> {
+fn check(state: &CatalogState) -> Result<()> {
     let generations = state.generations.iter().map(|known| known.map.generation());
     ensure(generations.is_sorted_by(|a, b| a < b), "map generations")?;
     ensure(state.replica_disks.len() == state.replicas.len(), "replicas")?;
@@ -132,13 +133,13 @@ fn check(state: &State) -> Result<()> {
     ensure(held == state.busy.len(), "duplicates")
 }
 
-type Objects = BTreeMap<ObjectKey, Arc<ObjectMeta>>;
+type ObjectMap = BTreeMap<ObjectKey, Arc<ObjectMeta>>;
 
 /// Two fields: the sorted names of all tenants, and the objects, which name them by their place.
 mod tenant_table {
     use super::*;
 
-    pub(super) fn put(out: &mut Writer, number: u32, objects: &Objects) {
+    pub(super) fn put(out: &mut MessageWriter, number: u32, objects: &ObjectMap) {
         let blocks = objects.values().flat_map(|object| &object.tenants);
         let tenants: BTreeSet<&TenantId> = blocks.map(|block| &block.tenant).collect();
         let tenants: Vec<TenantId> = tenants.into_iter().cloned().collect();
@@ -148,10 +149,10 @@ mod tenant_table {
         out.tenants.clear();
     }
 
-    pub(super) fn get(fields: Fields<'_>, number: u32) -> Result<Objects> {
+    pub(super) fn get(fields: MessageFields<'_>, number: u32) -> Result<ObjectMap> {
         let tenants: Vec<TenantId> = super::get(fields, number)?;
         ensure(tenants.is_sorted_by(|a, b| a < b), "tenants")?;
-        values::get(Fields { tenants: &tenants, ..fields }, number + 1)
+        values::get(MessageFields { tenants: &tenants, ..fields }, number + 1)
     }
 }
 
@@ -161,16 +162,16 @@ struct StoredLog {
     opened_by: RequestId,
     /// Where it is placed, if that is not where it started.
     moved: Vec<ReplicaId>,
-    lead: Option<ShardLead>,
+    lead: Option<ShardLeadership>,
     awaits: bool,
-    ahead: Option<LogPoint>,
+    ahead: Option<LogPosition>,
 }
 
 /// A [`StoredLog`] for each shard.
 mod logs {
     use super::*;
 
-    pub(super) fn put(out: &mut Writer, number: u32, logs: &BTreeMap<ShardId, ShardLog>) {
+    pub(super) fn put(out: &mut MessageWriter, number: u32, logs: &BTreeMap<ShardId, ShardLog>) {
         for (shard, log) in logs {
             let view = ShardView::new(*shard, log);
             let ShardLog { opened_at, opened_by, placed, lead, awaits, ahead, .. } = log.clone();
@@ -179,7 +180,10 @@ mod logs {
         }
     }
 
-    pub(super) fn get(fields: Fields<'_>, number: u32) -> Result<BTreeMap<ShardId, ShardLog>> {
+    pub(super) fn get(
+        fields: MessageFields<'_>,
+        number: u32,
+    ) -> Result<BTreeMap<ShardId, ShardLog>> {
         let log = |StoredLog { view, opened_at, opened_by, moved, lead, awaits, ahead }| {
             let ShardView { shard, incarnation, watermark, replicas } = view;
             let placed = if moved.is_empty() { replicas.clone() } else { moved };
@@ -204,28 +208,31 @@ mod logs {
 mod ages {
     use super::*;
 
-    pub(super) fn put(out: &mut Writer, number: u32, ages: &BTreeMap<ObjectKey, Duration>) {
+    pub(super) fn put(out: &mut MessageWriter, number: u32, ages: &BTreeMap<ObjectKey, Duration>) {
         ages.iter().for_each(|(key, age)| (*key, *age).put(out, number));
     }
 
-    pub(super) fn get(fields: Fields<'_>, number: u32) -> Result<BTreeMap<ObjectKey, Duration>> {
+    pub(super) fn get(
+        fields: MessageFields<'_>,
+        number: u32,
+    ) -> Result<BTreeMap<ObjectKey, Duration>> {
         sorted_map(super::get(fields, number)?)
     }
 }
 
-type Slos = BTreeMap<(TenantId, String), String>;
+type SloDocumentMap = BTreeMap<(TenantId, String), String>;
 
 /// The commands that would set them.
 mod slos {
     use super::*;
 
-    pub(super) fn put(out: &mut Writer, number: u32, slos: &Slos) {
+    pub(super) fn put(out: &mut MessageWriter, number: u32, slos: &SloDocumentMap) {
         for ((tenant, name), document) in slos.clone() {
             SetSlo { tenant, name, document }.put(out, number);
         }
     }
 
-    pub(super) fn get(fields: Fields<'_>, number: u32) -> Result<Slos> {
+    pub(super) fn get(fields: MessageFields<'_>, number: u32) -> Result<SloDocumentMap> {
         let slos: Vec<SetSlo> = super::get(fields, number)?;
         sorted_map(slos.into_iter().map(|slo| ((slo.tenant, slo.name), slo.document)).collect())
     }

@@ -3,18 +3,18 @@
 use clew_model::UnixNanos;
 
 use super::command::{AT, RENEW_JOB};
-use super::scalars::Stored;
-use super::{Field, Fields, Writer, get};
-use crate::command::{Command, RenewJob};
+use super::scalars::WireScalar;
+use super::{MessageFields, MessageWriter, WireField, get};
+use crate::command::{CatalogCommand, RenewJob};
 use crate::compaction::LEASE_MAX;
 
-impl Command {
+impl CatalogCommand {
     /// An encoded command with the time `at` instead of its own, because the leader knows the time
     /// better.
     pub fn stamp(command: &[u8], at: UnixNanos) -> Vec<u8> {
-        let mut out = Writer { bytes: command.to_vec(), ..Writer::default() };
+        let mut out = MessageWriter { bytes: command.to_vec(), ..MessageWriter::default() };
         let times =
-            Fields::parse(command, |fields| Ok((get(fields, AT)?, get(fields, RENEW_JOB)?)));
+            MessageFields::parse(command, |fields| Ok((get(fields, AT)?, get(fields, RENEW_JOB)?)));
         // Anything that is not a command is refused later.
         if let Ok((UnixNanos(before), renew)) = times {
             // Of a field that is there twice the last one counts.
@@ -32,27 +32,27 @@ impl Command {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::{Command, DropBlocks, RenewJob};
-    use crate::ident::JobId;
+    use crate::command::{CatalogCommand, DropBlocks, RenewJob};
+    use crate::ids::JobId;
 
     #[test]
     fn a_command_gets_another_time_and_stays_the_same() {
-        let drop = Command::DropBlocks(DropBlocks { objects: vec![], blocks: vec![] });
+        let drop = CatalogCommand::DropBlocks(DropBlocks { objects: vec![], blocks: vec![] });
         for before in [0, 5, u64::MAX] {
-            let stamped = Command::stamp(&drop.encode(UnixNanos(before)), UnixNanos(77));
-            assert_eq!(Command::decode(&stamped), Ok((UnixNanos(77), drop.clone())));
+            let stamped = CatalogCommand::stamp(&drop.encode(UnixNanos(before)), UnixNanos(77));
+            assert_eq!(CatalogCommand::decode(&stamped), Ok((UnixNanos(77), drop.clone())));
         }
-        assert_eq!(Command::stamp(&[1, 2, 3], UnixNanos(77)), [1, 2, 3]);
+        assert_eq!(CatalogCommand::stamp(&[1, 2, 3], UnixNanos(77)), [1, 2, 3]);
     }
 
     #[test]
     fn a_lease_is_as_long_by_every_clock() {
         let renew = |expires_at| {
-            Command::RenewJob(RenewJob { job: JobId(4), expires_at: UnixNanos(expires_at) })
+            CatalogCommand::RenewJob(RenewJob { job: JobId(4), expires_at: UnixNanos(expires_at) })
         };
-        let stamped = Command::stamp(&renew(1_060).encode(UnixNanos(1_000)), UnixNanos(5));
-        assert_eq!(Command::decode(&stamped), Ok((UnixNanos(5), renew(65))));
-        let stamped = Command::stamp(&renew(u64::MAX).encode(UnixNanos(1)), UnixNanos(0));
-        assert_eq!(Command::decode(&stamped), Ok((UnixNanos(0), renew(3_600_000_000_000))));
+        let stamped = CatalogCommand::stamp(&renew(1_060).encode(UnixNanos(1_000)), UnixNanos(5));
+        assert_eq!(CatalogCommand::decode(&stamped), Ok((UnixNanos(5), renew(65))));
+        let stamped = CatalogCommand::stamp(&renew(u64::MAX).encode(UnixNanos(1)), UnixNanos(0));
+        assert_eq!(CatalogCommand::decode(&stamped), Ok((UnixNanos(0), renew(3_600_000_000_000))));
     }
 }

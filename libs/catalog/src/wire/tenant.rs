@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
-use super::with::{fixed, inline, packed};
-use super::{Fields, Message, Result, Writer, ensure, get, messages, put};
+use super::adapters::{fixed, inline, packed};
+use super::{MessageFields, MessageWriter, Result, WireMessage, ensure, get, messages, put};
 use crate::command::{LimitTenant, SetSampling, SetSlo, SetTenant};
 use crate::compaction::TenantSettings;
 use crate::limits::TenantLimits;
-use crate::sampling::{OwnSampling, TenantSampling};
+use crate::sampling::{TenantSampling, VersionedSampling};
 use crate::state::{RecordSlo, SloRecord};
 
 messages! {
@@ -30,21 +30,21 @@ messages! {
     // Shares its numbers with the next two.
     TenantSampling { 2: rules, 3: ages with packed, 4: bytes_per_day }
     SetSampling { 1: tenant, 5: sampling with unless_removed }
-    OwnSampling { 2: sampling with inline, 6: since }
+    VersionedSampling { 2: sampling with inline, 6: since }
 }
 
 /// A longer retention cannot be told from for ever.
 const RETENTION_MAX: Duration = Duration::from_secs(100 * 365 * 86_400);
 
-impl Message for SetTenant {
-    fn write(&self, out: &mut Writer) {
+impl WireMessage for SetTenant {
+    fn write(&self, out: &mut MessageWriter) {
         out.nested(1, |out| {
             put(out, 1, &self.tenant);
             self.settings.write(out);
         });
     }
 
-    fn read(fields: Fields<'_>) -> Result<Self> {
+    fn read(fields: MessageFields<'_>) -> Result<Self> {
         fields.only(1).nested(|fields| {
             let settings = TenantSettings::read(fields)?;
             ensure(settings.age.is_none_or(|age| age <= RETENTION_MAX), "retention")?;
@@ -57,14 +57,14 @@ impl Message for SetTenant {
 mod unless_removed {
     use super::*;
 
-    pub(super) fn put(out: &mut Writer, number: u32, sampling: &Option<TenantSampling>) {
+    pub(super) fn put(out: &mut MessageWriter, number: u32, sampling: &Option<TenantSampling>) {
         match sampling {
             Some(sampling) => sampling.write(out),
             None => super::put(out, number, &true),
         }
     }
 
-    pub(super) fn get(fields: Fields<'_>, number: u32) -> Result<Option<TenantSampling>> {
+    pub(super) fn get(fields: MessageFields<'_>, number: u32) -> Result<Option<TenantSampling>> {
         let is_removed: bool = super::get(fields, number)?;
         (!is_removed).then(|| TenantSampling::read(fields)).transpose()
     }

@@ -4,13 +4,15 @@ use std::sync::Arc;
 
 use clew_ring::{MapGeneration, MapShard, NodeId, ShardId};
 
-use super::with::{Keyed, entries, packed, unless_default, values};
-use super::{Fields, Message, Result, Writer, decode, encode, get, messages, put};
-use crate::error::DecodeError;
+use super::adapters::{KeyedValue, entries, packed, unless_default, values};
+use super::{
+    MessageFields, MessageWriter, Result, WireMessage, decode, encode, get, messages, put,
+};
+use crate::error::CatalogDecodeError;
 use crate::generation::Generation;
-use crate::ident::{DiskId, ReplicaId};
+use crate::ids::{DiskId, ReplicaId};
 use crate::member::{NodeInfo, ReplicaInfo};
-use crate::shard::{ShardLead, ShardPlace, ShardView};
+use crate::shard::{ShardLeadership, ShardPlacement, ShardView};
 use crate::topology::Topology;
 
 const TOPOLOGY_VERSION: u32 = 1;
@@ -40,14 +42,14 @@ messages! {
     ReplicaInfo { 1: replica, 2: disk, 3: node }
     MapShard { 1: shard, 2: group }
     ShardView { 1: shard, 2: incarnation, 3: watermark, 4: replicas with packed }
-    ShardLead {
+    ShardLeadership {
         1: term,
         2: leader,
         3: members_index,
         4: voters with packed,
         5: learners with packed,
     }
-    ShardPlace {
+    ShardPlacement {
         1: shard,
         2: incarnation,
         3: first with packed,
@@ -72,20 +74,20 @@ impl Topology {
     }
 }
 
-impl Message for Generation {
-    fn write(&self, out: &mut Writer) {
+impl WireMessage for Generation {
+    fn write(&self, out: &mut MessageWriter) {
         (self.map.generation(), self.map.shards().to_vec(), self.created_at).write(out);
     }
 
-    fn read(fields: Fields<'_>) -> Result<Self> {
-        let (generation, shards, created_at) = Message::read(fields)?;
+    fn read(fields: MessageFields<'_>) -> Result<Self> {
+        let (generation, shards, created_at) = WireMessage::read(fields)?;
         let map = MapGeneration::new(generation, shards)
-            .map_err(|_| DecodeError::Inconsistent { what: "map generation" })?;
+            .map_err(|_| CatalogDecodeError::Inconsistent { what: "map generation" })?;
         Ok(Generation { map: Arc::new(map), created_at })
     }
 }
 
-impl Keyed for NodeInfo {
+impl KeyedValue for NodeInfo {
     type Key = NodeId;
 
     fn key(&self) -> Self::Key {
@@ -93,7 +95,7 @@ impl Keyed for NodeInfo {
     }
 }
 
-impl Keyed for ReplicaInfo {
+impl KeyedValue for ReplicaInfo {
     type Key = DiskId;
 
     fn key(&self) -> Self::Key {
@@ -101,7 +103,7 @@ impl Keyed for ReplicaInfo {
     }
 }
 
-impl Keyed for ShardView {
+impl KeyedValue for ShardView {
     type Key = ShardId;
 
     fn key(&self) -> Self::Key {
@@ -109,7 +111,7 @@ impl Keyed for ShardView {
     }
 }
 
-impl Keyed for ShardPlace {
+impl KeyedValue for ShardPlacement {
     type Key = ShardId;
 
     fn key(&self) -> Self::Key {
@@ -121,11 +123,11 @@ impl Keyed for ShardPlace {
 mod zero_is_none {
     use super::*;
 
-    pub(super) fn put(out: &mut Writer, number: u32, replica: &Option<ReplicaId>) {
+    pub(super) fn put(out: &mut MessageWriter, number: u32, replica: &Option<ReplicaId>) {
         super::put(out, number, &replica.unwrap_or(ReplicaId(0)));
     }
 
-    pub(super) fn get(fields: Fields<'_>, number: u32) -> Result<Option<ReplicaId>> {
+    pub(super) fn get(fields: MessageFields<'_>, number: u32) -> Result<Option<ReplicaId>> {
         let replica: ReplicaId = super::get(fields, number)?;
         Ok((replica.0 > 0).then_some(replica))
     }

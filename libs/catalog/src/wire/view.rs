@@ -5,23 +5,25 @@ use std::sync::Arc;
 
 use clew_model::TenantId;
 
-use super::with::{inline, values};
-use super::{Fields, Message, Result, Writer, decode, encode, get, messages, put};
-use crate::changes::{Change, ChangeKind};
-use crate::error::DecodeError;
+use super::adapters::{inline, values};
+use super::{
+    MessageFields, MessageWriter, Result, WireMessage, decode, encode, get, messages, put,
+};
+use crate::changes::{CatalogChange, ChangeKind};
+use crate::error::CatalogDecodeError;
 use crate::object::ObjectMeta;
-use crate::view::{Members, View};
+use crate::view::{CatalogView, ClusterMembers};
 
 const VIEW_VERSION: u32 = 1;
 
 messages! {
-    Members { 2: revision, 3: now, 4: nodes, 5: replicas }
-    Change { 1: revision, 2: kind with inline }
+    ClusterMembers { 2: revision, 3: now, 4: nodes, 5: replicas }
+    CatalogChange { 1: revision, 2: kind with inline }
 }
 
 /// Not a table, because the objects depend on the scope.
-impl Message for View {
-    fn write(&self, out: &mut Writer) {
+impl WireMessage for CatalogView {
+    fn write(&self, out: &mut MessageWriter) {
         put(out, 2, &self.revision);
         put(out, 3, &self.cluster);
         put(out, 4, &self.incarnation);
@@ -44,9 +46,9 @@ impl Message for View {
         put(out, 13, &self.map_guessed);
     }
 
-    fn read(fields: Fields<'_>) -> Result<Self> {
+    fn read(fields: MessageFields<'_>) -> Result<Self> {
         let (has_all_tenants, scope): (bool, Vec<TenantId>) = (get(fields, 7)?, get(fields, 8)?);
-        let mut view = View {
+        let mut view = CatalogView {
             revision: get(fields, 2)?,
             cluster: get(fields, 3)?,
             incarnation: get(fields, 4)?,
@@ -66,8 +68,8 @@ impl Message for View {
     }
 }
 
-impl Message for ChangeKind {
-    fn write(&self, out: &mut Writer) {
+impl WireMessage for ChangeKind {
+    fn write(&self, out: &mut MessageWriter) {
         match self {
             Self::ObjectAdded(object) => put(out, 2, object),
             Self::BlockQuarantined(quarantine) => put(out, 3, quarantine),
@@ -82,7 +84,7 @@ impl Message for ChangeKind {
         }
     }
 
-    fn read(fields: Fields<'_>) -> Result<Self> {
+    fn read(fields: MessageFields<'_>) -> Result<Self> {
         match fields.all.iter().map(|field| field.number).find(|number| *number > 1) {
             Some(2) => get(fields, 2).map(Self::ObjectAdded),
             Some(3) => get(fields, 3).map(Self::BlockQuarantined),
@@ -95,13 +97,13 @@ impl Message for ChangeKind {
                 get(fields, 9).map(|(object, tenant)| Self::QuarantineLifted { object, tenant })
             }
             // A reader that skipped an unknown change would show incomplete results silently.
-            _ => Err(DecodeError::Unsupported { version: VIEW_VERSION }),
+            _ => Err(CatalogDecodeError::Unsupported { version: VIEW_VERSION }),
         }
     }
 }
 
 /// The changes as bytes.
-pub fn encode_changes(changes: &[Change]) -> Vec<u8> {
+pub fn encode_changes(changes: &[CatalogChange]) -> Vec<u8> {
     encode(VIEW_VERSION, |out| changes.iter().for_each(|change| put(out, 2, change)))
 }
 
@@ -109,7 +111,7 @@ pub fn encode_changes(changes: &[Change]) -> Vec<u8> {
 ///
 /// # Errors
 /// They are something else, or come from a later release.
-pub fn decode_changes(bytes: &[u8]) -> Result<Vec<Change>> {
+pub fn decode_changes(bytes: &[u8]) -> Result<Vec<CatalogChange>> {
     decode(VIEW_VERSION, bytes, |fields| get(fields, 2))
 }
 
@@ -128,7 +130,7 @@ impl ObjectMeta {
     }
 }
 
-impl View {
+impl CatalogView {
     /// The view as bytes.
     pub fn encode(&self) -> Vec<u8> {
         encode(VIEW_VERSION, |out| self.write(out))
@@ -138,12 +140,12 @@ impl View {
     ///
     /// # Errors
     /// They are something else, or come from a later release.
-    pub fn decode(bytes: &[u8]) -> Result<View> {
-        decode(VIEW_VERSION, bytes, View::read)
+    pub fn decode(bytes: &[u8]) -> Result<CatalogView> {
+        decode(VIEW_VERSION, bytes, CatalogView::read)
     }
 }
 
-impl Members {
+impl ClusterMembers {
     /// The members as bytes.
     pub fn encode(&self) -> Vec<u8> {
         encode(VIEW_VERSION, |out| self.write(out))
@@ -153,7 +155,7 @@ impl Members {
     ///
     /// # Errors
     /// They are something else, or come from a later release.
-    pub fn decode(bytes: &[u8]) -> Result<Members> {
-        decode(VIEW_VERSION, bytes, Members::read)
+    pub fn decode(bytes: &[u8]) -> Result<ClusterMembers> {
+        decode(VIEW_VERSION, bytes, ClusterMembers::read)
     }
 }

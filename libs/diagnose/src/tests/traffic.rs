@@ -53,7 +53,7 @@ const DELAY: f64 = 300.0;
 /// Some requests of a minute, each with the visits that it leads to.
 fn minute(rollup: &mut Rollup, minute: Minute, requests: usize, wrong: Wrong, dice: &mut Dice) {
     for _ in 0..requests {
-        let class = Class {
+        let class = RequestClass {
             service: "web".into(),
             operation: format!("page {}", "abcdefghijkl".split_at(dice.skewed(12)).0).into(),
         };
@@ -79,12 +79,12 @@ fn minute(rollup: &mut Rollup, minute: Minute, requests: usize, wrong: Wrong, di
                 failed |= fails;
                 let name = |at: usize| service(&format!("service {}", char::from(b'a' + at as u8)));
                 let operation = format!("do {}", "abcdef".split_at(dice.skewed(6)).0);
-                let mut count = |series: Series, ms: f64, fails: bool| {
-                    rollup.figures(minute, &series).count((ms * 1e6) as u64, fails, 0);
+                let mut count = |series: RollupSeries, ms: f64, fails: bool| {
+                    rollup.stats_mut(minute, &series).count((ms * 1e6) as u64, fails, 0);
                 };
                 let (client, server) = (name(from), name(to));
                 count(
-                    Series::Own {
+                    RollupSeries::Own {
                         class: class.clone(),
                         service: server.clone(),
                         operation: operation.clone().into(),
@@ -93,7 +93,7 @@ fn minute(rollup: &mut Rollup, minute: Minute, requests: usize, wrong: Wrong, di
                     fails,
                 );
                 count(
-                    Series::Gap {
+                    RollupSeries::Gap {
                         class: class.clone(),
                         client: client.clone(),
                         server: server.clone(),
@@ -102,18 +102,18 @@ fn minute(rollup: &mut Rollup, minute: Minute, requests: usize, wrong: Wrong, di
                     gap,
                     false,
                 );
-                let (connection, side) = (Connection::Direct, Side::Client);
-                count(Series::Call { client, server, connection, side }, gap + own, fails);
+                let (connection, side) = (ConnectionType::Direct, CallSide::Client);
+                count(RollupSeries::Call { client, server, connection, side }, gap + own, fails);
             }
         }
-        let own = Series::Own {
+        let own = RollupSeries::Own {
             class: class.clone(),
             service: service("service a"),
             operation: "serve".into(),
         };
-        rollup.figures(minute, &own).count((whole * dice.unit() * 1e6) as u64, false, 0);
-        let figures = rollup.figures(minute, &Series::Request(class));
-        figures.count(((whole + added) * 1e6) as u64, failed, 0);
+        rollup.stats_mut(minute, &own).count((whole * dice.unit() * 1e6) as u64, false, 0);
+        let stats = rollup.stats_mut(minute, &RollupSeries::Request(class));
+        stats.count(((whole + added) * 1e6) as u64, failed, 0);
     }
 }
 
@@ -125,7 +125,8 @@ fn ask(seed: u64, requests: usize, (before, during): (u32, u32), wrong: Wrong) -
         let wrong = if window.contains(&at) { wrong } else { Wrong::Nothing };
         minute(&mut rollup, at, requests, wrong, &mut dice);
     }
-    let question = Question { window, baseline: None, about: None, quantile: 0.99, service: None };
+    let question =
+        DiagnosisQuery { window, baseline: None, about: None, quantile: 0.99, service: None };
     diagnose(&rollup, &question)
 }
 
@@ -151,7 +152,9 @@ fn chance_accuses_nobody() {
 
 #[test]
 fn plain_faults_are_found_with_few_minutes_to_compare_with() {
-    for (wrong, kind) in [(Wrong::SlowService(1.0), Kind::OwnTime), (Wrong::SlowCall, Kind::Call)] {
+    for (wrong, kind) in
+        [(Wrong::SlowService(1.0), CauseKind::OwnTime), (Wrong::SlowCall, CauseKind::Call)]
+    {
         let found = ask(1, 100, FEW, wrong);
         let first = found.causes.first().map(|first| (first.kind, &*first.service));
         assert_eq!(first, Some((kind, "service c")), "{wrong:?}: {}", found.verdict());
@@ -162,11 +165,11 @@ fn plain_faults_are_found_with_few_minutes_to_compare_with() {
 fn faults_are_found_in_it() {
     let culprit = format!("service {}", char::from(b'a' + CULPRIT as u8));
     for (wrong, kind) in [
-        (Wrong::SlowService(1.0), Kind::OwnTime),
-        (Wrong::SlowService(0.3), Kind::OwnTime),
-        (Wrong::SlowCall, Kind::Call),
-        (Wrong::Failing, Kind::Error),
-        (Wrong::Repeated, Kind::MoreCalls),
+        (Wrong::SlowService(1.0), CauseKind::OwnTime),
+        (Wrong::SlowService(0.3), CauseKind::OwnTime),
+        (Wrong::SlowCall, CauseKind::Call),
+        (Wrong::Failing, CauseKind::Error),
+        (Wrong::Repeated, CauseKind::MoreCalls),
     ] {
         for seed in 0..2 {
             let found = ask(seed, 150, MINUTES, wrong);

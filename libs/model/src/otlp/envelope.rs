@@ -4,7 +4,7 @@
 use bytes::Bytes;
 
 use super::schema::INSTRUMENTATION_LIBRARY_SPANS;
-use crate::wire::{self, Reader, WireError};
+use crate::wire::{self, ProtobufReader, WireError};
 
 /// The describing message.
 const MESSAGE: u32 = 1;
@@ -34,7 +34,7 @@ impl Envelope {
         let mut joined = Vec::new();
         let mut schema_url: &[u8] = &[];
         let mut has_old_children = false;
-        let mut reader = Reader::new(raw);
+        let mut reader = ProtobufReader::new(raw);
         while let Some(field) = reader.next_field()? {
             match field.number {
                 MESSAGE if first.is_empty() => first = field.bytes()?,
@@ -49,13 +49,14 @@ impl Envelope {
                 _ => {}
             }
         }
-        let message = if joined.is_empty() { slice_of(body, first) } else { Bytes::from(joined) };
-        Ok(Envelope { message, schema_url: slice_of(body, schema_url), has_old_children })
+        let message =
+            if joined.is_empty() { shared_slice(body, first) } else { Bytes::from(joined) };
+        Ok(Envelope { message, schema_url: shared_slice(body, schema_url), has_old_children })
     }
 }
 
 /// `part` as a slice that shares the memory of `body`.
-pub(crate) fn slice_of(body: &Bytes, part: &[u8]) -> Bytes {
+pub(crate) fn shared_slice(body: &Bytes, part: &[u8]) -> Bytes {
     // An empty part may point anywhere; `slice_ref` wants it inside the body.
     if part.is_empty() { Bytes::new() } else { body.slice_ref(part) }
 }

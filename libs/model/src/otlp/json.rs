@@ -19,8 +19,8 @@ use std::fmt::{self, Formatter};
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
 use self::number::NumberSeed;
-use self::request::{Format, RequestSeed};
-use self::text::{BytesSeed, Key, KeySeed, TextForm};
+use self::request::{JsonEnvelope, RequestSeed};
+use self::text::{BytesSeed, JsonKey, KeySeed, StringFieldFormat};
 use super::IgnoredFields;
 use super::request::ScanLimits;
 use super::schema::{FieldDef, FieldKind, MessageDef, RESOURCE_SPANS, SCOPE_SPANS, SPAN};
@@ -49,15 +49,16 @@ pub fn transcode_json(
     }
     let body = encoding::as_utf8(body, limits)?;
     // Protobuf is shorter than the JSON of the same data.
-    let mut out = Output { bytes: Vec::with_capacity(body.len() / 2), ..Output::default() };
+    let mut out =
+        TranscodeOutput { bytes: Vec::with_capacity(body.len() / 2), ..TranscodeOutput::default() };
     let mut parser = serde_json::Deserializer::from_slice(&body);
     let format = parser
         .deserialize_any(RequestSeed { out: &mut out })
         .and_then(|format| parser.end().map(|()| format))
         .map_err(|error| json_error(&error))?;
     match format {
-        Format::Other(advice) => Err(ModelError::OtherFormat(advice.to_owned())),
-        Format::Otlp | Format::Unknown => Ok((out.bytes, out.ignored)),
+        JsonEnvelope::Other(advice) => Err(ModelError::OtherFormat(advice.to_owned())),
+        JsonEnvelope::Otlp | JsonEnvelope::Unknown => Ok((out.bytes, out.ignored)),
     }
 }
 
@@ -70,7 +71,7 @@ pub fn json_to_protobuf(body: &[u8], limits: &ScanLimits) -> Result<Vec<u8>, Mod
 }
 
 #[derive(Default)]
-struct Output {
+struct TranscodeOutput {
     bytes: Vec<u8>,
     /// Number of spans in `bytes`.
     spans: u64,
@@ -96,7 +97,7 @@ fn json_error(error: &serde_json::Error) -> ModelError {
 /// Appends the content of one message.
 struct MessageSeed<'o> {
     def: &'static MessageDef,
-    out: &'o mut Output,
+    out: &'o mut TranscodeOutput,
 }
 
 impl<'de> DeserializeSeed<'de> for MessageSeed<'_> {
@@ -120,16 +121,19 @@ impl<'de> Visitor<'de> for MessageSeed<'_> {
         self.out.spans += u64::from(is(&SPAN));
         while let Some(key) = map.next_key_seed(KeySeed { def: self.def })? {
             match key {
-                Key::Unknown(name) => {
+                JsonKey::Unknown(name) => {
                     map.next_value::<IgnoredAny>()?;
                     unknown = unknown.or(Some(name));
                 }
-                Key::Known(field) if field.repeated => {
+                JsonKey::Known(field) if field.repeated => {
                     map.next_value_seed(RepeatedSeed { field, out: self.out })?;
                 }
-                Key::Known(field) => {
-                    let presence =
-                        if self.def.any_value { Presence::Explicit } else { Presence::NonZero };
+                JsonKey::Known(field) => {
+                    let presence = if self.def.any_value {
+                        FieldPresence::Explicit
+                    } else {
+                        FieldPresence::NonZero
+                    };
                     map.next_value_seed(ValueSeed { field, presence, out: self.out })?;
                 }
             }
@@ -147,7 +151,7 @@ impl<'de> Visitor<'de> for MessageSeed<'_> {
 /// Appends every element of a repeated field.
 struct RepeatedSeed<'o> {
     field: &'static FieldDef,
-    out: &'o mut Output,
+    out: &'o mut TranscodeOutput,
 }
 
 impl<'de> DeserializeSeed<'de> for RepeatedSeed<'_> {
@@ -172,7 +176,7 @@ impl<'de> Visitor<'de> for RepeatedSeed<'_> {
     fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<(), A::Error> {
         let RepeatedSeed { field, out } = self;
         loop {
-            let seed = ValueSeed { field, presence: Presence::Element, out: &mut *out };
+            let seed = ValueSeed { field, presence: FieldPresence::Element, out: &mut *out };
             if elements.next_element_seed(seed)?.is_none() {
                 return Ok(());
             }
@@ -182,7 +186,7 @@ impl<'de> Visitor<'de> for RepeatedSeed<'_> {
 
 /// When a value is written.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Presence {
+enum FieldPresence {
     /// Zero values are the same as absent ones and left out.
     NonZero,
     /// A member of a `oneof`: written also when zero, absent when null.
@@ -194,8 +198,8 @@ enum Presence {
 /// Appends one field with one value.
 struct ValueSeed<'o> {
     field: &'static FieldDef,
-    presence: Presence,
-    out: &'o mut Output,
+    presence: FieldPresence,
+    out: &'o mut TranscodeOutput,
 }
 
 impl<'de> DeserializeSeed<'de> for ValueSeed<'_> {
@@ -205,10 +209,10 @@ impl<'de> DeserializeSeed<'de> for ValueSeed<'_> {
         let ValueSeed { field, presence, out } = self;
         let form = match field.kind {
             FieldKind::Message(def) => return put_message(field, def, presence, out, deserializer),
-            FieldKind::Text => TextForm::Text,
-            FieldKind::Bytes => TextForm::Base64,
-            FieldKind::TraceId => TextForm::Id { bytes: 16 },
-            FieldKind::SpanId => TextForm::Id { bytes: 8 },
+            FieldKind::Text => StringFieldFormat::Text,
+            FieldKind::Bytes => StringFieldFormat::Base64,
+            FieldKind::TraceId => StringFieldFormat::Id { bytes: 16 },
+            FieldKind::SpanId => StringFieldFormat::Id { bytes: 8 },
             _ => {
                 return NumberSeed { field, presence, out: &mut out.bytes }
                     .deserialize(deserializer);
@@ -216,8 +220,8 @@ impl<'de> DeserializeSeed<'de> for ValueSeed<'_> {
         };
         let content = BytesSeed { field, form }.deserialize(deserializer)?;
         let written = match &content {
-            Some(content) => presence != Presence::NonZero || !content.is_empty(),
-            None => presence == Presence::Element,
+            Some(content) => presence != FieldPresence::NonZero || !content.is_empty(),
+            None => presence == FieldPresence::Element,
         };
         if written {
             put_bytes_field(&mut out.bytes, field.number, content.as_deref().unwrap_or_default());
@@ -230,14 +234,14 @@ impl<'de> DeserializeSeed<'de> for ValueSeed<'_> {
 fn put_message<'de, D: Deserializer<'de>>(
     field: &'static FieldDef,
     def: &'static MessageDef,
-    presence: Presence,
-    out: &mut Output,
+    presence: FieldPresence,
+    out: &mut TranscodeOutput,
     deserializer: D,
 ) -> Result<(), D::Error> {
     let field_start = out.bytes.len();
     let start = begin_message(&mut out.bytes, field.number);
     let sent = OptionalMessage { def, out }.deserialize(deserializer)?;
-    if !sent && presence != Presence::Element {
+    if !sent && presence != FieldPresence::Element {
         out.bytes.truncate(field_start);
         return Ok(());
     }
@@ -248,7 +252,7 @@ fn put_message<'de, D: Deserializer<'de>>(
 /// A message that may be null. Yields whether it was there.
 struct OptionalMessage<'o> {
     def: &'static MessageDef,
-    out: &'o mut Output,
+    out: &'o mut TranscodeOutput,
 }
 
 impl<'de> DeserializeSeed<'de> for OptionalMessage<'_> {

@@ -5,27 +5,27 @@
 //! whole is an error only if the structure around the spans is broken, so that they cannot be told
 //! apart.
 //!
-//! Text that is not UTF-8 is a reason, too; [`mend_text`] makes it readable, for another scan.
+//! Text that is not UTF-8 is a reason, too; [`repair_utf8`] makes it readable, for another scan.
 //!
 //! Every view in [`crate::otlp::view`] can read what passes here, and so can the strict decoders of
 //! other clients. Grafana refuses a whole trace because of one link ID with the wrong length.
 
 mod check;
-mod mend;
-mod regroup;
+pub(crate) mod regroup;
 mod rejection;
+pub(crate) mod repair_utf8;
 
 use bytes::Bytes;
 
-use self::check::{Defect, check_description, check_span};
-pub use self::mend::mend_text;
+use self::check::{SpanDefect, check_description, check_span};
 pub use self::regroup::regroup;
 pub use self::rejection::{RejectReason, Rejections};
+pub use self::repair_utf8::repair_utf8;
 use super::IgnoredFields;
 use super::envelope::{CHILDREN, Envelope};
 use super::schema::{self, MessageDef};
 use super::view::messages;
-use crate::wire::{Reader, WireError};
+use crate::wire::{ProtobufReader, WireError};
 use crate::{ModelError, TraceId};
 
 /// The deepest nesting of attribute values that any limit may allow. Readers of stored spans
@@ -89,9 +89,9 @@ pub struct ScannedScope {
 pub struct ScannedSpan {
     /// The trace it belongs to.
     pub trace_id: TraceId,
-    /// Index into [`Scan::resources`].
+    /// Index into [`ScannedRequest::resources`].
     pub resource: u32,
-    /// Index into [`Scan::scopes`].
+    /// Index into [`ScannedRequest::scopes`].
     pub scope: u32,
     /// Where its encoded bytes start in the request.
     start: u32,
@@ -108,7 +108,7 @@ impl ScannedSpan {
 
 /// What a request holds.
 #[derive(Debug, Clone)]
-pub struct Scan {
+pub struct ScannedRequest {
     /// The request itself.
     pub body: Bytes,
     /// Its resources, in the order sent.
@@ -123,7 +123,7 @@ pub struct Scan {
     pub ignored: IgnoredFields,
 }
 
-impl Scan {
+impl ScannedRequest {
     /// The encoded bytes of an accepted span.
     pub fn span_bytes(&self, span: &ScannedSpan) -> &[u8] {
         self.body.get(span.range()).unwrap_or_default()
@@ -135,16 +135,16 @@ impl Scan {
 /// # Errors
 /// [`ModelError::TooLarge`], or [`ModelError::Request`] when the messages around the spans do not
 /// parse; [`ModelError::OtherFormat`] when there are no spans and the rest is not OTLP either. Bad
-/// spans are no error; see [`Scan::rejected`].
-pub fn scan(body: &Bytes, limits: &ScanLimits) -> Result<Scan, ModelError> {
+/// spans are no error; see [`ScannedRequest::rejected`].
+pub fn scan(body: &Bytes, limits: &ScanLimits) -> Result<ScannedRequest, ModelError> {
     // Positions are kept as 32 bits.
     let bytes_max = limits.request_bytes_max.min(u32::MAX as usize);
     if body.len() > bytes_max {
         return Err(ModelError::TooLarge { bytes: body.len(), bytes_max });
     }
-    let mut walk = Walk {
+    let mut walk = RequestScanner {
         limits,
-        scan: Scan {
+        scan: ScannedRequest {
             body: body.clone(),
             resources: Vec::new(),
             scopes: Vec::new(),
@@ -156,7 +156,9 @@ pub fn scan(body: &Bytes, limits: &ScanLimits) -> Result<Scan, ModelError> {
         malformed: None,
     };
     for resource_spans in messages(body, RESOURCE_SPANS) {
-        resource_spans.and_then(|raw| walk.resource_spans(raw)).map_err(ModelError::Request)?;
+        resource_spans
+            .and_then(|raw| walk.scan_resource_spans(raw))
+            .map_err(ModelError::Request)?;
     }
     if walk.spans_seen == 0 {
         if let Some(defect) = walk.malformed {
@@ -191,49 +193,53 @@ pub fn unwrap_trace_response(body: Bytes) -> Bytes {
 
 /// An envelope with what is wrong about it and where it was filed. It is filed with its first
 /// accepted span, so that empty envelopes cost no memory.
-struct Described {
+struct CheckedEnvelope {
     envelope: Envelope,
-    defect: Option<Defect>,
+    defect: Option<SpanDefect>,
     filed: Option<u32>,
 }
 
-struct Walk<'l> {
+struct RequestScanner<'l> {
     limits: &'l ScanLimits,
-    scan: Scan,
+    scan: ScannedRequest,
     /// Accepted and rejected spans.
     spans_seen: u64,
     /// Why the first resource or scope that does not parse is none.
-    malformed: Option<Defect>,
+    malformed: Option<SpanDefect>,
 }
 
-impl Walk<'_> {
+impl RequestScanner<'_> {
     /// Notes the unknown fields of a message that has no spans.
     fn note_unknown_fields(&mut self, raw: &[u8], def: &'static MessageDef) {
-        let mut fields = Reader::new(raw).flatten();
+        let mut fields = ProtobufReader::new(raw).flatten();
         if let Some(field) = fields.find(|field| def.field(field.number).is_none()) {
             self.scan.ignored.add(def.name, format_args!("field {}", field.number));
         }
     }
 
-    fn describe(&mut self, raw: &[u8], def: &'static MessageDef) -> Result<Described, WireError> {
+    fn check_envelope(
+        &mut self,
+        raw: &[u8],
+        def: &'static MessageDef,
+    ) -> Result<CheckedEnvelope, WireError> {
         let envelope = Envelope::read(&self.scan.body, raw)?;
         let defect =
             check_description(&envelope.message, &envelope.schema_url, def, self.limits).err();
         let malformed = defect.filter(|defect| defect.reason() == RejectReason::Malformed);
         self.malformed = self.malformed.or(malformed);
-        Ok(Described { envelope, defect, filed: None })
+        Ok(CheckedEnvelope { envelope, defect, filed: None })
     }
 
-    fn resource_spans(&mut self, raw: &[u8]) -> Result<(), WireError> {
-        let mut resource = self.describe(raw, &schema::RESOURCE)?;
+    fn scan_resource_spans(&mut self, raw: &[u8]) -> Result<(), WireError> {
+        let mut resource = self.check_envelope(raw, &schema::RESOURCE)?;
         let seen_before = self.spans_seen;
         for scope_spans in messages(raw, CHILDREN) {
-            self.scope_spans(scope_spans?, &mut resource)?;
+            self.scan_scope_spans(scope_spans?, &mut resource)?;
         }
         // Some senders of the time between write both, with the same spans.
         if resource.envelope.has_old_children && self.spans_seen == seen_before {
             for scope_spans in messages(raw, schema::INSTRUMENTATION_LIBRARY_SPANS) {
-                self.scope_spans(scope_spans?, &mut resource)?;
+                self.scan_scope_spans(scope_spans?, &mut resource)?;
             }
         }
         if self.spans_seen == seen_before {
@@ -242,8 +248,12 @@ impl Walk<'_> {
         Ok(())
     }
 
-    fn scope_spans(&mut self, raw: &[u8], resource: &mut Described) -> Result<(), WireError> {
-        let mut scope = self.describe(raw, &schema::SCOPE)?;
+    fn scan_scope_spans(
+        &mut self,
+        raw: &[u8],
+        resource: &mut CheckedEnvelope,
+    ) -> Result<(), WireError> {
+        let mut scope = self.check_envelope(raw, &schema::SCOPE)?;
         let seen_before = self.spans_seen;
         for span in messages(raw, CHILDREN) {
             let span = span?;
@@ -267,8 +277,8 @@ impl Walk<'_> {
         &mut self,
         trace_id: TraceId,
         span: &[u8],
-        resource: &mut Described,
-        scope: &mut Described,
+        resource: &mut CheckedEnvelope,
+        scope: &mut CheckedEnvelope,
     ) {
         let scan = &mut self.scan;
         let resource = *resource.filed.get_or_insert_with(|| {

@@ -15,7 +15,7 @@ const THRESHOLDS: u64 = 1 << (4 * DIGITS);
 
 /// How many spans one with this trace state stands for; nothing if it stands for itself alone, or
 /// its state does not say so.
-pub fn weight_of_state(state: &str) -> Option<f64> {
+pub fn weight_from_trace_state(state: &str) -> Option<f64> {
     let members = state.split(',').filter_map(|member| member.trim().strip_prefix("ot="));
     let threshold = members.flat_map(|member| member.split(';')).find_map(|pair| {
         let digits = pair.trim().strip_prefix("th:")?;
@@ -35,10 +35,10 @@ pub fn sender_weight(weight: f64) -> Option<f64> {
 
 /// A weight as a whole number: rounded up for some spans and down for others, so that sums are
 /// right on average. `salt` is something in which spans differ.
-pub fn whole_weight(weight: f64, salt: u64) -> u64 {
+pub fn round_weight(weight: f64, salt: u64) -> u64 {
     let is_whole = (weight - weight.round()).abs() < 1e-6;
     #[allow(clippy::cast_precision_loss, reason = "a chance")]
-    let chance = mixed(salt) as f64 / 18_446_744_073_709_551_616.0;
+    let chance = splitmix64(salt) as f64 / 18_446_744_073_709_551_616.0;
     #[allow(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
@@ -49,7 +49,7 @@ pub fn whole_weight(weight: f64, salt: u64) -> u64 {
 }
 
 /// The end of SplitMix64: every bit of the result depends on every bit of the number.
-pub const fn mixed(number: u64) -> u64 {
+pub const fn splitmix64(number: u64) -> u64 {
     let number = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let number = (number ^ (number >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let number = (number ^ (number >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -78,7 +78,7 @@ mod tests {
             ("ot=p:8;r:62", None),
             ("other=th:8", None),
         ] {
-            let weight = weight_of_state(state);
+            let weight = weight_from_trace_state(state);
             let is_near = match (weight, expected) {
                 (Some(weight), Some(expected)) => (weight - expected).abs() < 1e-6,
                 (weight, expected) => weight == expected,
@@ -93,8 +93,8 @@ mod tests {
 
     #[test]
     fn whole_weights_are_right_on_average() {
-        let sum: u64 = (0..10_000).map(|salt| whole_weight(2.25, salt)).sum();
+        let sum: u64 = (0..10_000).map(|salt| round_weight(2.25, salt)).sum();
         assert!(sum.abs_diff(22_500) < 200, "{sum}");
-        assert!((0..100).all(|salt| whole_weight(4.0, salt) == 4 && whole_weight(0.0, salt) == 1));
+        assert!((0..100).all(|salt| round_weight(4.0, salt) == 4 && round_weight(0.0, salt) == 1));
     }
 }

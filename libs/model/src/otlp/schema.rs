@@ -32,7 +32,7 @@ impl MessageDef {
 
     /// The field called `name` in JSON: the lowerCamelCase or the original name, if need be in
     /// another case, or a name that it once had.
-    pub(crate) fn named(&self, name: &str) -> Option<&'static FieldDef> {
+    pub(crate) fn field_by_name(&self, name: &str) -> Option<&'static FieldDef> {
         let exact = self.fields.iter().find(|field| field.json == name || field.name == name);
         exact.or_else(|| {
             let today = OLD_NAMES.iter().find(|(old, _)| is_same_name(old, name));
@@ -87,11 +87,21 @@ pub(crate) enum FieldKind {
     Message(&'static MessageDef),
 }
 
-const fn one(number: u32, name: &'static str, json: &'static str, kind: FieldKind) -> FieldDef {
+const fn singular_field(
+    number: u32,
+    name: &'static str,
+    json: &'static str,
+    kind: FieldKind,
+) -> FieldDef {
     FieldDef { number, name, json, repeated: false, kind }
 }
 
-const fn many(number: u32, name: &'static str, json: &'static str, kind: FieldKind) -> FieldDef {
+const fn repeated_field(
+    number: u32,
+    name: &'static str,
+    json: &'static str,
+    kind: FieldKind,
+) -> FieldDef {
     FieldDef { number, name, json, repeated: true, kind }
 }
 
@@ -109,17 +119,19 @@ use FieldKind::{
 };
 
 /// `TracesData`, which has the same form as `ExportTraceServiceRequest`.
-pub(crate) static TRACES_DATA: MessageDef =
-    message("TracesData", &[many(1, "resource_spans", "resourceSpans", Message(&RESOURCE_SPANS))]);
+pub(crate) static TRACES_DATA: MessageDef = message(
+    "TracesData",
+    &[repeated_field(1, "resource_spans", "resourceSpans", Message(&RESOURCE_SPANS))],
+);
 
 pub(crate) static RESOURCE_SPANS: MessageDef = message(
     "ResourceSpans",
     &[
-        one(1, "resource", "resource", Message(&RESOURCE)),
-        many(2, "scope_spans", "scopeSpans", Message(&SCOPE_SPANS)),
-        one(3, "schema_url", "schemaUrl", Text),
+        singular_field(1, "resource", "resource", Message(&RESOURCE)),
+        repeated_field(2, "scope_spans", "scopeSpans", Message(&SCOPE_SPANS)),
+        singular_field(3, "schema_url", "schemaUrl", Text),
         // What scopes were until OTLP 0.15; its messages have the same fields.
-        many(
+        repeated_field(
             INSTRUMENTATION_LIBRARY_SPANS,
             "instrumentation_library_spans",
             "instrumentationLibrarySpans",
@@ -134,38 +146,38 @@ pub(crate) const INSTRUMENTATION_LIBRARY_SPANS: u32 = 1000;
 pub(crate) static SCOPE_SPANS: MessageDef = message(
     "ScopeSpans",
     &[
-        one(1, "scope", "scope", Message(&SCOPE)),
-        many(2, "spans", "spans", Message(&SPAN)),
-        one(3, "schema_url", "schemaUrl", Text),
+        singular_field(1, "scope", "scope", Message(&SCOPE)),
+        repeated_field(2, "spans", "spans", Message(&SPAN)),
+        singular_field(3, "schema_url", "schemaUrl", Text),
     ],
 );
 
 pub(crate) static RESOURCE: MessageDef = message(
     "Resource",
     &[
-        many(1, "attributes", "attributes", Message(&KEY_VALUE)),
-        one(2, "dropped_attributes_count", "droppedAttributesCount", Uint32),
-        many(3, "entity_refs", "entityRefs", Message(&ENTITY_REF)),
+        repeated_field(1, "attributes", "attributes", Message(&KEY_VALUE)),
+        singular_field(2, "dropped_attributes_count", "droppedAttributesCount", Uint32),
+        repeated_field(3, "entity_refs", "entityRefs", Message(&ENTITY_REF)),
     ],
 );
 
 static ENTITY_REF: MessageDef = message(
     "EntityRef",
     &[
-        one(1, "schema_url", "schemaUrl", Text),
-        one(2, "type", "type", Text),
-        many(3, "id_keys", "idKeys", Text),
-        many(4, "description_keys", "descriptionKeys", Text),
+        singular_field(1, "schema_url", "schemaUrl", Text),
+        singular_field(2, "type", "type", Text),
+        repeated_field(3, "id_keys", "idKeys", Text),
+        repeated_field(4, "description_keys", "descriptionKeys", Text),
     ],
 );
 
 pub(crate) static SCOPE: MessageDef = message(
     "InstrumentationScope",
     &[
-        one(1, "name", "name", Text),
-        one(2, "version", "version", Text),
-        many(3, "attributes", "attributes", Message(&KEY_VALUE)),
-        one(4, "dropped_attributes_count", "droppedAttributesCount", Uint32),
+        singular_field(1, "name", "name", Text),
+        singular_field(2, "version", "version", Text),
+        repeated_field(3, "attributes", "attributes", Message(&KEY_VALUE)),
+        singular_field(4, "dropped_attributes_count", "droppedAttributesCount", Uint32),
     ],
 );
 
@@ -183,56 +195,62 @@ pub(crate) static SPAN: MessageDef = message_with(
     "Span",
     15,
     &[
-        one(1, "trace_id", "traceId", TraceId),
-        one(2, "span_id", "spanId", SpanId),
-        one(3, "trace_state", "traceState", Text),
-        one(4, "parent_span_id", "parentSpanId", SpanId),
-        one(5, "name", "name", Text),
-        one(6, "kind", "kind", Enum(SPAN_KINDS)),
-        one(7, "start_time_unix_nano", "startTimeUnixNano", Fixed64),
-        one(8, "end_time_unix_nano", "endTimeUnixNano", Fixed64),
-        many(9, "attributes", "attributes", Message(&KEY_VALUE)),
-        one(10, "dropped_attributes_count", "droppedAttributesCount", Uint32),
-        many(11, "events", "events", Message(&EVENT)),
-        one(12, "dropped_events_count", "droppedEventsCount", Uint32),
-        many(13, "links", "links", Message(&LINK)),
-        one(14, "dropped_links_count", "droppedLinksCount", Uint32),
-        one(15, "status", "status", Message(&STATUS)),
-        one(16, "flags", "flags", Fixed32),
+        singular_field(1, "trace_id", "traceId", TraceId),
+        singular_field(2, "span_id", "spanId", SpanId),
+        singular_field(3, "trace_state", "traceState", Text),
+        singular_field(4, "parent_span_id", "parentSpanId", SpanId),
+        singular_field(5, "name", "name", Text),
+        singular_field(6, "kind", "kind", Enum(SPAN_KINDS)),
+        singular_field(7, "start_time_unix_nano", "startTimeUnixNano", Fixed64),
+        singular_field(8, "end_time_unix_nano", "endTimeUnixNano", Fixed64),
+        repeated_field(9, "attributes", "attributes", Message(&KEY_VALUE)),
+        singular_field(10, "dropped_attributes_count", "droppedAttributesCount", Uint32),
+        repeated_field(11, "events", "events", Message(&EVENT)),
+        singular_field(12, "dropped_events_count", "droppedEventsCount", Uint32),
+        repeated_field(13, "links", "links", Message(&LINK)),
+        singular_field(14, "dropped_links_count", "droppedLinksCount", Uint32),
+        singular_field(15, "status", "status", Message(&STATUS)),
+        singular_field(16, "flags", "flags", Fixed32),
     ],
 );
 
 static EVENT: MessageDef = message(
     "Event",
     &[
-        one(1, "time_unix_nano", "timeUnixNano", Fixed64),
-        one(2, "name", "name", Text),
-        many(3, "attributes", "attributes", Message(&KEY_VALUE)),
-        one(4, "dropped_attributes_count", "droppedAttributesCount", Uint32),
+        singular_field(1, "time_unix_nano", "timeUnixNano", Fixed64),
+        singular_field(2, "name", "name", Text),
+        repeated_field(3, "attributes", "attributes", Message(&KEY_VALUE)),
+        singular_field(4, "dropped_attributes_count", "droppedAttributesCount", Uint32),
     ],
 );
 
 static LINK: MessageDef = message(
     "Link",
     &[
-        one(1, "trace_id", "traceId", TraceId),
-        one(2, "span_id", "spanId", SpanId),
-        one(3, "trace_state", "traceState", Text),
-        many(4, "attributes", "attributes", Message(&KEY_VALUE)),
-        one(5, "dropped_attributes_count", "droppedAttributesCount", Uint32),
-        one(6, "flags", "flags", Fixed32),
+        singular_field(1, "trace_id", "traceId", TraceId),
+        singular_field(2, "span_id", "spanId", SpanId),
+        singular_field(3, "trace_state", "traceState", Text),
+        repeated_field(4, "attributes", "attributes", Message(&KEY_VALUE)),
+        singular_field(5, "dropped_attributes_count", "droppedAttributesCount", Uint32),
+        singular_field(6, "flags", "flags", Fixed32),
     ],
 );
 
 static STATUS: MessageDef = message(
     "Status",
-    &[one(2, "message", "message", Text), one(3, "code", "code", Enum(STATUS_CODES))],
+    &[
+        singular_field(2, "message", "message", Text),
+        singular_field(3, "code", "code", Enum(STATUS_CODES)),
+    ],
 );
 
 pub(crate) static KEY_VALUE: MessageDef = message_with(
     "KeyValue",
     2,
-    &[one(1, "key", "key", Text), one(2, "value", "value", Message(&ANY_VALUE))],
+    &[
+        singular_field(1, "key", "key", Text),
+        singular_field(2, "value", "value", Message(&ANY_VALUE)),
+    ],
 );
 
 pub(crate) static ANY_VALUE: MessageDef = MessageDef {
@@ -240,21 +258,21 @@ pub(crate) static ANY_VALUE: MessageDef = MessageDef {
     any_value: true,
     always: 0,
     fields: &[
-        one(1, "string_value", "stringValue", Text),
-        one(2, "bool_value", "boolValue", Bool),
-        one(3, "int_value", "intValue", Int64),
-        one(4, "double_value", "doubleValue", Double),
-        one(5, "array_value", "arrayValue", Message(&ARRAY_VALUE)),
-        one(6, "kvlist_value", "kvlistValue", Message(&KEY_VALUE_LIST)),
-        one(7, "bytes_value", "bytesValue", Bytes),
+        singular_field(1, "string_value", "stringValue", Text),
+        singular_field(2, "bool_value", "boolValue", Bool),
+        singular_field(3, "int_value", "intValue", Int64),
+        singular_field(4, "double_value", "doubleValue", Double),
+        singular_field(5, "array_value", "arrayValue", Message(&ARRAY_VALUE)),
+        singular_field(6, "kvlist_value", "kvlistValue", Message(&KEY_VALUE_LIST)),
+        singular_field(7, "bytes_value", "bytesValue", Bytes),
     ],
 };
 
 static ARRAY_VALUE: MessageDef =
-    message("ArrayValue", &[many(1, "values", "values", Message(&ANY_VALUE))]);
+    message("ArrayValue", &[repeated_field(1, "values", "values", Message(&ANY_VALUE))]);
 
 static KEY_VALUE_LIST: MessageDef =
-    message("KeyValueList", &[many(1, "values", "values", Message(&KEY_VALUE))]);
+    message("KeyValueList", &[repeated_field(1, "values", "values", Message(&KEY_VALUE))]);
 
 static SPAN_KINDS: &[(&str, i32)] = &[
     ("SPAN_KIND_UNSPECIFIED", 0),
@@ -312,13 +330,16 @@ mod tests {
             for (at, field) in message.fields.iter().enumerate() {
                 assert_eq!(field.json, camel(field.name));
                 assert_eq!(message.field(field.number).unwrap().0, at);
-                assert_eq!(message.named(field.json).unwrap().number, field.number);
-                assert_eq!(message.named(field.name).unwrap().number, field.number);
+                assert_eq!(message.field_by_name(field.json).unwrap().number, field.number);
+                assert_eq!(message.field_by_name(field.name).unwrap().number, field.number);
             }
             assert!(message.field(2000).is_none() && message.field(0).is_none());
         }
-        assert_eq!(SPAN.named("TraceID").unwrap().number, 1);
-        assert_eq!(SCOPE_SPANS.named("instrumentation_library").unwrap().number, 1);
-        assert!(SPAN.named("trace").is_none() && SPAN.named("instrumentationLibrary").is_none());
+        assert_eq!(SPAN.field_by_name("TraceID").unwrap().number, 1);
+        assert_eq!(SCOPE_SPANS.field_by_name("instrumentation_library").unwrap().number, 1);
+        assert!(
+            SPAN.field_by_name("trace").is_none()
+                && SPAN.field_by_name("instrumentationLibrary").is_none()
+        );
     }
 }

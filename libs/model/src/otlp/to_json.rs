@@ -13,7 +13,7 @@ use super::view::{AnyValueView, array_elements, list_entries};
 use crate::ModelError;
 use crate::id::to_hex;
 use crate::trace::{ResourceGroup, ScopeGroup, Trace, group_spans};
-use crate::wire::{Field, Reader, Value, WireError};
+use crate::wire::{ProtobufField, ProtobufReader, WireError, WireValue};
 
 /// How trace and span ids are printed, and for whom.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -46,8 +46,8 @@ pub fn write_resource_spans_json_as(
     ids: IdStyle,
     out: &mut String,
 ) -> Result<(), ModelError> {
-    let mut writer = Writer { ids, out };
-    writer.resource_spans(&group_spans(&trace.spans)).map_err(ModelError::Damaged)
+    let mut writer = OtlpJsonWriter { ids, out };
+    writer.write_resource_spans(&group_spans(&trace.spans)).map_err(ModelError::Damaged)
 }
 
 /// An attribute value in the JSON form of the search API, such as `{"intValue":"5"}`; an empty
@@ -65,7 +65,7 @@ fn json_value(value: AnyValueView<'_>, depth_left: u32) -> serde_json::Value {
         AnyValueView::Bool(value) => json!({ "boolValue": value }),
         AnyValueView::Int(value) => json!({ "intValue": value.to_string() }),
         AnyValueView::Double(value) if value.is_finite() => json!({ "doubleValue": value }),
-        AnyValueView::Double(value) => json!({ "doubleValue": not_finite(value) }),
+        AnyValueView::Double(value) => json!({ "doubleValue": non_finite_name(value) }),
         AnyValueView::Bytes(bytes) => json!({ "bytesValue": BASE64.encode(bytes) }),
         AnyValueView::Array(raw) => {
             let values: Vec<Json> = array_elements(raw)
@@ -84,7 +84,7 @@ fn json_value(value: AnyValueView<'_>, depth_left: u32) -> serde_json::Value {
     }
 }
 
-fn not_finite(value: f64) -> &'static str {
+fn non_finite_name(value: f64) -> &'static str {
     if value.is_nan() {
         "NaN"
     } else if value > 0.0 {
@@ -95,15 +95,15 @@ fn not_finite(value: f64) -> &'static str {
 }
 
 /// Known fields of a message with their positions in its table.
-type Fields<'a> = SmallVec<[(usize, Field<'a>); 16]>;
+type KnownFields<'a> = SmallVec<[(usize, ProtobufField<'a>); 16]>;
 
-struct Writer<'o> {
+struct OtlpJsonWriter<'o> {
     ids: IdStyle,
     out: &'o mut String,
 }
 
-impl Writer<'_> {
-    fn resource_spans(&mut self, groups: &[ResourceGroup<'_>]) -> Result<(), WireError> {
+impl OtlpJsonWriter<'_> {
+    fn write_resource_spans(&mut self, groups: &[ResourceGroup<'_>]) -> Result<(), WireError> {
         self.out.push('[');
         let mut first = true;
         for group in groups {
@@ -112,14 +112,14 @@ impl Writer<'_> {
             for scopes in group.scopes.chunks(scopes_max) {
                 self.out.push_str(if first { "{\"resource\":" } else { ",{\"resource\":" });
                 first = false;
-                self.message(&group.resource.bytes, &RESOURCE, VALUE_DEPTH_MAX)?;
+                self.write_message(&group.resource.bytes, &RESOURCE, VALUE_DEPTH_MAX)?;
                 self.out.push_str(",\"scopeSpans\":[");
                 for (at, scope) in scopes.iter().enumerate() {
                     self.out.push_str(if at == 0 { "" } else { "," });
-                    self.scope_spans(scope)?;
+                    self.write_scope_spans(scope)?;
                 }
                 self.out.push(']');
-                self.schema_url(&group.resource.schema_url);
+                self.write_schema_url(&group.resource.schema_url);
                 self.out.push('}');
             }
         }
@@ -127,29 +127,29 @@ impl Writer<'_> {
         Ok(())
     }
 
-    fn scope_spans(&mut self, group: &ScopeGroup<'_>) -> Result<(), WireError> {
+    fn write_scope_spans(&mut self, group: &ScopeGroup<'_>) -> Result<(), WireError> {
         self.out.push_str("{\"scope\":");
-        self.message(&group.scope.bytes, &SCOPE, VALUE_DEPTH_MAX)?;
+        self.write_message(&group.scope.bytes, &SCOPE, VALUE_DEPTH_MAX)?;
         self.out.push_str(",\"spans\":[");
         for (at, span) in group.spans.iter().enumerate() {
             self.out.push_str(if at == 0 { "" } else { "," });
-            self.message(&span.bytes, &SPAN, VALUE_DEPTH_MAX)?;
+            self.write_message(&span.bytes, &SPAN, VALUE_DEPTH_MAX)?;
         }
         self.out.push(']');
-        self.schema_url(&group.scope.schema_url);
+        self.write_schema_url(&group.scope.schema_url);
         self.out.push('}');
         Ok(())
     }
 
-    fn schema_url(&mut self, url: &str) {
+    fn write_schema_url(&mut self, url: &str) {
         if !url.is_empty() {
             self.out.push_str(",\"schemaUrl\":");
-            self.text(url);
+            self.write_text(url);
         }
     }
 
     /// Appends an encoded message as an object. Recursion ends after `depth_left` values.
-    fn message(
+    fn write_message(
         &mut self,
         raw: &[u8],
         def: &'static MessageDef,
@@ -177,53 +177,55 @@ impl Writer<'_> {
             self.out.push_str("\":");
             first = false;
             match field.kind {
-                _ if field.repeated => self.array(run, field, depth_left)?,
+                _ if field.repeated => self.write_array(run, field, depth_left)?,
                 FieldKind::Message(inner) if run.len() > 1 => {
-                    self.message(&joined(run)?, inner, depth_left)?;
+                    self.write_message(&concat_occurrences(run)?, inner, depth_left)?;
                 }
-                _ => self.value(last, field, depth_left)?,
+                _ => self.write_value(last, field, depth_left)?,
             }
         }
         self.out.push('}');
         Ok(())
     }
 
-    fn array(
+    fn write_array(
         &mut self,
-        run: &[(usize, Field<'_>)],
+        run: &[(usize, ProtobufField<'_>)],
         field: &FieldDef,
         depth_left: u32,
     ) -> Result<(), WireError> {
         self.out.push('[');
         for (at, (_, element)) in run.iter().enumerate() {
             self.out.push_str(if at == 0 { "" } else { "," });
-            self.value(element, field, depth_left)?;
+            self.write_value(element, field, depth_left)?;
         }
         self.out.push(']');
         Ok(())
     }
 
-    fn value(
+    fn write_value(
         &mut self,
-        value: &Field<'_>,
+        value: &ProtobufField<'_>,
         field: &FieldDef,
         depth_left: u32,
     ) -> Result<(), WireError> {
         // Writing to a string does not fail.
         let _ = match field.kind {
-            FieldKind::Message(inner) => return self.message(value.bytes()?, inner, depth_left),
+            FieldKind::Message(inner) => {
+                return self.write_message(value.bytes()?, inner, depth_left);
+            }
             FieldKind::Text => {
-                self.text(value.text()?);
+                self.write_text(value.text()?);
                 Ok(())
             }
             FieldKind::Bytes => {
-                self.base64(value.bytes()?);
+                self.write_base64(value.bytes()?);
                 Ok(())
             }
             FieldKind::TraceId | FieldKind::SpanId => {
                 match self.ids {
-                    IdStyle::Base64 => self.base64(value.bytes()?),
-                    IdStyle::Hex => self.text(&to_hex(value.bytes()?)),
+                    IdStyle::Base64 => self.write_base64(value.bytes()?),
+                    IdStyle::Hex => self.write_text(&to_hex(value.bytes()?)),
                 }
                 Ok(())
             }
@@ -234,7 +236,7 @@ impl Writer<'_> {
             FieldKind::Fixed32 => write!(self.out, "{}", value.fixed32()?),
             FieldKind::Fixed64 => write!(self.out, "\"{}\"", value.fixed64()?),
             FieldKind::Double => {
-                self.double(f64::from_bits(value.fixed64()?));
+                self.write_double(f64::from_bits(value.fixed64()?));
                 Ok(())
             }
             FieldKind::Enum(names) => {
@@ -249,16 +251,16 @@ impl Writer<'_> {
         Ok(())
     }
 
-    fn base64(&mut self, bytes: &[u8]) {
+    fn write_base64(&mut self, bytes: &[u8]) {
         self.out.push('"');
         BASE64.encode_string(bytes, self.out);
         self.out.push('"');
     }
 
     /// As Go prints doubles: shortest digits, an exponent only for the very large and very small.
-    fn double(&mut self, value: f64) {
+    fn write_double(&mut self, value: f64) {
         let _ = if !value.is_finite() {
-            write!(self.out, "\"{}\"", not_finite(value))
+            write!(self.out, "\"{}\"", non_finite_name(value))
         } else if value == 0.0 || (1e-6..1e21).contains(&value.abs()) {
             write!(self.out, "{value}")
         } else {
@@ -266,7 +268,7 @@ impl Writer<'_> {
         };
     }
 
-    fn text(&mut self, text: &str) {
+    fn write_text(&mut self, text: &str) {
         self.out.push('"');
         let mut plain = 0;
         for (at, byte) in text.bytes().enumerate() {
@@ -289,9 +291,9 @@ impl Writer<'_> {
 }
 
 /// The fields that the schema knows, in its order; of an `AnyValue` only the last one sent.
-fn known_fields<'a>(raw: &'a [u8], def: &'static MessageDef) -> Result<Fields<'a>, WireError> {
-    let mut fields = Fields::new();
-    let mut reader = Reader::new(raw);
+fn known_fields<'a>(raw: &'a [u8], def: &'static MessageDef) -> Result<KnownFields<'a>, WireError> {
+    let mut fields = KnownFields::new();
+    let mut reader = ProtobufReader::new(raw);
     while let Some(field) = reader.next_field()? {
         if let Some((at, _)) = def.field(field.number) {
             if def.any_value {
@@ -307,17 +309,20 @@ fn known_fields<'a>(raw: &'a [u8], def: &'static MessageDef) -> Result<Fields<'a
 }
 
 /// Adds the member that is always there, if it was not sent.
-fn add_always(fields: &mut Fields<'_>, def: &'static MessageDef) {
+fn add_always(fields: &mut KnownFields<'_>, def: &'static MessageDef) {
     if let Some((at, _)) = def.field(def.always)
         && !fields.iter().any(|(known, _)| *known == at)
     {
         let place = fields.partition_point(|(known, _)| *known < at);
-        fields.insert(place, (at, Field { number: def.always, value: Value::Bytes(&[]) }));
+        fields.insert(
+            place,
+            (at, ProtobufField { number: def.always, value: WireValue::Bytes(&[]) }),
+        );
     }
 }
 
 /// The pieces of a message that was sent in several.
-fn joined(run: &[(usize, Field<'_>)]) -> Result<Vec<u8>, WireError> {
+fn concat_occurrences(run: &[(usize, ProtobufField<'_>)]) -> Result<Vec<u8>, WireError> {
     let mut bytes = Vec::new();
     for (_, piece) in run {
         bytes.extend_from_slice(piece.bytes()?);
@@ -326,12 +331,12 @@ fn joined(run: &[(usize, Field<'_>)]) -> Result<Vec<u8>, WireError> {
 }
 
 /// Whether the value is the one an absent field has. Messages are never: their presence counts.
-pub(super) fn is_zero(value: &Field<'_>, field: &FieldDef) -> bool {
+pub(super) fn is_zero(value: &ProtobufField<'_>, field: &FieldDef) -> bool {
     match value.value {
-        Value::Bytes(bytes) => bytes.is_empty() && !matches!(field.kind, FieldKind::Message(_)),
-        Value::Varint(bits) => bits == 0,
-        Value::Fixed64(bits) => bits == 0,
-        Value::Fixed32(bits) => bits == 0,
+        WireValue::Bytes(bytes) => bytes.is_empty() && !matches!(field.kind, FieldKind::Message(_)),
+        WireValue::Varint(bits) => bits == 0,
+        WireValue::Fixed64(bits) => bits == 0,
+        WireValue::Fixed32(bits) => bits == 0,
     }
 }
 

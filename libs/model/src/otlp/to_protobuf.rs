@@ -15,7 +15,7 @@ use super::to_json::is_zero;
 use super::view::{plain_pair, plain_value};
 use crate::ModelError;
 use crate::trace::{ScopeGroup, Trace, group_spans};
-use crate::wire::{Field, Reader, Value, WireError, put_bytes_field};
+use crate::wire::{ProtobufField, ProtobufReader, WireError, WireValue, put_bytes_field};
 
 /// The trace as an encoded `tempopb.Trace`, grouped as [`Trace::encode`] does apart from the
 /// scopes.
@@ -30,7 +30,7 @@ fn encode(trace: &Trace) -> Result<Vec<u8>, WireError> {
     let mut out = Vec::new();
     let mut batch = Vec::new();
     for group in group_spans(&trace.spans) {
-        let resource = tidy(&group.resource.bytes, &RESOURCE, VALUE_DEPTH_MAX)?;
+        let resource = normalize_message(&group.resource.bytes, &RESOURCE, VALUE_DEPTH_MAX)?;
         for scope in &group.scopes {
             batch.clear();
             put_bytes_field(&mut batch, 1, &resource);
@@ -44,23 +44,27 @@ fn encode(trace: &Trace) -> Result<Vec<u8>, WireError> {
 
 fn scope_spans(group: &ScopeGroup<'_>) -> Result<Vec<u8>, WireError> {
     let mut out = Vec::new();
-    put_bytes_field(&mut out, 1, &tidy(&group.scope.bytes, &SCOPE, VALUE_DEPTH_MAX)?);
+    put_bytes_field(&mut out, 1, &normalize_message(&group.scope.bytes, &SCOPE, VALUE_DEPTH_MAX)?);
     for span in &group.spans {
-        put_bytes_field(&mut out, CHILDREN, &tidy(&span.bytes, &SPAN, VALUE_DEPTH_MAX)?);
+        put_bytes_field(
+            &mut out,
+            CHILDREN,
+            &normalize_message(&span.bytes, &SPAN, VALUE_DEPTH_MAX)?,
+        );
     }
     put_schema_url(&mut out, group.scope.schema_url.as_bytes());
     Ok(out)
 }
 
 /// What becomes of a field.
-enum Tidied {
+enum FieldRewrite {
     AsItIs,
     Left,
     Changed(Vec<u8>),
 }
 
 /// The message with what is always written and without what never is; most need no change.
-fn tidy<'a>(
+fn normalize_message<'a>(
     raw: &'a [u8],
     def: &'static MessageDef,
     depth_left: u32,
@@ -78,23 +82,23 @@ fn tidy<'a>(
     // Everything up to the first change is copied when that is met.
     let mut changed: Option<Vec<u8>> = None;
     let mut complete = def.always == 0;
-    let mut reader = Reader::new(raw);
+    let mut reader = ProtobufReader::new(raw);
     loop {
         let start = raw.len() - reader.rest().len();
         let Some(field) = reader.next_field()? else { break };
         let end = raw.len() - reader.rest().len();
         complete |= field.number == def.always;
-        let tidied = tidy_field(&field, def, depth_left)?;
+        let tidied = normalize_field(&field, def, depth_left)?;
         match tidied {
-            Tidied::AsItIs => {
+            FieldRewrite::AsItIs => {
                 if let Some(out) = &mut changed {
                     out.extend_from_slice(&raw[start..end]);
                 }
             }
-            Tidied::Left => {
+            FieldRewrite::Left => {
                 changed.get_or_insert_with(|| raw[..start].to_vec());
             }
-            Tidied::Changed(message) => {
+            FieldRewrite::Changed(message) => {
                 let out = changed.get_or_insert_with(|| raw[..start].to_vec());
                 put_bytes_field(out, field.number, &message);
             }
@@ -106,20 +110,22 @@ fn tidy<'a>(
     Ok(changed.map_or(Cow::Borrowed(raw), Cow::Owned))
 }
 
-fn tidy_field(
-    field: &Field<'_>,
+fn normalize_field(
+    field: &ProtobufField<'_>,
     def: &'static MessageDef,
     depth_left: u32,
-) -> Result<Tidied, WireError> {
-    let Some((_, known)) = def.field(field.number) else { return Ok(Tidied::AsItIs) };
+) -> Result<FieldRewrite, WireError> {
+    let Some((_, known)) = def.field(field.number) else { return Ok(FieldRewrite::AsItIs) };
     Ok(match (known.kind, field.value) {
-        (FieldKind::Message(inner), Value::Bytes(bytes)) => match tidy(bytes, inner, depth_left)? {
-            Cow::Borrowed(_) => Tidied::AsItIs,
-            Cow::Owned(message) => Tidied::Changed(message),
-        },
+        (FieldKind::Message(inner), WireValue::Bytes(bytes)) => {
+            match normalize_message(bytes, inner, depth_left)? {
+                Cow::Borrowed(_) => FieldRewrite::AsItIs,
+                Cow::Owned(message) => FieldRewrite::Changed(message),
+            }
+        }
         // Members of a choice say something also when they are zero.
-        _ if !known.repeated && !def.any_value && is_zero(field, known) => Tidied::Left,
-        _ => Tidied::AsItIs,
+        _ if !known.repeated && !def.any_value && is_zero(field, known) => FieldRewrite::Left,
+        _ => FieldRewrite::AsItIs,
     })
 }
 

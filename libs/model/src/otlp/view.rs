@@ -4,8 +4,8 @@
 //! are visited lazily, straight from the bytes. Strings were checked for UTF-8 when the span was
 //! accepted; a view checks again, because stored bytes may be damaged.
 
-use crate::time::Period;
-use crate::wire::{Field, Reader, Value, WireError};
+use crate::time::TimeInterval;
+use crate::wire::{ProtobufField, ProtobufReader, WireError, WireValue};
 use crate::{SpanId, TraceId};
 
 /// The attribute of a link in which bridges from OpenTracing say what it is.
@@ -88,7 +88,7 @@ impl<'a> SpanView<'a> {
     #[inline]
     pub fn parse_with(
         raw: &'a [u8],
-        mut visit: impl FnMut(&Field<'a>) -> Result<(), WireError>,
+        mut visit: impl FnMut(&ProtobufField<'a>) -> Result<(), WireError>,
     ) -> Result<SpanView<'a>, WireError> {
         let mut span = SpanView {
             raw,
@@ -103,7 +103,7 @@ impl<'a> SpanView<'a> {
             status_code: 0,
             status_message: "",
         };
-        let mut reader = Reader::new(raw);
+        let mut reader = ProtobufReader::new(raw);
         while let Some(field) = reader.next_field()? {
             match field.number {
                 1 => span.trace_id = field.bytes()?,
@@ -122,7 +122,7 @@ impl<'a> SpanView<'a> {
     }
 
     fn read_status(&mut self, bytes: &'a [u8]) -> Result<(), WireError> {
-        let mut reader = Reader::new(bytes);
+        let mut reader = ProtobufReader::new(bytes);
         while let Some(field) = reader.next_field()? {
             match field.number {
                 2 => self.status_message = field.text()?,
@@ -149,8 +149,8 @@ impl<'a> SpanView<'a> {
     }
 
     /// When it happened, as far as the span says.
-    pub const fn period(&self) -> Period {
-        Period::of_span(self.start_unix_nanos, self.end_unix_nanos)
+    pub const fn period(&self) -> TimeInterval {
+        TimeInterval::from_span_times(self.start_unix_nanos, self.end_unix_nanos)
     }
 
     /// How long it took in nanoseconds; zero when a time is missing or the clock ran backwards.
@@ -186,7 +186,7 @@ impl<'a> SpanView<'a> {
     }
 }
 
-fn enum_value(field: &Field<'_>) -> Result<i32, WireError> {
+fn enum_value(field: &ProtobufField<'_>) -> Result<i32, WireError> {
     // Enums are int32 varints; numbers beyond it are truncated as protobuf decoders do.
     #[allow(clippy::cast_possible_truncation, reason = "protobuf truncates enums to 32 bits")]
     field.varint().map(|value| value as i32)
@@ -194,7 +194,7 @@ fn enum_value(field: &Field<'_>) -> Result<i32, WireError> {
 
 /// The encoded messages under field `number` of the message `raw`.
 pub fn messages(raw: &[u8], number: u32) -> impl Iterator<Item = Result<&[u8], WireError>> {
-    Reader::new(raw).filter_map(move |field| match field {
+    ProtobufReader::new(raw).filter_map(move |field| match field {
         Ok(field) if field.number == number => Some(field.bytes()),
         Ok(_) => None,
         Err(error) => Some(Err(error)),
@@ -227,7 +227,7 @@ impl<'a> KeyValueView<'a> {
 
     fn parse_any(raw: &'a [u8]) -> Result<KeyValueView<'a>, WireError> {
         let mut pair = KeyValueView { key: "", value: AnyValueView::Empty };
-        let mut reader = Reader::new(raw);
+        let mut reader = ProtobufReader::new(raw);
         while let Some(field) = reader.next_field()? {
             match field.number {
                 1 => pair.key = field.text()?,
@@ -272,7 +272,7 @@ pub fn plain_pair(raw: &[u8]) -> Option<(&[u8], &[u8])> {
 
 /// A scalar as it stands in an encoded `AnyValue`.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum PlainValue<'a> {
+pub enum ScalarValueView<'a> {
     /// Text, not checked for UTF-8.
     Text(&'a [u8]),
     /// True or false.
@@ -286,13 +286,13 @@ pub enum PlainValue<'a> {
 /// The value of an encoded `AnyValue`, if it is one scalar shorter than 128 bytes in the encoding
 /// of least size, as nearly all are.
 #[inline]
-pub fn plain_value(raw: &[u8]) -> Option<PlainValue<'_>> {
+pub fn plain_value(raw: &[u8]) -> Option<ScalarValueView<'_>> {
     match raw {
         [0x0a, length @ ..0x80, text @ ..] if text.len() == usize::from(*length) => {
-            Some(PlainValue::Text(text))
+            Some(ScalarValueView::Text(text))
         }
-        [0x10, truth @ ..2] => Some(PlainValue::Bool(*truth == 1)),
-        [0x18, number @ ..0x80] => Some(PlainValue::Int(i64::from(*number))),
+        [0x10, truth @ ..2] => Some(ScalarValueView::Bool(*truth == 1)),
+        [0x18, number @ ..0x80] => Some(ScalarValueView::Int(i64::from(*number))),
         [0x18, number @ ..] if !number.is_empty() && number.len() <= 9 => {
             let (last, others) = number.split_last()?;
             if !matches!(last, 1..0x80) || others.iter().any(|byte| *byte < 0x80) {
@@ -300,11 +300,11 @@ pub fn plain_value(raw: &[u8]) -> Option<PlainValue<'_>> {
             }
             let digits = number.iter().rev();
             let value = digits.fold(0, |sum: u64, byte| sum << 7 | u64::from(byte & 0x7f));
-            Some(PlainValue::Int(value.cast_signed()))
+            Some(ScalarValueView::Int(value.cast_signed()))
         }
         [0x21, bits @ ..] => {
             let bits = <[u8; 8]>::try_from(bits).ok()?;
-            Some(PlainValue::Double(u64::from_le_bytes(bits)))
+            Some(ScalarValueView::Double(u64::from_le_bytes(bits)))
         }
         _ => None,
     }
@@ -321,10 +321,10 @@ impl<'a> AnyValueView<'a> {
     #[inline]
     fn plain(raw: &'a [u8]) -> Option<AnyValueView<'a>> {
         Some(match plain_value(raw)? {
-            PlainValue::Text(text) => AnyValueView::String(std::str::from_utf8(text).ok()?),
-            PlainValue::Bool(truth) => AnyValueView::Bool(truth),
-            PlainValue::Int(number) => AnyValueView::Int(number),
-            PlainValue::Double(bits) => AnyValueView::Double(f64::from_bits(bits)),
+            ScalarValueView::Text(text) => AnyValueView::String(std::str::from_utf8(text).ok()?),
+            ScalarValueView::Bool(truth) => AnyValueView::Bool(truth),
+            ScalarValueView::Int(number) => AnyValueView::Int(number),
+            ScalarValueView::Double(bits) => AnyValueView::Double(f64::from_bits(bits)),
         })
     }
 
@@ -334,14 +334,14 @@ impl<'a> AnyValueView<'a> {
     /// [`WireError`] when the bytes are none.
     pub fn parse(raw: &'a [u8]) -> Result<AnyValueView<'a>, WireError> {
         let mut value = AnyValueView::Empty;
-        let mut reader = Reader::new(raw);
+        let mut reader = ProtobufReader::new(raw);
         while let Some(field) = reader.next_field()? {
             value = match (field.number, field.value) {
                 (1, _) => AnyValueView::String(field.text()?),
                 (2, _) => AnyValueView::Bool(field.varint()? != 0),
                 #[allow(clippy::cast_possible_wrap, reason = "int64 is sent as its bit pattern")]
                 (3, _) => AnyValueView::Int(field.varint()? as i64),
-                (4, Value::Fixed64(bits)) => AnyValueView::Double(f64::from_bits(bits)),
+                (4, WireValue::Fixed64(bits)) => AnyValueView::Double(f64::from_bits(bits)),
                 (4, _) => return Err(WireError::WrongType(4)),
                 (5, _) => AnyValueView::Array(field.bytes()?),
                 (6, _) => AnyValueView::KeyValueList(field.bytes()?),
@@ -388,7 +388,7 @@ impl<'a> EventView<'a> {
     /// [`WireError`] when the bytes are none.
     pub fn parse(raw: &'a [u8]) -> Result<EventView<'a>, WireError> {
         let mut event = EventView { raw, time_unix_nanos: 0, name: "" };
-        let mut reader = Reader::new(raw);
+        let mut reader = ProtobufReader::new(raw);
         while let Some(field) = reader.next_field()? {
             match field.number {
                 1 => event.time_unix_nanos = field.fixed64()?,
@@ -425,7 +425,7 @@ impl<'a> LinkView<'a> {
     /// [`WireError`] when the bytes are none.
     pub fn parse(raw: &'a [u8]) -> Result<LinkView<'a>, WireError> {
         let mut link = LinkView { raw, trace_id: &[], span_id: &[] };
-        let mut reader = Reader::new(raw);
+        let mut reader = ProtobufReader::new(raw);
         while let Some(field) = reader.next_field()? {
             match field.number {
                 1 => link.trace_id = field.bytes()?,
@@ -462,7 +462,7 @@ impl<'a> ScopeView<'a> {
     /// [`WireError`] when the bytes are none.
     pub fn parse(raw: &'a [u8]) -> Result<ScopeView<'a>, WireError> {
         let mut scope = ScopeView { raw, name: "", version: "" };
-        let mut reader = Reader::new(raw);
+        let mut reader = ProtobufReader::new(raw);
         while let Some(field) = reader.next_field()? {
             match field.number {
                 1 => scope.name = field.text()?,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::{ResourceRecord, ScopeRecord, SpanRecord, Trace};
-use crate::otlp::envelope::{CHILDREN, Envelope, slice_of};
+use crate::otlp::envelope::{CHILDREN, Envelope, shared_slice};
 use crate::otlp::view::{SpanView, messages};
 use crate::wire::WireError;
 use crate::{ModelError, TraceId};
@@ -22,15 +22,16 @@ impl Trace {
     /// # Errors
     /// [`ModelError::Damaged`] or [`ModelError::DamagedId`].
     pub fn decode(traces_data: &Bytes) -> Result<Vec<Trace>, ModelError> {
-        let mut decoder = Decoder { body: traces_data, traces: Vec::new(), known: BTreeMap::new() };
+        let mut decoder =
+            TraceDecoder { body: traces_data, traces: Vec::new(), known: BTreeMap::new() };
         for resource_spans in messages(traces_data, 1) {
-            decoder.resource_spans(resource_spans.map_err(ModelError::Damaged)?)?;
+            decoder.decode_resource_spans(resource_spans.map_err(ModelError::Damaged)?)?;
         }
         Ok(decoder.traces)
     }
 }
 
-struct Decoder<'b> {
+struct TraceDecoder<'b> {
     body: &'b Bytes,
     traces: Vec<Trace>,
     /// Where each trace is in `traces`. An ordered map: trace ids are chosen by senders, who must
@@ -38,29 +39,29 @@ struct Decoder<'b> {
     known: BTreeMap<TraceId, usize>,
 }
 
-impl Decoder<'_> {
-    fn resource_spans(&mut self, raw: &[u8]) -> Result<(), ModelError> {
-        let (bytes, schema_url) = self.describe(raw).map_err(ModelError::Damaged)?;
+impl TraceDecoder<'_> {
+    fn decode_resource_spans(&mut self, raw: &[u8]) -> Result<(), ModelError> {
+        let (bytes, schema_url) = self.decode_envelope(raw).map_err(ModelError::Damaged)?;
         let resource = Arc::new(ResourceRecord { bytes, schema_url });
         for scope_spans in messages(raw, CHILDREN) {
             let raw = scope_spans.map_err(ModelError::Damaged)?;
-            let (bytes, schema_url) = self.describe(raw).map_err(ModelError::Damaged)?;
+            let (bytes, schema_url) = self.decode_envelope(raw).map_err(ModelError::Damaged)?;
             let scope = Arc::new(ScopeRecord { bytes, schema_url });
             for span in messages(raw, CHILDREN) {
-                self.span(span.map_err(ModelError::Damaged)?, &resource, &scope)?;
+                self.decode_span(span.map_err(ModelError::Damaged)?, &resource, &scope)?;
             }
         }
         Ok(())
     }
 
-    fn describe(&self, raw: &[u8]) -> Result<(Bytes, Arc<str>), WireError> {
+    fn decode_envelope(&self, raw: &[u8]) -> Result<(Bytes, Arc<str>), WireError> {
         let envelope = Envelope::read(self.body, raw)?;
         let schema_url =
             std::str::from_utf8(&envelope.schema_url).map_err(|_| WireError::NotUtf8(3))?;
         Ok((envelope.message, Arc::from(schema_url)))
     }
 
-    fn span(
+    fn decode_span(
         &mut self,
         raw: &[u8],
         resource: &Arc<ResourceRecord>,
@@ -78,7 +79,7 @@ impl Decoder<'_> {
             trace.spans.push(SpanRecord {
                 resource: Arc::clone(resource),
                 scope: Arc::clone(scope),
-                bytes: slice_of(self.body, raw),
+                bytes: shared_slice(self.body, raw),
             });
         }
         Ok(())

@@ -72,8 +72,8 @@ impl ScopeGroup<'_> {
 /// Groups spans by the content of resource and scope, in the order of first occurrence.
 pub(crate) fn group_spans(spans: &[SpanRecord]) -> Vec<ResourceGroup<'_>> {
     let mut groups: Vec<ResourceGroup<'_>> = Vec::new();
-    let mut resources = Interner::default();
-    let mut scopes = Interner::default();
+    let mut resources = RecordNumbering::default();
+    let mut scopes = RecordNumbering::default();
     // (resource, scope) by number -> position of the scope inside its resource's group.
     let mut positions: FxHashMap<(usize, usize), usize> = FxHashMap::default();
     for span in spans {
@@ -94,18 +94,18 @@ pub(crate) fn group_spans(spans: &[SpanRecord]) -> Vec<ResourceGroup<'_>> {
 }
 
 /// Numbers records by content. Spans share their records, so most lookups end at the address.
-struct Interner<'a, R> {
+struct RecordNumbering<'a, R> {
     by_address: FxHashMap<*const R, usize>,
     by_content: BTreeMap<&'a R, usize>,
 }
 
-impl<R> Default for Interner<'_, R> {
+impl<R> Default for RecordNumbering<'_, R> {
     fn default() -> Self {
-        Interner { by_address: FxHashMap::default(), by_content: BTreeMap::new() }
+        RecordNumbering { by_address: FxHashMap::default(), by_content: BTreeMap::new() }
     }
 }
 
-impl<'a, R: Ord> Interner<'a, R> {
+impl<'a, R: Ord> RecordNumbering<'a, R> {
     /// The number of the record, counted from 0 in the order of first occurrence.
     fn number(&mut self, record: &'a Arc<R>) -> usize {
         let by_content = &mut self.by_content;

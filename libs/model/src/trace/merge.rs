@@ -2,7 +2,7 @@
 
 use super::{ResourceRecord, ScopeRecord, SpanRecord, Trace};
 use crate::otlp::view::SpanView;
-use crate::time::Period;
+use crate::time::TimeInterval;
 
 impl Trace {
     /// Joins fragments of one trace; `None` if there are none.
@@ -19,18 +19,19 @@ impl Trace {
             merged.id = merged.id.min(fragment.id);
             merged.spans.extend(fragment.spans);
         }
-        let mut keyed: Vec<(Key, SpanRecord)> =
-            merged.spans.into_iter().map(|span| (Key::of(&span), span)).collect();
+        let mut keyed: Vec<(SpanSortKey, SpanRecord)> =
+            merged.spans.into_iter().map(|span| (SpanSortKey::from_span(&span), span)).collect();
         keyed.sort_unstable_by(|(a, x), (b, y)| {
-            let preferred = || (b.end, Version::of(y)).cmp(&(a.end, Version::of(x)));
+            let preferred =
+                || (b.end, SpanVersion::from_span(y)).cmp(&(a.end, SpanVersion::from_span(x)));
             a.identity.cmp(&b.identity).then_with(preferred)
         });
         keyed.dedup_by(|(later, x), (kept, y)| match later.identity {
-            Identity::Span { .. } => later.identity == kept.identity,
-            Identity::Damaged => later.identity == kept.identity && x == y,
+            SpanIdentity::Span { .. } => later.identity == kept.identity,
+            SpanIdentity::Damaged => later.identity == kept.identity && x == y,
         });
         let periods = keyed.iter().map(|(key, _)| key.period);
-        let whole = periods.fold(Period::default(), Period::covering);
+        let whole = periods.fold(TimeInterval::default(), TimeInterval::covering);
         // Identities are unique now, except of damaged spans, which the stable sort leaves in
         // order.
         keyed.sort_by_key(|(key, _)| (key.period.within(whole).start, key.identity));
@@ -41,37 +42,41 @@ impl Trace {
 
 /// What a span is sorted by.
 #[derive(Debug, Clone, Copy)]
-struct Key {
-    period: Period,
+struct SpanSortKey {
+    period: TimeInterval,
     /// The end as it was sent: zero while a span is not finished.
     end: u64,
-    identity: Identity,
+    identity: SpanIdentity,
 }
 
 /// What makes a span the same span.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Identity {
+enum SpanIdentity {
     Span { id: [u8; 8], kind: i32 },
     Damaged,
 }
 
-impl Key {
-    fn of(span: &SpanRecord) -> Key {
+impl SpanSortKey {
+    fn from_span(span: &SpanRecord) -> SpanSortKey {
         let parsed = SpanView::parse(&span.bytes).ok();
         match parsed.and_then(|view| Some((view.span()?, view))) {
-            Some((id, view)) => Key {
+            Some((id, view)) => SpanSortKey {
                 period: view.period(),
                 end: view.end_unix_nanos,
-                identity: Identity::Span { id: id.0, kind: view.kind },
+                identity: SpanIdentity::Span { id: id.0, kind: view.kind },
             },
-            None => Key { period: Period::default(), end: 0, identity: Identity::Damaged },
+            None => SpanSortKey {
+                period: TimeInterval::default(),
+                end: 0,
+                identity: SpanIdentity::Damaged,
+            },
         }
     }
 }
 
 /// Whether the model keeps `a` when `b` is another version of the same span.
-pub fn is_preferred(a: &Version<'_>, b: &Version<'_>) -> bool {
-    let end = |version: &Version<'_>| {
+pub fn is_preferred(a: &SpanVersion<'_>, b: &SpanVersion<'_>) -> bool {
+    let end = |version: &SpanVersion<'_>| {
         SpanView::parse(version.bytes).map_or(0, |view| view.end_unix_nanos)
     };
     (end(a), a) > (end(b), b)
@@ -80,26 +85,26 @@ pub fn is_preferred(a: &Version<'_>, b: &Version<'_>) -> bool {
 /// One of several versions of a span. Of those that end at the same time the greatest is kept: the
 /// one with the most content, counted in bytes; past that any fixed order will do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Version<'a> {
+pub struct SpanVersion<'a> {
     content: usize,
     bytes: &'a [u8],
     resource: &'a ResourceRecord,
     scope: &'a ScopeRecord,
 }
 
-impl<'a> Version<'a> {
+impl<'a> SpanVersion<'a> {
     /// The encoded span with the resource and the scope that reported it.
     pub fn new(
         bytes: &'a [u8],
         resource: &'a ResourceRecord,
         scope: &'a ScopeRecord,
-    ) -> Version<'a> {
+    ) -> SpanVersion<'a> {
         let content = bytes.len() + resource.bytes.len() + scope.bytes.len();
-        Version { content, bytes, resource, scope }
+        SpanVersion { content, bytes, resource, scope }
     }
 
-    fn of(span: &'a SpanRecord) -> Version<'a> {
-        Version::new(&span.bytes, &span.resource, &span.scope)
+    fn from_span(span: &'a SpanRecord) -> SpanVersion<'a> {
+        SpanVersion::new(&span.bytes, &span.resource, &span.scope)
     }
 }
 

@@ -7,7 +7,7 @@ use rustc_hash::FxHashMap;
 
 use super::{ResourceRecord, Trace};
 use crate::otlp::view::{AnyValueView, SpanView, resource_attributes, status};
-use crate::time::Period;
+use crate::time::TimeInterval;
 use crate::{TraceId, UnixNanos};
 
 /// The resource attribute that names a service.
@@ -66,14 +66,19 @@ pub struct RootRank {
 
 impl RootRank {
     /// The rank of a span without a parent.
-    pub const fn new(is_linked_child: bool, period: Period, id: [u8; 8], kind: i32) -> RootRank {
+    pub const fn new(
+        is_linked_child: bool,
+        period: TimeInterval,
+        id: [u8; 8],
+        kind: i32,
+    ) -> RootRank {
         let start = if period.is_known() { period.start } else { u64::MAX };
         RootRank { is_linked_child, start, id, kind }
     }
 }
 
 /// The best root so far.
-struct Root<'a> {
+struct RootCandidate<'a> {
     rank: RootRank,
     name: &'a str,
     service: Arc<str>,
@@ -83,12 +88,12 @@ impl Trace {
     /// Sums the trace up. The root is the span without a parent; of several, the one that
     /// [`RootRank`] puts first. Spans that do not parse are only counted.
     pub fn summary(&self) -> TraceSummary {
-        let mut names = ServiceNames::default();
+        let mut names = ServiceNameCache::default();
         let mut services: BTreeMap<Arc<str>, (u32, u32)> = BTreeMap::new();
-        let (mut period, mut errors) = (Period::default(), 0u32);
-        let mut root: Option<Root<'_>> = None;
+        let (mut period, mut errors) = (TimeInterval::default(), 0u32);
+        let mut root: Option<RootCandidate<'_>> = None;
         for record in &self.spans {
-            let service = names.of(&record.resource);
+            let service = names.name_for(&record.resource);
             let counts = services.entry(Arc::clone(&service)).or_default();
             counts.0 = counts.0.saturating_add(1);
             let Ok(span) = SpanView::parse(&record.bytes) else { continue };
@@ -100,7 +105,7 @@ impl Trace {
                 let id = span.span().map_or([0; 8], |id| id.0);
                 let rank = RootRank::new(span.is_linked_child(), span.period(), id, span.kind);
                 if root.as_ref().is_none_or(|best| rank < best.rank) {
-                    root = Some(Root { rank, name: span.name, service });
+                    root = Some(RootCandidate { rank, name: span.name, service });
                 }
             }
         }
@@ -140,10 +145,10 @@ impl ResourceRecord {
 /// Reads the name of a resource once for all spans that share it. The spans of several resources
 /// may take turns, and a resource may have thousands of attributes.
 #[derive(Default)]
-struct ServiceNames(FxHashMap<*const ResourceRecord, Arc<str>>);
+struct ServiceNameCache(FxHashMap<*const ResourceRecord, Arc<str>>);
 
-impl ServiceNames {
-    fn of(&mut self, resource: &Arc<ResourceRecord>) -> Arc<str> {
+impl ServiceNameCache {
+    fn name_for(&mut self, resource: &Arc<ResourceRecord>) -> Arc<str> {
         let read = || Arc::from(resource.service_name().unwrap_or_default());
         Arc::clone(self.0.entry(Arc::as_ptr(resource)).or_insert_with(read))
     }

@@ -9,13 +9,13 @@ use bytes::Bytes;
 use super::{ResourceRecord, Trace};
 use crate::SpanId;
 use crate::otlp::view::{SpanView, kind};
-use crate::wire::{Reader, put_bytes_field};
+use crate::wire::{ProtobufReader, put_bytes_field};
 
 const SPAN_ID: u32 = 2;
 const PARENT_SPAN_ID: u32 = 4;
 
 /// An id that a client span and a server span share.
-struct Shared {
+struct SharedSpanId {
     server: usize,
     server_id: SpanId,
     client_resource: Arc<ResourceRecord>,
@@ -52,7 +52,7 @@ impl Trace {
         }
     }
 
-    fn shared_ids(&self) -> BTreeMap<SpanId, Shared> {
+    fn shared_ids(&self) -> BTreeMap<SpanId, SharedSpanId> {
         let mut clients: BTreeMap<SpanId, usize> = BTreeMap::new();
         let mut servers: BTreeMap<SpanId, usize> = BTreeMap::new();
         let mut used: BTreeSet<SpanId> = BTreeSet::new();
@@ -71,7 +71,7 @@ impl Trace {
             let Some(client) = clients.get(&id) else { continue };
             let server_id = unused_id(id, &used);
             used.insert(server_id);
-            let pair = Shared {
+            let pair = SharedSpanId {
                 server,
                 server_id,
                 client_resource: Arc::clone(&self.spans[*client].resource),
@@ -83,7 +83,7 @@ impl Trace {
     }
 }
 
-impl Shared {
+impl SharedSpanId {
     /// Whether a child of the shared id that `resource` reported belongs to the server span.
     fn is_parent_of(&self, resource: &Arc<ResourceRecord>) -> bool {
         *resource == self.server_resource || *resource != self.client_resource
@@ -110,7 +110,7 @@ fn unused_id(id: SpanId, used: &BTreeSet<SpanId>) -> SpanId {
 /// The encoded span with other ids; every other field as it was.
 fn with_ids(raw: &[u8], id: SpanId, parent: SpanId) -> Bytes {
     let mut out = Vec::with_capacity(raw.len() + 10);
-    let mut reader = Reader::new(raw);
+    let mut reader = ProtobufReader::new(raw);
     let mut before = reader.rest();
     let mut placed = false;
     while let Ok(Some(field)) = reader.next_field() {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use clew_model::otlp::{RejectReason, Scan, ScanLimits, SpanView, regroup, scan};
+use clew_model::otlp::{RejectReason, ScanLimits, ScannedRequest, SpanView, regroup, scan};
 use clew_model::wire::put_bytes_field;
 use proptest::prelude::*;
 
@@ -13,7 +13,7 @@ use crate::generate::{Resource, protobuf, protobuf_with, request};
 type Described = [Vec<u8>; 5];
 
 /// How often each described span occurs.
-fn count(scans: &[Scan]) -> BTreeMap<Described, usize> {
+fn count(scans: &[ScannedRequest]) -> BTreeMap<Described, usize> {
     let mut counts = BTreeMap::new();
     for scan in scans {
         for span in &scan.spans {
@@ -32,7 +32,7 @@ fn count(scans: &[Scan]) -> BTreeMap<Described, usize> {
     counts
 }
 
-fn scanned(bytes: Vec<u8>) -> Scan {
+fn scanned(bytes: Vec<u8>) -> ScannedRequest {
     scan(&Bytes::from(bytes), &ScanLimits::default()).unwrap()
 }
 
@@ -60,7 +60,7 @@ proptest! {
     fn regrouping_loses_and_doubles_nothing(request in request(), places in 1usize..5) {
         let whole = scanned(protobuf(&request));
         let pick = |id: clew_model::TraceId| usize::from(id.0[3]) * 7 % places;
-        let parts: Vec<Scan> = regroup(&whole, pick, places).into_iter().map(scanned).collect();
+        let parts: Vec<ScannedRequest> = regroup(&whole, pick, places).into_iter().map(scanned).collect();
         prop_assert_eq!(parts.len(), places);
         for (place, part) in parts.iter().enumerate() {
             prop_assert!(part.rejected.is_empty());
@@ -73,7 +73,7 @@ proptest! {
     fn regrouping_to_one_place_keeps_the_order(request in request()) {
         let whole = scanned(protobuf(&request));
         let one = scanned(regroup(&whole, |_| 0, 1).remove(0));
-        let bytes = |scan: &Scan| -> Vec<Vec<u8>> {
+        let bytes = |scan: &ScannedRequest| -> Vec<Vec<u8>> {
             scan.spans.iter().map(|span| scan.span_bytes(span).to_vec()).collect()
         };
         prop_assert_eq!(bytes(&one), bytes(&whole));

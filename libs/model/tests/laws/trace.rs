@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use clew_model::otlp::{SpanView, encode_for_clients, write_resource_spans_json};
 use clew_model::trace::SpanRecord;
-use clew_model::{Period, Trace, TraceId};
+use clew_model::{TimeInterval, Trace, TraceId};
 use proptest::prelude::*;
 
 use crate::generate::{Resource, protobuf, request};
@@ -117,7 +117,7 @@ proptest! {
         let whole = one_trace(&request);
         let keys = |trace: &Trace| -> Vec<_> {
             let summary = trace.summary();
-            let of_trace = Period { start: summary.start.0, end: summary.end.0 };
+            let of_trace = TimeInterval { start: summary.start.0, end: summary.end.0 };
             trace.spans.iter().map(|record| {
                 let span = SpanView::parse(&record.bytes).unwrap();
                 (span.period().within(of_trace).start, span.span().unwrap(), span.kind)

@@ -6,14 +6,14 @@ const FRACTION_BITS: u32 = 52;
 
 /// The exponent bits of a value's bucket, which identify it.
 #[inline]
-pub(super) fn exponent_of(value: f64) -> u32 {
+pub(super) fn bucket_exponent(value: f64) -> u32 {
     let positive = if value > 0.0 { value } else { 0.0 };
     (positive.to_bits().wrapping_add((1 << FRACTION_BITS) - 1) >> FRACTION_BITS) as u32
 }
 
 /// The smallest power of two that is not less than the value, or 0 if the value is not positive.
-pub(super) fn bucket_of(value: f64) -> f64 {
-    f64::from_bits(u64::from(exponent_of(value)) << FRACTION_BITS).min(f64::MAX)
+pub(super) fn histogram_bucket(value: f64) -> f64 {
+    f64::from_bits(u64::from(bucket_exponent(value)) << FRACTION_BITS).min(f64::MAX)
 }
 
 #[cfg(test)]
@@ -32,7 +32,7 @@ mod tests {
             (1025.0, 2048.0),
             (f64::MAX, f64::MAX),
         ] {
-            assert_eq!(bucket_of(value), bucket);
+            assert_eq!(histogram_bucket(value), bucket);
         }
     }
 }

@@ -5,7 +5,7 @@ use std::ops::Range;
 use clew_block::NO_STEP;
 
 /// The steps from the first to the last one that counts.
-pub(super) fn extent(steps: &[u32]) -> Option<Range<u32>> {
+pub(super) fn step_extent(steps: &[u32]) -> Option<Range<u32>> {
     // `NO_STEP` is the highest number, and the lowest after adding one.
     let widen =
         |(first, end): (u32, u32), step: &u32| (first.min(*step), end.max(step.wrapping_add(1)));
@@ -14,20 +14,20 @@ pub(super) fn extent(steps: &[u32]) -> Option<Range<u32>> {
 }
 
 /// Assigns rows to the cells of a table, with a line for each group and a column for each step.
-pub(super) struct Cells {
+pub(super) struct GroupStepCells {
     /// Outside of the table for rows that do not count.
     of_rows: Vec<u32>,
     pub(super) steps: Range<u32>,
     size: usize,
 }
 
-impl Cells {
+impl GroupStepCells {
     pub(super) fn new(
         mut of_rows: Vec<u32>,
         groups: &[u32],
         steps: Range<u32>,
         size: usize,
-    ) -> Cells {
+    ) -> GroupStepCells {
         let width = steps.end - steps.start;
         let place = |step: &mut u32, group: u32| {
             let cell = group.wrapping_mul(width).wrapping_add(step.wrapping_sub(steps.start));
@@ -37,7 +37,7 @@ impl Cells {
             [] => of_rows.iter_mut().for_each(|step| place(step, 0)),
             _ => of_rows.iter_mut().zip(groups).for_each(|(step, group)| place(step, *group)),
         }
-        Cells { of_rows, steps, size }
+        GroupStepCells { of_rows, steps, size }
     }
 
     /// Calls `visit` with the cell and the index of each row that counts, and returns the table.

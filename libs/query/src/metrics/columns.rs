@@ -4,16 +4,16 @@
 
 use std::sync::Arc;
 
-use clew_block::{BlockError, RowColumns, RowSet, Services};
+use clew_block::{BlockError, RowColumns, RowSet, ServiceDictionary};
 use clew_model::otlp::view::resource_attributes;
 use clew_model::trace::SERVICE_NAME;
 use clew_traceql::FieldRef;
-use clew_traceql::plan::{Field, Intrinsic, Scope};
-use clew_traceql::series::Exact;
+use clew_traceql::plan::{AttributeScope, Intrinsic, ScopedField};
+use clew_traceql::series::LabelValue;
 use clew_traceql::value::Static;
 use hashbrown::HashMap;
 
-use crate::view::{kind_of, static_of, status_of};
+use crate::eval::trace_view::{kind_from_code, status_from_code, to_static};
 
 /// If less than one in this many rows is selected, searching for them is quicker than a list with
 /// an entry for every row of the source.
@@ -21,7 +21,7 @@ const SEARCHED_SHARE: usize = 64;
 
 /// The selected rows, in ascending order.
 #[derive(Clone, Copy)]
-pub(super) struct Rows<'a> {
+pub(super) struct SelectedRows<'a> {
     pub(super) columns: &'a dyn RowColumns,
     pub(super) rows: &'a [u32],
     /// The same rows as a set, or `None` if looking at all rows is no more work.
@@ -30,14 +30,14 @@ pub(super) struct Rows<'a> {
 
 /// Numbers distinct values in the order in which they are first seen.
 #[derive(Debug, Default)]
-pub(super) struct Names {
-    pub(super) values: Vec<Exact>,
-    known: HashMap<Exact, u32>,
+pub(super) struct ValueInterner {
+    pub(super) values: Vec<LabelValue>,
+    known: HashMap<LabelValue, u32>,
 }
 
-impl Names {
-    pub(super) fn number(&mut self, value: &Static) -> u32 {
-        let value = Exact(value.clone());
+impl ValueInterner {
+    pub(super) fn intern(&mut self, value: &Static) -> u32 {
+        let value = LabelValue(value.clone());
         if let Some(known) = self.known.get(&value) {
             return *known;
         }
@@ -50,31 +50,34 @@ impl Names {
 
 /// A dictionary-encoded column: each row has the number of its value.
 #[derive(Debug, Default)]
-pub(super) struct Coded {
+pub(super) struct DictionaryColumn {
     pub(super) codes: Vec<u32>,
-    pub(super) names: Names,
+    pub(super) names: ValueInterner,
     /// Rows whose value is known only from their decoded spans.
     pub(super) unknown: RowSet,
 }
 
-impl Rows<'_> {
+impl SelectedRows<'_> {
     /// The values of a field, or `None` if they are known only from decoded spans.
-    pub(super) fn coded(&self, field: &FieldRef) -> Result<Option<Coded>, BlockError> {
-        let mut names = Names::default();
+    pub(super) fn dictionary_column(
+        &self,
+        field: &FieldRef,
+    ) -> Result<Option<DictionaryColumn>, BlockError> {
+        let mut names = ValueInterner::default();
         let (codes, unknown) = match field {
-            FieldRef::Attribute { parent: false, scope: Some(Scope::Resource), name } => {
-                (self.of_resources(name, &mut names), RowSet::new())
+            FieldRef::Attribute { parent: false, scope: Some(AttributeScope::Resource), name } => {
+                (self.resource_codes(name, &mut names), RowSet::new())
             }
-            FieldRef::Attribute { parent: false, scope: Some(Scope::Span), name } => {
-                let field = Field::Attribute(Scope::Span, name.clone());
-                let none = names.number(&Static::Nil);
-                self.of_spans(&field, none, &mut names)?
+            FieldRef::Attribute { parent: false, scope: Some(AttributeScope::Span), name } => {
+                let field = ScopedField::Attribute(AttributeScope::Span, name.clone());
+                let none = names.intern(&Static::Nil);
+                self.span_codes(&field, none, &mut names)?
             }
             // The attribute of the span or, if it has none, that of its resource.
             FieldRef::Attribute { parent: false, scope: None, name } => {
-                let field = Field::Attribute(Scope::Span, name.clone());
-                let (mut codes, unknown) = self.of_spans(&field, u32::MAX, &mut names)?;
-                let resources = self.of_resources(name, &mut names);
+                let field = ScopedField::Attribute(AttributeScope::Span, name.clone());
+                let (mut codes, unknown) = self.span_codes(&field, u32::MAX, &mut names)?;
+                let resources = self.resource_codes(name, &mut names);
                 for (code, resource) in codes.iter_mut().zip(resources) {
                     if *code == u32::MAX {
                         *code = resource;
@@ -83,29 +86,29 @@ impl Rows<'_> {
                 (codes, unknown)
             }
             FieldRef::Intrinsic { intrinsic: Intrinsic::Status, .. } => {
-                let status = |code| Static::Status(status_of(code));
-                (numbered(self.columns.statuses(self.rows), 3, status, &mut names), RowSet::new())
+                let status = |code| Static::Status(status_from_code(code));
+                (enum_codes(self.columns.statuses(self.rows), 3, status, &mut names), RowSet::new())
             }
             FieldRef::Intrinsic { intrinsic: Intrinsic::Kind, .. } => {
-                let kind = |code| Static::Kind(kind_of(code));
-                (numbered(self.columns.kinds(self.rows), 6, kind, &mut names), RowSet::new())
+                let kind = |code| Static::Kind(kind_from_code(code));
+                (enum_codes(self.columns.kinds(self.rows), 6, kind, &mut names), RowSet::new())
             }
             FieldRef::Intrinsic {
                 intrinsic: intrinsic @ (Intrinsic::Name | Intrinsic::StatusMessage),
                 ..
             } => {
-                let none = names.number(&Static::string(""));
-                self.of_spans(&Field::Intrinsic(*intrinsic), none, &mut names)?
+                let none = names.intern(&Static::string(""));
+                self.span_codes(&ScopedField::Intrinsic(*intrinsic), none, &mut names)?
             }
             FieldRef::Intrinsic { intrinsic: Intrinsic::RootName, .. } => {
-                (self.of_traces(&mut names, |name, _| name)?, RowSet::new())
+                (self.root_codes(&mut names, |name, _| name)?, RowSet::new())
             }
             FieldRef::Intrinsic { intrinsic: Intrinsic::RootService, .. } => {
-                (self.of_traces(&mut names, |_, service| service)?, RowSet::new())
+                (self.root_codes(&mut names, |_, service| service)?, RowSet::new())
             }
             _ => return Ok(None),
         };
-        Ok(Some(Coded { codes, names, unknown }))
+        Ok(Some(DictionaryColumn { codes, names, unknown }))
     }
 
     /// The numeric values of a field, with NaN for values that are not numbers, and the rows whose
@@ -117,7 +120,7 @@ impl Rows<'_> {
         match field {
             FieldRef::Intrinsic { intrinsic: Intrinsic::Duration, .. } => {
                 let durations = self.columns.durations(self.rows);
-                Ok(Some((durations.into_iter().map(duration_number).collect(), RowSet::new())))
+                Ok(Some((durations.into_iter().map(duration_as_f64).collect(), RowSet::new())))
             }
             #[allow(clippy::cast_precision_loss, reason = "series are doubles")]
             FieldRef::Intrinsic { intrinsic: Intrinsic::TraceDuration, .. } => {
@@ -129,49 +132,51 @@ impl Rows<'_> {
                 let traces = self.columns.traces(self.rows);
                 Ok(Some((traces.into_iter().map(of).collect(), RowSet::new())))
             }
-            FieldRef::Attribute { parent: false, scope: Some(Scope::Span), name } => {
-                let field = Field::Attribute(Scope::Span, name.clone());
-                let number = |value: &Static| number(value).unwrap_or(f64::NAN);
+            FieldRef::Attribute { parent: false, scope: Some(AttributeScope::Span), name } => {
+                let field = ScopedField::Attribute(AttributeScope::Span, name.clone());
+                let number = |value: &Static| as_f64(value).unwrap_or(f64::NAN);
                 self.each_value(&field, f64::NAN, number).map(Some)
             }
-            _ => Ok(self.coded(field)?.map(|Coded { codes, names, unknown }| {
-                let number = |value: &Exact| number(&value.0).unwrap_or(f64::NAN);
-                let numbers: Vec<f64> = names.values.iter().map(number).collect();
-                let of = |code: u32| numbers.get(code as usize).copied().unwrap_or(f64::NAN);
-                (codes.into_iter().map(of).collect(), unknown)
-            })),
+            _ => Ok(self.dictionary_column(field)?.map(
+                |DictionaryColumn { codes, names, unknown }| {
+                    let number = |value: &LabelValue| as_f64(&value.0).unwrap_or(f64::NAN);
+                    let numbers: Vec<f64> = names.values.iter().map(number).collect();
+                    let of = |code: u32| numbers.get(code as usize).copied().unwrap_or(f64::NAN);
+                    (codes.into_iter().map(of).collect(), unknown)
+                },
+            )),
         }
     }
 
     /// The distinct values of a resource attribute, and the position of each resource's value.
-    pub(super) fn resource_values(&self, name: &str) -> (Vec<Exact>, Vec<u32>) {
-        if let Some(Services { names, of_resources }) = self.services(name) {
-            let values = names.iter().map(|name| Exact(Static::String(Arc::clone(name))));
+    pub(super) fn resource_values(&self, name: &str) -> (Vec<LabelValue>, Vec<u32>) {
+        if let Some(ServiceDictionary { names, of_resources }) = self.services(name) {
+            let values = names.iter().map(|name| LabelValue(Static::String(Arc::clone(name))));
             return (values.collect(), of_resources.clone());
         }
-        let (mut names, all) = (Names::default(), 0..self.columns.resource_count());
-        let numbers = all.map(|at| names.number(&self.resource_value(at, name))).collect();
+        let (mut names, all) = (ValueInterner::default(), 0..self.columns.resource_count());
+        let numbers = all.map(|at| names.intern(&self.resource_value(at, name))).collect();
         (names.values, numbers)
     }
 
-    fn services(&self, attribute: &str) -> Option<&Services> {
+    fn services(&self, attribute: &str) -> Option<&ServiceDictionary> {
         (attribute == SERVICE_NAME).then(|| self.columns.services()).flatten()
     }
 
     pub(super) fn resource_value(&self, ordinal: u32, name: &str) -> Static {
-        if let Some(service) = self.services(name).and_then(|all| all.name_of(ordinal)) {
+        if let Some(service) = self.services(name).and_then(|all| all.service_name(ordinal)) {
             return Static::String(Arc::clone(service));
         }
         let message = self.columns.resource_message(ordinal);
         // If a key is repeated, the first value counts. A damaged record has no values: whoever
         // reads its spans reports the damage.
         let pair = resource_attributes(message).filter_map(Result::ok).find(|p| p.key == name);
-        let value = pair.and_then(|pair| static_of(&pair.value).ok().flatten());
+        let value = pair.and_then(|pair| to_static(&pair.value).ok().flatten());
         value.filter(|value| !is_empty(value)).unwrap_or(Static::Nil)
     }
 
-    fn of_resources(&self, name: &str, names: &mut Names) -> Vec<u32> {
-        let mut of_resource = |ordinal| names.number(&self.resource_value(ordinal, name));
+    fn resource_codes(&self, name: &str, names: &mut ValueInterner) -> Vec<u32> {
+        let mut of_resource = |ordinal| names.intern(&self.resource_value(ordinal, name));
         // A few rows have only a few of the resources.
         let mut codes = vec![None; self.columns.resource_count() as usize];
         let code = |resource: u32| match codes.get_mut(resource as usize) {
@@ -182,16 +187,16 @@ impl Rows<'_> {
     }
 
     /// The name or service of the root span of each row's trace, as chosen by `pick`.
-    fn of_traces(
+    fn root_codes(
         &self,
-        names: &mut Names,
+        names: &mut ValueInterner,
         pick: impl for<'a> Fn(&'a str, &'a str) -> &'a str,
     ) -> Result<Vec<u32>, BlockError> {
-        let none = names.number(&Static::Nil);
+        let none = names.intern(&Static::Nil);
         let mut codes = Vec::new();
         self.columns.visit_traces(&mut |trace, _, root| {
             let root = root.map(|(name, service)| Static::string(pick(name, service)));
-            let code = root.map_or(none, |root| names.number(&root));
+            let code = root.map_or(none, |root| names.intern(&root));
             put_at(&mut codes, trace, code, none);
         })?;
         let of = |trace: u32| codes.get(trace as usize).copied().unwrap_or(none);
@@ -199,20 +204,20 @@ impl Rows<'_> {
     }
 
     /// Rows without a value get the number `none`.
-    fn of_spans(
+    fn span_codes(
         &self,
-        field: &Field,
+        field: &ScopedField,
         none: u32,
-        names: &mut Names,
+        names: &mut ValueInterner,
     ) -> Result<(Vec<u32>, RowSet), BlockError> {
-        self.each_value(field, none, |value| names.number(value))
+        self.each_value(field, none, |value| names.intern(value))
     }
 
     /// The value of each row, converted by `take`, and the rows whose value is known only from
     /// their decoded spans.
     fn each_value<T: Copy>(
         &self,
-        field: &Field,
+        field: &ScopedField,
         none: T,
         mut take: impl FnMut(&Static) -> T,
     ) -> Result<(Vec<T>, RowSet), BlockError> {
@@ -227,11 +232,11 @@ impl Rows<'_> {
                 false => rows.for_each(|row| put(row as usize)),
             }
         })?;
-        Ok((self.of_all(values), unknown))
+        Ok((self.gather_selected(values), unknown))
     }
 
     /// Spreads a list with an entry for each selected row over all rows of the source.
-    pub(super) fn by_row<T: Copy>(&self, selected: Vec<T>, none: T) -> Vec<T> {
+    pub(super) fn scatter_to_rows<T: Copy>(&self, selected: Vec<T>, none: T) -> Vec<T> {
         let count = self.columns.row_count() as usize;
         if selected.len() == count {
             return selected;
@@ -242,7 +247,7 @@ impl Rows<'_> {
     }
 
     /// Reduces a list with an entry for every row of the source to the selected rows.
-    fn of_all<T: Copy>(&self, all: Vec<T>) -> Vec<T> {
+    fn gather_selected<T: Copy>(&self, all: Vec<T>) -> Vec<T> {
         if all.len() == self.rows.len() {
             return all;
         }
@@ -252,7 +257,7 @@ impl Rows<'_> {
 
 /// The numeric value, with durations in nanoseconds.
 #[allow(clippy::cast_precision_loss, reason = "series are doubles")]
-pub(super) fn number(value: &Static) -> Option<f64> {
+pub(super) fn as_f64(value: &Static) -> Option<f64> {
     match value {
         Static::Int(value) | Static::Duration(value) => Some(*value as f64),
         Static::Float(value) => value.is_finite().then_some(*value),
@@ -261,7 +266,7 @@ pub(super) fn number(value: &Static) -> Option<f64> {
 }
 
 #[allow(clippy::cast_precision_loss, reason = "series are doubles")]
-fn duration_number(nanos: u64) -> f64 {
+fn duration_as_f64(nanos: u64) -> f64 {
     i64::try_from(nanos).unwrap_or(i64::MAX) as f64
 }
 
@@ -279,12 +284,12 @@ fn is_empty(value: &Static) -> bool {
 }
 
 /// A column with a few fixed values, which OTLP numbers.
-fn numbered(
+fn enum_codes(
     column: Vec<u32>,
     count: i32,
     word: impl Fn(i32) -> Static,
-    names: &mut Names,
+    names: &mut ValueInterner,
 ) -> Vec<u32> {
-    let codes: Vec<u32> = (0..count).map(|number| names.number(&word(number))).collect();
+    let codes: Vec<u32> = (0..count).map(|number| names.intern(&word(number))).collect();
     column.into_iter().map(|number| codes.get(number as usize).copied().unwrap_or(0)).collect()
 }

@@ -8,7 +8,7 @@
 mod attribute;
 mod cells;
 mod counter;
-mod finish;
+mod finalize;
 mod pending;
 mod resources;
 mod rows;
@@ -17,21 +17,21 @@ mod value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use clew_block::LentValue;
+use clew_block::BorrowedValue;
 use clew_traceql::FieldRef;
 use clew_traceql::ast::MetricsFunction;
-use clew_traceql::eval::{Filter, SpanValues};
-use clew_traceql::plan::{Intrinsic, Scope};
-use clew_traceql::series::Exact;
+use clew_traceql::eval::{SpanFilter, SpanValues};
+use clew_traceql::plan::{AttributeScope, Intrinsic};
+use clew_traceql::series::LabelValue;
 use clew_traceql::value::Static;
 
-pub(super) use self::finish::{finish, prune};
-pub(super) use self::pending::Pending;
+pub(super) use self::finalize::{finish, prune};
+pub(super) use self::pending::PendingComparisons;
 pub(super) use self::rows::compare_rows;
-use super::error::MeasureError;
-use super::tally::Tally;
-use crate::decisive::decides;
-use crate::view::{SpanRef, static_of};
+use super::accumulator::SeriesAccumulator;
+use super::error::MetricsEvalError;
+use crate::eval::index_filter::is_exact_prefilter;
+use crate::eval::trace_view::{SpanRef, to_static};
 
 /// Number of values that a response shows per attribute, unless the query sets it.
 const TOP: usize = 10;
@@ -52,8 +52,8 @@ const INTRINSICS: [(Intrinsic, &str); 4] = [
 
 /// Which spans are selected, and how many values of each attribute are shown.
 #[derive(Debug)]
-pub(super) struct Selected {
-    filter: Filter,
+pub(super) struct CompareSelection {
+    filter: SpanFilter,
     /// Whether an index with exact lookups can decide the filter.
     indexed: bool,
     /// If set, only spans that start in this range, including both ends, are selected.
@@ -61,18 +61,18 @@ pub(super) struct Selected {
     top: usize,
 }
 
-impl Selected {
+impl CompareSelection {
     /// `None` if the function is not `compare()`.
-    pub(super) fn of(function: &MetricsFunction) -> Option<Selected> {
+    pub(super) fn from_function(function: &MetricsFunction) -> Option<CompareSelection> {
         let MetricsFunction::Compare { selection, top, window } = function else { return None };
-        let filter = Filter::new(selection);
+        let filter = SpanFilter::new(selection);
         let nanos = |time: i64| u64::try_from(time).unwrap_or(0);
         // Both are zero if the query has no time range.
         let window = window.filter(|window| *window != (0, 0));
-        Some(Selected {
+        Some(CompareSelection {
             indexed: filter.is_always()
                 || filter.is_never()
-                || decides(&filter.prefilter(), selection),
+                || is_exact_prefilter(&filter.prefilter(), selection),
             filter,
             window: window.map(|(start, end)| (nanos(start), nanos(end).saturating_sub(1))),
             top: top.and_then(|top| usize::try_from(top).ok()).unwrap_or(TOP),
@@ -84,69 +84,75 @@ impl Selected {
 const SIDES: usize = 2;
 
 /// The group of a value. Nil stands for all spans that have the attribute.
-fn group(attribute: &Static, value: Static, selected: bool) -> [Exact; 3] {
-    [Exact(attribute.clone()), Exact(value), Exact(Static::Bool(selected))]
+fn value_group(attribute: &Static, value: Static, selected: bool) -> [LabelValue; 3] {
+    [LabelValue(attribute.clone()), LabelValue(value), LabelValue(Static::Bool(selected))]
 }
 
 /// The group that marks an attribute as having more values than were kept.
-fn too_many(attribute: &Static) -> [Exact; 3] {
-    [Exact(attribute.clone()), Exact(Static::Nil), Exact(Static::Nil)]
+fn overflow_group(attribute: &Static) -> [LabelValue; 3] {
+    [LabelValue(attribute.clone()), LabelValue(Static::Nil), LabelValue(Static::Nil)]
 }
 
-fn attribute_of(scope: Scope, name: &str) -> Static {
+fn attribute_label(scope: AttributeScope, name: &str) -> Static {
     let field = FieldRef::Attribute { parent: false, scope: Some(scope), name: Arc::from(name) };
     Static::String(Arc::from(field.to_string()))
 }
 
 /// Whether a value is counted, and not only the presence of its attribute.
-fn is_told(value: &LentValue<'_>) -> bool {
+fn is_told(value: &BorrowedValue<'_>) -> bool {
     match value {
-        LentValue::Text(text) => text.len() <= TEXT_BYTES_MAX,
-        LentValue::Other(value) => !value.is_nil(),
+        BorrowedValue::Text(text) => text.len() <= TEXT_BYTES_MAX,
+        BorrowedValue::Other(value) => !value.is_nil(),
     }
 }
 
 /// Whether an intrinsic is set. Every span has all of them, if only as an empty string.
-fn is_said(value: &LentValue<'_>) -> bool {
-    !matches!(value, LentValue::Text("") | LentValue::Other(Static::Nil))
+fn is_said(value: &BorrowedValue<'_>) -> bool {
+    !matches!(value, BorrowedValue::Text("") | BorrowedValue::Other(Static::Nil))
 }
 
 /// Counts the attributes of one decoded span.
 pub(super) fn compare_span(
     span: &SpanRef<'_, '_>,
-    selected: &Selected,
+    selected: &CompareSelection,
     step: u32,
-    tally: &mut Tally,
-) -> Result<(), MeasureError> {
+    tally: &mut SeriesAccumulator,
+) -> Result<(), MetricsEvalError> {
     let start = span.period().start;
     let inside = selected.window.is_none_or(|(from, to)| (from..=to).contains(&start));
     let is_selected = inside && selected.filter.matches(span)?;
-    let mut attributes: BTreeMap<Exact, BTreeSet<Exact>> = BTreeMap::new();
-    for scope in [Scope::Span, Scope::Resource] {
+    let mut attributes: BTreeMap<LabelValue, BTreeSet<LabelValue>> = BTreeMap::new();
+    for scope in [AttributeScope::Span, AttributeScope::Resource] {
         let mut seen = BTreeSet::new();
         span.each_attribute(scope, &mut |pair| {
             let is_first = seen.insert(pair.key.to_owned());
             // If a resource repeats a key, the first value counts, as everywhere.
-            if scope == Scope::Resource && !is_first {
+            if scope == AttributeScope::Resource && !is_first {
                 return;
             }
-            let values = attributes.entry(Exact(attribute_of(scope, pair.key))).or_default();
-            match static_of(&pair.value).ok().flatten() {
-                Some(Static::Array(elements)) => values.extend(elements.into_iter().map(Exact)),
-                scalar => values.extend(scalar.map(Exact)),
+            let values =
+                attributes.entry(LabelValue(attribute_label(scope, pair.key))).or_default();
+            match to_static(&pair.value).ok().flatten() {
+                Some(Static::Array(elements)) => {
+                    values.extend(elements.into_iter().map(LabelValue))
+                }
+                scalar => values.extend(scalar.map(LabelValue)),
             }
         });
     }
     for (intrinsic, name) in INTRINSICS {
         if let Some(value) = span.intrinsic(intrinsic).filter(|value| is_said(&value.into())) {
-            attributes.entry(Exact(Static::string(name))).or_default().insert(Exact(value));
+            attributes
+                .entry(LabelValue(Static::string(name)))
+                .or_default()
+                .insert(LabelValue(value));
         }
     }
-    for (Exact(attribute), values) in attributes {
+    for (LabelValue(attribute), values) in attributes {
         let told = values.into_iter().map(|value| value.0).filter(|value| is_told(&value.into()));
         for value in std::iter::once(Static::Nil).chain(told) {
-            let counted = tally.add(&group(&attribute, value, is_selected), step, 0.0, 1);
-            counted.map_err(MeasureError::Query)?;
+            let counted = tally.add(&value_group(&attribute, value, is_selected), step, 0.0, 1);
+            counted.map_err(MetricsEvalError::Query)?;
         }
     }
     Ok(())

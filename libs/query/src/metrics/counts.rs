@@ -1,9 +1,9 @@
 //! The partial result of a metrics query for some spans.
 
-use super::compare::{Pending, prune};
-use super::examples::Examples;
+use super::accumulator::SeriesAccumulator;
+use super::compare::{PendingComparisons, prune};
+use super::exemplars::ExemplarSampler;
 use super::plan::MetricsPlan;
-use super::tally::Tally;
 use crate::QueryError;
 
 /// Beyond this size, the pending counts of a comparison are added up.
@@ -11,22 +11,30 @@ const PENDING_BYTES_MAX: usize = 16 << 20;
 
 /// Aggregated spans, with some of them as examples.
 #[derive(Debug, Clone)]
-pub(super) struct Counts {
-    pub(super) tally: Tally,
+pub(super) struct SpanAggregates {
+    pub(super) tally: SeriesAccumulator,
     /// Counts of a comparison that are not in the tally yet.
-    pub(super) pending: Pending,
-    pub(super) examples: Examples,
+    pub(super) pending: PendingComparisons,
+    pub(super) examples: ExemplarSampler,
 }
 
-impl Counts {
-    pub(super) fn none(plan: &MetricsPlan) -> Counts {
-        Counts { tally: plan.tally(), pending: Pending::default(), examples: Examples::none() }
+impl SpanAggregates {
+    pub(super) fn empty(plan: &MetricsPlan) -> SpanAggregates {
+        SpanAggregates {
+            tally: plan.new_accumulator(),
+            pending: PendingComparisons::default(),
+            examples: ExemplarSampler::empty(),
+        }
     }
 
-    pub(super) fn absorb(&mut self, plan: &MetricsPlan, other: Counts) -> Result<(), QueryError> {
-        self.examples.absorb(other.examples);
-        self.tally.absorb(other.tally)?;
-        self.pending.absorb(other.pending);
+    pub(super) fn merge(
+        &mut self,
+        plan: &MetricsPlan,
+        other: SpanAggregates,
+    ) -> Result<(), QueryError> {
+        self.examples.merge(other.examples);
+        self.tally.merge(other.tally)?;
+        self.pending.merge(other.pending);
         if self.pending.bytes() > PENDING_BYTES_MAX {
             return self.add_pending(plan);
         }
@@ -37,15 +45,15 @@ impl Counts {
     /// Moves all pending counts into the tally.
     pub(super) fn add_pending(&mut self, plan: &MetricsPlan) -> Result<(), QueryError> {
         for source in std::mem::take(&mut self.pending).into_sources() {
-            source.put(&mut self.tally)?;
+            source.add_to(&mut self.tally)?;
             self.prune(plan);
         }
         Ok(())
     }
 
     fn prune(&mut self, plan: &MetricsPlan) {
-        if plan.selected().is_some() {
-            self.tally = prune(std::mem::replace(&mut self.tally, plan.tally()));
+        if plan.compare_selection().is_some() {
+            self.tally = prune(std::mem::replace(&mut self.tally, plan.new_accumulator()));
         }
     }
 

@@ -1,17 +1,17 @@
 //! Errors of metrics queries.
 
 use crate::QueryError;
-use crate::found::JudgeError;
+use crate::search::trace_match::TraceEvalError;
 
 /// Why a trace could not be counted.
-pub(super) enum MeasureError {
-    Judge(JudgeError),
+pub(super) enum MetricsEvalError {
+    Judge(TraceEvalError),
     /// A limit of the query was exceeded.
     Query(QueryError),
 }
 
-impl<E: Into<JudgeError>> From<E> for MeasureError {
-    fn from(error: E) -> MeasureError {
-        MeasureError::Judge(error.into())
+impl<E: Into<TraceEvalError>> From<E> for MetricsEvalError {
+    fn from(error: E) -> MetricsEvalError {
+        MetricsEvalError::Judge(error.into())
     }
 }

@@ -5,10 +5,10 @@
 pub(super) const LANES: usize = 4;
 
 /// The counts of a cell, which have to be added up.
-pub(super) type Lanes = [u32; LANES];
+pub(super) type LaneCounts = [u32; LANES];
 
 /// Pads a list to whole turns.
-pub(super) fn turns<T: Clone>(mut list: Vec<T>, padding: T) -> Vec<T> {
+pub(super) fn pad_to_lanes<T: Clone>(mut list: Vec<T>, padding: T) -> Vec<T> {
     let length = list.len().next_multiple_of(LANES);
     list.reserve_exact(length - list.len());
     list.resize(length, padding);
@@ -17,7 +17,7 @@ pub(super) fn turns<T: Clone>(mut list: Vec<T>, padding: T) -> Vec<T> {
 
 /// Counts each item in its cell. Cells outside of the table are ignored.
 #[inline(always)]
-pub(super) fn add_each<T: Copy>(items: &[T], cell: impl Fn(T) -> usize, table: &mut [Lanes]) {
+pub(super) fn add_each<T: Copy>(items: &[T], cell: impl Fn(T) -> usize, table: &mut [LaneCounts]) {
     let (turns, rest) = items.as_chunks::<LANES>();
     turns.iter().for_each(|turn| add_turn(table, turn.map(&cell)));
     let last = |lane: usize| rest.get(lane).map_or(usize::MAX, |item| cell(*item));
@@ -25,7 +25,7 @@ pub(super) fn add_each<T: Copy>(items: &[T], cell: impl Fn(T) -> usize, table: &
 }
 
 #[inline(always)]
-fn add_turn(table: &mut [Lanes], cells: [usize; LANES]) {
+fn add_turn(table: &mut [LaneCounts], cells: [usize; LANES]) {
     for lane in 0..LANES {
         if let Some(counts) = table.get_mut(cells[lane]) {
             counts[lane] = counts[lane].wrapping_add(1);

@@ -2,42 +2,42 @@
 
 use std::sync::Arc;
 
-use clew_block::{BlockError, Grid, RowColumns, RowSet};
-use clew_model::otlp::whole_weight;
+use clew_block::{BlockError, RowColumns, RowSet, StepGrid};
+use clew_model::otlp::round_weight;
 use clew_model::trace::SERVICE_NAME;
 use clew_model::{TraceId, UnixNanos};
 use clew_proto::query::v1::MetricsRequest;
-use clew_rollup::{Families, Family, MINUTE_NANOS, Minute, Wanted};
-use clew_traceql::ast::{Body, MetricsExpr, MetricsFunction, MetricsQuery};
-use clew_traceql::eval::Expression;
-use clew_traceql::plan::{Intrinsic, Scope};
+use clew_rollup::{FamilySet, MINUTE_NANOS, Minute, RollupSelection, SeriesFamily};
+use clew_traceql::ast::{MetricsExpr, MetricsFunction, MetricsQuery, QueryBody};
+use clew_traceql::eval::SpanExpression;
+use clew_traceql::plan::{AttributeScope, Intrinsic};
 use clew_traceql::{CompareOp, FieldExpr, FieldRef, Static};
 
-use super::compare::Selected;
-use super::tally::{Bounds, Fold, Tally};
+use super::accumulator::{FoldOp, SeriesAccumulator, SeriesLimits};
+use super::compare::CompareSelection;
 use crate::QueryError;
-use crate::ids::{SplitSet, decode_ids, encode_ids};
-use crate::pipeline::Pipeline;
+use crate::eval::pipeline::CompiledPipeline;
+use crate::eval::sample_weights::{SampleWeightSource, SampleWeights};
+use crate::eval::trace_view::SpanRef;
 use crate::plan::plain_filter;
-use crate::selection::{Selection, TimeRange};
-use crate::senders::{Senders, Weights};
-use crate::view::SpanRef;
+use crate::select::candidates::{TimeRange, TraceSelection};
+use crate::split::split_set::{SplitSet, decode_ids, encode_ids};
 
 /// Rollups also have totals per hour.
 const HOUR: u32 = 60;
 
 /// A field that spans are grouped by or that is measured.
 #[derive(Debug)]
-pub(super) struct Measured {
+pub(super) struct MetricsField {
     pub(super) field: FieldRef,
     /// Evaluates the field on a decoded span.
-    pub(super) value: Expression,
+    pub(super) value: SpanExpression,
 }
 
-impl Measured {
+impl MetricsField {
     fn is_column(&self) -> bool {
         match &self.field {
-            FieldRef::Attribute { scope, .. } => *scope == Some(Scope::Resource),
+            FieldRef::Attribute { scope, .. } => *scope == Some(AttributeScope::Resource),
             FieldRef::Intrinsic { intrinsic, .. } => {
                 matches!(intrinsic, Intrinsic::Duration | Intrinsic::Kind | Intrinsic::Status)
             }
@@ -45,40 +45,43 @@ impl Measured {
         }
     }
 
-    fn new(field: &FieldRef) -> Measured {
-        Measured { field: field.clone(), value: Expression::new(&FieldExpr::Field(field.clone())) }
+    fn new(field: &FieldRef) -> MetricsField {
+        MetricsField {
+            field: field.clone(),
+            value: SpanExpression::new(&FieldExpr::Field(field.clone())),
+        }
     }
 }
 
 /// A compiled metrics query of one function. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct MetricsPlan {
-    compiled: Arc<Compiled>,
-    selection: Arc<Selection>,
+    compiled: Arc<CompiledMetricsQuery>,
+    selection: Arc<TraceSelection>,
     /// Traces whose spans are counted where they are stored, and whose span IDs are reported.
     told: SplitSet,
 }
 
 #[derive(Debug)]
-struct Compiled {
-    pipeline: Arc<Pipeline>,
+struct CompiledMetricsQuery {
+    pipeline: Arc<CompiledPipeline>,
     /// Whether the pipeline is a single filter, which judges every span on its own.
     alone: bool,
     /// Whether a span counts the same whatever the rest of its trace contains.
     local: bool,
     query: MetricsQuery,
-    by: Vec<Measured>,
-    measured: Option<Measured>,
-    selected: Option<Selected>,
+    by: Vec<MetricsField>,
+    measured: Option<MetricsField>,
+    selected: Option<CompareSelection>,
     /// The part of a block's rollup that answers the query, if one does.
-    of_rollups: Option<Wanted>,
+    of_rollups: Option<RollupSelection>,
     /// Whether the filter is just `status = error`.
     selects_errors: bool,
-    grid: Grid,
-    bounds: Bounds,
+    grid: StepGrid,
+    bounds: SeriesLimits,
     exemplars: usize,
     as_stored: bool,
-    senders: Senders,
+    senders: SampleWeightSource,
 }
 
 impl MetricsPlan {
@@ -92,26 +95,29 @@ impl MetricsPlan {
         samples_max: usize,
     ) -> Result<MetricsPlan, QueryError> {
         let query = clew_traceql::parse(&request.query)?;
-        let Body::Metrics(MetricsExpr::Query(query)) = query.body else {
-            return Err(QueryError::bad("query", "expected one metrics function"));
+        let QueryBody::Metrics(MetricsExpr::Query(query)) = query.body else {
+            return Err(QueryError::bad_request("query", "expected one metrics function"));
         };
         let MetricsRequest { after_unix_nanos, step_nanos, steps, .. } = *request;
-        let grid = Grid::new(after_unix_nanos, step_nanos, steps).ok_or_else(|| {
-            QueryError::bad("step", "it is zero, or the steps exceed the range of timestamps")
+        let grid = StepGrid::new(after_unix_nanos, step_nanos, steps).ok_or_else(|| {
+            QueryError::bad_request(
+                "step",
+                "it is zero, or the steps exceed the range of timestamps",
+            )
         })?;
-        let pipeline = Arc::new(Pipeline::new(&query.pipeline));
+        let pipeline = Arc::new(CompiledPipeline::new(&query.pipeline));
         let selection = Arc::new(selection(&pipeline, grid, SplitSet::default()));
-        let selected = Selected::of(&query.function);
+        let selected = CompareSelection::from_function(&query.function);
         let alone = plain_filter(&query.pipeline);
         let mut fields = query.by.iter().chain(query.function.field());
         let filtered_alone =
-            alone.is_some_and(is_local) && selection_of(&query.function).all(is_local);
-        let compiled = Arc::new(Compiled {
+            alone.is_some_and(is_local) && compare_filter(&query.function).all(is_local);
+        let compiled = Arc::new(CompiledMetricsQuery {
             alone: alone.is_some(),
             local: filtered_alone && fields.all(is_of_span),
-            by: query.by.iter().map(Measured::new).collect(),
-            measured: query.function.field().map(Measured::new),
-            bounds: Bounds {
+            by: query.by.iter().map(MetricsField::new).collect(),
+            measured: query.function.field().map(MetricsField::new),
+            bounds: SeriesLimits {
                 // A comparison limits its series itself.
                 series: match selected {
                     Some(_) => usize::MAX,
@@ -124,7 +130,7 @@ impl MetricsPlan {
                 .filter(|_| request.exemplars == 0 && !request.as_stored),
             selects_errors: alone.is_some_and(|filter| filter.to_string() == "status = error"),
             as_stored: request.as_stored,
-            senders: Senders::naming(&request.weight_attribute),
+            senders: SampleWeightSource::with_attribute(&request.weight_attribute),
             exemplars: usize::try_from(request.exemplars).unwrap_or(usize::MAX),
             query: *query,
             pipeline,
@@ -132,21 +138,26 @@ impl MetricsPlan {
         });
         let plan = MetricsPlan { compiled, selection, told: SplitSet::default() };
         let split = decode_ids(&request.split_ids)?;
-        Ok(if request.counts_split { plan.telling(split) } else { plan.with_split(split) })
+        Ok(if request.counts_split {
+            plan.reporting_span_ids(split)
+        } else {
+            plan.with_split(split)
+        })
     }
 
     /// The same query without the traces in a set, which is known only after the cut.
     #[must_use]
     pub fn with_split(&self, ids: impl IntoIterator<Item = TraceId>) -> MetricsPlan {
         let split = ids.into_iter().collect();
-        let selection = Arc::new(Selection { split, ..Selection::clone(&self.selection) });
+        let selection =
+            Arc::new(TraceSelection { split, ..TraceSelection::clone(&self.selection) });
         MetricsPlan { selection, told: SplitSet::default(), ..self.clone() }
     }
 
     /// The same query for all traces, but reporting the span IDs of those in the set. Only for
     /// queries that [count spans one by one](MetricsPlan::is_local).
     #[must_use]
-    pub fn telling(&self, ids: impl IntoIterator<Item = TraceId>) -> MetricsPlan {
+    pub fn reporting_span_ids(&self, ids: impl IntoIterator<Item = TraceId>) -> MetricsPlan {
         MetricsPlan { told: ids.into_iter().collect(), ..self.with_split([]) }
     }
 
@@ -173,7 +184,7 @@ impl MetricsPlan {
     }
 
     /// The part of a block's rollup that answers the query, if one does.
-    pub(crate) fn of_rollups(&self) -> Option<&Wanted> {
+    pub(crate) fn rollup_selection(&self) -> Option<&RollupSelection> {
         self.compiled.of_rollups.as_ref()
     }
 
@@ -184,12 +195,12 @@ impl MetricsPlan {
     /// Whether the query needs more of all selected spans than the narrow columns of a block.
     pub(super) fn reads_columns(&self) -> bool {
         let is_wide =
-            |of: &Measured| of.is_column() && matches!(of.field, FieldRef::Intrinsic { .. });
-        !self.takes_rough_durations() && self.by().iter().chain(self.measured()).any(is_wide)
+            |of: &MetricsField| of.is_column() && matches!(of.field, FieldRef::Intrinsic { .. });
+        !self.uses_quantized_durations() && self.by().iter().chain(self.value_field()).any(is_wide)
     }
 
     /// Whether this is a histogram or quantile of durations that a [scan](super::scan) can answer.
-    pub(super) fn takes_rough_durations(&self) -> bool {
+    pub(super) fn uses_quantized_durations(&self) -> bool {
         use MetricsFunction::{HistogramOverTime, QuantileOverTime};
         let (HistogramOverTime(field) | QuantileOverTime(field, _)) = &self.query().function else {
             return false;
@@ -197,23 +208,26 @@ impl MetricsPlan {
         matches!(field, FieldRef::Intrinsic { intrinsic: Intrinsic::Duration, .. })
             && matches!(
                 *self.query().by,
-                [] | [FieldRef::Attribute { scope: Some(Scope::Resource), .. }]
+                [] | [FieldRef::Attribute { scope: Some(AttributeScope::Resource), .. }]
             )
     }
 
     pub(super) fn reads_resources(&self) -> bool {
-        self.by().iter().chain(self.measured()).any(|of| {
-            matches!(of.field, FieldRef::Attribute { scope: None | Some(Scope::Resource), .. })
+        self.by().iter().chain(self.value_field()).any(|of| {
+            matches!(
+                of.field,
+                FieldRef::Attribute { scope: None | Some(AttributeScope::Resource), .. }
+            )
         })
     }
 
     /// Whether columns have all values that the query groups by or measures.
     pub(super) fn needs_only_columns(&self) -> bool {
-        let mut fields = self.by().iter().chain(self.measured());
-        self.selected().is_none() && fields.all(Measured::is_column)
+        let mut fields = self.by().iter().chain(self.value_field());
+        self.compare_selection().is_none() && fields.all(MetricsField::is_column)
     }
 
-    pub(crate) fn told(&self) -> &SplitSet {
+    pub(crate) fn reported_traces(&self) -> &SplitSet {
         &self.told
     }
 
@@ -223,15 +237,15 @@ impl MetricsPlan {
     }
 
     /// Whether every span is judged on its own, so that only spans in the time range matter.
-    pub fn judges_spans(&self) -> bool {
+    pub fn is_single_filter(&self) -> bool {
         self.compiled.alone
     }
 
-    pub(crate) fn pipeline(&self) -> &Pipeline {
+    pub(crate) fn pipeline(&self) -> &CompiledPipeline {
         &self.compiled.pipeline
     }
 
-    pub(crate) fn selection(&self) -> &Arc<Selection> {
+    pub(crate) fn selection(&self) -> &Arc<TraceSelection> {
         &self.selection
     }
 
@@ -239,20 +253,20 @@ impl MetricsPlan {
         &self.compiled.query
     }
 
-    pub(super) fn by(&self) -> &[Measured] {
+    pub(super) fn by(&self) -> &[MetricsField] {
         &self.compiled.by
     }
 
-    pub(super) fn measured(&self) -> Option<&Measured> {
+    pub(super) fn value_field(&self) -> Option<&MetricsField> {
         self.compiled.measured.as_ref()
     }
 
     /// The selection of `compare()`.
-    pub(super) fn selected(&self) -> Option<&Selected> {
+    pub(super) fn compare_selection(&self) -> Option<&CompareSelection> {
         self.compiled.selected.as_ref()
     }
 
-    pub(super) fn grid(&self) -> &Grid {
+    pub(super) fn grid(&self) -> &StepGrid {
         &self.compiled.grid
     }
 
@@ -262,13 +276,13 @@ impl MetricsPlan {
     }
 
     /// Where spans say how many they stand for.
-    pub(crate) fn senders(&self) -> &Senders {
+    pub(crate) fn weight_source(&self) -> &SampleWeightSource {
         &self.compiled.senders
     }
 
     /// Whether some spans may count several times. `first` is one of the rows, if there are any.
     pub(super) fn is_weighted(&self, columns: &dyn RowColumns, first: &[u32]) -> bool {
-        let of_senders = || columns.has_sender_weights(self.senders().attribute());
+        let of_senders = || columns.has_sender_weights(self.weight_source().attribute());
         !self.is_as_stored() && (!columns.weights(first).is_empty() || of_senders())
     }
 
@@ -283,22 +297,22 @@ impl MetricsPlan {
             return Ok((Vec::new(), RowSet::new()));
         }
         let stored = columns.weights(rows);
-        let Weights { weights, unknown } = self.senders().of_rows(columns, rows)?;
+        let SampleWeights { weights, unknown } = self.weight_source().row_weights(columns, rows)?;
         if weights.is_empty() {
             return Ok((stored, unknown));
         }
         let stored = stored.into_iter().chain(std::iter::repeat(1));
         let of_senders = weights.into_iter().zip(columns.starts(rows));
-        let of_senders = of_senders.map(|(weight, start)| whole_weight(weight, start));
+        let of_senders = of_senders.map(|(weight, start)| round_weight(weight, start));
         Ok((of_senders.zip(stored).map(|(a, b)| a.saturating_mul(b)).collect(), unknown))
     }
 
     /// How often a span counts whose trace stands for `weight` stored ones.
-    pub(super) fn weight_of(&self, span: &SpanRef<'_, '_>, weight: u64) -> u64 {
+    pub(super) fn span_weight(&self, span: &SpanRef<'_, '_>, weight: u64) -> u64 {
         if self.is_as_stored() {
             return 1;
         }
-        let of_sender = whole_weight(self.senders().of_span(span), span.period().start);
+        let of_sender = round_weight(self.weight_source().span_weight(span), span.period().start);
         of_sender.saturating_mul(weight)
     }
 
@@ -309,7 +323,7 @@ impl MetricsPlan {
 
     /// Number of values that identify a group.
     pub(super) fn group_width(&self) -> usize {
-        match self.selected() {
+        match self.compare_selection() {
             Some(_) => 3,
             None => self.by().len() + usize::from(self.has_buckets()),
         }
@@ -319,18 +333,18 @@ impl MetricsPlan {
         matches!(self.compiled.query.function, MetricsFunction::HistogramOverTime(_))
     }
 
-    pub(super) fn tally(&self) -> Tally {
+    pub(super) fn new_accumulator(&self) -> SeriesAccumulator {
         let fold = match self.compiled.query.function {
             MetricsFunction::Rate
             | MetricsFunction::CountOverTime
             | MetricsFunction::HistogramOverTime(_)
-            | MetricsFunction::Compare { .. } => Fold::Count,
-            MetricsFunction::MinOverTime(_) => Fold::Min,
-            MetricsFunction::MaxOverTime(_) => Fold::Max,
-            MetricsFunction::AvgOverTime(_) | MetricsFunction::SumOverTime(_) => Fold::Sum,
-            MetricsFunction::QuantileOverTime(..) => Fold::Sketch,
+            | MetricsFunction::Compare { .. } => FoldOp::Count,
+            MetricsFunction::MinOverTime(_) => FoldOp::Min,
+            MetricsFunction::MaxOverTime(_) => FoldOp::Max,
+            MetricsFunction::AvgOverTime(_) | MetricsFunction::SumOverTime(_) => FoldOp::Sum,
+            MetricsFunction::QuantileOverTime(..) => FoldOp::Sketch,
         };
-        Tally::new(fold, self.compiled.bounds)
+        SeriesAccumulator::new(fold, self.compiled.bounds)
     }
 }
 
@@ -344,7 +358,7 @@ pub(super) fn is_time(field: &FieldRef) -> bool {
 }
 
 /// The selection of `compare()`, if it is one.
-fn selection_of(function: &MetricsFunction) -> impl Iterator<Item = &FieldExpr> {
+fn compare_filter(function: &MetricsFunction) -> impl Iterator<Item = &FieldExpr> {
     match function {
         MetricsFunction::Compare { selection, .. } => Some(selection).into_iter(),
         _ => None.into_iter(),
@@ -380,8 +394,8 @@ fn is_root_test(left: &FieldExpr, right: &FieldExpr) -> bool {
 }
 
 /// The traces to look at in a source: those that overlap the steps.
-fn selection(pipeline: &Arc<Pipeline>, grid: Grid, split: SplitSet) -> Selection {
-    Selection {
+fn selection(pipeline: &Arc<CompiledPipeline>, grid: StepGrid, split: SplitSet) -> TraceSelection {
+    TraceSelection {
         conditions: Vec::new(),
         fragment: pipeline.condition().fragment(pipeline.filters()),
         range: TimeRange {
@@ -402,8 +416,8 @@ fn rollup_part(
     filter: Option<&FieldExpr>,
     by: &[FieldRef],
     function: &MetricsFunction,
-    grid: Grid,
-) -> Option<Wanted> {
+    grid: StepGrid,
+) -> Option<RollupSelection> {
     let counts = matches!(function, MetricsFunction::Rate | MetricsFunction::CountOverTime);
     let is_known = filter?.fields().iter().all(is_known) && by.iter().all(is_known);
     let is_whole = |nanos: u64, minutes: u32| {
@@ -414,18 +428,18 @@ fn rollup_part(
         return None;
     }
     let minute = |nanos: u64| Minute::try_from(nanos / MINUTE_NANOS).unwrap_or(Minute::MAX);
-    Some(Wanted {
+    Some(RollupSelection {
         minutes: minute(grid.after())..minute(grid.until()),
         step: if fits(HOUR) { HOUR } else { 1 },
-        families: Families::of(&[Family::Operations]),
-        histograms: Families::NONE,
+        families: FamilySet::from_slice(&[SeriesFamily::Operations]),
+        histograms: FamilySet::NONE,
     })
 }
 
 /// Whether rollups have this field.
 fn is_known(field: &FieldRef) -> bool {
     match field {
-        FieldRef::Attribute { parent: false, scope: Some(Scope::Resource), name } => {
+        FieldRef::Attribute { parent: false, scope: Some(AttributeScope::Resource), name } => {
             &**name == SERVICE_NAME
         }
         FieldRef::Intrinsic { intrinsic, .. } => {

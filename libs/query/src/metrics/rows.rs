@@ -3,25 +3,25 @@
 use clew_block::{BlockError, NO_STEP, RowSet};
 use clew_model::TraceId;
 use clew_traceql::FieldRef;
-use clew_traceql::plan::{Field, Intrinsic, Scope};
-use clew_traceql::series::Exact;
+use clew_traceql::plan::{AttributeScope, Intrinsic, ScopedField};
+use clew_traceql::series::LabelValue;
 use clew_traceql::value::Static;
 use rustc_hash::FxHashMap;
 
-use super::bucket::{EXPONENTS, bucket_of, exponent_of};
-use super::cells::{Cells, extent};
-use super::columns::{Coded, Names, Rows};
+use super::accumulator::{FoldOp, SeriesAccumulator};
+use super::bucket::{EXPONENTS, bucket_exponent, histogram_bucket};
+use super::cells::{GroupStepCells, step_extent};
+use super::columns::{DictionaryColumn, SelectedRows, ValueInterner};
 use super::compare::compare_rows;
-use super::counts::Counts;
-use super::examples::{choose, has_failed, sample};
-use super::loose::Loose;
+use super::counted_spans::CountedSpanIds;
+use super::counts::SpanAggregates;
+use super::exemplars::{choose_exemplars, has_failed, sample};
 use super::plan::MetricsPlan;
-use super::scan::Scan;
+use super::sample_buffer::SampleBuffer;
+use super::scan::NarrowColumnScan;
 use super::sketch::Distribution;
-use super::tally::{Fold, Tally};
-use super::told::Told;
 use crate::QueryError;
-use crate::select::{Passing, RowIndex, passing};
+use crate::select::{PassingRows, RowIndex, passing};
 
 /// Lists for this many rows stay in the caches of the CPU.
 const BATCH_ROWS: usize = 1 << 16;
@@ -34,33 +34,33 @@ const MANY_ROWS: usize = 4096;
 
 /// The partial result of one source.
 #[derive(Debug)]
-pub struct OfSource {
-    pub(super) counts: Counts,
+pub struct SourceMetrics {
+    pub(super) counts: SpanAggregates,
     /// Ordinals of the traces that have to be decoded. None of their spans was counted.
     pub(super) undecided: Vec<u32>,
     /// Traces in F with spans that may count.
     pub(super) split: Vec<TraceId>,
-    pub(super) told: Told,
+    pub(super) told: CountedSpanIds,
     /// Number of spans that were looked at.
     pub(super) rows: usize,
 }
 
 /// Counts the spans of a source. The inner error belongs to the query, the outer one to the source.
-pub(crate) fn measure(
+pub(crate) fn aggregate_source(
     index: &impl RowIndex,
     plan: &MetricsPlan,
-    told: Told,
-) -> Result<Result<OfSource, QueryError>, BlockError> {
-    let found = passing(index, plan.selection(), plan.pipeline(), plan.judges_spans())?;
-    let Passing { rows, set, all, mut undecided, split } = found;
+    told: CountedSpanIds,
+) -> Result<Result<SourceMetrics, QueryError>, BlockError> {
+    let found = passing(index, plan.selection(), plan.pipeline(), plan.is_single_filter())?;
+    let PassingRows { rows, set, all, mut undecided, split } = found;
     let range = plan.selection().range;
-    let inside = |split: &&crate::selection::Candidate| {
+    let inside = |split: &&crate::select::candidates::CandidateTrace| {
         // A trace that is judged as a whole may need spans outside of the steps.
-        !plan.judges_spans() || range.overlaps(split.start, split.end)
+        !plan.is_single_filter() || range.overlaps(split.start, split.end)
     };
     let split = split.iter().filter(inside).map(|split| split.id).collect();
     let count = rows.len();
-    let mut counts = Counts::none(plan);
+    let mut counts = SpanAggregates::empty(plan);
     if plan.reads_columns() {
         index.require(&rows);
     }
@@ -68,14 +68,14 @@ pub(crate) fn measure(
         index.columns().require_narrow(
             plan.grid(),
             plan.reads_resources(),
-            plan.takes_rough_durations(),
+            plan.uses_quantized_durations(),
         );
     }
     if !rows.is_empty() && !index.lacks_parts() {
         let columns = index.columns();
         let needs_set = !all && !plan.needs_only_columns();
         let within = needs_set.then(|| set.unwrap_or_else(|| RowSet::from_ascending(&rows)));
-        let rows = Rows { columns: columns.as_ref(), rows: &rows, within: within.as_ref() };
+        let rows = SelectedRows { columns: columns.as_ref(), rows: &rows, within: within.as_ref() };
         match count_rows(index, plan, rows, &mut undecided, &mut counts)? {
             Some(Ok(())) => {}
             Some(Err(error)) => return Ok(Err(error)),
@@ -87,20 +87,20 @@ pub(crate) fn measure(
         }
     }
     if index.lacks_parts() {
-        announce(index, plan)?;
+        prefetch_postings(index, plan)?;
     }
-    Ok(Ok(OfSource { counts, undecided, split, told, rows: count }))
+    Ok(Ok(SourceMetrics { counts, undecided, split, told, rows: count }))
 }
 
 /// Asks for the posting lists that the next pass will need, so that they are read together.
-fn announce(index: &impl RowIndex, plan: &MetricsPlan) -> Result<(), BlockError> {
-    for of in plan.by().iter().chain(plan.measured()) {
+fn prefetch_postings(index: &impl RowIndex, plan: &MetricsPlan) -> Result<(), BlockError> {
+    for of in plan.by().iter().chain(plan.value_field()) {
         let field = match &of.field {
-            FieldRef::Attribute { scope: None | Some(Scope::Span), name, .. } => {
-                Field::Attribute(Scope::Span, name.clone())
+            FieldRef::Attribute { scope: None | Some(AttributeScope::Span), name, .. } => {
+                ScopedField::Attribute(AttributeScope::Span, name.clone())
             }
             FieldRef::Intrinsic { intrinsic: Intrinsic::Name, .. } => {
-                Field::Intrinsic(Intrinsic::Name)
+                ScopedField::Intrinsic(Intrinsic::Name)
             }
             _ => continue,
         };
@@ -116,15 +116,15 @@ fn announce(index: &impl RowIndex, plan: &MetricsPlan) -> Result<(), BlockError>
 fn count_rows(
     index: &impl RowIndex,
     plan: &MetricsPlan,
-    rows: Rows<'_>,
+    rows: SelectedRows<'_>,
     undecided: &mut Vec<u32>,
-    counts: &mut Counts,
+    counts: &mut SpanAggregates,
 ) -> Result<Option<Result<(), QueryError>>, BlockError> {
-    if let Some(selected) = plan.selected() {
+    if let Some(selected) = plan.compare_selection() {
         let Some(found) = compare_rows(index, selected, rows, plan.grid())? else {
             return Ok(None);
         };
-        counts.pending.absorb(found);
+        counts.pending.merge(found);
         return Ok(Some(Ok(())));
     }
     let first = rows.rows.get(..1).unwrap_or_default();
@@ -136,14 +136,14 @@ fn count_rows(
     if index.lacks_parts() {
         return Ok(Some(Ok(())));
     }
-    let Some(counting) = Counting::new(index, plan, rows)? else { return Ok(None) };
+    let Some(counting) = MetricsBatch::new(index, plan, rows)? else { return Ok(None) };
     undecided.extend_from_slice(&counting.undecided);
     if plan.exemplars() > 0 {
         let (sample, steps): (Vec<u32>, Vec<u32>) =
             places.iter().map(|at| (rows.rows[*at], counting.steps[*at])).unzip();
-        let sample = Rows { rows: &sample, ..rows };
+        let sample = SelectedRows { rows: &sample, ..rows };
         let describe = |at: usize| counting.describe(places[at]);
-        counts.examples = choose(index, plan, sample, &steps, describe);
+        counts.examples = choose_exemplars(index, plan, sample, &steps, describe);
     }
     Ok(Some(counting.count(&mut counts.tally)))
 }
@@ -152,22 +152,23 @@ fn count_rows(
 fn count_in_batches(
     index: &impl RowIndex,
     plan: &MetricsPlan,
-    rows: Rows<'_>,
-    counts: &mut Counts,
+    rows: SelectedRows<'_>,
+    counts: &mut SpanAggregates,
 ) -> Result<Option<Result<(), QueryError>>, BlockError> {
     let sample: Vec<u32> = sample(index, plan, rows).into_iter().map(|at| rows.rows[at]).collect();
     index.require(&sample);
     if index.lacks_parts() {
         return Ok(Some(Ok(())));
     }
-    let sample = Rows { rows: &sample, ..rows };
-    let Some(of_sample) = Counting::new(index, plan, sample)? else { return Ok(None) };
-    counts.examples = choose(index, plan, sample, &of_sample.steps, |at| of_sample.describe(at));
-    if let Some(scan) = Scan::of(plan, rows, &counts.tally) {
+    let sample = SelectedRows { rows: &sample, ..rows };
+    let Some(of_sample) = MetricsBatch::new(index, plan, sample)? else { return Ok(None) };
+    counts.examples =
+        choose_exemplars(index, plan, sample, &of_sample.steps, |at| of_sample.describe(at));
+    if let Some(scan) = NarrowColumnScan::try_new(plan, rows, &counts.tally) {
         return Ok(Some(scan.count(&mut counts.tally)));
     }
     for batch in rows.rows.chunks(BATCH_ROWS) {
-        let counting = Counting::new(index, plan, Rows { rows: batch, ..rows })?;
+        let counting = MetricsBatch::new(index, plan, SelectedRows { rows: batch, ..rows })?;
         match counting.map(|counting| counting.count(&mut counts.tally)) {
             Some(Ok(())) => {}
             failed => return Ok(failed),
@@ -177,28 +178,28 @@ fn count_in_batches(
 }
 
 /// The selected rows by column, with one entry per row.
-struct Counting {
+struct MetricsBatch {
     /// [`NO_STEP`] for rows that do not count.
     steps: Vec<u32>,
     /// Empty if the query measures no field.
     values: Vec<f64>,
-    groups: Groups,
+    groups: RowGroups,
     /// Number of spans that each row stands for. Empty if that is one for all.
     weights: Vec<u64>,
     undecided: Vec<u32>,
 }
 
-impl Counting {
+impl MetricsBatch {
     /// `None` if the index is not sufficient.
     fn new(
         index: &impl RowIndex,
         plan: &MetricsPlan,
-        rows: Rows<'_>,
-    ) -> Result<Option<Counting>, BlockError> {
+        rows: SelectedRows<'_>,
+    ) -> Result<Option<MetricsBatch>, BlockError> {
         let mut steps = rows.columns.steps(rows.rows, plan.grid());
         let mut unknown = RowSet::new();
         let mut values = Vec::new();
-        if let Some(measured) = plan.measured() {
+        if let Some(measured) = plan.value_field() {
             let Some((numbers, more)) = rows.numbers(&measured.field)? else { return Ok(None) };
             unknown.unite(&more);
             for (step, number) in steps.iter_mut().zip(&numbers) {
@@ -206,30 +207,31 @@ impl Counting {
             }
             values = numbers;
         }
-        let mut groups = Groups::default();
+        let mut groups = RowGroups::default();
         for by in plan.by() {
-            let Some(mut column) = rows.coded(&by.field)? else { return Ok(None) };
+            let Some(mut column) = rows.dictionary_column(&by.field)? else { return Ok(None) };
             unknown.unite(&std::mem::take(&mut column.unknown));
             groups.divide(column);
         }
         if plan.has_buckets() {
-            groups.divide(buckets(&values));
+            groups.divide(bucket_column(&values));
         }
         let (weights, untold) = plan.weights(rows.columns, rows.rows)?;
         unknown.unite(&untold);
-        let undecided = leave_out(index, rows.rows, &unknown, &mut steps);
-        Ok(Some(Counting { steps, values, groups, weights, undecided }))
+        let undecided = exclude_undecided(index, rows.rows, &unknown, &mut steps);
+        Ok(Some(MetricsBatch { steps, values, groups, weights, undecided }))
     }
 
-    fn count(mut self, tally: &mut Tally) -> Result<(), QueryError> {
-        let Some(steps) = extent(&self.steps) else { return Ok(()) };
+    fn count(mut self, tally: &mut SeriesAccumulator) -> Result<(), QueryError> {
+        let Some(steps) = step_extent(&self.steps) else { return Ok(()) };
         let size = steps.len().saturating_mul(self.groups.len());
         if size > self.steps.len().saturating_mul(CELLS_PER_ROW).min(tally.bounds().cells) {
-            return self.one_by_one(tally);
+            return self.add_row_by_row(tally);
         }
-        let cells = Cells::new(std::mem::take(&mut self.steps), &self.groups.codes, steps, size);
+        let cells =
+            GroupStepCells::new(std::mem::take(&mut self.steps), &self.groups.codes, steps, size);
         match tally.fold() {
-            Fold::Sketch => self.distribute(&cells, tally),
+            FoldOp::Sketch => self.distribute(&cells, tally),
             fold => self.fold(&cells, fold, tally),
         }
     }
@@ -238,14 +240,19 @@ impl Counting {
         self.weights.get(at).copied().unwrap_or(1)
     }
 
-    fn fold(&self, cells: &Cells, fold: Fold, tally: &mut Tally) -> Result<(), QueryError> {
+    fn fold(
+        &self,
+        cells: &GroupStepCells,
+        fold: FoldOp,
+        tally: &mut SeriesAccumulator,
+    ) -> Result<(), QueryError> {
         let counts = match &*self.weights {
             [] => cells.fold(0u64, |count, _| *count += 1),
             _ => cells.fold(0u64, |count, at| *count = count.saturating_add(self.weight(at))),
         };
         let values = match fold {
-            Fold::Count => Vec::new(),
-            _ => cells.fold(fold.nothing(), |known, at| {
+            FoldOp::Count => Vec::new(),
+            _ => cells.fold(fold.identity(), |known, at| {
                 *known = fold.join(*known, fold.repeat(self.values[at], self.weight(at)));
             }),
         };
@@ -257,9 +264,14 @@ impl Counting {
         Ok(())
     }
 
-    fn distribute(&self, cells: &Cells, tally: &mut Tally) -> Result<(), QueryError> {
+    fn distribute(
+        &self,
+        cells: &GroupStepCells,
+        tally: &mut SeriesAccumulator,
+    ) -> Result<(), QueryError> {
         let sizes = cells.fold(0usize, |size, _| *size += 1);
-        let empty = |size: &usize| Distribution::new(Vec::new(), Loose::with_capacity(*size));
+        let empty =
+            |size: &usize| Distribution::new(Vec::new(), SampleBuffer::with_capacity(*size));
         let table = cells.fold_into(sizes.iter().map(empty).collect(), |cell, at| {
             cell.add(self.values[at], self.weight(at));
         });
@@ -273,14 +285,14 @@ impl Counting {
     }
 
     /// The value and the group of the row at an index.
-    fn describe(&self, at: usize) -> (f64, Vec<Exact>) {
+    fn describe(&self, at: usize) -> (f64, Vec<LabelValue>) {
         let group = self.groups.codes.get(at).copied().unwrap_or(0);
         let value = self.values.get(at).copied().unwrap_or(0.0);
         (value, self.groups.values(group as usize))
     }
 
     /// Used if there are many groups with few spans each.
-    fn one_by_one(&self, tally: &mut Tally) -> Result<(), QueryError> {
+    fn add_row_by_row(&self, tally: &mut SeriesAccumulator) -> Result<(), QueryError> {
         let inside = self.steps.iter().enumerate().filter(|(_, step)| **step != NO_STEP);
         for (at, step) in inside {
             let (value, group) = self.describe(at);
@@ -292,29 +304,29 @@ impl Counting {
 
 /// Numbered groups of rows.
 #[derive(Default)]
-struct Groups {
+struct RowGroups {
     /// The group of each row. Empty if there is only one group.
     codes: Vec<u32>,
     /// For each group, the number of its value in each column.
     parts: Vec<Vec<u32>>,
-    columns: Vec<Vec<Exact>>,
+    columns: Vec<Vec<LabelValue>>,
 }
 
-impl Groups {
+impl RowGroups {
     fn len(&self) -> usize {
         if self.columns.is_empty() { 1 } else { self.parts.len() }
     }
 
-    fn values(&self, group: usize) -> Vec<Exact> {
+    fn values(&self, group: usize) -> Vec<LabelValue> {
         let parts = self.parts.get(group).map(Vec::as_slice).unwrap_or_default();
-        let value = |(part, column): (&u32, &Vec<Exact>)| {
-            column.get(*part as usize).cloned().unwrap_or(Exact(Static::Nil))
+        let value = |(part, column): (&u32, &Vec<LabelValue>)| {
+            column.get(*part as usize).cloned().unwrap_or(LabelValue(Static::Nil))
         };
         parts.iter().zip(&self.columns).map(value).collect()
     }
 
     /// Subdivides every group by the values of another column.
-    fn divide(&mut self, column: Coded) {
+    fn divide(&mut self, column: DictionaryColumn) {
         if self.columns.is_empty() {
             self.parts = (0..).take(column.names.values.len()).map(|code| vec![code]).collect();
             self.codes = column.codes;
@@ -342,22 +354,27 @@ impl Groups {
 }
 
 /// The histogram bucket of each value.
-fn buckets(values: &[f64]) -> Coded {
-    let mut names = Names::default();
-    let mut codes: Vec<u32> = values.iter().copied().map(exponent_of).collect();
+fn bucket_column(values: &[f64]) -> DictionaryColumn {
+    let mut names = ValueInterner::default();
+    let mut codes: Vec<u32> = values.iter().copied().map(bucket_exponent).collect();
     let mut known = [u32::MAX; EXPONENTS];
     for (code, value) in codes.iter_mut().zip(values) {
         let known = &mut known[*code as usize % EXPONENTS];
         if *known == u32::MAX {
-            *known = names.number(&Static::Float(bucket_of(*value)));
+            *known = names.intern(&Static::Float(histogram_bucket(*value)));
         }
         *code = *known;
     }
-    Coded { codes, names, unknown: RowSet::new() }
+    DictionaryColumn { codes, names, unknown: RowSet::new() }
 }
 
 /// Excludes traces in which a counted row has an unknown value, and returns their ordinals.
-fn leave_out(index: &impl RowIndex, rows: &[u32], unknown: &RowSet, steps: &mut [u32]) -> Vec<u32> {
+fn exclude_undecided(
+    index: &impl RowIndex,
+    rows: &[u32],
+    unknown: &RowSet,
+    steps: &mut [u32],
+) -> Vec<u32> {
     let counts = |row: &u32| rows.binary_search(row).is_ok_and(|at| steps[at] != NO_STEP);
     let unknown: RowSet = unknown.iter().filter(counts).collect();
     if unknown.is_empty() {

@@ -5,18 +5,18 @@
 //! table for the whole source. Cells are computed in one loop and counted in another, which is
 //! faster than doing both at once.
 
-use clew_block::{Grid, NO_STEP, RoughDuration, natively};
+use clew_block::{NO_STEP, QuantizedDuration, StepGrid, with_simd_dispatch};
 use clew_traceql::FieldRef;
-use clew_traceql::plan::Scope;
-use clew_traceql::series::Exact;
+use clew_traceql::plan::AttributeScope;
+use clew_traceql::series::LabelValue;
 use clew_traceql::value::Static;
 
-use super::columns::Rows;
-use super::lanes::{LANES, Lanes, add_each, turns};
-use super::loose::{Loose, Stored};
+use super::accumulator::{FoldOp, SeriesAccumulator};
+use super::columns::SelectedRows;
+use super::lanes::{LANES, LaneCounts, add_each, pad_to_lanes};
 use super::plan::MetricsPlan;
-use super::sketch::{Distribution, Short, short_of_duration};
-use super::tally::{Fold, Tally};
+use super::sample_buffer::{EncodedSample, SampleBuffer};
+use super::sketch::{CompactBucket, Distribution, compact_from_duration};
 use crate::QueryError;
 
 const BATCH_ROWS: usize = 4096;
@@ -30,21 +30,25 @@ const CELLS_PER_ROW: usize = 4;
 /// The buckets of a histogram of durations: zero, and the powers of two up to 2^63.
 const POWERS: usize = 65;
 
-pub(super) struct Scan<'a> {
-    rows: Rows<'a>,
+pub(super) struct NarrowColumnScan<'a> {
+    rows: SelectedRows<'a>,
     /// The steps in which the source has spans, and the number of the first in the query.
-    grid: Grid,
+    grid: StepGrid,
     first: u32,
-    groups: Vec<Vec<Exact>>,
+    groups: Vec<Vec<LabelValue>>,
     /// For each resource, the first cell of its group. Empty if there is only one group.
     of_resources: Vec<u32>,
     has_buckets: bool,
 }
 
-impl<'a> Scan<'a> {
+impl<'a> NarrowColumnScan<'a> {
     /// `None` if the query is of another kind, or there are too few rows. Each must count once.
-    pub(super) fn of(plan: &MetricsPlan, rows: Rows<'a>, tally: &Tally) -> Option<Scan<'a>> {
-        if plan.measured().is_some() && !plan.takes_rough_durations()
+    pub(super) fn try_new(
+        plan: &MetricsPlan,
+        rows: SelectedRows<'a>,
+        tally: &SeriesAccumulator,
+    ) -> Option<NarrowColumnScan<'a>> {
+        if plan.value_field().is_some() && !plan.uses_quantized_durations()
             || rows.rows.len() < rows.columns.resource_count() as usize
         {
             return None;
@@ -52,7 +56,9 @@ impl<'a> Scan<'a> {
         let by: Vec<&FieldRef> = plan.by().iter().map(|by| &by.field).collect();
         let (groups, numbers) = match &*by {
             [] => (vec![Vec::new()], Vec::new()),
-            [FieldRef::Attribute { parent: false, scope: Some(Scope::Resource), name }] => {
+            [
+                FieldRef::Attribute { parent: false, scope: Some(AttributeScope::Resource), name },
+            ] => {
                 let (values, numbers) = rows.resource_values(name);
                 (values.into_iter().map(|value| vec![value]).collect(), numbers)
             }
@@ -61,8 +67,9 @@ impl<'a> Scan<'a> {
         let steps = rows.columns.step_range(rows.rows, plan.grid());
         // If no span is in the time range, any step will do.
         let (first, end) = (steps.start, steps.end.max(steps.start + 1));
-        let (grid, has_buckets) = (plan.grid().part(first..end)?, plan.has_buckets());
-        let mut scan = Scan { rows, grid, first, groups, of_resources: numbers, has_buckets };
+        let (grid, has_buckets) = (plan.grid().subgrid(first..end)?, plan.has_buckets());
+        let mut scan =
+            NarrowColumnScan { rows, grid, first, groups, of_resources: numbers, has_buckets };
         let size = scan.size().saturating_mul(if has_buckets { POWERS } else { 1 });
         if size > (rows.rows.len() * CELLS_PER_ROW).min(tally.bounds().cells).min(NO_STEP as usize)
         {
@@ -80,20 +87,20 @@ impl<'a> Scan<'a> {
         self.groups.len().saturating_mul(self.steps())
     }
 
-    pub(super) fn count(&self, tally: &mut Tally) -> Result<(), QueryError> {
+    pub(super) fn count(&self, tally: &mut SeriesAccumulator) -> Result<(), QueryError> {
         tally.reserve(self.groups.len().min(tally.bounds().series));
         match tally.fold() {
-            Fold::Sketch => {
+            FoldOp::Sketch => {
                 let mut parts = self.rows.rows.chunks(SORTED_ROWS.max(self.size() * CELLS_PER_ROW));
                 parts.try_for_each(|rows| self.distributions(rows, tally))
             }
             _ if self.has_buckets => self.histograms(tally),
             _ => {
-                let mut table = vec![Lanes::default(); self.size()];
+                let mut table = vec![LaneCounts::default(); self.size()];
                 for rows in self.rows.rows.chunks(BATCH_ROWS) {
                     count_cells(&self.cells(rows), &mut table);
                 }
-                self.put(&table, None, tally)
+                self.add_counts(&table, None, tally)
             }
         }
     }
@@ -108,14 +115,14 @@ impl<'a> Scan<'a> {
         cells
     }
 
-    fn put(
+    fn add_counts(
         &self,
-        table: &[Lanes],
+        table: &[LaneCounts],
         bucket: Option<f64>,
-        tally: &mut Tally,
+        tally: &mut SeriesAccumulator,
     ) -> Result<(), QueryError> {
-        let bucket = bucket.map(|bucket| Exact(Static::Float(bucket)));
-        let total = |lanes: &Lanes| u64::from(lanes.iter().sum::<u32>());
+        let bucket = bucket.map(|bucket| LabelValue(Static::Float(bucket)));
+        let total = |lanes: &LaneCounts| u64::from(lanes.iter().sum::<u32>());
         let counts: Vec<u64> = table.iter().map(total).collect();
         let mut values = Vec::new();
         let lines = self.groups.iter().zip(counts.chunks(self.steps()));
@@ -128,26 +135,29 @@ impl<'a> Scan<'a> {
         )
     }
 
-    fn histograms(&self, tally: &mut Tally) -> Result<(), QueryError> {
+    fn histograms(&self, tally: &mut SeriesAccumulator) -> Result<(), QueryError> {
         let size = self.size();
-        let mut table = vec![Lanes::default(); size * POWERS];
+        let mut table = vec![LaneCounts::default(); size * POWERS];
         #[allow(clippy::cast_possible_truncation, reason = "the size of the table is bounded")]
         let first =
-            move |duration: RoughDuration| (duration.power() as u32).wrapping_mul(size as u32);
+            move |duration: QuantizedDuration| (duration.power() as u32).wrapping_mul(size as u32);
         for rows in self.rows.rows.chunks(BATCH_ROWS) {
             let mut cells = self.cells(rows);
             shift_cells(&mut cells, &self.rows.columns.rough_durations(rows), first);
             count_cells(&cells, &mut table);
         }
         let bounds = std::iter::once(0.0).chain((0..).map(|power| 2f64.powi(power)));
-        table.chunks(size).zip(bounds).try_for_each(|(of, bound)| self.put(of, Some(bound), tally))
+        table
+            .chunks(size)
+            .zip(bounds)
+            .try_for_each(|(of, bound)| self.add_counts(of, Some(bound), tally))
     }
 
     /// Sorts the durations by cell, with a counting sort.
-    fn distributions(&self, rows: &[u32], tally: &mut Tally) -> Result<(), QueryError> {
-        let mut table = vec![Lanes::default(); self.size()];
+    fn distributions(&self, rows: &[u32], tally: &mut SeriesAccumulator) -> Result<(), QueryError> {
+        let mut table = vec![LaneCounts::default(); self.size()];
         let count = |rows| {
-            let cells = turns(self.cells(rows), NO_STEP);
+            let cells = pad_to_lanes(self.cells(rows), NO_STEP);
             count_cells(&cells, &mut table);
             cells
         };
@@ -155,10 +165,11 @@ impl<'a> Scan<'a> {
         // From here on, the table says where the next value is written.
         let mut total = 0;
         table.as_flattened_mut().iter_mut().for_each(|at| total += std::mem::replace(at, total));
-        let mut sorted = vec![Stored::default(); total as usize];
+        let mut sorted = vec![EncodedSample::default(); total as usize];
         for (rows, cells) in rows.chunks(BATCH_ROWS).zip(cells) {
-            let values = self.rows.columns.rough_durations(rows).into_iter().map(short_of_duration);
-            let values = turns(values.collect(), 0);
+            let values =
+                self.rows.columns.rough_durations(rows).into_iter().map(compact_from_duration);
+            let values = pad_to_lanes(values.collect(), 0);
             scatter(cells.as_chunks().0, values.as_chunks().0, &mut table, &mut sorted);
         }
         let mut begin = 0;
@@ -167,8 +178,9 @@ impl<'a> Scan<'a> {
         self.groups.iter().try_for_each(|group| {
             let steps = (self.first..self.first + self.grid.count()).zip(&mut values);
             let used = steps.filter(|(_, all)| !all.is_empty());
-            let used =
-                used.map(|(step, all)| (step, Distribution::new(Vec::new(), Loose::of(all))));
+            let used = used.map(|(step, all)| {
+                (step, Distribution::new(Vec::new(), SampleBuffer::from_encoded(all)))
+            });
             tally.add_distributions(group, used)
         })
     }
@@ -176,7 +188,7 @@ impl<'a> Scan<'a> {
 
 /// Moves each cell by an offset that depends on its row. Cells outside of the table stay there.
 fn shift_cells<T: Copy>(cells: &mut [u32], of_rows: &[T], offset: impl Fn(T) -> u32) {
-    natively(
+    with_simd_dispatch(
         #[inline(always)]
         move || {
             for (cell, of_row) in cells.iter_mut().zip(of_rows) {
@@ -187,7 +199,7 @@ fn shift_cells<T: Copy>(cells: &mut [u32], of_rows: &[T], offset: impl Fn(T) -> 
 }
 
 #[inline(never)]
-fn count_cells(cells: &[u32], table: &mut [Lanes]) {
+fn count_cells(cells: &[u32], table: &mut [LaneCounts]) {
     add_each(cells, |cell| cell as usize, table);
 }
 
@@ -195,9 +207,9 @@ fn count_cells(cells: &[u32], table: &mut [Lanes]) {
 #[inline(never)]
 fn scatter(
     cells: &[[u32; LANES]],
-    values: &[[Short; LANES]],
-    ends: &mut [Lanes],
-    sorted: &mut [Stored],
+    values: &[[CompactBucket; LANES]],
+    ends: &mut [LaneCounts],
+    sorted: &mut [EncodedSample],
 ) {
     for (cells, values) in cells.iter().copied().zip(values.iter().copied()) {
         for lane in 0..LANES {

@@ -8,67 +8,49 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::f64::consts::LOG10_2;
 
-use clew_block::RoughDuration;
+use clew_block::QuantizedDuration;
+use clew_model::log_buckets::{FLOAT_DROPPED_BITS, float_bounds, float_bucket};
 
-use super::loose::Loose;
-
-/// Low bits of a double that do not affect its bucket.
-const DROPPED: u32 = 52 - 7;
-const SIGN: u64 = 1 << 63;
+use super::sample_buffer::SampleBuffer;
 
 /// Single values are counted by bucket once there are this many. Durations fall into many buckets,
 /// so compacting earlier would cost time and save little memory.
 const LOOSE_MAX: usize = 16_384;
 
 /// Buckets are ordered like their values.
-pub(super) type Bucket = u32;
+pub(super) type SketchBucket = u32;
 
-pub(super) const BUCKET_MAX: Bucket = (1 << (64 - DROPPED)) - 1;
+pub(super) const BUCKET_MAX: SketchBucket = (1 << (64 - FLOAT_DROPPED_BITS)) - 1;
 
 /// A bucket number in 16 bits, relative to the bucket of 1.0. This covers zero, and positive
 /// values between 2^-256 and 2^256.
-pub(super) type Short = i16;
+pub(super) type CompactBucket = i16;
 
-const SHORT_ZERO: Short = Short::MIN;
+const SHORT_ZERO: CompactBucket = CompactBucket::MIN;
 
 #[inline]
-fn short_of(bucket: Bucket) -> Option<Short> {
-    let distance = Short::try_from(bucket.wrapping_sub(bucket_of(1.0)).cast_signed()).ok();
-    let is_zero = bucket == bucket_of(0.0);
+fn to_compact(bucket: SketchBucket) -> Option<CompactBucket> {
+    let distance =
+        CompactBucket::try_from(bucket.wrapping_sub(float_bucket(1.0)).cast_signed()).ok();
+    let is_zero = bucket == float_bucket(0.0);
     if is_zero { Some(SHORT_ZERO) } else { distance.filter(|short| *short != SHORT_ZERO) }
 }
 
 #[inline]
-pub(super) fn short_of_duration(duration: RoughDuration) -> Short {
+pub(super) fn compact_from_duration(duration: QuantizedDuration) -> CompactBucket {
     duration.logarithm().unwrap_or(SHORT_ZERO)
 }
 
-const fn bucket_of_short(short: Short) -> Bucket {
+const fn from_compact(short: CompactBucket) -> SketchBucket {
     match short {
-        SHORT_ZERO => bucket_of(0.0),
-        _ => bucket_of(1.0).wrapping_add_signed(short as i32),
+        SHORT_ZERO => float_bucket(0.0),
+        _ => float_bucket(1.0).wrapping_add_signed(short as i32),
     }
 }
 
-#[inline]
-const fn bucket_of(value: f64) -> Bucket {
-    let bits = (value + 0.0).to_bits();
-    // Negative values have all bits flipped, others only the sign.
-    let ordered = bits ^ ((bits.cast_signed() >> 63).cast_unsigned() | SIGN);
-    (ordered >> DROPPED) as Bucket
-}
-
-/// The lower and upper bound of a bucket as absolute values, and whether it is negative.
-fn bounds(bucket: Bucket) -> (f64, f64, bool) {
-    let ordered = u64::from(bucket) << DROPPED;
-    let is_negative = ordered & SIGN == 0;
-    let bits = if is_negative { !ordered & !((1 << DROPPED) - 1) } else { ordered } & !SIGN;
-    (f64::from_bits(bits), f64::from_bits(bits + (1 << DROPPED)), is_negative)
-}
-
 /// The value in a bucket that has the fewest digits, which more often than not is what users sent.
-fn value_of(bucket: Bucket) -> f64 {
-    let (low, high, is_negative) = bounds(bucket);
+fn representative_value(bucket: SketchBucket) -> f64 {
+    let (low, high, is_negative) = float_bounds(bucket);
     // The bucket has at most one multiple of this power of ten, and at least one of the next lower.
     let width_exponent = ((high - low).to_bits() >> 52) as i32 - 1023;
     #[allow(clippy::cast_possible_truncation, reason = "a double has fewer than 400 digits")]
@@ -87,23 +69,23 @@ fn value_of(bucket: Bucket) -> f64 {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(super) struct Distribution {
     /// In any order. A bucket may occur repeatedly.
-    pub(super) counts: Vec<(Bucket, u64)>,
+    pub(super) counts: Vec<(SketchBucket, u64)>,
     /// Values that count once.
-    pub(super) loose: Loose,
+    pub(super) loose: SampleBuffer,
     /// Number of counts when they were last compacted.
     compacted: usize,
 }
 
 impl Distribution {
-    pub(super) const fn new(counts: Vec<(Bucket, u64)>, loose: Loose) -> Distribution {
+    pub(super) const fn new(counts: Vec<(SketchBucket, u64)>, loose: SampleBuffer) -> Distribution {
         Distribution { counts, loose, compacted: 0 }
     }
 
     /// Adds a value that stands for `weight` values.
     #[inline]
     pub(super) fn add(&mut self, value: f64, weight: u64) {
-        let bucket = bucket_of(value);
-        match (weight, short_of(bucket)) {
+        let bucket = float_bucket(value);
+        match (weight, to_compact(bucket)) {
             (1, Some(short)) => self.loose.push(short),
             _ => self.counts.push((bucket, weight)),
         }
@@ -138,7 +120,7 @@ impl Distribution {
     pub(super) fn quantile(&mut self, share: f64) -> f64 {
         if self.counts.is_empty() && self.loose.len() > 0 {
             let below = usize::try_from(rank(share, self.loose.len() as u64) - 1).unwrap_or(0);
-            return value_of(bucket_of_short(self.loose.nth(below)));
+            return representative_value(from_compact(self.loose.nth(below)));
         }
         self.compact();
         let total = self.counts.iter().map(|(_, count)| *count).fold(0, u64::saturating_add);
@@ -147,7 +129,7 @@ impl Distribution {
             left = left.saturating_sub(*count);
             left == 0
         });
-        found.map_or(f64::NAN, |(bucket, _)| value_of(*bucket))
+        found.map_or(f64::NAN, |(bucket, _)| representative_value(*bucket))
     }
 }
 
@@ -163,12 +145,12 @@ fn rank(share: f64, total: u64) -> u64 {
 }
 
 /// Appends the counts of values. A table counts those near the highest one, which are nearly all.
-fn count_into(loose: &Loose, counts: &mut Vec<(Bucket, u64)>) {
-    let Some(highest) = loose.values().max().map(bucket_of_short) else { return };
-    let width = Bucket::try_from(loose.len().min(LOOSE_MAX)).unwrap_or(0);
+fn count_into(loose: &SampleBuffer, counts: &mut Vec<(SketchBucket, u64)>) {
+    let Some(highest) = loose.values().max().map(from_compact) else { return };
+    let width = SketchBucket::try_from(loose.len().min(LOOSE_MAX)).unwrap_or(0);
     let lowest = highest.saturating_sub(width);
     let mut table = vec![0u64; width as usize + 1];
-    for bucket in loose.values().map(bucket_of_short) {
+    for bucket in loose.values().map(from_compact) {
         match table.get_mut(bucket.wrapping_sub(lowest) as usize) {
             Some(count) => *count += 1,
             None => counts.push((bucket, 1)),
@@ -179,12 +161,12 @@ fn count_into(loose: &Loose, counts: &mut Vec<(Bucket, u64)>) {
 
 /// The distributions of one group, by step.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub(super) struct Sketch {
+pub(super) struct QuantileSketch {
     steps: BTreeMap<u32, Distribution>,
     cells: usize,
 }
 
-impl Sketch {
+impl QuantileSketch {
     pub(super) fn add(&mut self, step: u32, more: Distribution) {
         let known = match self.steps.entry(step) {
             Entry::Vacant(_) if more.cells() == 0 => return,
@@ -217,7 +199,7 @@ impl Sketch {
 
     /// Size in memory, in counts.
     pub(super) fn cells(&self) -> usize {
-        self.cells + self.steps.len() * size_of::<Distribution>() / size_of::<(Bucket, u64)>()
+        self.cells + self.steps.len() * size_of::<Distribution>() / size_of::<(SketchBucket, u64)>()
     }
 
     pub(super) fn into_steps(self) -> impl Iterator<Item = (u32, Distribution)> {
@@ -256,7 +238,7 @@ mod tests {
             }),
             share in 0.0f64..=1.0,
         ) {
-            let mut whole = Sketch::default();
+            let mut whole = QuantileSketch::default();
             for part in &parts {
                 let mut more = distribution(part);
                 if part.len() % 4 == 0 {
@@ -277,7 +259,7 @@ mod tests {
     #[test]
     fn memory_grows_with_the_buckets_and_not_with_the_values() {
         let hundred: Vec<_> = (0..100).map(|value| (f64::from(value), 1)).collect();
-        let mut sketch = Sketch::default();
+        let mut sketch = QuantileSketch::default();
         for _ in 0..500 {
             sketch.add(0, distribution(&hundred));
             assert!(sketch.cells() < LOOSE_MAX / 2);

@@ -4,58 +4,58 @@
 use std::sync::Arc;
 
 use clew_model::Trace;
-use clew_traceql::series::Exact;
+use clew_traceql::series::LabelValue;
 use clew_traceql::value::Static;
 
-use super::bucket::bucket_of;
-use super::columns::number;
+use super::bucket::histogram_bucket;
+use super::columns::as_f64;
 use super::compare::compare_span;
-use super::counts::Counts;
-use super::error::MeasureError;
-use super::examples::Example;
+use super::counts::SpanAggregates;
+use super::error::MetricsEvalError;
+use super::exemplars::ExemplarCandidate;
 use super::plan::MetricsPlan;
-use crate::pipeline::{Decoded, united};
-use crate::view::{TraceView, span_values};
+use crate::eval::pipeline::{DecodedTraceSpans, union_spans};
+use crate::eval::trace_view::{TraceView, span_values};
 
 /// Counts the spans of a whole, merged trace, which stands for `weight` traces.
-pub(super) fn measure_trace(
+pub(super) fn aggregate_trace(
     trace: &Trace,
     weight: u64,
     plan: &MetricsPlan,
-    counts: &mut Counts,
-) -> Result<(), MeasureError> {
+    counts: &mut SpanAggregates,
+) -> Result<(), MetricsEvalError> {
     let view = TraceView::new(trace)?;
     let pipeline = plan.pipeline();
-    let spans = united(&pipeline.run(&Decoded { pipeline, view: &view })?);
+    let spans = union_spans(&pipeline.run(&DecodedTraceSpans { pipeline, view: &view })?);
     let mut group = Vec::new();
     for at in spans {
         let Some(span) = span_values(&view, at as usize) else { continue };
-        let step = plan.grid().step_of(span.period().start);
+        let step = plan.grid().step_at(span.period().start);
         if step == clew_block::NO_STEP {
             continue;
         }
-        if let Some(selected) = plan.selected() {
+        if let Some(selected) = plan.compare_selection() {
             compare_span(&span, selected, step, &mut counts.tally)?;
             continue;
         }
-        let value = match plan.measured() {
+        let value = match plan.value_field() {
             None => 0.0,
-            Some(measured) => match number(&pipeline.evaluate(&measured.value, &span)?) {
+            Some(measured) => match as_f64(&pipeline.evaluate(&measured.value, &span)?) {
                 Some(value) => value,
                 None => continue,
             },
         };
         group.clear();
         for by in plan.by() {
-            group.push(Exact(pipeline.evaluate(&by.value, &span)?));
+            group.push(LabelValue(pipeline.evaluate(&by.value, &span)?));
         }
         if plan.has_buckets() {
-            group.push(Exact(Static::Float(bucket_of(value))));
+            group.push(LabelValue(Static::Float(histogram_bucket(value))));
         }
-        let weight = plan.weight_of(&span, weight);
-        counts.tally.add(&group, step, value, weight).map_err(MeasureError::Query)?;
+        let weight = plan.span_weight(&span, weight);
+        counts.tally.add(&group, step, value, weight).map_err(MetricsEvalError::Query)?;
         if plan.exemplars() > 0 {
-            let example = Example {
+            let example = ExemplarCandidate {
                 trace: trace.id,
                 span: span.span().span().map_or([0; 8], |id| id.0),
                 start: span.period().start,

@@ -7,37 +7,43 @@ use clew_proto::query::v1::metrics_value::{Array, Value};
 use clew_proto::query::v1::{
     MetricsDistribution, MetricsExemplar, MetricsResponse, MetricsSeries, MetricsValue,
 };
-use clew_traceql::series::Exact;
+use clew_traceql::series::LabelValue;
 use clew_traceql::value::Static;
 
-use super::Measured;
-use super::counts::Counts;
-use super::examples::Example;
-use super::loose::Loose;
+use super::PartialMetrics;
+use super::accumulator::{FoldOp, GroupSeries};
+use super::counted_spans::CountedSpanIds;
+use super::counts::SpanAggregates;
+use super::exemplars::ExemplarCandidate;
 use super::plan::MetricsPlan;
+use super::sample_buffer::SampleBuffer;
 use super::sketch::{BUCKET_MAX, Distribution};
-use super::tally::{Fold, Line};
-use super::told::Told;
 use crate::QueryError;
-use crate::ids::{decode_ids, encode_ids};
-use crate::view::{kind_of, status_of};
+use crate::eval::trace_view::{kind_from_code, status_from_code};
+use crate::split::split_set::{decode_ids, encode_ids};
 
-impl Measured {
+impl PartialMetrics {
     /// The response of a leaf.
     ///
     /// # Errors
     /// [`QueryError`] if there are too many values.
     pub fn encode(mut self) -> Result<MetricsResponse, QueryError> {
         self.counts.add_pending(&self.plan)?;
-        let Measured { counts: Counts { tally, examples, .. }, split, told, inspected, .. } = self;
+        let PartialMetrics {
+            counts: SpanAggregates { tally, examples, .. },
+            split,
+            told,
+            inspected,
+            ..
+        } = self;
         let series = tally.into_lines().map(|(group, line)| {
-            let Line { first, counts, values, sketch } = line;
+            let GroupSeries { first, counts, values, sketch } = line;
             MetricsSeries {
-                group: group.iter().map(|value| message_of(&value.0)).collect(),
+                group: group.iter().map(|value| encode_value(&value.0)).collect(),
                 first_step: first,
                 counts,
                 values,
-                distributions: sketch.into_steps().map(message_of_distribution).collect(),
+                distributions: sketch.into_steps().map(encode_distribution).collect(),
             }
         });
         Ok(MetricsResponse {
@@ -45,7 +51,7 @@ impl Measured {
             split_candidates: encode_ids(&split).into(),
             split_spans: told.encode(),
             inspected: Some(inspected),
-            exemplars: examples.into_each().map(message_of_example).collect(),
+            exemplars: examples.into_each().map(encode_exemplar).collect(),
         })
     }
 
@@ -53,43 +59,47 @@ impl Measured {
     ///
     /// # Errors
     /// [`QueryError`] if the response is malformed or exceeds a limit.
-    pub fn decode(plan: &MetricsPlan, response: MetricsResponse) -> Result<Measured, QueryError> {
+    pub fn decode(
+        plan: &MetricsPlan,
+        response: MetricsResponse,
+    ) -> Result<PartialMetrics, QueryError> {
         let MetricsResponse { series, split_candidates, split_spans, inspected, exemplars } =
             response;
-        let mut measured = Measured::none(plan);
+        let mut measured = PartialMetrics::empty(plan);
         measured.split = decode_ids(&split_candidates)?;
-        measured.told = Told::decode(split_spans)?;
+        measured.told = CountedSpanIds::decode(split_spans)?;
         measured.inspected = inspected.unwrap_or_default();
         let steps = u64::from(plan.grid().count());
-        let has_values = matches!(measured.counts.tally.fold(), Fold::Min | Fold::Max | Fold::Sum);
+        let has_values =
+            matches!(measured.counts.tally.fold(), FoldOp::Min | FoldOp::Max | FoldOp::Sum);
         let width = plan.group_width();
         for series in series {
             let MetricsSeries { group, first_step, counts, values, distributions } = series;
             let distributions: Option<Vec<_>> =
-                distributions.into_iter().map(distribution_of).collect();
-            let distributions = distributions.ok_or_else(unreadable)?;
+                distributions.into_iter().map(decode_distribution).collect();
+            let distributions = distributions.ok_or_else(malformed_error)?;
             let fits = u64::from(first_step).saturating_add(counts.len() as u64) <= steps
                 && values.len() == if has_values { counts.len() } else { 0 }
                 && distributions.iter().all(|(step, _)| u64::from(*step) < steps)
                 && group.len() == width;
             if !fits {
-                return Err(unreadable());
+                return Err(malformed_error());
             }
-            let group: Vec<Exact> =
-                group.into_iter().map(|value| Exact(value_of(value, 0))).collect();
+            let group: Vec<LabelValue> =
+                group.into_iter().map(|value| LabelValue(decode_value(value, 0))).collect();
             measured.counts.tally.add_steps(&group, first_step, &counts, &values)?;
             measured.counts.tally.add_distributions(&group, distributions)?;
         }
         for exemplar in exemplars {
-            let example = example_of(exemplar).filter(|example| example.group.len() == width);
-            measured.counts.examples.offer(plan, &example.ok_or_else(unreadable)?);
+            let example = decode_exemplar(exemplar).filter(|example| example.group.len() == width);
+            measured.counts.examples.offer(plan, &example.ok_or_else(malformed_error)?);
         }
         Ok(measured)
     }
 }
 
-fn message_of_example(example: Example) -> MetricsExemplar {
-    let Example { trace, span, start, duration, status, value, group, service } = example;
+fn encode_exemplar(example: ExemplarCandidate) -> MetricsExemplar {
+    let ExemplarCandidate { trace, span, start, duration, status, value, group, service } = example;
     MetricsExemplar {
         trace_id: trace.0.to_vec().into(),
         span_id: span.to_vec().into(),
@@ -97,42 +107,42 @@ fn message_of_example(example: Example) -> MetricsExemplar {
         duration_nanos: duration,
         status: status.cast_unsigned(),
         value,
-        group: group.iter().map(|value| message_of(&value.0)).collect(),
+        group: group.iter().map(|value| encode_value(&value.0)).collect(),
         service: service.to_string(),
     }
 }
 
-fn example_of(message: MetricsExemplar) -> Option<Example> {
-    Some(Example {
+fn decode_exemplar(message: MetricsExemplar) -> Option<ExemplarCandidate> {
+    Some(ExemplarCandidate {
         trace: TraceId::from_wire(&message.trace_id)?,
         span: message.span_id.as_ref().try_into().ok()?,
         start: message.start_unix_nanos,
         duration: message.duration_nanos,
         status: message.status.cast_signed(),
         value: message.value,
-        group: message.group.into_iter().map(|value| Exact(value_of(value, 0))).collect(),
+        group: message.group.into_iter().map(|value| LabelValue(decode_value(value, 0))).collect(),
         service: Arc::from(message.service),
     })
 }
 
-fn unreadable() -> QueryError {
-    QueryError::bad("the response of a leaf", "its series do not match the request")
+fn malformed_error() -> QueryError {
+    QueryError::bad_request("the response of a leaf", "its series do not match the request")
 }
 
-fn message_of_distribution((step, distribution): (u32, Distribution)) -> MetricsDistribution {
+fn encode_distribution((step, distribution): (u32, Distribution)) -> MetricsDistribution {
     let (buckets, counts) = distribution.counts.into_iter().unzip();
     MetricsDistribution { step, buckets, counts, loose: distribution.loose.into_bytes().into() }
 }
 
 /// `None` if the message is malformed.
-fn distribution_of(message: MetricsDistribution) -> Option<(u32, Distribution)> {
+fn decode_distribution(message: MetricsDistribution) -> Option<(u32, Distribution)> {
     let MetricsDistribution { step, buckets, counts, loose } = message;
-    let loose = Loose::from_bytes(loose.into())?;
+    let loose = SampleBuffer::from_bytes(loose.into())?;
     let fits = buckets.len() == counts.len() && buckets.iter().all(|bucket| *bucket <= BUCKET_MAX);
     fits.then(|| (step, Distribution::new(buckets.into_iter().zip(counts).collect(), loose)))
 }
 
-fn message_of(value: &Static) -> MetricsValue {
+fn encode_value(value: &Static) -> MetricsValue {
     let value = match value {
         Static::Nil => None,
         Static::Int(value) => Some(Value::Int(*value)),
@@ -141,22 +151,22 @@ fn message_of(value: &Static) -> MetricsValue {
         Static::Bool(value) => Some(Value::Truth(*value)),
         Static::Duration(value) => Some(Value::Duration(*value)),
         Static::Status(value) => {
-            let is_it = |number: &u32| status_of(number.cast_signed()) == *value;
+            let is_it = |number: &u32| status_from_code(number.cast_signed()) == *value;
             Some(Value::Status((0..3).find(is_it).unwrap_or(0)))
         }
         Static::Kind(value) => {
-            let is_it = |number: &u32| kind_of(number.cast_signed()) == *value;
+            let is_it = |number: &u32| kind_from_code(number.cast_signed()) == *value;
             Some(Value::Kind((0..6).find(is_it).unwrap_or(0)))
         }
         Static::Array(elements) => {
-            Some(Value::Array(Array { elements: elements.iter().map(message_of).collect() }))
+            Some(Value::Array(Array { elements: elements.iter().map(encode_value).collect() }))
         }
     };
     MetricsValue { value }
 }
 
 /// An array cannot contain other arrays.
-fn value_of(message: MetricsValue, depth: u32) -> Static {
+fn decode_value(message: MetricsValue, depth: u32) -> Static {
     match message.value {
         None => Static::Nil,
         Some(Value::Int(value)) => Static::Int(value),
@@ -164,11 +174,11 @@ fn value_of(message: MetricsValue, depth: u32) -> Static {
         Some(Value::Text(value)) => Static::String(Arc::from(value)),
         Some(Value::Truth(value)) => Static::Bool(value),
         Some(Value::Duration(value)) => Static::Duration(value),
-        Some(Value::Status(number)) => Static::Status(status_of(number.cast_signed())),
-        Some(Value::Kind(number)) => Static::Kind(kind_of(number.cast_signed())),
+        Some(Value::Status(number)) => Static::Status(status_from_code(number.cast_signed())),
+        Some(Value::Kind(number)) => Static::Kind(kind_from_code(number.cast_signed())),
         Some(Value::Array(_)) if depth > 0 => Static::Nil,
-        Some(Value::Array(Array { elements })) => {
-            Static::Array(elements.into_iter().map(|value| value_of(value, depth + 1)).collect())
-        }
+        Some(Value::Array(Array { elements })) => Static::Array(
+            elements.into_iter().map(|value| decode_value(value, depth + 1)).collect(),
+        ),
     }
 }

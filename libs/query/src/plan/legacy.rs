@@ -4,22 +4,24 @@
 use std::sync::Arc;
 
 use clew_traceql::eval::SpanValues;
-use clew_traceql::plan::{Condition, Field, Intrinsic, Prefilter, Scope, Test};
-use clew_traceql::value::{CompareOp, Static, Status, compare_any};
+use clew_traceql::plan::{
+    AttributeScope, FieldCondition, Intrinsic, Prefilter, ScopedField, ValuePredicate,
+};
+use clew_traceql::value::{CompareOp, SpanStatus, Static, compare_any};
 use regex::Regex;
 
 use crate::QueryError;
 
 /// One `key=value`, which must match some span of the trace.
 #[derive(Debug, Clone)]
-pub(crate) struct TagRule {
+pub(crate) struct TagMatcher {
     /// The fields that may match.
-    fields: Vec<Field>,
-    test: RuleTest,
+    fields: Vec<ScopedField>,
+    test: TagValueTest,
 }
 
 #[derive(Debug, Clone)]
-enum RuleTest {
+enum TagValueTest {
     /// A string that contains the value. Indexes take this as a regular expression.
     Contains(Arc<Regex>),
     /// Equal to one of these: the value as text and, if it can be read as such, as a number or
@@ -27,34 +29,34 @@ enum RuleTest {
     OneOf(Vec<Static>),
 }
 
-impl TagRule {
+impl TagMatcher {
     /// The rule for a pair as the user wrote it.
     ///
     /// # Errors
     /// [`QueryError::BadRequest`] for an unknown status.
-    pub(crate) fn new(key: &str, value: &str) -> Result<TagRule, QueryError> {
+    pub(crate) fn new(key: &str, value: &str) -> Result<TagMatcher, QueryError> {
         let rule = match key {
             "service.name" => {
-                let field = Field::Attribute(Scope::Resource, Arc::from(key));
-                TagRule { fields: vec![field], test: contains(value)? }
+                let field = ScopedField::Attribute(AttributeScope::Resource, Arc::from(key));
+                TagMatcher { fields: vec![field], test: contains(value)? }
             }
             "name" => intrinsic(Intrinsic::Name, contains(value)?),
             "root.name" => intrinsic(Intrinsic::RootName, contains(value)?),
             "root.service.name" => intrinsic(Intrinsic::RootService, contains(value)?),
             "status.code" => {
-                let status = Status::from_word(value).ok_or_else(|| {
-                    QueryError::bad(
+                let status = SpanStatus::from_word(value).ok_or_else(|| {
+                    QueryError::bad_request(
                         "tags",
                         format!("unknown status.code {value}: use ok, error or unset"),
                     )
                 })?;
-                intrinsic(Intrinsic::Status, RuleTest::OneOf(vec![Static::Status(status)]))
+                intrinsic(Intrinsic::Status, TagValueTest::OneOf(vec![Static::Status(status)]))
             }
-            _ => TagRule {
-                fields: [Scope::Span, Scope::Resource]
-                    .map(|scope| Field::Attribute(scope, Arc::from(key)))
+            _ => TagMatcher {
+                fields: [AttributeScope::Span, AttributeScope::Resource]
+                    .map(|scope| ScopedField::Attribute(scope, Arc::from(key)))
                     .to_vec(),
-                test: RuleTest::OneOf(meanings(value)),
+                test: TagValueTest::OneOf(possible_values(value)),
             },
         };
         Ok(rule)
@@ -62,13 +64,15 @@ impl TagRule {
 
     /// The spans that match the rule, for lookups in an index.
     pub(crate) fn prefilter(&self) -> Prefilter {
-        let tests: Vec<Test> = match &self.test {
-            RuleTest::Contains(regex) => vec![Test::Matches(Arc::clone(regex))],
-            RuleTest::OneOf(values) => values.iter().cloned().map(Test::Equals).collect(),
+        let tests: Vec<ValuePredicate> = match &self.test {
+            TagValueTest::Contains(regex) => vec![ValuePredicate::Matches(Arc::clone(regex))],
+            TagValueTest::OneOf(values) => {
+                values.iter().cloned().map(ValuePredicate::Equals).collect()
+            }
         };
         let conditions = self.fields.iter().flat_map(|field| {
             tests.iter().map(|test| {
-                Prefilter::Condition(Condition { field: field.clone(), test: test.clone() })
+                Prefilter::Condition(FieldCondition { field: field.clone(), test: test.clone() })
             })
         });
         Prefilter::Or(conditions.collect())
@@ -77,41 +81,41 @@ impl TagRule {
     pub(crate) fn matches(&self, span: &dyn SpanValues) -> bool {
         self.fields.iter().any(|field| {
             let value = match field {
-                Field::Attribute(scope, name) => span.attribute(*scope, name),
-                Field::Intrinsic(intrinsic) => span.intrinsic(*intrinsic),
+                ScopedField::Attribute(scope, name) => span.attribute(*scope, name),
+                ScopedField::Intrinsic(intrinsic) => span.intrinsic(*intrinsic),
             };
             value.is_some_and(|value| self.test.holds(&value))
         })
     }
 }
 
-impl RuleTest {
+impl TagValueTest {
     fn holds(&self, value: &Static) -> bool {
         match (self, value) {
-            (RuleTest::Contains(regex), Static::String(text)) => regex.is_match(text),
-            (RuleTest::Contains(_), Static::Array(elements)) => {
+            (TagValueTest::Contains(regex), Static::String(text)) => regex.is_match(text),
+            (TagValueTest::Contains(_), Static::Array(elements)) => {
                 elements.iter().any(|element| self.holds(element))
             }
-            (RuleTest::Contains(_), _) => false,
-            (RuleTest::OneOf(wanted), value) => {
+            (TagValueTest::Contains(_), _) => false,
+            (TagValueTest::OneOf(wanted), value) => {
                 wanted.iter().any(|wanted| compare_any(CompareOp::Eq, value, wanted))
             }
         }
     }
 }
 
-fn intrinsic(intrinsic: Intrinsic, test: RuleTest) -> TagRule {
-    TagRule { fields: vec![Field::Intrinsic(intrinsic)], test }
+fn intrinsic(intrinsic: Intrinsic, test: TagValueTest) -> TagMatcher {
+    TagMatcher { fields: vec![ScopedField::Intrinsic(intrinsic)], test }
 }
 
-fn contains(value: &str) -> Result<RuleTest, QueryError> {
+fn contains(value: &str) -> Result<TagValueTest, QueryError> {
     let regex = Regex::new(&regex::escape(value))
-        .map_err(|error| QueryError::bad("tags", error.to_string()))?;
-    Ok(RuleTest::Contains(Arc::new(regex)))
+        .map_err(|error| QueryError::bad_request("tags", error.to_string()))?;
+    Ok(TagValueTest::Contains(Arc::new(regex)))
 }
 
 /// The possible meanings of a value. Legacy tags have no types, so 500 also finds the number.
-fn meanings(value: &str) -> Vec<Static> {
+fn possible_values(value: &str) -> Vec<Static> {
     let mut meanings = vec![Static::string(value)];
     if let Ok(number) = value.parse::<i64>() {
         meanings.push(Static::Int(number));

@@ -3,7 +3,9 @@
 
 use std::sync::Arc;
 
-use clew_rollup::{Class, Rollup, Series, Service, TEXT_BYTES_MAX, without_ids};
+use clew_rollup::{
+    RequestClass, Rollup, RollupSeries, ServiceIdentity, TEXT_BYTES_MAX, without_ids,
+};
 
 /// What takes the place of a deleted name.
 pub const DELETED_NAME: &str = "<deleted>";
@@ -46,7 +48,7 @@ impl DeletedNames {
 
     /// Whether a series has one of the names. With `replaces_ids`, users see the names of
     /// operations without their IDs, so these count in both forms.
-    pub fn matches(&self, series: &Series, replaces_ids: bool) -> bool {
+    pub fn matches(&self, series: &RollupSeries, replaces_ids: bool) -> bool {
         self.rename(series, replaces_ids) != *series
     }
 
@@ -57,7 +59,7 @@ impl DeletedNames {
             return rollup;
         }
         let renamed = rollup.series().iter().map(|series| self.rename(series, replaces_ids));
-        let renamed: Vec<Series> = renamed.collect();
+        let renamed: Vec<RollupSeries> = renamed.collect();
         if renamed == rollup.series() {
             return rollup;
         }
@@ -66,8 +68,8 @@ impl DeletedNames {
             erased.replace_ids();
         }
         for (minute, cells) in rollup.indexed() {
-            for (at, figures) in cells {
-                erased.figures(minute, &renamed[at]).absorb(figures);
+            for (at, stats) in cells {
+                erased.stats_mut(minute, &renamed[at]).merge(stats);
             }
         }
         erased
@@ -77,7 +79,7 @@ impl DeletedNames {
         self.0.binary_search(&DeletedNames::hash_name(name)).is_ok()
     }
 
-    fn rename(&self, series: &Series, replaces_ids: bool) -> Series {
+    fn rename(&self, series: &RollupSeries, replaces_ids: bool) -> RollupSeries {
         let text = |name: &Arc<str>| match self.contains(name) {
             true => Arc::from(DELETED_NAME),
             false => Arc::clone(name),
@@ -86,43 +88,51 @@ impl DeletedNames {
             true => Arc::from(DELETED_NAME),
             false => text(name),
         };
-        let service =
-            |of: &Service| Service { name: text(&of.name), namespace: text(&of.namespace) };
-        let class =
-            |of: &Class| Class { service: text(&of.service), operation: operation(&of.operation) };
+        let service = |of: &ServiceIdentity| ServiceIdentity {
+            name: text(&of.name),
+            namespace: text(&of.namespace),
+        };
+        let class = |of: &RequestClass| RequestClass {
+            service: text(&of.service),
+            operation: operation(&of.operation),
+        };
         match series {
-            Series::Operation { service: of, name, kind, status } => Series::Operation {
-                service: service(of),
-                name: operation(name),
-                kind: *kind,
-                status: *status,
-            },
-            Series::Call { client, server, connection, side } => Series::Call {
+            RollupSeries::Operation { service: of, name, kind, status } => {
+                RollupSeries::Operation {
+                    service: service(of),
+                    name: operation(name),
+                    kind: *kind,
+                    status: *status,
+                }
+            }
+            RollupSeries::Call { client, server, connection, side } => RollupSeries::Call {
                 client: service(client),
                 server: service(server),
                 connection: *connection,
                 side: *side,
             },
-            Series::Request(of) => Series::Request(class(of)),
-            Series::Own { class: of, service: visited, operation: name } => Series::Own {
-                class: class(of),
-                service: service(visited),
-                operation: operation(name),
-            },
-            Series::Gap { class: of, client, server, operation: name } => Series::Gap {
+            RollupSeries::Request(of) => RollupSeries::Request(class(of)),
+            RollupSeries::Own { class: of, service: visited, operation: name } => {
+                RollupSeries::Own {
+                    class: class(of),
+                    service: service(visited),
+                    operation: operation(name),
+                }
+            }
+            RollupSeries::Gap { class: of, client, server, operation: name } => RollupSeries::Gap {
                 class: class(of),
                 client: service(client),
                 server: service(server),
                 operation: operation(name),
             },
-            Series::Other(family) => Series::Other(*family),
+            RollupSeries::Other(family) => RollupSeries::Other(*family),
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use clew_rollup::{Connection, Family, Side};
+    use clew_rollup::{CallSide, ConnectionType, SeriesFamily};
 
     use super::*;
 
@@ -131,22 +141,27 @@ mod tests {
         let mut rollup = Rollup::default();
         for name in names {
             let name: Arc<str> = Arc::from(*name);
-            let service = || Service { name: name.clone(), namespace: name.clone() };
-            let class = || Class { service: name.clone(), operation: name.clone() };
-            let (connection, side) = (Connection::Database, Side::Client);
+            let service = || ServiceIdentity { name: name.clone(), namespace: name.clone() };
+            let class = || RequestClass { service: name.clone(), operation: name.clone() };
+            let (connection, side) = (ConnectionType::Database, CallSide::Client);
             for series in [
-                Series::Operation { service: service(), name: name.clone(), kind: 2, status: 0 },
-                Series::Call { client: service(), server: service(), connection, side },
-                Series::Request(class()),
-                Series::Own { class: class(), service: service(), operation: name.clone() },
-                Series::Gap {
+                RollupSeries::Operation {
+                    service: service(),
+                    name: name.clone(),
+                    kind: 2,
+                    status: 0,
+                },
+                RollupSeries::Call { client: service(), server: service(), connection, side },
+                RollupSeries::Request(class()),
+                RollupSeries::Own { class: class(), service: service(), operation: name.clone() },
+                RollupSeries::Gap {
                     class: class(),
                     client: service(),
                     server: service(),
                     operation: name.clone(),
                 },
             ] {
-                rollup.figures(7, &series).count(1_000, true, 10);
+                rollup.stats_mut(7, &series).count(1_000, true, 10);
             }
         }
         rollup
@@ -165,14 +180,15 @@ mod tests {
         assert!(stores_an_address(&rollup));
         let erased = deleted(&["kim@example.org", "jo@example.org"]).erase(rollup, false);
         assert_eq!(erased, rollup_of(&[DELETED_NAME, DELETED_NAME, "shop"]));
-        assert_eq!(Family::ALL.map(|family| erased.count(family)), [3; 5]);
+        assert_eq!(SeriesFamily::ALL.map(|family| erased.count(family)), [3; 5]);
         assert!(!stores_an_address(&erased));
     }
 
     #[test]
     fn a_name_is_found_in_the_form_in_which_users_see_it() {
-        let request =
-            |name: &str| Series::Request(Class { service: "shop".into(), operation: name.into() });
+        let request = |name: &str| {
+            RollupSeries::Request(RequestClass { service: "shop".into(), operation: name.into() })
+        };
         let starred = deleted(&["GET /jo/*"]);
         assert!(starred.matches(&request("GET /jo/8123"), true));
         assert!(!starred.matches(&request("GET /jo/8123"), false));

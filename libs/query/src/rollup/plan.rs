@@ -2,22 +2,22 @@
 
 use clew_model::{TraceId, UnixNanos};
 use clew_proto::query::v1::RollupRequest;
-use clew_rollup::{Counter, Families, MINUTE_NANOS, Wanted};
+use clew_rollup::{FamilySet, MINUTE_NANOS, RollupBuilder, RollupSelection};
 
 use crate::QueryError;
-use crate::ids::{SplitSet, decode_ids, encode_ids};
-use crate::selection::TimeRange;
+use crate::select::candidates::TimeRange;
+use crate::split::split_set::{SplitSet, decode_ids, encode_ids};
 
 /// What to count, and for which traces. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct RollupPlan {
-    wanted: Wanted,
+    wanted: RollupSelection,
     replaces_ids: bool,
     split: SplitSet,
 }
 
 impl RollupPlan {
-    pub fn new(wanted: Wanted) -> RollupPlan {
+    pub fn new(wanted: RollupSelection) -> RollupPlan {
         RollupPlan { wanted, replaces_ids: false, split: SplitSet::default() }
     }
 
@@ -34,11 +34,12 @@ impl RollupPlan {
     pub fn from_request(request: &RollupRequest) -> Result<RollupPlan, QueryError> {
         let RollupRequest { from_minute, until_minute, step_minutes: step, .. } = *request;
         if step == 0 {
-            return Err(QueryError::bad("step", "must be at least one minute"));
+            return Err(QueryError::bad_request("step", "must be at least one minute"));
         }
-        let families = Families::from_bits(request.families);
-        let histograms = Families::from_bits(request.histograms);
-        let wanted = Wanted { minutes: from_minute..until_minute, step, families, histograms };
+        let families = FamilySet::from_bits(request.families);
+        let histograms = FamilySet::from_bits(request.histograms);
+        let wanted =
+            RollupSelection { minutes: from_minute..until_minute, step, families, histograms };
         let split = decode_ids(&request.split_ids)?;
         Ok(RollupPlan::new(wanted).replacing_ids(request.replace_ids).with_split(split))
     }
@@ -51,7 +52,7 @@ impl RollupPlan {
 
     /// The request for this plan.
     pub fn request(&self) -> RollupRequest {
-        let Wanted { minutes, step, families, histograms } = &self.wanted;
+        let RollupSelection { minutes, step, families, histograms } = &self.wanted;
         RollupRequest {
             from_minute: minutes.start,
             until_minute: minutes.end,
@@ -63,11 +64,11 @@ impl RollupPlan {
         }
     }
 
-    pub(super) fn counter(&self) -> Counter {
-        Counter::new(self.wanted.clone()).replacing_ids(self.replaces_ids)
+    pub(super) fn new_builder(&self) -> RollupBuilder {
+        RollupBuilder::new(self.wanted.clone()).replacing_ids(self.replaces_ids)
     }
 
-    pub(crate) fn wanted(&self) -> &Wanted {
+    pub(crate) fn selection(&self) -> &RollupSelection {
         &self.wanted
     }
 

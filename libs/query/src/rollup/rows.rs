@@ -3,16 +3,16 @@
 use clew_block::{BlockError, RowColumns, RowSet, ValueRows};
 use clew_model::TraceId;
 use clew_rollup::{
-    Counter, Families, Family, PEER_ATTRIBUTES, Peer, Rollup, SERIES_MAX, ServiceNumber, Span,
-    TextNumber,
+    FamilySet, PEER_ATTRIBUTES, Rollup, RollupBuilder, RollupSpan, SERIES_MAX, SeriesFamily,
+    ServiceId, StringId, UninstrumentedPeer,
 };
-use clew_traceql::plan::{Field, Intrinsic, Scope};
+use clew_traceql::plan::{AttributeScope, Intrinsic, ScopedField};
 use clew_traceql::value::Static;
 
 use super::plan::RollupPlan;
-use super::spans::parent_of;
+use super::spans::to_rollup_parent;
+use crate::select::candidates::CandidateTrace;
 use crate::select::{RowIndex, TraceRows};
-use crate::selection::Candidate;
 
 /// Above this number of figures, the series of each minute are limited, so that an attacker cannot
 /// exhaust the memory with random names.
@@ -20,7 +20,7 @@ const FIGURES_MAX: usize = 200_000;
 
 /// The result from the index of one source.
 #[derive(Debug, Default)]
-pub struct OfIndex {
+pub struct IndexRollup {
     pub(crate) rollup: Rollup,
     /// Ordinals of the traces that have to be decoded. They were not counted.
     pub(crate) undecided: Vec<u32>,
@@ -31,7 +31,7 @@ pub struct OfIndex {
 }
 
 /// Counts the traces of a source.
-pub(crate) fn roll_up(index: &impl RowIndex, plan: &RollupPlan) -> Result<OfIndex, BlockError> {
+pub(crate) fn roll_up(index: &impl RowIndex, plan: &RollupPlan) -> Result<IndexRollup, BlockError> {
     let (mut split, mut traces) = (Vec::new(), Vec::new());
     for candidate in (0..index.trace_count()).filter_map(|ordinal| index.candidate(ordinal)) {
         match plan.split().contains(&candidate.id) {
@@ -40,26 +40,30 @@ pub(crate) fn roll_up(index: &impl RowIndex, plan: &RollupPlan) -> Result<OfInde
             false => traces.push(candidate.ordinal),
         }
     }
-    Ok(OfIndex { split, ..count(index, plan, &traces)? })
+    Ok(IndexRollup { split, ..count(index, plan, &traces)? })
 }
 
 /// Whether spans of the trace can count. Each counts by its own start, so their fragment must
 /// overlap the time range.
-fn is_near(plan: &RollupPlan, candidate: &Candidate) -> bool {
+fn is_near(plan: &RollupPlan, candidate: &CandidateTrace) -> bool {
     plan.range().overlaps(candidate.start, candidate.end)
 }
 
 /// Counts traces by their ordinals, which are in ascending order.
-fn count(index: &impl RowIndex, plan: &RollupPlan, traces: &[u32]) -> Result<OfIndex, BlockError> {
-    let (mut rows, mut found) = (RowSet::new(), OfIndex::default());
+fn count(
+    index: &impl RowIndex,
+    plan: &RollupPlan,
+    traces: &[u32],
+) -> Result<IndexRollup, BlockError> {
+    let (mut rows, mut found) = (RowSet::new(), IndexRollup::default());
     // Reading a few rows too many is cheaper than listing the right ones.
     if traces.len() > index.trace_count() as usize / 2 {
         rows.insert_range(0..index.row_count());
     } else {
         traces.iter().for_each(|trace| index.add_rows(*trace, &mut rows));
     }
-    let mut counter = plan.counter();
-    let known = Known::of(index, rows, plan.wanted().families, &mut counter)?;
+    let mut counter = plan.new_builder();
+    let known = RollupColumns::from_index(index, rows, plan.selection().families, &mut counter)?;
     let unknown = index.traces_of(&known.unknown);
     let (mut spans, mut rollup) = (Vec::new(), Rollup::default());
     for trace in traces.iter().copied() {
@@ -71,19 +75,19 @@ fn count(index: &impl RowIndex, plan: &RollupPlan, traces: &[u32]) -> Result<OfI
         spans.clear();
         spans.extend((0..of_trace.count()).filter_map(|at| known.span(of_trace.as_ref(), at)));
         found.spans += spans.len();
-        counter.trace(&spans);
+        counter.add_trace(&spans);
         if counter.len() > FIGURES_MAX {
-            rollup.absorb(counter.take());
+            rollup.merge(counter.take());
             rollup.bound(SERIES_MAX);
         }
     }
-    rollup.absorb(counter.take());
+    rollup.merge(counter.take());
     rollup.bound(SERIES_MAX);
-    Ok(OfIndex { rollup, ..found })
+    Ok(IndexRollup { rollup, ..found })
 }
 
 /// Columns for some rows. Each list has one entry per row.
-pub(super) struct Known {
+pub(super) struct RollupColumns {
     /// In ascending order.
     rows: Vec<u32>,
     /// For every row of the source, its position in `rows`, or `u32::MAX`.
@@ -95,21 +99,21 @@ pub(super) struct Known {
     kinds: Vec<u32>,
     statuses: Vec<u32>,
     resources: Vec<u32>,
-    names: Vec<TextNumber>,
-    peers: Vec<Option<Peer>>,
+    names: Vec<StringId>,
+    peers: Vec<Option<UninstrumentedPeer>>,
     /// Indexed by resource number.
-    services: Vec<ServiceNumber>,
+    services: Vec<ServiceId>,
     /// Rows with a string that is too long for the index.
     pub(super) unknown: RowSet,
 }
 
-impl Known {
-    pub(super) fn of(
+impl RollupColumns {
+    pub(super) fn from_index(
         index: &impl RowIndex,
         set: RowSet,
-        families: Families,
-        counter: &mut Counter,
-    ) -> Result<Known, BlockError> {
+        families: FamilySet,
+        counter: &mut RollupBuilder,
+    ) -> Result<RollupColumns, BlockError> {
         let columns = index.columns();
         let rows = set.to_vec();
         let services = (0..columns.resource_count())
@@ -117,15 +121,19 @@ impl Known {
             .collect();
         let mut places = vec![u32::MAX; rows.last().map_or(0, |last| *last as usize + 1)];
         rows.iter().zip(0..).for_each(|(row, at)| places[*row as usize] = at);
-        let mut known = Known {
+        let mut known = RollupColumns {
             places,
             starts: columns.starts(&rows),
             durations: columns.durations(&rows),
-            sizes: if families.has(Family::Operations) { columns.sizes(&rows) } else { Vec::new() },
+            sizes: if families.contains(SeriesFamily::Operations) {
+                columns.sizes(&rows)
+            } else {
+                Vec::new()
+            },
             kinds: columns.kinds(&rows),
             statuses: columns.statuses(&rows),
             resources: columns.resources(&rows),
-            names: vec![counter.text(""); rows.len()],
+            names: vec![counter.intern_text(""); rows.len()],
             peers: vec![None; rows.len()],
             services,
             unknown: RowSet::new(),
@@ -133,7 +141,7 @@ impl Known {
         };
         let within = (set.len() < u64::from(index.row_count())).then_some(&set);
         known.read_names(columns.as_ref(), within, counter)?;
-        if families.has(Family::Calls) || families.has(Family::Gaps) {
+        if families.contains(SeriesFamily::Calls) || families.contains(SeriesFamily::Gaps) {
             known.read_peers(columns.as_ref(), counter)?;
         }
         Ok(known)
@@ -143,14 +151,14 @@ impl Known {
         &mut self,
         columns: &dyn RowColumns,
         within: Option<&RowSet>,
-        counter: &mut Counter,
+        counter: &mut RollupBuilder,
     ) -> Result<(), BlockError> {
         let (places, names) = (&self.places, &mut self.names);
-        let field = Field::Intrinsic(Intrinsic::Name);
+        let field = ScopedField::Intrinsic(Intrinsic::Name);
         self.unknown = columns.values(&field, within, &mut |value, having| {
             if let Static::String(text) = value {
                 let name = counter.operation(text);
-                for_each_place(places, having, |at| names[at] = name);
+                for_each_position(places, having, |at| names[at] = name);
             }
         })?;
         Ok(())
@@ -160,9 +168,9 @@ impl Known {
     fn read_peers(
         &mut self,
         columns: &dyn RowColumns,
-        counter: &mut Counter,
+        counter: &mut RollupBuilder,
     ) -> Result<(), BlockError> {
-        let calls = |(row, kind): (&u32, &u32)| Span::is_call(*kind).then_some(*row);
+        let calls = |(row, kind): (&u32, &u32)| RollupSpan::is_call_kind(*kind).then_some(*row);
         let callers = Vec::from_iter(self.rows.iter().zip(&self.kinds).filter_map(calls));
         let callers = RowSet::from_ascending(&callers);
         if callers.is_empty() {
@@ -172,13 +180,13 @@ impl Known {
         let mut unknown = RowSet::new();
         // The first attribute in the list has priority, so it is applied last.
         for (key, connection) in PEER_ATTRIBUTES.into_iter().rev() {
-            let field = Field::Attribute(Scope::Span, key.into());
+            let field = ScopedField::Attribute(AttributeScope::Span, key.into());
             let mut told = RowSet::new();
             let more = columns.values(&field, Some(&callers), &mut |value, having| {
                 let Static::String(text) = value else { return };
                 if !text.is_empty() {
-                    let peer = Peer { connection, name: counter.text(text) };
-                    for_each_place(places, having, |at| peers[at] = Some(peer));
+                    let peer = UninstrumentedPeer { connection, name: counter.intern_text(text) };
+                    for_each_position(places, having, |at| peers[at] = Some(peer));
                     if !unknown.is_empty() {
                         having.for_each(|row| told.insert(row));
                     }
@@ -193,9 +201,9 @@ impl Known {
 
     /// The span at a position in a trace.
     #[inline]
-    pub(super) fn span(&self, of_trace: &dyn TraceRows, place: u32) -> Option<Span> {
-        let at = place_of(&self.places, of_trace.row(place))?;
-        Some(Span {
+    pub(super) fn span(&self, of_trace: &dyn TraceRows, place: u32) -> Option<RollupSpan> {
+        let at = position_in(&self.places, of_trace.row(place))?;
+        Some(RollupSpan {
             service: *self.services.get(*self.resources.get(at)? as usize)?,
             name: self.names[at],
             kind: u8::try_from(*self.kinds.get(at)?).ok()?,
@@ -203,19 +211,19 @@ impl Known {
             start: self.starts[at],
             nanos: *self.durations.get(at)?,
             bytes: self.sizes.get(at).copied().unwrap_or(0),
-            parent: parent_of(of_trace.parent(place)),
+            parent: to_rollup_parent(of_trace.parent(place)),
             peer: self.peers[at],
         })
     }
 }
 
-fn place_of(places: &[u32], row: u32) -> Option<usize> {
+fn position_in(places: &[u32], row: u32) -> Option<usize> {
     places.get(row as usize).filter(|at| **at != u32::MAX).map(|at| *at as usize)
 }
 
-fn for_each_place(places: &[u32], having: ValueRows<'_>, mut visit: impl FnMut(usize)) {
+fn for_each_position(places: &[u32], having: ValueRows<'_>, mut visit: impl FnMut(usize)) {
     having.for_each(|row| {
-        if let Some(at) = place_of(places, row) {
+        if let Some(at) = position_in(places, row) {
             visit(at);
         }
     });

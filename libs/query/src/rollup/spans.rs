@@ -7,17 +7,17 @@ use std::sync::Arc;
 use clew_model::Trace;
 use clew_model::otlp::AnyValueView;
 use clew_model::wire::WireError;
-use clew_rollup::{Counter, PEER_ATTRIBUTES, Parent, Peer, Span};
-use clew_traceql::plan::Scope;
+use clew_rollup::{PEER_ATTRIBUTES, RollupBuilder, RollupParent, RollupSpan, UninstrumentedPeer};
+use clew_traceql::plan::AttributeScope;
 
-use crate::structure;
-use crate::view::{SpanRef, TraceView, span_values};
+use crate::eval::structure;
+use crate::eval::trace_view::{SpanRef, TraceView, span_values};
 
 /// Counts a whole, merged trace.
 ///
 /// # Errors
 /// [`WireError`] if its bytes are damaged.
-pub fn count_trace(trace: &Trace, counter: &mut Counter) -> Result<(), WireError> {
+pub fn count_trace(trace: &Trace, counter: &mut RollupBuilder) -> Result<(), WireError> {
     let view = TraceView::new(trace)?;
     let mut spans = Vec::with_capacity(trace.spans.len());
     // Each resource is read once: it may have thousands of attributes.
@@ -28,23 +28,23 @@ pub fn count_trace(trace: &Trace, counter: &mut Counter) -> Result<(), WireError
             .entry(Arc::as_ptr(&record.resource))
             .or_insert_with(|| counter.service_of_resource(&record.resource.bytes));
         let (span, period) = (values.span(), values.period());
-        let mut span = Span {
+        let mut span = RollupSpan {
             service,
             name: counter.operation(span.name),
-            kind: known(span.kind, KINDS),
-            status: known(span.status_code, STATUSES),
+            kind: known_or_zero(span.kind, KINDS),
+            status: known_or_zero(span.status_code, STATUSES),
             start: period.start,
             nanos: period.nanos(),
             bytes: record.bytes.len() as u64,
-            parent: parent_of(view.structure().parent_place(at)),
+            parent: to_rollup_parent(view.structure().span_parent(at)),
             peer: None,
         };
-        if span.calls() {
-            span.peer = peer_of(&values, counter);
+        if span.is_call() {
+            span.peer = uninstrumented_peer(&values, counter);
         }
         spans.push(span);
     }
-    counter.trace(&spans);
+    counter.add_trace(&spans);
     view.check()
 }
 
@@ -53,21 +53,24 @@ const KINDS: u8 = 6;
 const STATUSES: u8 = 3;
 
 /// Unknown numbers become 0, as in indexes.
-fn known(number: i32, count: u8) -> u8 {
+fn known_or_zero(number: i32, count: u8) -> u8 {
     u8::try_from(number).ok().filter(|number| *number < count).unwrap_or(0)
 }
 
-pub(super) const fn parent_of(parent: structure::Parent) -> Parent {
+pub(super) const fn to_rollup_parent(parent: structure::SpanParent) -> RollupParent {
     match parent {
-        structure::Parent::Root => Parent::Root,
-        structure::Parent::Missing => Parent::Missing,
-        structure::Parent::Span(at) => Parent::Span(at),
+        structure::SpanParent::Root => RollupParent::Root,
+        structure::SpanParent::Missing => RollupParent::Missing,
+        structure::SpanParent::Span(at) => RollupParent::Span(at),
     }
 }
 
-fn peer_of(span: &SpanRef<'_, '_>, counter: &mut Counter) -> Option<Peer> {
+fn uninstrumented_peer(
+    span: &SpanRef<'_, '_>,
+    counter: &mut RollupBuilder,
+) -> Option<UninstrumentedPeer> {
     let mut best: Option<(usize, String)> = None;
-    span.each_attribute(Scope::Span, &mut |pair| {
+    span.each_attribute(AttributeScope::Span, &mut |pair| {
         let rank = PEER_ATTRIBUTES.iter().position(|(key, _)| *key == pair.key);
         if let (Some(rank), AnyValueView::String(name)) = (rank, pair.value)
             && !name.is_empty()
@@ -76,5 +79,8 @@ fn peer_of(span: &SpanRef<'_, '_>, counter: &mut Counter) -> Option<Peer> {
             best = Some((rank, name.to_owned()));
         }
     });
-    best.map(|(rank, name)| Peer { connection: PEER_ATTRIBUTES[rank].1, name: counter.text(&name) })
+    best.map(|(rank, name)| UninstrumentedPeer {
+        connection: PEER_ATTRIBUTES[rank].1,
+        name: counter.intern_text(&name),
+    })
 }

@@ -10,10 +10,10 @@ use parking_lot::Mutex;
 
 /// Clones share the same sum.
 #[derive(Debug, Clone, Default)]
-pub struct RollupSum(Arc<Shared>);
+pub struct RollupSum(Arc<RollupSumInner>);
 
 #[derive(Debug, Default)]
-struct Shared {
+struct RollupSumInner {
     /// The sum, and its size when that was last measured.
     sum: Mutex<(Rollup, usize)>,
     /// Outside of the lock, so that async threads do not wait for an addition.
@@ -25,7 +25,7 @@ impl RollupSum {
     pub(crate) fn add(&self, part: Rollup) {
         let more = part.bytes();
         let (sum, measured) = &mut *self.0.sum.lock();
-        sum.absorb(part);
+        sum.merge(part);
         sum.bound(SERIES_MAX);
         // Measuring the sum after each part would take quadratic time.
         if self.0.bytes.fetch_add(more, Relaxed) + more > 2 * *measured {

@@ -1,19 +1,19 @@
 //! What a search needs from the index of a source.
 
-use clew_block::{BlockError, LookupResult, RowBits, RowColumns, RowSet};
-use clew_traceql::plan::Condition;
+use clew_block::{BlockError, LookupResult, RowBitmap, RowColumns, RowSet};
+use clew_traceql::plan::FieldCondition;
 
-use crate::selection::Candidate;
-use crate::structure::Parent;
+use super::candidates::CandidateTrace;
+use crate::eval::structure::SpanParent;
 
 /// What this needs from the index of a source.
 pub(crate) trait RowIndex {
     /// The rows that may match a condition.
-    fn lookup(&self, condition: &Condition) -> Result<LookupResult, BlockError>;
+    fn lookup(&self, condition: &FieldCondition) -> Result<LookupResult, BlockError>;
 
     /// Removes rows that do not match a condition, and returns whether the remaining ones all
     /// match. `None` if a lookup is just as cheap.
-    fn filter(&self, condition: &Condition, rows: &mut RowSet) -> Option<bool>;
+    fn filter(&self, condition: &FieldCondition, rows: &mut RowSet) -> Option<bool>;
 
     /// Number of trace ordinals.
     fn trace_count(&self) -> u32;
@@ -22,7 +22,7 @@ pub(crate) trait RowIndex {
     fn traces_of(&self, rows: &RowSet) -> RowSet;
 
     /// The trace with an ordinal, or `None` if this query sees no span of it.
-    fn candidate(&self, ordinal: u32) -> Option<Candidate>;
+    fn candidate(&self, ordinal: u32) -> Option<CandidateTrace>;
 
     fn add_rows(&self, ordinal: u32, rows: &mut RowSet);
 
@@ -95,7 +95,7 @@ pub(crate) trait TraceRows {
 
     fn span_id(&self, place: u32) -> Option<[u8; 8]>;
 
-    fn parent(&self, place: u32) -> Parent;
+    fn parent(&self, place: u32) -> SpanParent;
 
     /// The ID of a missing parent, if the index has it.
     fn absent_parent(&self, place: u32) -> Option<[u8; 8]>;
@@ -105,12 +105,12 @@ pub(crate) trait TraceRows {
 /// there is also a bitmap, because a lookup in a sparse set is a search.
 pub(crate) struct FilterRows {
     rows: RowSet,
-    bits: Option<RowBits>,
+    bits: Option<RowBitmap>,
 }
 
 impl FilterRows {
     pub(super) fn new(rows: RowSet, index: &impl RowIndex) -> FilterRows {
-        let bits = index.is_scattered().then(|| RowBits::from(&rows));
+        let bits = index.is_scattered().then(|| RowBitmap::from(&rows));
         FilterRows { rows, bits }
     }
 

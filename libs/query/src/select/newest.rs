@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 
 use clew_block::{NEWEST_STEP, RowSet};
 
+use super::candidates::{CandidateTrace, TraceRank, TraceSelection};
 use super::index::RowIndex;
-use super::rows::wanted;
-use crate::selection::{Candidate, Rank, Selection};
+use super::rows::may_match;
 
 /// If the set has fewer rows per requested trace, it is simply searched as a whole.
 const ROWS_PER_TRACE: u64 = 64;
@@ -17,9 +17,9 @@ const ROWS_PER_TRACE: u64 = 64;
 /// is no slower to go through all rows.
 pub(super) fn newest(
     index: &impl RowIndex,
-    selection: &Selection,
+    selection: &TraceSelection,
     rows: &RowSet,
-) -> Option<(Vec<Candidate>, bool)> {
+) -> Option<(Vec<CandidateTrace>, bool)> {
     let starts = index.newest_starts();
     let least = (selection.limit as u64).saturating_mul(ROWS_PER_TRACE);
     if starts.is_empty() || selection.limit == 0 || rows.len() < least {
@@ -33,7 +33,7 @@ pub(super) fn newest(
             latest
         })
         .collect();
-    let mut best: BTreeMap<Rank, Candidate> = BTreeMap::new();
+    let mut best: BTreeMap<TraceRank, CandidateTrace> = BTreeMap::new();
     let mut left_out = false;
     // Checking a row costs more here, so give up after as many rows as the set has.
     let mut looks = rows.len();
@@ -48,7 +48,7 @@ pub(super) fn newest(
         for ordinal in (first..end).rev() {
             let Some(candidate) = index.candidate(ordinal) else { continue };
             let rank = (Reverse(candidate.start), candidate.id);
-            if !wanted(selection, &candidate) || bar.is_some_and(|bar| rank > bar) {
+            if !may_match(selection, &candidate) || bar.is_some_and(|bar| rank > bar) {
                 // A trace that ranks too low may match, so count it as left out.
                 left_out |= bar.is_some();
                 continue;
@@ -72,12 +72,12 @@ mod tests {
 
     use clew_block::{BlockError, LookupResult, RowColumns};
     use clew_model::{TraceId, UnixNanos};
-    use clew_traceql::plan::{Condition, Prefilter};
+    use clew_traceql::plan::{FieldCondition, Prefilter};
     use proptest::prelude::*;
 
     use super::*;
     use crate::select::TraceRows;
-    use crate::selection::TimeRange;
+    use crate::select::candidates::TimeRange;
 
     /// Traces by ordinal: the start, and whether one of the two rows is in the set.
     struct Traces {
@@ -86,11 +86,11 @@ mod tests {
     }
 
     impl RowIndex for Traces {
-        fn lookup(&self, _: &Condition) -> Result<LookupResult, BlockError> {
+        fn lookup(&self, _: &FieldCondition) -> Result<LookupResult, BlockError> {
             unreachable!("the rows are given")
         }
 
-        fn filter(&self, _: &Condition, _: &mut RowSet) -> Option<bool> {
+        fn filter(&self, _: &FieldCondition, _: &mut RowSet) -> Option<bool> {
             None
         }
 
@@ -102,12 +102,12 @@ mod tests {
             unreachable!("not all rows are looked at")
         }
 
-        fn candidate(&self, ordinal: u32) -> Option<Candidate> {
+        fn candidate(&self, ordinal: u32) -> Option<CandidateTrace> {
             let (start, _) = self.traces[ordinal as usize];
             let mut id = [0; 16];
             id[12..].copy_from_slice(&(u32::MAX - ordinal).to_be_bytes());
             let (id, start) = (TraceId(id), UnixNanos(start));
-            Some(Candidate { ordinal, id, start, end: start, spans: 2 })
+            Some(CandidateTrace { ordinal, id, start, end: start, spans: 2 })
         }
 
         fn add_rows(&self, _: u32, _: &mut RowSet) {}
@@ -145,14 +145,14 @@ mod tests {
         }
     }
 
-    fn selection(limit: usize) -> Arc<Selection> {
+    fn selection(limit: usize) -> Arc<TraceSelection> {
         let plan = crate::SearchPlan::from_request(&clew_proto::query::v1::SearchRequest {
             query: "{ .a = 1 }".to_owned(),
             limit: u32::try_from(limit).unwrap(),
             ..clew_proto::query::v1::SearchRequest::default()
         });
         let plan = plan.unwrap();
-        let mut selection = Selection::clone(plan.selection());
+        let mut selection = TraceSelection::clone(plan.selection());
         selection.conditions = vec![Prefilter::All];
         selection.range = TimeRange::ALL;
         Arc::new(selection)
@@ -177,7 +177,7 @@ mod tests {
             let rows: RowSet = matching.map(|(ordinal, _)| ordinal * 2 + 1).collect();
             let index = Traces { traces, newest_starts };
             let all = (0..index.trace_count()).filter(|ordinal| index.has_row(*ordinal, &rows));
-            let mut all: Vec<Candidate> = all.filter_map(|o| index.candidate(o)).collect();
+            let mut all: Vec<CandidateTrace> = all.filter_map(|o| index.candidate(o)).collect();
             all.sort_by_key(|candidate| (Reverse(candidate.start), candidate.id));
             if let Some((found, left_out)) = newest(&index, &selection(limit), &rows) {
                 prop_assert!(left_out || all.len() <= limit);

@@ -4,17 +4,17 @@
 use clew_block::{BlockError, RowSet};
 use clew_traceql::EvalError;
 
+use super::candidates::{CandidateTrace, TraceSelection};
 use super::index::RowIndex;
-use super::pipeline::{Lookups, spans_left};
+use super::pipeline::{FilterLookups, result_rows};
 use super::row_list::RowList;
-use super::rows::{Set, split_traces};
-use crate::pipeline::Pipeline;
-use crate::selection::{Candidate, Selection};
+use super::rows::{OrdinalSet, split_traces};
+use crate::eval::pipeline::CompiledPipeline;
 
 /// The spans of a source that a pipeline returns. Traces that may have spans elsewhere are only in
 /// `split`.
 #[derive(Debug, Default)]
-pub(crate) struct Passing {
+pub(crate) struct PassingRows {
     /// The rows of these spans, in ascending order.
     pub(crate) rows: RowList,
     /// The same as a set, if that is at hand.
@@ -24,29 +24,29 @@ pub(crate) struct Passing {
     /// Traces that have to be decoded, in ascending order. None of their rows are in `rows`.
     pub(crate) undecided: Vec<u32>,
     /// Split traces with spans that may match.
-    pub(crate) split: Vec<Candidate>,
+    pub(crate) split: Vec<CandidateTrace>,
 }
 
 /// Runs the pipeline of the selection. `alone` says that it is a single filter, which judges every
 /// span on its own.
 pub(crate) fn passing(
     index: &impl RowIndex,
-    selection: &Selection,
-    pipeline: &Pipeline,
+    selection: &TraceSelection,
+    pipeline: &CompiledPipeline,
     alone: bool,
-) -> Result<Passing, BlockError> {
+) -> Result<PassingRows, BlockError> {
     let split = split_traces(index, selection)?;
-    let mut lookups = Lookups::new(index, pipeline);
+    let mut lookups = FilterLookups::new(index, pipeline);
     if alone && pipeline.is_indexed() && lookups.rows(0)?.exact {
         let set = lookups.take(0)?;
-        return Ok(Passing { split, ..of_filter(index, selection, set) });
+        return Ok(PassingRows { split, ..filter_rows(index, selection, set) });
     }
     let traces = lookups.traces(pipeline.condition())?;
     let (mut rows, mut undecided) = (Vec::new(), Vec::new());
     let filters = if pipeline.is_indexed() { lookups.all()? } else { None };
     let ordinals: Box<dyn Iterator<Item = u32>> = match &traces {
-        Set::All => Box::new(0..index.trace_count()),
-        Set::Some(traces) => Box::new(traces.iter()),
+        OrdinalSet::All => Box::new(0..index.trace_count()),
+        OrdinalSet::Some(traces) => Box::new(traces.iter()),
     };
     for candidate in ordinals.filter_map(|ordinal| index.candidate(ordinal)) {
         let wanted = selection.range.overlaps(candidate.start, candidate.end)
@@ -55,7 +55,7 @@ pub(crate) fn passing(
             continue;
         }
         let left: Result<_, EvalError> = match &filters {
-            Some(filters) => spans_left(index, candidate.ordinal, pipeline, filters),
+            Some(filters) => result_rows(index, candidate.ordinal, pipeline, filters),
             None => Ok(None),
         };
         match left {
@@ -65,19 +65,19 @@ pub(crate) fn passing(
         }
     }
     rows.sort_unstable();
-    Ok(Passing { rows: RowList::Own(rows), undecided, split, ..Passing::default() })
+    Ok(PassingRows { rows: RowList::Own(rows), undecided, split, ..PassingRows::default() })
 }
 
 /// The rows that match a single filter, except those of traces that have to be evaluated elsewhere.
-fn of_filter(index: &impl RowIndex, selection: &Selection, set: Set) -> Passing {
+fn filter_rows(index: &impl RowIndex, selection: &TraceSelection, set: OrdinalSet) -> PassingRows {
     let (mut elsewhere, mut undecided) = (index.hidden(), Vec::new());
     elsewhere.extend(selection.split.ids().iter().filter_map(|id| index.find(id)));
     elsewhere.sort_unstable();
     // A span that was stored several times counts once, in the version that merging would keep.
     for trace in index.repeated() {
         let has_row = match &set {
-            Set::All => true,
-            Set::Some(rows) => index.has_row(*trace, rows),
+            OrdinalSet::All => true,
+            OrdinalSet::Some(rows) => index.has_row(*trace, rows),
         };
         if elsewhere.binary_search(trace).is_err() && has_row && index.candidate(*trace).is_some() {
             undecided.push(*trace);
@@ -90,17 +90,17 @@ fn of_filter(index: &impl RowIndex, selection: &Selection, set: Set) -> Passing 
     }
     let count = index.row_count();
     let (rows, set, all) = match set {
-        Set::All if gone.is_empty() => (RowList::all(count), None, true),
-        Set::All => {
+        OrdinalSet::All if gone.is_empty() => (RowList::all(count), None, true),
+        OrdinalSet::All => {
             let mut rows = RowSet::from_range(0..count);
             rows.subtract(&gone);
             (RowList::Own(rows.to_vec()), Some(rows), true)
         }
-        Set::Some(mut rows) => {
+        OrdinalSet::Some(mut rows) => {
             rows.subtract(&gone);
             let all = rows.len() * 2 > u64::from(count);
             (RowList::Own(rows.to_vec()), Some(rows), all)
         }
     };
-    Passing { rows, set, all, undecided, split: Vec::new() }
+    PassingRows { rows, set, all, undecided, split: Vec::new() }
 }

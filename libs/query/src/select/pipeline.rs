@@ -11,28 +11,28 @@ use clew_proto::common::v1::KeyValue;
 use clew_traceql::EvalError;
 use clew_traceql::value::Static;
 
+use super::candidates::{CandidateTrace, SelectedTraces, TraceSelection};
 use super::index::{FilterRows, RowIndex, TraceRows};
-use super::rows::{Found, Set, rows_of, split_traces, whole_traces};
-use crate::found::spanset_attributes;
-use crate::pipeline::{Pipeline, Spans, TraceCondition, united};
-use crate::selection::{Candidate, Selected, Selection};
-use crate::structure::{Parent, Structure};
+use super::rows::{CandidateRows, OrdinalSet, condition_rows, split_traces, whole_traces};
+use crate::eval::pipeline::{CompiledPipeline, TraceCondition, TraceSpans, union_spans};
+use crate::eval::structure::{SpanParent, TraceStructure};
+use crate::search::trace_match::spanset_attributes;
 
 /// The traces of the source that may match.
 pub(super) fn select(
     index: &impl RowIndex,
-    selection: &Selection,
-    pipeline: &Pipeline,
-) -> Result<Selected, BlockError> {
-    let mut lookups = Lookups::new(index, pipeline);
+    selection: &TraceSelection,
+    pipeline: &CompiledPipeline,
+) -> Result<SelectedTraces, BlockError> {
+    let mut lookups = FilterLookups::new(index, pipeline);
     let traces = lookups.traces(pipeline.condition())?;
     let whole = whole_traces(index, selection, traces);
     let split = split_traces(index, selection)?;
     let filters = if selection.decisive && !whole.is_empty() { lookups.all()? } else { None };
     let Some(filters) = filters.filter(|_| !index.lacks_parts()) else {
-        return Ok(Selected { whole, split, ..Selected::default() });
+        return Ok(SelectedTraces { whole, split, ..SelectedTraces::default() });
     };
-    let mut decided = Decided::default();
+    let mut decided = CandidateVerdicts::default();
     let mut candidates = whole.clone();
     candidates.sort_unstable_by_key(|candidate| (Reverse(candidate.start), candidate.id));
     let mut candidates = candidates.into_iter();
@@ -41,7 +41,7 @@ pub(super) fn select(
     {
         if decided.take(candidate, index, pipeline, &filters).is_err() {
             // The error occurs again when the traces are decoded, and is reported then.
-            return Ok(Selected { whole, split, ..Selected::default() });
+            return Ok(SelectedTraces { whole, split, ..SelectedTraces::default() });
         }
         if index.lacks_parts() {
             // Each pass gets at least four times as far as the one before.
@@ -50,11 +50,11 @@ pub(super) fn select(
             for trace in traces {
                 index.require(&[trace.row(0), trace.row(trace.count().saturating_sub(1))]);
             }
-            return Ok(Selected::default());
+            return Ok(SelectedTraces::default());
         }
     }
     decided.rows.sort_unstable();
-    Ok(Selected {
+    Ok(SelectedTraces {
         whole: decided.kept,
         split,
         matches: Some(Arc::new(RowSet::from_ascending(&decided.rows))),
@@ -66,71 +66,71 @@ pub(super) fn select(
 /// The rows of each filter (`None` for all), if the index can look up all of them exactly.
 pub(super) fn exact_filters(
     index: &impl RowIndex,
-    pipeline: &Pipeline,
+    pipeline: &CompiledPipeline,
 ) -> Result<Option<Vec<Option<FilterRows>>>, BlockError> {
-    Lookups::new(index, pipeline).all()
+    FilterLookups::new(index, pipeline).all()
 }
 
 /// The rows of the spans that a pipeline returns for a trace, or `None` if the trace has to be
 /// decoded.
-pub(super) fn spans_left(
+pub(super) fn result_rows(
     index: &impl RowIndex,
     ordinal: u32,
-    pipeline: &Pipeline,
+    pipeline: &CompiledPipeline,
     filters: &[Option<FilterRows>],
 ) -> Result<Option<Vec<u32>>, EvalError> {
     let Some(rows) = index.trace_rows(ordinal) else { return Ok(None) };
-    let trace = Rows { index, rows, filters, structure: OnceCell::new() };
-    let spans = united(&pipeline.run(&trace)?);
+    let trace = IndexedTraceSpans { index, rows, filters, structure: OnceCell::new() };
+    let spans = union_spans(&pipeline.run(&trace)?);
     Ok(Some(spans.into_iter().map(|span| trace.rows.row(span)).collect()))
 }
 
 /// The rows of each filter, looked up when first needed.
-pub(super) struct Lookups<'a, I> {
+pub(super) struct FilterLookups<'a, I> {
     index: &'a I,
-    pipeline: &'a Pipeline,
-    known: BTreeMap<usize, Found>,
+    pipeline: &'a CompiledPipeline,
+    known: BTreeMap<usize, CandidateRows>,
 }
 
-impl<'a, I: RowIndex> Lookups<'a, I> {
-    pub(super) fn new(index: &'a I, pipeline: &'a Pipeline) -> Lookups<'a, I> {
-        Lookups { index, pipeline, known: BTreeMap::new() }
+impl<'a, I: RowIndex> FilterLookups<'a, I> {
+    pub(super) fn new(index: &'a I, pipeline: &'a CompiledPipeline) -> FilterLookups<'a, I> {
+        FilterLookups { index, pipeline, known: BTreeMap::new() }
     }
 
     /// The rows that may match a filter.
-    pub(super) fn take(mut self, filter: usize) -> Result<Set, BlockError> {
+    pub(super) fn take(mut self, filter: usize) -> Result<OrdinalSet, BlockError> {
         self.rows(filter)?;
-        Ok(self.known.remove(&filter).map_or(Set::All, |found| found.set))
+        Ok(self.known.remove(&filter).map_or(OrdinalSet::All, |found| found.set))
     }
 
-    pub(super) fn rows(&mut self, filter: usize) -> Result<&Found, BlockError> {
+    pub(super) fn rows(&mut self, filter: usize) -> Result<&CandidateRows, BlockError> {
         if !self.known.contains_key(&filter) {
             let leaf = &self.pipeline.filters()[filter];
             let found = if leaf.filter.is_always() {
-                Found { set: Set::All, exact: true }
+                CandidateRows { set: OrdinalSet::All, exact: true }
             } else {
-                rows_of(self.index, &leaf.prefilter)?
+                condition_rows(self.index, &leaf.prefilter)?
             };
             self.known.insert(filter, found);
         }
         Ok(&self.known[&filter])
     }
 
-    pub(super) fn traces(&mut self, condition: &TraceCondition) -> Result<Set, BlockError> {
+    pub(super) fn traces(&mut self, condition: &TraceCondition) -> Result<OrdinalSet, BlockError> {
         match condition {
-            TraceCondition::All => Ok(Set::All),
-            TraceCondition::None => Ok(Set::Some(RowSet::new())),
+            TraceCondition::All => Ok(OrdinalSet::All),
+            TraceCondition::None => Ok(OrdinalSet::Some(RowSet::new())),
             TraceCondition::Has(filter) => {
                 let (index, pipeline) = (self.index, self.pipeline);
-                let mut traces = traces_of(index, &self.rows(*filter)?.set);
-                for elsewhere in pipeline.filters()[*filter].elsewhere() {
-                    let found = rows_of(index, elsewhere)?;
-                    traces = traces.intersect(traces_of(index, &found.set));
+                let mut traces = rows_to_traces(index, &self.rows(*filter)?.set);
+                for elsewhere in pipeline.filters()[*filter].other_span_conditions() {
+                    let found = condition_rows(index, elsewhere)?;
+                    traces = traces.intersect(rows_to_traces(index, &found.set));
                 }
                 Ok(traces)
             }
             TraceCondition::And(parts) => {
-                let mut traces = Set::All;
+                let mut traces = OrdinalSet::All;
                 for part in parts {
                     traces = traces.intersect(self.traces(part)?);
                     if traces.is_empty() {
@@ -143,11 +143,11 @@ impl<'a, I: RowIndex> Lookups<'a, I> {
                 let mut traces = RowSet::new();
                 for part in parts {
                     match self.traces(part)? {
-                        Set::All => return Ok(Set::All),
-                        Set::Some(more) => traces.unite(&more),
+                        OrdinalSet::All => return Ok(OrdinalSet::All),
+                        OrdinalSet::Some(more) => traces.unite(&more),
                     }
                 }
-                Ok(Set::Some(traces))
+                Ok(OrdinalSet::Some(traces))
             }
         }
     }
@@ -160,40 +160,40 @@ impl<'a, I: RowIndex> Lookups<'a, I> {
             }
         }
         let index = self.index;
-        let rows = |found: Found| found.set.into_filter(index);
+        let rows = |found: CandidateRows| found.set.into_filter(index);
         Ok(Some(self.known.into_values().map(rows).collect()))
     }
 }
 
-fn traces_of(index: &impl RowIndex, rows: &Set) -> Set {
+fn rows_to_traces(index: &impl RowIndex, rows: &OrdinalSet) -> OrdinalSet {
     match rows {
-        Set::All => Set::All,
-        Set::Some(rows) => Set::Some(index.traces_of(rows)),
+        OrdinalSet::All => OrdinalSet::All,
+        OrdinalSet::Some(rows) => OrdinalSet::Some(index.traces_of(rows)),
     }
 }
 
 /// What is known about the candidates so far.
 #[derive(Default)]
-struct Decided {
+struct CandidateVerdicts {
     /// Candidates that match, and those that have to be decoded.
-    kept: Vec<Candidate>,
+    kept: Vec<CandidateTrace>,
     rows: Vec<u32>,
     attributes: BTreeMap<clew_model::TraceId, Vec<KeyValue>>,
 }
 
-impl Decided {
+impl CandidateVerdicts {
     fn take(
         &mut self,
-        candidate: Candidate,
+        candidate: CandidateTrace,
         index: &impl RowIndex,
-        pipeline: &Pipeline,
+        pipeline: &CompiledPipeline,
         filters: &[Option<FilterRows>],
     ) -> Result<(), EvalError> {
         let Some(rows) = index.trace_rows(candidate.ordinal) else {
             self.kept.push(candidate);
             return Ok(());
         };
-        let trace = Rows { index, rows, filters, structure: OnceCell::new() };
+        let trace = IndexedTraceSpans { index, rows, filters, structure: OnceCell::new() };
         // Without groups, there is at most one spanset.
         let Some(found) = pipeline.run(&trace)?.pop() else { return Ok(()) };
         self.kept.push(candidate);
@@ -206,14 +206,14 @@ impl Decided {
 }
 
 /// Runs a pipeline on the rows of one trace.
-struct Rows<'a, I> {
+struct IndexedTraceSpans<'a, I> {
     index: &'a I,
     rows: Box<dyn TraceRows + 'a>,
     filters: &'a [Option<FilterRows>],
-    structure: OnceCell<Structure>,
+    structure: OnceCell<TraceStructure>,
 }
 
-impl<I: RowIndex> Spans for Rows<'_, I> {
+impl<I: RowIndex> TraceSpans for IndexedTraceSpans<'_, I> {
     fn count(&self) -> u32 {
         self.rows.count()
     }
@@ -237,15 +237,15 @@ impl<I: RowIndex> Spans for Rows<'_, I> {
         Ok(Static::Duration(i64::try_from(nanos).unwrap_or(i64::MAX)))
     }
 
-    fn structure(&self) -> &Structure {
+    fn structure(&self) -> &TraceStructure {
         self.structure.get_or_init(|| {
-            let parents: Vec<Parent> =
+            let parents: Vec<SpanParent> =
                 (0..self.count()).map(|place| self.rows.parent(place)).collect();
-            Structure::of(&parents)
+            TraceStructure::from_parents(&parents)
         })
     }
 
-    fn parent(&self, span: u32) -> Option<Parent> {
+    fn parent(&self, span: u32) -> Option<SpanParent> {
         Some(self.rows.parent(span))
     }
 }

@@ -1,43 +1,43 @@
 //! Looks up the rows and traces that may match a condition.
 
 use clew_block::{BlockError, LookupResult, RowSet};
-use clew_traceql::plan::{Condition, Field, Intrinsic, Prefilter, Scope};
+use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, Prefilter, ScopedField};
 
+use super::candidates::{CandidateTrace, TraceSelection};
 use super::index::{FilterRows, RowIndex};
-use crate::selection::{Candidate, Selection};
 
 /// A set of rows or traces. "All" is a separate case, because it is common and cheap to intersect.
-pub(super) enum Set {
+pub(super) enum OrdinalSet {
     All,
     Some(RowSet),
 }
 
-impl Set {
-    pub(super) fn intersect(self, other: Set) -> Set {
+impl OrdinalSet {
+    pub(super) fn intersect(self, other: OrdinalSet) -> OrdinalSet {
         match (self, other) {
-            (Set::All, other) | (other, Set::All) => other,
-            (Set::Some(mut left), Set::Some(right)) => {
+            (OrdinalSet::All, other) | (other, OrdinalSet::All) => other,
+            (OrdinalSet::Some(mut left), OrdinalSet::Some(right)) => {
                 left.intersect(&right);
-                Set::Some(left)
+                OrdinalSet::Some(left)
             }
         }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        matches!(self, Set::Some(rows) if rows.is_empty())
+        matches!(self, OrdinalSet::Some(rows) if rows.is_empty())
     }
 
     /// `None` stands for all rows.
     pub(super) fn into_filter(self, index: &impl RowIndex) -> Option<FilterRows> {
         match self {
-            Set::All => None,
-            Set::Some(rows) => Some(FilterRows::new(rows, index)),
+            OrdinalSet::All => None,
+            OrdinalSet::Some(rows) => Some(FilterRows::new(rows, index)),
         }
     }
 }
 
 /// Whether the start and duration of a trace that is only here allow it to match.
-pub(super) fn wanted(selection: &Selection, candidate: &Candidate) -> bool {
+pub(super) fn may_match(selection: &TraceSelection, candidate: &CandidateTrace) -> bool {
     selection.range.overlaps(candidate.start, candidate.end)
         && candidate.end.0.saturating_sub(candidate.start.0) >= selection.min_duration
         && !selection.split.contains(&candidate.id)
@@ -45,14 +45,14 @@ pub(super) fn wanted(selection: &Selection, candidate: &Candidate) -> bool {
 
 pub(super) fn whole_traces(
     index: &impl RowIndex,
-    selection: &Selection,
-    traces: Set,
-) -> Vec<Candidate> {
-    let wanted = |candidate: &Candidate| wanted(selection, candidate);
+    selection: &TraceSelection,
+    traces: OrdinalSet,
+) -> Vec<CandidateTrace> {
+    let wanted = |candidate: &CandidateTrace| may_match(selection, candidate);
     let candidate = |ordinal| index.candidate(ordinal).filter(wanted);
     match traces {
-        Set::All => (0..index.trace_count()).filter_map(candidate).collect(),
-        Set::Some(traces) => traces.iter().filter_map(candidate).collect(),
+        OrdinalSet::All => (0..index.trace_count()).filter_map(candidate).collect(),
+        OrdinalSet::Some(traces) => traces.iter().filter_map(candidate).collect(),
     }
 }
 
@@ -60,15 +60,15 @@ pub(super) fn whole_traces(
 /// the time range or make it longer.
 pub(super) fn split_traces(
     index: &impl RowIndex,
-    selection: &Selection,
-) -> Result<Vec<Candidate>, BlockError> {
+    selection: &TraceSelection,
+) -> Result<Vec<CandidateTrace>, BlockError> {
     let split = &selection.split;
     if split.is_empty() {
         return Ok(Vec::new());
     }
-    let traces = match rows_of(index, &selection.fragment)?.set {
-        Set::All => None,
-        Set::Some(rows) => Some(index.traces_of(&rows)),
+    let traces = match condition_rows(index, &selection.fragment)?.set {
+        OrdinalSet::All => None,
+        OrdinalSet::Some(rows) => Some(index.traces_of(&rows)),
     };
     let count = traces.as_ref().map_or_else(|| u64::from(index.trace_count()), RowSet::len);
     // Look up the shorter list in the longer one.
@@ -85,32 +85,37 @@ pub(super) fn split_traces(
 }
 
 /// The rows that may match a condition.
-pub(super) struct Found {
-    pub(super) set: Set,
+pub(super) struct CandidateRows {
+    pub(super) set: OrdinalSet,
     /// Whether all of them do.
     pub(super) exact: bool,
 }
 
 /// The rows that may match a condition.
-pub(super) fn rows_of(index: &impl RowIndex, prefilter: &Prefilter) -> Result<Found, BlockError> {
+pub(super) fn condition_rows(
+    index: &impl RowIndex,
+    prefilter: &Prefilter,
+) -> Result<CandidateRows, BlockError> {
     match prefilter {
-        Prefilter::All => Ok(Found { set: Set::All, exact: false }),
-        Prefilter::None => Ok(Found { set: Set::Some(RowSet::new()), exact: true }),
+        Prefilter::All => Ok(CandidateRows { set: OrdinalSet::All, exact: false }),
+        Prefilter::None => Ok(CandidateRows { set: OrdinalSet::Some(RowSet::new()), exact: true }),
         Prefilter::Condition(condition) => {
             let LookupResult { rows, exact } = index.lookup(condition)?;
-            Ok(Found { set: Set::Some(rows), exact })
+            Ok(CandidateRows { set: OrdinalSet::Some(rows), exact })
         }
-        Prefilter::And(parts) => rows_of_all(index, parts, Set::All),
+        Prefilter::And(parts) => rows_for_all_conditions(index, parts, OrdinalSet::All),
         Prefilter::Or(parts) => {
             let mut rows = RowSet::new();
             let mut exact = true;
             let mut before = None;
             for part in parts {
-                let found = rows_of(index, part)?;
+                let found = condition_rows(index, part)?;
                 exact &= found.exact;
                 match found.set {
-                    Set::All => return Ok(Found { set: Set::All, exact: false }),
-                    Set::Some(more) => {
+                    OrdinalSet::All => {
+                        return Ok(CandidateRows { set: OrdinalSet::All, exact: false });
+                    }
+                    OrdinalSet::Some(more) => {
                         // If a span has the attribute, whatever its value, the one of its resource
                         // does not count.
                         exact &=
@@ -120,28 +125,28 @@ pub(super) fn rows_of(index: &impl RowIndex, prefilter: &Prefilter) -> Result<Fo
                 }
                 before = Some(part);
             }
-            Ok(Found { set: Set::Some(rows), exact })
+            Ok(CandidateRows { set: OrdinalSet::Some(rows), exact })
         }
     }
 }
 
 /// The rows among `within` that may match all conditions.
-pub(super) fn rows_of_all(
+pub(super) fn rows_for_all_conditions(
     index: &impl RowIndex,
     parts: &[Prefilter],
-    within: Set,
-) -> Result<Found, BlockError> {
-    let mut all = Found { set: within, exact: !parts.is_empty() };
+    within: OrdinalSet,
+) -> Result<CandidateRows, BlockError> {
+    let mut all = CandidateRows { set: within, exact: !parts.is_empty() };
     // Conditions that need a pass over all rows come last, when there may be few rows left.
     let (last, first): (Vec<_>, Vec<_>) = parts.iter().partition(|part| is_scan(part));
     for part in first.into_iter().chain(last) {
-        if let (Prefilter::Condition(condition), Set::Some(rows)) = (part, &mut all.set)
+        if let (Prefilter::Condition(condition), OrdinalSet::Some(rows)) = (part, &mut all.set)
             && let Some(exact) = index.filter(condition, rows)
         {
             all.exact &= exact;
             continue;
         }
-        let found = rows_of(index, part)?;
+        let found = condition_rows(index, part)?;
         all.set = all.set.intersect(found.set);
         all.exact &= found.exact;
         // While parts are missing, the other conditions have to ask for theirs.
@@ -156,7 +161,10 @@ pub(super) fn rows_of_all(
 fn is_scan(part: &Prefilter) -> bool {
     matches!(
         part,
-        Prefilter::Condition(Condition { field: Field::Intrinsic(Intrinsic::Duration), .. })
+        Prefilter::Condition(FieldCondition {
+            field: ScopedField::Intrinsic(Intrinsic::Duration),
+            ..
+        })
     )
 }
 
@@ -165,8 +173,8 @@ fn is_scan(part: &Prefilter) -> bool {
 pub(crate) fn is_unscoped(span: &Prefilter, resource: &Prefilter) -> bool {
     match (span, resource) {
         (Prefilter::Condition(a), Prefilter::Condition(b)) => match (&a.field, &b.field) {
-            (Field::Attribute(a, name), Field::Attribute(b, other)) => {
-                (*a, *b) == (Scope::Span, Scope::Resource) && name == other
+            (ScopedField::Attribute(a, name), ScopedField::Attribute(b, other)) => {
+                (*a, *b) == (AttributeScope::Span, AttributeScope::Resource) && name == other
             }
             _ => false,
         },

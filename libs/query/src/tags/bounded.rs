@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 /// An entry with a size in the response.
-pub(super) trait Weighed {
+pub(super) trait SizedEntry {
     /// Approximate size in the response.
     fn bytes(&self) -> u64;
 }
@@ -20,13 +20,13 @@ pub(super) struct BoundedSet<T> {
     ceiling: Option<T>,
 }
 
-impl<T: Ord + Weighed> BoundedSet<T> {
+impl<T: Ord + SizedEntry> BoundedSet<T> {
     pub(super) fn new(count_max: usize, bytes_max: u64) -> BoundedSet<T> {
         BoundedSet { count_max, bytes_max, members: BTreeSet::new(), bytes: 0, ceiling: None }
     }
 
     /// An empty set with the same limits.
-    pub(super) fn fresh(&self) -> BoundedSet<T> {
+    pub(super) fn empty_clone(&self) -> BoundedSet<T> {
         BoundedSet::new(self.count_max, self.bytes_max)
     }
 
@@ -51,7 +51,7 @@ impl<T: Ord + Weighed> BoundedSet<T> {
     }
 
     /// Merges another set. Members that did not fit there are rejected here too.
-    pub(super) fn absorb(&mut self, other: BoundedSet<T>) {
+    pub(super) fn merge(&mut self, other: BoundedSet<T>) {
         other.members.into_iter().for_each(|member| self.insert(member));
         let Some(ceiling) = other.ceiling else { return };
         if self.ceiling.as_ref().is_none_or(|own| *own > ceiling) {
@@ -79,7 +79,7 @@ mod tests {
 
     use super::*;
 
-    impl Weighed for String {
+    impl SizedEntry for String {
         fn bytes(&self) -> u64 {
             self.len() as u64
         }
@@ -114,9 +114,9 @@ mod tests {
 
             let mut joined = BoundedSet::new(count_max, bytes_max);
             for part in parts {
-                let mut set = joined.fresh();
+                let mut set = joined.empty_clone();
                 part.into_iter().for_each(|member| set.insert(member));
-                joined.absorb(set);
+                joined.merge(set);
             }
             prop_assert_eq!(joined.into_members().collect::<Vec<_>>(), expected);
         }

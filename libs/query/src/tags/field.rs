@@ -5,12 +5,12 @@ use std::sync::Arc;
 use clew_model::Trace;
 use clew_traceql::FieldRef;
 use clew_traceql::eval::SpanValues;
-use clew_traceql::plan::{Field, Intrinsic};
+use clew_traceql::plan::{Intrinsic, ScopedField};
 use clew_traceql::value::Static;
 
 use crate::QueryError;
-use crate::found::each_span;
-use crate::view::{SpanRef, TraceView, static_of};
+use crate::eval::trace_view::{SpanRef, TraceView, to_static};
+use crate::search::trace_match::each_span;
 
 /// A field as the user wrote it. `.a` stands for the attribute of the span and of the resource.
 #[derive(Debug, Clone, PartialEq)]
@@ -23,11 +23,11 @@ impl TagField {
     /// [`QueryError::BadRequest`] if it is something else.
     pub fn parse(tag: &str) -> Result<TagField, QueryError> {
         let field = clew_traceql::parse_field(tag);
-        field.map(TagField).map_err(|error| QueryError::bad("tagName", error.to_string()))
+        field.map(TagField).map_err(|error| QueryError::bad_request("tagName", error.to_string()))
     }
 
     /// The fields to look up. For `parent.a`, these are fields of the parent span.
-    pub fn fields(&self) -> Vec<Field> {
+    pub fn fields(&self) -> Vec<ScopedField> {
         match &self.0 {
             FieldRef::Attribute { scope, name, .. } => {
                 let own = FieldRef::Attribute { parent: false, scope: *scope, name: name.clone() };
@@ -70,33 +70,37 @@ impl TagField {
 }
 
 /// Passes every scalar value of the field on a span to `take`.
-pub(crate) fn values_of(span: &SpanRef<'_, '_>, field: &Field, take: &mut dyn FnMut(Static)) {
+pub(crate) fn visit_values(
+    span: &SpanRef<'_, '_>,
+    field: &ScopedField,
+    take: &mut dyn FnMut(Static),
+) {
     match field {
-        Field::Attribute(scope, name) => span.each_attribute(*scope, &mut |pair| {
+        ScopedField::Attribute(scope, name) => span.each_attribute(*scope, &mut |pair| {
             if pair.key == &**name {
                 // A damaged value is not suggested.
-                match static_of(&pair.value) {
+                match to_static(&pair.value) {
                     Ok(Some(Static::Array(elements))) => elements.into_iter().for_each(&mut *take),
                     Ok(Some(scalar)) => take(scalar),
                     Ok(None) | Err(_) => {}
                 }
             }
         }),
-        Field::Intrinsic(Intrinsic::EventName) => {
+        ScopedField::Intrinsic(Intrinsic::EventName) => {
             span.events().iter().for_each(|event| take(Static::String(Arc::from(event.name))));
         }
-        Field::Intrinsic(intrinsic) => {
+        ScopedField::Intrinsic(intrinsic) => {
             span.intrinsic(*intrinsic).into_iter().for_each(take);
         }
     }
 }
 
 /// The values of a field in a trace with one span, for values that are too long for an index.
-pub(crate) fn long_value(trace: &Trace, field: &Field, values: &mut Vec<Static>) {
+pub(crate) fn long_value(trace: &Trace, field: &ScopedField, values: &mut Vec<Static>) {
     // There is nothing to suggest from damaged bytes. They are reported when the trace is read.
     if let Ok(view) = TraceView::new(trace) {
         for span in each_span(&view) {
-            values_of(&span, field, &mut |value| values.push(value));
+            visit_values(&span, field, &mut |value| values.push(value));
         }
     }
 }

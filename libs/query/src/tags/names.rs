@@ -6,46 +6,50 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use clew_proto::query::v1::tag_names_response::Scope as ScopeMessage;
 use clew_proto::query::v1::{Inspected, TagNamesResponse};
-use clew_traceql::plan::Scope;
+use clew_traceql::plan::AttributeScope;
 
-use super::bounded::{BoundedSet, Weighed};
-use super::collect::Collect;
+use super::bounded::{BoundedSet, SizedEntry};
+use super::collect::TagCollector;
 use crate::QueryError;
 use crate::engine::{QueryLimits, add_inspected};
-use crate::selection::Selection;
+use crate::eval::trace_view::SpanRef;
+use crate::select::candidates::TraceSelection;
 use crate::source::SpanSource;
-use crate::view::SpanRef;
 
 /// The first names of each scope that fit.
 #[derive(Debug, Clone)]
-pub(super) struct NameSet {
-    wanted: Option<Scope>,
+pub(super) struct TagNameSet {
+    wanted: Option<AttributeScope>,
     /// Requested number of names per scope, or 0 for all.
     limit: u32,
     empty: BoundedSet<Arc<str>>,
-    names: BTreeMap<Scope, BoundedSet<Arc<str>>>,
+    names: BTreeMap<AttributeScope, BoundedSet<Arc<str>>>,
 }
 
-impl Weighed for Arc<str> {
+impl SizedEntry for Arc<str> {
     fn bytes(&self) -> u64 {
         self.len() as u64
     }
 }
 
-impl NameSet {
-    pub(super) fn new(wanted: Option<Scope>, limit: u32, limits: &QueryLimits) -> NameSet {
-        let empty = BoundedSet::new(limits.tags(limit), limits.tags_bytes_max);
-        NameSet { wanted, limit, empty, names: BTreeMap::new() }
+impl TagNameSet {
+    pub(super) fn new(
+        wanted: Option<AttributeScope>,
+        limit: u32,
+        limits: &QueryLimits,
+    ) -> TagNameSet {
+        let empty = BoundedSet::new(limits.tags_max(limit), limits.tags_bytes_max);
+        TagNameSet { wanted, limit, empty, names: BTreeMap::new() }
     }
 
-    pub(super) fn insert(&mut self, scope: Scope, name: &str) {
-        let names = self.names.entry(scope).or_insert_with(|| self.empty.fresh());
+    pub(super) fn insert(&mut self, scope: AttributeScope, name: &str) {
+        let names = self.names.entry(scope).or_insert_with(|| self.empty.empty_clone());
         names.insert(Arc::from(name));
     }
 
     pub(super) fn into_response(mut self, inspected: Inspected) -> TagNamesResponse {
         let cut = self.names.values().any(|names| names.is_cut(self.limit));
-        let scopes = Scope::ALL.into_iter().filter_map(|scope| {
+        let scopes = AttributeScope::ALL.into_iter().filter_map(|scope| {
             let names = self.names.remove(&scope).filter(|names| !names.is_empty())?;
             let tags = names.into_members().map(|name| name.to_string()).collect();
             Some(ScopeMessage { name: scope.as_str().to_owned(), tags })
@@ -60,12 +64,12 @@ impl NameSet {
 }
 
 #[async_trait]
-impl Collect for NameSet {
+impl TagCollector for TagNameSet {
     /// An index lists the names of all its rows, not of some.
     async fn by_index(
         &mut self,
         source: &dyn SpanSource,
-        within: Option<&Arc<Selection>>,
+        within: Option<&Arc<TraceSelection>>,
     ) -> Result<bool, QueryError> {
         if within.is_some() {
             return Ok(false);
@@ -77,21 +81,21 @@ impl Collect for NameSet {
     }
 
     fn span(&mut self, span: &SpanRef<'_, '_>) {
-        for scope in Scope::ALL {
+        for scope in AttributeScope::ALL {
             if self.wanted.is_none_or(|wanted| wanted == scope) {
                 span.each_attribute(scope, &mut |pair| self.insert(scope, pair.key));
             }
         }
     }
 
-    fn fresh(&self) -> NameSet {
-        let NameSet { wanted, limit, ref empty, .. } = *self;
-        NameSet { wanted, limit, empty: empty.fresh(), names: BTreeMap::new() }
+    fn fresh(&self) -> TagNameSet {
+        let TagNameSet { wanted, limit, ref empty, .. } = *self;
+        TagNameSet { wanted, limit, empty: empty.empty_clone(), names: BTreeMap::new() }
     }
 
-    fn absorb(&mut self, other: NameSet) {
+    fn absorb(&mut self, other: TagNameSet) {
         for (scope, names) in other.names {
-            self.names.entry(scope).or_insert_with(|| self.empty.fresh()).absorb(names);
+            self.names.entry(scope).or_insert_with(|| self.empty.empty_clone()).merge(names);
         }
     }
 }
@@ -101,12 +105,12 @@ pub fn merge_tag_names(
     responses: impl IntoIterator<Item = TagNamesResponse>,
     limit: u32,
 ) -> TagNamesResponse {
-    let mut merged = NameSet::new(None, limit, &QueryLimits::default());
+    let mut merged = TagNameSet::new(None, limit, &QueryLimits::default());
     let (mut inspected, mut cut) = (Inspected::default(), false);
     for response in responses {
         cut |= response.cut;
         for part in &response.scopes {
-            if let Some(scope) = Scope::from_word(&part.name) {
+            if let Some(scope) = AttributeScope::from_word(&part.name) {
                 part.tags.iter().for_each(|name| merged.insert(scope, name));
             }
         }

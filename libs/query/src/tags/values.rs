@@ -5,21 +5,21 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use clew_proto::query::v1::tag_values_response::Value as ValueMessage;
 use clew_proto::query::v1::{Inspected, TagValuesResponse};
-use clew_traceql::plan::Field;
+use clew_traceql::plan::ScopedField;
 use clew_traceql::value::Static;
 
-use super::bounded::{BoundedSet, Weighed};
-use super::collect::Collect;
-use super::{TagField, values_of};
+use super::bounded::{BoundedSet, SizedEntry};
+use super::collect::TagCollector;
+use super::{TagField, visit_values};
 use crate::QueryError;
 use crate::engine::{QueryLimits, add_inspected};
-use crate::selection::Selection;
+use crate::eval::trace_view::SpanRef;
+use crate::select::candidates::TraceSelection;
 use crate::source::SpanSource;
-use crate::view::SpanRef;
 
 /// A value in a response. Sorted by type, and numbers by value.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum TagValue {
+enum TypedTagValue {
     Keyword(String),
     String(String),
     Int(i64),
@@ -51,47 +51,47 @@ impl Ord for OrderedFloat {
     }
 }
 
-impl TagValue {
-    fn of(value: &Static) -> Option<TagValue> {
+impl TypedTagValue {
+    fn from_static(value: &Static) -> Option<TypedTagValue> {
         match value {
-            Static::String(text) => Some(TagValue::String(text.to_string())),
-            Static::Int(number) => Some(TagValue::Int(*number)),
-            Static::Float(number) => TagValue::float(*number),
-            Static::Bool(truth) => Some(TagValue::Bool(*truth)),
-            Static::Status(word) => Some(TagValue::Keyword(word.as_str().to_owned())),
-            Static::Kind(word) => Some(TagValue::Keyword(word.as_str().to_owned())),
+            Static::String(text) => Some(TypedTagValue::String(text.to_string())),
+            Static::Int(number) => Some(TypedTagValue::Int(*number)),
+            Static::Float(number) => TypedTagValue::float(*number),
+            Static::Bool(truth) => Some(TypedTagValue::Bool(*truth)),
+            Static::Status(word) => Some(TypedTagValue::Keyword(word.as_str().to_owned())),
+            Static::Kind(word) => Some(TypedTagValue::Keyword(word.as_str().to_owned())),
             Static::Nil | Static::Duration(_) | Static::Array(_) => None,
         }
     }
 
     /// Infinities and NaN cannot be written in a query, so they are not suggested. As in the index,
     /// 0 and -0 are the same value.
-    fn float(number: f64) -> Option<TagValue> {
-        number.is_finite().then_some(TagValue::Float(OrderedFloat(number + 0.0)))
+    fn float(number: f64) -> Option<TypedTagValue> {
+        number.is_finite().then_some(TypedTagValue::Float(OrderedFloat(number + 0.0)))
     }
 
-    fn from_message(message: ValueMessage) -> Option<TagValue> {
+    fn from_message(message: ValueMessage) -> Option<TypedTagValue> {
         let ValueMessage { r#type, value } = message;
         let typed = match r#type.as_str() {
-            "keyword" => return Some(TagValue::Keyword(value)),
-            "int" => value.parse().ok().map(TagValue::Int),
+            "keyword" => return Some(TypedTagValue::Keyword(value)),
+            "int" => value.parse().ok().map(TypedTagValue::Int),
             "float" => match value.parse() {
-                Ok(number) => return TagValue::float(number),
+                Ok(number) => return TypedTagValue::float(number),
                 Err(_) => None,
             },
-            "bool" => value.parse().ok().map(TagValue::Bool),
+            "bool" => value.parse().ok().map(TypedTagValue::Bool),
             _ => None,
         };
-        Some(typed.unwrap_or(TagValue::String(value)))
+        Some(typed.unwrap_or(TypedTagValue::String(value)))
     }
 
     fn into_message(self) -> ValueMessage {
         let (r#type, value) = match self {
-            TagValue::Keyword(word) => ("keyword", word),
-            TagValue::String(text) => ("string", text),
-            TagValue::Int(number) => ("int", number.to_string()),
-            TagValue::Float(OrderedFloat(number)) => ("float", float_text(number)),
-            TagValue::Bool(truth) => ("bool", truth.to_string()),
+            TypedTagValue::Keyword(word) => ("keyword", word),
+            TypedTagValue::String(text) => ("string", text),
+            TypedTagValue::Int(number) => ("int", number.to_string()),
+            TypedTagValue::Float(OrderedFloat(number)) => ("float", float_text(number)),
+            TypedTagValue::Bool(truth) => ("bool", truth.to_string()),
         };
         ValueMessage { r#type: r#type.to_owned(), value }
     }
@@ -108,47 +108,47 @@ fn float_text(number: f64) -> String {
     }
 }
 
-impl Weighed for TagValue {
+impl SizedEntry for TypedTagValue {
     fn bytes(&self) -> u64 {
         match self {
-            TagValue::Keyword(text) | TagValue::String(text) => text.len() as u64,
-            TagValue::Int(_) | TagValue::Float(_) => 8,
-            TagValue::Bool(_) => 1,
+            TypedTagValue::Keyword(text) | TypedTagValue::String(text) => text.len() as u64,
+            TypedTagValue::Int(_) | TypedTagValue::Float(_) => 8,
+            TypedTagValue::Bool(_) => 1,
         }
     }
 }
 
 /// The first values of a field that fit.
 #[derive(Debug, Clone)]
-pub(super) struct ValueSet {
+pub(super) struct TagValueSet {
     /// The field, or `None` when responses are merged.
     field: Option<TagField>,
-    places: Arc<[Field]>,
+    places: Arc<[ScopedField]>,
     /// Requested number of values, or 0 for all.
     limit: u32,
-    values: BoundedSet<TagValue>,
+    values: BoundedSet<TypedTagValue>,
 }
 
-impl ValueSet {
+impl TagValueSet {
     pub(super) fn new(
         field: Option<TagField>,
         limit: u32,
         bytes_max: u64,
         limits: &QueryLimits,
-    ) -> ValueSet {
+    ) -> TagValueSet {
         let bytes_max = if bytes_max == 0 { limits.tags_bytes_max } else { bytes_max };
-        let values = BoundedSet::new(limits.tags(limit), bytes_max);
+        let values = BoundedSet::new(limits.tags_max(limit), bytes_max);
         let places = field.as_ref().map(TagField::fields).unwrap_or_default().into();
-        ValueSet { field, places, limit, values }
+        TagValueSet { field, places, limit, values }
     }
 
     pub(super) fn insert(&mut self, value: &Static) {
         // Intrinsics always exist, so an empty one has no meaning.
-        let of_intrinsic = matches!(*self.places, [Field::Intrinsic(_)]);
+        let of_intrinsic = matches!(*self.places, [ScopedField::Intrinsic(_)]);
         if of_intrinsic && matches!(value, Static::String(text) if text.is_empty()) {
             return;
         }
-        if let Some(value) = TagValue::of(value) {
+        if let Some(value) = TypedTagValue::from_static(value) {
             self.values.insert(value);
         }
     }
@@ -156,7 +156,7 @@ impl ValueSet {
     pub(super) fn into_response(self, inspected: Inspected) -> TagValuesResponse {
         TagValuesResponse {
             cut: self.values.is_cut(self.limit),
-            values: self.values.into_members().map(TagValue::into_message).collect(),
+            values: self.values.into_members().map(TypedTagValue::into_message).collect(),
             inspected: Some(inspected),
             ..TagValuesResponse::default()
         }
@@ -164,11 +164,11 @@ impl ValueSet {
 }
 
 #[async_trait]
-impl Collect for ValueSet {
+impl TagCollector for TagValueSet {
     async fn by_index(
         &mut self,
         source: &dyn SpanSource,
-        within: Option<&Arc<Selection>>,
+        within: Option<&Arc<TraceSelection>>,
     ) -> Result<bool, QueryError> {
         let Some(field) = &self.field else { return Ok(true) };
         let Some(found) = source.tag_values(field, within).await? else { return Ok(false) };
@@ -182,7 +182,7 @@ impl Collect for ValueSet {
         let mut collect = |span: &SpanRef<'_, '_>| {
             places
                 .iter()
-                .for_each(|field| values_of(span, field, &mut |value| self.insert(&value)));
+                .for_each(|field| visit_values(span, field, &mut |value| self.insert(&value)));
         };
         match of_parent {
             true => span.parent().iter().for_each(collect),
@@ -190,17 +190,17 @@ impl Collect for ValueSet {
         }
     }
 
-    fn fresh(&self) -> ValueSet {
-        ValueSet {
+    fn fresh(&self) -> TagValueSet {
+        TagValueSet {
             field: self.field.clone(),
             places: Arc::clone(&self.places),
             limit: self.limit,
-            values: self.values.fresh(),
+            values: self.values.empty_clone(),
         }
     }
 
-    fn absorb(&mut self, other: ValueSet) {
-        self.values.absorb(other.values);
+    fn absorb(&mut self, other: TagValueSet) {
+        self.values.merge(other.values);
     }
 }
 
@@ -211,14 +211,14 @@ pub fn merge_tag_values(
     limit: u32,
     bytes_max: u64,
 ) -> TagValuesResponse {
-    let mut merged = ValueSet::new(None, limit, bytes_max, &QueryLimits::default());
+    let mut merged = TagValueSet::new(None, limit, bytes_max, &QueryLimits::default());
     let (mut inspected, mut cut) = (Inspected::default(), false);
     for response in responses {
         cut |= response.cut;
         response
             .values
             .into_iter()
-            .filter_map(TagValue::from_message)
+            .filter_map(TypedTagValue::from_message)
             .for_each(|value| merged.values.insert(value));
         if let Some(part) = &response.inspected {
             add_inspected(&mut inspected, part);
@@ -254,7 +254,7 @@ mod tests {
     }
 
     fn suggested(value: Static) -> Option<ValueMessage> {
-        TagValue::of(&value).map(TagValue::into_message)
+        TypedTagValue::from_static(&value).map(TypedTagValue::into_message)
     }
 
     #[test]
@@ -262,7 +262,7 @@ mod tests {
         for number in [f64::NAN, f64::INFINITY, f64::NEG_INFINITY] {
             assert_eq!(suggested(Static::Float(number)), None);
             let message = ValueMessage { r#type: "float".to_owned(), value: number.to_string() };
-            assert_eq!(TagValue::from_message(message), None);
+            assert_eq!(TypedTagValue::from_message(message), None);
         }
     }
 
@@ -289,7 +289,7 @@ mod tests {
             };
             let finds = clew_traceql::compare(clew_traceql::CompareOp::Eq, &value, &literal);
             prop_assert_eq!(finds, Some(true), "{}", query);
-            prop_assert_eq!(TagValue::from_message(message), TagValue::of(&value));
+            prop_assert_eq!(TypedTagValue::from_message(message), TypedTagValue::from_static(&value));
         }
     }
 }

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use clew_block::SpanTable;
 use clew_model::{Trace, TraceId};
-use clew_node::Deps;
 use clew_proto::query::v1::FetchRequest;
 use clew_query::{
-    BlockCache, BlockReader, BlockRef, DiskCache, DiskCacheOptions, Engine, QueryLimits,
+    BlockCache, BlockLocation, BlockReader, DiskCache, DiskCacheOptions, QueryEngine, QueryLimits,
     SpanSource, encode_ids,
 };
-use clew_storage::faults::{Fault, FaultPlan};
-use clew_storage::{Bucket, Operation};
+use clew_runtime::Deps;
+use clew_storage::faults::{FaultPlan, StorageFault};
+use clew_storage::{Bucket, BucketOperation};
 
 use super::failures::{ids, plan, table};
 use super::world::put_block;
@@ -23,7 +23,7 @@ struct World {
     deps: Deps,
     faults: FaultPlan,
     bucket: Bucket,
-    block: BlockRef,
+    block: BlockLocation,
 }
 
 /// The results of a process, and how much it read from the bucket.
@@ -59,7 +59,7 @@ impl World {
 
     /// Runs a search and a look-up by ID in a new process, which then ends.
     async fn answers(&self) -> Answers {
-        let engine = Engine::new(self.deps.tasks.clone(), QueryLimits::default());
+        let engine = QueryEngine::new(self.deps.tasks.clone(), QueryLimits::default());
         let sources = [self.start()];
         let found = engine.search(&sources, &plan("{ name != `` }", 5)).await.unwrap();
         assert!(found.failed.is_empty(), "{:?}", found.failed);
@@ -120,10 +120,10 @@ async fn damage_of_the_bucket_does_not_live_on() {
     for sound in 0..3 {
         let world = World::with(&table(1..120, false)).await;
         for _ in 0..sound {
-            world.faults.inject(Operation::Get, Fault::Stall(Duration::ZERO));
+            world.faults.inject(BucketOperation::Get, StorageFault::Stall(Duration::ZERO));
         }
-        world.faults.inject(Operation::Get, Fault::Garble);
-        let engine = Engine::new(world.deps.tasks.clone(), QueryLimits::default());
+        world.faults.inject(BucketOperation::Get, StorageFault::Garble);
+        let engine = QueryEngine::new(world.deps.tasks.clone(), QueryLimits::default());
         let sources = [world.start()];
         let found = engine.search(&sources, &plan("{ name != `` }", 5)).await.unwrap();
         // It is read again immediately.

@@ -4,18 +4,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_trait::async_trait;
-use clew_block::{Footer, RowSet, SectionKind, SpanTable};
+use clew_block::{BlockFooter, RowSet, SectionKind, SpanTable};
 use clew_model::{ErrorKind, TenantBlock, Trace, TraceId};
-use clew_node::Deps;
 use clew_proto::query::v1::{FetchRequest, FoundTrace, SearchRequest, TagNamesRequest};
 use clew_query::{
-    BlockCache, BlockReader, BlockRef, Engine, FoundSkeletons, MetricsPlan, OfIndex, OfSource,
-    Pieces, QueryError, QueryLimits, RollupPlan, RollupSum, SearchPlan, Selected, Selection,
-    SourceInfo, SpanSource, SplitSet, TagField, decode_ids, encode_ids,
+    BlockCache, BlockLocation, BlockReader, IndexRollup, MetricsPlan, PartialMatches, QueryEngine,
+    QueryError, QueryLimits, RollupPlan, RollupSum, SearchPlan, SelectedTraces, SourceInfo,
+    SourceMetrics, SourceSpanTrees, SpanSource, SplitSet, TagField, TraceSelection, decode_ids,
+    encode_ids,
 };
-use clew_storage::faults::{Fault, FaultPlan};
-use clew_storage::{Bucket, Operation};
-use clew_traceql::plan::Scope;
+use clew_runtime::Deps;
+use clew_storage::faults::{FaultPlan, StorageFault};
+use clew_storage::{Bucket, BucketOperation};
+use clew_traceql::plan::AttributeScope;
 use clew_traceql::value::Static;
 
 use super::run;
@@ -39,7 +40,7 @@ impl SpanSource for Counted {
         self.inner.reads()
     }
 
-    async fn select(&self, selection: &Arc<Selection>) -> Result<Selected, QueryError> {
+    async fn select(&self, selection: &Arc<TraceSelection>) -> Result<SelectedTraces, QueryError> {
         self.selects.fetch_add(1, Ordering::Relaxed);
         self.inner.select(selection).await
     }
@@ -54,19 +55,23 @@ impl SpanSource for Counted {
         self.inner.describe(plan, matches, ordinals).await
     }
 
-    async fn pieces(&self, plan: &SearchPlan, ids: &[TraceId]) -> Result<Pieces, QueryError> {
+    async fn pieces(
+        &self,
+        plan: &SearchPlan,
+        ids: &[TraceId],
+    ) -> Result<PartialMatches, QueryError> {
         self.inner.pieces(plan, ids).await
     }
 
-    async fn measure(&self, plan: &MetricsPlan) -> Result<OfSource, QueryError> {
+    async fn measure(&self, plan: &MetricsPlan) -> Result<SourceMetrics, QueryError> {
         self.inner.measure(plan).await
     }
 
-    async fn roll_up(&self, plan: &RollupPlan, sum: &RollupSum) -> Result<OfIndex, QueryError> {
+    async fn roll_up(&self, plan: &RollupPlan, sum: &RollupSum) -> Result<IndexRollup, QueryError> {
         self.inner.roll_up(plan, sum).await
     }
 
-    async fn skeletons(&self, ids: &SplitSet) -> Result<FoundSkeletons, QueryError> {
+    async fn skeletons(&self, ids: &SplitSet) -> Result<SourceSpanTrees, QueryError> {
         self.inner.skeletons(ids).await
     }
 
@@ -83,14 +88,17 @@ impl SpanSource for Counted {
         self.inner.split_ids().await
     }
 
-    async fn tag_names(&self, scope: Option<Scope>) -> Result<Vec<(Scope, Arc<str>)>, QueryError> {
+    async fn tag_names(
+        &self,
+        scope: Option<AttributeScope>,
+    ) -> Result<Vec<(AttributeScope, Arc<str>)>, QueryError> {
         self.inner.tag_names(scope).await
     }
 
     async fn tag_values(
         &self,
         field: &TagField,
-        within: Option<&Arc<Selection>>,
+        within: Option<&Arc<TraceSelection>>,
     ) -> Result<Option<Vec<Static>>, QueryError> {
         self.inner.tag_values(field, within).await
     }
@@ -113,7 +121,7 @@ pub fn table(ids: impl IntoIterator<Item = u8>, mark: bool) -> SpanTable {
 struct Setup {
     bucket: Bucket,
     reader: BlockReader,
-    engine: Engine,
+    engine: QueryEngine,
 }
 
 fn setup() -> Setup {
@@ -125,7 +133,7 @@ fn setup_with(cache: BlockCache) -> Setup {
     let bucket = Bucket::memory(&deps);
     let reader = BlockReader::new(bucket.clone(), cache, deps.tasks.clone());
     let limits = QueryLimits { sources_at_once: 1, ..QueryLimits::default() };
-    Setup { bucket, reader, engine: Engine::new(deps.tasks, limits) }
+    Setup { bucket, reader, engine: QueryEngine::new(deps.tasks, limits) }
 }
 
 fn counted(source: impl SpanSource + 'static) -> Arc<Counted> {
@@ -314,8 +322,10 @@ fn a_catalog_that_knows_a_shorter_tail_costs_one_more_read() {
     run(async {
         let Setup { bucket, reader, .. } = setup();
         let block = put_block(&bucket, "block", &table(1..9, true)).await;
-        let source = reader
-            .source(BlockRef { place: TenantBlock { tail_length: 30, ..block.place }, ..block });
+        let source = reader.source(BlockLocation {
+            place: TenantBlock { tail_length: 30, ..block.place },
+            ..block
+        });
         assert_eq!(source.split_ids().await.unwrap().len(), 8);
         // The trailer has the footer's length, and the footer that of the tail.
         assert!((2..=3).contains(&source.reads()));
@@ -331,7 +341,7 @@ fn a_damaged_block_is_named_and_the_others_answer() {
         let object =
             bucket.get_range("old", 0..block.place.offset + block.place.length).await.unwrap();
         // A search in a small block does not read the narrow columns.
-        let footer = Footer::parse(&object).unwrap();
+        let footer = BlockFooter::parse(&object).unwrap();
         let range = |kind| footer.section_range(kind).unwrap();
         let narrow = range(SectionKind::Seconds).start..range(SectionKind::RoughDurations).end;
         for at in (0..block.place.length).filter(|at| !narrow.contains(at)) {
@@ -339,7 +349,7 @@ fn a_damaged_block_is_named_and_the_others_answer() {
             damaged[usize::try_from(block.place.offset + at).unwrap()] ^= 0x10;
             let key = format!("damaged-{at}");
             bucket.put_new(&key, damaged.into()).await.unwrap();
-            let damaged = BlockRef { object: Arc::from(key.as_str()), ..block.clone() };
+            let damaged = BlockLocation { object: Arc::from(key.as_str()), ..block.clone() };
             let sources =
                 [counted(reader.source(good.clone())), counted(reader.source(damaged.clone()))];
             let outcome = engine.search(&dynamic(&sources), &plan("{}", 100)).await.unwrap();
@@ -353,7 +363,7 @@ fn a_damaged_block_is_named_and_the_others_answer() {
 }
 
 /// Reads everything.
-const NO_FAULT: Fault = Fault::Truncate(usize::MAX);
+const NO_FAULT: StorageFault = StorageFault::Truncate(usize::MAX);
 
 /// A reader with empty caches over a bucket with faulty reads.
 fn faulty_reader(bucket: &Bucket, plan: &FaultPlan) -> BlockReader {
@@ -373,10 +383,10 @@ fn a_read_that_was_garbled_once_is_made_again() {
             for times in [1, 2] {
                 let faults = FaultPlan::new();
                 for _ in 0..whole {
-                    faults.inject(Operation::Get, NO_FAULT);
+                    faults.inject(BucketOperation::Get, NO_FAULT);
                 }
                 for _ in 0..times {
-                    faults.inject(Operation::Get, Fault::Garble);
+                    faults.inject(BucketOperation::Get, StorageFault::Garble);
                 }
                 let reader = faulty_reader(&bucket, &faults);
                 let sources: Vec<Arc<dyn SpanSource>> =
@@ -416,8 +426,8 @@ fn another_block_in_the_place_of_one_is_damage() {
         assert_eq!((one.place.traces, one.place.spans), (other.place.traces, other.place.spans));
         let (min_time, max_time) = (one.place.min_time, one.place.max_time);
         let swapped =
-            BlockRef { place: TenantBlock { min_time, max_time, ..other.place }, ..other };
-        let flushed = BlockRef { flush: Some((1, 77)), ..one };
+            BlockLocation { place: TenantBlock { min_time, max_time, ..other.place }, ..other };
+        let flushed = BlockLocation { flush: Some((1, 77)), ..one };
         for wrong in [swapped, flushed] {
             let sources: Vec<Arc<dyn SpanSource>> = vec![Arc::new(reader.source(wrong))];
             let found = engine.search(&sources, &plan("{}", 50)).await.unwrap();
@@ -432,7 +442,7 @@ fn a_missing_object_is_named_in_every_kind_of_query() {
     run(async {
         let Setup { bucket, reader, engine } = setup();
         let block = put_block(&bucket, "block", &table(1..9, true)).await;
-        let gone = BlockRef { object: Arc::from("gone"), ..block };
+        let gone = BlockLocation { object: Arc::from("gone"), ..block };
         let sources: Vec<Arc<dyn SpanSource>> = vec![Arc::new(reader.source(gone))];
         let names = engine.tag_names(&sources, &TagNamesRequest::default()).await.unwrap();
         let found = engine.search(&sources, &plan("{}", 5)).await.unwrap();
@@ -451,7 +461,7 @@ fn a_fetch_is_bounded() {
     run(async {
         let Setup { bucket, reader, engine } = setup();
         let limits = QueryLimits { fetched_bytes_max: 10, ..engine.limits().clone() };
-        let engine = Engine::new(Deps::system(1).tasks, limits);
+        let engine = QueryEngine::new(Deps::system(1).tasks, limits);
         let block = put_block(&bucket, "block", &table(1..9, true)).await;
         let sources: Vec<Arc<dyn SpanSource>> = vec![Arc::new(reader.source(block))];
         let error = engine.fetch_traces(&sources, &[TraceId([1; 16])]).await.unwrap_err();

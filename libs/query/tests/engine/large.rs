@@ -2,15 +2,15 @@
 
 use std::sync::{Arc, LazyLock};
 
-use clew_block::{BlockOptions, SpanTable, TableRows, write_block};
+use clew_block::{BlockOptions, SpanTable, TablePrefix, write_block};
 use clew_model::wire::{put_bytes_field, put_fixed64_field};
-use clew_node::Deps;
 use clew_proto::query::v1::MetricsRequest;
 use clew_query::{
-    BlockCache, BlockReader, Engine, MetricsPlan, QueryLimits, SpanSource, TableSource,
+    BlockCache, BlockReader, MetricsPlan, QueryEngine, QueryLimits, SpanSource, TableSource,
 };
+use clew_runtime::Deps;
 use clew_storage::Bucket;
-use clew_traceql::series::Series;
+use clew_traceql::series::StepSeries;
 
 use super::failures::plan;
 use super::run;
@@ -46,21 +46,25 @@ static STORED: LazyLock<(Arc<SpanTable>, Vec<u8>)> = LazyLock::new(|| {
     let mut table = SpanTable::new(1);
     table.push(&request.into()).unwrap();
     let options = BlockOptions { page_bytes: 8 << 10, rollup: false, ..BlockOptions::default() };
-    let block = write_block(&[TableRows { table: &table, rows_max: u32::MAX }], &options, meta());
+    let block = write_block(&[TablePrefix { table: &table, rows_max: u32::MAX }], &options, meta());
     (Arc::new(table), block.unwrap())
 });
 
 /// An engine, and the spans as a head and as a block.
-async fn setup(cache: &BlockCache) -> (Engine, [Arc<dyn SpanSource>; 2]) {
+async fn setup(cache: &BlockCache) -> (QueryEngine, [Arc<dyn SpanSource>; 2]) {
     let (deps, (table, block)) = (Deps::system(2), &*STORED);
     let bucket = Bucket::memory(&deps);
     let block = put_bytes(&bucket, "block", block).await;
     let block = BlockReader::new(bucket, cache.clone(), deps.tasks.clone()).source(block);
     let head = TableSource::sealed("head", Arc::clone(table), u32::MAX, deps.tasks.clone());
-    (Engine::new(deps.tasks, QueryLimits::default()), [Arc::new(head), Arc::new(block)])
+    (QueryEngine::new(deps.tasks, QueryLimits::default()), [Arc::new(head), Arc::new(block)])
 }
 
-async fn series(engine: &Engine, source: &Arc<dyn SpanSource>, query: &str) -> Vec<Series> {
+async fn series(
+    engine: &QueryEngine,
+    source: &Arc<dyn SpanSource>,
+    query: &str,
+) -> Vec<StepSeries> {
     let (query, step_nanos, steps) = (query.to_owned(), STEP, 4);
     let (series_max, exemplars) = (100, 12);
     let request =

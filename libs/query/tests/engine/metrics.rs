@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use clew_proto::query::v1::MetricsRequest;
 use clew_query::QueryLimits;
-use clew_traceql::series::{Exact, Labels, Series};
-use clew_traceql::value::{Kind, Static, Status};
+use clew_traceql::series::{LabelValue, SeriesLabels, StepSeries};
+use clew_traceql::value::{SpanKind, SpanStatus, Static};
 use proptest::prelude::*;
 
 use super::filters::value_of;
@@ -74,12 +74,12 @@ const GROUPS: [&str; 11] = [
 ];
 
 fn status_of(span: &SpanModel) -> Static {
-    Static::Status([Status::Unset, Status::Ok, Status::Error][span.status as usize])
+    Static::Status([SpanStatus::Unset, SpanStatus::Ok, SpanStatus::Error][span.status as usize])
 }
 
 fn kind_of(span: &SpanModel) -> Static {
-    let kinds = [Kind::Unspecified, Kind::Internal, Kind::Server];
-    let more = [Kind::Client, Kind::Producer, Kind::Consumer];
+    let kinds = [SpanKind::Unspecified, SpanKind::Internal, SpanKind::Server];
+    let more = [SpanKind::Client, SpanKind::Producer, SpanKind::Consumer];
     Static::Kind([kinds, more].concat()[span.kind as usize])
 }
 
@@ -208,13 +208,13 @@ impl Query {
 }
 
 /// The labels of a series or an exemplar as text.
-fn text_of(labels: &Labels) -> Vec<String> {
+fn text_of(labels: &SeriesLabels) -> Vec<String> {
     labels.iter().map(|(name, value)| format!("{name}={}", shown(&value.0))).collect()
 }
 
 /// Exemplars are spans that count, under the labels of their series. They include the slowest one,
 /// and a failed one if there are any.
-fn check_exemplars(query: &Query, wanted: u32, layout: &Layout, series: &[Series]) {
+fn check_exemplars(query: &Query, wanted: u32, layout: &Layout, series: &[StepSeries]) {
     let traces = layout.traces.iter();
     let counted: Vec<(&TraceModel, &SpanModel)> = traces
         .flat_map(|trace| query.counted(trace).into_iter().map(move |(span, _)| (trace, span)))
@@ -258,7 +258,7 @@ prop_compose! {
     }
 }
 
-fn found(series: Vec<Series>) -> Expected {
+fn found(series: Vec<StepSeries>) -> Expected {
     let series = series.into_iter().map(|series| {
         let labels = text_of(&series.labels);
         let value = |value: f64| value.is_finite().then_some(value);
@@ -398,17 +398,18 @@ proptest! {
 }
 
 /// Shortens a complete comparison, whose values are ranked, to `top` values per attribute and side.
-fn most_frequent(all: &[Series], top: usize) -> Vec<Series> {
-    let is_same =
-        |a: &Series, b: &Series| a.labels[0] == b.labels[0] && a.labels[1].0 == b.labels[1].0;
+fn most_frequent(all: &[StepSeries], top: usize) -> Vec<StepSeries> {
+    let is_same = |a: &StepSeries, b: &StepSeries| {
+        a.labels[0] == b.labels[0] && a.labels[1].0 == b.labels[1].0
+    };
     let (mut shown, mut marked) = (Vec::new(), std::collections::BTreeSet::new());
     for values in all.chunk_by(is_same) {
         shown.extend(values.iter().take(top).cloned());
         let name = &values[0].labels[1].0;
         if values.len() > top && marked.insert(name) {
-            let error = ("__meta_error".into(), Exact(Static::string("__too_many_values__")));
-            let labels = vec![error, (name.clone(), Exact(Static::Nil))];
-            shown.push(Series { labels, values: vec![0.0; 3], exemplars: Vec::new() });
+            let error = ("__meta_error".into(), LabelValue(Static::string("__too_many_values__")));
+            let labels = vec![error, (name.clone(), LabelValue(Static::Nil))];
+            shown.push(StepSeries { labels, values: vec![0.0; 3], exemplars: Vec::new() });
         }
     }
     shown

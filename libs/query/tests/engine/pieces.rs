@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use clew_block::SpanTable;
 use clew_model::TraceId;
-use clew_node::Deps;
 use clew_proto::query::v1::Piece;
 use clew_proto::query::v1::piece::{Passing, Shown};
 use clew_query::{
-    BlockCache, BlockReader, Engine, QueryLimits, SearchPlan, SpanSource, TableSource, judge_pieces,
+    BlockCache, BlockReader, QueryEngine, QueryLimits, SearchPlan, SpanSource, TableSource,
+    evaluate_split_traces,
 };
+use clew_runtime::Deps;
 use clew_storage::Bucket;
 use proptest::prelude::*;
 
@@ -47,7 +48,7 @@ fn table(spans: Vec<SpanModel>) -> SpanTable {
 
 /// A trace in two blocks and a head.
 struct Scattered {
-    engine: Engine,
+    engine: QueryEngine,
     sources: Vec<Arc<dyn SpanSource>>,
 }
 
@@ -65,11 +66,11 @@ impl Scattered {
         let table = table(head);
         let rows = table.row_count();
         sources.push(Arc::new(TableSource::sealed("head", Arc::new(table), rows, tasks.clone())));
-        Scattered { engine: Engine::new(tasks, QueryLimits::default()), sources }
+        Scattered { engine: QueryEngine::new(tasks, QueryLimits::default()), sources }
     }
 
     async fn pieces(&self, plan: &SearchPlan) -> (Vec<Piece>, Vec<TraceId>) {
-        let told = self.engine.pieces(&self.sources, plan, &[id()]).await.unwrap();
+        let told = self.engine.partial_matches(&self.sources, plan, &[id()]).await.unwrap();
         assert!(told.failed.is_empty(), "{:?}", told.failed);
         (told.response.pieces, told.response.unjudged)
     }
@@ -111,10 +112,10 @@ fn what_indexes_tell_is_what_the_spans_say() {
             ("{ } >> { }", true),
         ] {
             let plan = plan(query, 20);
-            assert!(plan.takes_pieces(), "{query}");
+            assert!(plan.supports_partial_matches(), "{query}");
             let (pieces, unjudged) = shop.pieces(&plan).await;
             assert_eq!((pieces.len(), unjudged.len()), (3, 0), "{query}");
-            let (told, untold) = judge_pieces(pieces, &plan);
+            let (told, untold) = evaluate_split_traces(pieces, &plan);
             assert_eq!(untold, [], "{query}");
             let whole = shop.engine.fetch_traces(&shop.sources, &[id()]).await.unwrap();
             let traces = whole.response.traces;
@@ -164,7 +165,7 @@ fn what_cannot_be_told_for_certain_is_left_to_the_spans() {
         for scattered in [two_versions.await, two_roots.await, shared.await] {
             let (pieces, unjudged) = scattered.pieces(&plan).await;
             assert_eq!((pieces.len(), unjudged.len()), (3, 0));
-            let (told, untold) = judge_pieces(pieces, &plan);
+            let (told, untold) = evaluate_split_traces(pieces, &plan);
             assert_eq!((told.traces.len(), untold), (0, vec![id()]));
         }
     });
@@ -175,7 +176,7 @@ fn searches_that_indexes_do_not_decide_take_no_pieces() {
     for query in
         ["{ } | by(name)", "{ span.a != 3 }", "{ trace:rootName = `x` }", "{ event:name = `x` }"]
     {
-        assert!(!plan(query, 20).takes_pieces(), "{query}");
+        assert!(!plan(query, 20).supports_partial_matches(), "{query}");
     }
 }
 
@@ -231,7 +232,7 @@ proptest! {
                 }
             }
         }
-        let (told, untold) = judge_pieces(pieces, &plan);
+        let (told, untold) = evaluate_split_traces(pieces, &plan);
         prop_assert!(told.traces.len() + untold.len() <= 1);
     }
 }

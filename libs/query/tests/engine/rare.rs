@@ -4,13 +4,14 @@
 use std::sync::Arc;
 
 use clew_block::SpanTable;
-use clew_node::Deps;
 use clew_proto::query::v1::MetricsRequest;
 use clew_query::{
-    BlockCache, BlockReader, Engine, Measured, MetricsPlan, QueryLimits, SpanSource, TableSource,
+    BlockCache, BlockReader, MetricsPlan, PartialMetrics, QueryEngine, QueryLimits, SpanSource,
+    TableSource,
 };
+use clew_runtime::Deps;
 use clew_storage::Bucket;
-use clew_traceql::series::Series;
+use clew_traceql::series::StepSeries;
 
 use super::run;
 use super::spans::{SpanModel, TraceModel, Val, encode, later_span};
@@ -43,7 +44,7 @@ fn table(b: fn(i64) -> i64) -> SpanTable {
     table
 }
 
-async fn series(source: Arc<dyn SpanSource>, engine: &Engine, query: &str) -> Vec<Series> {
+async fn series(source: Arc<dyn SpanSource>, engine: &QueryEngine, query: &str) -> Vec<StepSeries> {
     let request = MetricsRequest {
         query: query.to_owned(),
         step_nanos: 100,
@@ -54,16 +55,16 @@ async fn series(source: Arc<dyn SpanSource>, engine: &Engine, query: &str) -> Ve
     let plan = MetricsPlan::from_request(&request, 1_000_000).unwrap();
     let outcome = engine.metrics(&[source], &plan).await.unwrap();
     assert!(outcome.failed.is_empty(), "{:?}", outcome.failed);
-    let mut sum = Measured::none(&plan);
-    sum.absorb(outcome.response).unwrap();
+    let mut sum = PartialMetrics::empty(&plan);
+    sum.merge(outcome.response).unwrap();
     sum.finish(100).unwrap()
 }
 
 /// The table as a head, as a block, and as a block that is read in parts.
-async fn sources(table: SpanTable) -> (Engine, [Arc<dyn SpanSource>; 3]) {
+async fn sources(table: SpanTable) -> (QueryEngine, [Arc<dyn SpanSource>; 3]) {
     let (deps, table) = (Deps::system(2), Arc::new(table));
     let bucket = Bucket::memory(&deps);
-    let engine = Engine::new(deps.tasks.clone(), QueryLimits::default());
+    let engine = QueryEngine::new(deps.tasks.clone(), QueryLimits::default());
     let block = put_block(&bucket, "block", &table).await;
     let reader = BlockReader::new(bucket, BlockCache::new(64 << 20), deps.tasks.clone());
     let in_parts = reader.clone().with_parts_above(0);
@@ -111,7 +112,7 @@ fn values_that_an_index_does_not_hold_are_counted_all_the_same() {
             }
             let compared = ask("{ } | compare({ span.b > 4000 })").await;
             let total = |side: &str| {
-                let is_it = |series: &&Series| {
+                let is_it = |series: &&StepSeries| {
                     let labels = series.labels.iter();
                     let said: Vec<_> =
                         labels.map(|(name, value)| (&**name, value.text())).collect();
@@ -121,7 +122,7 @@ fn values_that_an_index_does_not_hold_are_counted_all_the_same() {
             };
             assert_eq!(total("selection_total"), last - 4000.0, "{name}");
             assert_eq!(total("baseline_total"), 4000.0 - first + 1.0, "{name}");
-            let left_out = |series: &Series| *series.labels[0].0 == *"__meta_error";
+            let left_out = |series: &StepSeries| *series.labels[0].0 == *"__meta_error";
             assert!(compared.iter().any(left_out), "{name}: it says that values are left out");
         }
     });

@@ -5,18 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clew_block::{BlockOptions, Footer, SectionKind, SpanTable, TableRows, write_block};
+use clew_block::{BlockFooter, BlockOptions, SectionKind, SpanTable, TablePrefix, write_block};
 use clew_model::TraceId;
 use clew_model::wire::{put_bytes_field, put_fixed64_field, put_varint_field};
-use clew_node::Deps;
 use clew_proto::query::v1::MetricsRequest;
 use clew_query::{
-    BlockCache, BlockReader, BlockRef, Engine, QueryLimits, RollupPlan, SpanSource, TableSource,
+    BlockCache, BlockLocation, BlockReader, QueryEngine, QueryLimits, RollupPlan, SpanSource,
+    TableSource,
 };
 use clew_rollup::{
-    Class, Connection, Families, Family, MINUTE_NANOS, Rollup, Series, Service, Side, Wanted,
-    minute_of,
+    CallSide, ConnectionType, FamilySet, MINUTE_NANOS, RequestClass, Rollup, RollupSelection,
+    RollupSeries, SeriesFamily, ServiceIdentity, to_minute,
 };
+use clew_runtime::Deps;
 use clew_storage::Bucket;
 use proptest::prelude::*;
 
@@ -44,9 +45,9 @@ const CLIENT: u8 = 3;
 const PRODUCER: u8 = 4;
 const CONSUMER: u8 = 5;
 
-fn service(span: &SpanModel) -> Service {
+fn service(span: &SpanModel) -> ServiceIdentity {
     let name = span.resource.service.as_deref().unwrap_or_default();
-    Service { name: Arc::from(name), namespace: Arc::from("") }
+    ServiceIdentity { name: Arc::from(name), namespace: Arc::from("") }
 }
 
 fn calls(span: &SpanModel) -> bool {
@@ -91,8 +92,8 @@ impl Plain<'_> {
         }
     }
 
-    fn class(&self, span: &SpanModel) -> Class {
-        let class = |root: &SpanModel| Class {
+    fn class(&self, span: &SpanModel) -> RequestClass {
+        let class = |root: &SpanModel| RequestClass {
             service: service(root).name,
             operation: Arc::from(root.name.as_str()),
         };
@@ -102,7 +103,7 @@ impl Plain<'_> {
         }
         let roots = self.0.spans.iter().filter(|span| span.parent == 0);
         let first = roots.map(|root| (root.start, class(root))).min();
-        let nothing = || Class { service: Arc::from(""), operation: Arc::from("") };
+        let nothing = || RequestClass { service: Arc::from(""), operation: Arc::from("") };
         first.map_or_else(nothing, |(_, class)| class)
     }
 
@@ -138,10 +139,10 @@ impl Plain<'_> {
         })
     }
 
-    fn count(&self, count: &mut impl FnMut(u64, Series, u64, bool)) {
+    fn count(&self, count: &mut impl FnMut(u64, RollupSeries, u64, bool)) {
         for span in &self.0.spans {
             let operation: Arc<str> = Arc::from(span.name.as_str());
-            let series = Series::Operation {
+            let series = RollupSeries::Operation {
                 service: service(span),
                 name: Arc::clone(&operation),
                 kind: span.kind,
@@ -153,7 +154,12 @@ impl Plain<'_> {
             }
             let class = self.class(span);
             if span.parent == 0 {
-                count(span.start, Series::Request(class.clone()), span.duration, failed(span));
+                count(
+                    span.start,
+                    RollupSeries::Request(class.clone()),
+                    span.duration,
+                    failed(span),
+                );
             }
             if self.is_entry(span) {
                 let waits = self.waits(span);
@@ -164,7 +170,7 @@ impl Plain<'_> {
                 let own = (0..span.duration / SECOND).filter(is_own).count() as u64 * SECOND;
                 let fault = failed(span) && !self.is_callee_failed(span);
                 let service = service(span);
-                let series = Series::Own { class: class.clone(), service, operation };
+                let series = RollupSeries::Own { class: class.clone(), service, operation };
                 count(span.start, series, own, fault);
             }
             self.count_calls(span, &class, count);
@@ -174,23 +180,24 @@ impl Plain<'_> {
     fn count_calls(
         &self,
         client: &SpanModel,
-        class: &Class,
-        count: &mut impl FnMut(u64, Series, u64, bool),
+        class: &RequestClass,
+        count: &mut impl FnMut(u64, RollupSeries, u64, bool),
     ) {
         let servers = self.served(client);
         let waited = servers.iter().filter(|server| !Self::is_message(client, server));
         let waited: u64 = waited.map(|server| server.duration).sum();
         for server in &servers {
             let is_message = Self::is_message(client, server);
-            let connection = if is_message { Connection::Messaging } else { Connection::Direct };
+            let connection =
+                if is_message { ConnectionType::Messaging } else { ConnectionType::Direct };
             let call = if calls(client) { client } else { server };
-            for (side, span) in [(Side::Client, call), (Side::Server, server)] {
+            for (side, span) in [(CallSide::Client, call), (CallSide::Server, server)] {
                 let (client, server_name) = (service(client), service(server));
-                let series = Series::Call { client, server: server_name, connection, side };
+                let series = RollupSeries::Call { client, server: server_name, connection, side };
                 count(call.start, series, span.duration, failed(call) || failed(server));
             }
             if calls(client) {
-                let series = Series::Gap {
+                let series = RollupSeries::Gap {
                     class: class.clone(),
                     client: service(client),
                     server: service(server),
@@ -206,10 +213,10 @@ impl Plain<'_> {
             calls_here || is_caller
         });
         if calls(client) && servers.is_empty() && !covers {
-            let series = Series::Gap {
+            let series = RollupSeries::Gap {
                 class: class.clone(),
                 client: service(client),
-                server: Service { name: Arc::from(""), namespace: Arc::from("") },
+                server: ServiceIdentity { name: Arc::from(""), namespace: Arc::from("") },
                 operation: Arc::from(client.name.as_str()),
             };
             count(client.start, series, client.duration, failed(client));
@@ -224,26 +231,26 @@ impl Plain<'_> {
     }
 }
 
-type Shown = BTreeMap<(u32, Series), (u64, u64, u64, Vec<(u64, u64, u64)>)>;
+type Shown = BTreeMap<(u32, RollupSeries), (u64, u64, u64, Vec<(u64, u64, u64)>)>;
 
 /// Everything except sizes, for which blocks only have the mean.
 fn shown(rollup: &Rollup) -> Shown {
     let all = rollup.minutes().flat_map(|(minute, series)| series.map(move |s| (minute, s)));
-    all.map(|(minute, (series, figures))| {
-        let durations = figures.durations.buckets().collect();
-        let figures = (figures.count, figures.errors, figures.nanos, durations);
-        ((minute, series.clone()), figures)
+    all.map(|(minute, (series, stats))| {
+        let durations = stats.durations.buckets().collect();
+        let stats = (stats.count, stats.errors, stats.nanos, durations);
+        ((minute, series.clone()), stats)
     })
     .collect()
 }
 
-fn expected(layout: &Layout, wanted: &Wanted) -> Rollup {
+fn expected(layout: &Layout, wanted: &RollupSelection) -> Rollup {
     let mut expected = Rollup::default();
     for trace in &layout.traces {
         Plain(trace).count(&mut |start, series, nanos, failed| {
-            let place = wanted.place_of(minute_of(start));
-            if let Some(place) = place.filter(|_| wanted.families.has(series.family())) {
-                expected.figures(place, &series).count(nanos, failed, 0);
+            let place = wanted.aligned_minute(to_minute(start));
+            if let Some(place) = place.filter(|_| wanted.families.contains(series.family())) {
+                expected.stats_mut(place, &series).count(nanos, failed, 0);
             }
         });
     }
@@ -262,8 +269,8 @@ proptest! {
         families in 1u32..32,
         small_steps: bool,
     ) {
-        let families = Families::from_bits(families);
-        let wanted = Wanted { minutes: from..from + minutes, step, families, histograms: families };
+        let families = FamilySet::from_bits(families);
+        let wanted = RollupSelection { minutes: from..from + minutes, step, families, histograms: families };
         let limits = if small_steps { tight() } else { QueryLimits::default() };
         let found = run(async { World::build(&layout, limits).await.rollup(&wanted).await });
         prop_assert_eq!(shown(&found), shown(&expected(&layout, &wanted)));
@@ -337,7 +344,7 @@ fn deleted_traces_do_not_count() {
     let (kept, deleted) = (trace(1, "kept"), trace(2, "deleted"));
     let mut expected = Rollup::default();
     Plain(&kept).count(&mut |start, series, nanos, failed| {
-        expected.figures(minute_of(start), &series).count(nanos, failed, 0);
+        expected.stats_mut(to_minute(start), &series).count(nanos, failed, 0);
     });
     run(async {
         let deps = Deps::system(1);
@@ -349,15 +356,15 @@ fn deleted_traces_do_not_count() {
                 table.push(&encode(trace, span)).unwrap();
             }
         }
-        let engine = Engine::new(deps.tasks, QueryLimits::default());
+        let engine = QueryEngine::new(deps.tasks, QueryLimits::default());
         let mut without_ids = expected.clone();
         without_ids.replace_ids();
         for key in ["new", "old", "plain"] {
             let block = put_block(&bucket, key, &table).await;
-            let block = BlockRef { deleted: Arc::from([TraceId([2; 16])]), ..block };
+            let block = BlockLocation { deleted: Arc::from([TraceId([2; 16])]), ..block };
             let source: Arc<dyn SpanSource> = Arc::new(reader.source(block));
             for replaces_ids in [false, true] {
-                let plan = RollupPlan::new(Wanted::ALL).replacing_ids(replaces_ids);
+                let plan = RollupPlan::new(RollupSelection::ALL).replacing_ids(replaces_ids);
                 let found = engine.roll_up(&[Arc::clone(&source)], &plan).await.unwrap();
                 assert!(found.failed.is_empty());
                 let has_ids = !replaces_ids && key != "plain";
@@ -374,9 +381,9 @@ fn open_traces_are_counted_without_the_index() {
     for id in 1..=20 {
         table.push(&client(id, &[("peer.service", "mail")])).unwrap();
     }
-    let rows = [TableRows { table: &table, rows_max: u32::MAX }];
+    let rows = [TablePrefix { table: &table, rows_max: u32::MAX }];
     let mut block = write_block(&rows, &BlockOptions::default(), meta()).unwrap();
-    let traces = Footer::parse(&block).unwrap().section_range(SectionKind::Traces).unwrap();
+    let traces = BlockFooter::parse(&block).unwrap().section_range(SectionKind::Traces).unwrap();
     block[usize::try_from(traces.start).unwrap()] ^= 1;
     run(async {
         let deps = Deps::system(1);
@@ -384,15 +391,15 @@ fn open_traces_are_counted_without_the_index() {
         let reader = BlockReader::new(bucket.clone(), BlockCache::new(1 << 20), deps.tasks.clone());
         let source = reader.source(put_bytes(&bucket, "damaged", &block).await);
         let sources: [Arc<dyn SpanSource>; 1] = [Arc::new(source)];
-        let engine = Engine::new(deps.tasks, QueryLimits::default());
+        let engine = QueryEngine::new(deps.tasks, QueryLimits::default());
         let [finished, open] = [1, 20].map(|id| TraceId([id; 16]));
-        let without = |id| RollupPlan::new(Wanted::ALL).with_split([id]);
+        let without = |id| RollupPlan::new(RollupSelection::ALL).with_split([id]);
 
         let found = engine.roll_up(&sources, &without(open)).await.unwrap();
         assert!(found.failed.is_empty());
-        assert_eq!(found.response.rollup.count(Family::Operations), 19);
+        assert_eq!(found.response.rollup.count(SeriesFamily::Operations), 19);
         assert_eq!(found.response.split, [open]);
-        let found = engine.skeletons(&sources, &[open]).await.unwrap().response.skeletons;
+        let found = engine.span_trees(&sources, &[open]).await.unwrap().response.skeletons;
         assert!(found.iter().flat_map(|skeletons| skeletons.ids()).eq([&open]));
 
         assert_eq!(engine.roll_up(&sources, &without(finished)).await.unwrap().failed.len(), 1);
@@ -412,12 +419,12 @@ fn stored_skeletons_are_read_again_only_for_new_traces() {
         let reader = BlockReader::new(bucket.clone(), BlockCache::new(1 << 20), deps.tasks.clone());
         let source = reader.source(put_block(&bucket, "open", &table).await);
         let sources: [Arc<dyn SpanSource>; 1] = [Arc::new(source)];
-        let engine = Engine::new(deps.tasks, QueryLimits::default());
+        let engine = QueryEngine::new(deps.tasks, QueryLimits::default());
         // The first query also opens the block.
         let queries: [(&[u8], u64); 5] = [(&[1], 2), (&[1], 0), (&[2], 1), (&[1, 2], 0), (&[1], 0)];
         for (ids, reads) in queries {
             let ids = Vec::from_iter(ids.iter().map(|id| TraceId([*id; 16])));
-            let found = engine.skeletons(&sources, &ids).await.unwrap().response;
+            let found = engine.span_trees(&sources, &ids).await.unwrap().response;
             assert!(found.skeletons.iter().flat_map(|skeletons| skeletons.ids()).eq(&ids));
             assert_eq!(found.inspected.reads, reads, "{ids:?}");
         }
@@ -455,24 +462,24 @@ fn client(id: u8, peers: &[(&str, &str)]) -> Bytes {
 #[test]
 fn servers_without_spans_are_named_alike_everywhere() {
     let long = "ü".repeat(200);
-    type Case<'a> = (&'a [(&'a str, &'a str)], Option<(&'a str, Connection)>);
+    type Case<'a> = (&'a [(&'a str, &'a str)], Option<(&'a str, ConnectionType)>);
     let cases: [Case<'_>; 7] = [
         (
             &[("server.address", "10.0.0.1"), ("peer.service", "mail")],
-            Some(("mail", Connection::Virtual)),
+            Some(("mail", ConnectionType::Virtual)),
         ),
         (
             &[("db.system", "redis"), ("db.namespace", "carts")],
-            Some(("carts", Connection::Database)),
+            Some(("carts", ConnectionType::Database)),
         ),
-        (&[("db.name", ""), ("db.system", "mysql")], Some(("mysql", Connection::Database))),
-        (&[("messaging.system", "kafka")], Some(("kafka", Connection::Messaging))),
+        (&[("db.name", ""), ("db.system", "mysql")], Some(("mysql", ConnectionType::Database))),
+        (&[("messaging.system", "kafka")], Some(("kafka", ConnectionType::Messaging))),
         // If an attribute is repeated, its smallest value counts.
-        (&[("peer.service", "b"), ("peer.service", "a")], Some(("a", Connection::Virtual))),
-        (&[("peer.service", &long)], Some((&long[..256], Connection::Virtual))),
+        (&[("peer.service", "b"), ("peer.service", "a")], Some(("a", ConnectionType::Virtual))),
+        (&[("peer.service", &long)], Some((&long[..256], ConnectionType::Virtual))),
         (&[("http.method", "GET")], None),
     ];
-    let mut expected: Vec<(String, Connection)> = Vec::new();
+    let mut expected: Vec<(String, ConnectionType)> = Vec::new();
     let mut table = SpanTable::new(7);
     for (id, (peers, named)) in (1u8..).zip(&cases) {
         table.push(&client(id, peers)).unwrap();
@@ -494,18 +501,20 @@ fn servers_without_spans_are_named_alike_everywhere() {
             rows,
             deps.tasks.clone(),
         )));
-        let engine = Engine::new(deps.tasks, QueryLimits::default());
-        let families = Families::of(&[Family::Calls]);
+        let engine = QueryEngine::new(deps.tasks, QueryLimits::default());
+        let families = FamilySet::from_slice(&[SeriesFamily::Calls]);
         for source in sources {
             let name = Arc::clone(&source.info().name);
-            let plan = RollupPlan::new(Wanted { families, ..Wanted::ALL });
+            let plan = RollupPlan::new(RollupSelection { families, ..RollupSelection::ALL });
             let found = engine.roll_up(&[source], &plan).await.unwrap().response.rollup;
             let mut named = Vec::new();
-            for (series, figures) in found.minutes().flat_map(|(_, series)| series) {
-                let Series::Call { client, server, connection, side } = series else { panic!() };
+            for (series, stats) in found.minutes().flat_map(|(_, series)| series) {
+                let RollupSeries::Call { client, server, connection, side } = series else {
+                    panic!()
+                };
                 assert_eq!((&*client.name, &*client.namespace), ("shop", "eu"));
-                assert_eq!((figures.count, figures.nanos), (1, 2 * SECOND));
-                if *side == Side::Client {
+                assert_eq!((stats.count, stats.nanos), (1, 2 * SECOND));
+                if *side == CallSide::Client {
                     named.push((server.name.to_string(), *connection));
                 }
             }

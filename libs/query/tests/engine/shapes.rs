@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use clew_block::SpanTable;
 use clew_model::{ErrorKind, TraceId};
-use clew_node::Tasks;
 use clew_proto::common::v1::any_value::Value;
 use clew_proto::query::v1::{SearchRequest, TagValuesRequest};
 use clew_proto::tempopb::{Span, TraceSearchMetadata};
 use clew_query::{
-    Engine, QueryError, QueryLimits, SearchPlan, SpanSource, TableSource, decode_ids,
+    QueryEngine, QueryError, QueryLimits, SearchPlan, SpanSource, TableSource, decode_ids,
 };
+use clew_runtime::TaskSpawner;
 
 use super::run;
 use super::spans::{Event, Resource, SpanModel, TraceModel, Val, encode};
@@ -32,8 +32,8 @@ fn span(id: u8) -> SpanModel {
     }
 }
 
-fn engine(limits: QueryLimits) -> Engine {
-    Engine::new(Tasks::new(1), limits)
+fn engine(limits: QueryLimits) -> QueryEngine {
+    QueryEngine::new(TaskSpawner::new(1), limits)
 }
 
 fn source(traces: &[TraceModel]) -> Vec<Arc<dyn SpanSource>> {
@@ -44,7 +44,7 @@ fn source(traces: &[TraceModel]) -> Vec<Arc<dyn SpanSource>> {
         }
     }
     let rows = table.row_count();
-    vec![Arc::new(TableSource::sealed("a head", Arc::new(table), rows, Tasks::new(1)))]
+    vec![Arc::new(TableSource::sealed("a head", Arc::new(table), rows, TaskSpawner::new(1)))]
 }
 
 fn request(query: &str) -> SearchRequest {

@@ -153,7 +153,7 @@ proptest! {
                 answers.push(outcome.response);
             }
             let whole = world.gather(&split).await;
-            answers.push(world.engine.tag_values_of(whole, &request).await.unwrap());
+            answers.push(world.engine.tag_values_from_traces(whole, &request).await.unwrap());
             merge_tag_values(answers, limit, 0)
         });
         let found: Vec<(String, String)> =
@@ -199,7 +199,7 @@ proptest! {
                 answers.push(outcome.response);
             }
             let whole = world.gather(&split).await;
-            answers.push(world.engine.tag_names_of(whole, &request).await.unwrap());
+            answers.push(world.engine.tag_names_from_traces(whole, &request).await.unwrap());
             merge_tag_names(answers, 0)
         });
         let mut found = BTreeSet::new();

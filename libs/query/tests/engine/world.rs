@@ -6,22 +6,22 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clew_block::{
-    Block, BlockMeta, BlockOptions, BlockWriter, Footer, Heritage, Merge, MergeStep, Origin,
-    SpanTable, TableRows, TraceMarks, write_block,
+    Block, BlockFooter, BlockMerger, BlockMeta, BlockOptions, BlockOrigin, BlockWriter,
+    CompactionMeta, MergeStep, SpanTable, TablePrefix, TraceFlags, write_block,
 };
 use clew_model::{TenantId, Trace, TraceId};
-use clew_node::Deps;
 use clew_proto::query::v1::{
     FetchRequest, FoundTrace, MetricsRequest, SearchRequest, SearchResponse,
 };
 use clew_query::{
-    BlockCache, BlockReader, BlockRef, Engine, Fetched, Measured, MetricsPlan, QueryError,
-    QueryLimits, RolledUp, RollupPlan, SearchPlan, SpanSource, TableSource, count_skeletons,
-    decode_ids, encode_ids, judge_pieces, merge_search,
+    BlockCache, BlockLocation, BlockReader, FetchedTraces, MetricsPlan, PartialMetrics,
+    PartialRollup, QueryEngine, QueryError, QueryLimits, RollupPlan, SearchPlan, SpanSource,
+    TableSource, count_skeletons, decode_ids, encode_ids, evaluate_split_traces, merge_search,
 };
-use clew_rollup::{Rollup, Wanted};
+use clew_rollup::{Rollup, RollupSelection};
+use clew_runtime::Deps;
 use clew_storage::Bucket;
-use clew_traceql::series::Series;
+use clew_traceql::series::StepSeries;
 use parking_lot::RwLock;
 use proptest::prelude::*;
 
@@ -151,7 +151,7 @@ impl Layout {
 
 /// The sources of a layout by leaf.
 pub struct World {
-    pub engine: Engine,
+    pub engine: QueryEngine,
     pub leaves: Vec<Vec<Arc<dyn SpanSource>>>,
     pub all: Vec<Arc<dyn SpanSource>>,
 }
@@ -200,7 +200,7 @@ impl World {
             leaves[*leaf].push(Arc::clone(&source));
             all.push(source);
         }
-        World { engine: Engine::new(tasks, limits), leaves, all }
+        World { engine: QueryEngine::new(tasks, limits), leaves, all }
     }
 
     /// The set F.
@@ -233,7 +233,7 @@ impl World {
         let candidates = decode_ids(&merged.split_candidates)?;
         let traces = self.gather(&merged.split_candidates).await;
         let whole = self.engine.search_traces(traces, &plan).await?;
-        if plan.takes_pieces() {
+        if plan.supports_partial_matches() {
             let judged = self.judge_by_pieces(request, &plan, &candidates).await?;
             assert_eq!(judged, whole.traces, "judged by pieces and by spans");
         }
@@ -241,11 +241,11 @@ impl World {
     }
 
     /// Runs a metrics query with one function like its root.
-    pub async fn metrics(&self, request: &MetricsRequest) -> Result<Vec<Series>, QueryError> {
+    pub async fn metrics(&self, request: &MetricsRequest) -> Result<Vec<StepSeries>, QueryError> {
         let (plan, split) = (MetricsPlan::from_request(request, 1_000_000)?, self.split().await);
         let mut measured = if plan.is_local() {
-            let measured = self.measured(&plan.telling(split)).await?;
-            match measured.repeated() {
+            let measured = self.measured(&plan.reporting_span_ids(split)).await?;
+            match measured.double_counted_traces() {
                 repeated if repeated.is_empty() => measured,
                 repeated => self.measured(&plan.with_split(repeated)).await?,
             }
@@ -254,18 +254,18 @@ impl World {
         };
         let split: BTreeSet<TraceId> = std::mem::take(&mut measured.split).into_iter().collect();
         let traces = self.gather(&encode_ids(&split)).await;
-        measured.absorb(self.engine.metrics_of(traces, &BTreeMap::new(), &plan).await?)?;
+        measured.merge(self.engine.metrics_from_traces(traces, &BTreeMap::new(), &plan).await?)?;
         measured.finish(request.step_nanos)
     }
 
-    async fn measured(&self, plan: &MetricsPlan) -> Result<Measured, QueryError> {
-        let mut measured = Measured::none(plan);
+    async fn measured(&self, plan: &MetricsPlan) -> Result<PartialMetrics, QueryError> {
+        let mut measured = PartialMetrics::empty(plan);
         for (at, sources) in self.leaves.iter().enumerate() {
             let outcome = self.engine.metrics(sources, plan).await?;
             assert!(outcome.failed.is_empty(), "{:?}", outcome.failed);
             // Some leaves are on other nodes.
-            measured.absorb(match at % 2 {
-                0 => Measured::decode(plan, outcome.response.encode()?)?,
+            measured.merge(match at % 2 {
+                0 => PartialMetrics::decode(plan, outcome.response.encode()?)?,
                 _ => outcome.response,
             })?;
         }
@@ -273,23 +273,23 @@ impl World {
     }
 
     /// Computes the rollup of all traces like the root of a query.
-    pub async fn rollup(&self, wanted: &Wanted) -> Rollup {
+    pub async fn rollup(&self, wanted: &RollupSelection) -> Rollup {
         let request = RollupPlan::new(wanted.clone()).with_split(self.split().await).request();
         let plan = RollupPlan::from_request(&request).unwrap();
-        let mut sum = RolledUp::default();
+        let mut sum = PartialRollup::default();
         for sources in &self.leaves {
             let outcome = self.engine.roll_up(sources, &plan).await.unwrap();
             assert!(outcome.failed.is_empty(), "{:?}", outcome.failed);
-            sum.absorb(RolledUp::decode(&outcome.response.encode()).unwrap());
+            sum.merge(PartialRollup::decode(&outcome.response.encode()).unwrap());
         }
         let trace_ids = encode_ids(&sum.split).into();
         let request = FetchRequest { trace_ids, skeletons: true, ..FetchRequest::default() };
         let found = self.engine.fetch(&self.all, &request).await.unwrap().response;
-        let Fetched { skeletons, unjudged, .. } = Fetched::decode(found).unwrap();
+        let FetchedTraces { skeletons, unjudged, .. } = FetchedTraces::decode(found).unwrap();
         let (joined, unjoined) = count_skeletons(&skeletons, &plan, |id| !unjudged.contains(id));
-        sum.rollup.absorb(joined);
+        sum.rollup.merge(joined);
         let traces = self.gather(&encode_ids(unjudged.iter().chain(&unjoined))).await;
-        sum.absorb(self.engine.rollup_of(traces, &plan).await.unwrap());
+        sum.merge(self.engine.rollup_from_traces(traces, &plan).await.unwrap());
         sum.rollup
     }
 
@@ -307,13 +307,14 @@ impl World {
         };
         let told = self.engine.fetch(&self.all, &wanted).await?;
         assert!(told.failed.is_empty(), "{:?}", told.failed);
-        let Fetched { mut pieces, unjudged, traces, .. } = Fetched::decode(told.response)?;
+        let FetchedTraces { mut pieces, unjudged, traces, .. } =
+            FetchedTraces::decode(told.response)?;
         assert!(traces.is_empty());
         let mut rest: BTreeSet<TraceId> = unjudged.into_iter().collect();
         pieces.retain(|piece| {
             TraceId::from_wire(&piece.trace_id).is_some_and(|id| !rest.contains(&id))
         });
-        let (judged, untold) = judge_pieces(pieces, plan);
+        let (judged, untold) = evaluate_split_traces(pieces, plan);
         rest.extend(untold);
         let traces = self.gather(&encode_ids(&rest)).await;
         let whole = self.engine.search_traces(traces, plan).await?;
@@ -339,14 +340,14 @@ fn options(rollup: bool) -> BlockOptions {
 pub fn meta() -> BlockMeta {
     BlockMeta {
         tenant: TenantId::single(),
-        origin: Origin::default(),
+        origin: BlockOrigin::default(),
         lineage: Vec::new(),
-        heritage: Heritage::default(),
+        compaction_meta: CompactionMeta::default(),
     }
 }
 
 fn block_of(table: &SpanTable, rollup: bool) -> Vec<u8> {
-    let rows = TableRows { table, rows_max: table.row_count() };
+    let rows = TablePrefix { table, rows_max: table.row_count() };
     write_block(&[rows], &options(rollup), meta()).unwrap()
 }
 
@@ -356,13 +357,14 @@ fn merged<'a>(tables: impl Iterator<Item = &'a SpanTable>, rollup: bool) -> Vec<
     let slice = |block: &Bytes, range: &Range<u64>| {
         block.slice(usize::try_from(range.start).unwrap()..usize::try_from(range.end).unwrap())
     };
-    let mut merge = Merge::new(blocks.iter().map(|block| Block::open(block).unwrap()).collect());
+    let mut merge =
+        BlockMerger::new(blocks.iter().map(|block| Block::open(block).unwrap()).collect());
     let mut writer = BlockWriter::new(&options(rollup), meta(), 7).unwrap();
     loop {
         match merge.step().unwrap() {
             MergeStep::End => return writer.finish().unwrap(),
             MergeStep::Trace(merged) => {
-                let marks = TraceMarks { split: merged.split, ..TraceMarks::default() };
+                let marks = TraceFlags { split: merged.split, ..TraceFlags::default() };
                 writer.push_merged(&merged, marks).unwrap();
             }
             MergeStep::Pages(wanted) => {
@@ -381,23 +383,23 @@ fn merged<'a>(tables: impl Iterator<Item = &'a SpanTable>, rollup: bool) -> Vec<
 
 /// Writes a table as a block, in an object with several. It has no rollup if the key ends with
 /// "old".
-pub async fn put_block(bucket: &Bucket, key: &str, table: &SpanTable) -> BlockRef {
+pub async fn put_block(bucket: &Bucket, key: &str, table: &SpanTable) -> BlockLocation {
     let options =
         BlockOptions { replace_ids: key.ends_with("plain"), ..options(!key.ends_with("old")) };
-    let rows = TableRows { table, rows_max: table.row_count() };
+    let rows = TablePrefix { table, rows_max: table.row_count() };
     put_bytes(bucket, key, &write_block(&[rows], &options, meta()).unwrap()).await
 }
 
-pub async fn put_bytes(bucket: &Bucket, key: &str, block: &[u8]) -> BlockRef {
-    let footer = Footer::parse(block).unwrap();
+pub async fn put_bytes(bucket: &Bucket, key: &str, block: &[u8]) -> BlockLocation {
+    let footer = BlockFooter::parse(block).unwrap();
     let mut object = b"another tenant's block".to_vec();
     let offset = object.len() as u64;
     object.extend_from_slice(block);
     object.extend_from_slice(b"and one more");
     bucket.put_new(key, object.into()).await.unwrap();
-    BlockRef {
+    BlockLocation {
         object: Arc::from(key),
-        place: footer.place(offset + block.len() as u64).unwrap(),
+        place: footer.block_range(offset + block.len() as u64).unwrap(),
         shard: footer.origin.shard,
         flush: None,
         deleted: Arc::from([]),

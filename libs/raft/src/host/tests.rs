@@ -3,7 +3,7 @@
 use super::*;
 use crate::codec;
 use crate::store::keys;
-use crate::store::{Op, Sync};
+use crate::store::{SyncMode, WriteOp};
 use crate::{LogOptions, NoPeers};
 
 const GROUP: GroupId = GroupId::shard(1, 1);
@@ -15,10 +15,10 @@ fn spec(group: GroupId) -> GroupSpec {
     GroupSpec { group, replica, bootstrap, options: GroupOptions::default() }
 }
 
-fn host(path: &std::path::Path) -> Host {
+fn host(path: &std::path::Path) -> RaftHost {
     let deps = Deps::system(1);
     let store = LogStore::open(path, &LogOptions::default(), &deps).unwrap();
-    Host::new(store, Arc::new(NoPeers), deps)
+    RaftHost::new(store, Arc::new(NoPeers), deps)
 }
 
 #[tokio::test]
@@ -39,7 +39,7 @@ async fn a_failed_write_stops_every_group() {
 
     for shard in [&shard, &other] {
         let lost = shard.append(Bytes::from_static(b"later"), PATIENCE).await;
-        assert!(matches!(lost, Err(Error::Stopped { .. })), "{lost:?}");
+        assert!(matches!(lost, Err(RaftGroupError::Stopped { .. })), "{lost:?}");
     }
     // What is committed can still be read, and nothing else is.
     let entries = shard.read_committed(0, usize::MAX).await.unwrap();
@@ -75,23 +75,23 @@ async fn a_replica_that_is_back_does_not_lead_alone_before_it_has_its_log() {
     empty.shutdown().await;
 
     // As a leader sends it: first the members of long ago, then the rest.
-    let ops: Vec<Op> = entries
+    let ops: Vec<WriteOp> = entries
         .iter()
-        .map(|entry| Op::Put {
+        .map(|entry| WriteOp::Put {
             family: keys::LOG,
-            key: keys::entry(GROUP, entry.log_id.index),
+            key: keys::entry_key(GROUP, entry.log_id.index),
             value: codec::frame(&codec::entry_to_msg(entry)),
         })
         .collect();
-    host.store().write(ops[..1].to_vec(), Sync::Yes).await.unwrap();
+    host.store().write(ops[..1].to_vec(), SyncMode::Yes).await.unwrap();
     let partial = host.open_shard(spec(GROUP)).await.unwrap();
     assert_eq!(partial.members().voters.len(), 1);
-    assert_eq!(partial.elect().await, Err(Error::LogMissing(GROUP)));
+    assert_eq!(partial.elect().await, Err(RaftGroupError::LogMissing(GROUP)));
     let read = partial.read_index().await;
-    assert!(matches!(read, Err(Error::NotLeader { .. })), "{read:?}");
+    assert!(matches!(read, Err(RaftGroupError::NotLeader { .. })), "{read:?}");
     partial.shutdown().await;
 
-    host.store().write(ops[1..].to_vec(), Sync::Yes).await.unwrap();
+    host.store().write(ops[1..].to_vec(), SyncMode::Yes).await.unwrap();
     let whole = host.open_shard(spec(GROUP)).await.unwrap();
     whole.leadership().wait_for(|now| now.is_leader).await.unwrap();
     whole.read_index().await.unwrap();
@@ -117,7 +117,7 @@ impl StateMachine for Text {
         self.0.clone()
     }
 
-    fn restore(&mut self, snapshot: &[u8]) -> Result<(), Error> {
+    fn restore(&mut self, snapshot: &[u8]) -> Result<(), RaftGroupError> {
         self.0 = snapshot.to_vec();
         Ok(())
     }
@@ -140,10 +140,10 @@ async fn a_planted_group_goes_on_behind_its_snapshot() {
     let (index, addr) = (1 << 33, NodeAddr("here".to_owned()));
     let replica = ReplicaId(7);
     let store = host_of_old.store();
-    store.plant(GroupId::metastore(), replica, addr.clone(), index, b"known, ").await.unwrap();
+    store.seed_group(GroupId::metastore(), replica, addr.clone(), index, b"known, ").await.unwrap();
     assert_eq!(store.groups_on_disk().unwrap(), [(GroupId::metastore(), replica)]);
     let held = host_of_old.open(planted(ReplicaId(1)), Text::default()).await;
-    assert!(matches!(held, Err(Error::WrongReplica { .. })));
+    assert!(matches!(held, Err(RaftGroupError::WrongReplica { .. })));
 
     let group = host_of_old.open(planted(replica), Text::default()).await.unwrap();
     assert_eq!(group.members().voters, BTreeMap::from([(replica, addr)]));
@@ -164,6 +164,6 @@ async fn a_planted_group_goes_on_behind_its_snapshot() {
     assert_eq!(group.with_state(|text| text.0.clone()), b"known, new");
     let beyond = host.store();
     host.shutdown().await;
-    let refused = beyond.plant(GROUP, replica, NodeAddr::default(), u64::MAX, b"").await;
-    assert!(matches!(refused, Err(Error::Invalid(_))));
+    let refused = beyond.seed_group(GROUP, replica, NodeAddr::default(), u64::MAX, b"").await;
+    assert!(matches!(refused, Err(RaftGroupError::Invalid(_))));
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use clew_node::Deps;
+use clew_runtime::Deps;
 use openraft::storage::RaftLogStorageExt;
 use openraft::testing::{StoreBuilder, Suite};
 use openraft::{CommittedLeaderId, EntryPayload};
@@ -13,8 +13,8 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::LogOptions;
-use crate::machine::{Machine, StateMachine};
-use crate::types::Command;
+use crate::machine::{StateMachine, StateMachineAdapter};
+use crate::types::EntryPayloadCommand;
 
 const GROUP: GroupId = GroupId::shard(2, 3);
 const LIMITS: LogLimits = LogLimits { tail_bytes_max: 1000, replicate_bytes_max: 1000 };
@@ -25,7 +25,7 @@ fn open_store(path: &Path) -> Arc<LogStore> {
 
 fn open_log(store: &Arc<LogStore>) -> LogStorage {
     let log = GroupLog::open(Arc::clone(store), GROUP, LIMITS).unwrap();
-    LogStorage::new(log, None, CommittedId::Kept)
+    LogStorage::new(log, None, CommittedIdStorage::Kept)
 }
 
 fn id(term: u64, index: u64) -> RaftLogId {
@@ -34,7 +34,10 @@ fn id(term: u64, index: u64) -> RaftLogId {
 
 fn entry(term: u64, index: u64) -> RaftEntry {
     let data = Bytes::from(format!("{term}/{index}").repeat(20));
-    RaftEntry { log_id: id(term, index), payload: EntryPayload::Normal(Command::Data(data)) }
+    RaftEntry {
+        log_id: id(term, index),
+        payload: EntryPayload::Normal(EntryPayloadCommand::Data(data)),
+    }
 }
 
 /// A state machine for openraft's tests, which only apply blank and membership entries.
@@ -46,19 +49,22 @@ impl StateMachine for Nothing {
     fn snapshot(&self) -> Vec<u8> {
         Vec::new()
     }
-    fn restore(&mut self, _: &[u8]) -> Result<(), Error> {
+    fn restore(&mut self, _: &[u8]) -> Result<(), RaftGroupError> {
         Ok(())
     }
 }
 
 struct Builder;
 
-impl StoreBuilder<Types, LogStorage, Machine<Nothing>, TempDir> for Builder {
-    async fn build(&self) -> Result<(TempDir, LogStorage, Machine<Nothing>), StorageError> {
+impl StoreBuilder<Types, LogStorage, StateMachineAdapter<Nothing>, TempDir> for Builder {
+    async fn build(
+        &self,
+    ) -> Result<(TempDir, LogStorage, StateMachineAdapter<Nothing>), StorageError> {
         let dir = tempfile::tempdir().unwrap();
         let store = open_store(dir.path());
         let log = open_log(&store);
-        let machine = Machine::open(store, GROUP, Arc::new(RwLock::new(Nothing))).await.unwrap();
+        let machine =
+            StateMachineAdapter::open(store, GROUP, Arc::new(RwLock::new(Nothing))).await.unwrap();
         Ok((dir, log, machine))
     }
 }
@@ -146,7 +152,7 @@ async fn a_damaged_synced_record_is_not_dropped() {
     bytes[middle] ^= 1;
     std::fs::write(&file, bytes).unwrap();
     let opened = LogStore::open(image.path(), &LogOptions::default(), &Deps::system(1));
-    assert!(matches!(opened, Err(Error::Corrupt { .. })), "{opened:?}");
+    assert!(matches!(opened, Err(RaftGroupError::Corrupt { .. })), "{opened:?}");
 }
 
 #[tokio::test]
@@ -177,7 +183,7 @@ async fn purging_waits_for_the_state_machine() {
     let dir = tempfile::tempdir().unwrap();
     let log = GroupLog::open(open_store(dir.path()), GROUP, LIMITS).unwrap();
     let (reached, gate) = watch::channel(0);
-    let mut storage = LogStorage::new(Arc::clone(&log), Some(gate), CommittedId::NotNeeded);
+    let mut storage = LogStorage::new(Arc::clone(&log), Some(gate), CommittedIdStorage::NotNeeded);
     storage.blocking_append((0..10).map(|index| entry(1, index))).await.unwrap();
     let mut purge = Box::pin(storage.purge(id(1, 4)));
     assert!(futures::poll!(&mut purge).is_pending());

@@ -47,13 +47,13 @@ fn log(steps: Vec<Step>) -> Vec<RaftEntry> {
         let data = EntryPayload::Normal;
         let payload = match step {
             Step::Blank => EntryPayload::Blank,
-            Step::Data => data(Command::Data(Bytes::from_static(b"spans"))),
+            Step::Data => data(EntryPayloadCommand::Data(Bytes::from_static(b"spans"))),
             Step::Members(count) => members(count),
             Step::Flushed(back) => {
                 let upto = log[usize::try_from(index.saturating_sub(back)).unwrap()].log_id;
-                data(Command::Flushed(upto.into()))
+                data(EntryPayloadCommand::Flushed(upto.into()))
             }
-            Step::FlushedAhead => data(Command::Flushed(id(term, index + 1).into())),
+            Step::FlushedAhead => data(EntryPayloadCommand::Flushed(id(term, index + 1).into())),
             Step::NewTerm => {
                 term += 1;
                 continue;
@@ -80,7 +80,7 @@ proptest! {
         let mut state = ShardState::default();
         let mut watermark = None;
         for entry in &log {
-            if let EntryPayload::Normal(Command::Flushed(upto)) = entry.payload
+            if let EntryPayload::Normal(EntryPayloadCommand::Flushed(upto)) = entry.payload
                 && RaftLogId::from(upto) < entry.log_id
             {
                 watermark = watermark.max(Some(RaftLogId::from(upto)));

@@ -15,7 +15,7 @@ pub(crate) const FAMILIES: [&str; 3] = [LOG, META, SNAPSHOT];
 
 /// The single records of a group in the `meta` family.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Record {
+pub(crate) enum MetaKey {
     Replica = 1,
     Vote = 2,
     Purged = 3,
@@ -25,29 +25,29 @@ pub(crate) enum Record {
     Removed = 7,
 }
 
-pub(crate) fn entry(group: GroupId, index: u64) -> Vec<u8> {
+pub(crate) fn entry_key(group: GroupId, index: u64) -> Vec<u8> {
     [group.to_bytes().as_slice(), &index.to_be_bytes()].concat()
 }
 
-/// The index in a key made by [`entry`].
+/// The index in a key made by [`entry_key`].
 pub(crate) fn entry_index(key: &[u8]) -> Option<u64> {
     let index = key.get(GroupId::ENCODED_BYTES..)?;
     Some(u64::from_be_bytes(index.try_into().ok()?))
 }
 
-pub(crate) fn record(group: GroupId, record: Record) -> Vec<u8> {
+pub(crate) fn meta_key(group: GroupId, record: MetaKey) -> Vec<u8> {
     [group.to_bytes().as_slice(), &[record as u8]].concat()
 }
 
 /// The group of a key made by [`record`], if it is of this record.
-pub(crate) fn record_group(key: &[u8], wanted: Record) -> Option<GroupId> {
+pub(crate) fn record_group(key: &[u8], wanted: MetaKey) -> Option<GroupId> {
     match key.split_last() {
         Some((record, group)) if *record == wanted as u8 => GroupId::from_bytes(group),
         _ => None,
     }
 }
 
-pub(crate) fn chunk(group: GroupId, generation: u64, chunk: u32) -> Vec<u8> {
+pub(crate) fn chunk_key(group: GroupId, generation: u64, chunk: u32) -> Vec<u8> {
     [group.to_bytes().as_slice(), &generation.to_be_bytes(), &chunk.to_be_bytes()].concat()
 }
 
@@ -60,7 +60,7 @@ pub(crate) fn group_range(group: GroupId) -> (Vec<u8>, Vec<u8>) {
 }
 
 /// The range of all keys of all groups.
-pub(crate) fn everything() -> (Vec<u8>, Vec<u8>) {
+pub(crate) fn full_range() -> (Vec<u8>, Vec<u8>) {
     // A group begins with its kind, which is small.
     (Vec::new(), vec![0xff; GroupId::ENCODED_BYTES])
 }
@@ -74,16 +74,18 @@ mod tests {
         let groups = [GroupId::metastore(), GroupId::shard(0, 1), GroupId::shard(0, 2)];
         for group in groups {
             let (start, end) = group_range(group);
-            for key in [entry(group, 0), entry(group, 1 << 62), record(group, Record::Snapshot)] {
+            for key in
+                [entry_key(group, 0), entry_key(group, 1 << 62), meta_key(group, MetaKey::Snapshot)]
+            {
                 assert!((&start..&end).contains(&&key));
             }
             for other in groups.into_iter().filter(|other| *other != group) {
-                assert!(!(&start..&end).contains(&&entry(other, 5)));
+                assert!(!(&start..&end).contains(&&entry_key(other, 5)));
             }
         }
-        assert_eq!(entry_index(&entry(groups[1], 77)), Some(77));
-        let key = record(groups[2], Record::Replica);
-        assert_eq!(record_group(&key, Record::Replica), Some(groups[2]));
-        assert_eq!(record_group(&key, Record::Vote), None);
+        assert_eq!(entry_index(&entry_key(groups[1], 77)), Some(77));
+        let key = meta_key(groups[2], MetaKey::Replica);
+        assert_eq!(record_group(&key, MetaKey::Replica), Some(groups[2]));
+        assert_eq!(record_group(&key, MetaKey::Vote), None);
     }
 }

@@ -8,17 +8,17 @@
 //! down for a while. If it had tried to become leader for long before it was removed, the term of
 //! its vote is higher than that of the group, which then elects a leader once more.
 
-use super::keys::Record;
-use super::{LogStore, Op, replica_from_bytes};
+use super::keys::MetaKey;
+use super::{LogStore, WriteOp, replica_from_bytes};
 use crate::codec::{self, VoteMsg};
-use crate::error::Error;
+use crate::error::RaftGroupError;
 use crate::ids::{GroupId, ReplicaId};
 use crate::log;
 use crate::types::{RaftLogId, RaftVote};
 
 /// A replica that was on this disk, and may be again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Removed {
+pub(crate) struct RemovedReplica {
     /// Which one. Another one of the group has promised nothing.
     pub(crate) replica: ReplicaId,
     /// The last entry that its log ever had when it was removed.
@@ -27,60 +27,68 @@ pub(crate) struct Removed {
 
 impl LogStore {
     /// What is known of the replica that was removed last. It may have come back meanwhile.
-    pub(crate) fn removed(&self, group: GroupId) -> Result<Option<Removed>, Error> {
-        let Some(record) = self.record(group, Record::Removed)? else { return Ok(None) };
+    pub(crate) fn removed(&self, group: GroupId) -> Result<Option<RemovedReplica>, RaftGroupError> {
+        let Some(record) = self.record(group, MetaKey::Removed)? else { return Ok(None) };
         let (replica, last) = codec::removed_from_msg(codec::unframe("removed replica", record)?)?;
-        Ok(Some(Removed { replica: ReplicaId(replica), last }))
+        Ok(Some(RemovedReplica { replica: ReplicaId(replica), last }))
     }
 
     /// Drops everything of a group whose replica is closed, except what it must not forget.
-    pub(crate) async fn remove(&self, group: GroupId) -> Result<(), Error> {
-        let Some(replica) = self.record(group, Record::Replica)? else { return Ok(()) };
+    pub(crate) async fn remove(&self, group: GroupId) -> Result<(), RaftGroupError> {
+        let Some(replica) = self.record(group, MetaKey::Replica)? else { return Ok(()) };
         let replica = replica_from_bytes(&replica)?;
         let before = self.removed(group)?.filter(|before| before.replica == replica);
         let last = log::end(self, group)?.max(before.and_then(|before| before.last));
-        let kept = self.kept(group, Removed { replica, last })?;
+        let kept = self.removal_record(group, RemovedReplica { replica, last })?;
         self.drop_group(group, kept).await
     }
 
     /// What stays of a replica that is removed.
-    fn kept(&self, group: GroupId, removed: Removed) -> Result<Vec<Op>, Error> {
-        let Removed { replica, last } = removed;
-        let mut kept = vec![put(group, Record::Removed, &codec::removed_to_msg(replica.0, last))];
+    fn removal_record(
+        &self,
+        group: GroupId,
+        removed: RemovedReplica,
+    ) -> Result<Vec<WriteOp>, RaftGroupError> {
+        let RemovedReplica { replica, last } = removed;
+        let mut kept = vec![put(group, MetaKey::Removed, &codec::removed_to_msg(replica.0, last))];
         if let Some(vote) = self.vote(group)? {
             // Not as that of an elected leader, which this replica may be itself.
             let given = RaftVote { committed: false, ..vote };
-            kept.push(put(group, Record::Vote, &codec::vote_to_msg(&given)));
+            kept.push(put(group, MetaKey::Vote, &codec::vote_to_msg(&given)));
         }
         Ok(kept)
     }
 
     /// The vote that the replica on this disk has given last.
-    pub(crate) fn vote(&self, group: GroupId) -> Result<Option<RaftVote>, Error> {
-        let Some(record) = self.record(group, Record::Vote)? else { return Ok(None) };
+    pub(crate) fn vote(&self, group: GroupId) -> Result<Option<RaftVote>, RaftGroupError> {
+        let Some(record) = self.record(group, MetaKey::Vote)? else { return Ok(None) };
         Ok(Some(codec::vote_from_msg(&codec::unframe::<VoteMsg>("vote", record)?)?))
     }
 
     /// Notes which replica of the group this disk holds. What another one left is dropped.
-    pub(crate) async fn claim(&self, group: GroupId, replica: ReplicaId) -> Result<(), Error> {
-        if let Some(found) = self.record(group, Record::Replica)? {
+    pub(crate) async fn claim(
+        &self,
+        group: GroupId,
+        replica: ReplicaId,
+    ) -> Result<(), RaftGroupError> {
+        if let Some(found) = self.record(group, MetaKey::Replica)? {
             let found = replica_from_bytes(&found)?;
             if found != replica {
-                return Err(Error::WrongReplica { group, wanted: replica, found });
+                return Err(RaftGroupError::WrongReplica { group, wanted: replica, found });
             }
             return Ok(());
         }
         // Whatever else there is was written by a task that outlived the removal.
         let removed = self.removed(group)?.filter(|removed| removed.replica == replica);
         let mut ops = match removed {
-            Some(removed) => self.kept(group, removed)?,
+            Some(removed) => self.removal_record(group, removed)?,
             None => Vec::new(),
         };
-        ops.push(Op::put_record(group, Record::Replica, replica.0.to_be_bytes().to_vec()));
+        ops.push(WriteOp::put_record(group, MetaKey::Replica, replica.0.to_be_bytes().to_vec()));
         self.drop_group(group, ops).await
     }
 }
 
-fn put(group: GroupId, record: Record, message: &impl prost::Message) -> Op {
-    Op::put_record(group, record, codec::frame(message))
+fn put(group: GroupId, record: MetaKey, message: &impl prost::Message) -> WriteOp {
+    WriteOp::put_record(group, record, codec::frame(message))
 }

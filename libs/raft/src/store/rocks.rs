@@ -8,22 +8,22 @@ use rocksdb::{
     WriteBatch, WriteOptions,
 };
 
-use super::disk::{Disk, Visit};
-use super::{LogOptions, Op, keys};
-use crate::error::Error;
+use super::disk::{KeyValueStore, KeyValueVisitor};
+use super::{LogOptions, WriteOp, keys};
+use crate::error::RaftGroupError;
 
 /// An open database.
-pub(crate) struct Rocks(DB);
+pub(crate) struct RocksDbStore(DB);
 
-impl Rocks {
+impl RocksDbStore {
     /// Opens the database in `path`, or makes it.
-    pub(crate) fn open(path: &Path, options: &LogOptions) -> Result<Rocks, Error> {
+    pub(crate) fn open(path: &Path, options: &LogOptions) -> Result<RocksDbStore, RaftGroupError> {
         let cache = Cache::new_lru_cache(options.cache_bytes);
         let families = keys::FAMILIES
             .map(|family| ColumnFamilyDescriptor::new(family, family_options(options, &cache)));
         let opened = DB::open_cf_descriptors(&database_options(options), path, families);
-        opened.map(Rocks).map_err(|error| match is_locked(&error) {
-            true => Error::Unable(format!(
+        opened.map(RocksDbStore).map_err(|error| match is_locked(&error) {
+            true => RaftGroupError::Unable(format!(
                 "another process is using {}: stop it, or choose another data_dir",
                 path.parent().unwrap_or(path).display()
             )),
@@ -31,10 +31,10 @@ impl Rocks {
         })
     }
 
-    fn family(&self, name: &'static str) -> Result<&ColumnFamily, Error> {
+    fn family(&self, name: &'static str) -> Result<&ColumnFamily, RaftGroupError> {
         self.0
             .cf_handle(name)
-            .ok_or_else(|| Error::Database(format!("column family {name} is missing")))
+            .ok_or_else(|| RaftGroupError::Database(format!("column family {name} is missing")))
     }
 }
 
@@ -43,8 +43,8 @@ fn is_locked(error: &rocksdb::Error) -> bool {
     error.kind() == rocksdb::ErrorKind::IOError && error.as_ref().contains("lock")
 }
 
-impl Disk for Rocks {
-    fn get(&self, family: &'static str, key: &[u8]) -> Result<Option<Bytes>, Error> {
+impl KeyValueStore for RocksDbStore {
+    fn get(&self, family: &'static str, key: &[u8]) -> Result<Option<Bytes>, RaftGroupError> {
         let value = self.0.get_pinned_cf(self.family(family)?, key)?;
         Ok(value.map(|value| Bytes::copy_from_slice(&value)))
     }
@@ -54,8 +54,8 @@ impl Disk for Rocks {
         family: &'static str,
         start: &[u8],
         end: &[u8],
-        visit: &mut Visit<'_>,
-    ) -> Result<(), Error> {
+        visit: &mut KeyValueVisitor<'_>,
+    ) -> Result<(), RaftGroupError> {
         if start >= end {
             return Ok(());
         }
@@ -77,7 +77,7 @@ impl Disk for Rocks {
         family: &'static str,
         start: &[u8],
         end: &[u8],
-    ) -> Result<Option<(Bytes, Bytes)>, Error> {
+    ) -> Result<Option<(Bytes, Bytes)>, RaftGroupError> {
         let mut options = ReadOptions::default();
         options.set_iterate_upper_bound(end);
         let mut iter = self.0.raw_iterator_cf_opt(self.family(family)?, options);
@@ -91,13 +91,19 @@ impl Disk for Rocks {
         })
     }
 
-    fn write(&self, ops: &mut dyn Iterator<Item = &Op>, sync: bool) -> Result<(), Error> {
+    fn write(
+        &self,
+        ops: &mut dyn Iterator<Item = &WriteOp>,
+        sync: bool,
+    ) -> Result<(), RaftGroupError> {
         let mut batch = WriteBatch::default();
         for op in ops {
             match op {
-                Op::Put { family, key, value } => batch.put_cf(self.family(family)?, key, value),
-                Op::Delete { family, key } => batch.delete_cf(self.family(family)?, key),
-                Op::DeleteRange { family, start, end } => {
+                WriteOp::Put { family, key, value } => {
+                    batch.put_cf(self.family(family)?, key, value)
+                }
+                WriteOp::Delete { family, key } => batch.delete_cf(self.family(family)?, key),
+                WriteOp::DeleteRange { family, start, end } => {
                     batch.delete_range_cf(self.family(family)?, start, end);
                 }
             }
@@ -108,11 +114,16 @@ impl Disk for Rocks {
         // A failed flush or compaction leaves writes working until the memory is full.
         match self.0.property_int_value(rocksdb::properties::BACKGROUND_ERRORS)? {
             Some(0) | None => Ok(()),
-            Some(errors) => Err(Error::Database(format!("background errors: {errors}"))),
+            Some(errors) => Err(RaftGroupError::Database(format!("background errors: {errors}"))),
         }
     }
 
-    fn drop_files(&self, family: &'static str, start: &[u8], last: &[u8]) -> Result<(), Error> {
+    fn drop_files(
+        &self,
+        family: &'static str,
+        start: &[u8],
+        last: &[u8],
+    ) -> Result<(), RaftGroupError> {
         Ok(self.0.delete_file_in_range_cf(self.family(family)?, start, last)?)
     }
 }
@@ -167,7 +178,7 @@ mod tests {
     #[test]
     fn rocksdb_is_a_disk() {
         let folder = tempfile::tempdir().unwrap();
-        let rocks = Rocks::open(folder.path(), &LogOptions::default()).unwrap();
+        let rocks = RocksDbStore::open(folder.path(), &LogOptions::default()).unwrap();
         crate::store::disk::conformance::check(&rocks);
     }
 }

@@ -7,29 +7,28 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_node::Rng;
+use clew_runtime::Rng;
 use parking_lot::Mutex;
 
-use super::Op;
-use super::disk::{Disk, Visit};
-use super::keys;
-use crate::error::Error;
+use super::disk::{KeyValueStore, KeyValueVisitor};
+use super::{WriteOp, keys};
+use crate::error::RaftGroupError;
 use crate::ids::GroupId;
 
-type Content = BTreeMap<(&'static str, Vec<u8>), Bytes>;
+type SimulatedEntries = BTreeMap<(&'static str, Vec<u8>), Bytes>;
 
 /// A disk that outlives the processes that open it. Cheap to clone; clones are the same disk.
 #[derive(Clone)]
-pub struct SimulatedDisk(Arc<Mutex<Platter>>);
+pub struct SimulatedDisk(Arc<Mutex<SimulatedDiskState>>);
 
-struct Platter {
+struct SimulatedDiskState {
     rng: Rng,
     /// What reads find.
-    cached: Content,
+    cached: SimulatedEntries,
     /// What a crash leaves at least.
-    durable: Content,
+    durable: SimulatedEntries,
     /// The writes in between, oldest first.
-    unsynced: Vec<Vec<Op>>,
+    unsynced: Vec<Vec<WriteOp>>,
     /// The process that may use it: those before are gone.
     opened: u64,
     sync_min: Duration,
@@ -42,10 +41,10 @@ struct Platter {
 impl SimulatedDisk {
     /// An empty disk.
     pub fn new(rng: Rng) -> SimulatedDisk {
-        SimulatedDisk(Arc::new(Mutex::new(Platter {
+        SimulatedDisk(Arc::new(Mutex::new(SimulatedDiskState {
             rng,
-            cached: Content::new(),
-            durable: Content::new(),
+            cached: SimulatedEntries::new(),
+            durable: SimulatedEntries::new(),
             unsynced: Vec::new(),
             opened: 0,
             sync_min: Duration::from_micros(200),
@@ -113,10 +112,10 @@ impl SimulatedDisk {
         entries.filter(|(_, key)| !key.starts_with(&metastore)).count()
     }
 
-    pub(super) fn open(&self) -> OpenDisk {
+    pub(super) fn open(&self) -> OpenSimulatedDisk {
         let mut platter = self.0.lock();
         platter.opened += 1;
-        OpenDisk { disk: self.clone(), opened: platter.opened }
+        OpenSimulatedDisk { disk: self.clone(), opened: platter.opened }
     }
 }
 
@@ -128,16 +127,19 @@ impl std::fmt::Debug for SimulatedDisk {
 
 /// A disk in the hands of one process.
 #[derive(Clone)]
-pub(super) struct OpenDisk {
+pub(super) struct OpenSimulatedDisk {
     disk: SimulatedDisk,
     opened: u64,
 }
 
-impl OpenDisk {
-    fn with<T>(&self, work: impl FnOnce(&mut Platter) -> Result<T, Error>) -> Result<T, Error> {
+impl OpenSimulatedDisk {
+    fn with<T>(
+        &self,
+        work: impl FnOnce(&mut SimulatedDiskState) -> Result<T, RaftGroupError>,
+    ) -> Result<T, RaftGroupError> {
         let mut platter = self.disk.0.lock();
         if platter.opened != self.opened {
-            return Err(Error::Closed);
+            return Err(RaftGroupError::Closed);
         }
         work(&mut platter)
     }
@@ -151,8 +153,8 @@ impl OpenDisk {
     }
 }
 
-impl Disk for OpenDisk {
-    fn get(&self, family: &'static str, key: &[u8]) -> Result<Option<Bytes>, Error> {
+impl KeyValueStore for OpenSimulatedDisk {
+    fn get(&self, family: &'static str, key: &[u8]) -> Result<Option<Bytes>, RaftGroupError> {
         self.with(|platter| Ok(platter.cached.get(&(family, key.to_vec())).cloned()))
     }
 
@@ -161,8 +163,8 @@ impl Disk for OpenDisk {
         family: &'static str,
         start: &[u8],
         end: &[u8],
-        visit: &mut Visit<'_>,
-    ) -> Result<(), Error> {
+        visit: &mut KeyValueVisitor<'_>,
+    ) -> Result<(), RaftGroupError> {
         self.with(|platter| {
             for ((_, key), value) in range(&platter.cached, family, start, end) {
                 if !visit(key, value)? {
@@ -178,16 +180,20 @@ impl Disk for OpenDisk {
         family: &'static str,
         start: &[u8],
         end: &[u8],
-    ) -> Result<Option<(Bytes, Bytes)>, Error> {
+    ) -> Result<Option<(Bytes, Bytes)>, RaftGroupError> {
         self.with(|platter| {
             let last = range(&platter.cached, family, start, end).next_back();
             Ok(last.map(|((_, key), value)| (Bytes::copy_from_slice(key), value.clone())))
         })
     }
 
-    fn write(&self, ops: &mut dyn Iterator<Item = &Op>, sync: bool) -> Result<(), Error> {
+    fn write(
+        &self,
+        ops: &mut dyn Iterator<Item = &WriteOp>,
+        sync: bool,
+    ) -> Result<(), RaftGroupError> {
         self.with(|platter| {
-            let ops: Vec<Op> =
+            let ops: Vec<WriteOp> =
                 ops.filter(|op| !(platter.drops_votes && is_vote(op))).cloned().collect();
             let is_skipped = platter.skips_syncs_of_entries && ops.iter().any(is_entry);
             for op in &ops {
@@ -200,7 +206,7 @@ impl Disk for OpenDisk {
                 return Ok(());
             }
             if std::mem::take(&mut platter.fail_next_sync) {
-                return Err(Error::Database("the sync failed".to_owned()));
+                return Err(RaftGroupError::Database("the sync failed".to_owned()));
             }
             for op in std::mem::take(&mut platter.unsynced).iter().flatten() {
                 change(&mut platter.durable, op);
@@ -209,29 +215,29 @@ impl Disk for OpenDisk {
         })
     }
 
-    fn drop_files(&self, _: &'static str, _: &[u8], _: &[u8]) -> Result<(), Error> {
+    fn drop_files(&self, _: &'static str, _: &[u8], _: &[u8]) -> Result<(), RaftGroupError> {
         Ok(())
     }
 }
 
-fn is_entry(op: &Op) -> bool {
-    matches!(op, Op::Put { family: keys::LOG, .. })
+fn is_entry(op: &WriteOp) -> bool {
+    matches!(op, WriteOp::Put { family: keys::LOG, .. })
 }
 
-fn is_vote(op: &Op) -> bool {
-    let Op::Put { family: keys::META, key, .. } = op else { return false };
-    keys::record_group(key, keys::Record::Vote).is_some()
+fn is_vote(op: &WriteOp) -> bool {
+    let WriteOp::Put { family: keys::META, key, .. } = op else { return false };
+    keys::record_group(key, keys::MetaKey::Vote).is_some()
 }
 
-fn change(content: &mut Content, op: &Op) {
+fn change(content: &mut SimulatedEntries, op: &WriteOp) {
     match op {
-        Op::Put { family, key, value } => {
+        WriteOp::Put { family, key, value } => {
             content.insert((family, key.clone()), Bytes::copy_from_slice(value));
         }
-        Op::Delete { family, key } => {
+        WriteOp::Delete { family, key } => {
             content.remove(&(*family, key.clone()));
         }
-        Op::DeleteRange { family, start, end } => {
+        WriteOp::DeleteRange { family, start, end } => {
             let gone: Vec<_> =
                 range(content, family, start, end).map(|(key, _)| key.clone()).collect();
             for key in gone {
@@ -242,7 +248,7 @@ fn change(content: &mut Content, op: &Op) {
 }
 
 fn range<'a>(
-    content: &'a Content,
+    content: &'a SimulatedEntries,
     family: &'static str,
     start: &[u8],
     end: &[u8],
@@ -257,12 +263,12 @@ fn range<'a>(
 mod tests {
     use super::*;
 
-    fn op(value: u8) -> Op {
-        Op::put_record(GroupId::metastore(), keys::Record::Vote, vec![value])
+    fn op(value: u8) -> WriteOp {
+        WriteOp::put_record(GroupId::metastore(), keys::MetaKey::Vote, vec![value])
     }
 
-    fn value(disk: &OpenDisk) -> Option<u8> {
-        let key = keys::record(GroupId::metastore(), keys::Record::Vote);
+    fn value(disk: &OpenSimulatedDisk) -> Option<u8> {
+        let key = keys::meta_key(GroupId::metastore(), keys::MetaKey::Vote);
         disk.get(keys::META, &key).unwrap().map(|value| value[0])
     }
 
@@ -282,7 +288,7 @@ mod tests {
             open.write(&mut [op(3)].iter(), false).unwrap();
             assert_eq!(value(&open), Some(3));
             disk.crash();
-            assert_eq!(open.write(&mut [op(4)].iter(), true), Err(Error::Closed));
+            assert_eq!(open.write(&mut [op(4)].iter(), true), Err(RaftGroupError::Closed));
             seen.extend(value(&disk.open()));
         }
         assert_eq!(seen.into_iter().collect::<Vec<_>>(), [1, 2, 3]);

@@ -4,10 +4,10 @@
 
 use bytes::Bytes;
 
-use super::keys::{self, Record};
-use super::{LogStore, Op, Sync};
+use super::keys::{self, MetaKey};
+use super::{LogStore, SyncMode, WriteOp};
 use crate::codec::{self, SnapshotMetaMsg};
-use crate::error::Error;
+use crate::error::RaftGroupError;
 use crate::ids::GroupId;
 use crate::types::SnapshotMeta;
 
@@ -36,24 +36,24 @@ impl LogStore {
         group: GroupId,
         meta: &SnapshotMeta,
         bytes: &[u8],
-    ) -> Result<(), Error> {
+    ) -> Result<(), RaftGroupError> {
         let before = self.snapshot_record(group)?;
         let generation = before.as_ref().map_or(1, |record| record.generation + 1);
         // A crash may have left chunks of an attempt at this generation.
-        let (start, end) = (keys::chunk(group, generation, 0), keys::group_range(group).1);
+        let (start, end) = (keys::chunk_key(group, generation, 0), keys::group_range(group).1);
         if self.read(|disk| disk.last(keys::SNAPSHOT, &start, &end))?.is_some() {
-            let leftovers = Op::DeleteRange { family: keys::SNAPSHOT, start, end };
-            self.write(vec![leftovers], Sync::No).await?;
+            let leftovers = WriteOp::DeleteRange { family: keys::SNAPSHOT, start, end };
+            self.write(vec![leftovers], SyncMode::No).await?;
         }
 
         let mut chunks: u32 = 0;
         let mut ops = Vec::new();
         for chunk in bytes.chunks(CHUNK_BYTES) {
-            let key = keys::chunk(group, generation, chunks);
-            ops.push(Op::Put { family: keys::SNAPSHOT, key, value: chunk.to_vec() });
+            let key = keys::chunk_key(group, generation, chunks);
+            ops.push(WriteOp::Put { family: keys::SNAPSHOT, key, value: chunk.to_vec() });
             chunks += 1;
             if ops.len() == CHUNKS_PER_WRITE {
-                self.write(std::mem::take(&mut ops), Sync::No).await?;
+                self.write(std::mem::take(&mut ops), SyncMode::No).await?;
             }
         }
         let record = SnapshotMsg {
@@ -63,18 +63,21 @@ impl LogStore {
             bytes: bytes.len() as u64,
             crc32c: crc32c::crc32c(bytes),
         };
-        ops.push(Op::put_record(group, Record::Snapshot, codec::frame(&record)));
-        // One by one: shards make thousands of snapshots of one chunk (see `Op::DeleteRange`).
+        ops.push(WriteOp::put_record(group, MetaKey::Snapshot, codec::frame(&record)));
+        // One by one: shards make thousands of snapshots of one chunk (see `WriteOp::DeleteRange`).
         let replaced = before.iter().flat_map(|record| {
-            let chunk = |number| keys::chunk(group, record.generation, number);
+            let chunk = |number| keys::chunk_key(group, record.generation, number);
             (0..record.chunks).map(chunk)
         });
-        ops.extend(replaced.map(|key| Op::Delete { family: keys::SNAPSHOT, key }));
-        self.write(ops, Sync::Yes).await
+        ops.extend(replaced.map(|key| WriteOp::Delete { family: keys::SNAPSHOT, key }));
+        self.write(ops, SyncMode::Yes).await
     }
 
     /// What the group's snapshot covers, without its content.
-    pub(crate) fn snapshot_meta(&self, group: GroupId) -> Result<Option<SnapshotMeta>, Error> {
+    pub(crate) fn snapshot_meta(
+        &self,
+        group: GroupId,
+    ) -> Result<Option<SnapshotMeta>, RaftGroupError> {
         let record = self.snapshot_record(group)?;
         let meta = record.map(|record| record.meta.unwrap_or_default());
         meta.map(codec::snapshot_meta_from_msg).transpose()
@@ -84,28 +87,28 @@ impl LogStore {
     pub(crate) fn load_snapshot(
         &self,
         group: GroupId,
-    ) -> Result<Option<(SnapshotMeta, Vec<u8>)>, Error> {
+    ) -> Result<Option<(SnapshotMeta, Vec<u8>)>, RaftGroupError> {
         let Some(record) = self.snapshot_record(group)? else { return Ok(None) };
         let meta = codec::snapshot_meta_from_msg(record.meta.clone().unwrap_or_default())?;
         let mut bytes = Vec::new();
         for chunk in 0..record.chunks {
-            let key = keys::chunk(group, record.generation, chunk);
+            let key = keys::chunk_key(group, record.generation, chunk);
             match self.read(|disk| disk.get(keys::SNAPSHOT, &key))? {
                 Some(value) => bytes.extend_from_slice(&value),
                 None => {
                     let reason = format!("chunk {chunk} is missing");
-                    return Err(Error::corrupt("snapshot", reason));
+                    return Err(RaftGroupError::corrupt("snapshot", reason));
                 }
             }
         }
         if bytes.len() as u64 != record.bytes || crc32c::crc32c(&bytes) != record.crc32c {
-            return Err(Error::corrupt("snapshot", "checksum mismatch"));
+            return Err(RaftGroupError::corrupt("snapshot", "checksum mismatch"));
         }
         Ok(Some((meta, bytes)))
     }
 
-    fn snapshot_record(&self, group: GroupId) -> Result<Option<SnapshotMsg>, Error> {
-        let record: Option<Bytes> = self.record(group, Record::Snapshot)?;
+    fn snapshot_record(&self, group: GroupId) -> Result<Option<SnapshotMsg>, RaftGroupError> {
+        let record: Option<Bytes> = self.record(group, MetaKey::Snapshot)?;
         record.map(|record| codec::unframe("snapshot record", record)).transpose()
     }
 }

@@ -28,14 +28,17 @@ async fn groups_are_found_again_and_keep_their_replica() {
         store.claim(group, ReplicaId(replica)).await.unwrap();
     }
     store.close();
-    assert_eq!(store.groups_on_disk(), Err(Error::Closed));
+    assert_eq!(store.groups_on_disk(), Err(RaftGroupError::Closed));
 
     let store = open(dir.path());
     let found: Vec<_> = groups.into_iter().zip((10..).map(ReplicaId)).collect();
     assert_eq!(store.groups_on_disk().unwrap(), found);
     store.claim(groups[1], ReplicaId(11)).await.unwrap();
     let other = store.claim(groups[1], ReplicaId(99)).await;
-    assert!(matches!(other, Err(Error::WrongReplica { found: ReplicaId(11), .. })), "{other:?}");
+    assert!(
+        matches!(other, Err(RaftGroupError::WrongReplica { found: ReplicaId(11), .. })),
+        "{other:?}"
+    );
 
     store.remove(groups[1]).await.unwrap();
     assert_eq!(store.groups_on_disk().unwrap(), [found[0], found[2]]);
@@ -51,34 +54,37 @@ async fn a_removed_replica_keeps_its_vote_and_knows_how_far_it_was() {
     let ends = |term, index| {
         let id = RaftLogId::new(CommittedLeaderId::new(term, 2), index);
         let marker = codec::frame(&codec::log_id_to_msg(id));
-        Op::put_record(group, Record::Purged, marker)
+        WriteOp::put_record(group, MetaKey::Purged, marker)
     };
     let vote = codec::frame(&codec::vote_to_msg(&RaftVote::new_committed(5, 3)));
     store.remove(group).await.unwrap();
     assert_eq!(store.removed(group).unwrap(), None, "there was none");
 
     store.claim(group, mine).await.unwrap();
-    let wrote = vec![ends(4, 17), Op::put_record(group, Record::Vote, vote)];
-    store.write(wrote, Sync::Yes).await.unwrap();
-    let removed = Some(Removed { replica: mine, last: Some(last) });
+    let wrote = vec![ends(4, 17), WriteOp::put_record(group, MetaKey::Vote, vote)];
+    store.write(wrote, SyncMode::Yes).await.unwrap();
+    let removed = Some(RemovedReplica { replica: mine, last: Some(last) });
     for _ in 0..2 {
         store.remove(group).await.unwrap();
         assert_eq!(store.groups_on_disk().unwrap(), []);
         assert_eq!(store.removed(group).unwrap(), removed);
         assert_eq!(store.vote(group).unwrap(), Some(RaftVote::new(5, 3)));
-        assert_eq!(store.record(group, Record::Purged).unwrap(), None);
+        assert_eq!(store.record(group, MetaKey::Purged).unwrap(), None);
         // What comes late is not taken for its log when it is taken back.
-        store.write(vec![ends(9, 99)], Sync::Yes).await.unwrap();
+        store.write(vec![ends(9, 99)], SyncMode::Yes).await.unwrap();
         store.claim(group, mine).await.unwrap();
-        assert_eq!(store.record(group, Record::Purged).unwrap(), None);
+        assert_eq!(store.record(group, MetaKey::Purged).unwrap(), None);
         assert_eq!(store.vote(group).unwrap(), Some(RaftVote::new(5, 3)));
         // Removed again before it had its log.
-        store.write(vec![ends(3, 90)], Sync::Yes).await.unwrap();
+        store.write(vec![ends(3, 90)], SyncMode::Yes).await.unwrap();
     }
-    store.write(vec![ends(6, 2)], Sync::Yes).await.unwrap();
+    store.write(vec![ends(6, 2)], SyncMode::Yes).await.unwrap();
     store.remove(group).await.unwrap();
     let later = RaftLogId::new(CommittedLeaderId::new(6, 2), 2);
-    assert_eq!(store.removed(group).unwrap(), Some(Removed { replica: mine, last: Some(later) }));
+    assert_eq!(
+        store.removed(group).unwrap(),
+        Some(RemovedReplica { replica: mine, last: Some(later) })
+    );
 
     // Another replica has promised nothing.
     store.claim(group, ReplicaId(4)).await.unwrap();
@@ -91,20 +97,20 @@ async fn the_first_failure_is_final() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
     let group = GroupId::shard(1, 1);
-    let op = |value: u8| vec![Op::put_record(group, Record::Vote, vec![value])];
-    store.write(op(1), Sync::Yes).await.unwrap();
+    let op = |value: u8| vec![WriteOp::put_record(group, MetaKey::Vote, vec![value])];
+    store.write(op(1), SyncMode::Yes).await.unwrap();
     assert_eq!(*store.failed().borrow(), None);
 
     store.fail_next_write();
-    let failed = store.write(op(2), Sync::Yes).await;
-    assert!(matches!(failed, Err(Error::StoreFailed(_))), "{failed:?}");
+    let failed = store.write(op(2), SyncMode::Yes).await;
+    assert!(matches!(failed, Err(RaftGroupError::StoreFailed(_))), "{failed:?}");
     assert!(store.failed().borrow().as_ref().unwrap().contains("injected failure"));
     for _ in 0..3 {
-        let later = store.write(op(3), Sync::Yes).await;
-        assert!(matches!(later, Err(Error::StoreFailed(_))), "{later:?}");
-        assert!(matches!(store.write_later(op(4)), Err(Error::StoreFailed(_))));
+        let later = store.write(op(3), SyncMode::Yes).await;
+        assert!(matches!(later, Err(RaftGroupError::StoreFailed(_))), "{later:?}");
+        assert!(matches!(store.write_later(op(4)), Err(RaftGroupError::StoreFailed(_))));
     }
-    assert_eq!(store.record(group, Record::Vote).unwrap().unwrap(), vec![1]);
+    assert_eq!(store.record(group, MetaKey::Vote).unwrap().unwrap(), vec![1]);
 }
 
 #[tokio::test]
@@ -117,8 +123,8 @@ async fn waiting_writes_of_all_groups_share_a_sync() {
     let mut written = Vec::new();
     for shard in 0..20 {
         let (done, result) = oneshot::channel();
-        let ops = vec![Op::put_record(GroupId::shard(shard, 1), Record::Vote, vec![1])];
-        store.submit(Job { ops, sync: Sync::Yes, done: Some(done) }).unwrap();
+        let ops = vec![WriteOp::put_record(GroupId::shard(shard, 1), MetaKey::Vote, vec![1])];
+        store.submit(WriteJob { ops, sync: SyncMode::Yes, done: Some(done) }).unwrap();
         written.push(result);
     }
     drop(held);
@@ -139,10 +145,10 @@ async fn a_damaged_snapshot_is_noticed() {
     let store = open(dir.path());
     let group = GroupId::metastore();
     store.save_snapshot(group, &meta(5), &[7; 3000]).await.unwrap();
-    let key = keys::chunk(group, 1, 0);
-    let put = |value: Vec<u8>| Op::Put { family: keys::SNAPSHOT, key: key.clone(), value };
-    store.write(vec![put(vec![8; 3000])], Sync::Yes).await.unwrap();
-    assert!(matches!(store.load_snapshot(group), Err(Error::Corrupt { .. })));
+    let key = keys::chunk_key(group, 1, 0);
+    let put = |value: Vec<u8>| WriteOp::Put { family: keys::SNAPSHOT, key: key.clone(), value };
+    store.write(vec![put(vec![8; 3000])], SyncMode::Yes).await.unwrap();
+    assert!(matches!(store.load_snapshot(group), Err(RaftGroupError::Corrupt { .. })));
 }
 
 proptest! {

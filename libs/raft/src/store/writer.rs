@@ -1,13 +1,13 @@
 //! The writer thread: puts the waiting writes of all groups into one batch with one sync, so that
 //! the cost of a sync is shared by every group of the process.
 
-use clew_node::{Clock, CpuTime, Deps, Phase};
+use clew_runtime::{Clock, CpuPhase, CpuTime, Deps};
 use prometheus::{Histogram, IntCounter};
 use tokio::sync::{mpsc, oneshot};
 
-use super::Inner;
-use super::keys::{self, Record};
-use crate::error::Error;
+use super::LogStoreInner;
+use super::keys::{self, MetaKey};
+use crate::error::RaftGroupError;
 use crate::ids::GroupId;
 
 /// Where a batch stops taking in more writes, in bytes; a bound on memory and on latency.
@@ -15,14 +15,14 @@ const BATCH_BYTES_MAX: usize = 32 << 20;
 
 /// Whether a write must be on disk before it is reported as done.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Sync {
+pub(crate) enum SyncMode {
     Yes,
     No,
 }
 
 /// One change to the database.
 #[derive(Debug, Clone)]
-pub(crate) enum Op {
+pub(crate) enum WriteOp {
     Put {
         family: &'static str,
         key: Vec<u8>,
@@ -41,35 +41,38 @@ pub(crate) enum Op {
     },
 }
 
-impl Op {
-    pub(crate) fn put_record(group: GroupId, record: Record, value: Vec<u8>) -> Op {
-        Op::Put { family: keys::META, key: keys::record(group, record), value }
+impl WriteOp {
+    pub(crate) fn put_record(group: GroupId, record: MetaKey, value: Vec<u8>) -> WriteOp {
+        WriteOp::Put { family: keys::META, key: keys::meta_key(group, record), value }
     }
 
     fn bytes(&self) -> usize {
         match self {
-            Op::Put { key, value, .. } => key.len() + value.len(),
-            Op::Delete { key, .. } => key.len(),
-            Op::DeleteRange { start, end, .. } => start.len() + end.len(),
+            WriteOp::Put { key, value, .. } => key.len() + value.len(),
+            WriteOp::Delete { key, .. } => key.len(),
+            WriteOp::DeleteRange { start, end, .. } => start.len() + end.len(),
         }
     }
 }
 
 /// Changes that belong together, and who waits for them.
-pub(super) struct Job {
-    pub(super) ops: Vec<Op>,
-    pub(super) sync: Sync,
-    pub(super) done: Option<oneshot::Sender<Result<(), Error>>>,
+pub(super) struct WriteJob {
+    pub(super) ops: Vec<WriteOp>,
+    pub(super) sync: SyncMode,
+    pub(super) done: Option<oneshot::Sender<Result<(), RaftGroupError>>>,
 }
 
-impl Job {
+impl WriteJob {
     fn bytes(&self) -> usize {
-        self.ops.iter().map(Op::bytes).sum()
+        self.ops.iter().map(WriteOp::bytes).sum()
     }
 }
 
 /// What waits, as one batch, and its size in bytes.
-fn gather(first: Job, jobs: &mut mpsc::UnboundedReceiver<Job>) -> (Vec<Job>, usize) {
+fn gather_batch(
+    first: WriteJob,
+    jobs: &mut mpsc::UnboundedReceiver<WriteJob>,
+) -> (Vec<WriteJob>, usize) {
     let mut bytes = first.bytes();
     let mut batch = vec![first];
     while bytes < BATCH_BYTES_MAX
@@ -82,7 +85,7 @@ fn gather(first: Job, jobs: &mut mpsc::UnboundedReceiver<Job>) -> (Vec<Job>, usi
 }
 
 /// What the writer counts.
-pub(super) struct Meters {
+pub(super) struct LogWriterMetrics {
     clock: Clock,
     cpu: CpuTime,
     syncs: Histogram,
@@ -90,10 +93,10 @@ pub(super) struct Meters {
     bytes: IntCounter,
 }
 
-impl Meters {
-    pub(super) fn new(deps: &Deps) -> Meters {
+impl LogWriterMetrics {
+    pub(super) fn new(deps: &Deps) -> LogWriterMetrics {
         let metrics = &deps.metrics;
-        Meters {
+        LogWriterMetrics {
             clock: deps.clock.clone(),
             cpu: deps.cpu.clone(),
             syncs: metrics.seconds(
@@ -110,13 +113,13 @@ impl Meters {
     }
 }
 
-impl Inner {
+impl LogStoreInner {
     /// Works until the queue is closed and empty.
     #[cfg(feature = "rocksdb")]
-    pub(super) fn run(&self, jobs: &mut mpsc::UnboundedReceiver<Job>) {
+    pub(super) fn run(&self, jobs: &mut mpsc::UnboundedReceiver<WriteJob>) {
         while let Some(first) = jobs.blocking_recv() {
-            let (batch, bytes) = gather(first, jobs);
-            self.commit_and_tell(batch, bytes);
+            let (batch, bytes) = gather_batch(first, jobs);
+            self.commit_and_notify(batch, bytes);
         }
     }
 
@@ -125,23 +128,23 @@ impl Inner {
     #[cfg(feature = "test-support")]
     pub(super) async fn run_simulated(
         &self,
-        mut jobs: mpsc::UnboundedReceiver<Job>,
-        disk: super::simulated::OpenDisk,
+        mut jobs: mpsc::UnboundedReceiver<WriteJob>,
+        disk: super::simulated::OpenSimulatedDisk,
         clock: Clock,
     ) {
-        use super::disk::Disk as _;
+        use super::disk::KeyValueStore as _;
         while let Some(first) = jobs.recv().await {
-            let (batch, bytes) = gather(first, &mut jobs);
-            if batch.iter().any(|job| job.sync == Sync::Yes) {
+            let (batch, bytes) = gather_batch(first, &mut jobs);
+            if batch.iter().any(|job| job.sync == SyncMode::Yes) {
                 // Errors come again when the batch is committed.
                 let _ = disk.write(&mut batch.iter().flat_map(|job| &job.ops), false);
                 clock.sleep(disk.sync_time()).await;
             }
-            self.commit_and_tell(batch, bytes);
+            self.commit_and_notify(batch, bytes);
         }
     }
 
-    fn commit_and_tell(&self, batch: Vec<Job>, bytes: usize) {
+    fn commit_and_notify(&self, batch: Vec<WriteJob>, bytes: usize) {
         let result = self.commit(&batch, bytes);
         for done in batch.into_iter().filter_map(|job| job.done) {
             // Whoever went away meanwhile does not want to know.
@@ -149,12 +152,12 @@ impl Inner {
         }
     }
 
-    fn commit(&self, jobs: &[Job], bytes: usize) -> Result<(), Error> {
+    fn commit(&self, jobs: &[WriteJob], bytes: usize) -> Result<(), RaftGroupError> {
         if let Some(reason) = self.failed.borrow().as_ref() {
-            return Err(Error::StoreFailed(reason.clone()));
+            return Err(RaftGroupError::StoreFailed(reason.clone()));
         }
-        let _cpu = self.meters.cpu.measure(Phase::Log);
-        let sync = jobs.iter().any(|job| job.sync == Sync::Yes);
+        let _cpu = self.meters.cpu.measure(CpuPhase::Log);
+        let sync = jobs.iter().any(|job| job.sync == SyncMode::Yes);
         let started = self.meters.clock.monotonic();
         if let Err(error) = self.write(jobs, sync) {
             return Err(self.fail(&error));
@@ -168,20 +171,20 @@ impl Inner {
         Ok(())
     }
 
-    fn write(&self, jobs: &[Job], sync: bool) -> Result<(), Error> {
+    fn write(&self, jobs: &[WriteJob], sync: bool) -> Result<(), RaftGroupError> {
         #[cfg(test)]
         if self.fail_next_write.swap(false, std::sync::atomic::Ordering::SeqCst) {
-            return Err(Error::Database("injected failure".to_owned()));
+            return Err(RaftGroupError::Database("injected failure".to_owned()));
         }
         // A test makes the disk slow.
         fail::fail_point!("log::write");
         let disk = self.disk.read();
-        let disk = disk.as_ref().ok_or(Error::Closed)?;
+        let disk = disk.as_ref().ok_or(RaftGroupError::Closed)?;
         disk.write(&mut jobs.iter().flat_map(|job| &job.ops), sync)
     }
 
     /// Latches the store as failed; the first reason stays.
-    pub(super) fn fail(&self, error: &Error) -> Error {
+    pub(super) fn fail(&self, error: &RaftGroupError) -> RaftGroupError {
         let reason = error.to_string();
         self.failed.send_if_modified(|failed| {
             let first = failed.is_none();
@@ -191,6 +194,6 @@ impl Inner {
             }
             first
         });
-        Error::StoreFailed(reason)
+        RaftGroupError::StoreFailed(reason)
     }
 }

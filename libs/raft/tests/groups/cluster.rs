@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use clew_raft::{Error, Group, GroupId, GroupOptions, GroupSpec, ReplicaId, ShardGroup};
+use clew_raft::{
+    GroupId, GroupOptions, GroupSpec, RaftGroup, RaftGroupError, ReplicaId, ShardGroup,
+};
 
 use crate::rig::*;
 
@@ -26,7 +28,10 @@ async fn acknowledged_entries_survive_the_loss_of_the_leader() {
 
         // The old leader may not know yet, but it can not prove anything.
         let stale = old.read_index().await;
-        let refused = matches!(stale, Err(Error::NoQuorum { .. } | Error::NotLeader { .. }));
+        let refused = matches!(
+            stale,
+            Err(RaftGroupError::NoQuorum { .. } | RaftGroupError::NotLeader { .. })
+        );
         assert!(refused, "{stale:?}");
 
         let entries = committed_behind(&new, 0).await;
@@ -65,17 +70,20 @@ async fn a_leader_without_a_majority_confirms_nothing_and_refuses_more() {
         let node = cluster.nodes.iter().find(|node| node.replica == old.replica()).unwrap();
         cluster.network.set_cut(&node.addr, true);
         let lost = old.append(payload(0), short).await;
-        if lost == Err(Error::Unconfirmed { group: SHARD }) {
+        if lost == Err(RaftGroupError::Unconfirmed { group: SHARD }) {
             break (old, node);
         }
         // The first election was not over yet.
-        assert!(matches!(lost, Err(Error::NotLeader { .. })), "{lost:?}");
+        assert!(matches!(lost, Err(RaftGroupError::NotLeader { .. })), "{lost:?}");
         cluster.network.set_cut(&node.addr, false);
     };
     let lost = old.append(payload(1), short).await;
-    assert_eq!(lost, Err(Error::Unconfirmed { group: SHARD }));
+    assert_eq!(lost, Err(RaftGroupError::Unconfirmed { group: SHARD }));
     // Both places are still taken although the callers have gone.
-    assert_eq!(old.append(payload(2), short).await, Err(Error::Overloaded { group: SHARD }));
+    assert_eq!(
+        old.append(payload(2), short).await,
+        Err(RaftGroupError::Overloaded { group: SHARD })
+    );
 
     let others: Vec<_> =
         shards.iter().filter(|shard| shard.replica() != old.replica()).cloned().collect();
@@ -87,7 +95,7 @@ async fn a_leader_without_a_majority_confirms_nothing_and_refuses_more() {
     // The places are free again.
     eventually(async || {
         let again = old.append(payload(3), short).await;
-        (again != Err(Error::Overloaded { group: SHARD })).then_some(())
+        (again != Err(RaftGroupError::Overloaded { group: SHARD })).then_some(())
     })
     .await;
 }
@@ -102,7 +110,7 @@ async fn an_empty_learner_joins_after_a_purge_and_becomes_a_voter() {
         ids.push(append(&shards, n).await);
     }
     let watermark = ids[11];
-    leader(&shards).await.flushed(watermark, PATIENCE).await.unwrap();
+    leader(&shards).await.advance_watermark(watermark, PATIENCE).await.unwrap();
     for shard in &shards {
         assert_eq!(eventually(async || shard.purged()).await, watermark);
         assert_eq!(shard.watermark(), Some(watermark));
@@ -127,7 +135,7 @@ async fn an_empty_learner_joins_after_a_purge_and_becomes_a_voter() {
     until(&mut learner.committed(), |index| *index >= last.index).await;
     assert_eq!(learner.watermark(), Some(watermark));
     let early = learner.read_committed(0, usize::MAX).await;
-    assert_eq!(early, Err(Error::Purged { up_to: watermark }));
+    assert_eq!(early, Err(RaftGroupError::Purged { up_to: watermark }));
     let expected: Vec<_> = (12..=20).map(payload).collect();
     assert_eq!(data(&committed_behind(&learner, watermark.index).await), expected);
     // What a replica says of its members follows what it applies.
@@ -155,7 +163,7 @@ async fn a_newcomer_receives_the_state_machine() {
     let mut cluster = Cluster::new(3);
     let group = GroupId::metastore();
     let options = GroupOptions { snapshot_entries: 10, kept_entries: 0, ..GroupOptions::default() };
-    let mut groups: Vec<Group<Sum>> = Vec::new();
+    let mut groups: Vec<RaftGroup<Sum>> = Vec::new();
     for (node, spec) in cluster.nodes.iter().zip(cluster.specs(group, &options)) {
         groups.push(node.host.open(spec, Sum::default()).await.unwrap());
     }
@@ -191,13 +199,13 @@ async fn leadership_is_handed_over() {
     let target = shards.iter().find(|shard| shard.replica() != old.replica()).unwrap();
     // Not to one that does not want it.
     target.set_elections(false);
-    let refused = old.hand_over(target.replica(), PATIENCE).await;
-    assert!(matches!(refused, Err(Error::Members(_))), "{refused:?}");
+    let refused = old.transfer_leadership(target.replica(), PATIENCE).await;
+    assert!(matches!(refused, Err(RaftGroupError::Members(_))), "{refused:?}");
     target.set_elections(true);
-    old.hand_over(target.replica(), PATIENCE).await.unwrap();
+    old.transfer_leadership(target.replica(), PATIENCE).await.unwrap();
     until(&mut target.leadership(), |now| now.is_leader).await;
-    let again = old.hand_over(target.replica(), PATIENCE).await;
-    assert!(matches!(again, Err(Error::NotLeader { .. })), "{again:?}");
+    let again = old.transfer_leadership(target.replica(), PATIENCE).await;
+    assert!(matches!(again, Err(RaftGroupError::NotLeader { .. })), "{again:?}");
     append(&shards, 1).await;
     assert_eq!(data(&committed_behind(&leader(&shards).await, 0).await).len(), 2);
 }
@@ -286,7 +294,7 @@ async fn a_replica_that_was_taken_back_votes_and_leads() {
     let lead = eventually(async || {
         let lead = leader(&shards).await;
         let handed = lead.replica() == back.replica()
-            || lead.hand_over(back.replica(), PATIENCE).await.is_ok();
+            || lead.transfer_leadership(back.replica(), PATIENCE).await.is_ok();
         handed.then_some(lead)
     })
     .await;

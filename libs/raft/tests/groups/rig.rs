@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use clew_node::{Clock, Deps};
 use clew_raft::{
-    CommittedEntry, Error, Group, GroupId, GroupOptions, GroupSpec, Host, LogId, LogOptions,
-    LogStore, NoPeers, NodeAddr, ReplicaId, ShardGroup, StateMachine, Transport,
+    CommittedEntry, GroupId, GroupOptions, GroupSpec, LogId, LogOptions, LogStore, NoPeers,
+    NodeAddr, RaftGroup, RaftGroupError, RaftHost, ReplicaId, ShardGroup, StateMachine, Transport,
 };
+use clew_runtime::{Clock, Deps};
 use tempfile::TempDir;
 use tokio::sync::watch;
 
@@ -61,10 +61,12 @@ impl StateMachine for Sum {
         self.0.to_be_bytes().to_vec()
     }
 
-    fn restore(&mut self, snapshot: &[u8]) -> Result<(), Error> {
+    fn restore(&mut self, snapshot: &[u8]) -> Result<(), RaftGroupError> {
         let bytes = snapshot.try_into();
-        let bytes =
-            bytes.map_err(|_| Error::Corrupt { what: "sum", reason: "not 8 bytes".to_owned() })?;
+        let bytes = bytes.map_err(|_| RaftGroupError::Corrupt {
+            what: "sum",
+            reason: "not 8 bytes".to_owned(),
+        })?;
         self.0 = u64::from_be_bytes(bytes);
         Ok(())
     }
@@ -83,8 +85,8 @@ pub(crate) fn open_store(path: &Path) -> Arc<LogStore> {
 }
 
 /// A process without peers.
-pub(crate) fn lone_host(path: &Path) -> Host {
-    Host::new(open_store(path), Arc::new(NoPeers), Deps::system(1))
+pub(crate) fn lone_host(path: &Path) -> RaftHost {
+    RaftHost::new(open_store(path), Arc::new(NoPeers), Deps::system(1))
 }
 
 pub(crate) fn lone_spec(group: GroupId) -> GroupSpec {
@@ -114,7 +116,7 @@ fn files(path: &Path) -> BTreeMap<std::ffi::OsString, Option<u64>> {
 }
 
 /// Everything committed behind an index, read in small pieces.
-pub(crate) async fn committed_behind<S>(group: &Group<S>, index: u64) -> Vec<CommittedEntry> {
+pub(crate) async fn committed_behind<S>(group: &RaftGroup<S>, index: u64) -> Vec<CommittedEntry> {
     let mut all: Vec<CommittedEntry> = Vec::new();
     loop {
         let from = all.last().map_or(index, |entry| entry.log_id.index);
@@ -133,7 +135,7 @@ pub(crate) fn data(entries: &[CommittedEntry]) -> Vec<Bytes> {
 /// Which hosts exist and which links are cut.
 #[derive(Default)]
 pub(crate) struct Network {
-    hosts: Mutex<BTreeMap<NodeAddr, Host>>,
+    hosts: Mutex<BTreeMap<NodeAddr, RaftHost>>,
     cut: Mutex<BTreeSet<NodeAddr>>,
     /// How long large messages take.
     slow: Mutex<Duration>,
@@ -165,9 +167,16 @@ struct Link {
 
 #[async_trait]
 impl Transport for Link {
-    async fn send(&self, to: &NodeAddr, group: GroupId, request: Bytes) -> Result<Bytes, Error> {
-        let unreachable =
-            || Error::Unreachable { target: to.clone(), reason: "the link is cut".to_owned() };
+    async fn send(
+        &self,
+        to: &NodeAddr,
+        group: GroupId,
+        request: Bytes,
+    ) -> Result<Bytes, RaftGroupError> {
+        let unreachable = || RaftGroupError::Unreachable {
+            target: to.clone(),
+            reason: "the link is cut".to_owned(),
+        };
         let cut = || {
             let cut = self.network.cut.lock().unwrap();
             cut.contains(&self.from) || cut.contains(to)
@@ -187,7 +196,7 @@ impl Transport for Link {
 pub(crate) struct Node {
     pub(crate) replica: ReplicaId,
     pub(crate) addr: NodeAddr,
-    pub(crate) host: Host,
+    pub(crate) host: RaftHost,
     dir: TempDir,
 }
 
@@ -209,7 +218,7 @@ impl Cluster {
         let addr = NodeAddr(format!("node-{}", replica.0));
         let dir = tempfile::tempdir().unwrap();
         let link = Link { network: Arc::clone(&self.network), from: addr.clone() };
-        let host = Host::new(open_store(dir.path()), Arc::new(link), Deps::system(1));
+        let host = RaftHost::new(open_store(dir.path()), Arc::new(link), Deps::system(1));
         self.network.hosts.lock().unwrap().insert(addr.clone(), host.clone());
         self.nodes.push(Node { replica, addr, host, dir });
     }
@@ -219,7 +228,7 @@ impl Cluster {
         let node = self.nodes.iter_mut().find(|node| node.replica == replica).unwrap();
         node.host.store().close();
         let link = Link { network: Arc::clone(&self.network), from: node.addr.clone() };
-        node.host = Host::new(open_store(node.dir.path()), Arc::new(link), Deps::system(1));
+        node.host = RaftHost::new(open_store(node.dir.path()), Arc::new(link), Deps::system(1));
         self.network.hosts.lock().unwrap().insert(node.addr.clone(), node.host.clone());
         node
     }
@@ -254,7 +263,7 @@ impl Cluster {
 }
 
 /// The replica among these that leads and can prove it.
-pub(crate) async fn leader<S>(groups: &[Group<S>]) -> Group<S> {
+pub(crate) async fn leader<S>(groups: &[RaftGroup<S>]) -> RaftGroup<S> {
     eventually(async || {
         for group in groups {
             if group.leadership().borrow().is_leader && group.read_index().await.is_ok() {

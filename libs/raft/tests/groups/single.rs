@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use clew_raft::{Error, GroupId, GroupOptions, GroupSpec, LogId, ReplicaId};
+use clew_raft::{GroupId, GroupOptions, GroupSpec, LogId, RaftGroupError, ReplicaId};
 
 use crate::rig::*;
 
@@ -73,7 +73,7 @@ async fn flushed_purges_exactly_to_the_watermark() {
     }
     assert_eq!((shard.watermark(), shard.purged()), (None, None));
     for upto in [4, 5, 17] {
-        let watermark = shard.flushed(ids[upto], PATIENCE).await.unwrap();
+        let watermark = shard.advance_watermark(ids[upto], PATIENCE).await.unwrap();
         assert_eq!(watermark, ids[upto]);
         assert_eq!(shard.watermark(), Some(ids[upto]));
         let purged =
@@ -82,7 +82,7 @@ async fn flushed_purges_exactly_to_the_watermark() {
         check_purged(&shard, &ids, upto).await;
     }
     // At or below the watermark it is a no-op.
-    assert_eq!(shard.flushed(ids[3], PATIENCE).await.unwrap(), ids[17]);
+    assert_eq!(shard.advance_watermark(ids[3], PATIENCE).await.unwrap(), ids[17]);
 
     let image = crash_image(dir.path());
     let host = lone_host(image.path());
@@ -97,9 +97,9 @@ async fn flushed_purges_exactly_to_the_watermark() {
 
 async fn check_purged(shard: &clew_raft::ShardGroup, ids: &[LogId], upto: usize) {
     let behind = shard.read_committed(ids[upto].index - 1, usize::MAX).await;
-    assert_eq!(behind, Err(Error::Purged { up_to: ids[upto] }));
+    assert_eq!(behind, Err(RaftGroupError::Purged { up_to: ids[upto] }));
     let start = shard.read_committed(0, usize::MAX).await;
-    assert_eq!(start, Err(Error::Purged { up_to: ids[upto] }));
+    assert_eq!(start, Err(RaftGroupError::Purged { up_to: ids[upto] }));
     let rest = data(&committed_behind(shard, ids[upto].index).await);
     let expected: Vec<_> = (upto as u64 + 1..ids.len() as u64).map(payload).collect();
     assert_eq!(rest, expected);
@@ -116,7 +116,7 @@ async fn a_purge_that_a_crash_has_cut_short_is_resumed() {
     let upto = shard.append(payload(10), PATIENCE).await.unwrap();
     // Copies taken around the flush: with the command, with the watermark, with the purge.
     let mut images = vec![crash_image(dir.path())];
-    shard.flushed(upto, PATIENCE).await.unwrap();
+    shard.advance_watermark(upto, PATIENCE).await.unwrap();
     images.push(crash_image(dir.path()));
     eventually(async || shard.purged()).await;
     images.push(crash_image(dir.path()));
@@ -144,8 +144,8 @@ async fn a_flush_of_what_is_not_in_the_log_is_refused() {
         LogId { replica: ReplicaId(9), ..id },
     ];
     for wrong in wrong {
-        let refused = shard.flushed(wrong, PATIENCE).await;
-        assert!(matches!(refused, Err(Error::Invalid(_))), "{refused:?}");
+        let refused = shard.advance_watermark(wrong, PATIENCE).await;
+        assert!(matches!(refused, Err(RaftGroupError::Invalid(_))), "{refused:?}");
     }
     assert_eq!(shard.watermark(), None);
     assert_eq!(data(&committed_behind(&shard, 0).await).len(), 1);
@@ -178,14 +178,14 @@ async fn groups_of_a_process_do_not_see_each_other() {
     let on_disk: Vec<_> = host.store().groups_on_disk().unwrap();
     assert_eq!(on_disk.len(), 4);
     let open = host.remove(SHARD).await;
-    assert_eq!(open, Err(Error::AlreadyOpen(SHARD)));
+    assert_eq!(open, Err(RaftGroupError::AlreadyOpen(SHARD)));
     shards[0].shutdown().await;
     host.remove(SHARD).await.unwrap();
     assert_eq!(host.store().groups_on_disk().unwrap().len(), 3);
     assert_eq!(data(&committed_behind(&shards[1], 0).await).len(), 20);
     // It waits to be taken back; a group that was begun is not begun again by one of its members.
     let again = host.open_shard(lone_spec(SHARD)).await.unwrap();
-    assert!(matches!(again.read_index().await, Err(Error::NotLeader { .. })));
+    assert!(matches!(again.read_index().await, Err(RaftGroupError::NotLeader { .. })));
     assert!(again.members().voters.is_empty());
 }
 
@@ -195,22 +195,25 @@ async fn a_replica_is_opened_once_and_on_its_own_disk() {
     let host = lone_host(dir.path());
     let spec = lone_spec(SHARD);
     let not_me = GroupSpec { replica: ReplicaId(2), ..spec.clone() };
-    assert!(matches!(host.open_shard(not_me).await, Err(Error::Invalid(_))));
+    assert!(matches!(host.open_shard(not_me).await, Err(RaftGroupError::Invalid(_))));
     let shard = host.open_shard(spec.clone()).await.unwrap();
-    assert_eq!(host.open_shard(spec.clone()).await.err(), Some(Error::AlreadyOpen(SHARD)));
+    assert_eq!(host.open_shard(spec.clone()).await.err(), Some(RaftGroupError::AlreadyOpen(SHARD)));
     shard.shutdown().await;
     let stopped = shard.append(payload(1), PATIENCE).await;
-    assert!(matches!(stopped, Err(Error::Stopped { .. })), "{stopped:?}");
+    assert!(matches!(stopped, Err(RaftGroupError::Stopped { .. })), "{stopped:?}");
     until(&mut shard.leadership(), |now| now.leader.is_none()).await;
 
     let other = GroupSpec { replica: ReplicaId(2), bootstrap: None, ..spec.clone() };
     let other = host.open_shard(other).await.err();
-    assert!(matches!(other, Some(Error::WrongReplica { found: ReplicaId(1), .. })), "{other:?}");
+    assert!(
+        matches!(other, Some(RaftGroupError::WrongReplica { found: ReplicaId(1), .. })),
+        "{other:?}"
+    );
     host.open_shard(spec).await.unwrap().read_index().await.unwrap();
     let unknown = host.handle(GroupId::metastore(), payload(0)).await;
-    assert_eq!(unknown, Err(Error::NotOpen(GroupId::metastore())));
+    assert_eq!(unknown, Err(RaftGroupError::NotOpen(GroupId::metastore())));
     let noise = host.handle(SHARD, payload(0)).await;
-    assert!(matches!(noise, Err(Error::Corrupt { .. })), "{noise:?}");
+    assert!(matches!(noise, Err(RaftGroupError::Corrupt { .. })), "{noise:?}");
 }
 
 #[tokio::test]
@@ -221,7 +224,7 @@ async fn a_payload_over_the_limit_is_refused() {
     let shard = lone_host(dir.path()).open_shard(spec).await.unwrap();
     shard.append(vec![0; 1000].into(), PATIENCE).await.unwrap();
     let large = shard.append(vec![0; 1001].into(), PATIENCE).await;
-    assert_eq!(large, Err(Error::TooLarge { bytes: 1001, bytes_max: 1000 }));
+    assert_eq!(large, Err(RaftGroupError::TooLarge { bytes: 1001, bytes_max: 1000 }));
 }
 
 #[tokio::test]
@@ -230,8 +233,8 @@ async fn a_replica_that_nobody_added_has_no_leader() {
     let spec = GroupSpec { bootstrap: None, ..lone_spec(SHARD) };
     let shard = lone_host(dir.path()).open_shard(spec).await.unwrap();
     let failed = shard.append(payload(0), Duration::from_secs(1)).await;
-    assert_eq!(failed, Err(Error::NotLeader { group: SHARD, leader: None }));
-    assert!(matches!(shard.read_index().await, Err(Error::NotLeader { .. })));
+    assert_eq!(failed, Err(RaftGroupError::NotLeader { group: SHARD, leader: None }));
+    assert!(matches!(shard.read_index().await, Err(RaftGroupError::NotLeader { .. })));
 }
 
 #[tokio::test]
@@ -249,7 +252,7 @@ async fn purged_payloads_leave_the_disk() {
         let mebibyte: Vec<u8> = noise.take(1 << 17).flatten().collect();
         let id = shard.append(mebibyte.into(), PATIENCE).await.unwrap();
         if n % 8 == 7 {
-            shard.flushed(id, PATIENCE).await.unwrap();
+            shard.advance_watermark(id, PATIENCE).await.unwrap();
         }
     }
     let on_disk = || {

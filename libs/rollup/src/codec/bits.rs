@@ -17,7 +17,7 @@ pub(super) struct BitWriter {
 impl BitWriter {
     /// Adds a number that is at most `max`.
     pub(super) fn put_up_to(&mut self, number: u64, max: u64) {
-        let Some(Code { bits, short, middle }) = Code::up_to(max) else { return };
+        let Some(BoundedCode { bits, short, middle }) = BoundedCode::up_to(max) else { return };
         let turned = if number >= middle { number - middle } else { number + (max - middle) + 1 };
         if turned < short {
             self.put(turned, bits - 1);
@@ -57,7 +57,7 @@ impl BitWriter {
 
 /// The encoding of numbers up to a maximum. As many as possible in the middle of the range take one
 /// bit less.
-struct Code {
+struct BoundedCode {
     bits: u32,
     /// How many numbers have the shorter code.
     short: u64,
@@ -65,13 +65,13 @@ struct Code {
     middle: u64,
 }
 
-impl Code {
+impl BoundedCode {
     /// `None` if 0 is the only possible number, which takes no bits.
     #[inline]
-    fn up_to(max: u64) -> Option<Code> {
+    fn up_to(max: u64) -> Option<BoundedCode> {
         let bits = u64::BITS - max.leading_zeros();
         let short = u64::MAX.checked_shr(u64::BITS - bits)? - max;
-        Some(Code { bits, short, middle: (max - short).div_ceil(2) })
+        Some(BoundedCode { bits, short, middle: (max - short).div_ceil(2) })
     }
 }
 
@@ -91,7 +91,7 @@ impl<'a> BitReader<'a> {
 
     #[inline(always)]
     pub(super) fn up_to(&mut self, max: u64) -> u64 {
-        let Some(Code { bits, short, middle }) = Code::up_to(max) else { return 0 };
+        let Some(BoundedCode { bits, short, middle }) = BoundedCode::up_to(max) else { return 0 };
         let turned = if bits > 32 {
             let begin = self.take(bits - 1);
             if begin < short { begin } else { ((begin << 1) | self.take(1)) - short }

@@ -9,16 +9,16 @@
 //!   the possible range are the most likely, so they have shorter codes.
 
 use super::bits::{BitReader, BitWriter};
-use super::{Damaged, OUT_OF_RANGE, SHORT};
-use crate::buckets::{Bin, middle_of, nanos_of};
-use crate::durations::Durations;
+use super::{OUT_OF_RANGE, RollupDecodeError, SHORT};
+use crate::buckets::{PackedBucket, approximate_sum, bucket_midpoint};
+use crate::histogram::DurationHistogram;
 
 /// Buckets that are not empty, in ascending order.
-type Buckets = [Bin];
+type SparseBuckets = [PackedBucket];
 
 /// Consecutive buckets, and what the reader knows about them so far.
 #[derive(Clone, Copy)]
-struct Range {
+struct BucketRange {
     first: u16,
     last: u16,
     /// Total count of these buckets.
@@ -27,9 +27,9 @@ struct Range {
     has_ends: (bool, bool),
 }
 
-impl Range {
-    fn new((first, last): (u16, u16), total: u64) -> Range {
-        Range { first, last, total, has_ends: (true, true) }
+impl BucketRange {
+    fn new((first, last): (u16, u16), total: u64) -> BucketRange {
+        BucketRange { first, last, total, has_ends: (true, true) }
     }
 
     /// The number of low bits of each distance, or `None` if there are too many values for that.
@@ -65,11 +65,11 @@ impl Range {
     }
 
     /// Both halves, given the count of the lower one.
-    fn halves(&self, lower: u64) -> [Range; 2] {
+    fn halves(&self, lower: u64) -> [BucketRange; 2] {
         let (middle, (has_first, has_last)) = (self.middle(), self.has_ends);
         [
-            Range { last: middle, total: lower, has_ends: (has_first, false), ..*self },
-            Range {
+            BucketRange { last: middle, total: lower, has_ends: (has_first, false), ..*self },
+            BucketRange {
                 first: middle + 1,
                 total: self.total.saturating_sub(lower),
                 has_ends: (false, has_last),
@@ -81,9 +81,9 @@ impl Range {
 
 impl BitWriter {
     /// Adds a histogram. The reader has to know its first and last bucket and its total.
-    pub(super) fn put_histogram(&mut self, buckets: &Buckets, total: u64) {
+    pub(super) fn put_histogram(&mut self, buckets: &SparseBuckets, total: u64) {
         if let [first, .., last] = buckets {
-            let range = Range::new((first.bucket(), last.bucket()), total);
+            let range = BucketRange::new((first.bucket(), last.bucket()), total);
             match range.distance_bits() {
                 Some(bits) => self.put_distances(buckets, bits),
                 None => self.put_range(buckets, range),
@@ -91,7 +91,7 @@ impl BitWriter {
         }
     }
 
-    fn put_distances(&mut self, buckets: &Buckets, bits: u32) {
+    fn put_distances(&mut self, buckets: &SparseBuckets, bits: u32) {
         let mut before = buckets[0].bucket();
         for (at, bin) in buckets.iter().enumerate() {
             let is_end = at == 0 || at + 1 == buckets.len();
@@ -101,7 +101,7 @@ impl BitWriter {
         }
     }
 
-    fn put_range(&mut self, buckets: &Buckets, range: Range) {
+    fn put_range(&mut self, buckets: &SparseBuckets, range: BucketRange) {
         if range.is_plain() || range.has_only_ends() {
             return;
         }
@@ -127,7 +127,7 @@ impl BitWriter {
 
 impl BitReader<'_> {
     /// Decodes a histogram into `found`, which must be empty, and returns its [estimated
-    /// sum](nanos_of). `ends` are its first and last bucket. Without `has_distances`, it always
+    /// sum](approximate_sum). `ends` are its first and last bucket. Without `has_distances`, it always
     /// uses the halves code.
     #[inline]
     pub(super) fn histogram(
@@ -135,24 +135,24 @@ impl BitReader<'_> {
         ends: (u16, u16),
         total: u64,
         has_distances: bool,
-        found: &mut Durations,
-    ) -> Result<u64, Damaged> {
+        found: &mut DurationHistogram,
+    ) -> Result<u64, RollupDecodeError> {
         if ends.0 < ends.1 && total < 2 {
-            return Err(Damaged("a histogram has a wrong total"));
+            return Err(RollupDecodeError("a histogram has a wrong total"));
         }
         if total == 1 {
             found.make_loose(1)[0] = ends.0;
-            return Ok(middle_of(ends.0));
+            return Ok(bucket_midpoint(ends.0));
         }
-        let range = Range::new(ends, total);
+        let range = BucketRange::new(ends, total);
         let nanos = match range.distance_bits().filter(|_| has_distances) {
             Some(bits) => self.distances(range, bits, found)?,
             None => {
                 let most = u16::try_from(total).unwrap_or(u16::MAX).min(ends.1 - ends.0 + 1);
                 let mut bins = Vec::with_capacity(most.into());
                 self.range(range, &mut bins);
-                let nanos = nanos_of(&bins);
-                *found = Durations::of_bins(bins);
+                let nanos = approximate_sum(&bins);
+                *found = DurationHistogram::from_bins(bins);
                 nanos
             }
         };
@@ -164,21 +164,21 @@ impl BitReader<'_> {
     #[allow(clippy::cast_possible_truncation, reason = "buckets and values are few, or damaged")]
     fn distances(
         &mut self,
-        range: Range,
+        range: BucketRange,
         bits: u32,
-        found: &mut Durations,
-    ) -> Result<u64, Damaged> {
+        found: &mut DurationHistogram,
+    ) -> Result<u64, RollupDecodeError> {
         let [first, between @ .., last] = found.make_loose(range.total as usize) else {
             return Err(OUT_OF_RANGE);
         };
         (*first, *last) = (range.first, range.last);
-        let mut nanos = middle_of(range.first).wrapping_add(middle_of(range.last));
+        let mut nanos = bucket_midpoint(range.first).wrapping_add(bucket_midpoint(range.last));
         // A copy stays in registers.
         let (mut reader, mut bucket) = (*self, u64::from(range.first));
         let mut put = |place: &mut u16, distance: u32| {
             bucket = bucket.wrapping_add(distance.into());
             *place = bucket as u16;
-            nanos = nanos.wrapping_add(middle_of(bucket as u16));
+            nanos = nanos.wrapping_add(bucket_midpoint(bucket as u16));
         };
         let (fours, rest) = between.as_chunks_mut::<4>();
         for four in fours {
@@ -189,11 +189,11 @@ impl BitReader<'_> {
         if bucket > range.last.into() { Err(OUT_OF_RANGE) } else { Ok(nanos) }
     }
 
-    fn range(&mut self, mut range: Range, found: &mut Vec<Bin>) {
+    fn range(&mut self, mut range: BucketRange, found: &mut Vec<PackedBucket>) {
         while !range.is_plain() {
             if range.has_only_ends() {
-                found.extend(range.has_ends.0.then_some(Bin::new(range.first, 1)));
-                return found.extend(range.has_ends.1.then_some(Bin::new(range.last, 1)));
+                found.extend(range.has_ends.0.then_some(PackedBucket::new(range.first, 1)));
+                return found.extend(range.has_ends.1.then_some(PackedBucket::new(range.last, 1)));
             }
             if range.is_one() {
                 let at = self.up_to(u64::from(range.last - range.first));
@@ -207,7 +207,7 @@ impl BitReader<'_> {
             range = high;
         }
         if range.total > 0 {
-            found.push(Bin::new(range.first, range.total));
+            found.push(PackedBucket::new(range.first, range.total));
         }
     }
 }
@@ -223,8 +223,8 @@ mod tests {
         ends: (u16, u16),
         total: u64,
         has_distances: bool,
-    ) -> Result<(Vec<Bin>, u64), Damaged> {
-        let mut found = Durations::default();
+    ) -> Result<(Vec<PackedBucket>, u64), RollupDecodeError> {
+        let mut found = DurationHistogram::default();
         let nanos = reader.histogram(ends, total, has_distances, &mut found)?;
         Ok((found.bins().into_owned(), nanos))
     }
@@ -236,17 +236,17 @@ mod tests {
             outlier in prop::option::of(100u16..3775),
         ) {
             let all = counts.into_iter().chain(outlier.map(|bucket| (bucket, 2)));
-            let bins: Vec<Bin> = all.map(|(bucket, count)| Bin::new(bucket, count)).collect();
+            let bins: Vec<PackedBucket> = all.map(|(bucket, count)| PackedBucket::new(bucket, count)).collect();
             let total = bins.iter().map(|bin| bin.count()).sum();
             let mut writer = BitWriter::default();
             writer.put_histogram(&bins, total);
             let ends = (bins[0].bucket(), bins[bins.len() - 1].bucket());
-            let expected = Ok((bins.clone(), nanos_of(&bins)));
+            let expected = Ok((bins.clone(), approximate_sum(&bins)));
             let found = read(&mut BitReader::new(&writer.finish()), ends, total, true);
             prop_assert_eq!(&found, &expected);
 
             let mut writer = BitWriter::default();
-            writer.put_range(&bins, Range::new(ends, total));
+            writer.put_range(&bins, BucketRange::new(ends, total));
             let found = read(&mut BitReader::new(&writer.finish()), ends, total, false);
             prop_assert_eq!(found, expected);
         }
@@ -254,7 +254,8 @@ mod tests {
 
     #[test]
     fn distances_keep_their_format() {
-        let bins = [(10, 2), (13, 1), (22, 1), (30, 1)].map(|(at, count)| Bin::new(at, count));
+        let bins =
+            [(10, 2), (13, 1), (22, 1), (30, 1)].map(|(at, count)| PackedBucket::new(at, count));
         let mut writer = BitWriter::default();
         writer.put_histogram(&bins, 5);
         // The distances 0, 3 and 9, each with two low bits: 100, 111 and 00101.
@@ -266,10 +267,11 @@ mod tests {
         let even: Vec<(u16, u64)> = (0..128).map(|at| (100 + at * 2, 1)).collect();
         let histograms =
             [even, vec![(7, 1)], vec![(0, u64::MAX / 2), (3775, 5)], vec![(5, 9), (6, 1), (90, 3)]];
-        let bins = |one: Vec<_>| one.into_iter().map(|(at, count)| Bin::new(at, count)).collect();
-        let histograms: [Vec<Bin>; 4] = histograms.map(bins);
-        let total = |buckets: &Buckets| buckets.iter().map(|bin| bin.count()).sum::<u64>();
-        let written = |histograms: &[Vec<Bin>]| {
+        let bins =
+            |one: Vec<_>| one.into_iter().map(|(at, count)| PackedBucket::new(at, count)).collect();
+        let histograms: [Vec<PackedBucket>; 4] = histograms.map(bins);
+        let total = |buckets: &SparseBuckets| buckets.iter().map(|bin| bin.count()).sum::<u64>();
+        let written = |histograms: &[Vec<PackedBucket>]| {
             let mut writer = BitWriter::default();
             histograms.iter().for_each(|one| writer.put_histogram(one, total(one)));
             writer.finish()

@@ -2,40 +2,40 @@
 
 use std::sync::Arc;
 
-use super::{Damaged, SHORT};
+use super::{RollupDecodeError, SHORT};
 
 /// Maps small positive and negative differences to small numbers (zigzag encoding).
-pub(crate) const fn folded(difference: u64) -> u64 {
+pub(crate) const fn zigzag(difference: u64) -> u64 {
     let difference = difference.cast_signed();
     ((difference << 1) ^ (difference >> 63)).cast_unsigned()
 }
 
-pub(crate) const fn unfolded(number: u64) -> u64 {
+pub(crate) const fn unzigzag(number: u64) -> u64 {
     (number >> 1) ^ (number & 1).wrapping_neg()
 }
 
 /// The remaining input.
-pub(crate) struct Input<'a>(pub(crate) &'a [u8]);
+pub(crate) struct RollupInput<'a>(pub(crate) &'a [u8]);
 
-impl<'a> Input<'a> {
+impl<'a> RollupInput<'a> {
     #[inline]
-    pub(crate) fn byte(&mut self) -> Result<u8, Damaged> {
+    pub(crate) fn byte(&mut self) -> Result<u8, RollupDecodeError> {
         let (byte, rest) = self.0.split_first().ok_or(SHORT)?;
         self.0 = rest;
         Ok(*byte)
     }
 
     #[inline(always)]
-    pub(crate) fn number(&mut self) -> Result<u64, Damaged> {
+    pub(crate) fn varint(&mut self) -> Result<u64, RollupDecodeError> {
         if let [byte @ ..0x80, rest @ ..] = self.0 {
             self.0 = rest;
             return Ok((*byte).into());
         }
-        self.long_number()
+        self.long_varint()
     }
 
     #[inline(always)]
-    fn long_number(&mut self) -> Result<u64, Damaged> {
+    fn long_varint(&mut self) -> Result<u64, RollupDecodeError> {
         // Written without a branch on the length, because it would be unpredictable.
         if let Some(word) = self.0.first_chunk().copied().map(u64::from_le_bytes)
             && let ends @ 1.. = !word & 0x8080_8080_8080_8080
@@ -47,14 +47,14 @@ impl<'a> Input<'a> {
             return Ok((word & 0x0fff_ffff) | (word & 0x0fff_ffff_0000_0000) >> 4);
         }
         // A copy lets the input stay in registers.
-        let mut copy = Input(self.0);
-        let number = copy.number_by_bytes();
+        let mut copy = RollupInput(self.0);
+        let number = copy.varint_by_bytes();
         self.0 = copy.0;
         number
     }
 
     #[cold]
-    fn number_by_bytes(&mut self) -> Result<u64, Damaged> {
+    fn varint_by_bytes(&mut self) -> Result<u64, RollupDecodeError> {
         let mut number = 0u64;
         for at in 0..10 {
             let byte = self.byte()?;
@@ -63,30 +63,30 @@ impl<'a> Input<'a> {
                 return Ok(number);
             }
         }
-        Err(Damaged("a number is too long"))
+        Err(RollupDecodeError("a number is too long"))
     }
 
     /// Reads a number of elements that take up at least one byte each.
-    pub(crate) fn count(&mut self) -> Result<usize, Damaged> {
-        let count = usize::try_from(self.number()?).map_err(|_| SHORT)?;
+    pub(crate) fn count(&mut self) -> Result<usize, RollupDecodeError> {
+        let count = usize::try_from(self.varint()?).map_err(|_| SHORT)?;
         if count > self.0.len() { Err(SHORT) } else { Ok(count) }
     }
 
-    pub(super) fn column(&mut self, count: usize) -> Result<Vec<u64>, Damaged> {
+    pub(super) fn column(&mut self, count: usize) -> Result<Vec<u64>, RollupDecodeError> {
         let (short, rest) = self.0.split_at_checked(count).ok_or(SHORT)?;
         if short.iter().fold(0, |all, byte| all | byte) < 0x80 {
             self.0 = rest;
             return Ok(short.iter().copied().map(u64::from).collect());
         }
-        let (mut column, mut input) = (vec![0; count], Input(self.0));
+        let (mut column, mut input) = (vec![0; count], RollupInput(self.0));
         for value in &mut column {
-            *value = input.long_number()?;
+            *value = input.long_varint()?;
         }
         *self = input;
         Ok(column)
     }
 
-    pub(crate) fn take(&mut self, length: u64) -> Result<&'a [u8], Damaged> {
+    pub(crate) fn take(&mut self, length: u64) -> Result<&'a [u8], RollupDecodeError> {
         let length = usize::try_from(length).map_err(|_| SHORT)?;
         let (taken, rest) = self.0.split_at_checked(length).ok_or(SHORT)?;
         self.0 = rest;
@@ -94,16 +94,16 @@ impl<'a> Input<'a> {
     }
 
     #[inline]
-    pub(crate) fn array<const N: usize>(&mut self) -> Result<[u8; N], Damaged> {
+    pub(crate) fn array<const N: usize>(&mut self) -> Result<[u8; N], RollupDecodeError> {
         let (bytes, rest) = self.0.split_first_chunk().ok_or(SHORT)?;
         self.0 = rest;
         Ok(*bytes)
     }
 
-    pub(crate) fn text(&mut self) -> Result<Arc<str>, Damaged> {
-        let length = self.number()?;
+    pub(crate) fn text(&mut self) -> Result<Arc<str>, RollupDecodeError> {
+        let length = self.varint()?;
         let text = std::str::from_utf8(self.take(length)?);
-        text.map(Arc::from).map_err(|_| Damaged("a string is not valid UTF-8"))
+        text.map(Arc::from).map_err(|_| RollupDecodeError("a string is not valid UTF-8"))
     }
 }
 
@@ -122,12 +122,12 @@ mod tests {
             let numbers = Vec::from_iter(numbers.into_iter().map(|(bits, shift)| bits >> shift));
             let mut bytes = Vec::new();
             numbers.iter().for_each(|number| put_varint(&mut bytes, *number));
-            let mut input = Input(&bytes);
+            let mut input = RollupInput(&bytes);
             for number in &numbers {
-                prop_assert_eq!(input.number(), Ok(*number));
+                prop_assert_eq!(input.varint(), Ok(*number));
             }
-            prop_assert_eq!(Input(&bytes).column(numbers.len() + 1), Err(SHORT));
-            prop_assert_eq!(Input(&bytes).column(numbers.len()), Ok(numbers));
+            prop_assert_eq!(RollupInput(&bytes).column(numbers.len() + 1), Err(SHORT));
+            prop_assert_eq!(RollupInput(&bytes).column(numbers.len()), Ok(numbers));
         }
     }
 }

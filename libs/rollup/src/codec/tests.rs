@@ -3,39 +3,44 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::{Class, Connection, Families, Service, Side};
+use crate::{CallSide, ConnectionType, FamilySet, RequestClass, ServiceIdentity};
 
 fn text() -> impl Strategy<Value = Arc<str>> {
     prop::sample::select(vec!["", "a", "GET /", "ü"]).prop_map(Arc::from)
 }
 
-fn service() -> impl Strategy<Value = Service> {
-    (text(), text()).prop_map(|(name, namespace)| Service { name, namespace })
+fn service() -> impl Strategy<Value = ServiceIdentity> {
+    (text(), text()).prop_map(|(name, namespace)| ServiceIdentity { name, namespace })
 }
 
-fn class() -> impl Strategy<Value = Class> {
-    (text(), text()).prop_map(|(service, operation)| Class { service, operation })
+fn class() -> impl Strategy<Value = RequestClass> {
+    (text(), text()).prop_map(|(service, operation)| RequestClass { service, operation })
 }
 
-fn series() -> impl Strategy<Value = Series> {
-    let connections =
-        vec![Connection::Direct, Connection::Messaging, Connection::Database, Connection::Virtual];
+fn series() -> impl Strategy<Value = RollupSeries> {
+    let connections = vec![
+        ConnectionType::Direct,
+        ConnectionType::Messaging,
+        ConnectionType::Database,
+        ConnectionType::Virtual,
+    ];
     let how = (prop::sample::select(connections), any::<bool>());
     prop_oneof![
         (service(), text(), 0u8..6, 0u8..3).prop_map(|(service, name, kind, status)| {
-            Series::Operation { service, name, kind, status }
+            RollupSeries::Operation { service, name, kind, status }
         }),
         (service(), service(), how).prop_map(|(client, server, (connection, is_client))| {
-            let side = if is_client { Side::Client } else { Side::Server };
-            Series::Call { client, server, connection, side }
+            let side = if is_client { CallSide::Client } else { CallSide::Server };
+            RollupSeries::Call { client, server, connection, side }
         }),
-        class().prop_map(Series::Request),
-        (class(), service(), text())
-            .prop_map(|(class, service, operation)| { Series::Own { class, service, operation } }),
+        class().prop_map(RollupSeries::Request),
+        (class(), service(), text()).prop_map(|(class, service, operation)| {
+            RollupSeries::Own { class, service, operation }
+        }),
         (class(), service(), service(), text()).prop_map(|(class, client, server, operation)| {
-            Series::Gap { class, client, server, operation }
+            RollupSeries::Gap { class, client, server, operation }
         }),
-        prop::sample::select(Family::ALL.to_vec()).prop_map(Series::Other),
+        prop::sample::select(SeriesFamily::ALL.to_vec()).prop_map(RollupSeries::Other),
     ]
 }
 
@@ -47,11 +52,11 @@ prop_compose! {
     ) -> Rollup {
         let mut rollup = Rollup::default();
         for (series, minute, nanos, shift, failed, bytes) in counted {
-            let bytes = if series.family() == Family::Operations { bytes } else { 0 };
-            let has_traces = matches!(series.family(), Family::OwnTimes | Family::Gaps);
-            let figures = rollup.figures(minute, &series);
-            figures.count(nanos >> shift, failed, bytes);
-            figures.repeated += u64::from(has_traces && failed);
+            let bytes = if series.family() == SeriesFamily::Operations { bytes } else { 0 };
+            let has_traces = matches!(series.family(), SeriesFamily::OwnTimes | SeriesFamily::Gaps);
+            let stats = rollup.stats_mut(minute, &series);
+            stats.count(nanos >> shift, failed, bytes);
+            stats.repeated += u64::from(has_traces && failed);
         }
         rollup
     }
@@ -67,20 +72,20 @@ proptest! {
         hours: bool,
         histograms: bool,
     ) {
-        let (bytes, families) = (rollup.encode(&[1, 60]), Families::from_bits(families));
-        prop_assert_eq!(&Rollup::decode(&bytes, &Wanted::ALL).unwrap(), &rollup);
+        let (bytes, families) = (rollup.encode(&[1, 60]), FamilySet::from_bits(families));
+        prop_assert_eq!(&Rollup::decode(&bytes, &RollupSelection::ALL).unwrap(), &rollup);
         let step = if hours { 60 } else { 1 };
         let minutes = from * 60..until * 60;
-        let with_histograms = if histograms { families } else { Families::NONE };
-        let wanted = Wanted { minutes, step, families, histograms: with_histograms };
+        let with_histograms = if histograms { families } else { FamilySet::NONE };
+        let wanted = RollupSelection { minutes, step, families, histograms: with_histograms };
         let mut expected = Rollup::default();
         for (minute, series) in rollup.minutes() {
-            let Some(place) = wanted.place_of(minute) else { continue };
-            for (series, figures) in series.filter(|(s, _)| families.has(s.family())) {
-                let sum = expected.figures(place, series);
-                sum.absorb(figures);
+            let Some(place) = wanted.aligned_minute(minute) else { continue };
+            for (series, stats) in series.filter(|(s, _)| families.contains(s.family())) {
+                let sum = expected.stats_mut(place, series);
+                sum.merge(stats);
                 if !histograms {
-                    sum.durations = crate::Durations::unknown(sum.count);
+                    sum.durations = crate::DurationHistogram::count_only(sum.count);
                 }
             }
         }
@@ -91,25 +96,26 @@ proptest! {
     fn damage_is_an_error_and_no_panic(rollup in rollups(), at: prop::sample::Index, with: u8) {
         let mut bytes = rollup.encode(&[1]);
         let at = at.index(bytes.len());
-        let _ = Rollup::decode(&bytes[..at], &Wanted::ALL);
+        let _ = Rollup::decode(&bytes[..at], &RollupSelection::ALL);
         bytes[at] = with;
-        let _ = Rollup::decode(&bytes, &Wanted::ALL);
+        let _ = Rollup::decode(&bytes, &RollupSelection::ALL);
     }
 }
 
 #[test]
 fn some_minutes_are_read_without_the_others() {
-    let series = Series::Request(Class { service: "shop".into(), operation: "buy".into() });
+    let series =
+        RollupSeries::Request(RequestClass { service: "shop".into(), operation: "buy".into() });
     let of_minutes = |minutes: std::ops::Range<Minute>| {
         let mut rollup = Rollup::default();
-        minutes.for_each(|minute| rollup.figures(minute, &series).count(minute.into(), false, 0));
+        minutes.for_each(|minute| rollup.stats_mut(minute, &series).count(minute.into(), false, 0));
         rollup
     };
     let mut bytes = of_minutes(0..5_000).encode(&[1]);
-    assert_eq!(Rollup::decode(&bytes, &Wanted::ALL).unwrap(), of_minutes(0..5_000));
+    assert_eq!(Rollup::decode(&bytes, &RollupSelection::ALL).unwrap(), of_minutes(0..5_000));
     *bytes.last_mut().unwrap() = 0xff;
-    assert!(Rollup::decode(&bytes, &Wanted::ALL).is_err());
-    let wanted = Wanted { minutes: 2_000..2_100, ..Wanted::ALL };
+    assert!(Rollup::decode(&bytes, &RollupSelection::ALL).is_err());
+    let wanted = RollupSelection { minutes: 2_000..2_100, ..RollupSelection::ALL };
     assert_eq!(Rollup::decode(&bytes, &wanted).unwrap(), of_minutes(2_000..2_100));
 }
 
@@ -117,14 +123,14 @@ fn some_minutes_are_read_without_the_others() {
 fn a_histogram_is_repeated_once_at_most() {
     let mut rollup = Rollup::default();
     for operation in ["a", "b", "c"] {
-        let class = Class { service: "shop".into(), operation: operation.into() };
-        rollup.figures(7, &Series::Request(class)).count(1, false, 0);
+        let class = RequestClass { service: "shop".into(), operation: operation.into() };
+        rollup.stats_mut(7, &RollupSeries::Request(class)).count(1, false, 0);
     }
     let mut bytes = rollup.encode(&[1]);
-    assert_eq!(Rollup::decode(&bytes, &Wanted::ALL).unwrap(), rollup);
+    assert_eq!(Rollup::decode(&bytes, &RollupSelection::ALL).unwrap(), rollup);
     // The last columns are the lowest buckets and the widths, with a byte for each series.
     let lowest = bytes.len() - 6..bytes.len() - 3;
     assert_eq!(bytes[lowest.clone()], [2, 0, 2]);
     bytes[lowest.end - 1] = 0;
-    assert!(Rollup::decode(&bytes, &Wanted::ALL).is_err());
+    assert!(Rollup::decode(&bytes, &RollupSelection::ALL).is_err());
 }

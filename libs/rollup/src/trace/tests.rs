@@ -3,23 +3,23 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::{Rollup, Series, Wanted};
+use crate::{Rollup, RollupSelection, RollupSeries};
 
 /// Service, name, kind, position of the parent, start and end in milliseconds.
 type Row = (&'static str, &'static str, i32, Option<u32>, u64, u64);
 
 const MILLI: u64 = 1_000_000;
 
-fn spans(counter: &mut Counter, rows: &[Row]) -> Vec<Span> {
-    let span = |(service, name, kind, parent, start, end): &Row| Span {
+fn spans(counter: &mut RollupBuilder, rows: &[Row]) -> Vec<RollupSpan> {
+    let span = |(service, name, kind, parent, start, end): &Row| RollupSpan {
         service: counter.service(service, ""),
-        name: counter.text(name),
+        name: counter.intern_text(name),
         kind: number(*kind),
         status: 0,
         start: start * MILLI,
         nanos: (end - start) * MILLI,
         bytes: 10,
-        parent: parent.map_or(Parent::Root, Parent::Span),
+        parent: parent.map_or(RollupParent::Root, RollupParent::Span),
         peer: None,
     };
     rows.iter().map(span).collect()
@@ -27,19 +27,19 @@ fn spans(counter: &mut Counter, rows: &[Row]) -> Vec<Span> {
 
 /// The count, the number of failures, and the total duration in milliseconds of each series.
 fn shown(rollup: &Rollup) -> BTreeMap<String, (u64, u64, u64)> {
-    let named = |series: &Series| match series {
-        Series::Operation { service, name, .. } => format!("{}: {name}", service.name),
-        Series::Call { client, server, connection, side } => {
+    let named = |series: &RollupSeries| match series {
+        RollupSeries::Operation { service, name, .. } => format!("{}: {name}", service.name),
+        RollupSeries::Call { client, server, connection, side } => {
             format!("{} to {} {connection:?} {side:?}", client.name, server.name)
         }
-        Series::Request(class) => format!("request {}", class.operation),
-        Series::Own { class, service, operation } => {
+        RollupSeries::Request(class) => format!("request {}", class.operation),
+        RollupSeries::Own { class, service, operation } => {
             format!("{}: {} in {operation}", class.operation, service.name)
         }
-        Series::Gap { class, client, server, operation } => {
+        RollupSeries::Gap { class, client, server, operation } => {
             format!("{}: {} to {} {operation}", class.operation, client.name, server.name)
         }
-        Series::Other(family) => format!("other {family:?}"),
+        RollupSeries::Other(family) => format!("other {family:?}"),
     };
     let minutes = rollup.minutes().flat_map(|(_, series)| series);
     minutes.map(|(s, f)| (named(s), (f.count, f.errors, f.nanos / MILLI))).collect()
@@ -47,28 +47,28 @@ fn shown(rollup: &Rollup) -> BTreeMap<String, (u64, u64, u64)> {
 
 fn count(
     rows: &[Row],
-    change: impl Fn(&mut Counter, &mut [Span]),
+    change: impl Fn(&mut RollupBuilder, &mut [RollupSpan]),
 ) -> BTreeMap<String, (u64, u64, u64)> {
-    let mut counter = Counter::new(Wanted::ALL);
+    let mut counter = RollupBuilder::new(RollupSelection::ALL);
     let mut spans = spans(&mut counter, rows);
     change(&mut counter, &mut spans);
-    counter.trace(&spans);
+    counter.add_trace(&spans);
     let found = shown(&counter.take());
     // The order of the spans does not matter.
     let last = u32::try_from(spans.len() - 1).unwrap();
-    let mut turned: Vec<Span> = spans.iter().rev().copied().collect();
+    let mut turned: Vec<RollupSpan> = spans.iter().rev().copied().collect();
     for span in &mut turned {
-        if let Parent::Span(parent) = &mut span.parent {
+        if let RollupParent::Span(parent) = &mut span.parent {
             *parent = last - *parent;
         }
     }
-    counter.trace(&turned);
+    counter.add_trace(&turned);
     assert_eq!(shown(&counter.take()), found);
     found
 }
 
 fn lines(lines: &[(&str, (u64, u64, u64))]) -> BTreeMap<String, (u64, u64, u64)> {
-    lines.iter().map(|(name, figures)| ((*name).to_owned(), *figures)).collect()
+    lines.iter().map(|(name, stats)| ((*name).to_owned(), *stats)).collect()
 }
 
 /// Leaves out operations, which are just the spans.
@@ -116,12 +116,12 @@ fn servers_without_spans_are_known_by_their_clients() {
             ("shop", "unknown", kind::CLIENT, Some(0), 55, 70),
         ],
         |counter, spans| {
-            let peer = |connection, name| Some(Peer { connection, name });
-            let (orders, mails) = (counter.text("orders"), counter.text("mails"));
-            spans[1].peer = peer(Connection::Database, orders);
-            spans[2].peer = peer(Connection::Database, orders);
+            let peer = |connection, name| Some(UninstrumentedPeer { connection, name });
+            let (orders, mails) = (counter.intern_text("orders"), counter.intern_text("mails"));
+            spans[1].peer = peer(ConnectionType::Database, orders);
+            spans[2].peer = peer(ConnectionType::Database, orders);
             spans[2].status = ERROR;
-            spans[3].peer = peer(Connection::Messaging, mails);
+            spans[3].peer = peer(ConnectionType::Messaging, mails);
         },
     );
     let expected = lines(&[
@@ -182,7 +182,7 @@ fn odd_parents_lose_no_span() {
             ("shop", "circle", kind::INTERNAL, Some(2), 0, 5),
             ("shop", "below", kind::INTERNAL, Some(3), 0, 5),
         ],
-        |_, spans| spans[1].parent = Parent::Missing,
+        |_, spans| spans[1].parent = RollupParent::Missing,
     );
     // A span whose parent did not arrive still belongs to the trace's request.
     assert_eq!(found["GET /: shop in lost"], (1, 0, 5));
@@ -190,7 +190,7 @@ fn odd_parents_lose_no_span() {
     assert_eq!(found["shop: below"], (1, 0, 5));
     assert!(!found.contains_key("GET /: shop in below"));
     let orphan = [("shop", "lost", kind::SERVER, None, 3, 8)];
-    let found = count(&orphan, |_, spans| spans[0].parent = Parent::Missing);
+    let found = count(&orphan, |_, spans| spans[0].parent = RollupParent::Missing);
     assert_eq!(found[": shop in lost"], (1, 0, 5));
     assert_eq!(found.len(), 2);
 }

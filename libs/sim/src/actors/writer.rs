@@ -4,12 +4,12 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_node::Stop;
+use clew_runtime::StopToken;
 use serde_json::{Value, json};
 
 use super::{ANSWER_MAX, Actors, NAMES};
-use crate::counts::Count;
-use crate::ledger::{Deletion, Fate, SPANS, Trace, TraceIndex};
+use crate::counts::CountQuery;
+use crate::ledger::{DeletionState, LedgerTrace, SPANS, SpanAckState, TraceIndex};
 use crate::sampled::SAMPLED;
 
 /// Without faults, a span is in a block after this time.
@@ -22,7 +22,7 @@ const LATE_RETRY: (u64, u64) = (40_000, 120_000);
 const ATTEMPTS: u64 = 6;
 
 /// Spans on their way in one request.
-struct Batch {
+struct SpanBatch {
     number: u64,
     tenant: usize,
     pieces: Vec<(TraceIndex, usize)>,
@@ -31,11 +31,11 @@ struct Batch {
 
 impl Actors {
     /// Writes for a tenant until `stop`: new traces, and what is missing of earlier ones.
-    pub(crate) async fn write(self, tenant: usize, pause_max: u64, stop: Stop) {
+    pub(crate) async fn write(self, tenant: usize, pause_max: u64, stop: StopToken) {
         let clock = self.client.clock.clone();
         let mut number = self.rng.below(1_000) * 1_000_000;
         let mut open: Vec<(Duration, TraceIndex, Range<usize>)> = Vec::new();
-        while stop.or(clock.sleep(self.pause(20, pause_max))).await.is_some() {
+        while stop.run_until_stopped(clock.sleep(self.pause(20, pause_max))).await.is_some() {
             number += 1;
             let now = clock.monotonic();
             let mut pieces = Vec::new();
@@ -63,13 +63,13 @@ impl Actors {
                 }
             }
             let body = self.encode(&pieces);
-            let batch = Batch { number, tenant, pieces, body };
-            if stop.or(self.send(&batch)).await.is_none() {
+            let batch = SpanBatch { number, tenant, pieces, body };
+            if stop.run_until_stopped(self.send(&batch)).await.is_none() {
                 return;
             }
             for (trace, span) in &batch.pieces {
                 if *span + 1 == SPANS && open.iter().all(|(_, other, _)| other != trace) {
-                    self.ledger.ended(*trace, clock.now_unix().0);
+                    self.ledger.record_ended(*trace, clock.now_unix().0);
                 }
             }
         }
@@ -78,16 +78,16 @@ impl Actors {
     /// Sends the second halves that no writer has sent.
     pub(crate) async fn send_late(&self) {
         let is_half = |index: &TraceIndex| {
-            let Trace { tenant, fates, .. } = self.ledger.trace(*index);
-            tenant == SAMPLED && fates[1] == Fate::Acked && fates[2] == Fate::Unsent
+            let LedgerTrace { tenant, fates, .. } = self.ledger.trace(*index);
+            tenant == SAMPLED && fates[1] == SpanAckState::Acked && fates[2] == SpanAckState::Unsent
         };
         let late: Vec<TraceIndex> = (0..self.ledger.len()).filter(is_half).collect();
         for (number, traces) in (1..).zip(late.chunks(8)) {
             let pieces: Vec<_> = traces.iter().flat_map(|at| [(*at, 2), (*at, 3)]).collect();
             let body = self.encode(&pieces);
-            self.send(&Batch { number, tenant: SAMPLED, pieces, body }).await;
+            self.send(&SpanBatch { number, tenant: SAMPLED, pieces, body }).await;
             let now = self.client.clock.now_unix().0;
-            traces.iter().for_each(|trace| self.ledger.ended(*trace, now));
+            traces.iter().for_each(|trace| self.ledger.record_ended(*trace, now));
         }
     }
 
@@ -96,11 +96,16 @@ impl Actors {
     pub(crate) async fn count_resent(&self, tenant: usize) {
         let trace = self.new_trace(tenant);
         let pieces: Vec<_> = (0..SPANS).map(|span| (trace, span)).collect();
-        let batch = Batch { number: 0, tenant, body: self.encode(&pieces), pieces };
+        let batch = SpanBatch { number: 0, tenant, body: self.encode(&pieces), pieces };
         self.send(&batch).await;
         self.client.clock.sleep(FLUSHED).await;
         self.send(&batch).await;
-        self.count_one(self.ledger.group_of(trace), Count::Promql, self.pick(&self.queriers)).await;
+        self.count_one(
+            self.ledger.trace_group(trace),
+            CountQuery::Promql,
+            self.pick(&self.queriers),
+        )
+        .await;
     }
 
     /// Sends some spans of each of the traces, which belong to `tenant`, in one request.
@@ -112,18 +117,18 @@ impl Actors {
     ) {
         let of_trace = |trace: &TraceIndex| std::iter::repeat(*trace).zip(spans.clone());
         let pieces: Vec<_> = traces.iter().flat_map(of_trace).collect();
-        self.send(&Batch { number: 0, tenant, body: self.encode(&pieces), pieces }).await;
+        self.send(&SpanBatch { number: 0, tenant, body: self.encode(&pieces), pieces }).await;
     }
 
     pub(crate) fn new_trace(&self, tenant: usize) -> TraceIndex {
         let id = u128::from(self.rng.next_u64()) << 64 | u128::from(self.rng.next_u64());
-        self.ledger.add(Trace {
+        self.ledger.add(LedgerTrace {
             id,
             tenant,
-            deletion: Deletion::None,
+            deletion: DeletionState::None,
             ended_unix_nanos: None,
             spans: std::array::from_fn(|_| self.rng.next_u64().max(1)),
-            fates: [Fate::Unsent; SPANS],
+            fates: [SpanAckState::Unsent; SPANS],
             began_unix_nanos: self.client.clock.now_unix().0,
         })
     }
@@ -142,7 +147,7 @@ impl Actors {
                 "startTimeUnixNano": start.to_string(),
                 "endTimeUnixNano": (start + 500_000).to_string(),
                 "attributes": [
-                    {"key": "group", "value": {"stringValue": format!("g{}", self.ledger.group_of(*index))}},
+                    {"key": "group", "value": {"stringValue": format!("g{}", self.ledger.trace_group(*index))}},
                     {"key": "at", "value": {"intValue": at.to_string()}},
                 ],
             });
@@ -162,7 +167,7 @@ impl Actors {
     }
 
     /// Sends a batch until it is acknowledged, or given up.
-    async fn send(&self, batch: &Batch) {
+    async fn send(&self, batch: &SpanBatch) {
         self.ledger.sent(&batch.pieces);
         let attempts = if self.rng.below(20) == 0 { 1 } else { ATTEMPTS };
         for attempt in 1..=attempts {
@@ -172,14 +177,15 @@ impl Actors {
             let reply = sent.await;
             let status = reply.as_ref().map_or(0, |reply| reply.status);
             let number = batch.number;
-            self.journal.note(format_args!("write {number} via {to} attempt {attempt}: {status}"));
+            self.journal
+                .record(format_args!("write {number} via {to} attempt {attempt}: {status}"));
             match reply {
                 Some(reply) if reply.status == 200 => {
                     if reply.json()["partialSuccess"]["rejectedSpans"].is_string() {
                         let text = reply.text();
                         self.journal.violation("P1", format_args!("good spans refused: {text}"));
                     }
-                    self.ledger.acked(&batch.pieces);
+                    self.ledger.record_acked(&batch.pieces);
                     self.tally.lock().batches_acked += 1;
                     // A client that has not received the response sends everything again.
                     if self.rng.below(20) == 0 {

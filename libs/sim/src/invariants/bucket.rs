@@ -1,15 +1,15 @@
 //! P5: what the catalog lists is in the bucket, whole. That nothing else is there can only hold in
 //! the end, and is checked then.
 
-use clew_catalog::State;
+use clew_catalog::CatalogState;
 
-use super::Rule;
-use crate::cluster::Cluster;
-use crate::network::Name;
+use super::Invariant;
+use crate::cluster::SimCluster;
+use crate::network::HostName;
 
-pub(super) struct ListedIsThere;
+pub(super) struct ListedObjectsExist;
 
-impl Rule for ListedIsThere {
+impl Invariant for ListedObjectsExist {
     fn id(&self) -> &'static str {
         "P5"
     }
@@ -20,16 +20,16 @@ impl Rule for ListedIsThere {
 
     fn check(
         &mut self,
-        _: &Name,
-        state: &State,
+        _: &HostName,
+        state: &CatalogState,
         is_newest: bool,
-        cluster: &Cluster,
+        cluster: &SimCluster,
     ) -> Result<(), String> {
         // One that is behind lists what others may have compacted and deleted since.
         if !is_newest {
             return Ok(());
         }
-        let store = &cluster.outside.store;
+        let store = &cluster.http_client.store;
         for object in state.objects() {
             let size = store.size_of(&object.key.to_string());
             if size != Some(object.size) {

@@ -1,15 +1,15 @@
 //! I5: nothing is deleted that a query may still read.
 
-use clew_catalog::State;
+use clew_catalog::CatalogState;
 use clew_wiring::Role;
 
-use super::Rule;
-use crate::cluster::Cluster;
-use crate::network::Name;
+use super::Invariant;
+use crate::cluster::SimCluster;
+use crate::network::HostName;
 
-pub(super) struct ReadIsThere;
+pub(super) struct ReadObjectsExist;
 
-impl Rule for ReadIsThere {
+impl Invariant for ReadObjectsExist {
     fn id(&self) -> &'static str {
         "I5"
     }
@@ -18,11 +18,19 @@ impl Rule for ReadIsThere {
         false
     }
 
-    fn check(&mut self, _: &Name, _: &State, _: bool, cluster: &Cluster) -> Result<(), String> {
-        let missed = cluster.outside.store.take_missed();
+    fn check(
+        &mut self,
+        _: &HostName,
+        _: &CatalogState,
+        _: bool,
+        cluster: &SimCluster,
+    ) -> Result<(), String> {
+        let missed = cluster.http_client.store.take_missed();
         // Compactors whose job was given to another may look for what that one has replaced.
         let queriers = |name: &str| {
-            cluster.of(Role::Querier).any(|node| *node.name == *name && !node.runs(Role::Compactor))
+            cluster
+                .nodes_with_role(Role::Querier)
+                .any(|node| *node.name == *name && !node.runs(Role::Compactor))
         };
         match missed.iter().find(|(name, _)| queriers(name)) {
             Some((name, key)) => Err(format!("{name} reads {key}, which was deleted")),

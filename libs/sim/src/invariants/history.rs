@@ -3,18 +3,18 @@
 
 use std::collections::BTreeMap;
 
-use clew_catalog::State;
+use clew_catalog::CatalogState;
 
-use super::Rule;
-use crate::cluster::Cluster;
-use crate::network::Name;
+use super::Invariant;
+use crate::cluster::SimCluster;
+use crate::network::HostName;
 
 #[derive(Default)]
-pub(super) struct OneHistory {
+pub(super) struct StateMachineSafety {
     hashes: BTreeMap<u64, u64>,
 }
 
-impl Rule for OneHistory {
+impl Invariant for StateMachineSafety {
     fn id(&self) -> &'static str {
         "I1"
     }
@@ -23,7 +23,13 @@ impl Rule for OneHistory {
         true
     }
 
-    fn check(&mut self, _: &Name, state: &State, _: bool, _: &Cluster) -> Result<(), String> {
+    fn check(
+        &mut self,
+        _: &HostName,
+        state: &CatalogState,
+        _: bool,
+        _: &SimCluster,
+    ) -> Result<(), String> {
         let revision = state.revision();
         let hash = state.state_hash();
         match *self.hashes.entry(revision).or_insert(hash) {

@@ -3,18 +3,18 @@
 
 use std::collections::BTreeMap;
 
-use clew_catalog::State;
+use clew_catalog::CatalogState;
 use clew_wiring::Role;
 
-use super::Rule;
-use crate::cluster::Cluster;
-use crate::network::Name;
+use super::Invariant;
+use crate::cluster::SimCluster;
+use crate::network::HostName;
 
 /// The leader of each term that was seen, by shard and incarnation.
 #[derive(Default)]
-pub(super) struct OneLeader(BTreeMap<(u32, u64, u64), u64>);
+pub(super) struct ElectionSafety(BTreeMap<(u32, u64, u64), u64>);
 
-impl Rule for OneLeader {
+impl Invariant for ElectionSafety {
     fn id(&self) -> &'static str {
         "I10"
     }
@@ -25,15 +25,15 @@ impl Rule for OneLeader {
 
     fn check(
         &mut self,
-        _: &Name,
-        _: &State,
+        _: &HostName,
+        _: &CatalogState,
         is_newest: bool,
-        cluster: &Cluster,
+        cluster: &SimCluster,
     ) -> Result<(), String> {
         if !is_newest {
             return Ok(());
         }
-        let reports = cluster.of(Role::Ingester).flat_map(|node| {
+        let reports = cluster.nodes_with_role(Role::Ingester).flat_map(|node| {
             let running = cluster.running(node);
             let ingester = running.and_then(|running| running.ingester());
             ingester.map(|ingester| ingester.reports()).unwrap_or_default()

@@ -1,16 +1,16 @@
 //! I4: no replica forgets an entry that is not in a registered object: what it takes for flushed is
 //! at or below the catalog's watermark.
 
-use clew_catalog::State;
+use clew_catalog::CatalogState;
 use clew_wiring::Role;
 
-use super::Rule;
-use crate::cluster::Cluster;
-use crate::network::Name;
+use super::Invariant;
+use crate::cluster::SimCluster;
+use crate::network::HostName;
 
-pub(super) struct PurgedIsFlushed;
+pub(super) struct PurgeAfterFlush;
 
-impl Rule for PurgedIsFlushed {
+impl Invariant for PurgeAfterFlush {
     fn id(&self) -> &'static str {
         "I4"
     }
@@ -21,17 +21,17 @@ impl Rule for PurgedIsFlushed {
 
     fn check(
         &mut self,
-        _: &Name,
-        state: &State,
+        _: &HostName,
+        state: &CatalogState,
         is_newest: bool,
-        cluster: &Cluster,
+        cluster: &SimCluster,
     ) -> Result<(), String> {
         // Members that are away may have applied more than those that can be seen.
-        let all_here = cluster.members().len() == cluster.of(Role::Metastore).count();
+        let all_here = cluster.members().len() == cluster.nodes_with_role(Role::Metastore).count();
         if !is_newest || !all_here {
             return Ok(());
         }
-        for node in cluster.of(Role::Ingester) {
+        for node in cluster.nodes_with_role(Role::Ingester) {
             let Some(running) = cluster.running(node) else { continue };
             let Some(handle) = running.ingester() else { continue };
             for report in handle.reports() {

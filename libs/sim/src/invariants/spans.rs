@@ -3,19 +3,19 @@
 
 use std::collections::BTreeMap;
 
-use clew_catalog::{ObjectKey, State};
+use clew_catalog::{CatalogState, ObjectKey};
 
-use super::Rule;
-use crate::cluster::Cluster;
-use crate::network::Name;
+use super::Invariant;
+use crate::cluster::SimCluster;
+use crate::network::HostName;
 
 /// The spans of every flush that was seen.
 #[derive(Default)]
-pub(super) struct NotMoreThanFlushed {
+pub(super) struct SpanCountBound {
     flushed: BTreeMap<ObjectKey, u64>,
 }
 
-impl Rule for NotMoreThanFlushed {
+impl Invariant for SpanCountBound {
     fn id(&self) -> &'static str {
         "I6"
     }
@@ -26,10 +26,10 @@ impl Rule for NotMoreThanFlushed {
 
     fn check(
         &mut self,
-        _: &Name,
-        state: &State,
+        _: &HostName,
+        state: &CatalogState,
         is_newest: bool,
-        _: &Cluster,
+        _: &SimCluster,
     ) -> Result<(), String> {
         let dead = state.dead().map(|dead| &dead.object);
         for object in state.objects().chain(dead) {

@@ -3,15 +3,15 @@
 
 use std::collections::BTreeMap;
 
-use clew_catalog::{ObjectKey, State};
+use clew_catalog::{CatalogState, ObjectKey};
 
-use super::Rule;
-use crate::cluster::Cluster;
-use crate::network::Name;
+use super::Invariant;
+use crate::cluster::SimCluster;
+use crate::network::HostName;
 
-pub(super) struct FlushesTile;
+pub(super) struct ContiguousFlushes;
 
-impl Rule for FlushesTile {
+impl Invariant for ContiguousFlushes {
     fn id(&self) -> &'static str {
         "I3"
     }
@@ -20,7 +20,13 @@ impl Rule for FlushesTile {
         true
     }
 
-    fn check(&mut self, _: &Name, state: &State, _: bool, _: &Cluster) -> Result<(), String> {
+    fn check(
+        &mut self,
+        _: &HostName,
+        state: &CatalogState,
+        _: bool,
+        _: &SimCluster,
+    ) -> Result<(), String> {
         let mut borders: BTreeMap<(u32, u64), u64> = BTreeMap::new();
         for object in state.objects() {
             let ObjectKey::Flush(key) = &object.key else { continue };

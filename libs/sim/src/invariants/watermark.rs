@@ -2,19 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use clew_catalog::State;
+use clew_catalog::CatalogState;
 
-use super::Rule;
-use crate::cluster::Cluster;
-use crate::network::Name;
+use super::Invariant;
+use crate::cluster::SimCluster;
+use crate::network::HostName;
 
 /// By shard and incarnation: the watermarks seen, by revision.
 #[derive(Default)]
-pub(super) struct OnlyGrows {
+pub(super) struct MonotonicWatermark {
     seen: BTreeMap<(u32, u64), BTreeMap<u64, u64>>,
 }
 
-impl Rule for OnlyGrows {
+impl Invariant for MonotonicWatermark {
     fn id(&self) -> &'static str {
         "I2"
     }
@@ -23,7 +23,13 @@ impl Rule for OnlyGrows {
         true
     }
 
-    fn check(&mut self, _: &Name, state: &State, _: bool, _: &Cluster) -> Result<(), String> {
+    fn check(
+        &mut self,
+        _: &HostName,
+        state: &CatalogState,
+        _: bool,
+        _: &SimCluster,
+    ) -> Result<(), String> {
         let revision = state.revision();
         for (shard, log) in state.shard_logs() {
             let seen = self.seen.entry((shard.0, log.incarnation.0)).or_default();

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use clew_sim::{Layout, Options, run};
+use clew_sim::{ClusterLayout, SimOptions, run};
 
 // As in production; a sixth of the time is spent on memory.
 #[global_allocator]
@@ -11,33 +11,34 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// One seed for each layout; `make sim` runs as many as you like. Most kinds of trouble need no
 /// more than four shards.
-fn promises_hold(seed: u64, layout: Layout) {
-    let report = run(&Options { shards: 4, layout, ..Options::of(seed) });
+fn promises_hold(seed: u64, layout: ClusterLayout) {
+    let report = run(&SimOptions { shards: 4, layout, ..SimOptions::for_seed(seed) });
     assert!(report.as_ref().is_ok_and(|report| report.violations.is_empty()), "{report:#?}");
 }
 
 #[test]
 fn promises_hold_on_a_single_node() {
-    promises_hold(101, Layout::Single);
+    promises_hold(101, ClusterLayout::Single);
 }
 
 #[test]
 fn promises_hold_with_combined_roles() {
-    promises_hold(103, Layout::Combined);
+    promises_hold(103, ClusterLayout::Combined);
 }
 
 /// This seed has an SLO and a restore, too.
 #[test]
 fn promises_hold_with_separate_roles() {
-    promises_hold(105, Layout::Separate);
+    promises_hold(105, ClusterLayout::Separate);
 }
 
 /// With these seeds, a new node finds another bucket, or crashes after its clock has jumped.
 #[test]
 fn a_single_node_survives_early_faults() {
     for seed in 1..=2 {
-        let (chaos, layout) = (Duration::from_secs(40), Layout::Single);
-        let report = run(&Options { chaos, layout, shards: 4, ..Options::of(seed) }).unwrap();
+        let (chaos, layout) = (Duration::from_secs(40), ClusterLayout::Single);
+        let report =
+            run(&SimOptions { chaos, layout, shards: 4, ..SimOptions::for_seed(seed) }).unwrap();
         assert!(report.violations.is_empty(), "{report:#?}");
     }
 }
@@ -46,7 +47,8 @@ fn a_single_node_survives_early_faults() {
 #[cfg_attr(not(tokio_unstable), ignore = "tokio's dice are seeded with --cfg tokio_unstable only")]
 #[test]
 fn a_seed_gives_one_course() {
-    let options = Options { chaos: Duration::from_secs(60), shards: 4, ..Options::of(3) };
+    let options =
+        SimOptions { chaos: Duration::from_secs(60), shards: 4, ..SimOptions::for_seed(3) };
     let first = run(&options).unwrap();
     assert!(first.events > 1_000, "{first:?}");
     assert_eq!(first, run(&options).unwrap());

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use clew_rollup::Minute;
 use prost::Message;
 
-use super::Record;
-use crate::history::{History, Outcome};
+use super::RecordedHistory;
+use crate::history::{RequestCounts, SloHistory};
 
 const VERSION: u32 = 1;
 
@@ -42,28 +42,33 @@ struct LevelMessage {
     bad: Vec<u64>,
 }
 
-impl Record {
+impl RecordedHistory {
     pub fn encode(&self) -> Vec<u8> {
-        let Record { history: History { ref steps, until, read_at }, began, from, is_cut } = *self;
-        let levels = steps.iter().map(LevelMessage::of).collect();
+        let RecordedHistory {
+            history: SloHistory { ref steps, until, read_at },
+            began,
+            from,
+            is_cut,
+        } = *self;
+        let levels = steps.iter().map(LevelMessage::from_steps).collect();
         RecordMessage { version: VERSION, began, from, until, read_at, is_cut, levels }
             .encode_to_vec()
     }
 
     /// `None` if the bytes are damaged, or from a later release.
-    pub fn decode(bytes: &[u8]) -> Option<Record> {
+    pub fn decode(bytes: &[u8]) -> Option<RecordedHistory> {
         let message = RecordMessage::decode(bytes).ok().filter(|read| read.version == VERSION)?;
         let RecordMessage { began, from, until, read_at, is_cut, levels, .. } = message;
         let steps: Vec<_> = levels.iter().map(LevelMessage::steps).collect::<Option<_>>()?;
-        let history = History { steps: steps.try_into().ok()?, until, read_at };
-        Some(Record { history, began, from, is_cut })
+        let history = SloHistory { steps: steps.try_into().ok()?, until, read_at };
+        Some(RecordedHistory { history, began, from, is_cut })
     }
 }
 
 impl LevelMessage {
-    fn of(steps: &BTreeMap<Minute, Outcome>) -> LevelMessage {
+    fn from_steps(steps: &BTreeMap<Minute, RequestCounts>) -> LevelMessage {
         let (mut level, mut previous) = (LevelMessage::default(), 0);
-        for (minute, Outcome { good, total }) in steps {
+        for (minute, RequestCounts { good, total }) in steps {
             level.distances.push(minute - previous);
             level.total.push(*total);
             level.bad.push(total.saturating_sub(*good));
@@ -72,12 +77,12 @@ impl LevelMessage {
         level
     }
 
-    fn steps(&self) -> Option<BTreeMap<Minute, Outcome>> {
+    fn steps(&self) -> Option<BTreeMap<Minute, RequestCounts>> {
         let mut minute: Minute = 0;
         let step = |(at, distance): (usize, &u32)| {
             minute = minute.checked_add(*distance)?;
             let total = *self.total.get(at)?;
-            Some((minute, Outcome { good: total.checked_sub(*self.bad.get(at)?)?, total }))
+            Some((minute, RequestCounts { good: total.checked_sub(*self.bad.get(at)?)?, total }))
         };
         self.distances.iter().enumerate().map(step).collect()
     }

@@ -10,31 +10,31 @@ use super::*;
 const NOW: Minute = 20_000 * DAY + 77;
 
 /// Counts spans with ten requests in each minute of `stored`, of which one is bad.
-fn count(record: &mut Record, part: &Part, stored: &Range<Minute>) {
+fn count(record: &mut RecordedHistory, part: &MinuteRange, stored: &Range<Minute>) {
     let outcome = |start: Minute| {
         let minutes = (start + part.step).min(stored.end).saturating_sub(start.max(stored.start));
-        Outcome { good: 9 * u64::from(minutes), total: 10 * u64::from(minutes) }
+        RequestCounts { good: 9 * u64::from(minutes), total: 10 * u64::from(minutes) }
     };
     record.count(part, (part.start..part.end).step_by(part.step as usize).map(outcome));
 }
 
 /// One round of a querier. Returns the number of minutes with requests.
-fn round(record: &mut Record, until: Minute, stored: Range<Minute>) -> u32 {
+fn round(record: &mut RecordedHistory, until: Minute, stored: Range<Minute>) -> u32 {
     for part in record.advance(until) {
         count(record, &part, &stored);
     }
     while let Some(part) = record.past() {
         count(record, &part, &stored);
     }
-    assert_eq!(Record::decode(&record.encode()).as_ref(), Some(&*record));
-    let Outcome { good, total } = record.history().last(MINUTES_MAX);
+    assert_eq!(RecordedHistory::decode(&record.encode()).as_ref(), Some(&*record));
+    let RequestCounts { good, total } = record.history().last(MINUTES_MAX);
     assert_eq!(good * 10, total * 9);
     u32::try_from(total / 10).unwrap()
 }
 
 #[test]
 fn requests_count_once_and_outlive_their_spans() {
-    let (mut record, retention) = (Record::new(NOW), 7 * DAY);
+    let (mut record, retention) = (RecordedHistory::new(NOW), 7 * DAY);
     assert!(record.is_backfilling());
     for after in [0, 1, 1, 14, 61, 500, 2 * DAY, 7 * DAY + 3, 12 * DAY] {
         let until = NOW + after;
@@ -48,7 +48,7 @@ fn requests_count_once_and_outlive_their_spans() {
 
 #[test]
 fn late_spans_count() {
-    let mut record = Record::new(NOW);
+    let mut record = RecordedHistory::new(NOW);
     assert_eq!(round(&mut record, NOW, 0..0), 0);
     assert_eq!(round(&mut record, NOW + 1, NOW - 100..NOW), ARRIVING);
     assert_eq!(round(&mut record, NOW + READ_AGAIN_AFTER, NOW - 100..NOW), 100);
@@ -57,7 +57,7 @@ fn late_spans_count() {
 #[test]
 fn a_clock_that_was_ahead_loses_and_repeats_nothing() {
     for ahead in [2, 100, 2 * DAY, 400 * DAY] {
-        let mut record = Record::new(NOW);
+        let mut record = RecordedHistory::new(NOW);
         round(&mut record, NOW, NOW - 30 * DAY..NOW);
         round(&mut record, NOW + ahead, NOW - 5 * DAY..NOW);
         assert_eq!(round(&mut record, NOW, NOW - 5 * DAY..NOW), 30 * DAY, "{ahead}");
@@ -66,7 +66,7 @@ fn a_clock_that_was_ahead_loses_and_repeats_nothing() {
 
 #[test]
 fn records_stay_small() {
-    let mut record = Record::new(NOW);
+    let mut record = RecordedHistory::new(NOW);
     for until in [NOW, NOW + 80 * DAY, NOW + 160 * DAY] {
         round(&mut record, until, 0..until);
         assert!(record.history().steps().count() <= 7 * 60 + 4 * 24 + 90);
@@ -83,7 +83,7 @@ fn keys_and_records_are_written_as_ever() {
         crate::read_one(name, &document).unwrap().0.key()
     };
     assert_eq!([key("a", 99), key("b", 90)], [13_768_476_803_520_855_839; 2]);
-    let mut record = Record::new(NOW);
+    let mut record = RecordedHistory::new(NOW);
     round(&mut record, NOW, NOW - 2..NOW);
     let mut bytes = record.encode();
     assert_eq!(
@@ -91,5 +91,5 @@ fn keys_and_records_are_written_as_ever() {
         "080110cce8dd0d18c0f3d50d20cde8dd0d28cde8dd0d3a0f0a05cbe8dd0d0112020a0a1a0201013a003a00"
     );
     bytes[1] += 1;
-    assert_eq!(Record::decode(&bytes), None);
+    assert_eq!(RecordedHistory::decode(&bytes), None);
 }

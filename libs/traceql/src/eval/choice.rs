@@ -1,15 +1,15 @@
 //! Which event and which link of a span a filter is about.
 
-use super::{Node, SpanValues, all_hold};
+use super::{Predicate, SpanValues, all_hold};
 use crate::error::EvalError;
-use crate::plan::Field;
+use crate::plan::ScopedField;
 
 /// The most pairs of an event and a link that are tried on one span.
 pub const EVENT_LINK_PAIRS_MAX: usize = 1 << 20;
 
 /// The event and link under consideration, by their places on the span.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Cursor {
+pub struct EventLinkCursor {
     /// None if no event is meant, or the span has none.
     pub event: Option<usize>,
     /// None if no link is meant, or the span has none.
@@ -18,47 +18,47 @@ pub struct Cursor {
 
 /// How to look for the event and link of a filter.
 #[derive(Debug, Clone)]
-pub(super) enum Choice {
+pub(super) enum EventLinkSearch {
     /// Neither is mentioned: the whole filter decides.
     Neither,
     /// An event for these terms and, independently, a link for those.
-    Apart(Vec<Node>, Vec<Node>),
+    Apart(Vec<Predicate>, Vec<Predicate>),
     Together {
-        terms: Vec<Node>,
+        terms: Vec<Predicate>,
         events: bool,
         links: bool,
     },
 }
 
-impl Choice {
+impl EventLinkSearch {
     /// The first event and link for which the filter `root` holds, if the rest of it does.
     pub(super) fn first(
         &self,
-        root: &Node,
+        root: &Predicate,
         span: &dyn SpanValues,
-    ) -> Result<Option<Cursor>, EvalError> {
+    ) -> Result<Option<EventLinkCursor>, EvalError> {
         match self {
-            Choice::Neither => {
-                let none = Cursor::default();
+            EventLinkSearch::Neither => {
+                let none = EventLinkCursor::default();
                 Ok(root.holds(span, none)?.then_some(none))
             }
-            Choice::Apart(on_event, on_link) => {
-                let events = events_of(span, !on_event.is_empty());
-                let events = events.map(|event| Cursor { event, link: None });
-                let Some(Cursor { event, .. }) = first(events, on_event, span)? else {
+            EventLinkSearch::Apart(on_event, on_link) => {
+                let events = event_positions(span, !on_event.is_empty());
+                let events = events.map(|event| EventLinkCursor { event, link: None });
+                let Some(EventLinkCursor { event, .. }) = first(events, on_event, span)? else {
                     return Ok(None);
                 };
-                let links = links_of(span, !on_link.is_empty());
-                let links = links.map(|link| Cursor { event: None, link });
+                let links = link_positions(span, !on_link.is_empty());
+                let links = links.map(|link| EventLinkCursor { event: None, link });
                 let found = first(links, on_link, span)?;
-                Ok(found.map(|Cursor { link, .. }| Cursor { event, link }))
+                Ok(found.map(|EventLinkCursor { link, .. }| EventLinkCursor { event, link }))
             }
-            Choice::Together { terms, events, links } => {
+            EventLinkSearch::Together { terms, events, links } => {
                 if *events && *links {
                     bound_pairs(span)?;
                 }
-                let pairs = events_of(span, *events).flat_map(|event| {
-                    links_of(span, *links).map(move |link| Cursor { event, link })
+                let pairs = event_positions(span, *events).flat_map(|event| {
+                    link_positions(span, *links).map(move |link| EventLinkCursor { event, link })
                 });
                 first(pairs, terms, span)
             }
@@ -68,10 +68,10 @@ impl Choice {
 
 /// The first of the places at which all terms hold.
 fn first(
-    places: impl Iterator<Item = Cursor>,
-    terms: &[Node],
+    places: impl Iterator<Item = EventLinkCursor>,
+    terms: &[Predicate],
     span: &dyn SpanValues,
-) -> Result<Option<Cursor>, EvalError> {
+) -> Result<Option<EventLinkCursor>, EvalError> {
     for place in places {
         if all_hold(terms, span, place)? {
             return Ok(Some(place));
@@ -80,14 +80,14 @@ fn first(
     Ok(None)
 }
 
-pub(super) fn events_of(
+pub(super) fn event_positions(
     span: &dyn SpanValues,
     needed: bool,
 ) -> impl Iterator<Item = Option<usize>> + use<> {
     each_or_none(if needed { span.event_count() } else { 0 })
 }
 
-pub(super) fn links_of(
+pub(super) fn link_positions(
     span: &dyn SpanValues,
     needed: bool,
 ) -> impl Iterator<Item = Option<usize>> + use<> {
@@ -109,26 +109,26 @@ pub(super) fn bound_pairs(span: &dyn SpanValues) -> Result<(), EvalError> {
 
 /// Terms that cannot fail may run in any order without an error appearing or vanishing; only those
 /// are moved.
-pub(super) fn plan_choice(root: &Node) -> (Vec<Node>, Choice) {
-    let (events, links) = (root.needs(Field::is_event), root.needs(Field::is_link));
+pub(super) fn plan_choice(root: &Predicate) -> (Vec<Predicate>, EventLinkSearch) {
+    let (events, links) = (root.needs(ScopedField::is_event), root.needs(ScopedField::is_link));
     if !events && !links {
-        return (Vec::new(), Choice::Neither);
+        return (Vec::new(), EventLinkSearch::Neither);
     }
     let terms = match root {
-        Node::All(terms) => terms.as_slice(),
+        Predicate::All(terms) => terms.as_slice(),
         other => std::slice::from_ref(other),
     };
-    let free = |term: &&Node| {
-        !term.can_fail() && !term.needs(Field::is_event) && !term.needs(Field::is_link)
+    let free = |term: &&Predicate| {
+        !term.can_fail() && !term.needs(ScopedField::is_event) && !term.needs(ScopedField::is_link)
     };
     let before = terms.iter().filter(free).cloned().collect();
-    let bound: Vec<Node> = terms.iter().filter(|term| !free(term)).cloned().collect();
+    let bound: Vec<Predicate> = terms.iter().filter(|term| !free(term)).cloned().collect();
     let apart = bound.iter().all(|term| {
-        !(term.can_fail() || term.needs(Field::is_event) && term.needs(Field::is_link))
+        !(term.can_fail() || term.needs(ScopedField::is_event) && term.needs(ScopedField::is_link))
     });
     if apart {
-        let (events, links) = bound.into_iter().partition(|term| term.needs(Field::is_event));
-        return (before, Choice::Apart(events, links));
+        let (events, links) = bound.into_iter().partition(|term| term.needs(ScopedField::is_event));
+        return (before, EventLinkSearch::Apart(events, links));
     }
-    (before, Choice::Together { terms: bound, events, links })
+    (before, EventLinkSearch::Together { terms: bound, events, links })
 }

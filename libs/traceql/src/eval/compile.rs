@@ -4,25 +4,27 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use super::{Node, Slot, Value, ValueTest, arithmetic, matches_regex};
+use super::{FieldSlot, Predicate, ValueExpr, ValueTest, arithmetic, matches_regex};
 use crate::ast::FieldExpr;
-use crate::plan::Field;
+use crate::plan::ScopedField;
 use crate::value::{CompareOp, Static, compare_any};
 
 /// The expression as a condition: true where its value is the boolean true.
-pub(crate) fn node(expr: &FieldExpr) -> Node {
+pub(crate) fn node(expr: &FieldExpr) -> Predicate {
     match expr {
-        FieldExpr::Literal(value) => Node::Const(*value == Static::Bool(true)),
-        FieldExpr::Field(field) => test(Slot::of(field), ValueTest::Is(true)),
-        FieldExpr::Negate(_) | FieldExpr::Arithmetic { .. } => Node::Const(false),
+        FieldExpr::Literal(value) => Predicate::Const(*value == Static::Bool(true)),
+        FieldExpr::Field(field) => test(FieldSlot::from_field(field), ValueTest::Is(true)),
+        FieldExpr::Negate(_) | FieldExpr::Arithmetic { .. } => Predicate::Const(false),
         FieldExpr::Not(inner) => negated(inner),
         FieldExpr::Compare { op, left, right } => comparison(*op, left, right),
         FieldExpr::Match { negated, value, pattern } => {
             let regex = Arc::clone(pattern.regex());
             match self::value(value) {
-                Value::Literal(text) => Node::Const(matches_regex(*negated, &regex, &text)),
-                Value::Field(slot) => test(slot, ValueTest::Match { negated: *negated, regex }),
-                value => Node::Match { negated: *negated, value, regex },
+                ValueExpr::Literal(text) => {
+                    Predicate::Const(matches_regex(*negated, &regex, &text))
+                }
+                ValueExpr::Field(slot) => test(slot, ValueTest::Match { negated: *negated, regex }),
+                value => Predicate::Match { negated: *negated, value, regex },
             }
         }
         FieldExpr::And(terms) => joined(terms, true),
@@ -31,90 +33,92 @@ pub(crate) fn node(expr: &FieldExpr) -> Node {
 }
 
 /// `!inner`, true where the value of `inner` is the boolean false.
-fn negated(inner: &FieldExpr) -> Node {
+fn negated(inner: &FieldExpr) -> Predicate {
     match inner {
-        FieldExpr::Literal(value) => Node::Const(*value == Static::Bool(false)),
-        FieldExpr::Field(field) => test(Slot::of(field), ValueTest::Is(false)),
-        FieldExpr::Negate(_) | FieldExpr::Arithmetic { .. } => Node::Const(false),
+        FieldExpr::Literal(value) => Predicate::Const(*value == Static::Bool(false)),
+        FieldExpr::Field(field) => test(FieldSlot::from_field(field), ValueTest::Is(false)),
+        FieldExpr::Negate(_) | FieldExpr::Arithmetic { .. } => Predicate::Const(false),
         // `!!x` is true exactly where x is.
         FieldExpr::Not(twice) => node(twice),
         _ => match node(inner) {
-            Node::Const(value) => Node::Const(!value),
-            other => Node::Not(Box::new(other)),
+            Predicate::Const(value) => Predicate::Const(!value),
+            other => Predicate::Not(Box::new(other)),
         },
     }
 }
 
-fn test(slot: Slot, test: ValueTest) -> Node {
-    Node::Tests { slot, all: true, tests: vec![test] }
+fn test(slot: FieldSlot, test: ValueTest) -> Predicate {
+    Predicate::Tests { slot, all: true, tests: vec![test] }
 }
 
 /// The expression as a value.
-pub(crate) fn value(expr: &FieldExpr) -> Value {
+pub(crate) fn value(expr: &FieldExpr) -> ValueExpr {
     match expr {
-        FieldExpr::Literal(value) => Value::Literal(value.clone()),
-        FieldExpr::Field(field) => Value::Field(Slot::of(field)),
+        FieldExpr::Literal(value) => ValueExpr::Literal(value.clone()),
+        FieldExpr::Field(field) => ValueExpr::Field(FieldSlot::from_field(field)),
         FieldExpr::Not(inner) => match value(inner) {
-            Value::Literal(Static::Bool(value)) => Value::Literal(Static::Bool(!value)),
-            other => Value::Not(Box::new(other)),
+            ValueExpr::Literal(Static::Bool(value)) => ValueExpr::Literal(Static::Bool(!value)),
+            other => ValueExpr::Not(Box::new(other)),
         },
         FieldExpr::Negate(inner) => match value(inner) {
-            Value::Literal(literal) => folded(arithmetic::negate(&literal), || {
-                Value::Negate(Box::new(Value::Literal(literal.clone())))
+            ValueExpr::Literal(literal) => folded(arithmetic::negate(&literal), || {
+                ValueExpr::Negate(Box::new(ValueExpr::Literal(literal.clone())))
             }),
-            other => Value::Negate(Box::new(other)),
+            other => ValueExpr::Negate(Box::new(other)),
         },
         FieldExpr::Arithmetic { op, left, right } => match (value(left), value(right)) {
-            (Value::Literal(left), Value::Literal(right)) => {
-                folded(arithmetic::apply(*op, &left, &right), || Value::Arithmetic {
+            (ValueExpr::Literal(left), ValueExpr::Literal(right)) => {
+                folded(arithmetic::apply(*op, &left, &right), || ValueExpr::Arithmetic {
                     op: *op,
-                    left: Box::new(Value::Literal(left.clone())),
-                    right: Box::new(Value::Literal(right.clone())),
+                    left: Box::new(ValueExpr::Literal(left.clone())),
+                    right: Box::new(ValueExpr::Literal(right.clone())),
                 })
             }
             (left, right) => {
-                Value::Arithmetic { op: *op, left: Box::new(left), right: Box::new(right) }
+                ValueExpr::Arithmetic { op: *op, left: Box::new(left), right: Box::new(right) }
             }
         },
         _ => match node(expr) {
-            Node::Const(value) => Value::Literal(Static::Bool(value)),
-            other => Value::Bool(Box::new(other)),
+            Predicate::Const(value) => ValueExpr::Literal(Static::Bool(value)),
+            other => ValueExpr::Bool(Box::new(other)),
         },
     }
 }
 
 /// A constant's value, or the expression itself if it is an error: then every span shows it.
-fn folded<E>(result: Result<Static, E>, unfolded: impl FnOnce() -> Value) -> Value {
-    result.map_or_else(|_| unfolded(), Value::Literal)
+fn folded<E>(result: Result<Static, E>, unfolded: impl FnOnce() -> ValueExpr) -> ValueExpr {
+    result.map_or_else(|_| unfolded(), ValueExpr::Literal)
 }
 
-fn comparison(op: CompareOp, left: &FieldExpr, right: &FieldExpr) -> Node {
+fn comparison(op: CompareOp, left: &FieldExpr, right: &FieldExpr) -> Predicate {
     match (left, right) {
         (FieldExpr::Field(field), FieldExpr::Literal(Static::Nil))
         | (FieldExpr::Literal(Static::Nil), FieldExpr::Field(field)) => {
             let presence = match op {
                 CompareOp::Eq => ValueTest::Absent,
                 CompareOp::Ne => ValueTest::Present,
-                _ => return Node::Const(false),
+                _ => return Predicate::Const(false),
             };
-            return test(Slot::of(field), presence);
+            return test(FieldSlot::from_field(field), presence);
         }
         _ => {}
     }
     match (value(left), value(right)) {
-        (Value::Literal(left), Value::Literal(right)) => {
-            Node::Const(compare_any(op, &left, &right))
+        (ValueExpr::Literal(left), ValueExpr::Literal(right)) => {
+            Predicate::Const(compare_any(op, &left, &right))
         }
-        (Value::Field(slot), Value::Literal(literal)) => against(slot, op, literal),
-        (Value::Literal(literal), Value::Field(slot)) => against(slot, op.flipped(), literal),
-        (left, right) => Node::Compare { op, left, right },
+        (ValueExpr::Field(slot), ValueExpr::Literal(literal)) => against(slot, op, literal),
+        (ValueExpr::Literal(literal), ValueExpr::Field(slot)) => {
+            against(slot, op.flipped(), literal)
+        }
+        (left, right) => Predicate::Compare { op, left, right },
     }
 }
 
-fn against(slot: Slot, op: CompareOp, literal: Static) -> Node {
+fn against(slot: FieldSlot, op: CompareOp, literal: Static) -> Predicate {
     if literal.is_nil() {
         // A constant expression without a value, such as 1.0 / 0.
-        return Node::Const(false);
+        return Predicate::Const(false);
     }
     let literal = padded(&slot, literal);
     test(slot, ValueTest::Compare(op, literal))
@@ -122,8 +126,9 @@ fn against(slot: Slot, op: CompareOp, literal: Static) -> Node {
 
 /// Identifiers compare as hex digits at full width, so a literal may leave out leading zeros or
 /// have too many, and may be in upper case. An empty one stays empty.
-fn padded(slot: &Slot, literal: Static) -> Static {
-    let (Slot::At(Field::Intrinsic(intrinsic)), Static::String(text)) = (slot, &literal) else {
+fn padded(slot: &FieldSlot, literal: Static) -> Static {
+    let (FieldSlot::At(ScopedField::Intrinsic(intrinsic)), Static::String(text)) = (slot, &literal)
+    else {
         return literal;
     };
     match intrinsic.hex_digits() {
@@ -135,20 +140,22 @@ fn padded(slot: &Slot, literal: Static) -> Static {
     }
 }
 
-fn joined(terms: &[FieldExpr], all: bool) -> Node {
-    let mut nodes: Vec<Node> = Vec::new();
-    let mut places: HashMap<Slot, usize> = HashMap::new();
+fn joined(terms: &[FieldExpr], all: bool) -> Predicate {
+    let mut nodes: Vec<Predicate> = Vec::new();
+    let mut places: HashMap<FieldSlot, usize> = HashMap::new();
     for term in terms {
         match node(term) {
-            Node::Const(value) if value == all => {}
-            Node::Const(_) => return Node::Const(!all),
-            Node::Tests { slot, all: inner_all, tests } if tests.len() == 1 || inner_all == all => {
+            Predicate::Const(value) if value == all => {}
+            Predicate::Const(_) => return Predicate::Const(!all),
+            Predicate::Tests { slot, all: inner_all, tests }
+                if tests.len() == 1 || inner_all == all =>
+            {
                 // Tests cannot fail, so an earlier place changes no outcome but an error's.
                 match places.get(&slot).and_then(|place| nodes.get_mut(*place)) {
-                    Some(Node::Tests { tests: earlier, .. }) => earlier.extend(tests),
+                    Some(Predicate::Tests { tests: earlier, .. }) => earlier.extend(tests),
                     _ => {
                         places.insert(slot.clone(), nodes.len());
-                        nodes.push(Node::Tests { slot, all, tests });
+                        nodes.push(Predicate::Tests { slot, all, tests });
                     }
                 }
             }
@@ -156,11 +163,11 @@ fn joined(terms: &[FieldExpr], all: bool) -> Node {
         }
     }
     match nodes.pop() {
-        None => Node::Const(all),
+        None => Predicate::Const(all),
         Some(only) if nodes.is_empty() => only,
         Some(last) => {
             nodes.push(last);
-            if all { Node::All(nodes) } else { Node::Any(nodes) }
+            if all { Predicate::All(nodes) } else { Predicate::Any(nodes) }
         }
     }
 }

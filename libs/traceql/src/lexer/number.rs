@@ -2,7 +2,7 @@
 
 /// A number as written, without sign.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) enum Number {
+pub(crate) enum NumberLiteral {
     Int(u64),
     Float(f64),
     /// Nanoseconds.
@@ -25,7 +25,7 @@ const UNITS: [(&str, u64); 10] = [
 const YEAR: u64 = 365 * 86_400_000_000_000;
 
 /// Reads a number or duration at the start of `text` and says how many bytes it took.
-pub(crate) fn scan(text: &str) -> Result<(Number, usize), String> {
+pub(crate) fn scan(text: &str) -> Result<(NumberLiteral, usize), String> {
     let decimal = Decimal::scan(text, 0);
     if unit(text, decimal.end).is_some() {
         return duration(text);
@@ -37,7 +37,7 @@ pub(crate) fn scan(text: &str) -> Result<(Number, usize), String> {
         return float(text, decimal.end);
     }
     match decimal.whole.parse() {
-        Ok(value) => Ok((Number::Int(value), decimal.end)),
+        Ok(value) => Ok((NumberLiteral::Int(value), decimal.end)),
         Err(_) => Err(format!("integer is too large: {}", decimal.whole)),
     }
 }
@@ -76,10 +76,10 @@ fn exponent(text: &str, at: usize) -> Option<usize> {
     (!digits.is_empty()).then_some(end)
 }
 
-fn float(text: &str, end: usize) -> Result<(Number, usize), String> {
+fn float(text: &str, end: usize) -> Result<(NumberLiteral, usize), String> {
     let digits = text.get(..end).unwrap_or_default();
     match digits.parse::<f64>() {
-        Ok(value) if value.is_finite() => Ok((Number::Float(value), end)),
+        Ok(value) if value.is_finite() => Ok((NumberLiteral::Float(value), end)),
         _ => Err(format!("float is out of range: {digits}")),
     }
 }
@@ -93,7 +93,7 @@ fn unit(text: &str, at: usize) -> Option<(u64, usize)> {
 }
 
 /// A sum of numbers with units; each is rounded down to nanoseconds.
-fn duration(text: &str) -> Result<(Number, usize), String> {
+fn duration(text: &str) -> Result<(NumberLiteral, usize), String> {
     let mut total = 0u64;
     let mut end = 0;
     loop {
@@ -108,7 +108,7 @@ fn duration(text: &str) -> Result<(Number, usize), String> {
             format!("duration is too long: {}", text.get(..end).unwrap_or_default())
         })?;
     }
-    Ok((Number::Duration(total), end))
+    Ok((NumberLiteral::Duration(total), end))
 }
 
 fn scaled(decimal: &Decimal<'_>, nanos: u64) -> Option<u64> {
@@ -127,7 +127,7 @@ fn scaled(decimal: &Decimal<'_>, nanos: u64) -> Option<u64> {
 mod tests {
     use super::*;
 
-    fn all(text: &str) -> Number {
+    fn all(text: &str) -> NumberLiteral {
         let (number, length) = scan(text).unwrap();
         assert_eq!(length, text.len(), "{text}");
         number
@@ -135,34 +135,34 @@ mod tests {
 
     #[test]
     fn numbers() {
-        assert_eq!(all("0"), Number::Int(0));
-        assert_eq!(all("18446744073709551615"), Number::Int(u64::MAX));
-        assert_eq!(all("1."), Number::Float(1.0));
-        assert_eq!(all(".5"), Number::Float(0.5));
-        assert_eq!(all("1.5e3"), Number::Float(1500.0));
-        assert_eq!(all("1e-7"), Number::Float(1e-7));
-        assert_eq!(scan("1-2").unwrap(), (Number::Int(1), 1));
-        assert_eq!(scan("1e").unwrap(), (Number::Int(1), 1));
+        assert_eq!(all("0"), NumberLiteral::Int(0));
+        assert_eq!(all("18446744073709551615"), NumberLiteral::Int(u64::MAX));
+        assert_eq!(all("1."), NumberLiteral::Float(1.0));
+        assert_eq!(all(".5"), NumberLiteral::Float(0.5));
+        assert_eq!(all("1.5e3"), NumberLiteral::Float(1500.0));
+        assert_eq!(all("1e-7"), NumberLiteral::Float(1e-7));
+        assert_eq!(scan("1-2").unwrap(), (NumberLiteral::Int(1), 1));
+        assert_eq!(scan("1e").unwrap(), (NumberLiteral::Int(1), 1));
         assert!(scan("18446744073709551616").is_err());
         assert!(scan("1e999").is_err());
     }
 
     #[test]
     fn durations() {
-        assert_eq!(all("1ns"), Number::Duration(1));
-        assert_eq!(all("1us"), Number::Duration(1_000));
+        assert_eq!(all("1ns"), NumberLiteral::Duration(1));
+        assert_eq!(all("1us"), NumberLiteral::Duration(1_000));
         assert_eq!(all("1µs"), all("1us"));
         assert_eq!(all("1μs"), all("1us"));
-        assert_eq!(all("1ms"), Number::Duration(1_000_000));
+        assert_eq!(all("1ms"), NumberLiteral::Duration(1_000_000));
         assert_eq!(all("1m"), all("60s"));
-        assert_eq!(all("1h15m30.9s"), Number::Duration(4_530_900_000_000));
+        assert_eq!(all("1h15m30.9s"), NumberLiteral::Duration(4_530_900_000_000));
         assert_eq!(all("1.5h"), all("90m"));
         assert_eq!(all(".5s"), all("500ms"));
-        assert_eq!(all("123.456us"), Number::Duration(123_456));
+        assert_eq!(all("123.456us"), NumberLiteral::Duration(123_456));
         assert_eq!(all("1d"), all("24h"));
         assert_eq!(all("1w"), all("7d"));
         assert_eq!(all("1y"), all("365d"));
-        assert_eq!(all("0.3s"), Number::Duration(300_000_000));
+        assert_eq!(all("0.3s"), NumberLiteral::Duration(300_000_000));
         assert!(scan("99999999999y").is_err());
     }
 }

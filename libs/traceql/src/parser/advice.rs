@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::Parser;
-use crate::error::Fail;
+use crate::error::ErrorAtOffset;
 use crate::field::FieldRef;
 use crate::lexer::Token;
-use crate::plan::{Intrinsic, Scope};
+use crate::plan::{AttributeScope, Intrinsic};
 
 /// How the names of attributes begin that semantic conventions put on resources.
 const RESOURCE_PREFIXES: [&str; 14] = [
@@ -28,7 +28,7 @@ const RESOURCE_PREFIXES: [&str; 14] = [
 
 impl Parser {
     /// The error about the word at hand, which is neither a field nor a constant.
-    pub(super) fn unknown(&self, word: &str) -> Fail {
+    pub(super) fn unknown(&self, word: &str) -> ErrorAtOffset {
         let name = self.whole_name(word);
         let intrinsics = intrinsics_like(&name);
         if !intrinsics.is_empty() {
@@ -44,11 +44,11 @@ impl Parser {
             let text = format!("unknown identifier: {name}; write text as `\"{name}\"`");
             return self.fail(format!("{text}, and an attribute as `{anywhere}`"));
         }
-        let resource = written(Some(Scope::Resource));
+        let resource = written(Some(AttributeScope::Resource));
         let ways = if RESOURCE_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) {
             format!("`{resource}` or `{anywhere}`")
         } else {
-            format!("`{anywhere}`, `{}` or `{resource}`", written(Some(Scope::Span)))
+            format!("`{anywhere}`, `{}` or `{resource}`", written(Some(AttributeScope::Span)))
         };
         self.fail(format!("unknown identifier: {name}; write attributes as {ways}"))
     }

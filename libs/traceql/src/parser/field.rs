@@ -1,19 +1,19 @@
 //! Expressions over one span: what stands between braces.
 
-use super::{Level, Mode, Parsed, Parser, Tall, signed, word_literal};
+use super::{ParseMode, ParseResult, Parser, Precedence, TreeWithHeight, signed, word_literal};
 use crate::ast::{ArithmeticOp, FieldExpr};
 use crate::check;
-use crate::error::Fail;
+use crate::error::ErrorAtOffset;
 use crate::field::FieldRef;
 use crate::lexer::Token;
 use crate::tags::simplified;
 use crate::value::{CompareOp, Static};
 
-type Expr = Tall<FieldExpr>;
+type FieldExprWithHeight = TreeWithHeight<FieldExpr>;
 
 impl Parser {
     /// `{ expr }` or `{}`.
-    pub(super) fn braced_filter(&mut self) -> Parsed<FieldExpr> {
+    pub(super) fn braced_filter(&mut self) -> ParseResult<FieldExpr> {
         self.expect("{")?;
         if self.eat("}") {
             return Ok(FieldExpr::TRUE);
@@ -21,7 +21,7 @@ impl Parser {
         let offset = self.offset();
         let mut filter = self.field_expr()?.tree;
         let verdict = self.check(offset, || check::filter(&filter));
-        if self.mode == Mode::Lenient {
+        if self.mode == ParseMode::Lenient {
             filter = if verdict.is_ok() { simplified(filter) } else { FieldExpr::TRUE };
             if *self.peek() == Token::End {
                 return Ok(filter);
@@ -34,7 +34,7 @@ impl Parser {
     }
 
     /// A whole expression: terms joined by `&&` and `||`.
-    pub(super) fn field_expr(&mut self) -> Parsed<Expr> {
+    pub(super) fn field_expr(&mut self) -> ParseResult<FieldExprWithHeight> {
         let start = self.offset();
         let mut left = self.term()?;
         let mut joined = false;
@@ -54,9 +54,9 @@ impl Parser {
     }
 
     /// A term of a conjunction or disjunction must be boolean.
-    fn check_term(&self, offset: usize, term: &mut Expr) -> Parsed<()> {
+    fn check_term(&self, offset: usize, term: &mut FieldExprWithHeight) -> ParseResult<()> {
         match self.check(offset, || check::term(&term.tree)) {
-            Err(_) if self.mode == Mode::Lenient => {
+            Err(_) if self.mode == ParseMode::Lenient => {
                 term.tree = FieldExpr::TRUE;
                 Ok(())
             }
@@ -64,14 +64,22 @@ impl Parser {
         }
     }
 
-    fn join(&self, offset: usize, all: bool, left: Expr, right: Expr) -> Parsed<Expr> {
+    fn join(
+        &self,
+        offset: usize,
+        all: bool,
+        left: FieldExprWithHeight,
+        right: FieldExprWithHeight,
+    ) -> ParseResult<FieldExprWithHeight> {
         // A chain of one operator stays flat, so that a list of any length is allowed.
         let flat = |tree: &FieldExpr| match tree {
             FieldExpr::And(_) => all,
             FieldExpr::Or(_) => !all,
             _ => false,
         };
-        let under = |expr: &Expr| if flat(&expr.tree) { expr.height - 1 } else { expr.height };
+        let under = |expr: &FieldExprWithHeight| {
+            if flat(&expr.tree) { expr.height - 1 } else { expr.height }
+        };
         let height = under(&left).max(under(&right));
         let tree = match (left.tree, right.tree) {
             // Extended in place: rebuilding the list for every term would be quadratic.
@@ -92,16 +100,16 @@ impl Parser {
             (left, right) if all => FieldExpr::and([left, right]),
             (left, right) => FieldExpr::or([left, right]),
         };
-        self.grown(offset, tree, height)
+        self.check_height(offset, tree, height)
     }
 
     /// One term. Read leniently, a term that is cut off or wrong is true.
-    fn term(&mut self) -> Parsed<Expr> {
-        if self.mode != Mode::Lenient {
-            return self.operators(Level::Compare);
+    fn term(&mut self) -> ParseResult<FieldExprWithHeight> {
+        if self.mode != ParseMode::Lenient {
+            return self.operators(Precedence::Compare);
         }
         let (start, depth) = (self.at, self.depth);
-        let term = self.operators(Level::Compare);
+        let term = self.operators(Precedence::Compare);
         self.depth = depth;
         let complete = matches!(self.peek(), Token::Symbol("&&" | "||" | ")" | "}") | Token::End);
         match term {
@@ -109,7 +117,7 @@ impl Parser {
             _ => {
                 self.at = start;
                 self.skip_term();
-                Ok(Tall { tree: FieldExpr::TRUE, height: 1 })
+                Ok(TreeWithHeight { tree: FieldExpr::TRUE, height: 1 })
             }
         }
     }
@@ -131,18 +139,20 @@ impl Parser {
     }
 
     /// Operators that bind at least as tightly as `least`.
-    fn operators(&mut self, least: Level) -> Parsed<Expr> {
+    fn operators(&mut self, least: Precedence) -> ParseResult<FieldExprWithHeight> {
         let start = self.offset();
         let mut left = self.prefix()?;
         while let Some(symbol) = self.peek_symbol() {
-            let Some(level) = Level::of(symbol).filter(|l| *l >= least && *l > Level::Logic) else {
+            let Some(level) =
+                Precedence::from_operator(symbol).filter(|l| *l >= least && *l > Precedence::Logic)
+            else {
                 break;
             };
             let offset = self.offset();
             self.advance();
             left = if let "=~" | "!~" = symbol {
                 self.matching(start, symbol == "!~", left)?
-            } else if level == Level::Compare {
+            } else if level == Precedence::Compare {
                 self.comparison(offset, symbol, left)?
             } else {
                 self.arithmetic(offset, level, symbol, left)?
@@ -151,51 +161,61 @@ impl Parser {
         Ok(left)
     }
 
-    fn matching(&mut self, start: usize, negated: bool, left: Expr) -> Parsed<Expr> {
+    fn matching(
+        &mut self,
+        start: usize,
+        negated: bool,
+        left: FieldExprWithHeight,
+    ) -> ParseResult<FieldExprWithHeight> {
         let pattern = self.pattern()?;
         self.check(start, || check::matching(&left.tree))?;
         let tree = FieldExpr::Match { negated, value: Box::new(left.tree), pattern };
-        self.grown(start, tree, left.height)
+        self.check_height(start, tree, left.height)
     }
 
-    fn comparison(&mut self, offset: usize, symbol: &str, left: Expr) -> Parsed<Expr> {
+    fn comparison(
+        &mut self,
+        offset: usize,
+        symbol: &str,
+        left: FieldExprWithHeight,
+    ) -> ParseResult<FieldExprWithHeight> {
         let Some(op) = CompareOp::ALL.into_iter().find(|op| op.as_str() == symbol) else {
             let message = format!("operator `{symbol}` cannot compare fields");
-            return Err(Fail::new(offset, message));
+            return Err(ErrorAtOffset::new(offset, message));
         };
-        let right = self.nested(|parser| parser.operators(Level::Compare.tighter()))?;
+        let right = self.nested(|parser| parser.operators(Precedence::Compare.tighter()))?;
         self.check(offset, || check::comparison(op, &left.tree, &right.tree))?;
         let height = left.height.max(right.height);
         let (left, right) = (Box::new(left.tree), Box::new(right.tree));
-        self.grown(offset, FieldExpr::Compare { op, left, right }, height)
+        self.check_height(offset, FieldExpr::Compare { op, left, right }, height)
     }
 
     fn arithmetic(
         &mut self,
         offset: usize,
-        level: Level,
+        level: Precedence,
         symbol: &str,
-        left: Expr,
-    ) -> Parsed<Expr> {
+        left: FieldExprWithHeight,
+    ) -> ParseResult<FieldExprWithHeight> {
         let Some(op) = ArithmeticOp::ALL.into_iter().find(|op| op.as_str() == symbol) else {
-            return Err(Fail::new(offset, format!("unexpected `{symbol}`")));
+            return Err(ErrorAtOffset::new(offset, format!("unexpected `{symbol}`")));
         };
-        let least = if level == Level::Power { level } else { level.tighter() };
+        let least = if level == Precedence::Power { level } else { level.tighter() };
         let right = self.nested(|parser| parser.operators(least))?;
         self.check(offset, || check::arithmetic(op, &left.tree, &right.tree))?;
         let height = left.height.max(right.height);
         let (left, right) = (Box::new(left.tree), Box::new(right.tree));
-        self.grown(offset, FieldExpr::Arithmetic { op, left, right }, height)
+        self.check_height(offset, FieldExpr::Arithmetic { op, left, right }, height)
     }
 
-    fn prefix(&mut self) -> Parsed<Expr> {
+    fn prefix(&mut self) -> ParseResult<FieldExprWithHeight> {
         let offset = self.offset();
         match self.peek_symbol() {
             Some("!") => {
                 self.advance();
-                let inner = self.nested(|parser| parser.operators(Level::Product))?;
+                let inner = self.nested(|parser| parser.operators(Precedence::Product))?;
                 self.check(offset, || check::not(&inner.tree))?;
-                self.grown(offset, FieldExpr::Not(Box::new(inner.tree)), inner.height)
+                self.check_height(offset, FieldExpr::Not(Box::new(inner.tree)), inner.height)
             }
             Some("-") => {
                 self.advance();
@@ -204,7 +224,7 @@ impl Parser {
             Some("(") => {
                 self.advance();
                 let inner = self.nested(Parser::field_expr)?;
-                if self.mode != Mode::Lenient || !self.is_cut_off() {
+                if self.mode != ParseMode::Lenient || !self.is_cut_off() {
                     self.expect(")")?;
                 }
                 Ok(inner)
@@ -218,7 +238,7 @@ impl Parser {
         matches!(self.peek(), Token::End | Token::Symbol("}"))
     }
 
-    fn negative(&mut self, offset: usize) -> Parsed<Expr> {
+    fn negative(&mut self, offset: usize) -> ParseResult<FieldExprWithHeight> {
         // The smallest integer has no positive counterpart that a token could become first.
         const SMALLEST: u64 = i64::MIN.unsigned_abs();
         let smallest = match self.peek() {
@@ -228,19 +248,19 @@ impl Parser {
         };
         if let Some(value) = smallest {
             self.advance();
-            return Ok(Tall { tree: FieldExpr::Literal(value), height: 1 });
+            return Ok(TreeWithHeight { tree: FieldExpr::Literal(value), height: 1 });
         }
-        let inner = self.nested(|parser| parser.operators(Level::Product))?;
+        let inner = self.nested(|parser| parser.operators(Precedence::Product))?;
         self.check(offset, || check::negate(&inner.tree))?;
-        self.grown(offset, inner.tree.negate(), inner.height)
+        self.check_height(offset, inner.tree.negate(), inner.height)
     }
 
-    fn primary(&mut self) -> Parsed<Expr> {
+    fn primary(&mut self) -> ParseResult<FieldExprWithHeight> {
         let offset = self.offset();
         if let Some(field) = self.field_token()? {
             self.advance();
             self.check(offset, || check::field(&field))?;
-            return Ok(Tall { tree: FieldExpr::Field(field), height: 1 });
+            return Ok(TreeWithHeight { tree: FieldExpr::Field(field), height: 1 });
         }
         let value = match self.peek().clone() {
             Token::Int(value) => Static::Int(signed(value, false, offset)?),
@@ -254,11 +274,11 @@ impl Parser {
             _ => return Err(self.unexpected("a field, a constant or `(`")),
         };
         self.advance();
-        Ok(Tall { tree: FieldExpr::Literal(value), height: 1 })
+        Ok(TreeWithHeight { tree: FieldExpr::Literal(value), height: 1 })
     }
 
     /// `(expr)` as the argument of a function.
-    pub(super) fn argument(&mut self) -> Parsed<FieldExpr> {
+    pub(super) fn argument(&mut self) -> ParseResult<FieldExpr> {
         self.expect("(")?;
         let expr = self.field_expr()?.tree;
         self.expect(")")?;
@@ -266,7 +286,7 @@ impl Parser {
     }
 
     /// Fields up to the closing parenthesis.
-    pub(super) fn field_list(&mut self) -> Parsed<Vec<FieldRef>> {
+    pub(super) fn field_list(&mut self) -> ParseResult<Vec<FieldRef>> {
         self.expect("(")?;
         let mut fields = vec![self.field_ref()?];
         while self.eat(",") {

@@ -1,10 +1,10 @@
 //! Metrics functions and what may follow them.
 
-use super::pipeline::{Node, mismatch};
-use super::{Level, Parsed, Parser, Tall};
+use super::pipeline::{PipelineNode, mismatch};
+use super::{ParseResult, Parser, Precedence, TreeWithHeight};
 use crate::ast::{ArithmeticOp, MetricsExpr, MetricsFunction, MetricsQuery, Pipeline, ScalarExpr};
 use crate::check;
-use crate::error::Fail;
+use crate::error::ErrorAtOffset;
 use crate::series;
 use crate::value::{CompareOp, Static};
 
@@ -12,7 +12,7 @@ const NO_BOUND: &str = "a metrics query can only be compared with a number or a 
 
 impl Parser {
     /// A metrics function, if the next word names one.
-    pub(super) fn metrics_function(&mut self) -> Parsed<Option<MetricsFunction>> {
+    pub(super) fn metrics_function(&mut self) -> ParseResult<Option<MetricsFunction>> {
         let offset = self.offset();
         let function = match self.peek_word() {
             Some("rate") => self.without_field(MetricsFunction::Rate)?,
@@ -30,7 +30,7 @@ impl Parser {
         Ok(Some(function))
     }
 
-    fn without_field(&mut self, function: MetricsFunction) -> Parsed<MetricsFunction> {
+    fn without_field(&mut self, function: MetricsFunction) -> ParseResult<MetricsFunction> {
         self.advance();
         self.expect_no_arguments()?;
         Ok(function)
@@ -39,7 +39,7 @@ impl Parser {
     fn with_field(
         &mut self,
         function: fn(crate::field::FieldRef) -> MetricsFunction,
-    ) -> Parsed<MetricsFunction> {
+    ) -> ParseResult<MetricsFunction> {
         self.advance();
         self.expect("(")?;
         let field = self.field_ref()?;
@@ -47,7 +47,7 @@ impl Parser {
         Ok(function(field))
     }
 
-    fn quantiles(&mut self) -> Parsed<MetricsFunction> {
+    fn quantiles(&mut self) -> ParseResult<MetricsFunction> {
         self.advance();
         self.expect("(")?;
         let field = self.field_ref()?;
@@ -58,7 +58,12 @@ impl Parser {
                 Static::Float(value) => value,
                 #[allow(clippy::cast_precision_loss, reason = "only 0 and 1 are in range")]
                 Static::Int(value) => value as f64,
-                _ => return Err(Fail::new(offset, "a quantile must be a number from 0 to 1")),
+                _ => {
+                    return Err(ErrorAtOffset::new(
+                        offset,
+                        "a quantile must be a number from 0 to 1",
+                    ));
+                }
             });
         }
         self.expect(")")?;
@@ -68,7 +73,7 @@ impl Parser {
         Ok(MetricsFunction::QuantileOverTime(field, quantiles))
     }
 
-    fn compare_function(&mut self) -> Parsed<MetricsFunction> {
+    fn compare_function(&mut self) -> ParseResult<MetricsFunction> {
         self.advance();
         self.expect("(")?;
         let selection = self.braced_filter()?;
@@ -89,11 +94,11 @@ impl Parser {
         Ok(MetricsFunction::Compare { selection, top, window })
     }
 
-    fn integer(&mut self) -> Parsed<i64> {
+    fn integer(&mut self) -> ParseResult<i64> {
         let offset = self.offset();
         match self.literal()? {
             Static::Int(value) => Ok(value),
-            _ => Err(Fail::new(offset, "expected an integer")),
+            _ => Err(ErrorAtOffset::new(offset, "expected an integer")),
         }
     }
 
@@ -103,7 +108,7 @@ impl Parser {
         offset: usize,
         pipeline: Pipeline,
         function: MetricsFunction,
-    ) -> Parsed<MetricsExpr> {
+    ) -> ParseResult<MetricsExpr> {
         let mut by = Vec::new();
         if self.eat_word("by") {
             by = self.field_list()?;
@@ -114,8 +119,11 @@ impl Parser {
     }
 
     /// After time series: any number of `| topk(n)`, `| bottomk(n)` and comparisons.
-    pub(super) fn second_stages(&mut self, node: Tall<Node>) -> Parsed<Tall<Node>> {
-        let Tall { tree: Node::Metrics(mut metrics), mut height } = node else {
+    pub(super) fn second_stages(
+        &mut self,
+        node: TreeWithHeight<PipelineNode>,
+    ) -> ParseResult<TreeWithHeight<PipelineNode>> {
+        let TreeWithHeight { tree: PipelineNode::Metrics(mut metrics), mut height } = node else {
             return Ok(node);
         };
         loop {
@@ -124,15 +132,15 @@ impl Parser {
                 self.rank(metrics)?
             } else if let Some(op) = self.compare_op() {
                 self.advance();
-                let bound = self.combined(Level::Sum)?;
-                let Node::Scalar(bound) = bound.tree else {
-                    return Err(Fail::new(offset, NO_BOUND));
+                let bound = self.combined(Precedence::Sum)?;
+                let PipelineNode::Scalar(bound) = bound.tree else {
+                    return Err(ErrorAtOffset::new(offset, NO_BOUND));
                 };
                 threshold(self, offset, metrics, op, &bound)?
             } else {
-                return Ok(Tall { tree: Node::Metrics(metrics), height });
+                return Ok(TreeWithHeight { tree: PipelineNode::Metrics(metrics), height });
             };
-            let grown = self.grown(offset, metrics, height)?;
+            let grown = self.check_height(offset, metrics, height)?;
             (metrics, height) = (grown.tree, grown.height);
         }
     }
@@ -142,7 +150,7 @@ impl Parser {
         CompareOp::ALL.into_iter().find(|op| op.as_str() == symbol)
     }
 
-    fn rank(&mut self, input: MetricsExpr) -> Parsed<MetricsExpr> {
+    fn rank(&mut self, input: MetricsExpr) -> ParseResult<MetricsExpr> {
         let offset = self.offset();
         let top = match self.peek_word() {
             Some("topk") => true,
@@ -162,16 +170,16 @@ impl Parser {
         &self,
         offset: usize,
         symbol: &str,
-        left: Node,
-        right: Node,
-    ) -> Parsed<Node> {
+        left: PipelineNode,
+        right: PipelineNode,
+    ) -> ParseResult<PipelineNode> {
         let compare_op = CompareOp::ALL.into_iter().find(|op| op.as_str() == symbol);
         if let Some(op) = compare_op {
             return match (left, right) {
-                (Node::Metrics(input), Node::Scalar(bound)) => {
-                    Ok(Node::Metrics(threshold(self, offset, input, op, &bound)?))
+                (PipelineNode::Metrics(input), PipelineNode::Scalar(bound)) => {
+                    Ok(PipelineNode::Metrics(threshold(self, offset, input, op, &bound)?))
                 }
-                _ => Err(Fail::new(
+                _ => Err(ErrorAtOffset::new(
                     offset,
                     "a metrics query can only be compared with a number on its right",
                 )),
@@ -184,7 +192,7 @@ impl Parser {
         let left = Box::new(metrics_operand(offset, left)?);
         let right = Box::new(metrics_operand(offset, right)?);
         self.check(offset, || check::metrics_arithmetic(&left, &right))?;
-        Ok(Node::Metrics(MetricsExpr::Arithmetic { op, left, right }))
+        Ok(PipelineNode::Metrics(MetricsExpr::Arithmetic { op, left, right }))
     }
 }
 
@@ -198,12 +206,12 @@ fn threshold(
     input: MetricsExpr,
     op: CompareOp,
     bound: &ScalarExpr,
-) -> Parsed<MetricsExpr> {
+) -> ParseResult<MetricsExpr> {
     let value = match bound {
         ScalarExpr::Literal(value) => Some(value.clone()),
         bound => folded(bound).map(Static::Float),
     };
-    let value = value.ok_or_else(|| Fail::new(offset, NO_BOUND))?;
+    let value = value.ok_or_else(|| ErrorAtOffset::new(offset, NO_BOUND))?;
     parser.check(offset, || check::threshold(&input))?;
     Ok(MetricsExpr::Threshold { input: Box::new(input), op, value })
 }
@@ -221,15 +229,15 @@ fn folded(constant: &ScalarExpr) -> Option<f64> {
     value.is_finite().then_some(value)
 }
 
-fn metrics_operand(offset: usize, node: Node) -> Parsed<MetricsExpr> {
+fn metrics_operand(offset: usize, node: PipelineNode) -> ParseResult<MetricsExpr> {
     match node {
-        Node::Metrics(metrics) => Ok(metrics),
-        Node::Scalar(scalar) => constant(offset, scalar),
-        _ => Err(Fail::new(offset, "expected a metrics query in parentheses or a number")),
+        PipelineNode::Metrics(metrics) => Ok(metrics),
+        PipelineNode::Scalar(scalar) => constant(offset, scalar),
+        _ => Err(ErrorAtOffset::new(offset, "expected a metrics query in parentheses or a number")),
     }
 }
 
-fn constant(offset: usize, scalar: ScalarExpr) -> Parsed<MetricsExpr> {
+fn constant(offset: usize, scalar: ScalarExpr) -> ParseResult<MetricsExpr> {
     match scalar {
         ScalarExpr::Literal(value @ (Static::Int(_) | Static::Float(_))) => {
             Ok(MetricsExpr::Number(value))
@@ -240,8 +248,8 @@ fn constant(offset: usize, scalar: ScalarExpr) -> Parsed<MetricsExpr> {
             Ok(MetricsExpr::Arithmetic { op, left, right })
         }
         ScalarExpr::Literal(_) => {
-            Err(Fail::new(offset, "durations cannot be combined with metrics queries"))
+            Err(ErrorAtOffset::new(offset, "durations cannot be combined with metrics queries"))
         }
-        _ => Err(Fail::new(offset, "expected a metrics query in parentheses or a number")),
+        _ => Err(ErrorAtOffset::new(offset, "expected a metrics query in parentheses or a number")),
     }
 }

@@ -8,7 +8,8 @@ use std::ops::RangeBounds;
 
 use clew_traceql::ast::ArithmeticOp;
 use clew_traceql::{
-    CompareOp, Condition, Field, FieldExpr, FieldRef, Intrinsic, Prefilter, Scope, Static, Test,
+    AttributeScope, CompareOp, FieldCondition, FieldExpr, FieldRef, Intrinsic, Prefilter,
+    ScopedField, Static, ValuePredicate,
 };
 
 use crate::span::{Part, Span, find};
@@ -56,8 +57,8 @@ fn look_up(field: &FieldRef, view: View<'_>) -> Option<Static> {
                     (span.get(&**name), resource.get(&**name))
                 });
             match scope {
-                Some(Scope::Span) => span.cloned(),
-                Some(Scope::Resource) => resource.cloned(),
+                Some(AttributeScope::Span) => span.cloned(),
+                Some(AttributeScope::Resource) => resource.cloned(),
                 _ => span.filter(present).or(resource).cloned(),
             }
         }
@@ -65,11 +66,11 @@ fn look_up(field: &FieldRef, view: View<'_>) -> Option<Static> {
             let name: &str = name;
             match scope {
                 None => view.span.span.get(name).filter(present).or(view.span.resource.get(name)),
-                Some(Scope::Span) => view.span.span.get(name),
-                Some(Scope::Resource) => view.span.resource.get(name),
-                Some(Scope::Instrumentation) => view.span.instrumentation.get(name),
-                Some(Scope::Event) => view.event?.attributes.get(name),
-                Some(Scope::Link) => view.link?.attributes.get(name),
+                Some(AttributeScope::Span) => view.span.span.get(name),
+                Some(AttributeScope::Resource) => view.span.resource.get(name),
+                Some(AttributeScope::Instrumentation) => view.span.instrumentation.get(name),
+                Some(AttributeScope::Event) => view.event?.attributes.get(name),
+                Some(AttributeScope::Link) => view.link?.attributes.get(name),
             }
             .cloned()
         }
@@ -313,18 +314,20 @@ pub(crate) fn passes(prefilter: &Prefilter, span: &Span) -> bool {
     }
 }
 
-fn condition_passes(condition: &Condition, span: &Span) -> bool {
+fn condition_passes(condition: &FieldCondition, span: &Span) -> bool {
     let values: Vec<Static> = stored(&condition.field, span).iter().flat_map(elements).collect();
     values.iter().any(|value| match &condition.test {
-        Test::Exists => true,
-        Test::Equals(wanted) => compare(CompareOp::Eq, value, wanted) == Some(true),
-        Test::Matches(regex) => matches!(value, Static::String(text) if regex.is_match(text)),
-        Test::StringRange(low, high) => match value {
+        ValuePredicate::Exists => true,
+        ValuePredicate::Equals(wanted) => compare(CompareOp::Eq, value, wanted) == Some(true),
+        ValuePredicate::Matches(regex) => {
+            matches!(value, Static::String(text) if regex.is_match(text))
+        }
+        ValuePredicate::StringRange(low, high) => match value {
             Static::String(text) => (low.clone(), high.clone()).contains(text),
             _ => false,
         },
         // As an index does that keeps doubles.
-        Test::NumberRange(low, high) => match value {
+        ValuePredicate::NumberRange(low, high) => match value {
             Static::Int(value) | Static::Duration(value) => {
                 (*low, *high).contains(&(*value as f64))
             }
@@ -334,25 +337,25 @@ fn condition_passes(condition: &Condition, span: &Span) -> bool {
     })
 }
 
-fn stored(field: &Field, span: &Span) -> Vec<Static> {
+fn stored(field: &ScopedField, span: &Span) -> Vec<Static> {
     let all = |parts: &[Part], get: &dyn Fn(&Part) -> Option<Static>| {
         parts.iter().filter_map(get).collect::<Vec<_>>()
     };
     match field {
-        Field::Attribute(scope, name) => {
+        ScopedField::Attribute(scope, name) => {
             let name: &str = name;
             let of = |part: &Part| part.attributes.get(name).cloned();
             match scope {
-                Scope::Span => span.span.get(name).cloned().into_iter().collect(),
-                Scope::Resource => span.resource.get(name).cloned().into_iter().collect(),
-                Scope::Instrumentation => {
+                AttributeScope::Span => span.span.get(name).cloned().into_iter().collect(),
+                AttributeScope::Resource => span.resource.get(name).cloned().into_iter().collect(),
+                AttributeScope::Instrumentation => {
                     span.instrumentation.get(name).cloned().into_iter().collect()
                 }
-                Scope::Event => all(&span.events, &of),
-                Scope::Link => all(&span.links, &of),
+                AttributeScope::Event => all(&span.events, &of),
+                AttributeScope::Link => all(&span.links, &of),
             }
         }
-        Field::Intrinsic(intrinsic) => {
+        ScopedField::Intrinsic(intrinsic) => {
             let of = |part: &Part| find(&part.intrinsics, *intrinsic);
             match intrinsic {
                 Intrinsic::EventName | Intrinsic::EventTimeSinceStart => all(&span.events, &of),

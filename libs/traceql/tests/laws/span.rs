@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use clew_traceql::{Intrinsic, Kind, Scope, SpanValues, Static, Status};
+use clew_traceql::{AttributeScope, Intrinsic, SpanKind, SpanStatus, SpanValues, Static};
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
 
@@ -32,12 +32,12 @@ pub(crate) fn find(intrinsics: &[(Intrinsic, Static)], wanted: Intrinsic) -> Opt
 }
 
 impl SpanValues for Span {
-    fn attribute(&self, scope: Scope, name: &str) -> Option<Static> {
+    fn attribute(&self, scope: AttributeScope, name: &str) -> Option<Static> {
         match scope {
-            Scope::Span => self.span.get(name).cloned(),
-            Scope::Resource => self.resource.get(name).cloned(),
-            Scope::Instrumentation => self.instrumentation.get(name).cloned(),
-            Scope::Event | Scope::Link => panic!("asked for without an index"),
+            AttributeScope::Span => self.span.get(name).cloned(),
+            AttributeScope::Resource => self.resource.get(name).cloned(),
+            AttributeScope::Instrumentation => self.instrumentation.get(name).cloned(),
+            AttributeScope::Event | AttributeScope::Link => panic!("asked for without an index"),
         }
     }
 
@@ -69,11 +69,11 @@ impl SpanValues for Span {
         find(&self.links[link].intrinsics, intrinsic)
     }
 
-    fn parent_attribute(&self, scope: Scope, name: &str) -> Option<Static> {
+    fn parent_attribute(&self, scope: AttributeScope, name: &str) -> Option<Static> {
         let (span, resource) = self.parent.as_ref()?;
         match scope {
-            Scope::Span => span.get(name).cloned(),
-            Scope::Resource => resource.get(name).cloned(),
+            AttributeScope::Span => span.get(name).cloned(),
+            AttributeScope::Resource => resource.get(name).cloned(),
             other => panic!("parents have no {other:?} scope"),
         }
     }
@@ -93,8 +93,8 @@ pub(crate) fn scalar() -> BoxedStrategy<Static> {
         4 => "[ab0]{0,2}".prop_map(|text| Static::string(&text)),
         3 => any::<bool>().prop_map(Static::Bool),
         2 => (0i64..3).prop_map(Static::Duration),
-        1 => prop::sample::select(Status::ALL.to_vec()).prop_map(Static::Status),
-        1 => prop::sample::select(Kind::ALL.to_vec()).prop_map(Static::Kind),
+        1 => prop::sample::select(SpanStatus::ALL.to_vec()).prop_map(Static::Status),
+        1 => prop::sample::select(SpanKind::ALL.to_vec()).prop_map(Static::Kind),
     ]
     .boxed()
 }
@@ -128,8 +128,8 @@ fn intrinsic_value(intrinsic: Intrinsic, seed: u8) -> Option<Static> {
     let pick = usize::from(seed % 5);
     let text = ["", "a", "b", "ab"].get(pick).map(|text| Static::string(text));
     match intrinsic {
-        Intrinsic::Status => Status::ALL.get(pick).copied().map(Static::Status),
-        Intrinsic::Kind => Kind::ALL.get(pick).copied().map(Static::Kind),
+        Intrinsic::Status => SpanStatus::ALL.get(pick).copied().map(Static::Status),
+        Intrinsic::Kind => SpanKind::ALL.get(pick).copied().map(Static::Kind),
         Intrinsic::Duration | Intrinsic::EventTimeSinceStart => {
             (pick < 4).then_some(Static::Duration(pick as i64))
         }

@@ -1,11 +1,13 @@
 //! Syntax trees at random, in the normal form the parser keeps.
 
 use clew_traceql::ast::{
-    Aggregate, ArithmeticOp, Body, Form, Hint, MetricsExpr, MetricsFunction, MetricsQuery,
-    Pipeline, Query, Relation, ScalarExpr, ScalarFilter, SpansetExpr, SpansetOp, Stage,
+    Aggregate, ArithmeticOp, MetricsExpr, MetricsFunction, MetricsQuery, Pipeline, PipelineStage,
+    Query, QueryBody, QueryHint, Relation, ScalarExpr, ScalarFilter, SpansetExpr, SpansetOp,
+    StructuralForm,
 };
 use clew_traceql::{
-    CompareOp, FieldExpr, FieldRef, Intrinsic, Kind, Pattern, Scope, Static, Status,
+    AttributeScope, CompareOp, FieldExpr, FieldRef, Intrinsic, RegexPattern, SpanKind, SpanStatus,
+    Static,
 };
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -25,12 +27,12 @@ pub(crate) fn small() -> Leaves {
     let scopes = vec![
         None,
         None,
-        Some(Scope::Span),
-        Some(Scope::Resource),
-        Some(Scope::Event),
-        Some(Scope::Event),
-        Some(Scope::Link),
-        Some(Scope::Instrumentation),
+        Some(AttributeScope::Span),
+        Some(AttributeScope::Resource),
+        Some(AttributeScope::Event),
+        Some(AttributeScope::Event),
+        Some(AttributeScope::Link),
+        Some(AttributeScope::Instrumentation),
     ];
     let attribute = (prop::sample::select(scopes), attribute_name())
         .prop_map(|(scope, name)| FieldRef::attribute(scope, &name));
@@ -53,12 +55,16 @@ pub(crate) fn wide() -> Leaves {
         number,
         any::<String>().prop_map(|text| Static::string(&text)),
         any::<bool>().prop_map(Static::Bool),
-        prop::sample::select(Status::ALL.to_vec()).prop_map(Static::Status),
-        prop::sample::select(Kind::ALL.to_vec()).prop_map(Static::Kind),
+        prop::sample::select(SpanStatus::ALL.to_vec()).prop_map(Static::Status),
+        prop::sample::select(SpanKind::ALL.to_vec()).prop_map(Static::Kind),
         Just(Static::Nil),
     ];
-    let scope = prop::option::of(prop::sample::select(Scope::ALL.to_vec()));
-    let parent_scope = prop::sample::select(vec![None, Some(Scope::Span), Some(Scope::Resource)]);
+    let scope = prop::option::of(prop::sample::select(AttributeScope::ALL.to_vec()));
+    let parent_scope = prop::sample::select(vec![
+        None,
+        Some(AttributeScope::Span),
+        Some(AttributeScope::Resource),
+    ]);
     let name = prop_oneof!["[a-z._-]{1,8}", "span\\.[a-z]", any::<String>()]
         .prop_filter("a name has characters", |name| !name.is_empty());
     let intrinsic = (prop::sample::select(Intrinsic::all().collect::<Vec<_>>()), any::<bool>())
@@ -86,10 +92,10 @@ fn finite() -> impl Strategy<Value = f64> {
     any::<f64>().prop_filter("a literal is finite", |value| value.is_finite())
 }
 
-fn pattern() -> impl Strategy<Value = Pattern> {
+fn pattern() -> impl Strategy<Value = RegexPattern> {
     #[allow(clippy::unwrap_used, reason = "the sources are valid")]
     prop_oneof![Just("a"), Just("a|b0"), Just(".*"), Just("[^a]+"), Just(""), Just("\\w\"\n`")]
-        .prop_map(|source| Pattern::new(source).unwrap())
+        .prop_map(|source| RegexPattern::new(source).unwrap())
 }
 
 fn compare_op() -> impl Strategy<Value = CompareOp> {
@@ -203,7 +209,7 @@ fn spanset_op() -> impl Strategy<Value = SpansetOp> {
     ];
     let mut ops = vec![SpansetOp::And, SpansetOp::Or];
     for relation in relations {
-        for form in [Form::Plain, Form::Negated, Form::Union] {
+        for form in [StructuralForm::Plain, StructuralForm::Negated, StructuralForm::Union] {
             ops.push(SpansetOp::Structural(relation, form));
         }
     }
@@ -221,7 +227,7 @@ fn spanset(
         Some(pipeline) => {
             let wrapped = pipeline
                 .prop_filter("one spanset needs no parentheses", |pipeline| {
-                    !matches!(pipeline.stages.as_slice(), [Stage::Spanset(_)])
+                    !matches!(pipeline.stages.as_slice(), [PipelineStage::Spanset(_)])
                 })
                 .prop_map(|pipeline| SpansetExpr::Pipeline(Box::new(pipeline)));
             prop_oneof![3 => filter, 1 => wrapped].boxed()
@@ -246,16 +252,16 @@ fn stages(
     let filters = inner.unwrap_or_else(|| expr.clone().prop_map(Pipeline::filter).boxed());
     let scalar = scalar_expr(expr.clone(), filters);
     let stage = prop_oneof![
-        4 => spanset.prop_map(Stage::Spanset),
+        4 => spanset.prop_map(PipelineStage::Spanset),
         2 => (compare_op(), scalar.clone(), scalar)
-            .prop_map(|(op, left, right)| Stage::Scalar(ScalarFilter { op, left, right })),
-        1 => expr.prop_map(Stage::By),
-        1 => Just(Stage::Coalesce),
-        1 => vec(leaves.field.clone(), 1..3).prop_map(Stage::Select),
+            .prop_map(|(op, left, right)| PipelineStage::Scalar(ScalarFilter { op, left, right })),
+        1 => expr.prop_map(PipelineStage::By),
+        1 => Just(PipelineStage::Coalesce),
+        1 => vec(leaves.field.clone(), 1..3).prop_map(PipelineStage::Select),
     ];
     vec(stage, 1..4)
         .prop_filter("a leading pipeline is the pipeline itself", |stages| {
-            !matches!(stages.first(), Some(Stage::Spanset(SpansetExpr::Pipeline(_))))
+            !matches!(stages.first(), Some(PipelineStage::Spanset(SpansetExpr::Pipeline(_))))
         })
         .prop_map(|stages| Pipeline { stages })
         .boxed()
@@ -324,10 +330,10 @@ pub(crate) fn query() -> BoxedStrategy<Query> {
     let flat = stages(&leaves, expr.clone(), None);
     let nested = stages(&leaves, expr.clone(), Some(flat.clone()));
     let hint = ("[a-z_]{1,8}", leaves.literal.clone())
-        .prop_map(|(name, value)| Hint { name: name.into(), value });
+        .prop_map(|(name, value)| QueryHint { name: name.into(), value });
     let body = prop_oneof![
-        2 => nested.prop_map(Body::Search),
-        1 => metrics(&leaves, expr, flat).prop_map(Body::Metrics),
+        2 => nested.prop_map(QueryBody::Search),
+        1 => metrics(&leaves, expr, flat).prop_map(QueryBody::Metrics),
     ];
     (body, vec(hint, 0..3)).prop_map(|(body, hints)| Query { body, hints }).boxed()
 }

@@ -2,7 +2,7 @@
 
 use axum::http::Uri;
 use axum::http::request::Parts;
-use clew_access::{Credential, Need, Right};
+use clew_access::{AccessRequirement, Credential, Permission};
 
 use super::peer_address;
 
@@ -13,10 +13,10 @@ const REQUEST_CHARS_MAX: usize = 2_000;
 const LOGGED_PARAMETERS: [&str; 4] = ["traceID", "start", "end", "dryRun"];
 
 /// Logs an admitted request if it changes the data or the rules of a tenant.
-pub(super) fn log_change(who: &Credential, need: Need, head: &Parts) {
+pub(super) fn log_change(who: &Credential, need: AccessRequirement, head: &Parts) {
     let what = match need {
-        Need::Right(Right::Delete) => "a deletion",
-        Need::Right(Right::Operate) => "a change",
+        AccessRequirement::Right(Permission::Delete) => "a deletion",
+        AccessRequirement::Right(Permission::Operate) => "a change",
         _ => return,
     };
     let tenant = head.headers.get("x-scope-orgid").and_then(|tenant| tenant.to_str().ok());

@@ -1,17 +1,21 @@
 //! The file of credentials, which is read again when it changes.
 
 use clew_access::Credentials;
-use clew_node::Metrics;
-use clew_node::config::ConfigError;
-use clew_node::followed::Followed;
+use clew_config::ConfigError;
+use clew_config::watched_file::WatchedFile;
+use clew_runtime::MetricsRegistry;
 use clew_tools::access_file::parse_entries;
 
 /// The credentials, as the file last had them.
-pub(super) type File = Followed<Credentials>;
+pub(super) type AccessFile = WatchedFile<Credentials>;
 
 /// # Errors
 /// [`ConfigError`] if the file cannot be read or is wrong.
-pub(super) fn open(path: &str, multitenancy: bool, metrics: &Metrics) -> Result<File, ConfigError> {
+pub(super) fn open(
+    path: &str,
+    multitenancy: bool,
+    metrics: &MetricsRegistry,
+) -> Result<AccessFile, ConfigError> {
     let failed = metrics.gauge(
         "clew_access_file_failed",
         "Whether the changed file of credentials cannot be used, so that the old ones still count.",
@@ -20,7 +24,7 @@ pub(super) fn open(path: &str, multitenancy: bool, metrics: &Metrics) -> Result<
         Credentials::new(&parse_entries(text.as_bytes())?, multitenancy)
             .map_err(|error| error.to_string())
     };
-    let file = Followed::open("access.file", path, failed, parse)?;
+    let file = WatchedFile::open("access.file", path, failed, parse)?;
     if file.current().is_empty() {
         tracing::warn!(path, "nobody has access: `clew token new` adds credentials to the file");
     }

@@ -8,15 +8,15 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_access::{JwtConfig, Keys, discovery_url, parse_jwks_uri};
-use clew_node::config::ConfigError;
-use clew_node::followed::read_small;
-use clew_node::{Clock, Deps, Stop};
+use clew_access::{JwtConfig, SigningKeys, discovery_url, parse_jwks_uri};
+use clew_config::ConfigError;
+use clew_config::watched_file::read_small;
+use clew_runtime::{Clock, Deps, StopToken};
 use parking_lot::RwLock;
 use prometheus::IntGauge;
 use reqwest::Url;
 
-use crate::outside::Fetch;
+use crate::http_client::FileFetcher;
 
 /// The setting that says where they are.
 const KEY: &str = "access.jwt.keys";
@@ -32,74 +32,76 @@ const ATTEMPT_INTERVAL: Duration = Duration::from_secs(10);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The keys of a provider, as they were last read.
-pub(super) struct Source {
-    place: Place,
+pub(super) struct JwksSource {
+    place: JwksLocation,
     clock: Clock,
-    keys: RwLock<Arc<Keys>>,
+    keys: RwLock<Arc<SigningKeys>>,
     /// The last attempt; locked during one.
-    attempt: tokio::sync::Mutex<Option<Attempt>>,
+    attempt: tokio::sync::Mutex<Option<JwksFetchAttempt>>,
     failed: IntGauge,
 }
 
-enum Place {
-    Address(Url, Arc<dyn Fetch>),
+enum JwksLocation {
+    Address(Url, Arc<dyn FileFetcher>),
     File(String),
     /// Read again each time, because the provider may move its keys.
     Discovery {
         issuer: String,
         document: Url,
-        outside: Arc<dyn Fetch>,
+        http_client: Arc<dyn FileFetcher>,
     },
 }
 
-struct Attempt {
+struct JwksFetchAttempt {
     ended: Duration,
     problem: Option<String>,
 }
 
-impl Source {
+impl JwksSource {
     /// The keys of the provider in `config`. Those at an address are not read yet.
     ///
     /// # Errors
     /// [`ConfigError`] if there can be none.
     pub(super) fn new(
         config: &JwtConfig,
-        outside: Arc<dyn Fetch>,
+        http_client: Arc<dyn FileFetcher>,
         deps: &Deps,
-    ) -> Result<Source, ConfigError> {
+    ) -> Result<JwksSource, ConfigError> {
         let wrong = |message: String| ConfigError::Key { key: KEY.to_owned(), message };
-        let place = Place::of(config, outside).map_err(wrong)?;
+        let place = JwksLocation::parse(config, http_client).map_err(wrong)?;
         let keys = match &place {
-            Place::File(path) => {
-                let keys = read_small(path).and_then(|text| parsed(text.as_bytes()));
+            JwksLocation::File(path) => {
+                let keys = read_small(path).and_then(|text| parse_jwks(text.as_bytes()));
                 keys.map_err(|message| wrong(format!("{path}: {message}")))?
             }
-            Place::Address(..) | Place::Discovery { .. } => Keys::default(),
+            JwksLocation::Address(..) | JwksLocation::Discovery { .. } => SigningKeys::default(),
         };
         let failed = deps.metrics.gauge(
             "clew_access_keys_failed",
             "Whether the keys of the identity provider cannot be read, so that the old ones still count.",
         );
         let (keys, attempt) = (RwLock::new(Arc::new(keys)), tokio::sync::Mutex::default());
-        Ok(Source { place, clock: deps.clock.clone(), keys, attempt, failed })
+        Ok(JwksSource { place, clock: deps.clock.clone(), keys, attempt, failed })
     }
 
-    pub(super) fn known(&self) -> Arc<Keys> {
+    pub(super) fn current_keys(&self) -> Arc<SigningKeys> {
         self.keys.read().clone()
     }
 
     /// Reads the keys now and then until `stop`.
-    pub(super) async fn follow(&self, stop: &Stop) {
+    pub(super) async fn watch(&self, stop: &StopToken) {
         loop {
             // What fails is logged, and tried again.
             let _ = self.refresh().await;
             let wait = match self.place {
-                Place::Address(..) | Place::Discovery { .. } if !self.known().is_empty() => {
+                JwksLocation::Address(..) | JwksLocation::Discovery { .. }
+                    if !self.current_keys().is_empty() =>
+                {
                     ADDRESS_INTERVAL
                 }
                 _ => FILE_INTERVAL,
             };
-            if stop.or(self.clock.sleep(wait)).await.is_none() {
+            if stop.run_until_stopped(self.clock.sleep(wait)).await.is_none() {
                 return;
             }
         }
@@ -109,9 +111,9 @@ impl Source {
     ///
     /// # Errors
     /// When the next attempt is due, if the last one failed.
-    pub(super) async fn refresh(&self) -> Result<Arc<Keys>, Duration> {
+    pub(super) async fn refresh(&self) -> Result<Arc<SigningKeys>, Duration> {
         let mut attempt = self.attempt.lock().await;
-        let since = |last: &Attempt| self.clock.monotonic().saturating_sub(last.ended);
+        let since = |last: &JwksFetchAttempt| self.clock.monotonic().saturating_sub(last.ended);
         if attempt.as_ref().is_none_or(|last| since(last) >= ATTEMPT_INTERVAL) {
             let problem = self.read().await.err();
             self.failed.set(i64::from(problem.is_some()));
@@ -119,47 +121,52 @@ impl Source {
             if let Some(error) =
                 problem.as_ref().filter(|problem| before.as_ref() != Some(*problem))
             {
-                let (place, known) = (self.place.to_string(), self.known().len());
+                let (place, known) = (self.place.to_string(), self.current_keys().len());
                 tracing::warn!(place, error, known, "cannot read the keys for JSON Web Tokens");
             }
-            *attempt = Some(Attempt { ended: self.clock.monotonic(), problem });
+            *attempt = Some(JwksFetchAttempt { ended: self.clock.monotonic(), problem });
         }
         match attempt.as_ref().filter(|last| last.problem.is_some()) {
             Some(last) => Err(ATTEMPT_INTERVAL.saturating_sub(since(last))),
-            None => Ok(self.known()),
+            None => Ok(self.current_keys()),
         }
     }
 
     async fn read(&self) -> Result<(), String> {
         let text = match &self.place {
-            Place::File(path) => read_small(path)?.into_bytes(),
-            Place::Address(address, outside) => self.fetch(outside.as_ref(), address).await?,
-            Place::Discovery { issuer, document, outside } => {
-                let metadata = self.fetch(outside.as_ref(), document).await?;
+            JwksLocation::File(path) => read_small(path)?.into_bytes(),
+            JwksLocation::Address(address, http_client) => {
+                self.fetch(http_client.as_ref(), address).await?
+            }
+            JwksLocation::Discovery { issuer, document, http_client } => {
+                let metadata = self.fetch(http_client.as_ref(), document).await?;
                 let jwks_uri = parse_jwks_uri(&metadata, issuer)?;
                 // Plain HTTP is for a provider on this machine only.
                 let address = parse_secure_url(&jwks_uri, is_loopback(document));
                 let address = address.map_err(|message| format!("jwks_uri {message}"))?;
-                let fetched = self.fetch(outside.as_ref(), &address).await;
+                let fetched = self.fetch(http_client.as_ref(), &address).await;
                 fetched.map_err(|message| format!("jwks_uri {address}: {message}"))?
             }
         };
-        *self.keys.write() = Arc::new(parsed(&text)?);
+        *self.keys.write() = Arc::new(parse_jwks(&text)?);
         Ok(())
     }
 
-    async fn fetch(&self, outside: &dyn Fetch, address: &Url) -> Result<Vec<u8>, String> {
-        let fetched = self.clock.timeout(RESPONSE_TIMEOUT, outside.get(address)).await;
+    async fn fetch(&self, http_client: &dyn FileFetcher, address: &Url) -> Result<Vec<u8>, String> {
+        let fetched = self.clock.timeout(RESPONSE_TIMEOUT, http_client.get(address)).await;
         fetched.unwrap_or_else(|| Err("it does not respond".to_owned()))
     }
 }
 
-fn parsed(text: &[u8]) -> Result<Keys, String> {
-    Keys::parse(text).map_err(|error| error.to_string())
+fn parse_jwks(text: &[u8]) -> Result<SigningKeys, String> {
+    SigningKeys::parse(text).map_err(|error| error.to_string())
 }
 
-impl Place {
-    fn of(config: &JwtConfig, outside: Arc<dyn Fetch>) -> Result<Place, String> {
+impl JwksLocation {
+    fn parse(
+        config: &JwtConfig,
+        http_client: Arc<dyn FileFetcher>,
+    ) -> Result<JwksLocation, String> {
         let JwtConfig { issuer, keys, .. } = config;
         if keys.is_empty() {
             let document = parse_secure_url(&discovery_url(issuer), true).map_err(|message| {
@@ -167,14 +174,14 @@ impl Place {
                     "empty, and they cannot be discovered at {message}. You can also name a file"
                 )
             })?;
-            return Ok(Place::Discovery { issuer: issuer.clone(), document, outside });
+            return Ok(JwksLocation::Discovery { issuer: issuer.clone(), document, http_client });
         }
         if !keys.contains("://") {
-            return Ok(Place::File(keys.clone()));
+            return Ok(JwksLocation::File(keys.clone()));
         }
         let address = parse_secure_url(keys, true);
         let address = address.map_err(|message| format!("{message}. You can also name a file"))?;
-        Ok(Place::Address(address, outside))
+        Ok(JwksLocation::Address(address, http_client))
     }
 }
 
@@ -195,13 +202,12 @@ fn is_loopback(url: &Url) -> bool {
     host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }
 
-impl std::fmt::Display for Place {
+impl std::fmt::Display for JwksLocation {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Place::Address(address, _) | Place::Discovery { document: address, .. } => {
-                f.write_str(address.as_str())
-            }
-            Place::File(path) => f.write_str(path),
+            JwksLocation::Address(address, _)
+            | JwksLocation::Discovery { document: address, .. } => f.write_str(address.as_str()),
+            JwksLocation::File(path) => f.write_str(path),
         }
     }
 }

@@ -7,16 +7,16 @@ use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, StatusCode, Version};
 use axum::response::{IntoResponse, Response};
-use clew_access::Denial;
+use clew_access::AccessDenial;
 use clew_model::wire::{put_bytes_field, put_varint_field};
-use clew_node::Clock;
-use clew_node::status::retry_info_details;
+use clew_runtime::Clock;
+use clew_runtime::error::retry_info_details;
 use clew_wiring::is_grpc;
 use futures::StreamExt as _;
 use serde_json::json;
 use tonic::Code;
 
-use super::Port;
+use super::PortKind;
 
 /// What a client can offer. Browsers then ask the user.
 const CHALLENGES: [&str; 2] = ["Basic realm=\"Clew\", charset=\"UTF-8\"", "Bearer realm=\"Clew\""];
@@ -26,9 +26,9 @@ const DRAINED_MAX: usize = 32 << 20;
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Refuses the request.
-pub(super) async fn answer(
-    port: Port,
-    denial: &Denial,
+pub(super) async fn denial_response(
+    port: PortKind,
+    denial: &AccessDenial,
     (head, body): (Parts, Body),
     clock: &Clock,
 ) -> Response {
@@ -50,13 +50,13 @@ pub(super) async fn answer(
     let sent = head.headers.get(CONTENT_TYPE).and_then(|sent| sent.to_str().ok());
     let mut response = match (port, sent.unwrap_or_default()) {
         // OTLP has errors in the encoding of the request.
-        (Port::Otlp, "application/x-protobuf") => {
+        (PortKind::Otlp, "application/x-protobuf") => {
             let mut message = Vec::new();
             put_varint_field(&mut message, 1, u64::from(code as i32 as u32));
             put_bytes_field(&mut message, 2, text.as_bytes());
             (status, [(CONTENT_TYPE, "application/x-protobuf")], message).into_response()
         }
-        (Port::Otlp, "application/json") => {
+        (PortKind::Otlp, "application/json") => {
             let message = json!({ "code": code as i32, "message": text }).to_string();
             (status, [(CONTENT_TYPE, "application/json")], message).into_response()
         }

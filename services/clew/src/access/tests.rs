@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use axum::body::Body;
-use clew_access::{Entry, JwtConfig, Right, Token};
+use clew_access::{ApiToken, CredentialEntry, JwtConfig, Permission};
 use clew_catalog::SharedTopology;
-use clew_node::rpc::{Channel, Dialer, Pool};
+use clew_net::rpc::{Channel, ChannelPool, Dialer};
 use clew_storage::{Bucket, BucketConfig};
 use clew_wiring::ClusterRouter;
 use serde_json::{Value, json};
@@ -20,23 +20,31 @@ use tower::ServiceExt as _;
 
 use self::sign_on::{Provider, Signer};
 use super::*;
-use crate::status::Status;
+use crate::status::ProcessStatus;
 
 const EXPORT: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
 
-/// What each route needs. A new route needs an entry here and in `clew_access::Routes`.
-const NEEDS: &[(Need, Port, &[&str])] = &[
-    (Need::Nothing, Port::Api, &["/ready", "/status/version"]),
-    (Need::SignIn, Port::Api, &["/", "/ui/{build}/{file}"]),
+/// What each route needs. A new route needs an entry here and in `clew_access::RouteTable`.
+const NEEDS: &[(AccessRequirement, PortKind, &[&str])] = &[
+    (AccessRequirement::Nothing, PortKind::Api, &["/ready", "/status/version"]),
+    (AccessRequirement::SignIn, PortKind::Api, &["/", "/ui/{build}/{file}"]),
     // `/` is what answers all other paths.
-    (Need::Right(Right::Write), Port::Otlp, &["/", "/v1/traces", EXPORT]),
-    (Need::Right(Right::Write), Port::Api, &["/v1/traces"]),
-    (Need::Right(Right::Delete), Port::Api, &["/api/deletions", "/api/tenant"]),
-    (Need::Right(Right::Operate), Port::Api, &["/api/sampling", "/api/slos/{name}"]),
-    (Need::Cluster(Right::Operate), Port::Api, &["/flush"]),
+    (AccessRequirement::Right(Permission::Write), PortKind::Otlp, &["/", "/v1/traces", EXPORT]),
+    (AccessRequirement::Right(Permission::Write), PortKind::Api, &["/v1/traces"]),
     (
-        Need::Cluster(Right::Monitor),
-        Port::Api,
+        AccessRequirement::Right(Permission::Delete),
+        PortKind::Api,
+        &["/api/deletions", "/api/tenant"],
+    ),
+    (
+        AccessRequirement::Right(Permission::Operate),
+        PortKind::Api,
+        &["/api/sampling", "/api/slos/{name}"],
+    ),
+    (AccessRequirement::Cluster(Permission::Operate), PortKind::Api, &["/flush"]),
+    (
+        AccessRequirement::Cluster(Permission::Monitor),
+        PortKind::Api,
         &[
             "/metrics",
             "/status",
@@ -47,8 +55,8 @@ const NEEDS: &[(Need, Port, &[&str])] = &[
         ],
     ),
     (
-        Need::Right(Right::Read),
-        Port::Api,
+        AccessRequirement::Right(Permission::Read),
+        PortKind::Api,
         &[
             "/api/diagnose",
             "/api/echo",
@@ -82,52 +90,53 @@ const NEEDS: &[(Need, Port, &[&str])] = &[
 ];
 
 /// The paths of a router, which only its debug output shows.
-fn paths(port: Port, router: &Router) -> BTreeSet<(bool, String)> {
+fn paths(port: PortKind, router: &Router) -> BTreeSet<(bool, String)> {
     let shown = format!("{router:?}");
     let parts = shown.split("RouteId(").filter_map(|part| part.split_once("): \""));
     let paths = parts.filter_map(|(_, rest)| rest.split('"').next());
     let paths = paths.filter(|path| path.starts_with('/') && !path.contains("__private"));
-    paths.map(|path| (port == Port::Api, path.to_owned())).collect()
+    paths.map(|path| (port == PortKind::Api, path.to_owned())).collect()
 }
 
 /// The routes that the process has.
 fn served() -> BTreeSet<(bool, String)> {
     let (deps, config) = (Deps::system(1), Config::default());
     let (_, topology) = watch::channel(SharedTopology::default());
-    let pool = Pool::new(Dialer::new(&deps.clock, None));
+    let pool = ChannelPool::new(Dialer::new(&deps.clock, None));
     let horizon = config.ingester.trace_horizon.0;
     let router = ClusterRouter::new(topology, pool, "here", None, horizon, deps.clock.clone());
     let router = Arc::new(router);
-    let parts = clew_distributor::Parts { router: router.clone(), multitenancy_enabled: true };
+    let parts =
+        clew_distributor::DistributorDeps { router: router.clone(), multitenancy_enabled: true };
     let distributor = config.distributor.clone().build(deps.clone(), parts).unwrap();
-    let parts = clew_querier::Parts {
+    let parts = clew_querier::QuerierDeps {
         metastore: Channel::local(RoutesBuilder::default().routes()),
         shards: router,
-        bucket: Bucket::open(&BucketConfig::at("memory://"), &deps).unwrap(),
+        bucket: Bucket::open(&BucketConfig::from_url("memory://"), &deps).unwrap(),
         version: clew_querier::VersionInfo::default(),
-        outside: None,
+        http_client: None,
     };
     let querier = config.querier.clone().build(deps.clone(), parts).unwrap();
-    let status = Status::new(&config, deps.metrics);
-    let mut all = paths(Port::Otlp, &distributor.router());
-    all.extend(paths(Port::Api, &querier.router()));
-    all.extend(paths(Port::Api, &status.router()));
+    let status = ProcessStatus::new(&config, deps.metrics);
+    let mut all = paths(PortKind::Otlp, &distributor.router());
+    all.extend(paths(PortKind::Api, &querier.router()));
+    all.extend(paths(PortKind::Api, &status.router()));
     all
 }
 
 #[tokio::test]
 async fn every_route_has_an_entry_in_the_table() {
     let listed = NEEDS.iter().flat_map(|(_, port, paths)| {
-        paths.iter().map(|path| (*port == Port::Api, (*path).to_owned()))
+        paths.iter().map(|path| (*port == PortKind::Api, (*path).to_owned()))
     });
     assert_eq!(served(), listed.collect());
 }
 
 /// Somebody, told apart by a number: rights, tenant, and when the token ends.
-fn entry(number: u8, rights: &[Right], tenant: &str, expires: Option<&str>) -> String {
-    let entry = Entry {
+fn entry(number: u8, rights: &[Permission], tenant: &str, expires: Option<&str>) -> String {
+    let entry = CredentialEntry {
         name: format!("user-{number}"),
-        hash: Some(Token::from_random([number; 32]).hash()),
+        hash: Some(ApiToken::from_random([number; 32]).hash()),
         certificate: None,
         rights: rights.to_vec(),
         tenants: vec![tenant.to_owned()],
@@ -136,16 +145,16 @@ fn entry(number: u8, rights: &[Right], tenant: &str, expires: Option<&str>) -> S
     clew_tools::access_file::format_entry(&entry).unwrap()
 }
 
-fn access(file: &Path, more: impl FnOnce(&mut Config)) -> Access {
+fn access(file: &Path, more: impl FnOnce(&mut Config)) -> AccessControl {
     let mut config = Config { multitenancy_enabled: true, ..Config::default() };
     config.access.file = file.display().to_string();
     more(&mut config);
-    Access::load(&config, Arc::new(Provider::default()), &Deps::system(1)).unwrap()
+    AccessControl::load(&config, Arc::new(Provider::default()), &Deps::system(1)).unwrap()
 }
 
 /// The token with this number, as a header has it.
 fn bearer(number: u8) -> String {
-    format!("Bearer {}", Token::from_random([number; 32]).reveal())
+    format!("Bearer {}", ApiToken::from_random([number; 32]).reveal())
 }
 
 /// The status of a request for tenant `a`; over gRPC, the one that its code stands for.
@@ -174,14 +183,17 @@ async fn every_route_is_for_those_who_may() {
     std::fs::write(&keys, signer.keys()).unwrap();
     let [wrong, expired, foreign, lacking, right] = [9, 1, 2, 3, 4].map(bearer);
     for (need, port, paths) in NEEDS {
-        let (Need::Right(wanted) | Need::Cluster(wanted)) = need else { continue };
-        let includes = |other: &Right| {
-            other == wanted || (*other, *wanted) == (Right::Operate, Right::Monitor)
+        let (AccessRequirement::Right(wanted) | AccessRequirement::Cluster(wanted)) = need else {
+            continue;
         };
-        let others: Vec<Right> = Right::ALL.into_iter().filter(|other| !includes(other)).collect();
+        let includes = |other: &Permission| {
+            other == wanted || (*other, *wanted) == (Permission::Operate, Permission::Monitor)
+        };
+        let others: Vec<Permission> =
+            Permission::ALL.into_iter().filter(|other| !includes(other)).collect();
         let text = [
-            entry(1, &Right::ALL, "*", Some("2020-01-01T00:00:00Z")),
-            entry(2, &Right::ALL, "b", None),
+            entry(1, &Permission::ALL, "*", Some("2020-01-01T00:00:00Z")),
+            entry(2, &Permission::ALL, "b", None),
             entry(3, &others, "*", None),
             entry(4, &[*wanted], "a", None),
         ];
@@ -192,11 +204,11 @@ async fn every_route_is_for_those_who_may() {
             config.access.jwt = JwtConfig { keys, ..sign_on::settings() };
         };
         let router = access(&file, with_provider).guard(*port, reached);
-        let jwt = |rights: &[Right], claim: &str, value: Value| {
+        let jwt = |rights: &[Permission], claim: &str, value: Value| {
             signer.token(json!({"clew_rights": rights, "clew_tenants": ["a"], claim: value}))
         };
         // What is about the whole cluster is not limited to a tenant.
-        let of_foreign = if matches!(need, Need::Cluster(_)) { 200 } else { 403 };
+        let of_foreign = if matches!(need, AccessRequirement::Cluster(_)) { 200 } else { 403 };
         for (path, grpc) in paths.iter().flat_map(|path| [(path, false), (path, true)]) {
             for (token, expected) in [
                 (None, 401),
@@ -205,9 +217,9 @@ async fn every_route_is_for_those_who_may() {
                 (Some(&foreign), of_foreign),
                 (Some(&lacking), 403),
                 (Some(&right), 200),
-                (Some(&jwt(&Right::ALL, "exp", json!(1_577_836_800))), 401),
-                (Some(&jwt(&Right::ALL, "aud", json!("other"))), 401),
-                (Some(&jwt(&Right::ALL, "clew_tenants", json!(["b"]))), of_foreign),
+                (Some(&jwt(&Permission::ALL, "exp", json!(1_577_836_800))), 401),
+                (Some(&jwt(&Permission::ALL, "aud", json!("other"))), 401),
+                (Some(&jwt(&Permission::ALL, "clew_tenants", json!(["b"]))), of_foreign),
                 (Some(&jwt(&others, "sub", json!("ada"))), 403),
                 (Some(&jwt(&[*wanted], "sub", json!("ada"))), 200),
             ] {
@@ -222,11 +234,11 @@ async fn every_route_is_for_those_who_may() {
 async fn pages_need_a_user_and_readiness_nobody() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("access.yaml");
-    std::fs::write(&file, entry(1, &[Right::Write], "b", None)).unwrap();
+    std::fs::write(&file, entry(1, &[Permission::Write], "b", None)).unwrap();
     let reached = Router::new().fallback(async || "reached");
-    let closed = access(&file, |_| ()).guard(Port::Api, reached.clone());
+    let closed = access(&file, |_| ()).guard(PortKind::Api, reached.clone());
     let open = access(&file, |config| config.access.anonymous_status = true);
-    let open = open.guard(Port::Api, reached);
+    let open = open.guard(PortKind::Api, reached);
     for (router, path, anonymous, known) in [
         (&closed, "/ready", 200, 200),
         (&closed, "/", 401, 200),
@@ -247,12 +259,12 @@ async fn pages_need_a_user_and_readiness_nobody() {
 async fn a_changed_file_counts_unless_it_is_wrong() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("access.yaml");
-    std::fs::write(&file, entry(1, &[Right::Read], "a", None)).unwrap();
+    std::fs::write(&file, entry(1, &[Permission::Read], "a", None)).unwrap();
     let access = access(&file, |_| ());
-    let router = access.guard(Port::Api, Router::new().fallback(async || "reached"));
+    let router = access.guard(PortKind::Api, Router::new().fallback(async || "reached"));
     let guard = access.0.as_ref().unwrap();
     let both = async || {
-        guard.file.as_ref().unwrap().look();
+        guard.file.as_ref().unwrap().reload();
         let [first, second] = [1, 2].map(bearer);
         let searched = ask(&router, "/api/search", false, Some(&first)).await;
         [searched, ask(&router, "/", false, Some(&second)).await]
@@ -260,7 +272,7 @@ async fn a_changed_file_counts_unless_it_is_wrong() {
     assert_eq!(both().await, [200, 401]);
     std::fs::write(&file, "- oops").unwrap();
     assert_eq!(both().await, [200, 401]);
-    std::fs::write(&file, entry(2, &[Right::Read], "a", None)).unwrap();
+    std::fs::write(&file, entry(2, &[Permission::Read], "a", None)).unwrap();
     assert_eq!(both().await, [401, 200]);
     std::fs::remove_file(&file).unwrap();
     assert_eq!(both().await, [401, 200]);
@@ -274,7 +286,7 @@ async fn a_file_that_cannot_be_used_is_named() {
     let dir = tempfile::tempdir().unwrap();
     let mut config = Config::default();
     config.access.file = dir.path().join("none.yaml").display().to_string();
-    let loaded = Access::load(&config, Arc::new(Provider::default()), &Deps::system(1));
+    let loaded = AccessControl::load(&config, Arc::new(Provider::default()), &Deps::system(1));
     let error = loaded.err().unwrap().to_string();
     assert!(
         error.starts_with("config key access.file: ") && error.contains("none.yaml"),

@@ -9,8 +9,8 @@
 use std::ops::Range;
 
 use clew_catalog::ObjectMeta;
-use clew_model::Period;
-use clew_node::config::HumanDuration;
+use clew_model::TimeInterval;
+use clew_runtime::units::HumanDuration;
 use clew_sampling::DailyUsage;
 
 use super::TenantJob;
@@ -22,7 +22,7 @@ const DAY_NANOS: u64 = 86_400_000_000_000;
 /// What a block of the job's shard adds to the usage of a day.
 pub(super) struct BlockUsage {
     /// About when its spans arrived.
-    arrival: Period,
+    arrival: TimeInterval,
     /// The traces that arrived, including those that were removed since.
     traces: u64,
     spans: u64,
@@ -44,7 +44,7 @@ impl BlockUsage {
         let length = place.max_time.0.saturating_sub(place.min_time.0);
         let (length, end) = (length.min(nanos(job.context.config.window)), object.data_at.0);
         BlockUsage {
-            arrival: Period { start: end.saturating_sub(length), end },
+            arrival: TimeInterval { start: end.saturating_sub(length), end },
             traces: place.traces.saturating_add(removed_traces as u64),
             spans: place.spans,
             bytes: place.length,
@@ -54,7 +54,7 @@ impl BlockUsage {
     }
 
     /// The part of it that arrived within `day`, from 0 to 1.
-    fn part_within(&self, day: Period) -> f64 {
+    fn part_within(&self, day: TimeInterval) -> f64 {
         let (start, end) = (self.arrival.start.max(day.start), self.arrival.end.min(day.end));
         end.checked_sub(start)
             .map_or(0.0, |within| (within as f64 + 1.0) / (self.arrival.nanos() as f64 + 1.0))
@@ -70,10 +70,11 @@ pub(super) fn allot_spans(job: &TenantJob<'_>, others: &[BlockUsage]) -> f64 {
         let removed = if inputs.is_empty() { job.removed.len() } else { 0 };
         inputs.push(BlockUsage::new(job, object, input, removed, true));
     }
-    let arrival = inputs.iter().fold(Period::default(), |all, input| all.covering(input.arrival));
+    let arrival =
+        inputs.iter().fold(TimeInterval::default(), |all, input| all.covering(input.arrival));
     let now = arrival.end.saturating_add(nanos(HumanDuration(job.spec.age)));
     let end = now.min(arrival.start.midpoint(arrival.end).saturating_add(DAY_NANOS / 2));
-    let day = Period { start: end.saturating_sub(DAY_NANOS), end };
+    let day = TimeInterval { start: end.saturating_sub(DAY_NANOS), end };
     let mut usage = DailyUsage::default();
     for block in inputs.iter().chain(others) {
         let part = block.part_within(day);

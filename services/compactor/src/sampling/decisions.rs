@@ -3,12 +3,15 @@
 use std::sync::Arc;
 
 use clew_model::{Trace, TraceId};
-use clew_sampling::{Budget, Class, Draw, Floor, FloorCandidate, Rules, Share};
+use clew_sampling::{
+    FloorCandidate, KeepRatio, SamplingBudget, SamplingFloor, TenantSamplingRules, TraceClass,
+    TraceHash,
+};
 
 use super::budget::allot_spans;
 use super::fetch::fetch_parts;
-use super::judge::{Judge, Verdict};
-use super::neighbours::{Neighbours, search_neighbours};
+use super::neighbours::{NeighbourParts, search_neighbours};
+use super::rule_evaluator::{AgeRules, RuleVerdict};
 use super::traces::{TraceRecord, TraceStatus};
 use super::{TenantJob, compute};
 use crate::CompactorError;
@@ -21,15 +24,15 @@ const SHARD_KINDS_MIN: usize = 16;
 
 /// What becomes of a trace.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Decision {
+pub(super) struct TraceDecision {
     pub(super) id: TraceId,
     /// How many traces it stood for before.
     pub(super) weight: f32,
-    pub(super) outcome: Outcome,
+    pub(super) outcome: SamplingOutcome,
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Outcome {
+pub(super) enum SamplingOutcome {
     /// It stays as it is.
     Unjudged,
     /// See [`TraceStatus::Waiting`].
@@ -40,9 +43,9 @@ pub(super) enum Outcome {
     Judged { rule: Option<u16>, weight: Option<f32> },
 }
 
-impl Decision {
-    pub(super) fn unjudged(trace: &TraceRecord) -> Decision {
-        Decision { id: trace.id, weight: trace.weight, outcome: Outcome::Unjudged }
+impl TraceDecision {
+    pub(super) fn unjudged(trace: &TraceRecord) -> TraceDecision {
+        TraceDecision { id: trace.id, weight: trace.weight, outcome: SamplingOutcome::Unjudged }
     }
 }
 
@@ -50,13 +53,13 @@ impl Decision {
 pub(super) async fn decide(
     job: &TenantJob<'_>,
     traces: Vec<TraceRecord>,
-) -> Result<Option<Vec<Decision>>, CompactorError> {
+) -> Result<Option<Vec<TraceDecision>>, CompactorError> {
     let Some(around) = &job.spec.around else { return Ok(None) };
     let decided = async {
         let mut traces = traces;
         let neighbours = search_neighbours(job, around, &mut traces).await?;
         let (traces, verdicts) = find_rules(job, &neighbours, traces).await?;
-        let (rules, floor) = (job.rules.clone(), floor_of(job));
+        let (rules, floor) = (job.rules.clone(), sampling_floor(job));
         let spans = allot_spans(job, &neighbours.usage);
         compute(job.context, move || choose(&traces, &verdicts, &rules, floor, spans)).await
     };
@@ -72,11 +75,11 @@ pub(super) async fn decide(
     }
 }
 
-fn floor_of(job: &TenantJob<'_>) -> Floor {
+fn sampling_floor(job: &TenantJob<'_>) -> SamplingFloor {
     let config = &job.context.config.sampling;
     let shards = usize::try_from(job.terms.shards).unwrap_or(usize::MAX).max(1);
     let of_shard = config.rare_kinds_max.div_ceil(shards).max(SHARD_KINDS_MIN);
-    Floor {
+    SamplingFloor {
         traces_per_class: config.traces_per_hour_min,
         classes_per_service: of_shard.min(config.rare_kinds_max),
     }
@@ -85,19 +88,19 @@ fn floor_of(job: &TenantJob<'_>) -> Floor {
 /// The traces again, and the verdict on each. Only those are decoded whose records are not enough.
 async fn find_rules(
     job: &TenantJob<'_>,
-    neighbours: &Neighbours,
+    neighbours: &NeighbourParts,
     traces: Vec<TraceRecord>,
-) -> Result<(Vec<TraceRecord>, Vec<Verdict>), CompactorError> {
-    let judge = Arc::new(Judge::new(job.rules.clone(), job.spec.age));
+) -> Result<(Vec<TraceRecord>, Vec<RuleVerdict>), CompactorError> {
+    let judge = Arc::new(AgeRules::new(job.rules.clone(), job.spec.age));
     let by_records = {
         let judge = Arc::clone(&judge);
         move || {
             let verdict = |trace: &TraceRecord| match trace.is_judged() && !trace.has_several_roots
             {
                 true => judge.judge_facts(&trace.facts()),
-                false => Verdict::Unknown,
+                false => RuleVerdict::Unknown,
             };
-            let verdicts: Vec<Verdict> = traces.iter().map(verdict).collect();
+            let verdicts: Vec<RuleVerdict> = traces.iter().map(verdict).collect();
             (traces, verdicts)
         }
     };
@@ -126,11 +129,11 @@ async fn find_rules(
 }
 
 /// The indexes of the traces whose spans are needed, in batches that fit into memory.
-fn batches_to_decode(traces: &[TraceRecord], verdicts: &[Verdict]) -> Vec<Vec<usize>> {
+fn batches_to_decode(traces: &[TraceRecord], verdicts: &[RuleVerdict]) -> Vec<Vec<usize>> {
     let mut batches: Vec<Vec<usize>> = Vec::new();
     let mut spans = 0;
     for (index, (trace, verdict)) in traces.iter().zip(verdicts).enumerate() {
-        if !trace.is_judged() || *verdict != Verdict::Unknown {
+        if !trace.is_judged() || *verdict != RuleVerdict::Unknown {
             continue;
         }
         spans += u64::from(trace.total_spans);
@@ -148,34 +151,37 @@ fn batches_to_decode(traces: &[TraceRecord], verdicts: &[Verdict]) -> Vec<Vec<us
 /// Chooses the traces that stay. `spans` may stay, if a rule leaves its share to the budget.
 fn choose(
     traces: &[TraceRecord],
-    verdicts: &[Verdict],
-    rules: &Rules,
-    floor: Floor,
+    verdicts: &[RuleVerdict],
+    rules: &TenantSamplingRules,
+    floor: SamplingFloor,
     spans: f64,
-) -> Vec<Decision> {
-    let rule_of = |verdict: &Verdict| match verdict {
-        Verdict::Rule(rule) => rule.and_then(|number| rules.get(number)),
-        Verdict::Unknown => None,
+) -> Vec<TraceDecision> {
+    let rule_of = |verdict: &RuleVerdict| match verdict {
+        RuleVerdict::Rule(rule) => rule.and_then(|number| rules.get(number)),
+        RuleVerdict::Unknown => None,
     };
-    let mut budget = Budget::default();
+    let mut budget = SamplingBudget::default();
     for (trace, verdict) in traces.iter().zip(verdicts) {
         if trace.status != TraceStatus::RemovedElsewhere {
             budget.add(rule_of(verdict), trace.spans, trace.weight);
         }
     }
     let of_budget = budget.share(spans);
-    let share_of = |(trace, verdict): (&TraceRecord, &Verdict)| match rule_of(verdict) {
-        Some(rule) if rule.removes() && trace.status == TraceStatus::ProbablyRemoved => Share::NONE,
+    let share_of = |(trace, verdict): (&TraceRecord, &RuleVerdict)| match rule_of(verdict) {
+        Some(rule) if rule.removes() && trace.status == TraceStatus::ProbablyRemoved => {
+            KeepRatio::NONE
+        }
         Some(rule) if rule.is_budgeted => of_budget,
         Some(rule) => rule.share,
-        None => Share::ALL,
+        None => KeepRatio::ALL,
     };
-    let mut shares: Vec<Share> = traces.iter().zip(verdicts).map(share_of).collect();
-    let candidate = |(index, (trace, share)): (usize, (&TraceRecord, &Share))| {
-        if !trace.is_judged() || *share == Share::NONE {
+    let mut shares: Vec<KeepRatio> = traces.iter().zip(verdicts).map(share_of).collect();
+    let candidate = |(index, (trace, share)): (usize, (&TraceRecord, &KeepRatio))| {
+        if !trace.is_judged() || *share == KeepRatio::NONE {
             return None;
         }
-        let (class, draw) = (Class::of(&trace.facts())?, Draw::of(&trace.id));
+        let (class, draw) =
+            (TraceClass::from_trace(&trace.facts())?, TraceHash::from_trace_id(&trace.id));
         Some(FloorCandidate { index, class, draw, share: *share, weight: trace.weight })
     };
     let mut candidates: Vec<FloorCandidate> =
@@ -184,18 +190,21 @@ fn choose(
     for candidate in candidates {
         shares[candidate.index] = candidate.share;
     }
-    let decision = |((trace, verdict), share): ((&TraceRecord, &Verdict), Share)| {
+    let decision = |((trace, verdict), share): ((&TraceRecord, &RuleVerdict), KeepRatio)| {
         let outcome = match (trace.status, verdict) {
-            (TraceStatus::RemovedElsewhere, _) => Outcome::RemovedElsewhere,
-            (TraceStatus::Waiting, _) => Outcome::Waiting,
-            (_, Verdict::Unknown) => Outcome::Unjudged,
-            (_, Verdict::Rule(rule)) => {
-                let draw = Draw::of(&trace.id);
-                let weight = share.has(draw).then(|| trace.weight.max(share.weight(draw)));
-                Outcome::Judged { rule: rule.and_then(|number| number.try_into().ok()), weight }
+            (TraceStatus::RemovedElsewhere, _) => SamplingOutcome::RemovedElsewhere,
+            (TraceStatus::Waiting, _) => SamplingOutcome::Waiting,
+            (_, RuleVerdict::Unknown) => SamplingOutcome::Unjudged,
+            (_, RuleVerdict::Rule(rule)) => {
+                let draw = TraceHash::from_trace_id(&trace.id);
+                let weight = share.keeps(draw).then(|| trace.weight.max(share.weight(draw)));
+                SamplingOutcome::Judged {
+                    rule: rule.and_then(|number| number.try_into().ok()),
+                    weight,
+                }
             }
         };
-        Decision { outcome, ..Decision::unjudged(trace) }
+        TraceDecision { outcome, ..TraceDecision::unjudged(trace) }
     };
     traces.iter().zip(verdicts).zip(shares).map(decision).collect()
 }

@@ -7,8 +7,8 @@ use clew_model::{Trace, TraceId};
 
 use super::compute;
 use crate::CompactorError;
-use crate::merge::Context;
-use crate::pages::{InputBlock, damaged, of_input};
+use crate::merge::MergeContext;
+use crate::pages::{InputBlock, damaged, input_error};
 
 /// Pages that are read with one call.
 const PAGES_AT_ONCE: usize = 16;
@@ -18,7 +18,7 @@ const LOOKUPS_MAX: usize = 8;
 
 /// What a block has of the traces with these IDs, which ascend. A large trace comes in several parts.
 pub(super) async fn fetch_parts(
-    context: &Context<'_>,
+    context: &MergeContext<'_>,
     input: &InputBlock,
     ids: &[TraceId],
 ) -> Result<Vec<Trace>, CompactorError> {
@@ -26,7 +26,7 @@ pub(super) async fn fetch_parts(
     let mut wanted: Vec<(usize, Vec<TraceId>)> = Vec::new();
     for id in ids.iter().filter(|id| input.place.may_hold(id) && input.block.filter().contains(id))
     {
-        for page in directory.pages_of(id) {
+        for page in directory.pages_for_trace(id) {
             match wanted.last_mut() {
                 Some((last, ids)) if *last == page => ids.push(*id),
                 _ => wanted.push((page, vec![*id])),
@@ -43,7 +43,7 @@ pub(super) async fn fetch_parts(
             .flat_map(|entry| [in_object(&entry.bytes), in_object(&entry.columns)])
             .collect();
         let stored = context.bucket.get_ranges(&input.object.to_string(), &ranges).await;
-        let stored = stored.map_err(|error| of_input(input.object, error))?;
+        let stored = stored.map_err(|error| input_error(input.object, error))?;
         let (block, pages) = (input.block.clone(), pages.to_vec());
         let decode = move || {
             let mut parts = Vec::new();

@@ -4,17 +4,17 @@ use std::time::Duration;
 
 use clew_catalog::JobSpec;
 use clew_model::ErrorKind;
-use clew_node::Problem;
 use clew_proto::shard::v1::FlushRequest;
 use clew_proto::shard::v1::shard_service_client::ShardServiceClient;
+use clew_runtime::ServiceError;
 
 use crate::CompactorError;
-use crate::compactor::Worker;
+use crate::compactor::CompactionWorker;
 
 /// How long a job waits for the flush.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(30);
 
-impl Worker {
+impl CompactionWorker {
     /// Flushes the shard of a job, if its head may have spans that arrived before a rule applied.
     ///
     /// # Errors
@@ -32,12 +32,12 @@ impl Worker {
     }
 
     /// Returns the watermark after the flush.
-    async fn request_flush(&self, spec: &JobSpec) -> Result<u64, Problem> {
+    async fn request_flush(&self, spec: &JobSpec) -> Result<u64, ServiceError> {
         let unavailable =
-            |reason| Problem::new(ErrorKind::Unavailable, "shard_not_flushed", reason);
+            |reason| ServiceError::new(ErrorKind::Unavailable, "shard_not_flushed", reason);
         let topology = self.topology.borrow().clone();
         let lead = topology.shards.get(&spec.shard).and_then(|place| place.lead.as_ref());
-        let leader = lead.and_then(|lead| topology.node_of(lead.leader));
+        let leader = lead.and_then(|lead| topology.node_for_replica(lead.leader));
         let leader = leader.ok_or_else(|| unavailable("it has no leader"))?;
         let mut client = ShardServiceClient::new(self.pool.get(&leader.addr)?);
         let flush = client.flush(FlushRequest { shards: vec![spec.shard.0] });

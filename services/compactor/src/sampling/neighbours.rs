@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use clew_block::RemovedTraces;
 use clew_catalog::{ObjectKey, ObjectMeta, TenantBlock};
-use clew_model::{Period, TraceId, UnixNanos, planted};
-use clew_node::config::HumanDuration;
+use clew_model::{TimeInterval, TraceId, UnixNanos, inject_bug};
+use clew_runtime::units::HumanDuration;
 use futures::future::try_join_all;
 
 use super::budget::BlockUsage;
@@ -32,7 +32,7 @@ const FALSE_HITS_MAX: usize = 8;
 
 /// What a job has found in other blocks.
 #[derive(Default)]
-pub(super) struct Neighbours {
+pub(super) struct NeighbourParts {
     /// The blocks that have parts of its traces.
     pub(super) blocks: Vec<InputBlock>,
     /// The sizes of all blocks of its shard.
@@ -40,7 +40,7 @@ pub(super) struct Neighbours {
 }
 
 /// A block that the job has opened.
-struct Neighbour<'a> {
+struct NeighbourBlock<'a> {
     object: &'a ObjectMeta,
     input: InputBlock,
     removed: RemovedTraces,
@@ -64,27 +64,27 @@ pub(super) async fn search_neighbours(
     job: &TenantJob<'_>,
     around: &[Arc<ObjectMeta>],
     traces: &mut [TraceRecord],
-) -> Result<Neighbours, CompactorError> {
+) -> Result<NeighbourParts, CompactorError> {
     let ids: Arc<[TraceId]> = traces.iter().map(|trace| trace.id).collect();
     let homes = HomeShards::find(job, Arc::clone(&ids)).await?;
     let with_block = around.iter().filter_map(|o| Some((&**o, o.block(&job.terms.tenant)?)));
     let places: Vec<(&ObjectMeta, &TenantBlock)> = with_block.collect();
     let late = LateTraces::find(job, traces, &places);
     let search = NeighbourSearch { job, ids, homes, late };
-    let of_inputs = job.inputs.iter().map(|input| period_of(&input.place));
-    let of_inputs = of_inputs.fold(Period::default(), Period::covering);
+    let of_inputs = job.inputs.iter().map(|input| trace_period(&input.place));
+    let of_inputs = of_inputs.fold(TimeInterval::default(), TimeInterval::covering);
     search.follow_removals(job.removed.clone(), &search.ids, of_inputs, traces).await?;
-    let (mut found, mut parts) = (Neighbours::default(), Vec::new());
+    let (mut found, mut parts) = (NeighbourParts::default(), Vec::new());
     for places in places.chunks(READS_AT_ONCE) {
         let opening: Vec<_> = places.iter().map(|(o, place)| search.open(o, place)).collect();
         for neighbour in try_join_all(opening).await?.into_iter().flatten() {
             let (count, is_pending) = (parts.len(), search.is_pending(&neighbour));
             parts.extend(search.find_parts(&neighbour, traces).await?);
-            let Neighbour { object, input, removed, wanted } = neighbour;
+            let NeighbourBlock { object, input, removed, wanted } = neighbour;
             if object.shard() == job.spec.shard {
                 found.usage.push(BlockUsage::new(job, object, &input, removed.len(), is_pending));
             }
-            search.follow_removals(removed, &wanted, period_of(&input.place), traces).await?;
+            search.follow_removals(removed, &wanted, trace_period(&input.place), traces).await?;
             if parts.len() > count {
                 found.blocks.push(input);
             }
@@ -103,13 +103,13 @@ impl NeighbourSearch<'_> {
         &self,
         object: &'o ObjectMeta,
         place: &TenantBlock,
-    ) -> Result<Option<Neighbour<'o>>, CompactorError> {
+    ) -> Result<Option<NeighbourBlock<'o>>, CompactorError> {
         let context = self.job.context;
         let mut wanted = Arc::clone(&self.ids);
         if object.shard() != self.job.spec.shard {
             let mut ids = self.homes.others.get(&object.shard()).cloned().unwrap_or_default();
             if place.splits > 0 {
-                let marked = context.splits.of(context.bucket, object.key, place).await?;
+                let marked = context.splits.split_ids(context.bucket, object.key, place).await?;
                 ids.extend(marked.iter().filter(|id| self.ids.binary_search(id).is_ok()));
             }
             ids.extend(self.late.ids_for(object));
@@ -122,11 +122,11 @@ impl NeighbourSearch<'_> {
         }
         let input = InputBlock::open(context.bucket, object.key, place.clone()).await?;
         let removed = input.removed(context.bucket).await?;
-        Ok(Some(Neighbour { object, input, removed, wanted }))
+        Ok(Some(NeighbourBlock { object, input, removed, wanted }))
     }
 
     /// Whether the rules are yet to be applied to a block at the age of this job.
-    fn is_pending(&self, neighbour: &Neighbour<'_>) -> bool {
+    fn is_pending(&self, neighbour: &NeighbourBlock<'_>) -> bool {
         match &self.job.terms.pending {
             Some(pending) => pending.binary_search(&neighbour.object.key).is_ok(),
             None => !neighbour.input.is_thinned(),
@@ -136,11 +136,12 @@ impl NeighbourSearch<'_> {
     /// What a block has of the traces.
     async fn find_parts(
         &self,
-        neighbour: &Neighbour<'_>,
+        neighbour: &NeighbourBlock<'_>,
         traces: &[TraceRecord],
     ) -> Result<Vec<TraceRecord>, CompactorError> {
         let (context, input) = (self.job.context, &neighbour.input);
-        if input.place.spans == 0 || planted("bug::sample_parts") {
+        inject_bug!("bug::sample_parts", return Ok(Vec::new()));
+        if input.place.spans == 0 {
             return Ok(Vec::new());
         }
         let (filter, place) = (Arc::clone(input.block.filter()), input.place.clone());
@@ -159,23 +160,23 @@ impl NeighbourSearch<'_> {
             entries.map(|entry| TraceRecord::new(entry, &mut names)).collect()
         };
         let mut parts = compute(context, read).await?;
-        if planted("bug::parts_within_horizon") {
+        inject_bug!("bug::parts_within_horizon", {
             parts.retain(|part| {
                 let mut own = traces.iter().filter(|trace| trace.id == part.id);
                 own.any(|trace| overlap(widen(self.job, trace.period), part.period))
             });
-        }
+        });
         if !parts.is_empty() && self.job.spec.contended.binary_search(&input.object).is_ok() {
             return Err(CompactorError::Contended);
         }
         for part in &mut parts {
-            (part.spans, part.status) = (0, self.status_of(&part.id, neighbour));
+            (part.spans, part.status) = (0, self.part_status(&part.id, neighbour));
         }
         Ok(parts)
     }
 
     /// What follows for a trace from having a part in that block.
-    fn status_of(&self, id: &TraceId, neighbour: &Neighbour<'_>) -> TraceStatus {
+    fn part_status(&self, id: &TraceId, neighbour: &NeighbourBlock<'_>) -> TraceStatus {
         // Jobs of other shards only read our list of removed traces for traces at home here.
         let reads_our_list = neighbour.object.shard() == self.job.spec.shard
             || self.homes.diverted.binary_search(id).is_err();
@@ -191,10 +192,11 @@ impl NeighbourSearch<'_> {
         &self,
         removed: RemovedTraces,
         wanted: &Arc<[TraceId]>,
-        period: Period,
+        period: TimeInterval,
         traces: &mut [TraceRecord],
     ) -> Result<(), CompactorError> {
-        if removed.is_empty() || planted("bug::forget_removed") {
+        inject_bug!("bug::forget_removed", return Ok(()));
+        if removed.is_empty() {
             return Ok(());
         }
         let wanted = Arc::clone(wanted);
@@ -229,10 +231,10 @@ impl LateTraces {
     ) -> LateTraces {
         // Clocks may be off by a part of the lowest age, or altogether.
         let first = job.rules.ages().first().copied().unwrap_or_default();
-        let arrived = job.context.heritage.arrived;
+        let arrived = job.context.compaction_meta.arrived;
         let in_time = arrived.saturating_sub(nanos(HumanDuration(first / 2)))..=arrived;
         let late = || traces.iter().filter(|trace| !in_time.contains(&trace.period.start));
-        let period = late().fold(Period::default(), |all, trace| all.covering(trace.period));
+        let period = late().fold(TimeInterval::default(), |all, trace| all.covering(trace.period));
         let may_be_thinned = |(object, _): &&(&ObjectMeta, &TenantBlock)| {
             let newer_by = object.data_at.since(UnixNanos(arrived));
             object.shard() != job.spec.shard
@@ -241,7 +243,7 @@ impl LateTraces {
         };
         let mut thinned: Vec<_> = places.iter().filter(may_be_thinned).collect();
         if thinned.len() > LATE_BLOCKS_MAX {
-            thinned.retain(|(_, place)| overlap(widen(job, period), period_of(place)));
+            thinned.retain(|(_, place)| overlap(widen(job, period), trace_period(place)));
             thinned.truncate(LATE_BLOCKS_MAX);
         }
         let objects = thinned.into_iter().map(|(object, _)| object.key).collect();
@@ -254,16 +256,19 @@ impl LateTraces {
     }
 }
 
-fn period_of(place: &TenantBlock) -> Period {
-    Period { start: place.min_time.0, end: place.max_time.0 }
+fn trace_period(place: &TenantBlock) -> TimeInterval {
+    TimeInterval { start: place.min_time.0, end: place.max_time.0 }
 }
 
 /// A period with the trace horizon before and after it.
-fn widen(job: &TenantJob<'_>, period: Period) -> Period {
+fn widen(job: &TenantJob<'_>, period: TimeInterval) -> TimeInterval {
     let horizon = nanos(job.context.config.trace_horizon);
-    Period { start: period.start.saturating_sub(horizon), end: period.end.saturating_add(horizon) }
+    TimeInterval {
+        start: period.start.saturating_sub(horizon),
+        end: period.end.saturating_add(horizon),
+    }
 }
 
-fn overlap(a: Period, b: Period) -> bool {
+fn overlap(a: TimeInterval, b: TimeInterval) -> bool {
     a.start <= b.end && b.start <= a.end
 }

@@ -25,14 +25,14 @@ const KEPT_MAX: usize = 1 << 21;
 /// in addition to a time window.
 const SWITCH_MAX: Duration = Duration::from_secs(3_600);
 
-type Place = (ObjectKey, TenantId);
+type TenantBlockKey = (ObjectKey, TenantId);
 
 /// The split traces of blocks that were read before.
 #[derive(Default)]
-pub(crate) struct SplitLists(Mutex<BTreeMap<Place, Arc<[TraceId]>>>);
+pub(crate) struct SplitLists(Mutex<BTreeMap<TenantBlockKey, Arc<[TraceId]>>>);
 
 impl SplitLists {
-    pub(super) async fn of(
+    pub(super) async fn split_ids(
         &self,
         bucket: &Bucket,
         object: ObjectKey,
@@ -73,7 +73,7 @@ impl HomeShards {
             let mut homes = HomeShards::default();
             for id in ids.iter() {
                 let mut is_diverted = !rings.is_empty();
-                for home in rings.iter().map(|ring| ring.places(*id).home) {
+                for home in rings.iter().map(|ring| ring.candidate_shards(*id).home) {
                     if home == shard {
                         is_diverted = false;
                         continue;

@@ -4,10 +4,10 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use clew_block::{Block, BlockError, Merged};
-use clew_model::{Period, Trace};
+use clew_block::{Block, BlockError, MergedTrace};
+use clew_model::{TimeInterval, Trace};
 use clew_query::count_trace;
-use clew_rollup::{Counter, Rollup, SERIES_MAX, Wanted};
+use clew_rollup::{Rollup, RollupBuilder, RollupSelection, SERIES_MAX};
 
 use crate::CompactorError;
 use crate::pages::{InputBlock, damaged};
@@ -15,32 +15,32 @@ use crate::pages::{InputBlock, damaged};
 /// With more figures than this, the counters are emptied.
 const FIGURES_MAX: usize = 1 << 17;
 
-pub(crate) struct Rollups {
+pub(crate) struct SampledRollups {
     sum: Rollup,
-    period: Period,
+    period: TimeInterval,
     /// What comes on top of the sum, and what is too much in it.
-    more: Counter,
-    less: Counter,
+    more: RollupBuilder,
+    less: RollupBuilder,
     /// Whether the rollup of an input is in the sum. Earlier releases wrote none.
     summed: Vec<bool>,
     /// The last deleted trace. Its next page may have more of it.
     deleted: Option<(usize, Trace)>,
 }
 
-impl Default for Rollups {
-    fn default() -> Rollups {
-        Rollups {
+impl Default for SampledRollups {
+    fn default() -> SampledRollups {
+        SampledRollups {
             sum: Rollup::default(),
-            period: Period::default(),
-            more: Counter::new(Wanted::ALL),
-            less: Counter::new(Wanted::ALL),
+            period: TimeInterval::default(),
+            more: RollupBuilder::new(RollupSelection::ALL),
+            less: RollupBuilder::new(RollupSelection::ALL),
             summed: Vec::new(),
             deleted: None,
         }
     }
 }
 
-impl Rollups {
+impl SampledRollups {
     /// Adds the rollup of the next input.
     pub(super) fn add(
         &mut self,
@@ -49,11 +49,11 @@ impl Rollups {
     ) -> Result<(), CompactorError> {
         self.summed.push(rollup.is_some());
         if let Some(rollup) = rollup {
-            let rollup = Rollup::decode(&rollup, &Wanted::ALL);
-            self.sum.absorb(rollup.map_err(|error| damaged(input.object, &error.to_string()))?);
+            let rollup = Rollup::decode(&rollup, &RollupSelection::ALL);
+            self.sum.merge(rollup.map_err(|error| damaged(input.object, &error.to_string()))?);
         }
         let (start, end) = (input.place.min_time.0, input.place.max_time.0);
-        self.period = self.period.covering(Period { start, end });
+        self.period = self.period.covering(TimeInterval { start, end });
         Ok(())
     }
 
@@ -62,7 +62,7 @@ impl Rollups {
     }
 
     /// Counts what the sum does not have right of a trace.
-    pub(super) fn count(&mut self, merged: &Merged) -> Result<(), BlockError> {
+    pub(super) fn count(&mut self, merged: &MergedTrace) -> Result<(), BlockError> {
         self.settle(FIGURES_MAX);
         if merged.pieces.is_empty() {
             if merged.only_input().is_some_and(|input| !self.is_summed(input)) {
@@ -104,7 +104,7 @@ impl Rollups {
     /// Keeps the counters small.
     fn settle(&mut self, least: usize) {
         if self.more.len() + self.less.len() > least {
-            self.sum.absorb(self.more.take());
+            self.sum.merge(self.more.take());
             self.sum.subtract(&self.less.take());
             self.sum.bound(SERIES_MAX);
         }
@@ -117,7 +117,7 @@ impl Rollups {
         let part = |range: &Range<u64>| block.slice(place(range.start)..place(range.end));
         if let Some(range) = opened.rollup_range() {
             let rollup = opened.rollup(&part(&range))?;
-            let rollup = Rollup::decode(&rollup, &Wanted::ALL);
+            let rollup = Rollup::decode(&rollup, &RollupSelection::ALL);
             let reason = "it was written wrong";
             let invalid = |_| BlockError::Corrupt { section: "rollup", reason };
             self.sum.subtract(&rollup.map_err(invalid)?);
@@ -135,7 +135,7 @@ impl Rollups {
     }
 
     /// What is left for the last block, and when that was.
-    pub(crate) fn finish(mut self) -> (Rollup, Period) {
+    pub(crate) fn finish(mut self) -> (Rollup, TimeInterval) {
         self.end_deleted();
         self.settle(0);
         (self.sum, self.period)

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use clew_block::TraceEntry;
 use clew_catalog::JobSpec;
 use clew_model::trace::TraceSummary;
-use clew_model::{Period, TraceId};
-use clew_sampling::Facts;
+use clew_model::{TimeInterval, TraceId};
+use clew_sampling::WholeTraceFacts;
 
 use super::compute;
 use crate::CompactorError;
-use crate::merge::{Context, excluded};
+use crate::merge::{MergeContext, excluded};
 use crate::pages::InputBlock;
 
 /// The service and the name of a root span.
@@ -22,7 +22,7 @@ type RootName = (Arc<str>, Arc<str>);
 #[derive(Debug, Clone)]
 pub(super) struct TraceRecord {
     pub(super) id: TraceId,
-    pub(super) period: Period,
+    pub(super) period: TimeInterval,
     /// Its spans in the inputs.
     pub(super) spans: u32,
     /// Its spans in all blocks.
@@ -72,7 +72,7 @@ impl TraceRecord {
         let root = entry.root().map(|(service, name)| (Arc::clone(service), Arc::clone(name)));
         TraceRecord {
             id: entry.id(),
-            period: Period { start: entry.start(), end: entry.end() },
+            period: TimeInterval { start: entry.start(), end: entry.end() },
             spans: entry.extent().spans,
             total_spans: entry.extent().spans,
             weight: entry.weight().max(1.0),
@@ -100,15 +100,15 @@ impl TraceRecord {
 
     /// Replaces what the tables told by what the spans of all parts tell.
     pub(super) fn correct(&mut self, summary: TraceSummary) {
-        self.period = Period { start: summary.start.0, end: summary.end.0 };
+        self.period = TimeInterval { start: summary.start.0, end: summary.end.0 };
         self.has_errors = summary.error_count > 0;
         if std::mem::take(&mut self.has_several_roots) {
             self.root = summary.root_service.zip(summary.root_name).map(Arc::new);
         }
     }
 
-    pub(super) fn facts(&self) -> Facts<'_> {
-        Facts {
+    pub(super) fn facts(&self) -> WholeTraceFacts<'_> {
+        WholeTraceFacts {
             start: self.period.start,
             duration: self.period.end.saturating_sub(self.period.start),
             errors: self.has_errors,
@@ -137,7 +137,7 @@ pub(super) fn find_mut<'a>(
 
 /// The traces of the inputs that are not deleted, ascending by ID.
 pub(super) async fn read_traces(
-    context: &Context<'_>,
+    context: &MergeContext<'_>,
     spec: &JobSpec,
     inputs: &[InputBlock],
 ) -> Result<Vec<TraceRecord>, CompactorError> {

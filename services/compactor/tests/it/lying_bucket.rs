@@ -8,15 +8,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_block::{
-    Block, BlockMeta, BlockOptions, Heritage, Origin, SpanTable, TableRows, pack, write_block,
+    Block, BlockMeta, BlockOptions, BlockOrigin, CompactionMeta, SpanTable, TablePrefix, pack,
+    write_block,
 };
 use clew_catalog::*;
-use clew_compactor::{Config, Parts};
+use clew_compactor::{CompactorConfig, CompactorDeps};
 use clew_model::wire::{put_bytes_field, put_fixed64_field, put_varint_field};
 use clew_model::{TenantId, UnixNanos};
-use clew_node::config::HumanDuration;
-use clew_node::rpc::{Channel, Pool};
-use clew_node::{Clock, Deps, Rng, Stop};
+use clew_net::rpc::{Channel, ChannelPool};
 use clew_proto::metastore::v1 as proto;
 use clew_proto::metastore::v1::compaction_service_server::{
     CompactionService, CompactionServiceServer,
@@ -24,8 +23,10 @@ use clew_proto::metastore::v1::compaction_service_server::{
 use clew_proto::metastore::v1::metastore_service_server::{
     MetastoreService, MetastoreServiceServer,
 };
-use clew_storage::faults::{Fault, FaultPlan};
-use clew_storage::{Bucket, Operation, Owner, RetryPolicy};
+use clew_runtime::units::HumanDuration;
+use clew_runtime::{Clock, Deps, Rng, StopToken};
+use clew_storage::faults::{FaultPlan, StorageFault};
+use clew_storage::{Bucket, BucketOperation, OwnershipCheck, RetryPolicy};
 use futures::TryStreamExt;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -35,7 +36,7 @@ use tonic::{Request as Call, Response, Status};
 /// The catalog behind the two services that a compactor uses, without a log.
 #[derive(Clone)]
 pub(crate) struct Metastore {
-    pub(crate) state: Arc<Mutex<State>>,
+    pub(crate) state: Arc<Mutex<CatalogState>>,
     clock: Clock,
     pub(crate) options: CompactionOptions,
     /// How many nanoseconds older everything seems than it is.
@@ -47,12 +48,12 @@ impl Metastore {
         UnixNanos(self.clock.now_unix().0 + self.ahead.load(Ordering::Relaxed))
     }
 
-    pub(crate) fn propose<R: Request>(&self, request: R) -> R::Answer {
+    pub(crate) fn propose<R: CatalogRequest>(&self, request: R) -> R::Answer {
         let bytes = request.into_command().encode(self.clock.now_unix());
         R::answer(self.apply_bytes(&bytes)).unwrap()
     }
 
-    fn apply_bytes(&self, command: &[u8]) -> Outcome {
+    fn apply_bytes(&self, command: &[u8]) -> CommandOutcome {
         let mut state = self.state.lock();
         let revision = state.revision() + 1;
         state.apply(revision, command)
@@ -133,7 +134,7 @@ impl CompactionService for Metastore {
         let state = self.state.lock();
         let is_dead = |name: &String| {
             let key = ObjectKey::parse(name).unwrap();
-            state.liveness(&key) == Liveness::Dead
+            state.liveness(&key) == ObjectLiveness::Dead
         };
         let dead = call.into_inner().objects.into_iter().filter(is_dead).collect();
         Ok(Response::new(proto::CheckResponse { dead, ..proto::CheckResponse::default() }))
@@ -236,7 +237,7 @@ impl World {
         };
         let honest = Bucket::memory(&deps);
         let lying = honest.clone().with_faults(&plan, &deps.clock).with_retry_policy(policy);
-        let (state, clock) = (Arc::new(Mutex::new(State::new())), deps.clock.clone());
+        let (state, clock) = (Arc::new(Mutex::new(CatalogState::new())), deps.clock.clone());
         let metastore = Metastore { state, clock, options, ahead: Arc::default() };
         let node = NodeId::parse("node-0").unwrap();
         metastore.propose(CreateCluster { cluster: ClusterId([1; 16]), shard_count: 1 });
@@ -245,7 +246,7 @@ impl World {
             addr: "127.0.0.1:9095".to_owned(),
             zone: String::new(),
             capacity: 1,
-            roles: Roles::ALL,
+            roles: RoleSet::ALL,
             features: FeatureRange::default(),
         });
         metastore.propose(IssueReplicaId { disk: DiskId([1; 16]), node, holds: None });
@@ -283,11 +284,11 @@ impl World {
         let tenant = TenantId::single();
         let meta = BlockMeta {
             tenant: tenant.clone(),
-            origin: Origin { shard: 0, incarnation: 1, from: number, through: number + 1 },
+            origin: BlockOrigin { shard: 0, incarnation: 1, from: number, through: number + 1 },
             lineage: vec![],
-            heritage: Heritage::default(),
+            compaction_meta: CompactionMeta::default(),
         };
-        let rows = TableRows { table: &table, rows_max: u32::MAX };
+        let rows = TablePrefix { table: &table, rows_max: u32::MAX };
         let block = write_block(&[rows], &self.blocks, meta).unwrap();
         let (bytes, tenants) = pack(vec![(tenant, block)]).unwrap();
         let key = ObjectKey::flush(ShardId(0), Incarnation(1), number + 1, number);
@@ -297,7 +298,7 @@ impl World {
             key,
             size,
             from: number,
-            through: LogPoint { term: 1, leader: 1, index: number + 1 },
+            through: LogPosition { term: 1, leader: 1, index: number + 1 },
             level: 0,
             created_at: UnixNanos(0),
             data_at: UnixNanos(0),
@@ -310,20 +311,20 @@ impl World {
 
     fn misbehave(&self) {
         let operations = [
-            Operation::Get,
-            Operation::Get,
-            Operation::Get,
-            Operation::Put,
-            Operation::Put,
-            Operation::Delete,
-            Operation::List,
+            BucketOperation::Get,
+            BucketOperation::Get,
+            BucketOperation::Get,
+            BucketOperation::Put,
+            BucketOperation::Put,
+            BucketOperation::Delete,
+            BucketOperation::List,
         ];
         let faults = [
-            Fault::FailBefore,
-            Fault::FailAfter,
-            Fault::Truncate(3),
-            Fault::Garble,
-            Fault::Stall(Duration::from_millis(100)),
+            StorageFault::FailBefore,
+            StorageFault::FailAfter,
+            StorageFault::Truncate(3),
+            StorageFault::Garble,
+            StorageFault::Stall(Duration::from_millis(100)),
         ];
         let pick = |count: usize| usize::try_from(self.deps.rng.below(count as u64)).unwrap();
         if self.plan.pending() < 12 {
@@ -377,26 +378,28 @@ impl World {
     }
 
     /// Starts a compactor, until what is given back stops.
-    fn start_compactor(&self, poll_interval: HumanDuration) -> Stop {
-        self.start(Config { poll_interval, ..Config::default() })
+    fn start_compactor(&self, poll_interval: HumanDuration) -> StopToken {
+        self.start(CompactorConfig { poll_interval, ..CompactorConfig::default() })
     }
 
     /// The same with other settings.
-    pub(crate) fn start(&self, config: Config) -> Stop {
+    pub(crate) fn start(&self, config: CompactorConfig) -> StopToken {
         let mut routes = RoutesBuilder::default();
         routes.add_service(MetastoreServiceServer::new(self.metastore.clone()));
         routes.add_service(CompactionServiceServer::new(self.metastore.clone()));
         let orphan_interval = HumanDuration(4 * config.poll_interval.0);
-        let config = Config { orphan_interval, cpu_share: 1.0, ..config };
-        let parts = Parts {
+        let config = CompactorConfig { orphan_interval, cpu_share: 1.0, ..config };
+        let parts = CompactorDeps {
             metastore: Channel::local(routes.routes()),
-            pool: Pool::over(Arc::new(|addr| panic!("there is no leader at {addr}"))),
+            pool: ChannelPool::with_connector(Arc::new(|addr| {
+                panic!("there is no leader at {addr}")
+            })),
             bucket: self.lying.clone(),
             node: NodeId::parse("compactor-0").unwrap(),
             topology: watch::Sender::new(SharedTopology::default()).subscribe(),
         };
         let compactor = config.build(self.deps.clone(), parts).unwrap();
-        let stop = Stop::new();
+        let stop = StopToken::new();
         self.deps.tasks.spawn(compactor.run(stop.clone()));
         stop
     }
@@ -427,7 +430,7 @@ async fn a_lying_bucket_loses_and_doubles_nothing() {
     let parked: Vec<ObjectKey> = {
         let state = world.metastore.state.lock();
         assert!(state.objects().any(|object| object.level > 0));
-        let parked = state.strikes().filter(|(_, strikes)| strikes.is_parked());
+        let parked = state.failure_counts().filter(|(_, strikes)| strikes.is_parked());
         parked.map(|(key, _)| *key).collect()
     };
     assert!(parked.len() < 20, "some of the objects were merged");
@@ -436,7 +439,8 @@ async fn a_lying_bucket_loses_and_doubles_nothing() {
     world.metastore.propose(Unpark { objects: parked });
     world.settle().await;
     world.check().await;
-    let parked = world.metastore.state.lock().strikes().filter(|(_, s)| s.is_parked()).count();
+    let parked =
+        world.metastore.state.lock().failure_counts().filter(|(_, s)| s.is_parked()).count();
     assert_eq!(parked, 0);
     stop.stop();
     world.deps.tasks.finish().await;
@@ -450,7 +454,7 @@ async fn jobs_that_fail_are_not_tried_without_a_pause() {
         world.flush().await;
     }
     for _ in 0..10_000 {
-        world.plan.inject(Operation::Get, Fault::FailBefore);
+        world.plan.inject(BucketOperation::Get, StorageFault::FailBefore);
     }
     let before = world.metastore.state.lock().revision();
     let stop = world.start_compactor(HumanDuration::millis(1_000));
@@ -466,9 +470,9 @@ async fn jobs_that_fail_are_not_tried_without_a_pause() {
 struct Elsewhere;
 
 #[tonic::async_trait]
-impl Owner for Elsewhere {
-    async fn check(&self) -> Result<(), clew_storage::Error> {
-        Err(clew_storage::Error::Refused { reason: "another bucket".to_owned() })
+impl OwnershipCheck for Elsewhere {
+    async fn check(&self) -> Result<(), clew_storage::BucketError> {
+        Err(clew_storage::BucketError::Refused { reason: "another bucket".to_owned() })
     }
 }
 
@@ -483,7 +487,7 @@ async fn what_another_bucket_lacks_is_not_held_against_the_objects() {
         world.lying = if is_refused { empty.owned_by(Arc::new(Elsewhere)) } else { empty };
         let stop = world.start_compactor(HumanDuration::millis(1_000));
         world.deps.clock.sleep(Duration::from_secs(120)).await;
-        let parked = world.metastore.state.lock().strikes().any(|(_, s)| s.is_parked());
+        let parked = world.metastore.state.lock().failure_counts().any(|(_, s)| s.is_parked());
         assert_eq!(parked, is_parked, "refused: {is_refused}");
         stop.stop();
         world.deps.tasks.finish().await;

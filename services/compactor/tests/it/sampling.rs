@@ -7,13 +7,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use clew_block::{Block, BlockOptions};
 use clew_catalog::*;
-use clew_compactor::{Config, SamplingConfig};
+use clew_compactor::{CompactorConfig, SamplingConfig};
 use clew_model::wire::{put_bytes_field, put_fixed64_field, put_varint_field};
 use clew_model::{TenantId, TraceId, UnixNanos};
-use clew_node::Rng;
-use clew_node::config::HumanDuration;
-use clew_rollup::{Rollup, Series, Wanted};
-use clew_sampling::{Draw, Share};
+use clew_rollup::{Rollup, RollupSelection, RollupSeries};
+use clew_runtime::Rng;
+use clew_runtime::units::HumanDuration;
+use clew_sampling::{KeepRatio, TraceHash};
 
 use crate::lying_bucket::{World, message, options};
 
@@ -123,10 +123,10 @@ async fn find(world: &World) -> Found {
         }
         let section = block.rollup_range().unwrap();
         let rollup = block.rollup(&at(section.start, section.end)).unwrap();
-        for (_, series) in Rollup::decode(&rollup, &Wanted::ALL).unwrap().minutes() {
+        for (_, series) in Rollup::decode(&rollup, &RollupSelection::ALL).unwrap().minutes() {
             let operations =
-                series.filter(|(series, _)| matches!(series, Series::Operation { .. }));
-            found.counted += operations.map(|(_, figures)| figures.count).sum::<u64>();
+                series.filter(|(series, _)| matches!(series, RollupSeries::Operation { .. }));
+            found.counted += operations.map(|(_, stats)| stats.count).sum::<u64>();
         }
     }
     found
@@ -168,17 +168,17 @@ async fn whole_or_gone(seed: u64, level: FeatureLevel, is_merged: bool) {
         request: RequestId([9; 16]),
     });
     let rules = RULES.map(str::to_owned).to_vec();
-    let stop = world.start(Config {
+    let stop = world.start(CompactorConfig {
         jobs_max: 3,
         poll_interval: HumanDuration::millis(2),
         sampling: SamplingConfig { rules, traces_per_hour_min: 0, ..SamplingConfig::default() },
-        ..Config::default()
+        ..CompactorConfig::default()
     });
     let all: u64 = traces.values().map(|spans| spans.len() as u64).sum();
     let expected = all - traces[&deleted].len() as u64;
     let mut left = TRACES;
     for (hours, percent) in [(0, 100.0), (7, 40.0), (25, 10.0)] {
-        let share = Share::percent(percent).unwrap();
+        let share = KeepRatio::percent(percent).unwrap();
         let ahead = u64::try_from((hours * HOUR).as_nanos()).unwrap();
         world.metastore.ahead.store(ahead, Ordering::Relaxed);
         world.settle().await;
@@ -186,8 +186,10 @@ async fn whole_or_gone(seed: u64, level: FeatureLevel, is_merged: bool) {
         assert_eq!(found.counted, expected, "seed {seed}: rollups after {hours} hours");
         for (id, spans) in traces.iter().filter(|(id, _)| **id != deleted) {
             if level >= FeatureLevel::SAMPLING_ACROSS_BLOCKS {
-                let weight = if is_kept(spans) { 1.0 } else { share.weight(Draw::of(id)) };
-                let expected = (is_kept(spans) || share.has(Draw::of(id))).then_some(weight);
+                let weight =
+                    if is_kept(spans) { 1.0 } else { share.weight(TraceHash::from_trace_id(id)) };
+                let expected =
+                    (is_kept(spans) || share.keeps(TraceHash::from_trace_id(id))).then_some(weight);
                 assert_eq!(found.weights.get(id).copied(), expected, "seed {seed}: {id}, {hours}h");
             }
             let Some(there) = found.spans.get(id) else {
@@ -250,8 +252,10 @@ async fn spans_of_a_block_without_a_rollup_are_counted_before_they_expire() {
     let spans = traces.iter().flat_map(|(id, spans)| spans.iter().map(move |span| (id, span)));
     flush(&mut world, spans.clone()).await;
     world.metastore.ahead.store(u64::try_from(HOUR.as_nanos()).unwrap(), Ordering::Relaxed);
-    let _stop =
-        world.start(Config { poll_interval: HumanDuration::millis(2), ..Config::default() });
+    let _stop = world.start(CompactorConfig {
+        poll_interval: HumanDuration::millis(2),
+        ..CompactorConfig::default()
+    });
     world.settle().await;
     let found = find(&world).await;
     assert_eq!((found.spans.len(), found.counted), (0, spans.count() as u64));

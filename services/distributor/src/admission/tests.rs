@@ -1,24 +1,27 @@
 //! Tests of the limits on requests in progress.
 
 use clew_model::TenantId;
-use clew_node::clock::ManualTime;
-use clew_node::http_server::ConnectionId;
+use clew_net::http_server::ConnectionId;
+use clew_runtime::clock::ManualTime;
 
 use super::*;
 
 const MEBI: usize = 1 << 20;
 
-pub(super) fn admission(requests_max: usize, bytes_max: u64) -> (Arc<Admission>, ManualTime) {
+pub(super) fn admission(
+    requests_max: usize,
+    bytes_max: u64,
+) -> (Arc<AdmissionController>, ManualTime) {
     let gauge = IntGauge::new("bytes", "bytes").unwrap();
     let time = ManualTime::default();
     let (wait_max, retry_after) = (Duration::from_secs(2), Duration::from_secs(3));
-    let bounds = Bounds { requests_max, bytes_max, wait_max, retry_after };
-    (Admission::new(bounds, time.clock(), gauge), time)
+    let bounds = AdmissionLimits { requests_max, bytes_max, wait_max, retry_after };
+    (AdmissionController::new(bounds, time.clock(), gauge), time)
 }
 
-pub(super) fn sender(port: u16) -> Sender {
+pub(super) fn sender(port: u16) -> UploadSender {
     let connection = Some(ConnectionId(([127, 0, 0, 1], port).into()));
-    Sender { tenant: TenantId::single(), connection }
+    UploadSender { tenant: TenantId::single(), connection }
 }
 
 #[test]
@@ -40,8 +43,8 @@ fn bytes_are_given_back() {
 fn requests_are_counted() {
     let (admission, _time) = admission(1, 10);
     let first = admission.enter_whole(0).unwrap();
-    assert!(matches!(admission.enter_whole(0), Err(Refusal::Busy { what: "requests", .. })));
-    assert!(matches!(admission.enter(sender(1)), Err(Refusal::Busy { what: "requests", .. })));
+    assert!(matches!(admission.enter_whole(0), Err(PushError::Busy { what: "requests", .. })));
+    assert!(matches!(admission.enter(sender(1)), Err(PushError::Busy { what: "requests", .. })));
     drop(first);
     assert!(admission.enter_whole(0).is_ok());
 }
@@ -52,14 +55,14 @@ fn nobody_is_let_in_behind_more_bytes_than_are_finished_in_time() {
     let queue = |mebi: usize| admission.enter_whole(mebi * MEBI).unwrap();
     // Nothing is known of the rate yet.
     let waiting = queue(33);
-    assert!(matches!(admission.enter(sender(1)), Err(Refusal::Busy { what: "bytes", .. })));
+    assert!(matches!(admission.enter(sender(1)), Err(PushError::Busy { what: "bytes", .. })));
     drop(waiting);
     // 33 and 67 MiB were finished in this second: 200 MiB take two.
     drop(queue(67));
     let waiting = [queue(150), queue(50)];
     assert!(admission.enter(sender(1)).is_ok());
     let more = queue(1);
-    assert!(matches!(admission.enter(sender(1)), Err(Refusal::Busy { what: "bytes", .. })));
+    assert!(matches!(admission.enter(sender(1)), Err(PushError::Busy { what: "bytes", .. })));
     drop(more);
     time.advance(Duration::from_secs(7));
     assert!(admission.enter(sender(1)).is_ok());
@@ -79,7 +82,7 @@ fn bodies_on_their_way_keep_nobody_waiting() {
     quick.grow(33 * MEBI).unwrap();
     quick.queue().unwrap();
     // What is there is waited for, and the slow one has to come again.
-    assert!(matches!(slow.queue(), Err(Refusal::Busy { what: "bytes", .. })));
+    assert!(matches!(slow.queue(), Err(PushError::Busy { what: "bytes", .. })));
     assert_eq!(admission.gauge.get(), 533 << 20);
     drop((slow, quick));
     assert_eq!(admission.gauge.get(), 0);

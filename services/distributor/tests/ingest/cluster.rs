@@ -7,12 +7,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use axum::body::Body;
 use axum::response::Response;
 use bytes::Bytes;
-use clew_distributor::{Config, Distributor, Handle, Leader, Parts, Router, TenantRates};
+use clew_distributor::{
+    Distributor, DistributorConfig, DistributorDeps, DistributorHandle, LeaderNode, TenantRates,
+    WriteRouter,
+};
 use clew_model::otlp::{ScanLimits, scan};
 use clew_model::{TenantId, TraceId, UnixNanos};
-use clew_node::clock::ManualTime;
-use clew_node::rpc::{Channel, MESSAGE_BYTES_MAX};
-use clew_node::{Deps, Metrics, Problem, Rng, Tasks};
+use clew_net::rpc::{Channel, MESSAGE_BYTES_MAX};
 use clew_proto::query::v1::{LeafRequest, LeafResponse};
 use clew_proto::shard::v1::shard_service_server::{ShardService, ShardServiceServer};
 use clew_proto::shard::v1::{
@@ -22,6 +23,8 @@ use clew_proto::shard::v1::{
     ShardTagValuesRequest, ShardTagValuesResponse, append_outcome,
 };
 use clew_ring::{MapGeneration, ShardId, ShardMap};
+use clew_runtime::clock::ManualTime;
+use clew_runtime::{Deps, MetricsRegistry, Rng, ServiceError, TaskSpawner};
 use http::{Request, StatusCode};
 use http_body_util::BodyExt;
 use parking_lot::Mutex;
@@ -51,9 +54,9 @@ pub(crate) struct Stored {
 pub(crate) enum Behaviour {
     #[default]
     Store,
-    Refuse(Problem),
+    Refuse(ServiceError),
     /// Stores it, but the answer is lost.
-    StoreAndRefuse(Problem),
+    StoreAndRefuse(ServiceError),
     /// Waits until [`Shards::release`], then stores it.
     Hang,
 }
@@ -161,7 +164,7 @@ struct Service(Arc<Shards>);
 type Answer<T> = Result<tonic::Response<T>, Status>;
 
 fn failure_of(status: Status) -> AppendFailure {
-    let Problem { kind, reason, message, retry_after } = Problem::from(status);
+    let ServiceError { kind, reason, message, retry_after } = ServiceError::from(status);
     let retry_after_millis =
         retry_after.map_or(0, |delay| u64::try_from(delay.as_millis()).unwrap_or(u64::MAX));
     AppendFailure { kind: kind.as_str().to_owned(), reason, message, retry_after_millis }
@@ -249,16 +252,16 @@ struct FakeRouter {
     channel: Channel,
 }
 
-impl Router for FakeRouter {
+impl WriteRouter for FakeRouter {
     fn map(&self) -> Arc<ShardMap> {
         self.map.clone()
     }
 
-    fn leader(&self, shard: ShardId) -> Option<Leader> {
+    fn leader(&self, shard: ShardId) -> Option<LeaderNode> {
         let leaderless = self.shards.state.lock().leaderless.contains(&shard);
         // One node for every three shards.
         let node = u64::from(shard.0 / 3);
-        (!leaderless).then(|| Leader { node, channel: self.channel.clone() })
+        (!leaderless).then(|| LeaderNode { node, channel: self.channel.clone() })
     }
 
     fn rates(&self, tenant: &TenantId) -> TenantRates {
@@ -271,10 +274,10 @@ pub(crate) struct Cluster {
     pub(crate) shards: Arc<Shards>,
     pub(crate) rates: Rates,
     pub(crate) time: ManualTime,
-    pub(crate) metrics: Metrics,
+    pub(crate) metrics: MetricsRegistry,
     pub(crate) distributor: Distributor,
     pub(crate) map: MapGeneration,
-    pub(crate) tasks: Tasks,
+    pub(crate) tasks: TaskSpawner,
 }
 
 /// An answer over HTTP.
@@ -289,10 +292,14 @@ pub(crate) struct Answered {
 impl Cluster {
     /// One shard, default settings.
     pub(crate) fn single() -> Cluster {
-        Cluster::new(1, false, Config::default())
+        Cluster::new(1, false, DistributorConfig::default())
     }
 
-    pub(crate) fn new(shard_count: u32, multitenancy_enabled: bool, config: Config) -> Cluster {
+    pub(crate) fn new(
+        shard_count: u32,
+        multitenancy_enabled: bool,
+        config: DistributorConfig,
+    ) -> Cluster {
         let shards = Arc::new(Shards::new());
         let service = ShardServiceServer::new(Service(shards.clone()))
             .max_decoding_message_size(MESSAGE_BYTES_MAX);
@@ -304,15 +311,16 @@ impl Cluster {
             rates: rates.clone(),
             channel: Channel::local(service),
         });
-        let (time, tasks) = (ManualTime::at(EPOCH), Tasks::new(2));
+        let (time, tasks) = (ManualTime::at(EPOCH), TaskSpawner::new(2));
         let (clock, rng) = (time.clock(), Rng::seeded(1));
         let deps = Deps { clock, rng, tasks: tasks.clone(), ..Deps::system(1) };
         let metrics = deps.metrics.clone();
-        let distributor = config.build(deps, Parts { router, multitenancy_enabled }).unwrap();
+        let distributor =
+            config.build(deps, DistributorDeps { router, multitenancy_enabled }).unwrap();
         Cluster { shards, rates, time, metrics, distributor, map, tasks }
     }
 
-    pub(crate) fn handle(&self) -> Handle {
+    pub(crate) fn handle(&self) -> DistributorHandle {
         self.distributor.handle()
     }
 

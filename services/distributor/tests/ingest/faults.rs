@@ -2,31 +2,31 @@
 
 use std::time::Duration;
 
-use clew_distributor::Config;
+use clew_distributor::DistributorConfig;
 use clew_model::{ErrorKind, TenantId};
-use clew_node::Problem;
-use clew_node::config::HumanDuration;
 use clew_ring::{Ring, ShardId};
+use clew_runtime::ServiceError;
+use clew_runtime::units::HumanDuration;
 use http::StatusCode;
 
 use crate::cluster::{Behaviour, Cluster, GENERATION};
 use crate::otlp::{request, span, status, trace_id};
 
-fn down() -> Problem {
-    Problem::new(ErrorKind::Unavailable, "not_leader", "this replica does not lead")
+fn down() -> ServiceError {
+    ServiceError::new(ErrorKind::Unavailable, "not_leader", "this replica does not lead")
 }
 
 /// Home and fallbacks of the trace, as anyone computes them.
 fn places(cluster: &Cluster, trace: u32) -> Vec<u32> {
     assert_eq!(cluster.map.generation(), GENERATION);
     let ring = Ring::new(std::sync::Arc::new(cluster.map.clone()));
-    let places = ring.places(&TenantId::single(), trace_id(trace), 0);
+    let places = ring.candidate_shards(&TenantId::single(), trace_id(trace), 0);
     places.all().iter().map(|ShardId(shard)| *shard).collect()
 }
 
 #[tokio::test]
 async fn a_home_without_leader_falls_over_to_the_fallback() {
-    let cluster = Cluster::new(8, false, Config::default());
+    let cluster = Cluster::new(8, false, DistributorConfig::default());
     let places = places(&cluster, 5);
     cluster.shards.set_leader(places[0], false);
     assert_eq!(cluster.post_protobuf(request(&[span(5, 1, "a")])).await.status, StatusCode::OK);
@@ -41,7 +41,7 @@ async fn a_home_without_leader_falls_over_to_the_fallback() {
 
 #[tokio::test]
 async fn places_that_fail_are_tried_in_order() {
-    let cluster = Cluster::new(8, false, Config::default());
+    let cluster = Cluster::new(8, false, DistributorConfig::default());
     let places = places(&cluster, 5);
     cluster.shards.behave(places[0], Behaviour::Refuse(down()));
     // Its answer is lost after the spans were stored: they are stored twice, never not at all.
@@ -55,7 +55,10 @@ async fn places_that_fail_are_tried_in_order() {
 
 #[tokio::test]
 async fn one_shard_that_cannot_be_replaced_fails_the_whole_request() {
-    let config = Config { leader_wait: HumanDuration::seconds(0), ..Config::default() };
+    let config = DistributorConfig {
+        leader_wait: HumanDuration::seconds(0),
+        ..DistributorConfig::default()
+    };
     let cluster = Cluster::new(8, false, config);
     let bad = places(&cluster, 5);
     for shard in &bad {
@@ -80,7 +83,11 @@ async fn one_shard_that_cannot_be_replaced_fails_the_whole_request() {
 #[tokio::test]
 async fn an_election_is_waited_for() {
     let long = HumanDuration::seconds(100_000);
-    let config = Config { leader_wait: long, append_timeout: long, ..Config::default() };
+    let config = DistributorConfig {
+        leader_wait: long,
+        append_timeout: long,
+        ..DistributorConfig::default()
+    };
     let cluster = Cluster::new(8, false, config);
     let places = places(&cluster, 5);
     for shard in &places {
@@ -112,7 +119,7 @@ async fn an_election_is_waited_for() {
 
 #[tokio::test]
 async fn without_any_place_nothing_is_sent() {
-    let cluster = Cluster::new(8, false, Config::default());
+    let cluster = Cluster::new(8, false, DistributorConfig::default());
     let bad = places(&cluster, 5);
     bad.iter().for_each(|shard| cluster.shards.set_leader(*shard, false));
     let other = (6..).find(|trace| !bad.contains(&places(&cluster, *trace)[0])).unwrap();
@@ -124,9 +131,9 @@ async fn without_any_place_nothing_is_sent() {
 
 #[tokio::test]
 async fn a_shard_that_calls_a_checked_batch_invalid_does_not_lose_the_clients_spans() {
-    let cluster = Cluster::new(8, false, Config::default());
+    let cluster = Cluster::new(8, false, DistributorConfig::default());
     let home = places(&cluster, 5)[0];
-    let problem = Problem::new(ErrorKind::Invalid, "unknown", "what is this");
+    let problem = ServiceError::new(ErrorKind::Invalid, "unknown", "what is this");
     cluster.shards.behave(home, Behaviour::Refuse(problem));
     let answer = cluster.post_protobuf(request(&[span(5, 1, "a")])).await;
     assert_eq!(answer.status, StatusCode::SERVICE_UNAVAILABLE);
@@ -143,7 +150,7 @@ async fn a_shard_that_hangs_is_given_up_after_the_append_timeout() {
         _ = &mut answering => panic!("the shard hangs"),
         () = cluster.shards.arrived() => {}
     }
-    cluster.time.advance(Config::default().append_timeout.0);
+    cluster.time.advance(DistributorConfig::default().append_timeout.0);
     let answer = answering.await;
     assert_eq!(answer.status, StatusCode::SERVICE_UNAVAILABLE);
     assert_eq!(answer.header("retry-after"), Some("1"));

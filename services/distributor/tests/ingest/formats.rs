@@ -2,7 +2,7 @@
 //! are not.
 
 use axum::body::Body;
-use clew_distributor::{Config, RedactionConfig};
+use clew_distributor::{DistributorConfig, RedactionConfig};
 use clew_model::wire::{put_bytes_field, put_varint_field};
 use http::{Request, StatusCode};
 use serde_json::{Value, json};
@@ -56,7 +56,8 @@ async fn json_responses_of_query_apis_are_stored() {
 #[tokio::test]
 async fn a_protobuf_response_is_redacted_and_stored() {
     let redaction = RedactionConfig { rules: vec!["drop password".into()], ..Default::default() };
-    let cluster = Cluster::new(1, false, Config { redaction, ..Config::default() });
+    let cluster =
+        Cluster::new(1, false, DistributorConfig { redaction, ..DistributorConfig::default() });
     let trace = request_of(&resource("password", "hunter2"), &[span(1, 2, "a")]);
     let response = [field(1, &trace), field(2, b"\x08\x07")].concat();
     let answer = cluster.post_protobuf(response.clone()).await;

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use axum::body::Body;
 use bytes::{Buf, BufMut, Bytes};
-use clew_distributor::Config;
+use clew_distributor::DistributorConfig;
 use clew_model::ErrorKind;
-use clew_node::config::{Bytes as Size, HumanDuration};
-use clew_node::http_server::{Limits, serve};
-use clew_node::rpc::{Channel, Dialer};
-use clew_node::status::retry_delay;
-use clew_node::{Clock, Problem, Stop};
+use clew_net::http_server::{ListenerLimits, serve};
+use clew_net::rpc::{Channel, Dialer};
+use clew_runtime::error::retry_delay;
+use clew_runtime::units::{ByteSize as Size, HumanDuration};
+use clew_runtime::{Clock, ServiceError, StopToken};
 use http::{Request, StatusCode};
 use tonic::codec::{Codec, CompressionEncoding, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::{Code, Status};
@@ -78,9 +78,10 @@ async fn a_grpc_client_is_served_over_a_socket() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let dialer = Dialer::plain(&Clock::system());
     let channel = dialer.connect(&listener.local_addr().unwrap().to_string()).unwrap();
-    let stop = Stop::new();
+    let stop = StopToken::new();
     let (router, tasks) = (cluster.distributor.router(), cluster.tasks.clone());
-    let serving = serve(listener, router, Limits::default(), Clock::system(), tasks, stop.clone());
+    let serving =
+        serve(listener, router, ListenerLimits::default(), Clock::system(), tasks, stop.clone());
     let calling = async {
         for coding in [None, Some(CompressionEncoding::Gzip), Some(CompressionEncoding::Zstd)] {
             let message = request(&[span(1, 1, "a"), raw_span(&[1; 3], &[1; 8], "bad")]);
@@ -125,10 +126,10 @@ async fn a_success_has_a_message_and_a_trailer() {
 
 #[tokio::test]
 async fn what_can_never_succeed_has_a_code_that_is_not_retried() {
-    let config = Config {
+    let config = DistributorConfig {
         body_bytes_max: Size(10_000),
         decompressed_bytes_max: Size(20_000),
-        ..Config::default()
+        ..DistributorConfig::default()
     };
     let cluster = Cluster::new(1, false, config);
     let good = request(&[span(1, 1, "a")]);
@@ -167,7 +168,7 @@ async fn messages_in_every_coding_are_taken() {
 
 #[tokio::test]
 async fn the_metadata_names_the_tenant() {
-    let cluster = Cluster::new(1, true, Config::default());
+    let cluster = Cluster::new(1, true, DistributorConfig::default());
     let body = frame(false, &request(&[span(1, 1, "a")]));
     let id = "x-scope-orgid";
     for (expected, headers) in [
@@ -184,7 +185,10 @@ async fn the_metadata_names_the_tenant() {
 
 #[tokio::test]
 async fn what_can_succeed_later_says_when() {
-    let config = Config { leader_wait: HumanDuration::seconds(0), ..Config::default() };
+    let config = DistributorConfig {
+        leader_wait: HumanDuration::seconds(0),
+        ..DistributorConfig::default()
+    };
     let cluster = Cluster::new(1, false, config);
     let delay = Duration::from_millis(700);
     let body = frame(false, &request(&[span(1, 1, "a")]));
@@ -194,7 +198,7 @@ async fn what_can_succeed_later_says_when() {
         (ErrorKind::Internal, Code::Unavailable),
         (ErrorKind::Corrupt, Code::Unavailable),
     ] {
-        let problem = Problem::new(kind, "x", "text").retry_after(delay);
+        let problem = ServiceError::new(kind, "x", "text").retry_after(delay);
         cluster.shards.behave(0, Behaviour::Refuse(problem));
         let status = export(&cluster, &[], body.clone()).await.grpc_status();
         assert_eq!(status.code(), code, "{kind}");

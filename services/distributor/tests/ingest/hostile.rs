@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use axum::body::Body;
 use bytes::Bytes;
-use clew_distributor::Config;
-use clew_node::config::Bytes as Size;
+use clew_distributor::DistributorConfig;
+use clew_runtime::units::ByteSize as Size;
 use futures::StreamExt;
 use http::StatusCode;
 use hyper::body::Frame;
@@ -39,11 +39,11 @@ fn bomb(coding: &str) -> Vec<u8> {
 #[tokio::test]
 async fn bombs_are_refused_before_they_unfold() {
     // The limit on bytes in flight is counted, so passing it would be "busy", not "too large".
-    let config = Config {
+    let config = DistributorConfig {
         body_bytes_max: Size::mebi(8),
         decompressed_bytes_max: Size::mebi(1),
         bytes_in_flight_max: Size::mebi(12),
-        ..Config::default()
+        ..DistributorConfig::default()
     };
     let cluster = Cluster::new(1, false, config);
     for coding in ["gzip", "zstd"] {
@@ -60,7 +60,7 @@ async fn bombs_are_refused_before_they_unfold() {
 
 #[tokio::test]
 async fn bodies_are_bounded_with_and_without_a_length() {
-    let config = Config { body_bytes_max: Size(1_000), ..Config::default() };
+    let config = DistributorConfig { body_bytes_max: Size(1_000), ..DistributorConfig::default() };
     let cluster = Cluster::new(1, false, config);
     let answer = cluster.post_protobuf(vec![0; 1_001]).await;
     assert_eq!(answer.status, StatusCode::PAYLOAD_TOO_LARGE);
@@ -86,7 +86,8 @@ fn counted_body(pieces: usize) -> (Body, Arc<AtomicUsize>) {
 
 #[tokio::test]
 async fn a_refused_body_is_taken_in_so_that_its_sender_reads_the_answer() {
-    let config = Config { body_bytes_max: Size(4 << 10), ..Config::default() };
+    let config =
+        DistributorConfig { body_bytes_max: Size(4 << 10), ..DistributorConfig::default() };
     let cluster = Cluster::new(1, false, config);
     let refused = [
         (PROTOBUF, "identity", StatusCode::PAYLOAD_TOO_LARGE),
@@ -122,7 +123,7 @@ async fn a_body_that_stops_coming_is_given_up() {
     tokio::pin!(answering);
     frames.send(Ok(Frame::data(Bytes::from_static(b"\n")))).await.unwrap();
     assert!(futures::poll!(&mut answering).is_pending());
-    cluster.time.advance(Config::default().body_stall_max.0);
+    cluster.time.advance(DistributorConfig::default().body_stall_max.0);
     let answer = answering.await;
     assert_eq!(answer.status, StatusCode::SERVICE_UNAVAILABLE);
     assert_eq!(answer.header("retry-after"), Some("1"));
@@ -137,11 +138,11 @@ fn stalled(bytes: usize) -> Body {
 
 #[tokio::test]
 async fn stalled_bodies_keep_nobody_else_out() {
-    let config = Config {
+    let config = DistributorConfig {
         body_bytes_max: Size::mebi(8),
         decompressed_bytes_max: Size::mebi(8),
         bytes_in_flight_max: Size::mebi(42),
-        ..Config::default()
+        ..DistributorConfig::default()
     };
     let cluster = Cluster::new(1, false, config);
     let mut waiting: Vec<_> =
@@ -195,7 +196,8 @@ async fn a_truncated_body_is_bad_data_or_a_shorter_request() {
 
 #[tokio::test]
 async fn too_many_spans_are_refused() {
-    let cluster = Cluster::new(1, false, Config { spans_max: 3, ..Config::default() });
+    let cluster =
+        Cluster::new(1, false, DistributorConfig { spans_max: 3, ..DistributorConfig::default() });
     let spans: Vec<_> = (1..=4).map(|n| span(n, 1, "a")).collect();
     let answer = cluster.post_protobuf(request(&spans)).await;
     assert_eq!(answer.status, StatusCode::BAD_REQUEST);
@@ -205,11 +207,11 @@ async fn too_many_spans_are_refused() {
 
 #[tokio::test]
 async fn a_huge_resource_is_not_multiplied_by_the_number_of_shards() {
-    let config = Config {
+    let config = DistributorConfig {
         body_bytes_max: Size::mebi(1),
         decompressed_bytes_max: Size::mebi(1),
         bytes_in_flight_max: Size::mebi(5),
-        ..Config::default()
+        ..DistributorConfig::default()
     };
     let cluster = Cluster::new(64, false, config);
     let spans: Vec<_> = (0..500).map(|n| span(n, 1, "a")).collect();

@@ -1,7 +1,7 @@
 //! OTLP/HTTP: encodings, answers, content types, CORS, tenants.
 
 use axum::body::Body;
-use clew_distributor::Config;
+use clew_distributor::DistributorConfig;
 use http::{Request, StatusCode};
 use serde_json::json;
 
@@ -209,7 +209,8 @@ async fn browsers_may_send_from_the_allowed_origins() {
     assert_eq!(allows(&cluster.ask(elsewhere).await), (None, None));
 
     let cors_origins = vec!["https://*.example".to_owned()];
-    let cluster = Cluster::new(1, false, Config { cors_origins, ..Config::default() });
+    let cluster =
+        Cluster::new(1, false, DistributorConfig { cors_origins, ..DistributorConfig::default() });
     for (origin, allowed) in [
         ("https://shop.example", Some("https://shop.example")),
         ("https://shop.example.evil.org", None),
@@ -222,7 +223,7 @@ async fn browsers_may_send_from_the_allowed_origins() {
 
 #[tokio::test]
 async fn with_multitenancy_the_header_names_the_tenant() {
-    let cluster = Cluster::new(1, true, Config::default());
+    let cluster = Cluster::new(1, true, DistributorConfig::default());
     let body = request(&[span(1, 1, "a")]);
     for header in ["X-Scope-OrgID", "x-scope-orgid"] {
         let answer = cluster.post(&[PROTOBUF, (header, "shop")], body.clone()).await;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use clew_distributor::{Config, TenantRates};
+use clew_distributor::{DistributorConfig, TenantRates};
 use clew_model::{ErrorKind, TenantId};
-use clew_node::Problem;
-use clew_node::config::{Bytes as Size, HumanDuration};
-use clew_node::status::retry_delay;
+use clew_runtime::ServiceError;
+use clew_runtime::error::retry_delay;
+use clew_runtime::units::{ByteSize as Size, HumanDuration};
 use http::StatusCode;
 
 use crate::cluster::{Behaviour, Cluster};
@@ -17,9 +17,9 @@ const JSON: (&str, &str) = ("content-type", "application/json");
 
 #[tokio::test]
 async fn an_overloaded_shard_is_answered_429_with_its_hint() {
-    let cluster = Cluster::new(4, false, Config::default());
+    let cluster = Cluster::new(4, false, DistributorConfig::default());
     let delay = Duration::from_millis(1_500);
-    let problem = Problem::new(ErrorKind::Overloaded, "head_full", "the head is full");
+    let problem = ServiceError::new(ErrorKind::Overloaded, "head_full", "the head is full");
     for shard in 0..4 {
         cluster.shards.behave(shard, Behaviour::Refuse(problem.clone().retry_after(delay)));
     }
@@ -40,10 +40,10 @@ async fn an_overloaded_shard_is_answered_429_with_its_hint() {
 
 #[tokio::test]
 async fn requests_in_flight_are_bounded() {
-    let config = Config {
+    let config = DistributorConfig {
         requests_in_flight_max: 1,
         retry_after: HumanDuration::seconds(3),
-        ..Config::default()
+        ..DistributorConfig::default()
     };
     let cluster = Cluster::new(1, false, config);
     cluster.shards.behave(0, Behaviour::Hang);
@@ -65,11 +65,11 @@ async fn requests_in_flight_are_bounded() {
 
 #[tokio::test]
 async fn bytes_in_flight_are_bounded() {
-    let config = Config {
+    let config = DistributorConfig {
         body_bytes_max: Size(2_000),
         decompressed_bytes_max: Size(2_000),
         bytes_in_flight_max: Size(10_000),
-        ..Config::default()
+        ..DistributorConfig::default()
     };
     let cluster = Cluster::new(1, false, config);
     cluster.shards.behave(0, Behaviour::Hang);
@@ -109,10 +109,10 @@ async fn bytes_in_flight_are_bounded() {
 async fn a_tenant_over_its_rate_waits_and_others_do_not() {
     let body = request(&[span(1, 1, "a")]);
     let size = body.len() as u64;
-    let config = Config {
+    let config = DistributorConfig {
         tenant_rate_bytes: Size(size.div_ceil(10)),
         tenant_burst_bytes: Size(size),
-        ..Config::default()
+        ..DistributorConfig::default()
     };
     let cluster = Cluster::new(1, true, config);
     let send =
@@ -135,7 +135,7 @@ async fn a_tenant_over_its_rate_waits_and_others_do_not() {
 #[tokio::test]
 async fn a_tenant_can_have_rates_of_its_own() {
     let body = request(&[span(1, 1, "a"), span(1, 2, "b")]);
-    let config = Config { tenant_rate_spans: 100, ..Config::default() };
+    let config = DistributorConfig { tenant_rate_spans: 100, ..DistributorConfig::default() };
     let cluster = Cluster::new(1, true, config);
     let send =
         async |tenant| cluster.post(&[PROTOBUF, ("x-scope-orgid", tenant)], body.clone()).await;

@@ -4,7 +4,7 @@ use std::io::Write;
 
 use bytes::Bytes;
 use clew_model::TraceId;
-use clew_model::wire::{Reader, put_bytes_field, put_len_header, put_varint_field};
+use clew_model::wire::{ProtobufReader, put_bytes_field, put_len_header, put_varint_field};
 use serde_json::{Value, json};
 
 /// A trace id made of a number.
@@ -147,12 +147,12 @@ pub(crate) const CODINGS: [(&str, Encode); 12] = [
 ];
 
 fn bytes_field(message: &[u8], number: u32) -> Option<&[u8]> {
-    let mut fields = Reader::new(message).map(Result::unwrap);
+    let mut fields = ProtobufReader::new(message).map(Result::unwrap);
     fields.find(|field| field.number == number).map(|field| field.bytes().unwrap())
 }
 
 fn varint_field(message: &[u8], number: u32) -> Option<u64> {
-    let mut fields = Reader::new(message).map(Result::unwrap);
+    let mut fields = ProtobufReader::new(message).map(Result::unwrap);
     fields.find(|field| field.number == number).map(|field| field.varint().unwrap())
 }
 

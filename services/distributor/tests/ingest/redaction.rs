@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use clew_distributor::{Config, RedactionConfig};
-use clew_node::Stop;
+use clew_distributor::{DistributorConfig, RedactionConfig};
+use clew_runtime::StopToken;
 use http::StatusCode;
 
 use crate::cluster::Cluster;
@@ -17,8 +17,9 @@ async fn rules_in_a_file_change_while_spans_arrive() {
     let rules = vec!["drop token".to_owned()];
     let file = path.display().to_string();
     let redaction = RedactionConfig { rules, file, ..RedactionConfig::default() };
-    let cluster = Cluster::new(1, false, Config { redaction, ..Config::default() });
-    let mut watching = Box::pin(cluster.distributor.keep_current(Stop::new()));
+    let cluster =
+        Cluster::new(1, false, DistributorConfig { redaction, ..DistributorConfig::default() });
+    let mut watching = Box::pin(cluster.distributor.watch_redaction_rules(StopToken::new()));
     assert!(futures::poll!(&mut watching).is_pending());
     let mut after = async |text: &str| {
         std::fs::write(&path, text).unwrap();
@@ -48,7 +49,8 @@ async fn rules_in_a_file_change_while_spans_arrive() {
 async fn rules_apply_before_spans_are_stored() {
     let rules = ["drop password", "mask /secret-[0-9]+/ for a"].map(str::to_owned).to_vec();
     let redaction = RedactionConfig { rules, ..RedactionConfig::default() };
-    let cluster = Cluster::new(1, true, Config { redaction, ..Config::default() });
+    let cluster =
+        Cluster::new(1, true, DistributorConfig { redaction, ..DistributorConfig::default() });
     let body = request_of(&resource("password", "hunter2"), &[span(1, 1, "GET secret-17")]);
     for tenant in ["a", "b"] {
         let headers = [("content-type", "application/x-protobuf"), ("x-scope-orgid", tenant)];

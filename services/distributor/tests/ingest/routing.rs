@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use clew_distributor::Config;
+use clew_distributor::DistributorConfig;
 use clew_model::{TenantId, TraceId};
-use clew_node::config::Bytes as Size;
 use clew_ring::{Ring, ShardId};
+use clew_runtime::units::ByteSize as Size;
 use http::StatusCode;
 use proptest::prelude::*;
 
@@ -27,7 +27,7 @@ proptest! {
         batch_bytes_max in prop::sample::select(vec![1u64, 150, 4 << 20]),
     ) {
         let batch_bytes_max = Size(batch_bytes_max);
-        let cluster = Cluster::new(shards, false, Config { batch_bytes_max, ..Config::default() });
+        let cluster = Cluster::new(shards, false, DistributorConfig { batch_bytes_max, ..DistributorConfig::default() });
         let mut sent = Vec::new();
         for traces in requests {
             let spans: Vec<Vec<u8>> =
@@ -43,7 +43,7 @@ proptest! {
         for stored in cluster.shards.stored() {
             prop_assert!(!stored.fallback);
             for (trace_id, _) in stored.spans {
-                let places = ring.places(&TenantId::single(), trace_id, 0);
+                let places = ring.candidate_shards(&TenantId::single(), trace_id, 0);
                 prop_assert_eq!(places.home, ShardId(stored.shard));
             }
         }
@@ -52,7 +52,7 @@ proptest! {
 
 #[tokio::test]
 async fn a_node_is_called_once_for_all_shards_that_it_leads() {
-    let cluster = Cluster::new(12, false, Config::default());
+    let cluster = Cluster::new(12, false, DistributorConfig::default());
     let spans: Vec<_> = (0..400).map(|n| span(n, 1, "a")).collect();
     assert_eq!(cluster.post_protobuf(request(&spans)).await.status, StatusCode::OK);
     assert_eq!(cluster.shards.stored().len(), 12);
@@ -62,7 +62,7 @@ async fn a_node_is_called_once_for_all_shards_that_it_leads() {
 
 #[tokio::test]
 async fn traces_spread_over_the_shards() {
-    let cluster = Cluster::new(4, false, Config::default());
+    let cluster = Cluster::new(4, false, DistributorConfig::default());
     let spans: Vec<_> = (0..400).map(|n| span(n, 1, "a")).collect();
     assert_eq!(cluster.post_protobuf(request(&spans)).await.status, StatusCode::OK);
     let mut by_shard: BTreeMap<u32, usize> = BTreeMap::new();
@@ -75,7 +75,7 @@ async fn traces_spread_over_the_shards() {
 
 #[tokio::test]
 async fn batches_are_cut_and_each_has_its_resource() {
-    let config = Config { batch_bytes_max: Size(2_000), ..Config::default() };
+    let config = DistributorConfig { batch_bytes_max: Size(2_000), ..DistributorConfig::default() };
     let cluster = Cluster::new(1, false, config);
     let name = "n".repeat(100);
     let spans: Vec<_> = (0..200).map(|n| span(n / 10, u64::from(n) + 1, &name)).collect();
@@ -95,7 +95,7 @@ async fn batches_are_cut_and_each_has_its_resource() {
 
 #[tokio::test]
 async fn a_large_request_passes_through_whole() {
-    let cluster = Cluster::new(16, false, Config::default());
+    let cluster = Cluster::new(16, false, DistributorConfig::default());
     let name = "n".repeat(500);
     let spans: Vec<_> = (0..20_000).map(|n| span(n / 20, u64::from(n) + 1, &name)).collect();
     let mut expected = spans.clone();

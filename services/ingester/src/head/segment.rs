@@ -11,15 +11,15 @@ use parking_lot::RwLock;
 
 /// The entries of the log behind `from`, up to the last one taken.
 #[derive(Debug)]
-pub(crate) struct Segment {
+pub(crate) struct HeadSegment {
     /// The log index before its first entry.
     pub(crate) from: u64,
     tenants: RwLock<BTreeMap<TenantId, Arc<TenantTable>>>,
-    progress: RwLock<Progress>,
+    progress: RwLock<SegmentProgress>,
 }
 
 #[derive(Debug, Default, Clone, Copy)]
-struct Progress {
+struct SegmentProgress {
     last_entry: Option<LogId>,
     /// When the first entry was taken, on the monotonic clock.
     first_at: Option<Duration>,
@@ -35,9 +35,9 @@ pub(crate) struct TenantTable {
     late: RwLock<BTreeSet<TraceId>>,
 }
 
-impl Segment {
-    pub(crate) fn new(from: u64) -> Segment {
-        Segment { from, tenants: RwLock::default(), progress: RwLock::default() }
+impl HeadSegment {
+    pub(crate) fn new(from: u64) -> HeadSegment {
+        HeadSegment { from, tenants: RwLock::default(), progress: RwLock::default() }
     }
 
     pub(crate) fn tenant(&self, tenant: &TenantId) -> Option<Arc<TenantTable>> {

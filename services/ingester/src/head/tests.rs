@@ -1,8 +1,8 @@
 //! The head holds every entry once, whatever is sealed, flushed or read meanwhile.
 
 use clew_model::wire::{put_bytes_field, put_fixed64_field};
-use clew_node::Metrics;
 use clew_raft::ReplicaId;
+use clew_runtime::MetricsRegistry;
 use proptest::prelude::*;
 
 use super::*;
@@ -46,18 +46,18 @@ fn log_id(index: u64) -> LogId {
 
 struct Fixture {
     head: Head,
-    stretch: Stretch,
-    intake: Intake,
+    stretch: HeadEpoch,
+    intake: IntakeContext,
 }
 
 impl Fixture {
     fn new() -> Fixture {
         let recent = RecentFlushes::new(Duration::from_secs(3600));
         recent.load(Vec::new(), &[], None);
-        let metrics = IngesterMetrics::new(&Metrics::new()).shard;
+        let metrics = IngesterMetrics::new(&MetricsRegistry::new()).shard;
         let head = Head::new(Arc::new(HeadMemory::new(1 << 30)), 7);
         let stretch = head.reset(0);
-        let intake = Intake {
+        let intake = IntakeContext {
             recent: Arc::new(recent),
             now: Duration::ZERO,
             now_unix: UnixNanos(0),
@@ -73,10 +73,10 @@ impl Fixture {
 
     fn rows(&self, tenant: &str, watermark: u64, upto: u64) -> Option<u32> {
         match self.head.slice(&TenantId::parse(tenant).unwrap(), watermark, upto) {
-            Slice::Tables(tables) => Some(tables.iter().map(|(_, rows)| rows).sum()),
-            Slice::FlushedThrough(_) => None,
-            Slice::Behind => panic!("{upto} is not consumed"),
-            Slice::Misaligned => panic!("watermark {watermark} is no border"),
+            HeadSlice::Tables(tables) => Some(tables.iter().map(|(_, rows)| rows).sum()),
+            HeadSlice::FlushedThrough(_) => None,
+            HeadSlice::Behind => panic!("{upto} is not consumed"),
+            HeadSlice::Misaligned => panic!("watermark {watermark} is no border"),
         }
     }
 }
@@ -117,7 +117,7 @@ fn a_rebuild_in_the_middle_of_other_work_leaves_no_trace_of_it() {
     let fixture = Fixture::new();
     // Rebuilt between the second entry and the third.
     let rebuilt = std::cell::Cell::new(None);
-    let rebuild = |segment: &Segment| {
+    let rebuild = |segment: &HeadSegment| {
         if segment.spans() == 2 {
             rebuilt.set(Some(fixture.head.reset(0)));
         }
@@ -136,14 +136,14 @@ fn a_reader_of_a_head_that_was_rebuilt_is_not_told_that_it_is_empty() {
     fixture.consume(vec![entry(3, "a", &[(1, 1)])]);
     fixture.head.reset(0);
     let slice = fixture.head.slice(&TenantId::parse("a").unwrap(), 0, 3);
-    assert!(matches!(slice, Slice::Behind), "{slice:?}");
+    assert!(matches!(slice, HeadSlice::Behind), "{slice:?}");
 }
 
 #[test]
 fn a_segment_that_is_sealed_takes_nothing_more() {
     let fixture = Fixture::new();
     // Sealed by somebody else between the first entry and the second.
-    let seal = |segment: &Segment| {
+    let seal = |segment: &HeadSegment| {
         if segment.from == 0 {
             fixture.head.seal();
         }
@@ -168,7 +168,7 @@ fn a_watermark_inside_a_segment_is_told_apart() {
     let fixture = Fixture::new();
     fixture.consume(vec![entry(3, "a", &[(1, 1)]), entry(4, "a", &[(1, 2)])]);
     let slice = fixture.head.slice(&TenantId::parse("a").unwrap(), 3, 4);
-    assert!(matches!(slice, Slice::Misaligned), "{slice:?}");
+    assert!(matches!(slice, HeadSlice::Misaligned), "{slice:?}");
     assert_eq!(fixture.rows("a", 4, 4), Some(0));
 }
 

@@ -1,15 +1,16 @@
 //! Checks the headers and labels for remote write and Alertmanager.
 
-use super::{BuildError, Config};
-use crate::outside::{TENANT_HEADER, parse_headers, sensitive_value};
+use clew_ruler::http_client::{TENANT_HEADER, parse_headers, sensitive_value};
+
+use super::{QuerierBuildError, QuerierConfig};
 
 const HEADERS: &str = "HTTP headers such as {X-Scope-OrgID: team-a}";
 const LABELS: &str = "label names of letters, digits and _, other than le and those that begin \
                       with a digit or __";
 
-impl Config {
-    pub(super) fn validate_receivers(&self) -> Result<(), BuildError> {
-        let invalid = |key, value, allowed| BuildError::Setting { key, value, allowed };
+impl QuerierConfig {
+    pub(super) fn validate_receivers(&self) -> Result<(), QuerierBuildError> {
+        let invalid = |key, value, allowed| QuerierBuildError::Setting { key, value, allowed };
         let (remote, slo) = (&self.remote_write, &self.slo);
         parse_headers(&slo.alertmanager_headers)
             .map_err(|header| invalid("slo.alertmanager_headers", header, HEADERS))?;
@@ -48,7 +49,7 @@ fn is_label_name(name: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use clew_node::config::load;
+    use clew_config::load;
 
     use super::*;
 
@@ -69,8 +70,9 @@ mod tests {
             (&["slo.alertmanagers=htp://user:canary@host"], "slo.alertmanagers"),
         ] {
             let settings: Vec<String> = settings.iter().map(|text| (*text).to_owned()).collect();
-            let config: Config = load(None, Vec::new(), &settings).unwrap().config;
-            let error = Config { multitenancy_enabled: true, ..config }.validate().unwrap_err();
+            let config: QuerierConfig = load(None, Vec::new(), &settings).unwrap().config;
+            let error =
+                QuerierConfig { multitenancy_enabled: true, ..config }.validate().unwrap_err();
             let error = error.to_string();
             assert!(error.contains(part) && !error.contains("canary"), "{error}");
         }

@@ -1,6 +1,6 @@
 //! Documents in the bodies of requests.
 
-use clew_node::yaml;
+use clew_config::yaml;
 use http::StatusCode;
 use serde_json::Value;
 
@@ -14,7 +14,7 @@ const VALUE_BYTES_MAX: usize = 64 * BODY_BYTES_MAX;
 
 /// Parses the body as YAML or JSON with a single document. `what` begins the error for one that is
 /// too large, such as `the SLO is`.
-pub(crate) fn document_in(body: &[u8], what: &str) -> Result<Value, ApiError> {
+pub(crate) fn parse_document(body: &[u8], what: &str) -> Result<Value, ApiError> {
     if body.len() > BODY_BYTES_MAX {
         let message = format!("{what} too long: at most {BODY_BYTES_MAX} bytes");
         return Err(ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, message));
@@ -24,6 +24,6 @@ pub(crate) fn document_in(body: &[u8], what: &str) -> Result<Value, ApiError> {
         return Ok(value);
     }
     let read = yaml::read_limited(body, VALUE_BYTES_MAX);
-    let read = read.map_err(|error| ApiError::bad(format!("invalid body: {error}")))?;
+    let read = read.map_err(|error| ApiError::bad_request(format!("invalid body: {error}")))?;
     Ok(read.root.to_json())
 }

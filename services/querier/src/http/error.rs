@@ -3,13 +3,11 @@
 use std::time::Duration;
 
 use axum::response::{IntoResponse, Response};
+use clew_coordinator::{TenantLimit, is_evaluation_error};
 use clew_model::{ErrorKind, TenantError};
-use clew_node::Problem;
-use clew_node::reads::OVER_SHARE;
-use clew_node::status::http_status;
+use clew_runtime::ServiceError;
+use clew_runtime::error::http_status;
 use http::{HeaderValue, StatusCode, header};
-
-use crate::limits::Limit;
 
 /// The default for when to retry.
 const RETRY_AFTER_DEFAULT: Duration = Duration::from_secs(1);
@@ -20,7 +18,7 @@ pub(crate) struct ApiError {
     pub(crate) message: String,
     pub(crate) retry_after: Option<Duration>,
     /// The limit that the request exceeds, if it can be set per tenant.
-    pub(crate) limit: Option<Limit>,
+    pub(crate) limit: Option<TenantLimit>,
 }
 
 impl ApiError {
@@ -30,12 +28,12 @@ impl ApiError {
     }
 
     /// Names the limit that caused the fault.
-    pub(crate) fn of_limit(self, limit: Limit) -> ApiError {
+    pub(crate) fn with_limit(self, limit: TenantLimit) -> ApiError {
         ApiError { limit: Some(limit), ..self }
     }
 
     /// For requests that can never succeed.
-    pub(crate) fn bad(message: impl Into<String>) -> ApiError {
+    pub(crate) fn bad_request(message: impl Into<String>) -> ApiError {
         ApiError::new(StatusCode::BAD_REQUEST, message)
     }
 
@@ -46,15 +44,18 @@ impl ApiError {
     }
 }
 
-impl From<Problem> for ApiError {
-    fn from(problem: Problem) -> ApiError {
-        let status = http_status(problem.kind);
+impl From<ServiceError> for ApiError {
+    fn from(problem: ServiceError) -> ApiError {
+        let status = match is_evaluation_error(&problem) {
+            true => StatusCode::UNPROCESSABLE_ENTITY,
+            false => http_status(problem.kind),
+        };
         let retryable = matches!(
             problem.kind,
             ErrorKind::Unavailable | ErrorKind::Overloaded | ErrorKind::Fenced
         );
         let retry_after = retryable.then(|| problem.retry_after.unwrap_or(RETRY_AFTER_DEFAULT));
-        let limit = (problem.reason == OVER_SHARE).then_some(Limit::Queries);
+        let limit = TenantLimit::exceeded_by(&problem);
         ApiError { retry_after, limit, ..ApiError::new(status, problem.message) }
     }
 }
@@ -87,16 +88,17 @@ mod tests {
 
     #[test]
     fn problems_keep_their_status_and_hint() {
-        let problem = Problem::new(ErrorKind::Unavailable, "no_leader", "no leader")
+        let problem = ServiceError::new(ErrorKind::Unavailable, "no_leader", "no leader")
             .retry_after(Duration::from_millis(1_200));
         let response = ApiError::from(problem).into_response();
         assert_eq!(response.status(), StatusCode::SERVICE_UNAVAILABLE);
         assert_eq!(response.headers()[header::RETRY_AFTER], "2");
-        let never = Problem::new(ErrorKind::Overloaded, "busy", "x").retry_after(Duration::MAX);
+        let never =
+            ServiceError::new(ErrorKind::Overloaded, "busy", "x").retry_after(Duration::MAX);
         let response = ApiError::from(never).into_response();
         assert_eq!(response.headers()[header::RETRY_AFTER], u64::MAX.to_string());
         let corrupt =
-            ApiError::from(Problem::new(ErrorKind::Corrupt, "damaged", "x")).into_response();
+            ApiError::from(ServiceError::new(ErrorKind::Corrupt, "damaged", "x")).into_response();
         assert_eq!(corrupt.status(), StatusCode::INTERNAL_SERVER_ERROR);
         assert!(!corrupt.headers().contains_key(header::RETRY_AFTER));
     }

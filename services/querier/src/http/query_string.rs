@@ -9,26 +9,28 @@ const PARAMETERS_MAX: usize = 1_000;
 
 /// Decoded names and values in their original order.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Parameters(Vec<(String, String)>);
+pub(crate) struct QueryParams(Vec<(String, String)>);
 
-impl Parameters {
+impl QueryParams {
     /// Decodes a query string. `+` is a space, and a `%` that is not part of an escape stands for
     /// itself.
-    pub(crate) fn parse(query: &str) -> Result<Parameters, ApiError> {
+    pub(crate) fn parse(query: &str) -> Result<QueryParams, ApiError> {
         let mut pairs = Vec::new();
         for part in query.split('&').filter(|part| !part.is_empty()) {
             if pairs.len() == PARAMETERS_MAX {
-                return Err(ApiError::bad(format!("more than {PARAMETERS_MAX} parameters")));
+                return Err(ApiError::bad_request(format!(
+                    "more than {PARAMETERS_MAX} parameters"
+                )));
             }
             let (name, value) = part.split_once('=').unwrap_or((part, ""));
             pairs.push((decode(name)?, decode(value)?));
         }
-        Ok(Parameters(pairs))
+        Ok(QueryParams(pairs))
     }
 
     /// Creates parameters that did not come from a URL.
-    pub(crate) fn of<const N: usize>(pairs: [(&str, String); N]) -> Parameters {
-        Parameters(pairs.into_iter().map(|(name, value)| (name.to_owned(), value)).collect())
+    pub(crate) fn from_pairs<const N: usize>(pairs: [(&str, String); N]) -> QueryParams {
+        QueryParams(pairs.into_iter().map(|(name, value)| (name.to_owned(), value)).collect())
     }
 
     /// The first value with this name, or `None` if it is missing or empty.
@@ -46,7 +48,7 @@ fn decode(text: &str) -> Result<String, ApiError> {
     let spaced = text.replace('+', " ");
     let bytes: Vec<u8> = percent_decode(spaced.as_bytes()).collect();
     String::from_utf8(bytes)
-        .map_err(|_| ApiError::bad("the query string is not valid UTF-8".to_owned()))
+        .map_err(|_| ApiError::bad_request("the query string is not valid UTF-8".to_owned()))
 }
 
 #[cfg(test)]
@@ -56,18 +58,18 @@ mod tests {
     #[test]
     fn pairs_are_decoded() {
         let parameters =
-            Parameters::parse("q=%7B+.a+%3D+%22b%26%22+%7D&limit=5&&flag&q=x&e=").unwrap();
+            QueryParams::parse("q=%7B+.a+%3D+%22b%26%22+%7D&limit=5&&flag&q=x&e=").unwrap();
         assert_eq!(parameters.get("q"), Some("{ .a = \"b&\" }"));
         assert_eq!(parameters.get("limit"), Some("5"));
         assert_eq!(parameters.get("flag"), None);
         assert_eq!(parameters.get("e"), None);
         assert_eq!(parameters.iter().count(), 5);
-        assert_eq!(Parameters::parse("a=100%&b=%zz").unwrap().get("a"), Some("100%"));
+        assert_eq!(QueryParams::parse("a=100%&b=%zz").unwrap().get("a"), Some("100%"));
     }
 
     #[test]
     fn hostile_query_strings_are_refused() {
-        assert!(Parameters::parse("q=%ff").is_err());
-        assert!(Parameters::parse(&"a=1&".repeat(1_001)).is_err());
+        assert!(QueryParams::parse("q=%ff").is_err());
+        assert!(QueryParams::parse(&"a=1&".repeat(1_001)).is_err());
     }
 }

@@ -4,13 +4,16 @@ use clew_model::TenantId;
 use http::HeaderMap;
 
 use super::error::ApiError;
-use crate::Config;
+use crate::QuerierConfig;
 
 /// The header with the tenant, or several as `a|b`.
 pub(crate) const TENANT_HEADER: &str = "x-scope-orgid";
 
 /// The tenants of a request, sorted and without duplicates. There is always at least one.
-pub(crate) fn tenants_of(headers: &HeaderMap, config: &Config) -> Result<Vec<TenantId>, ApiError> {
+pub(crate) fn request_tenants(
+    headers: &HeaderMap,
+    config: &QuerierConfig,
+) -> Result<Vec<TenantId>, ApiError> {
     if !config.multitenancy_enabled {
         return Ok(vec![TenantId::single()]);
     }
@@ -18,17 +21,17 @@ pub(crate) fn tenants_of(headers: &HeaderMap, config: &Config) -> Result<Vec<Ten
         None => "",
         Some(value) => value
             .to_str()
-            .map_err(|_| ApiError::bad("tenant ID contains unsupported characters"))?,
+            .map_err(|_| ApiError::bad_request("tenant ID contains unsupported characters"))?,
     };
     if given.is_empty() || !config.multi_tenant_queries_enabled {
         return Ok(vec![TenantId::parse(given)?]);
     }
     if given.split('|').any(str::is_empty) {
-        return Err(ApiError::bad("tenant ID has an empty part between '|'"));
+        return Err(ApiError::bad_request("tenant ID has an empty part between '|'"));
     }
     if given.split('|').count() > config.tenants_per_query_max {
         let max = config.tenants_per_query_max;
-        return Err(ApiError::bad(format!("too many tenant IDs: at most {max}")));
+        return Err(ApiError::bad_request(format!("too many tenant IDs: at most {max}")));
     }
     Ok(TenantId::parse_federated(given)?)
 }
@@ -39,25 +42,28 @@ mod tests {
 
     use super::*;
 
-    fn ask(header: Option<&[u8]>, config: &Config) -> Result<Vec<String>, ApiError> {
+    fn ask(header: Option<&[u8]>, config: &QuerierConfig) -> Result<Vec<String>, ApiError> {
         let mut headers = HeaderMap::new();
         if let Some(header) = header {
             headers.insert(TENANT_HEADER, HeaderValue::from_bytes(header).unwrap());
         }
-        tenants_of(&headers, config).map(|ids| ids.iter().map(ToString::to_string).collect())
+        request_tenants(&headers, config).map(|ids| ids.iter().map(ToString::to_string).collect())
     }
 
     #[test]
     fn without_multitenancy_the_header_is_ignored() {
-        let config = Config::default();
+        let config = QuerierConfig::default();
         assert_eq!(ask(Some(b"a/b"), &config), Ok(vec!["single-tenant".to_owned()]));
         assert_eq!(ask(None, &config), Ok(vec!["single-tenant".to_owned()]));
     }
 
     #[test]
     fn the_header_is_checked() {
-        let config =
-            Config { multitenancy_enabled: true, tenants_per_query_max: 3, ..Config::default() };
+        let config = QuerierConfig {
+            multitenancy_enabled: true,
+            tenants_per_query_max: 3,
+            ..QuerierConfig::default()
+        };
         assert_eq!(ask(Some(b"b|a|b"), &config), Ok(vec!["a".to_owned(), "b".to_owned()]));
         assert_eq!(ask(Some(b"*"), &config), Ok(vec!["*".to_owned()]));
         let missing = ask(None, &config).unwrap_err();
@@ -71,7 +77,7 @@ mod tests {
         {
             assert_eq!(ask(Some(bad), &config).unwrap_err().status, StatusCode::BAD_REQUEST);
         }
-        let alone = Config { multi_tenant_queries_enabled: false, ..config };
+        let alone = QuerierConfig { multi_tenant_queries_enabled: false, ..config };
         assert_eq!(ask(Some(b"a|b"), &alone).unwrap_err().status, StatusCode::BAD_REQUEST);
         assert_eq!(ask(Some(b"a"), &alone), Ok(vec!["a".to_owned()]));
     }

@@ -3,10 +3,10 @@
 use clew_model::time::{DurationError, TimestampError, parse_duration, parse_timestamp};
 
 use super::error::ApiError;
-use super::query_string::Parameters;
+use super::query_string::QueryParams;
 
 /// A point in time, counted from 1970.
-pub(super) fn time(parameters: &Parameters, name: &str) -> Result<Option<u64>, ApiError> {
+pub(crate) fn time(parameters: &QueryParams, name: &str) -> Result<Option<u64>, ApiError> {
     let Some(text) = parameters.get(name) else { return Ok(None) };
     let time = parse_timestamp(text).map_err(|_| invalid(name, text, TimestampError::ADVICE))?;
     Ok(Some(time.0))
@@ -15,7 +15,10 @@ pub(super) fn time(parameters: &Parameters, name: &str) -> Result<Option<u64>, A
 /// Like [`time`], but refuses a number that has too many digits for seconds and too few for
 /// nanoseconds of this century. Such a typo would make a deletion begin in 1970. Like Tempo, it
 /// also refuses times whose seconds do not fit into 32 bits.
-pub(super) fn plausible_time(parameters: &Parameters, name: &str) -> Result<Option<u64>, ApiError> {
+pub(crate) fn plausible_time(
+    parameters: &QueryParams,
+    name: &str,
+) -> Result<Option<u64>, ApiError> {
     const YEAR_2001: u64 = 1_000_000_000_000_000_000;
     const YEAR_2106: u64 = (1 << 32) * 1_000_000_000;
     let is_long_number = |text: &str| text.len() > 10 && text.bytes().all(|b| b.is_ascii_digit());
@@ -29,14 +32,14 @@ pub(super) fn plausible_time(parameters: &Parameters, name: &str) -> Result<Opti
     }
 }
 
-pub(super) fn duration(parameters: &Parameters, name: &str) -> Result<Option<u64>, ApiError> {
+pub(crate) fn duration(parameters: &QueryParams, name: &str) -> Result<Option<u64>, ApiError> {
     let Some(text) = parameters.get(name) else { return Ok(None) };
     let nanos = parse_duration(text).ok().and_then(|found| u64::try_from(found.as_nanos()).ok());
     nanos.map(Some).ok_or_else(|| invalid(name, text, "use a duration such as 1.5s or 1h30m"))
 }
 
 /// The step of a range query, which Grafana sends as a duration or as a number of seconds.
-pub(super) fn step(parameters: &Parameters) -> Result<Option<u64>, ApiError> {
+pub(crate) fn step(parameters: &QueryParams) -> Result<Option<u64>, ApiError> {
     let Some(text) = parameters.get("step") else { return Ok(None) };
     let step = match parse_duration(text) {
         Err(DurationError::MissingUnit(seconds)) => parse_duration(&format!("{seconds}s")),
@@ -48,5 +51,5 @@ pub(super) fn step(parameters: &Parameters) -> Result<Option<u64>, ApiError> {
 }
 
 fn invalid(name: &str, text: &str, advice: &str) -> ApiError {
-    ApiError::bad(format!("invalid {name}: \"{}\"; {advice}", text.escape_debug()))
+    ApiError::bad_request(format!("invalid {name}: \"{}\"; {advice}", text.escape_debug()))
 }

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use clew_model::otlp::encode_for_clients;
 use clew_model::{TenantId, Trace};
-use clew_node::config::{Bytes, HumanDuration};
 use clew_proto::tempopb;
-use clew_querier::{Config, QueryConfig};
+use clew_querier::{QuerierConfig, QueryConfig};
+use clew_runtime::units::{ByteSize, HumanDuration};
 use prost::Message;
 use serde_json::json;
 
@@ -106,8 +106,8 @@ async fn shared_span_ids_of_zipkin_are_told_apart() {
 
 #[tokio::test]
 async fn a_trace_over_the_limit_is_told() {
-    let query = QueryConfig { trace_bytes_max: Bytes(150), ..QueryConfig::default() };
-    let cluster = Cluster::with(1, Config { query, ..Config::default() });
+    let query = QueryConfig { trace_bytes_max: ByteSize(150), ..QueryConfig::default() };
+    let cluster = Cluster::with(1, QuerierConfig { query, ..QuerierConfig::default() });
     let parent = root(1, 10);
     let spans: Vec<Span> = (2..20).map(|n| child(&parent, n)).collect();
     cluster.append(0, &spans);
@@ -281,7 +281,7 @@ async fn wrong_requests_are_400_in_plain_text() {
 
 #[tokio::test]
 async fn tenants_are_walls_unless_asked_for_together() {
-    let config = Config { multitenancy_enabled: true, ..Config::default() };
+    let config = QuerierConfig { multitenancy_enabled: true, ..QuerierConfig::default() };
     let cluster = Cluster::with(2, config);
     let tenant = |name: &str| TenantId::parse(name).unwrap();
     cluster.shards[0].append(&tenant("a"), &[root(1, 60)], false);
@@ -311,8 +311,10 @@ async fn tenants_are_walls_unless_asked_for_together() {
 
 #[tokio::test]
 async fn answers_are_compressed_and_routes_move_with_the_prefix() {
-    let cluster =
-        Cluster::with(1, Config { http_api_prefix: "/tempo".to_owned(), ..Config::default() });
+    let cluster = Cluster::with(
+        1,
+        QuerierConfig { http_api_prefix: "/tempo".to_owned(), ..QuerierConfig::default() },
+    );
     cluster.append(0, &three().concat());
     let reply = cluster.get_with("/tempo/api/search", &[("accept-encoding", "gzip")]).await;
     assert_eq!(reply.headers["content-encoding"], "gzip");
@@ -327,11 +329,11 @@ async fn answers_are_compressed_and_routes_move_with_the_prefix() {
 
 #[tokio::test]
 async fn queries_wait_their_turn_and_not_for_ever() {
-    let config = Config {
+    let config = QuerierConfig {
         concurrent_queries_max: 1,
         queued_queries_max: 1,
         query_timeout: HumanDuration::seconds(30),
-        ..Config::default()
+        ..QuerierConfig::default()
     };
     let cluster = Cluster::waiting(1, config, Duration::from_secs(3_600));
     cluster.append(0, &three().concat());
@@ -360,8 +362,8 @@ async fn queries_wait_their_turn_and_not_for_ever() {
 /// Trace n in two blocks, for n from 1 to 4; trace 4 is larger than the others.
 async fn split_traces(fetched_bytes_max: u64) -> Cluster {
     let query =
-        QueryConfig { fetched_bytes_max: Bytes(fetched_bytes_max), ..QueryConfig::default() };
-    let cluster = Cluster::with(1, Config { query, ..Config::default() });
+        QueryConfig { fetched_bytes_max: ByteSize(fetched_bytes_max), ..QueryConfig::default() };
+    let cluster = Cluster::with(1, QuerierConfig { query, ..QuerierConfig::default() });
     let roots: Vec<Span> = (1..=4).map(|n| root(n, n * 60)).collect();
     cluster.append(0, &roots);
     cluster.shards[0].flush().await.unwrap();

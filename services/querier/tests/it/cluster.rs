@@ -5,16 +5,18 @@ use std::time::Duration;
 
 use axum::body::Body;
 use clew_catalog::{
-    ClusterId, Command, CreateCluster, DiskId, FeatureLevel, FeatureRange, IssueReplicaId, NodeId,
-    OpenShardLog, RegisterNode, ReplicaId, RequestId, Roles, ShardId,
+    CatalogCommand, ClusterId, CreateCluster, DiskId, FeatureLevel, FeatureRange, IssueReplicaId,
+    NodeId, OpenShardLog, RegisterNode, ReplicaId, RequestId, RoleSet, ShardId,
 };
 use clew_model::{TenantId, UnixNanos};
-use clew_node::clock::ManualTime;
-use clew_node::rpc::Channel;
-use clew_node::{Deps, Metrics, Rng, Stop, Tasks};
+use clew_net::rpc::Channel;
 use clew_proto::metastore::v1::metastore_service_server::MetastoreServiceServer;
 use clew_proto::shard::v1::shard_service_server::ShardServiceServer;
-use clew_querier::{Config, Leader, Parts, Peer, Querier, Router, VersionInfo};
+use clew_querier::{
+    LeaderConnection, PeerQuerier, Querier, QuerierConfig, QuerierDeps, ReadRouter, VersionInfo,
+};
+use clew_runtime::clock::ManualTime;
+use clew_runtime::{Deps, MetricsRegistry, Rng, StopToken, TaskSpawner};
 use clew_storage::Bucket;
 use http::{HeaderMap, Request, StatusCode};
 use parking_lot::Mutex;
@@ -32,15 +34,15 @@ pub(crate) struct Cluster {
     pub(crate) metastore: FakeMetastore,
     pub(crate) shards: Vec<FakeShard>,
     pub(crate) bucket: Bucket,
-    config: Config,
+    config: QuerierConfig,
     pub(crate) querier: Querier,
-    queriers: Arc<Mutex<Arc<[Peer]>>>,
+    queriers: Arc<Mutex<Arc<[PeerQuerier]>>>,
     /// What every node of the cluster understands.
     pub(crate) level: Arc<Mutex<FeatureLevel>>,
-    pub(crate) metrics: Metrics,
-    pub(crate) tasks: Tasks,
+    pub(crate) metrics: MetricsRegistry,
+    pub(crate) tasks: TaskSpawner,
     pub(crate) time: ManualTime,
-    pub(crate) stop: Stop,
+    pub(crate) stop: StopToken,
 }
 
 /// An answer over HTTP.
@@ -78,12 +80,12 @@ impl Reply {
 /// What a querier knows of the others: shards and their leaders, and who else reads blocks.
 struct Known {
     shards: Vec<FakeShard>,
-    queriers: Arc<Mutex<Arc<[Peer]>>>,
+    queriers: Arc<Mutex<Arc<[PeerQuerier]>>>,
     level: Arc<Mutex<FeatureLevel>>,
 }
 
-impl Router for Known {
-    fn queriers(&self) -> Arc<[Peer]> {
+impl ReadRouter for Known {
+    fn queriers(&self) -> Arc<[PeerQuerier]> {
         self.queriers.lock().clone()
     }
 
@@ -91,12 +93,12 @@ impl Router for Known {
         *self.level.lock()
     }
 
-    fn leader(&self, shard: ShardId) -> Option<Leader> {
+    fn leader(&self, shard: ShardId) -> Option<LeaderConnection> {
         let leader = self.shards.iter().find(|leader| leader.shard == shard)?.clone();
         // Both ways to reach a leader are in use.
         Some(match shard.0 % 2 {
-            0 => Leader::Here(Arc::new(leader)),
-            _ => Leader::There(Channel::local(ShardServiceServer::new(leader))),
+            0 => LeaderConnection::Here(Arc::new(leader)),
+            _ => LeaderConnection::There(Channel::local(ShardServiceServer::new(leader))),
         })
     }
 }
@@ -104,17 +106,18 @@ impl Router for Known {
 impl Cluster {
     /// A cluster of that many shards, whose querier does not wait for leaders.
     pub(crate) fn new(shards: u32) -> Cluster {
-        Cluster::with(shards, Config::default())
+        Cluster::with(shards, QuerierConfig::default())
     }
 
     /// The same with other settings.
-    pub(crate) fn with(shards: u32, config: Config) -> Cluster {
+    pub(crate) fn with(shards: u32, config: QuerierConfig) -> Cluster {
         Cluster::waiting(shards, config, Duration::ZERO)
     }
 
     /// The same, waiting that long for leaders.
-    pub(crate) fn waiting(shards: u32, config: Config, wait: Duration) -> Cluster {
-        let config = Config { leader_wait: clew_node::config::HumanDuration(wait), ..config };
+    pub(crate) fn waiting(shards: u32, config: QuerierConfig, wait: Duration) -> Cluster {
+        let config =
+            QuerierConfig { leader_wait: clew_runtime::units::HumanDuration(wait), ..config };
         let metastore = FakeMetastore::default();
         create(&metastore, shards);
         let time = ManualTime::at(NOW);
@@ -144,7 +147,7 @@ impl Cluster {
             metrics,
             tasks,
             time,
-            stop: Stop::new(),
+            stop: StopToken::new(),
         }
     }
 
@@ -171,13 +174,14 @@ impl Cluster {
             metrics,
             tasks,
             time: self.time.clone(),
-            stop: Stop::new(),
+            stop: StopToken::new(),
         }
     }
 
     /// Has this querier share the blocks with others, each with a name and a way to reach it.
     pub(crate) fn share_blocks(&self, own: &str, others: &[(&str, Channel)]) {
-        let peer = |name: &str, channel| Peer { node: NodeId::parse(name).unwrap(), channel };
+        let peer =
+            |name: &str, channel| PeerQuerier { node: NodeId::parse(name).unwrap(), channel };
         let mut peers = vec![peer(own, None)];
         peers.extend(others.iter().map(|(name, channel)| peer(name, Some(channel.clone()))));
         *self.queriers.lock() = peers.into();
@@ -242,32 +246,35 @@ impl Cluster {
     }
 }
 
-fn parts(metastore: &FakeMetastore, bucket: &Bucket, known: Known) -> Parts {
-    Parts {
+fn parts(metastore: &FakeMetastore, bucket: &Bucket, known: Known) -> QuerierDeps {
+    QuerierDeps {
         metastore: Channel::local(MetastoreServiceServer::new(metastore.clone())),
         shards: Arc::new(known),
         bucket: bucket.clone(),
         version: VersionInfo { version: "0.1.0".to_owned(), ..VersionInfo::default() },
-        outside: None,
+        http_client: None,
     }
 }
 
 fn create(metastore: &FakeMetastore, shards: u32) {
     let node = NodeId::parse("node-1").unwrap();
     let mut commands = vec![
-        Command::CreateCluster(CreateCluster { cluster: ClusterId([1; 16]), shard_count: shards }),
-        Command::RegisterNode(RegisterNode {
+        CatalogCommand::CreateCluster(CreateCluster {
+            cluster: ClusterId([1; 16]),
+            shard_count: shards,
+        }),
+        CatalogCommand::RegisterNode(RegisterNode {
             node: node.clone(),
             addr: "127.0.0.1:9095".to_owned(),
             zone: String::new(),
             capacity: 1,
-            roles: Roles::ALL,
+            roles: RoleSet::ALL,
             features: FeatureRange::default(),
         }),
-        Command::IssueReplicaId(IssueReplicaId { disk: DiskId([1; 16]), node, holds: None }),
+        CatalogCommand::IssueReplicaId(IssueReplicaId { disk: DiskId([1; 16]), node, holds: None }),
     ];
     commands.extend((0..shards).map(|shard| {
-        Command::OpenShardLog(OpenShardLog {
+        CatalogCommand::OpenShardLog(OpenShardLog {
             shard: ShardId(shard),
             replicas: vec![ReplicaId(1)],
             replaces: None,

@@ -5,8 +5,8 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 use clew_model::TenantId;
-use clew_node::config::HumanDuration;
-use clew_querier::Config;
+use clew_querier::QuerierConfig;
+use clew_runtime::units::HumanDuration;
 use serde_json::json;
 
 use crate::cluster::Cluster;
@@ -186,7 +186,7 @@ async fn a_shard_without_a_leader_is_named() {
 
 #[tokio::test]
 async fn a_new_leader_is_waited_for() {
-    let cluster = Cluster::waiting(1, Config::default(), Duration::from_secs(3));
+    let cluster = Cluster::waiting(1, QuerierConfig::default(), Duration::from_secs(3));
     fill(&cluster, 1);
     cluster.shards[0].away.store(true, SeqCst);
     let reply = cluster.search("{}", "");
@@ -223,7 +223,8 @@ async fn nothing_readable_is_a_503() {
 
 #[tokio::test]
 async fn without_a_metastore_the_last_view_serves() {
-    let config = Config { view_age_max: HumanDuration::seconds(600), ..Config::default() };
+    let config =
+        QuerierConfig { view_age_max: HumanDuration::seconds(600), ..QuerierConfig::default() };
     let cluster = Cluster::with(1, config);
     cluster.metastore.away.store(true, SeqCst);
     assert_eq!(cluster.get("/api/search").await.status, 503);

@@ -4,6 +4,7 @@
 
 mod api;
 mod cluster;
+mod diagnose;
 mod faults;
 mod metastore;
 mod prometheus;

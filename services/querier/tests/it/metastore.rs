@@ -4,18 +4,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use bytes::Bytes;
-use clew_catalog::{Outcome, State};
+use clew_catalog::{CatalogState, CommandOutcome};
 use clew_model::{ErrorKind, TenantId};
-use clew_node::Problem;
 use clew_proto::metastore::v1::metastore_service_server::MetastoreService;
 use clew_proto::metastore::v1::{ApplyRequest, ApplyResponse, ViewRequest, ViewResponse};
+use clew_runtime::ServiceError;
 use parking_lot::Mutex;
 use tonic::{Request, Response, Status};
 
 /// Clones share the catalog.
 #[derive(Clone, Default)]
 pub(crate) struct FakeMetastore {
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<CatalogState>>,
     /// While set, every call is refused as without a leader.
     pub(crate) away: Arc<AtomicBool>,
     /// Views that were sent whole.
@@ -24,20 +24,20 @@ pub(crate) struct FakeMetastore {
 
 impl FakeMetastore {
     /// Applies a command as its leader would.
-    pub(crate) fn apply_bytes(&self, command: &[u8]) -> (u64, Outcome) {
+    pub(crate) fn apply_bytes(&self, command: &[u8]) -> (u64, CommandOutcome) {
         let mut state = self.state.lock();
         let revision = state.revision() + 1;
         (revision, state.apply(revision, command))
     }
 
     /// Looks at the catalog.
-    pub(crate) fn read<T>(&self, look: impl FnOnce(&State) -> T) -> T {
+    pub(crate) fn read<T>(&self, look: impl FnOnce(&CatalogState) -> T) -> T {
         look(&self.state.lock())
     }
 
     fn present(&self) -> Result<(), Status> {
         if self.away.load(Ordering::SeqCst) {
-            return Err(Problem::new(ErrorKind::Unavailable, "no_leader", "no leader").into());
+            return Err(ServiceError::new(ErrorKind::Unavailable, "no_leader", "no leader").into());
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use axum::body::Body;
 use clew_model::TenantId;
-use clew_querier::{Config, QueryConfig};
+use clew_querier::{QuerierConfig, QueryConfig};
 use http::{Request, StatusCode, header};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
@@ -129,7 +129,7 @@ async fn exemplars_name_traces() {
 #[tokio::test]
 async fn errors_are_as_prometheus_has_them() {
     let query = QueryConfig { series_max: 1, ..QueryConfig::default() };
-    let cluster = Cluster::with(1, Config { query, ..Config::default() });
+    let cluster = Cluster::with(1, QuerierConfig { query, ..QuerierConfig::default() });
     cluster.append(0, &requests());
     for (path, pairs, status, kind, part) in [
         ("query", vec![("query", "foo(")], 400, "bad_data", "invalid PromQL query"),
@@ -154,7 +154,7 @@ async fn errors_are_as_prometheus_has_them() {
 
 #[tokio::test]
 async fn tenants_are_apart_and_partial_answers_say_so() {
-    let config = Config { multitenancy_enabled: true, ..Config::default() };
+    let config = QuerierConfig { multitenancy_enabled: true, ..QuerierConfig::default() };
     let cluster = Cluster::with(1, config);
     cluster.shards[0].append(&TenantId::parse("a").unwrap(), &requests(), false);
     let path = format!("{API}/query?query=sum(traces_spanmetrics_calls_total)");

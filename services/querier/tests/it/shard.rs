@@ -7,20 +7,21 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use clew_block::{
-    BlockMeta, BlockOptions, BlockWriter, Heritage, Origin, SpanTable, TraceMarks, pack,
+    BlockMeta, BlockOptions, BlockOrigin, BlockWriter, CompactionMeta, SpanTable, TraceFlags, pack,
 };
 use clew_catalog::{
-    CommitFlush, FlushOutcome, Incarnation, LogPoint, ObjectKey, ObjectMeta, Request as _, ShardId,
+    CatalogRequest as _, CommitFlush, FlushOutcome, Incarnation, LogPosition, ObjectKey,
+    ObjectMeta, ShardId,
 };
 use clew_model::{ErrorKind, TenantId, Trace, TraceId, UnixNanos};
-use clew_node::{Problem, Tasks};
 use clew_proto::query::v1::leaf_request::{self, Question};
 use clew_proto::query::v1::{Cut, LeafRequest, LeafResponse, leaf_response};
 use clew_proto::shard::v1::shard_service_server::ShardService;
 use clew_proto::shard::v1::*;
 use clew_query::{
-    Engine, QueryError, QueryLimits, SpanSource, TableSource, encode_ids, merge_traces,
+    QueryEngine, QueryError, QueryLimits, SpanSource, TableSource, encode_ids, merge_traces,
 };
+use clew_runtime::{ServiceError, TaskSpawner};
 use clew_storage::Bucket;
 use parking_lot::Mutex;
 use tonic::{Request, Response, Status};
@@ -35,7 +36,7 @@ pub(crate) struct FakeShard {
     incarnation: Incarnation,
     metastore: FakeMetastore,
     bucket: Bucket,
-    tasks: Tasks,
+    tasks: TaskSpawner,
     state: Arc<Mutex<Log>>,
     /// While set, every call is refused as by a replica that does not lead.
     pub(crate) away: Arc<AtomicBool>,
@@ -49,6 +50,8 @@ pub(crate) struct FakeShard {
     pub(crate) damages: Arc<AtomicBool>,
     /// Flushed objects that the leader still knows.
     pub(crate) recent_max: Arc<AtomicUsize>,
+    /// Number of requests for spans or partial matches, by trace.
+    pub(crate) fetches: Arc<Mutex<BTreeMap<TraceId, usize>>>,
 }
 
 #[derive(Default)]
@@ -105,7 +108,7 @@ impl FakeShard {
         shard: ShardId,
         metastore: FakeMetastore,
         bucket: Bucket,
-        tasks: Tasks,
+        tasks: TaskSpawner,
     ) -> FakeShard {
         let incarnation = metastore.read(|state| state.shard_log(shard).unwrap().incarnation);
         FakeShard {
@@ -121,6 +124,7 @@ impl FakeShard {
             grows: Arc::default(),
             damages: Arc::default(),
             recent_max: Arc::new(AtomicUsize::new(64)),
+            fetches: Arc::default(),
         }
     }
 
@@ -165,7 +169,7 @@ impl FakeShard {
             let traces = by_tenant.entry(entry.tenant.clone()).or_default();
             traces.extend(Trace::decode(&entry.data).unwrap());
         }
-        let origin = Origin {
+        let origin = BlockOrigin {
             shard: u64::from(self.shard.0),
             incarnation: self.incarnation.0,
             from,
@@ -178,11 +182,11 @@ impl FakeShard {
                 tenant: tenant.clone(),
                 origin,
                 lineage: Vec::new(),
-                heritage: Heritage::default(),
+                compaction_meta: CompactionMeta::default(),
             };
             let mut writer = BlockWriter::new(&BlockOptions::default(), meta, 7).unwrap();
             for trace in merge_traces(traces) {
-                let marks = TraceMarks { split: split.contains(&trace.id), weight: 1.0 };
+                let marks = TraceFlags { split: split.contains(&trace.id), weight: 1.0 };
                 writer.push_trace(&trace, marks).unwrap();
             }
             blocks.push((tenant, writer.finish().unwrap()));
@@ -192,7 +196,7 @@ impl FakeShard {
             key: ObjectKey::flush(self.shard, self.incarnation, through, through),
             size: bytes.len() as u64,
             from,
-            through: LogPoint { term: 1, leader: 1, index: through },
+            through: LogPosition { term: 1, leader: 1, index: through },
             level: 0,
             created_at: UnixNanos(0),
             data_at: UnixNanos(0),
@@ -204,7 +208,9 @@ impl FakeShard {
 
     fn present(&self) -> Result<(), Status> {
         if self.away.load(Ordering::SeqCst) {
-            return Err(Problem::new(ErrorKind::Unavailable, "not_leader", "not the leader").into());
+            return Err(
+                ServiceError::new(ErrorKind::Unavailable, "not_leader", "not the leader").into()
+            );
         }
         Ok(())
     }
@@ -222,7 +228,7 @@ impl FakeShard {
         let log = self.state.lock();
         assert_eq!(cut.shard, self.shard.0);
         if cut.incarnation != self.incarnation.0 {
-            return Err(Problem::new(ErrorKind::Conflict, "other_incarnation", "other").into());
+            return Err(ServiceError::new(ErrorKind::Conflict, "other_incarnation", "other").into());
         }
         assert!(cut.upto <= log.last(), "a cut beyond the end of the log");
         if log.watermark > cut.watermark {
@@ -252,13 +258,13 @@ impl FakeShard {
         Ok(Place::Source(Arc::new(source), split.into_iter().collect()))
     }
 
-    fn engine(&self) -> Engine {
-        Engine::new(self.tasks.clone(), QueryLimits::default())
+    fn engine(&self) -> QueryEngine {
+        QueryEngine::new(self.tasks.clone(), QueryLimits::default())
     }
 }
 
 fn failed(error: QueryError) -> Status {
-    Problem::new(error.kind(), "query", error.to_string()).into()
+    ServiceError::new(error.kind(), "query", error.to_string()).into()
 }
 
 /// The answer to a call of the release before `Ask`.
@@ -286,9 +292,14 @@ impl FakeShard {
     ) -> Result<Result<leaf_response::Answer, Place>, Status> {
         self.present()?;
         self.maybe_flush(&self.flushes_before_read).await;
+        if let Question::Fetch(request) = &question {
+            for id in clew_query::decode_ids(&request.trace_ids).unwrap() {
+                *self.fetches.lock().entry(id).or_default() += 1;
+            }
+        }
         match self.place(tenant, cut)? {
             Place::Source(source, _) => {
-                let outcome = self.engine().answer(&[source], question).await.map_err(failed)?;
+                let outcome = self.engine().execute(&[source], question).await.map_err(failed)?;
                 assert!(outcome.failed.is_empty());
                 Ok(Ok(outcome.response))
             }

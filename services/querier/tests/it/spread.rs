@@ -5,8 +5,8 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use clew_model::ErrorKind;
-use clew_node::Problem;
-use clew_node::rpc::Channel;
+use clew_net::rpc::Channel;
+use clew_runtime::ServiceError;
 use http::{Request, Response};
 use tonic::body::Body;
 use tower::service_fn;
@@ -68,7 +68,7 @@ fn calls(cluster: &Cluster, result: &str) -> u64 {
 /// A querier that fails every call with this problem.
 fn failing(kind: ErrorKind) -> Channel {
     Channel::local(service_fn(move |_: Request<Body>| async move {
-        let status = tonic::Status::from(Problem::new(kind, "test", "it fails"));
+        let status = tonic::Status::from(ServiceError::new(kind, "test", "it fails"));
         Ok::<_, Infallible>(status.into_http())
     }))
 }

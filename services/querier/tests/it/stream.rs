@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use clew_node::config::HumanDuration;
-use clew_node::rpc::Channel;
+use clew_net::rpc::Channel;
 use clew_proto::tempopb::streaming_querier_client::StreamingQuerierClient;
 use clew_proto::tempopb::{QueryInstantRequest, QueryRangeRequest, SearchMetrics};
-use clew_querier::Config;
+use clew_querier::QuerierConfig;
+use clew_runtime::units::HumanDuration;
 use http::Request;
 use tokio::sync::Semaphore;
 use tonic::body::Body;
@@ -45,8 +45,10 @@ fn is_done(metrics: Option<&SearchMetrics>) -> bool {
 
 #[tokio::test]
 async fn series_grow_while_a_metrics_query_is_running() {
-    let config =
-        Config { hedge_after: HumanDuration(Duration::from_secs(3_600)), ..Config::default() };
+    let config = QuerierConfig {
+        hedge_after: HumanDuration(Duration::from_secs(3_600)),
+        ..QuerierConfig::default()
+    };
     let a = Cluster::with(1, config);
     for n in 1..=BLOCKS {
         a.append(0, &[root(n, n * 60)]);

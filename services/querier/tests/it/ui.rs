@@ -2,7 +2,7 @@
 
 use axum::body::Body;
 use axum::http::Request;
-use clew_querier::Config;
+use clew_querier::QuerierConfig;
 use serde_json::{Value, json};
 use tower::ServiceExt;
 
@@ -22,7 +22,8 @@ fn chain(cluster: &Cluster, trace: u64, at: u64) {
 #[tokio::test]
 async fn the_page_names_the_files_that_are_there() {
     for prefix in ["", "/a/b"] {
-        let config = Config { http_api_prefix: prefix.to_owned(), ..Config::default() };
+        let config =
+            QuerierConfig { http_api_prefix: prefix.to_owned(), ..QuerierConfig::default() };
         let cluster = Cluster::with(1, config);
         let page = cluster.get(&format!("{prefix}/")).await;
         assert_eq!(

@@ -6,9 +6,9 @@ use clew_model::Trace;
 use clew_model::otlp::{IdStyle, write_resource_spans_json_as};
 use clew_storage::Bucket;
 
-use super::of_object;
+use super::object_error;
 use super::read::{open, page};
-use super::spans::SpanTable;
+use super::spans::SpanParquetWriter;
 use crate::cli::ExportFormat;
 
 /// Writes the blocks of an object in pieces.
@@ -21,16 +21,16 @@ pub(super) async fn run(
 ) -> Result<(), String> {
     let mut table = match format {
         ExportFormat::OtlpJson => None,
-        ExportFormat::Parquet => Some(SpanTable::new(sink)),
+        ExportFormat::Parquet => Some(SpanParquetWriter::new(sink)),
     };
     for place in places {
-        let block = open(bucket, key, place).await.map_err(|fault| of_object(key, &fault))?;
+        let block = open(bucket, key, place).await.map_err(|fault| object_error(key, &fault))?;
         match &mut table {
             None => traces(bucket, key, place, &block, sink).await?,
             Some(table) => {
                 for number in 0..block.pages().entries().len() {
                     let traces = page(bucket, key, place, &block, number).await;
-                    for trace in traces.map_err(|fault| of_object(key, &fault))? {
+                    for trace in traces.map_err(|fault| object_error(key, &fault))? {
                         for span in &trace.spans {
                             table.push(&place.tenant, span, sink)?;
                         }
@@ -53,7 +53,7 @@ async fn traces(
     let mut pending: Option<Trace> = None;
     for number in 0..block.pages().entries().len() {
         let traces = page(bucket, key, place, block, number).await;
-        for trace in traces.map_err(|fault| of_object(key, &fault))? {
+        for trace in traces.map_err(|fault| object_error(key, &fault))? {
             match &mut pending {
                 Some(known) if known.id == trace.id => known.spans.extend(trace.spans),
                 _ => {

@@ -3,13 +3,13 @@
 use std::fmt::Write as _;
 
 use clew_block::Block;
-use clew_catalog::{ObjectMeta, TenantBlock, View};
+use clew_catalog::{CatalogView, ObjectMeta, TenantBlock};
 use clew_model::time::format_rfc3339;
 use serde_json::{Value, json};
 
 use super::every_block;
 
-pub(super) fn text(view: &View) -> String {
+pub(super) fn text(view: &CatalogView) -> String {
     let mut text = String::from("OBJECT\tLEVEL\tTENANT\tBYTES\tSPANS\tTRACES\tSPLIT\tFROM\tTO\n");
     for (tenant, object) in every_block(view) {
         let Some(block) = object.block(&tenant) else { continue };
@@ -30,7 +30,7 @@ pub(super) fn text(view: &View) -> String {
     text
 }
 
-pub(super) fn json(view: &View) -> String {
+pub(super) fn json(view: &CatalogView) -> String {
     let blocks = every_block(view).into_iter().filter_map(|(tenant, object)| {
         let block = object.block(&tenant)?;
         Some(block_json(&object, block))
@@ -63,7 +63,7 @@ pub(super) fn describe(object: &ObjectMeta, place: &TenantBlock, block: &Block) 
         .iter()
         .map(|section| {
             json!({
-                "kind": clew_block::SectionKind::name_of(section.kind),
+                "kind": clew_block::SectionKind::name_from_code(section.kind),
                 "bytes": section.bytes.end - section.bytes.start,
                 "rawBytes": section.raw_length,
             })

@@ -5,26 +5,26 @@ use std::fmt::Write as _;
 use clew_catalog::{ObjectKey, Unpark};
 use clew_model::UnixNanos;
 use clew_model::time::format_rfc3339;
-use clew_node::Problem;
-use clew_node::rpc::MESSAGE_BYTES_MAX;
+use clew_net::rpc::MESSAGE_BYTES_MAX;
 use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
 use clew_proto::metastore::v1::{ParkedObject, ParkedRequest};
+use clew_runtime::ServiceError;
 use serde_json::{Value, json};
 
 use crate::cluster::apply;
-use crate::member::Reached;
+use crate::metastore::MetastoreConnection;
 
-async fn parked(metastore: &Reached) -> Result<Vec<ParkedObject>, String> {
-    let Reached { addr, channel } = metastore;
+async fn parked(metastore: &MetastoreConnection) -> Result<Vec<ParkedObject>, String> {
+    let MetastoreConnection { addr, channel } = metastore;
     let mut client =
         CompactionServiceClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let answer = client.parked(ParkedRequest {}).await;
-    let answer = answer.map_err(|status| format!("{addr}: {}", Problem::from(status)))?;
+    let answer = answer.map_err(|status| format!("{addr}: {}", ServiceError::from(status)))?;
     Ok(answer.into_inner().objects)
 }
 
 /// The parked objects, as text or JSON.
-pub(super) async fn list(metastore: &Reached, as_json: bool) -> Result<String, String> {
+pub(super) async fn list(metastore: &MetastoreConnection, as_json: bool) -> Result<String, String> {
     let objects = parked(metastore).await?;
     if as_json {
         let objects = objects.iter().map(|object| {
@@ -45,8 +45,11 @@ pub(super) async fn list(metastore: &Reached, as_json: bool) -> Result<String, S
 }
 
 /// Lets compaction try these objects again, or all parked ones if none is given.
-pub(super) async fn unpark(metastore: &Reached, names: Vec<String>) -> Result<String, String> {
-    let Reached { addr, channel } = metastore;
+pub(super) async fn unpark(
+    metastore: &MetastoreConnection,
+    names: Vec<String>,
+) -> Result<String, String> {
+    let MetastoreConnection { addr, channel } = metastore;
     let parked = parked(metastore).await?;
     let is_parked = |name: &String| parked.iter().any(|object| object.object == *name);
     if let Some(name) = names.iter().find(|name| !is_parked(name)) {

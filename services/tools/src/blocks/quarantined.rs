@@ -5,18 +5,18 @@ use std::fmt::Write as _;
 use clew_catalog::{LiftOutcome, LiftQuarantine, ObjectKey, ObjectMeta, TenantBlock};
 use clew_model::time::format_rfc3339;
 use clew_model::{TenantId, UnixNanos};
-use clew_node::Problem;
-use clew_node::rpc::MESSAGE_BYTES_MAX;
+use clew_net::rpc::MESSAGE_BYTES_MAX;
 use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
 use clew_proto::metastore::v1::{QuarantinedBlock, QuarantinedRequest};
+use clew_runtime::ServiceError;
 use serde_json::{Value, json};
 
 use crate::cluster::apply;
-use crate::member::Reached;
+use crate::metastore::MetastoreConnection;
 
 /// A quarantined block.
 #[derive(Debug, Clone)]
-pub(crate) struct Quarantined {
+pub(crate) struct QuarantineRow {
     pub(crate) object: ObjectKey,
     /// The size of the object.
     pub(crate) size: u64,
@@ -28,26 +28,28 @@ pub(crate) struct Quarantined {
 }
 
 /// All quarantined blocks, by tenant.
-pub(crate) async fn quarantined(metastore: &Reached) -> Result<Vec<Quarantined>, String> {
-    let Reached { addr, channel } = metastore;
+pub(crate) async fn quarantined(
+    metastore: &MetastoreConnection,
+) -> Result<Vec<QuarantineRow>, String> {
+    let MetastoreConnection { addr, channel } = metastore;
     let mut client =
         CompactionServiceClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let answer = client.quarantined(QuarantinedRequest {}).await;
-    let answer = answer.map_err(|status| format!("{addr}: {}", Problem::from(status)))?;
+    let answer = answer.map_err(|status| format!("{addr}: {}", ServiceError::from(status)))?;
     let blocks = answer.into_inner().blocks.into_iter();
-    blocks.map(|block| decoded(block).map_err(|error| format!("{addr}: {error}"))).collect()
+    blocks.map(|block| decode_row(block).map_err(|error| format!("{addr}: {error}"))).collect()
 }
 
-fn decoded(block: QuarantinedBlock) -> Result<Quarantined, String> {
+fn decode_row(block: QuarantinedBlock) -> Result<QuarantineRow, String> {
     let QuarantinedBlock { object, reason, at_unix_nanos } = block;
     let object = ObjectMeta::decode(&object).map_err(|error| error.to_string())?;
     let (key, size) = (object.key, object.size);
     let block = object.tenants.into_iter().next().ok_or("a block is missing")?;
-    Ok(Quarantined { object: key, size, block, reason, at: UnixNanos(at_unix_nanos) })
+    Ok(QuarantineRow { object: key, size, block, reason, at: UnixNanos(at_unix_nanos) })
 }
 
 /// The quarantined blocks, as text or JSON.
-pub(super) async fn list(metastore: &Reached, as_json: bool) -> Result<String, String> {
+pub(super) async fn list(metastore: &MetastoreConnection, as_json: bool) -> Result<String, String> {
     let blocks = quarantined(metastore).await?;
     if as_json {
         let blocks = blocks.iter().map(|known| {
@@ -65,7 +67,7 @@ pub(super) async fn list(metastore: &Reached, as_json: bool) -> Result<String, S
         return Ok(format!("{:#}\n", Value::Array(blocks.collect())));
     }
     let mut text = String::from("OBJECT\tTENANT\tSPANS\tFROM\tTO\tSINCE\tREASON\n");
-    for Quarantined { object, block, reason, at, .. } in &blocks {
+    for QuarantineRow { object, block, reason, at, .. } in &blocks {
         let TenantBlock { tenant, spans, min_time, max_time, .. } = block;
         // Writing into a string does not fail.
         let _ = writeln!(
@@ -82,7 +84,7 @@ pub(super) async fn list(metastore: &Reached, as_json: bool) -> Result<String, S
 
 /// Lets queries read the blocks of these objects again, or all quarantined ones if none is given.
 pub(super) async fn lift(
-    metastore: &Reached,
+    metastore: &MetastoreConnection,
     names: &[String],
     tenant: Option<&TenantId>,
 ) -> Result<String, String> {
@@ -95,7 +97,7 @@ pub(super) async fn lift(
             None => format!("{name} has no quarantined block"),
         });
     }
-    let is_wanted = |known: &&Quarantined| {
+    let is_wanted = |known: &&QuarantineRow| {
         names.is_empty() || names.iter().any(|name| known.object.to_string() == *name)
     };
     let mut lifted = 0;
@@ -106,8 +108,11 @@ pub(super) async fn lift(
 }
 
 /// Whether the block was still quarantined.
-pub(crate) async fn lift_one(metastore: &Reached, known: &Quarantined) -> Result<bool, String> {
-    let Reached { addr, channel } = metastore;
+pub(crate) async fn lift_one(
+    metastore: &MetastoreConnection,
+    known: &QuarantineRow,
+) -> Result<bool, String> {
+    let MetastoreConnection { addr, channel } = metastore;
     let (object, tenant) = (known.object, known.block.tenant.clone());
     let outcome = apply(channel, LiftQuarantine { object, tenant }).await;
     let outcome = outcome.map_err(|problem| format!("{addr}: {problem}"))?;

@@ -5,7 +5,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use clew_block::{Block, BlockError, SearchSections, SectionKind};
 use clew_catalog::{ObjectKey, TenantBlock};
-use clew_compactor::identity_of;
+use clew_compactor::block_identity;
 use clew_model::{ErrorKind, Trace};
 use clew_storage::Bucket;
 
@@ -21,10 +21,10 @@ const OPTIONAL_SECTIONS: [SectionKind; 6] = [
 
 /// Why a block cannot be read or does not match the catalog.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum ReadError {
+pub(crate) enum BlockReadError {
     /// Reading from the bucket failed.
     #[error(transparent)]
-    Storage(#[from] clew_storage::Error),
+    Storage(#[from] clew_storage::BucketError),
     /// The data is not that of the block.
     #[error(transparent)]
     Block(#[from] BlockError),
@@ -38,13 +38,13 @@ pub(crate) enum ReadError {
     },
 }
 
-impl ReadError {
+impl BlockReadError {
     /// [`ErrorKind::Corrupt`] means that the block is damaged. Other kinds say nothing about it.
     pub(crate) fn kind(&self) -> ErrorKind {
         match self {
-            ReadError::Storage(error) => error.kind(),
-            ReadError::Block(error) => error.kind(),
-            ReadError::Spans { .. } => ErrorKind::Corrupt,
+            BlockReadError::Storage(error) => error.kind(),
+            BlockReadError::Block(error) => error.kind(),
+            BlockReadError::Spans { .. } => ErrorKind::Corrupt,
         }
     }
 }
@@ -54,7 +54,7 @@ pub(crate) async fn open(
     bucket: &Bucket,
     key: ObjectKey,
     place: &TenantBlock,
-) -> Result<Block, ReadError> {
+) -> Result<Block, BlockReadError> {
     let end = place.offset.saturating_add(place.length);
     let mut tail_length = u64::from(place.tail_length).min(place.length);
     loop {
@@ -70,7 +70,7 @@ pub(crate) async fn open(
             }
             opened => {
                 let block = opened?;
-                identity_of(key, place).check(block.footer())?;
+                block_identity(key, place).check(block.footer())?;
                 return Ok(block);
             }
         }
@@ -83,7 +83,7 @@ pub(crate) async fn verify(
     bucket: &Bucket,
     key: ObjectKey,
     place: &TenantBlock,
-) -> Result<(), ReadError> {
+) -> Result<(), BlockReadError> {
     match verify_once(bucket, key, place).await {
         Err(fault) if fault.kind() == ErrorKind::Corrupt => verify_once(bucket, key, place).await,
         verified => verified,
@@ -94,7 +94,7 @@ async fn verify_once(
     bucket: &Bucket,
     key: ObjectKey,
     place: &TenantBlock,
-) -> Result<(), ReadError> {
+) -> Result<(), BlockReadError> {
     let block = open(bucket, key, place).await?;
     let mut spans = 0;
     for number in 0..block.pages().entries().len() {
@@ -102,17 +102,17 @@ async fn verify_once(
         spans += traces.iter().map(|trace| trace.spans.len() as u64).sum::<u64>();
     }
     if spans != place.spans {
-        return Err(ReadError::Spans { found: spans, stated: place.spans });
+        return Err(BlockReadError::Spans { found: spans, stated: place.spans });
     }
     let ranges = block.search_ranges()?;
     let wanted = [
-        at(place, &ranges.traces),
-        at(place, &ranges.dictionary),
-        at(place, &ranges.postings),
-        at(place, &ranges.locator),
-        at(place, &ranges.numbers),
-        at(place, &ranges.columns),
-        at(place, &ranges.links),
+        object_range(place, &ranges.traces),
+        object_range(place, &ranges.dictionary),
+        object_range(place, &ranges.postings),
+        object_range(place, &ranges.locator),
+        object_range(place, &ranges.numbers),
+        object_range(place, &ranges.columns),
+        object_range(place, &ranges.links),
     ];
     let read = bucket.get_ranges(&key.to_string(), &wanted).await?;
     let [traces, dictionary, postings, locator, numbers, columns, links] =
@@ -122,7 +122,10 @@ async fn verify_once(
     block.search(&sections)?;
     for kind in OPTIONAL_SECTIONS {
         if let Ok(range) = block.footer().section_range(kind) {
-            block.verified(kind, &bucket.get_range(&key.to_string(), at(place, &range)).await?)?;
+            block.verify_section(
+                kind,
+                &bucket.get_range(&key.to_string(), object_range(place, &range)).await?,
+            )?;
         }
     }
     Ok(())
@@ -135,16 +138,16 @@ pub(super) async fn page(
     place: &TenantBlock,
     block: &Block,
     number: usize,
-) -> Result<Vec<Trace>, ReadError> {
+) -> Result<Vec<Trace>, BlockReadError> {
     let Some(entry) = block.pages().entries().get(number) else { return Ok(Vec::new()) };
-    let ranges = [at(place, &entry.bytes), at(place, &entry.columns)];
+    let ranges = [object_range(place, &entry.bytes), object_range(place, &entry.columns)];
     let read = bucket.get_ranges(&key.to_string(), &ranges).await?;
     let [packed, columns] = read.as_slice() else { return Err(missing("page").into()) };
     Ok(block.page(number, packed, columns)?.all_traces(block.records())?)
 }
 
 /// Converts a range of a block to one of its object.
-fn at(place: &TenantBlock, range: &Range<u64>) -> Range<u64> {
+fn object_range(place: &TenantBlock, range: &Range<u64>) -> Range<u64> {
     place.offset.saturating_add(range.start)..place.offset.saturating_add(range.end)
 }
 

@@ -4,20 +4,23 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use clew_compactor::{Fate, Trial};
+use clew_compactor::{RuleEvaluator, SamplingDecision};
 use clew_model::trace::TraceSummary;
 use clew_model::{TenantId, Trace, TraceId};
-use clew_node::Problem;
-use clew_node::config::HumanDuration;
 use clew_proto::metastore::v1::SamplingRequest;
 use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
-use clew_sampling::{RuleSet, Rules};
+use clew_runtime::ServiceError;
+use clew_runtime::units::HumanDuration;
+use clew_sampling::{SamplingRuleSet, TenantSamplingRules};
 use tonic::Code;
 
 use super::read::{open, page};
-use super::{every_block, known_name, of_object, of_settings, ratio, shown, view};
-use crate::cli::{Sampling, SamplingCommand};
-use crate::member::Reached;
+use super::{
+    connect_from_settings, escape_for_terminal, every_block, object_error, parse_tenant, ratio,
+    view,
+};
+use crate::cli::{SamplingArgs, SamplingCommand};
+use crate::metastore::MetastoreConnection;
 
 /// Kinds of requests that are listed, those with the most spans first.
 const KINDS_SHOWN: usize = 20;
@@ -27,12 +30,12 @@ const EXAMPLES: usize = 10;
 
 /// Traces and their spans.
 #[derive(Debug, Clone, Copy, Default)]
-struct Count {
+struct TraceCount {
     traces: u64,
     spans: u64,
 }
 
-impl Count {
+impl TraceCount {
     fn add(&mut self, trace: &Trace) {
         self.traces += 1;
         self.spans += trace.spans.len() as u64;
@@ -40,24 +43,24 @@ impl Count {
 }
 
 /// What rules would do to some traces.
-struct Report {
+struct SamplingPreview {
     /// For each age at which traces are removed.
-    trials: Vec<(Duration, Trial, Count)>,
-    all: Count,
+    trials: Vec<(Duration, RuleEvaluator, TraceCount)>,
+    all: TraceCount,
     /// By root service and operation and whether there are errors: all traces, and those that stay
     /// at the highest age.
-    kinds: BTreeMap<(String, String, bool), (Count, Count)>,
+    kinds: BTreeMap<(String, String, bool), (TraceCount, TraceCount)>,
     examples: [Vec<TraceId>; 2],
 }
 
 /// Runs `clew sampling`.
-pub async fn run(sampling: Sampling) -> Result<String, String> {
-    let Sampling { member, command } = sampling;
+pub async fn run(sampling: SamplingArgs) -> Result<String, String> {
+    let SamplingArgs { member, command } = sampling;
     let (tenant, rules, options, spans_max, only) = match command {
         SamplingCommand::Try { file, tenant, spans_max, options } => {
             let text = std::fs::read_to_string(&file);
             let text = text.map_err(|error| format!("{}: {error}", file.display()))?;
-            (tenant, Some(rules_in(&text)?), options, spans_max, None)
+            (tenant, Some(read_rules(&text)?), options, spans_max, None)
         }
         SamplingCommand::Why { trace, tenant, options } => {
             let id = TraceId::parse_padded(&trace).map_err(|error| format!("{trace}: {error}"))?;
@@ -65,25 +68,25 @@ pub async fn run(sampling: Sampling) -> Result<String, String> {
         }
     };
     let tenant = match tenant {
-        Some(name) => known_name(&name)?,
+        Some(name) => parse_tenant(&name)?,
         None => TenantId::single(),
     };
     let config = options.settings()?;
     let general = config.compactor.rules()?;
-    let (bucket, metastore) = of_settings(config, member)?;
+    let (bucket, metastore) = connect_from_settings(config, member)?;
     let rules = match rules {
         Some(rules) => Some(rules),
         None => set_by_api(&metastore, &tenant).await?,
     };
     // Those about the settings were printed when these were read.
-    for warning in rules.iter().flat_map(RuleSet::warnings) {
+    for warning in rules.iter().flat_map(SamplingRuleSet::warnings) {
         eprintln!("clew: warning: {warning}");
     }
-    let rules = rules.unwrap_or(general).of(&tenant);
+    let rules = rules.unwrap_or(general).for_tenant(&tenant);
     let view = view(&metastore, Some(tenant.as_str())).await?;
     let mut objects = every_block(&view);
     objects.sort_by_key(|(_, object)| std::cmp::Reverse(object.data_at));
-    let mut report = Report::new(&rules);
+    let mut report = SamplingPreview::new(&rules);
     let mut found: Vec<Trace> = Vec::new();
     for (tenant, object) in objects {
         let Some(place) = object.block(&tenant).filter(|place| place.spans > 0) else { continue };
@@ -91,16 +94,16 @@ pub async fn run(sampling: Sampling) -> Result<String, String> {
             continue;
         }
         let opened = open(&bucket, object.key, place).await;
-        let block = opened.map_err(|fault| of_object(object.key, &fault))?;
+        let block = opened.map_err(|fault| object_error(object.key, &fault))?;
         let pages = match &only {
             Some(id) if !block.filter().contains(id) => 0..0,
-            Some(id) => block.pages().pages_of(id),
+            Some(id) => block.pages().pages_for_trace(id),
             None => 0..block.pages().entries().len(),
         };
         let mut last: Option<Trace> = None;
         for number in pages {
             let traces = page(&bucket, object.key, place, &block, number).await;
-            for trace in traces.map_err(|fault| of_object(object.key, &fault))? {
+            for trace in traces.map_err(|fault| object_error(object.key, &fault))? {
                 match (&only, &mut last) {
                     (Some(id), _) if trace.id == *id => found.push(trace),
                     (Some(_), _) => {}
@@ -128,52 +131,55 @@ pub async fn run(sampling: Sampling) -> Result<String, String> {
 }
 
 /// The rules that were set for a tenant by API, if there are any. Earlier releases know none.
-async fn set_by_api(metastore: &Reached, tenant: &TenantId) -> Result<Option<RuleSet>, String> {
-    let Reached { addr, channel } = metastore;
+async fn set_by_api(
+    metastore: &MetastoreConnection,
+    tenant: &TenantId,
+) -> Result<Option<SamplingRuleSet>, String> {
+    let MetastoreConnection { addr, channel } = metastore;
     let request = SamplingRequest { tenant: tenant.to_string() };
     let known = match CompactionServiceClient::new(channel.clone()).sampling(request).await {
         Ok(known) => known.into_inner(),
         Err(status) if status.code() == Code::Unimplemented => return Ok(None),
-        Err(status) => return Err(format!("{addr}: {}", Problem::from(status))),
+        Err(status) => return Err(format!("{addr}: {}", ServiceError::from(status))),
     };
-    let rules = known.is_set.then(|| RuleSet::parse(&known.rules)).transpose();
+    let rules = known.is_set.then(|| SamplingRuleSet::parse(&known.rules)).transpose();
     rules.map_err(|error| format!("{addr}: {error}"))
 }
 
 /// The rules in a file: one on each line, apart from empty lines and comments.
-fn rules_in(text: &str) -> Result<RuleSet, String> {
+fn read_rules(text: &str) -> Result<SamplingRuleSet, String> {
     let lines = text.lines().map(|line| line.trim().trim_start_matches("- "));
     let lines: Vec<&str> =
         lines.filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
-    RuleSet::parse(&lines).map_err(|error| error.to_string())
+    SamplingRuleSet::parse(&lines).map_err(|error| error.to_string())
 }
 
 /// What the rules say of a trace as it gets older.
-fn reasons(trace: &Trace, rules: &Rules) -> String {
+fn reasons(trace: &Trace, rules: &TenantSamplingRules) -> String {
     let mut text = String::from("FROM AGE\tTRACE\tRULE\n");
     let ages = rules.ages();
     for age in std::iter::once(Duration::ZERO).chain(ages) {
-        let (rule, fate) = Trial::new(rules, age).judge(trace);
+        let (rule, fate) = RuleEvaluator::new(rules, age).evaluate(trace);
         let outcome = match fate {
-            Fate::Stays => "stays",
-            Fate::Goes => "goes",
-            Fate::Depends => "may go",
+            SamplingDecision::Stays => "stays",
+            SamplingDecision::Goes => "goes",
+            SamplingDecision::Depends => "may go",
         };
         let rule = rule.as_deref().unwrap_or("-");
         let _ = writeln!(text, "{}\t{outcome}\t{rule}", HumanDuration(age));
-        if fate == Fate::Goes {
+        if fate == SamplingDecision::Goes {
             break;
         }
     }
     text
 }
 
-impl Report {
-    fn new(rules: &Rules) -> Report {
-        let trial = |age| (age, Trial::new(rules, age), Count::default());
-        Report {
+impl SamplingPreview {
+    fn new(rules: &TenantSamplingRules) -> SamplingPreview {
+        let trial = |age| (age, RuleEvaluator::new(rules, age), TraceCount::default());
+        SamplingPreview {
             trials: rules.ages().into_iter().map(trial).collect(),
-            all: Count::default(),
+            all: TraceCount::default(),
             kinds: BTreeMap::new(),
             examples: Default::default(),
         }
@@ -183,13 +189,14 @@ impl Report {
         self.all.add(trace);
         let mut stays = true;
         for (_, trial, kept) in &mut self.trials {
-            stays = trial.judge(trace).1 != Fate::Goes;
+            stays = trial.evaluate(trace).1 != SamplingDecision::Goes;
             if stays {
                 kept.add(trace);
             }
         }
         let TraceSummary { root_service, root_name, error_count, .. } = trace.summary();
-        let name = |name: Option<std::sync::Arc<str>>| shown(name.as_deref().unwrap_or("-"));
+        let name =
+            |name: Option<std::sync::Arc<str>>| escape_for_terminal(name.as_deref().unwrap_or("-"));
         let kind = (name(root_service), name(root_name), error_count > 0);
         let (all, kept) = self.kinds.entry(kind).or_default();
         all.add(trace);
@@ -203,7 +210,7 @@ impl Report {
     }
 
     fn text(&self) -> String {
-        let Count { traces, spans } = self.all;
+        let TraceCount { traces, spans } = self.all;
         let percent = |part: u64, of: u64| 100.0 * ratio(part, of);
         let mut text = format!("{traces} traces with {spans} spans\n\nFROM AGE\tTRACES\tSPANS\n");
         for (age, _, kept) in &self.trials {
@@ -233,7 +240,7 @@ mod tests {
     #[test]
     fn a_file_has_a_rule_on_each_line() {
         let text = "# of the shop\n\n- keep all when { status = error }\nkeep 10% after 6h\n";
-        assert_eq!(rules_in(text).unwrap().iter().count(), 2);
-        assert!(rules_in("keep").unwrap_err().contains("begin with"));
+        assert_eq!(read_rules(text).unwrap().iter().count(), 2);
+        assert!(read_rules("keep").unwrap_err().contains("begin with"));
     }
 }

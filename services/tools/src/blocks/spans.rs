@@ -12,46 +12,48 @@ use clew_model::trace::SpanRecord;
 use clew_model::wire::WireError;
 use serde_json::{Map, Value, json};
 
-use crate::parquet::{Cell, Codec, Column, Kind, ParquetWriter, Sink};
+use crate::parquet::{
+    ParquetCodec, ParquetColumn, ParquetSink, ParquetType, ParquetValue, ParquetWriter,
+};
 
 /// Maximum nesting of values. Ingest accepts less.
 const DEPTH_MAX: u32 = 64;
 
-const fn required(name: &'static str, kind: Kind) -> Column {
-    Column { name, kind, is_optional: false }
+const fn required(name: &'static str, kind: ParquetType) -> ParquetColumn {
+    ParquetColumn { name, kind, is_optional: false }
 }
 
-const fn optional(name: &'static str) -> Column {
-    Column { name, kind: Kind::Text, is_optional: true }
+const fn optional(name: &'static str) -> ParquetColumn {
+    ParquetColumn { name, kind: ParquetType::Text, is_optional: true }
 }
 
-/// The columns, documented in docs/bucket.md.
-const COLUMNS: [Column; 17] = [
-    required("tenant", Kind::Text),
-    required("trace_id", Kind::Text),
-    required("span_id", Kind::Text),
+/// The columns, documented in docs/operations/bucket.md.
+const COLUMNS: [ParquetColumn; 17] = [
+    required("tenant", ParquetType::Text),
+    required("trace_id", ParquetType::Text),
+    required("span_id", ParquetType::Text),
     optional("parent_span_id"),
     optional("service"),
-    required("name", Kind::Text),
-    required("kind", Kind::Text),
-    required("status", Kind::Text),
+    required("name", ParquetType::Text),
+    required("kind", ParquetType::Text),
+    required("status", ParquetType::Text),
     optional("status_message"),
-    required("start", Kind::Timestamp),
-    required("duration_nanos", Kind::Number),
+    required("start", ParquetType::Timestamp),
+    required("duration_nanos", ParquetType::Number),
     optional("trace_state"),
     optional("scope"),
-    required("attributes", Kind::Json),
-    required("resource_attributes", Kind::Json),
-    required("events", Kind::Json),
-    required("links", Kind::Json),
+    required("attributes", ParquetType::Json),
+    required("resource_attributes", ParquetType::Json),
+    required("events", ParquetType::Json),
+    required("links", ParquetType::Json),
 ];
 
 /// Writes spans as a Parquet file.
-pub(super) struct SpanTable(ParquetWriter);
+pub(super) struct SpanParquetWriter(ParquetWriter);
 
-impl SpanTable {
-    pub(super) fn new(sink: Sink<'_>) -> SpanTable {
-        SpanTable(ParquetWriter::new(&COLUMNS, Codec::Zstd, sink))
+impl SpanParquetWriter {
+    pub(super) fn new(sink: ParquetSink<'_>) -> SpanParquetWriter {
+        SpanParquetWriter(ParquetWriter::new(&COLUMNS, ParquetCodec::Zstd, sink))
     }
 
     /// Adds a span.
@@ -59,7 +61,7 @@ impl SpanTable {
         &mut self,
         tenant: &TenantId,
         span: &SpanRecord,
-        sink: Sink<'_>,
+        sink: ParquetSink<'_>,
     ) -> Result<(), String> {
         let damaged = |error: WireError| format!("a span is damaged: {error}");
         let view = SpanView::parse(&span.bytes).map_err(damaged)?;
@@ -74,38 +76,38 @@ impl SpanTable {
         let resource_text = resource.to_string();
         let (kind, status) = (kind_name(view.kind), status_name(view.status_code));
         let cells = [
-            Cell::Text(tenant.as_str()),
-            Cell::Text(trace),
-            Cell::Text(id),
-            given(parent),
-            given(service),
-            Cell::Text(view.name),
-            Cell::Text(&kind),
-            Cell::Text(&status),
-            given(view.status_message),
+            ParquetValue::Text(tenant.as_str()),
+            ParquetValue::Text(trace),
+            ParquetValue::Text(id),
+            non_empty_cell(parent),
+            non_empty_cell(service),
+            ParquetValue::Text(view.name),
+            ParquetValue::Text(&kind),
+            ParquetValue::Text(&status),
+            non_empty_cell(view.status_message),
             number(view.start_unix_nanos),
             number(view.duration_nanos()),
-            given(view.trace_state),
-            given(scope.name),
-            Cell::Text(&own),
-            Cell::Text(&resource_text),
-            Cell::Text(&events),
-            Cell::Text(&links),
+            non_empty_cell(view.trace_state),
+            non_empty_cell(scope.name),
+            ParquetValue::Text(&own),
+            ParquetValue::Text(&resource_text),
+            ParquetValue::Text(&events),
+            ParquetValue::Text(&links),
         ];
         self.0.row(&cells, sink).map_err(|error| error.to_string())
     }
 
-    pub(super) fn finish(self, sink: Sink<'_>) -> Result<(), String> {
+    pub(super) fn finish(self, sink: ParquetSink<'_>) -> Result<(), String> {
         self.0.finish(sink).map_err(|error| error.to_string())
     }
 }
 
-fn given(text: &str) -> Cell<'_> {
-    if text.is_empty() { Cell::Missing } else { Cell::Text(text) }
+fn non_empty_cell(text: &str) -> ParquetValue<'_> {
+    if text.is_empty() { ParquetValue::Missing } else { ParquetValue::Text(text) }
 }
 
-fn number(value: u64) -> Cell<'static> {
-    Cell::Number(i64::try_from(value).unwrap_or(i64::MAX))
+fn number(value: u64) -> ParquetValue<'static> {
+    ParquetValue::Number(i64::try_from(value).unwrap_or(i64::MAX))
 }
 
 fn kind_name(number: i32) -> String {
@@ -164,13 +166,13 @@ fn attributes<'a>(
     let mut object = Map::new();
     for pair in pairs {
         let KeyValueView { key, value, .. } = pair?;
-        object.insert(key.to_owned(), plain(value, DEPTH_MAX)?);
+        object.insert(key.to_owned(), plain_json(value, DEPTH_MAX)?);
     }
     Ok(Value::Object(object))
 }
 
 /// The value as plain JSON, with bytes in base64 and infinities and NaN as strings.
-fn plain(value: AnyValueView<'_>, depth_left: u32) -> Result<Value, WireError> {
+fn plain_json(value: AnyValueView<'_>, depth_left: u32) -> Result<Value, WireError> {
     let depth_left = depth_left.checked_sub(1).ok_or(WireError::TooDeep)?;
     Ok(match value {
         AnyValueView::Empty => Value::Null,
@@ -181,14 +183,14 @@ fn plain(value: AnyValueView<'_>, depth_left: u32) -> Result<Value, WireError> {
         AnyValueView::Double(number) => json!(number.to_string()),
         AnyValueView::Bytes(bytes) => json!(BASE64.encode(bytes)),
         AnyValueView::Array(raw) => {
-            let elements = array_elements(raw).map(|element| plain(element?, depth_left));
+            let elements = array_elements(raw).map(|element| plain_json(element?, depth_left));
             Value::Array(elements.collect::<Result<_, _>>()?)
         }
         AnyValueView::KeyValueList(raw) => {
             let mut object = Map::new();
             for entry in list_entries(raw) {
                 let KeyValueView { key, value, .. } = entry?;
-                object.insert(key.to_owned(), plain(value, depth_left)?);
+                object.insert(key.to_owned(), plain_json(value, depth_left)?);
             }
             Value::Object(object)
         }
@@ -246,7 +248,7 @@ mod tests {
     #[test]
     fn a_damaged_span_is_an_error_and_not_a_row() {
         let mut sink = |_: &[u8]| {};
-        let mut table = SpanTable::new(&mut sink);
+        let mut table = SpanParquetWriter::new(&mut sink);
         let whole = span();
         let damaged = SpanRecord { bytes: whole.bytes.slice(..whole.bytes.len() - 1), ..whole };
         let error = table.push(&TenantId::single(), &damaged, &mut sink).unwrap_err();

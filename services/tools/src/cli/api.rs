@@ -5,18 +5,18 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use clew_config::Secret;
 use clew_model::time::{TimestampError, parse_timestamp};
-use clew_node::config::Secret;
 
 use super::{CERTIFICATE_VARIABLE, TOKEN_VARIABLE, duration};
 
 /// A query to explain.
 #[derive(Debug, Clone, Args)]
-pub struct Explain {
+pub struct ExplainArgs {
     /// The TraceQL query
     pub(crate) query: String,
     #[command(flatten)]
-    pub(crate) api: Api,
+    pub(crate) api: ApiArgs,
     /// Number of traces for a search to find
     #[arg(long, default_value_t = 20)]
     pub(crate) limit: u32,
@@ -27,7 +27,7 @@ pub struct Explain {
 
 /// What to diagnose.
 #[derive(Debug, Clone, Args)]
-pub struct Diagnose {
+pub struct DiagnoseArgs {
     /// Only requests to this service, and what they lead to
     #[arg(long, value_name = "NAME", conflicts_with = "query")]
     pub(crate) service: Option<String>,
@@ -50,12 +50,12 @@ pub struct Diagnose {
     #[arg(long)]
     pub(crate) json: bool,
     #[command(flatten)]
-    pub(crate) api: Api,
+    pub(crate) api: ApiArgs,
 }
 
 /// How to reach the query API.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct Api {
+pub(crate) struct ApiArgs {
     /// Address of the query API
     #[arg(
         long,
@@ -65,22 +65,22 @@ pub(crate) struct Api {
     )]
     pub(crate) url: String,
     #[command(flatten)]
-    pub(crate) caller: Caller,
+    pub(crate) caller: CallerArgs,
 }
 
 /// Who sends requests.
 #[derive(Debug, Clone, Default, Args)]
-pub(crate) struct Caller {
+pub(crate) struct CallerArgs {
     /// Tenant; needed when multitenancy is enabled
     #[arg(long, value_name = "TENANT")]
     pub(crate) tenant: Option<String>,
     #[command(flatten)]
-    pub(crate) login: Login,
+    pub(crate) login: LoginArgs,
 }
 
 /// What a server with access control wants to see.
 #[derive(Debug, Clone, Default, Args)]
-pub(crate) struct Login {
+pub(crate) struct LoginArgs {
     /// Token from `clew token new`, if the server has access control. Use the variable where others
     /// can see your processes
     #[arg(long, value_name = "TOKEN", env = TOKEN_VARIABLE, hide_env_values = true)]
@@ -92,9 +92,9 @@ pub(crate) struct Login {
 
 /// What to delete.
 #[derive(Debug, Args)]
-pub struct Delete {
+pub struct DeleteArgs {
     #[command(flatten)]
-    pub(crate) api: Api,
+    pub(crate) api: ApiArgs,
     /// ID of a trace to delete; repeat for several
     #[arg(long = "trace-id", value_name = "ID", conflicts_with = "query")]
     pub(crate) trace_ids: Vec<String>,
@@ -124,7 +124,7 @@ pub struct Delete {
 
 /// What to probe, and how.
 #[derive(Debug, Args)]
-pub struct Probe {
+pub struct ProbeArgs {
     /// Address that accepts OTLP over HTTP, without /v1/traces
     #[arg(long, value_name = "URL", default_value = "http://127.0.0.1:4318")]
     pub(crate) otlp_url: String,
@@ -137,7 +137,7 @@ pub struct Probe {
     )]
     pub(crate) url: String,
     #[command(flatten)]
-    pub(crate) caller: Caller,
+    pub(crate) caller: CallerArgs,
     /// How long to wait for the acknowledgement, and then for each read
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration)]
     pub(crate) timeout: Duration,
@@ -157,12 +157,12 @@ pub struct Probe {
 
 /// Which process to ask.
 #[derive(Debug, Args)]
-pub struct Health {
+pub struct HealthArgs {
     /// Address of its HTTP port
     #[arg(long, value_name = "URL", default_value = "http://127.0.0.1:3200")]
     pub(crate) url: String,
     #[command(flatten)]
-    pub(crate) login: Login,
+    pub(crate) login: LoginArgs,
 }
 
 /// Checked here, because the API takes an empty time as none: an unset shell variable would widen a

@@ -4,14 +4,14 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
 
-use super::Options;
-use crate::member::Member;
+use super::ConfigArgs;
+use crate::metastore::MetastoreArgs;
 
 /// What to find out about sampling rules.
 #[derive(Debug, Args)]
-pub struct Sampling {
+pub struct SamplingArgs {
     #[command(flatten)]
-    pub(crate) member: Member,
+    pub(crate) member: MetastoreArgs,
     #[command(subcommand)]
     pub(crate) command: SamplingCommand,
 }
@@ -29,7 +29,7 @@ pub(crate) enum SamplingCommand {
         #[arg(long, value_name = "SPANS", default_value_t = 1_000_000)]
         spans_max: u64,
         #[command(flatten)]
-        options: Options,
+        options: ConfigArgs,
     },
     /// Show which rule in the settings applies to a trace, at which age
     Why {
@@ -39,15 +39,15 @@ pub(crate) enum SamplingCommand {
         #[arg(long)]
         tenant: Option<String>,
         #[command(flatten)]
-        options: Options,
+        options: ConfigArgs,
     },
 }
 
 /// What to do with blocks.
 #[derive(Debug, Args)]
-pub struct Blocks {
+pub struct BlockArgs {
     #[command(flatten)]
-    pub(crate) member: Member,
+    pub(crate) member: MetastoreArgs,
     #[command(subcommand)]
     pub(crate) command: BlockCommand,
 }
@@ -68,14 +68,14 @@ pub(crate) enum BlockCommand {
         /// Object, as named by `clew block list`
         object: String,
         #[command(flatten)]
-        options: Options,
+        options: ConfigArgs,
     },
     /// Read whole blocks and check them against their checksums
     Verify {
         /// Objects, as named by `clew block list`; default: all
         objects: Vec<String>,
         #[command(flatten)]
-        options: Options,
+        options: ConfigArgs,
     },
     /// List the objects that compaction skips because it could not read them
     Parked {
@@ -122,7 +122,7 @@ pub(crate) enum BlockCommand {
         #[arg(long, value_enum, default_value_t = ExportFormat::OtlpJson)]
         format: ExportFormat,
         #[command(flatten)]
-        options: Options,
+        options: ConfigArgs,
     },
 }
 
@@ -137,9 +137,9 @@ pub(crate) enum ExportFormat {
 
 /// What to analyse.
 #[derive(Debug, Args)]
-pub struct Analyse {
+pub struct AnalyseArgs {
     #[command(flatten)]
-    pub(crate) member: Member,
+    pub(crate) member: MetastoreArgs,
     /// Only blocks of this tenant
     #[arg(long)]
     pub(crate) tenant: Option<String>,
@@ -147,14 +147,14 @@ pub struct Analyse {
     #[arg(long, default_value_t = 20)]
     pub(crate) top: usize,
     #[command(flatten)]
-    pub(crate) options: Options,
+    pub(crate) options: ConfigArgs,
 }
 
 /// How to check the catalog against the bucket.
 #[derive(Debug, Args)]
-pub struct Fsck {
+pub struct FsckArgs {
     #[command(flatten)]
-    pub(crate) member: Member,
+    pub(crate) member: MetastoreArgs,
     /// Also read every block and verify its checksums
     #[arg(long)]
     pub(crate) verify: bool,
@@ -166,5 +166,5 @@ pub struct Fsck {
     #[arg(long, conflicts_with_all = ["verify", "repair"])]
     pub(crate) adopt: bool,
     #[command(flatten)]
-    pub(crate) options: Options,
+    pub(crate) options: ConfigArgs,
 }

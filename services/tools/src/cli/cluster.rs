@@ -4,14 +4,14 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use super::Options;
-use crate::member::Member;
+use super::ConfigArgs;
+use crate::metastore::MetastoreArgs;
 
 /// What to do with a cluster.
 #[derive(Debug, Args)]
-pub struct Cluster {
+pub struct ClusterArgs {
     #[command(flatten)]
-    pub(crate) member: Member,
+    pub(crate) member: MetastoreArgs,
     #[command(subcommand)]
     pub(crate) command: ClusterCommand,
 }
@@ -42,7 +42,7 @@ pub(crate) enum ClusterCommand {
     Scale {
         /// Name of the StatefulSet and its new number of pods
         #[arg(value_name = "NAME=COUNT", required = true, value_parser = crate::scale::target)]
-        targets: Vec<crate::scale::Target>,
+        targets: Vec<crate::scale::ScaleTarget>,
     },
     /// Remove a node that is gone for good and holds no replicas
     Forget {
@@ -74,15 +74,15 @@ pub(crate) enum ClusterCommand {
 
 /// What to do with the catalog.
 #[derive(Debug, Args)]
-pub struct Catalog {
+pub struct CatalogArgs {
     #[command(flatten)]
-    pub(crate) member: Member,
+    pub(crate) member: MetastoreArgs,
     #[command(subcommand)]
-    pub(crate) command: CatalogCommand,
+    pub(crate) command: CatalogSubcommand,
 }
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum CatalogCommand {
+pub(crate) enum CatalogSubcommand {
     /// Write a backup to the bucket now
     Backup,
     /// List the backups in the bucket, newest first
@@ -91,7 +91,7 @@ pub(crate) enum CatalogCommand {
         #[arg(long)]
         json: bool,
         #[command(flatten)]
-        options: Options,
+        options: ConfigArgs,
     },
     /// Copy a backup from the bucket to a file
     Export {
@@ -100,7 +100,7 @@ pub(crate) enum CatalogCommand {
         /// File to create
         file: PathBuf,
         #[command(flatten)]
-        options: Options,
+        options: ConfigArgs,
     },
     /// Restore the catalog after all members of the metastore have lost their disks: from a backup,
     /// plus the objects written to the bucket since. Start the members with empty disks first
@@ -112,7 +112,7 @@ pub(crate) enum CatalogCommand {
         #[arg(long, value_name = "FILE")]
         file: Option<PathBuf>,
         #[command(flatten)]
-        restoring: Restoring,
+        restoring: RestoreArgs,
     },
     /// Restore the catalog without a backup, from the objects in the bucket alone
     Rebuild {
@@ -120,13 +120,13 @@ pub(crate) enum CatalogCommand {
         #[arg(long, value_name = "COUNT")]
         shards: Option<u32>,
         #[command(flatten)]
-        restoring: Restoring,
+        restoring: RestoreArgs,
     },
     /// Continue with the catalog of one member after the majority is lost for good. Its process
     /// exits; start it again
     Recover {
         #[command(flatten)]
-        restoring: Restoring,
+        restoring: RestoreArgs,
     },
     /// Resume retention and sampling, which every restore pauses. First check the retention and the
     /// sampling rules of all tenants: what they do not keep is then removed
@@ -153,7 +153,7 @@ pub(crate) enum CatalogCommand {
 
 /// How far a restore may go.
 #[derive(Debug, Args)]
-pub(crate) struct Restoring {
+pub(crate) struct RestoreArgs {
     /// Show what would be restored, without restoring it
     #[arg(long)]
     pub(crate) dry_run: bool,

@@ -3,14 +3,14 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use clew_node::config::{ConfigError, Loaded};
+use clew_config::{ConfigError, LoadedConfig};
 use clew_wiring::{Config, Role};
 
 use super::{CERTIFICATE_VARIABLE, TOKEN_VARIABLE};
 
 /// What to convert.
 #[derive(Debug, Args)]
-pub struct MigrateConfig {
+pub struct MigrateConfigArgs {
     /// Tempo's configuration, a ConfigMap that holds it, or values of its Helm charts; `-` for
     /// standard input
     #[arg(value_name = "FILE")]
@@ -19,7 +19,7 @@ pub struct MigrateConfig {
 
 /// Settings. CLEW_… variables override the file, and these options override both.
 #[derive(Debug, Args)]
-pub struct Options {
+pub struct ConfigArgs {
     /// Role to run; repeat for several (default: all)
     #[arg(long = "role", value_name = "ROLE", value_enum)]
     roles: Vec<Role>,
@@ -46,10 +46,10 @@ pub struct Options {
     settings: Vec<String>,
 }
 
-impl Options {
+impl ConfigArgs {
     /// The effective settings. Warnings go to standard error.
     pub fn settings(self) -> Result<Config, String> {
-        let Loaded { config, warnings } = self.load().map_err(|error| error.to_string())?;
+        let LoadedConfig { config, warnings } = self.load().map_err(|error| error.to_string())?;
         for warning in warnings {
             eprintln!("clew: warning: {warning}");
         }
@@ -57,7 +57,7 @@ impl Options {
     }
 
     /// The effective settings, and what their author should know about them.
-    pub fn load(self) -> Result<Loaded<Config>, ConfigError> {
+    pub fn load(self) -> Result<LoadedConfig<Config>, ConfigError> {
         #[allow(clippy::disallowed_methods, reason = "the one place that reads the environment")]
         let variables = std::env::vars_os().filter_map(|(name, value)| {
             Some((name.into_string().ok()?, value.into_string().ok()?))
@@ -65,8 +65,8 @@ impl Options {
         // They are for commands that call a server, not settings of one.
         let ours = [TOKEN_VARIABLE, CERTIFICATE_VARIABLE];
         let variables = variables.filter(|(name, _)| !ours.contains(&name.as_str()));
-        let Loaded { mut config, mut warnings }: Loaded<Config> =
-            clew_node::config::load(self.config.as_deref(), variables, &self.settings)?;
+        let LoadedConfig { mut config, mut warnings }: LoadedConfig<Config> =
+            clew_config::load(self.config.as_deref(), variables, &self.settings)?;
         if !self.roles.is_empty() {
             config.roles = self.roles;
         }
@@ -86,6 +86,6 @@ impl Options {
         config.check()?;
         warnings.extend(config.telemetry.warning());
         warnings.extend(config.compactor.warnings());
-        Ok(Loaded { config, warnings })
+        Ok(LoadedConfig { config, warnings })
     }
 }

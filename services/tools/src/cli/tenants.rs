@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
-use super::{Login, duration};
-use crate::member::Member;
+use super::{LoginArgs, duration};
+use crate::metastore::MetastoreArgs;
 
 /// What to do with tenants.
 #[derive(Debug, Args)]
-pub struct Tenant {
+pub struct TenantArgs {
     #[command(subcommand)]
     pub(crate) command: TenantCommand,
 }
@@ -23,7 +23,7 @@ pub(crate) enum TenantCommand {
         #[arg(long)]
         json: bool,
         #[command(flatten)]
-        member: Member,
+        member: MetastoreArgs,
     },
     /// Show what a tenant stores, its retention and its limits
     Show {
@@ -33,7 +33,7 @@ pub(crate) enum TenantCommand {
         #[arg(long)]
         json: bool,
         #[command(flatten)]
-        member: Member,
+        member: MetastoreArgs,
     },
     /// Delete all data of a tenant, and its settings
     Remove {
@@ -48,7 +48,7 @@ pub(crate) enum TenantCommand {
         )]
         url: String,
         #[command(flatten)]
-        login: Login,
+        login: LoginArgs,
     },
     /// Set the retention of a tenant; without options, restore the general retention
     Set {
@@ -59,10 +59,10 @@ pub(crate) enum TenantCommand {
         retention: Option<Duration>,
         /// Maximum size in the bucket, such as 50GiB; the oldest spans are deleted first. 0 for no
         /// limit
-        #[arg(long, value_name = "BYTES", value_parser = clew_node::config::parse_bytes)]
+        #[arg(long, value_name = "BYTES", value_parser = clew_runtime::units::parse_bytes)]
         retention_bytes: Option<u64>,
         #[command(flatten)]
-        member: Member,
+        member: MetastoreArgs,
     },
     /// Set the limits of a tenant; options that are left out restore the general limits
     ///
@@ -71,20 +71,20 @@ pub(crate) enum TenantCommand {
         /// Name of the tenant
         name: String,
         #[command(flatten)]
-        limits: Limits,
+        limits: LimitArgs,
         #[command(flatten)]
-        member: Member,
+        member: MetastoreArgs,
     },
 }
 
 /// The limits of a tenant, named as in the settings.
 #[derive(Debug, Args)]
-pub(crate) struct Limits {
+pub(crate) struct LimitArgs {
     /// Decompressed OTLP bytes per second that each distributor accepts, such as 5MiB
-    #[arg(long, value_name = "BYTES", value_parser = clew_node::config::parse_bytes)]
+    #[arg(long, value_name = "BYTES", value_parser = clew_runtime::units::parse_bytes)]
     pub(crate) rate_bytes: Option<u64>,
     /// Decompressed OTLP bytes that may arrive at once, above the rate
-    #[arg(long, value_name = "BYTES", value_parser = clew_node::config::parse_bytes)]
+    #[arg(long, value_name = "BYTES", value_parser = clew_runtime::units::parse_bytes)]
     pub(crate) burst_bytes: Option<u64>,
     /// Spans per second that each distributor accepts
     #[arg(long, value_name = "SPANS")]
@@ -108,7 +108,7 @@ pub(crate) struct Limits {
 
 /// What to do with credentials.
 #[derive(Debug, Args)]
-pub struct Token {
+pub struct TokenArgs {
     #[command(subcommand)]
     pub(crate) command: TokenCommand,
 }
@@ -116,17 +116,17 @@ pub struct Token {
 #[derive(Debug, Subcommand)]
 pub(crate) enum TokenCommand {
     /// Create a token and print it. Only its hash is kept, so it cannot be shown again
-    New(NewToken),
+    New(NewTokenArgs),
 }
 
 /// Who a token is for, and for what.
 #[derive(Debug, Args)]
-pub(crate) struct NewToken {
+pub(crate) struct NewTokenArgs {
     /// Name of its owner, for the log; also the user name for basic authentication
     pub(crate) name: String,
     /// Permissions of the token: write, read, delete, operate, monitor
     #[arg(long, alias = "right", value_name = "RIGHTS", value_delimiter = ',', required = true)]
-    pub(crate) rights: Vec<clew_access::Right>,
+    pub(crate) rights: Vec<clew_access::Permission>,
     /// Tenants that it gives access to, or '*' for all; needed when multitenancy is enabled
     #[arg(long, alias = "tenant", value_name = "TENANTS", value_delimiter = ',')]
     pub(crate) tenants: Vec<String>,

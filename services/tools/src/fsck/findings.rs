@@ -3,56 +3,56 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use clew_catalog::{ObjectKey, ObjectMeta, Unsound};
+use clew_catalog::{InvariantViolation, ObjectKey, ObjectMeta};
 use clew_model::TenantId;
 use clew_model::time::format_rfc3339;
 
-use crate::blocks::Quarantined;
+use crate::blocks::QuarantineRow;
 
 /// What is wrong with an object or a block.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Harm {
+pub(super) enum Damage {
     /// It exists, but its content is wrong.
     Damaged(String),
     /// It does not exist. If it is restored, queries read it again.
     Missing,
 }
 
-impl std::fmt::Display for Harm {
+impl std::fmt::Display for Damage {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Harm::Damaged(why) => f.write_str(why),
-            Harm::Missing => f.write_str("missing from the bucket"),
+            Damage::Damaged(why) => f.write_str(why),
+            Damage::Missing => f.write_str("missing from the bucket"),
         }
     }
 }
 
 /// A live object that does not match the catalog.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Broken {
+pub(super) struct BrokenObject {
     pub(super) key: ObjectKey,
     /// The tenant whose block is affected; `None` for all blocks of the object.
     pub(super) tenant: Option<TenantId>,
-    pub(super) harm: Harm,
+    pub(super) harm: Damage,
 }
 
 /// A quarantined block.
 #[derive(Debug, Clone)]
-pub(super) struct Suspect {
-    pub(super) known: Quarantined,
+pub(super) struct SuspectBlock {
+    pub(super) known: QuarantineRow,
     /// It was read and is intact.
     pub(super) is_whole: bool,
 }
 
-impl Suspect {
-    pub(super) fn new(known: Quarantined) -> Suspect {
-        Suspect { known, is_whole: false }
+impl SuspectBlock {
+    pub(super) fn new(known: QuarantineRow) -> SuspectBlock {
+        SuspectBlock { known, is_whole: false }
     }
 }
 
 /// See the [module](self).
 #[derive(Debug, Default)]
-pub(super) struct Findings {
+pub(super) struct FsckReport {
     /// Live objects.
     pub(super) live: usize,
     /// Live objects and objects of quarantined blocks that are in the bucket.
@@ -62,15 +62,15 @@ pub(super) struct Findings {
     pub(super) orphans: Vec<String>,
     pub(super) foreign: Vec<String>,
     pub(super) backups: usize,
-    pub(super) broken: Vec<Broken>,
+    pub(super) broken: Vec<BrokenObject>,
     /// The blocks that are quarantined.
-    pub(super) suspects: Vec<Suspect>,
+    pub(super) suspects: Vec<SuspectBlock>,
     pub(super) ahead: Option<String>,
     /// Inconsistencies within the catalog.
-    pub(super) unsound: Vec<Unsound>,
+    pub(super) unsound: Vec<InvariantViolation>,
 }
 
-impl Findings {
+impl FsckReport {
     pub(super) fn is_suspect(&self, key: ObjectKey, tenant: &TenantId) -> bool {
         self.suspects.iter().any(|s| s.known.object == key && s.known.block.tenant == *tenant)
     }
@@ -88,25 +88,25 @@ impl Findings {
         let has = |object: &ObjectMeta, tenant: &TenantId| {
             object.block(tenant).is_some() && !quarantined.contains(&(object.key, tenant.clone()))
         };
-        self.broken.retain(|Broken { key, tenant, .. }| {
+        self.broken.retain(|BrokenObject { key, tenant, .. }| {
             let object = live.get(key);
             object.is_some_and(|object| tenant.as_ref().is_none_or(|tenant| has(object, tenant)))
         });
-        self.suspects.retain(|Suspect { known, .. }| {
+        self.suspects.retain(|SuspectBlock { known, .. }| {
             quarantined.contains(&(known.object, known.block.tenant.clone()))
         });
     }
 
     /// What to quarantine: the object, the tenant (`None` for all), and the reason.
     pub(super) fn damaged(&self) -> impl Iterator<Item = (ObjectKey, Option<&TenantId>, &str)> {
-        self.broken.iter().filter_map(|Broken { key, tenant, harm }| match harm {
-            Harm::Damaged(why) => Some((*key, tenant.as_ref(), why.as_str())),
-            Harm::Missing => None,
+        self.broken.iter().filter_map(|BrokenObject { key, tenant, harm }| match harm {
+            Damage::Damaged(why) => Some((*key, tenant.as_ref(), why.as_str())),
+            Damage::Missing => None,
         })
     }
 
     fn missing(&self) -> usize {
-        self.broken.iter().filter(|broken| broken.harm == Harm::Missing).count()
+        self.broken.iter().filter(|broken| broken.harm == Damage::Missing).count()
     }
 
     /// Whether the bucket has none of the catalog's objects and is therefore probably the wrong
@@ -124,12 +124,12 @@ impl Findings {
             return Err("the catalog is incomplete, so nothing is repaired".to_owned());
         }
         if self.is_strange() {
-            return Err(format!("{}; nothing is repaired", self.strange()));
+            return Err(format!("{}; nothing is repaired", self.describe_foreign()));
         }
         Ok(())
     }
 
-    fn strange(&self) -> String {
+    fn describe_foreign(&self) -> String {
         let live = self.live;
         format!("none of the {live} objects in the catalog is in this bucket: is it the right one?")
     }
@@ -143,7 +143,7 @@ impl Findings {
             return Err("the catalog is inconsistent".to_owned());
         }
         if self.is_strange() {
-            return Err(self.strange());
+            return Err(self.describe_foreign());
         }
         if !self.broken.is_empty() || self.ahead.is_some() {
             return Err("the catalog and the bucket differ".to_owned());
@@ -171,11 +171,11 @@ impl Findings {
         for unsound in &self.unsound {
             print(&format!("unsound: {unsound}\n"));
         }
-        for Broken { key, tenant, harm } in &self.broken {
+        for BrokenObject { key, tenant, harm } in &self.broken {
             let whose = tenant.as_ref().map_or(String::new(), |tenant| format!(" of {tenant}"));
             print(&format!("broken {key}{whose}: {harm}\n"));
         }
-        for Suspect { known, is_whole } in &self.suspects {
+        for SuspectBlock { known, is_whole } in &self.suspects {
             let (key, tenant, since) =
                 (known.object, &known.block.tenant, format_rfc3339(known.at));
             let reason = known.reason.replace(['\n', '\t'], " ");
@@ -210,7 +210,7 @@ impl Findings {
 
 #[cfg(test)]
 mod tests {
-    use clew_catalog::{Incarnation, LogPoint, ShardId, TenantBlock};
+    use clew_catalog::{Incarnation, LogPosition, ShardId, TenantBlock};
     use clew_model::UnixNanos;
 
     use super::*;
@@ -243,7 +243,7 @@ mod tests {
             key: key(through),
             size: 100,
             from: through - 1,
-            through: LogPoint { term: 1, leader: 1, index: through },
+            through: LogPosition { term: 1, leader: 1, index: through },
             level: 0,
             created_at: UnixNanos(0),
             data_at: UnixNanos(0),
@@ -253,13 +253,13 @@ mod tests {
         (meta.key, Arc::new(meta))
     }
 
-    fn broken(through: u64, whose: Option<&str>, harm: Harm) -> Broken {
-        Broken { key: key(through), tenant: whose.map(tenant), harm }
+    fn broken(through: u64, whose: Option<&str>, harm: Damage) -> BrokenObject {
+        BrokenObject { key: key(through), tenant: whose.map(tenant), harm }
     }
 
-    fn suspect(through: u64, name: &str) -> Suspect {
-        Suspect {
-            known: Quarantined {
+    fn suspect(through: u64, name: &str) -> SuspectBlock {
+        SuspectBlock {
+            known: QuarantineRow {
                 object: key(through),
                 size: 100,
                 block: block(name),
@@ -272,26 +272,26 @@ mod tests {
 
     #[test]
     fn what_was_compacted_or_quarantined_meanwhile_is_not_broken() {
-        let damaged = || Harm::Damaged("checksum".to_owned());
-        let mut found = Findings {
+        let damaged = || Damage::Damaged("checksum".to_owned());
+        let mut found = FsckReport {
             live: 5,
             present: 4,
             broken: vec![
-                broken(1, None, Harm::Missing),
+                broken(1, None, Damage::Missing),
                 broken(2, Some("a"), damaged()),
                 broken(2, Some("b"), damaged()),
                 broken(3, Some("a"), damaged()),
-                broken(4, None, Harm::Missing),
+                broken(4, None, Damage::Missing),
             ],
             suspects: vec![suspect(5, "a"), suspect(6, "a")],
-            ..Findings::default()
+            ..FsckReport::default()
         };
         // Object 1 was merged, 2 lost its block of tenant b, and a querier quarantined the block in
         // 3.
         let live = BTreeMap::from([object(2, &["a"]), object(3, &["a"]), object(4, &["a"])]);
         let quarantined = BTreeSet::from([(key(3), tenant("a")), (key(5), tenant("a"))]);
         found.keep_known(&live, &quarantined);
-        let left = [broken(2, Some("a"), damaged()), broken(4, None, Harm::Missing)];
+        let left = [broken(2, Some("a"), damaged()), broken(4, None, Damage::Missing)];
         assert_eq!(found.broken, left);
         assert_eq!(found.suspects.len(), 1);
         let of_a = tenant("a");
@@ -307,15 +307,15 @@ mod tests {
 
     #[test]
     fn nothing_is_repaired_by_a_bucket_without_any_live_object() {
-        let mut found = Findings { live: 3, ..Findings::default() };
+        let mut found = FsckReport { live: 3, ..FsckReport::default() };
         found.orphans.push("somebody else's".to_owned());
         assert!(found.check_repairable().is_err() && found.verdict().is_err());
         found.present = 1;
         assert!(found.check_repairable().is_ok());
         // The same holds if all blocks are quarantined.
         let all = vec![suspect(1, "a")];
-        let found = Findings { suspects: all, ..Findings::default() };
+        let found = FsckReport { suspects: all, ..FsckReport::default() };
         assert!(found.check_repairable().is_err());
-        assert!(Findings::default().check_repairable().is_ok(), "an empty cluster");
+        assert!(FsckReport::default().check_repairable().is_ok(), "an empty cluster");
     }
 }

@@ -1,58 +1,60 @@
 //! The bucket: several keys of Tempo together are one place of Clew.
 
-use clew_node::yaml;
+use clew_config::yaml;
 use serde_json::{Value, json};
 
-use super::Fate;
+use super::KeyOutcome;
 
 /// The bucket's settings, and what became of the keys that they were made from.
 #[derive(Default)]
-pub(super) struct Place {
+pub(super) struct MigratedBucket {
     pub(super) settings: Vec<(String, Value)>,
-    pub(super) fates: Vec<(String, Fate)>,
+    pub(super) fates: Vec<(String, KeyOutcome)>,
 }
 
 const TRACE: &str = "storage.trace";
 const OTHER_LAYOUT: &str = "below a prefix of its own, since Clew's objects differ from Tempo's";
 
-impl Place {
+impl MigratedBucket {
     fn set(&mut self, key: &str, value: impl Into<Value>) {
         self.settings.push((key.to_owned(), value.into()));
     }
 
-    fn became(&mut self, path: &str, key: &str, note: &str) {
-        let fate = Fate::Set { key: key.to_owned(), note: note.to_owned() };
+    fn record_mapped(&mut self, path: &str, key: &str, note: &str) {
+        let fate = KeyOutcome::Set { key: key.to_owned(), note: note.to_owned() };
         self.fates.push((format!("{TRACE}.{path}"), fate));
     }
 
-    fn left(&mut self, path: &str, reason: &str) {
-        self.fates.push((format!("{TRACE}.{path}"), Fate::Left(reason.to_owned())));
+    fn record_skipped(&mut self, path: &str, reason: &str) {
+        self.fates.push((format!("{TRACE}.{path}"), KeyOutcome::Left(reason.to_owned())));
     }
 
-    fn secret(&mut self, path: &str, variable: &str) {
-        self.left(path, &format!("secrets are not copied: set {variable}"));
+    fn record_secret(&mut self, path: &str, variable: &str) {
+        self.record_skipped(path, &format!("secrets are not copied: set {variable}"));
     }
 }
 
 /// Finds out the place that `storage.trace` describes.
-pub(super) fn place(tempo: &Value) -> Place {
+pub(super) fn migrate_bucket(tempo: &Value) -> MigratedBucket {
     let trace = &tempo["storage"]["trace"];
-    let mut place = Place::default();
+    let mut place = MigratedBucket::default();
     match trace["backend"].as_str().map(str::to_lowercase).as_deref() {
         Some("s3") => s3(&trace["s3"], &mut place),
         Some("gcs") => gcs(&trace["gcs"], &mut place),
         Some("azure") => azure(&trace["azure"], &mut place),
         Some("local") => {
-            place
-                .left("local.path", "blocks are kept in data_dir/bucket, unless bucket.url is set");
+            place.record_skipped(
+                "local.path",
+                "blocks are kept in data_dir/bucket, unless bucket.url is set",
+            );
         }
         _ => return place,
     }
-    place.became("backend", "bucket.url", "as the scheme of the URL");
+    place.record_mapped("backend", "bucket.url", "as the scheme of the URL");
     place
 }
 
-fn truth(from: &Value, key: &str) -> Option<bool> {
+fn bool_field(from: &Value, key: &str) -> Option<bool> {
     text(from, key).and_then(yaml::as_bool)
 }
 
@@ -62,75 +64,75 @@ fn text<'a>(from: &'a Value, key: &str) -> Option<&'a str> {
 
 /// `scheme://bucket/prefix/clew`, a place of its own beside Tempo's blocks, and what the two keys
 /// became.
-fn url(from: &Value, provider: &str, scheme: &str, bucket: &str, place: &mut Place) {
+fn url(from: &Value, provider: &str, scheme: &str, bucket: &str, place: &mut MigratedBucket) {
     let Some(name) = text(from, bucket) else { return };
     let prefix = text(from, "prefix").map(|prefix| format!("/{}", prefix.trim_matches('/')));
     place.set("bucket.url", format!("{scheme}://{name}{}/clew", prefix.unwrap_or_default()));
-    place.became(&format!("{provider}.{bucket}"), "bucket.url", OTHER_LAYOUT);
-    place.became(&format!("{provider}.prefix"), "bucket.url", "");
+    place.record_mapped(&format!("{provider}.{bucket}"), "bucket.url", OTHER_LAYOUT);
+    place.record_mapped(&format!("{provider}.prefix"), "bucket.url", "");
 }
 
 /// The region that an address of AWS has for itself: `s3.eu-central-1.amazonaws.com`,
 /// `s3-us-west-2.amazonaws.com` and `s3.dualstack.eu-central-1.amazonaws.com`. Nothing for others:
 /// those of a private network (`vpce`) or of FIPS are places of their own.
-fn region_of(endpoint: &str) -> Option<&str> {
+fn region_from_endpoint(endpoint: &str) -> Option<&str> {
     let host = endpoint.strip_suffix(".amazonaws.com")?;
     let region = host.strip_prefix("s3.dualstack.").or(host.strip_prefix("s3."));
     let region = region.or(host.strip_prefix("s3-"))?;
     (region.contains('-') && !region.contains('.') && !region.contains("fips")).then_some(region)
 }
 
-fn s3(from: &Value, place: &mut Place) {
+fn s3(from: &Value, place: &mut MigratedBucket) {
     url(from, "s3", "s3", "bucket", place);
     let endpoint = text(from, "endpoint").unwrap_or_default();
-    let named = region_of(endpoint);
+    let named = region_from_endpoint(endpoint);
     if named.is_some() || endpoint.is_empty() || endpoint == "s3.amazonaws.com" {
         if let Some(region) = text(from, "region").or(named) {
             place.set("bucket.region", region);
         }
-        place.set("bucket.path_style", truth(from, "forcepathstyle").unwrap_or(false));
-        place.became("s3.endpoint", "bucket.region", "which determines the address");
+        place.set("bucket.path_style", bool_field(from, "forcepathstyle").unwrap_or(false));
+        place.record_mapped("s3.endpoint", "bucket.region", "which determines the address");
     } else {
-        let scheme = if truth(from, "insecure") == Some(true) { "http" } else { "https" };
+        let scheme = if bool_field(from, "insecure") == Some(true) { "http" } else { "https" };
         place.set("bucket.endpoint", format!("{scheme}://{endpoint}"));
-        place.became("s3.endpoint", "bucket.endpoint", "");
+        place.record_mapped("s3.endpoint", "bucket.endpoint", "");
         if let Some(region) = text(from, "region") {
             place.set("bucket.region", region);
         }
-        if let Some(path_style) = truth(from, "forcepathstyle") {
+        if let Some(path_style) = bool_field(from, "forcepathstyle") {
             place.set("bucket.path_style", path_style);
         }
     }
     encryption(&from["sse"], place);
-    place.became("s3.insecure", "bucket.endpoint", "as http:// or https://");
-    place.became("s3.region", "bucket.region", "");
-    place.became("s3.forcepathstyle", "bucket.path_style", "");
-    place.secret("s3.access_key", "CLEW_BUCKET_ACCESS_KEY_ID");
-    place.secret("s3.secret_key", "CLEW_BUCKET_SECRET_ACCESS_KEY");
-    place.secret("s3.session_token", "CLEW_BUCKET_SESSION_TOKEN");
+    place.record_mapped("s3.insecure", "bucket.endpoint", "as http:// or https://");
+    place.record_mapped("s3.region", "bucket.region", "");
+    place.record_mapped("s3.forcepathstyle", "bucket.path_style", "");
+    place.record_secret("s3.access_key", "CLEW_BUCKET_ACCESS_KEY_ID");
+    place.record_secret("s3.secret_key", "CLEW_BUCKET_SECRET_ACCESS_KEY");
+    place.record_secret("s3.session_token", "CLEW_BUCKET_SESSION_TOKEN");
 }
 
-fn encryption(sse: &Value, place: &mut Place) {
+fn encryption(sse: &Value, place: &mut MigratedBucket) {
     let kind = match text(sse, "type") {
         Some("SSE-S3") => "s3",
         Some("SSE-KMS") => "kms",
         Some("SSE-C") => {
-            place.left("s3.sse.type", "set bucket.sse=customer and its key");
-            place.secret("s3.sse.encryption_key", "CLEW_BUCKET_SSE_CUSTOMER_KEY");
+            place.record_skipped("s3.sse.type", "set bucket.sse=customer and its key");
+            place.record_secret("s3.sse.encryption_key", "CLEW_BUCKET_SSE_CUSTOMER_KEY");
             return;
         }
         _ => return,
     };
     place.set("bucket.sse", kind);
-    place.became("s3.sse.type", "bucket.sse", "");
+    place.record_mapped("s3.sse.type", "bucket.sse", "");
     if let Some(key) = text(sse, "kms_key_id") {
         place.set("bucket.sse_kms_key_id", key);
-        place.became("s3.sse.kms_key_id", "bucket.sse_kms_key_id", "");
+        place.record_mapped("s3.sse.kms_key_id", "bucket.sse_kms_key_id", "");
     }
-    place.left("s3.sse.kms_encryption_context", "Clew has no such setting");
+    place.record_skipped("s3.sse.kms_encryption_context", "Clew has no such setting");
 }
 
-fn gcs(from: &Value, place: &mut Place) {
+fn gcs(from: &Value, place: &mut MigratedBucket) {
     url(from, "gcs", "gs", "bucket_name", place);
     let endpoint = text(from, "endpoint").unwrap_or_default();
     let (scheme, rest) = endpoint.split_once("://").unwrap_or(("https", endpoint));
@@ -139,26 +141,29 @@ fn gcs(from: &Value, place: &mut Place) {
     if !host.is_empty() && host != "storage.googleapis.com" {
         place.set("bucket.endpoint", format!("{scheme}://{host}"));
     }
-    place.became(
+    place.record_mapped(
         "gcs.endpoint",
         "bucket.endpoint",
         "without a path; not needed for Google's own address",
     );
-    place.left("gcs.insecure", "for an emulator, use a service account with disable_oauth");
+    place.record_skipped(
+        "gcs.insecure",
+        "for an emulator, use a service account with disable_oauth",
+    );
 }
 
-fn azure(from: &Value, place: &mut Place) {
+fn azure(from: &Value, place: &mut MigratedBucket) {
     url(from, "azure", "az", "container_name", place);
     if let Some(account) = text(from, "storage_account_name") {
         place.set("bucket.account_name", account);
     }
-    place.became("azure.storage_account_name", "bucket.account_name", "");
-    place.secret("azure.storage_account_key", "CLEW_BUCKET_ACCOUNT_KEY");
+    place.record_mapped("azure.storage_account_name", "bucket.account_name", "");
+    place.record_secret("azure.storage_account_key", "CLEW_BUCKET_ACCOUNT_KEY");
     if let Some(suffix) = text(from, "endpoint_suffix").filter(|s| *s != "blob.core.windows.net") {
         let account = text(from, "storage_account_name").unwrap_or_default();
         place.set("bucket.endpoint", json!(format!("https://{account}.{suffix}")));
     }
-    place.became("azure.endpoint_suffix", "bucket.endpoint", "");
+    place.record_mapped("azure.endpoint_suffix", "bucket.endpoint", "");
 }
 
 #[cfg(test)]
@@ -166,7 +171,7 @@ mod tests {
     use super::*;
 
     fn settings(trace: Value) -> Vec<(String, Value)> {
-        place(&json!({"storage": {"trace": trace}})).settings
+        migrate_bucket(&json!({"storage": {"trace": trace}})).settings
     }
 
     #[test]

@@ -1,10 +1,9 @@
 //! Remote write of Tempo's metrics generator: its receiver, headers and external labels.
 
-use clew_node::config::hide_password;
-use clew_node::yaml;
+use clew_config::{hide_password, yaml};
 use serde_json::{Value, json};
 
-use super::Fate;
+use super::KeyOutcome;
 
 const URL: &str = "querier.remote_write.url";
 const HEADERS: &str = "querier.remote_write.headers";
@@ -37,7 +36,7 @@ const SECRET_WORDS: [&str; 12] = [
 #[derive(Default)]
 pub(super) struct RemoteWrite {
     pub(super) settings: Vec<(String, Value)>,
-    pub(super) fates: Vec<(String, Fate)>,
+    pub(super) fates: Vec<(String, KeyOutcome)>,
 }
 
 /// Converts the keys among `leaves` that belong to remote write.
@@ -48,8 +47,8 @@ pub(super) fn convert(tempo: &Value, leaves: &[(String, Value)]) -> RemoteWrite 
         let entry = MAPS.iter().find_map(|(map, key)| Some((*key, path.strip_prefix(map)?)));
         let fate = match (path.as_str(), entry) {
             (_, Some((key, name))) => match converted.add_entry(key, name, value) {
-                Ok(key) => Fate::Set { key, note: String::new() },
-                Err(reason) => Fate::Left(reason),
+                Ok(key) => KeyOutcome::Set { key, note: String::new() },
+                Err(reason) => KeyOutcome::Left(reason),
             },
             ("metrics_generator.storage.remote_write", _) => converted.add_receiver(tempo, value),
             // The chart `tempo` has this shorthand.
@@ -83,15 +82,15 @@ impl RemoteWrite {
     }
 
     /// Converts the first of a list of receivers in the format of Prometheus.
-    fn add_receiver(&mut self, tempo: &Value, receivers: &Value) -> Fate {
+    fn add_receiver(&mut self, tempo: &Value, receivers: &Value) -> KeyOutcome {
         let is = |value: &Value| value.as_str().and_then(yaml::as_bool);
         // Only the values of charts have this key.
         if is(&tempo["metrics_generator"]["enabled"]) == Some(false) {
-            return Fate::Left("the metrics generator is not enabled".to_owned());
+            return KeyOutcome::Left("the metrics generator is not enabled".to_owned());
         }
         let Some((receiver, url)) = receivers[0].as_object().zip(receivers[0]["url"].as_str())
         else {
-            return Fate::Left("there is no receiver with a url".to_owned());
+            return KeyOutcome::Left("there is no receiver with a url".to_owned());
         };
         let mut notes = Vec::new();
         for (key, value) in receiver {
@@ -126,16 +125,16 @@ impl RemoteWrite {
         };
         if let Some(obstacle) = obstacle {
             notes.insert(0, obstacle);
-            return Fate::Left(notes.join("; "));
+            return KeyOutcome::Left(notes.join("; "));
         }
         self.settings.push((URL.to_owned(), url.into()));
-        Fate::Set { key: URL.to_owned(), note: notes.join("; ") }
+        KeyOutcome::Set { key: URL.to_owned(), note: notes.join("; ") }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Migrated, migrate};
+    use super::super::{MigratedConfig, migrate};
     use super::*;
 
     const GENERATOR: &str = "
@@ -154,7 +153,7 @@ overrides: {defaults: {metrics_generator: {remote_write_headers: {X-Team: shop}}
 ";
 
     fn converted(text: &str) -> (Value, String) {
-        let Migrated { yaml, report } = migrate(text.as_bytes()).unwrap();
+        let MigratedConfig { yaml, report } = migrate(text.as_bytes()).unwrap();
         assert!(!yaml.contains("canary") && !report.contains("canary"), "{yaml}{report}");
         (serde_yaml_ng::from_str(&yaml).unwrap(), report)
     }

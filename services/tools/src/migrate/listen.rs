@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use serde_json::Value;
 
-use super::Fate;
+use super::KeyOutcome;
 
 /// Warns of what the internal port can do.
 const INTERNAL: &str =
@@ -18,26 +18,26 @@ const RECEIVERS: [(&str, &str); 2] = [("grpc", "otlp_grpc_addr"), ("http", "otlp
 
 /// The settings for addresses, and what became of the keys that they were made from.
 #[derive(Default)]
-pub(super) struct Listeners {
+pub(super) struct MigratedListeners {
     pub(super) settings: Vec<(String, Value)>,
-    pub(super) fates: Vec<(String, Fate)>,
+    pub(super) fates: Vec<(String, KeyOutcome)>,
 }
 
-impl Listeners {
+impl MigratedListeners {
     fn add(&mut self, paths: &[String], key: &str, addr: Result<String, String>, note: &str) {
         let fate = match addr {
             Ok(addr) => {
                 self.settings.push((key.to_owned(), addr.into()));
-                Fate::Set { key: key.to_owned(), note: note.to_owned() }
+                KeyOutcome::Set { key: key.to_owned(), note: note.to_owned() }
             }
-            Err(reason) => Fate::Left(reason),
+            Err(reason) => KeyOutcome::Left(reason),
         };
         self.fates.extend(paths.iter().map(|path| (path.clone(), fate.clone())));
     }
 }
 
-pub(super) fn listeners(tempo: &Value) -> Listeners {
-    let mut found = Listeners::default();
+pub(super) fn listeners(tempo: &Value) -> MigratedListeners {
+    let mut found = MigratedListeners::default();
     for (kind, default_port, key, note) in SERVERS {
         let names = ["port", "address"].map(|part| format!("{kind}_listen_{part}"));
         let [port, host] = names.each_ref().map(|name| tempo["server"][name].as_str());
@@ -95,7 +95,7 @@ mod tests {
             ("otlp_http_addr", "[::]:4318"),
         ];
         assert_eq!(found.settings, expected.map(|(key, addr)| (key.to_owned(), json!(addr))));
-        let is_left = |(_, fate): &&(String, Fate)| matches!(fate, Fate::Left(_));
+        let is_left = |(_, fate): &&(String, KeyOutcome)| matches!(fate, KeyOutcome::Left(_));
         let left: Vec<&str> = found.fates.iter().filter(is_left).map(|(path, _)| &**path).collect();
         assert_eq!(left, ["server.grpc_listen_port", "server.grpc_listen_address"]);
     }

@@ -2,13 +2,13 @@
 //! of the path counts, so exceptions come before the general rule. The keys come from Tempo's
 //! documentation of versions 2 and 3, including the old flat limits.
 
+use clew_config::yaml;
 use clew_model::time::parse_duration;
-use clew_node::config::HumanDuration;
-use clew_node::yaml;
+use clew_runtime::units::HumanDuration;
 use serde_json::Value;
 
 /// What becomes of the keys that a pattern fits.
-pub(super) enum Rule {
+pub(super) enum MigrationRule {
     /// A setting of Clew.
     Set {
         key: &'static str,
@@ -25,8 +25,8 @@ const fn set(
     key: &'static str,
     convert: fn(&Value) -> Result<Value, String>,
     note: &'static str,
-) -> Rule {
-    Rule::Set { key, convert, note }
+) -> MigrationRule {
+    MigrationRule::Set { key, convert, note }
 }
 
 const RATE: &str = "limits each distributor separately, like Tempo's strategy `local`";
@@ -53,26 +53,35 @@ const HEDGE: &str = "slow reads are repeated once, at most one read in ten";
 const NO_FRONTEND: &str = "queriers run whole queries, there are no jobs to size";
 
 /// By the beginning of a path; the first match applies.
-const RULES: &[(&str, Rule)] = &[
+const RULES: &[(&str, MigrationRule)] = &[
     ("multitenancy_enabled", set("multitenancy_enabled", boolean, "")),
     ("http_api_prefix", set("querier.http_api_prefix", text, "")),
-    ("target", Rule::Left("choose roles with --role; by default, one process runs all of them")),
+    (
+        "target",
+        MigrationRule::Left("choose roles with --role; by default, one process runs all of them"),
+    ),
     (
         "stream_over_http_enabled",
-        Rule::Left("searches are always streamed over gRPC, on http_addr"),
+        MigrationRule::Left("searches are always streamed over gRPC, on http_addr"),
     ),
-    ("autocomplete_filtering_enabled", Rule::Left("always on")),
+    ("autocomplete_filtering_enabled", MigrationRule::Left("always on")),
     ("shutdown_delay", set("shutdown_delay", duration, "")),
     ("server.log_level", set("telemetry.log_level", word, "")),
     ("server.log_format", set("telemetry.log_format", log_format, "")),
     ("server.http_tls_config.cert_file", set("server.tls.cert_file", text, PUBLIC_TLS)),
     ("server.http_tls_config.key_file", set("server.tls.key_file", text, PUBLIC_TLS)),
     ("server.http_tls_config.client_ca_file", set("server.tls.client_ca_file", text, PUBLIC_TLS)),
-    ("server.http_tls_config", Rule::Left("see server.tls")),
-    ("server.grpc_tls_config", Rule::Left("see rpc.tls for the certificates of the internal port")),
-    ("server", Rule::Left(TRANSPORT)),
-    ("internal_server", Rule::Left("/ready and /metrics are on http_addr")),
-    ("distributor.receivers.otlp.protocols.http.cors", Rule::Left("see distributor.cors_origins")),
+    ("server.http_tls_config", MigrationRule::Left("see server.tls")),
+    (
+        "server.grpc_tls_config",
+        MigrationRule::Left("see rpc.tls for the certificates of the internal port"),
+    ),
+    ("server", MigrationRule::Left(TRANSPORT)),
+    ("internal_server", MigrationRule::Left("/ready and /metrics are on http_addr")),
+    (
+        "distributor.receivers.otlp.protocols.http.cors",
+        MigrationRule::Left("see distributor.cors_origins"),
+    ),
     (
         "distributor.receivers.otlp.protocols.grpc.tls.cert_file",
         set("server.tls.cert_file", text, PUBLIC_TLS),
@@ -99,44 +108,50 @@ const RULES: &[(&str, Rule)] = &[
     ),
     (
         "distributor.receivers.otlp",
-        Rule::Left("OTLP is always accepted; see distributor for its limits"),
+        MigrationRule::Left("OTLP is always accepted; see distributor for its limits"),
     ),
-    ("distributor.receivers", Rule::Left(RECEIVER)),
+    ("distributor.receivers", MigrationRule::Left(RECEIVER)),
     (
         "distributor.max_attribute_bytes",
-        Rule::Left("attributes are never truncated; see distributor.span_bytes_max"),
+        MigrationRule::Left("attributes are never truncated; see distributor.span_bytes_max"),
     ),
     ("distributor.retry_after_on_resource_exhausted", set("distributor.retry_after", duration, "")),
-    ("distributor.ring", Rule::Left(NO_RING)),
-    ("distributor.kafka", Rule::Left(NO_QUEUE)),
-    ("distributor", Rule::Left("Clew does not log received spans; /metrics counts them")),
-    ("ingester.lifecycler", Rule::Left(NO_RING)),
-    ("ingester_client", Rule::Left("calls between nodes have no settings")),
-    ("ingester", Rule::Left(OWN_FLUSH)),
-    ("live_store_client", Rule::Left(NO_QUEUE)),
-    ("live_store", Rule::Left(OWN_FLUSH)),
-    ("block_builder", Rule::Left(OWN_FLUSH)),
-    ("ingest", Rule::Left(NO_QUEUE)),
-    ("partition_ring", Rule::Left(NO_RING)),
-    ("memberlist", Rule::Left(NO_GOSSIP)),
-    ("metrics_generator_client", Rule::Left(OWN_METRICS)),
-    ("metrics_generator.ring", Rule::Left(NO_RING)),
-    ("metrics_generator.processor.local_blocks", Rule::Left("TraceQL metrics always work")),
-    ("metrics_generator.processor", Rule::Left(FIXED_METRICS)),
+    ("distributor.ring", MigrationRule::Left(NO_RING)),
+    ("distributor.kafka", MigrationRule::Left(NO_QUEUE)),
+    ("distributor", MigrationRule::Left("Clew does not log received spans; /metrics counts them")),
+    ("ingester.lifecycler", MigrationRule::Left(NO_RING)),
+    ("ingester_client", MigrationRule::Left("calls between nodes have no settings")),
+    ("ingester", MigrationRule::Left(OWN_FLUSH)),
+    ("live_store_client", MigrationRule::Left(NO_QUEUE)),
+    ("live_store", MigrationRule::Left(OWN_FLUSH)),
+    ("block_builder", MigrationRule::Left(OWN_FLUSH)),
+    ("ingest", MigrationRule::Left(NO_QUEUE)),
+    ("partition_ring", MigrationRule::Left(NO_RING)),
+    ("memberlist", MigrationRule::Left(NO_GOSSIP)),
+    ("metrics_generator_client", MigrationRule::Left(OWN_METRICS)),
+    ("metrics_generator.ring", MigrationRule::Left(NO_RING)),
+    (
+        "metrics_generator.processor.local_blocks",
+        MigrationRule::Left("TraceQL metrics always work"),
+    ),
+    ("metrics_generator.processor", MigrationRule::Left(FIXED_METRICS)),
     (
         "metrics_generator.registry.inject_tenant_id_as",
         set("querier.remote_write.tenant_label", text, ""),
     ),
-    ("metrics_generator.registry.collection_interval", Rule::Left("metrics are sent every minute")),
+    (
+        "metrics_generator.registry.collection_interval",
+        MigrationRule::Left("metrics are sent every minute"),
+    ),
     (
         "metrics_generator.storage.remote_write_add_org_id_header",
-        Rule::Left(
+        MigrationRule::Left(
             "with multitenancy, X-Scope-OrgID names the tenant unless \
              querier.remote_write.headers sets it",
         ),
     ),
-    ("metrics_generator.storage", Rule::Left(NO_WAL)),
-    ("metrics_generator", Rule::Left(OWN_METRICS)),
+    ("metrics_generator.storage", MigrationRule::Left(NO_WAL)),
+    ("metrics_generator", MigrationRule::Left(OWN_METRICS)),
     ("query_frontend.search.default_result_limit", set("querier.query.default_limit", count, "")),
     ("query_frontend.search.max_result_limit", set("querier.query.limit_max", count, "")),
     ("query_frontend.search.max_duration", set("querier.query.search_range_max", duration, "")),
@@ -161,14 +176,20 @@ const RULES: &[(&str, Rule)] = &[
         "query_frontend.max_outstanding_per_tenant",
         set("querier.queued_queries_max", count, "applies to all tenants of a querier together"),
     ),
-    ("query_frontend.metrics", Rule::Left("see querier for the limits of metrics queries")),
-    ("query_frontend.query_end_cutoff", Rule::Left("queries always include the newest data")),
-    ("query_frontend", Rule::Left(NO_FRONTEND)),
+    (
+        "query_frontend.metrics",
+        MigrationRule::Left("see querier for the limits of metrics queries"),
+    ),
+    (
+        "query_frontend.query_end_cutoff",
+        MigrationRule::Left("queries always include the newest data"),
+    ),
+    ("query_frontend", MigrationRule::Left(NO_FRONTEND)),
     ("querier.max_concurrent_queries", set("querier.concurrent_queries_max", count, "")),
     ("querier.search.query_timeout", set("querier.query_timeout", duration, "")),
-    ("querier", Rule::Left(NO_FRONTEND)),
+    ("querier", MigrationRule::Left(NO_FRONTEND)),
     ("compactor.compaction.block_retention", set("compactor.retention.age", retention, RETENTION)),
-    ("compactor", Rule::Left(COMPACTION)),
+    ("compactor", MigrationRule::Left(COMPACTION)),
     (
         "backend_scheduler.provider.compaction.compaction.block_retention",
         set("compactor.retention.age", retention, RETENTION),
@@ -177,30 +198,30 @@ const RULES: &[(&str, Rule)] = &[
         "backend_worker.compaction.block_retention",
         set("compactor.retention.age", retention, RETENTION),
     ),
-    ("backend_scheduler_client", Rule::Left(COMPACTION)),
-    ("backend_scheduler", Rule::Left(COMPACTION)),
-    ("backend_worker", Rule::Left(COMPACTION)),
-    ("storage.trace.block", Rule::Left(BLOCKS)),
-    ("storage.trace.wal", Rule::Left("the log is kept in data_dir")),
-    ("storage.trace.cache", Rule::Left(NO_CACHE)),
-    ("storage.trace.memcached", Rule::Left(NO_CACHE)),
-    ("storage.trace.redis", Rule::Left(NO_CACHE)),
-    ("storage.trace.background_cache", Rule::Left(NO_CACHE)),
-    ("storage.trace.search", Rule::Left(BLOCKS)),
-    ("storage.trace.pool", Rule::Left("see querier.concurrent_reads_max")),
+    ("backend_scheduler_client", MigrationRule::Left(COMPACTION)),
+    ("backend_scheduler", MigrationRule::Left(COMPACTION)),
+    ("backend_worker", MigrationRule::Left(COMPACTION)),
+    ("storage.trace.block", MigrationRule::Left(BLOCKS)),
+    ("storage.trace.wal", MigrationRule::Left("the log is kept in data_dir")),
+    ("storage.trace.cache", MigrationRule::Left(NO_CACHE)),
+    ("storage.trace.memcached", MigrationRule::Left(NO_CACHE)),
+    ("storage.trace.redis", MigrationRule::Left(NO_CACHE)),
+    ("storage.trace.background_cache", MigrationRule::Left(NO_CACHE)),
+    ("storage.trace.search", MigrationRule::Left(BLOCKS)),
+    ("storage.trace.pool", MigrationRule::Left("see querier.concurrent_reads_max")),
     (
         "storage.trace.blocklist_poll",
-        Rule::Left("the metastore knows every object, so nothing is polled"),
+        MigrationRule::Left("the metastore knows every object, so nothing is polled"),
     ),
-    ("storage.trace.empty_tenant_deletion", Rule::Left("tenants have no folders")),
+    ("storage.trace.empty_tenant_deletion", MigrationRule::Left("tenants have no folders")),
     ("storage.trace.s3.hedge_requests_at", set("bucket.hedge_after", duration, HEDGE)),
     ("storage.trace.gcs.hedge_requests_at", set("bucket.hedge_after", duration, HEDGE)),
     ("storage.trace.azure.hedge_requests_at", set("bucket.hedge_after", duration, HEDGE)),
-    ("storage.trace.s3.hedge_requests_up_to", Rule::Left(HEDGE)),
-    ("storage.trace.gcs.hedge_requests_up_to", Rule::Left(HEDGE)),
-    ("storage.trace.azure.hedge_requests_up_to", Rule::Left(HEDGE)),
-    ("storage", Rule::Left("failed requests to the bucket are repeated by fixed rules")),
-    ("cache", Rule::Left(NO_CACHE)),
+    ("storage.trace.s3.hedge_requests_up_to", MigrationRule::Left(HEDGE)),
+    ("storage.trace.gcs.hedge_requests_up_to", MigrationRule::Left(HEDGE)),
+    ("storage.trace.azure.hedge_requests_up_to", MigrationRule::Left(HEDGE)),
+    ("storage", MigrationRule::Left("failed requests to the bucket are repeated by fixed rules")),
+    ("cache", MigrationRule::Left(NO_CACHE)),
     (
         "overrides.defaults.ingestion.rate_limit_bytes",
         set("distributor.tenant_rate_bytes", rate, RATE),
@@ -211,7 +232,7 @@ const RULES: &[(&str, Rule)] = &[
     ),
     (
         "overrides.defaults.ingestion.max_traces_per_user",
-        Rule::Left("traces in memory are limited by size (ingester.head_bytes_max)"),
+        MigrationRule::Left("traces in memory are limited by size (ingester.head_bytes_max)"),
     ),
     (
         "overrides.defaults.global.max_bytes_per_trace",
@@ -229,11 +250,11 @@ const RULES: &[(&str, Rule)] = &[
         "overrides.defaults.compaction.block_retention",
         set("compactor.retention.age", override_of_duration, RETENTION),
     ),
-    ("overrides.defaults.compaction", Rule::Left(COMPACTION)),
-    ("overrides.defaults.metrics_generator.max_active_series", Rule::Left(ACTIVE_SERIES)),
-    ("overrides.defaults.metrics_generator.processor", Rule::Left(FIXED_METRICS)),
-    ("overrides.defaults.metrics_generator", Rule::Left(OWN_METRICS)),
-    ("overrides.defaults.storage", Rule::Left(BLOCKS)),
+    ("overrides.defaults.compaction", MigrationRule::Left(COMPACTION)),
+    ("overrides.defaults.metrics_generator.max_active_series", MigrationRule::Left(ACTIVE_SERIES)),
+    ("overrides.defaults.metrics_generator.processor", MigrationRule::Left(FIXED_METRICS)),
+    ("overrides.defaults.metrics_generator", MigrationRule::Left(OWN_METRICS)),
+    ("overrides.defaults.storage", MigrationRule::Left(BLOCKS)),
     ("overrides.ingestion_rate_limit_bytes", set("distributor.tenant_rate_bytes", rate, RATE)),
     ("overrides.ingestion_burst_size_bytes", set("distributor.tenant_burst_bytes", rate, RATE)),
     ("overrides.max_bytes_per_trace", set("querier.query.trace_bytes_max", bytes, TRACE_BYTES)),
@@ -246,18 +267,18 @@ const RULES: &[(&str, Rule)] = &[
         set("querier.query.search_range_max", override_of_duration, ""),
     ),
     ("overrides.block_retention", set("compactor.retention.age", override_of_duration, RETENTION)),
-    ("overrides.metrics_generator_max_active_series", Rule::Left(ACTIVE_SERIES)),
-    ("overrides.metrics_generator_processor", Rule::Left(FIXED_METRICS)),
-    ("overrides.metrics_generator", Rule::Left(OWN_METRICS)),
-    ("overrides.per_tenant_override", Rule::Left(PER_TENANT)),
-    ("overrides.user_configurable_overrides", Rule::Left(PER_TENANT)),
-    ("overrides", Rule::Left("Clew has no such limit")),
-    ("usage_report", Rule::Left("Clew reports no usage data")),
-    ("tracing", Rule::Left("set telemetry.otlp_endpoint to trace Clew itself")),
+    ("overrides.metrics_generator_max_active_series", MigrationRule::Left(ACTIVE_SERIES)),
+    ("overrides.metrics_generator_processor", MigrationRule::Left(FIXED_METRICS)),
+    ("overrides.metrics_generator", MigrationRule::Left(OWN_METRICS)),
+    ("overrides.per_tenant_override", MigrationRule::Left(PER_TENANT)),
+    ("overrides.user_configurable_overrides", MigrationRule::Left(PER_TENANT)),
+    ("overrides", MigrationRule::Left("Clew has no such limit")),
+    ("usage_report", MigrationRule::Left("Clew reports no usage data")),
+    ("tracing", MigrationRule::Left("set telemetry.otlp_endpoint to trace Clew itself")),
 ];
 
 /// The rule for a key.
-pub(super) fn find(path: &str) -> Option<&'static Rule> {
+pub(super) fn find(path: &str) -> Option<&'static MigrationRule> {
     let fits = |pattern: &str| {
         path.strip_prefix(pattern)
             // A family of keys that begin alike, as per_tenant_override_config and …_period.
@@ -280,33 +301,33 @@ fn word(value: &Value) -> Result<Value, String> {
     Ok(text(value)?.as_str().unwrap_or_default().to_lowercase().into())
 }
 
-fn whole(value: &Value) -> Result<u64, String> {
+fn parse_u64(value: &Value) -> Result<u64, String> {
     let number = value.as_str().and_then(yaml::as_number);
     let whole = number.and_then(|number| number.as_u64());
     whole.ok_or_else(|| format!("invalid number {value}"))
 }
 
 fn count(value: &Value) -> Result<Value, String> {
-    match whole(value)? {
+    match parse_u64(value)? {
         number if u32::try_from(number).is_ok() => Ok(number.into()),
         number => Err(format!("{number} is too large")),
     }
 }
 
 fn bytes(value: &Value) -> Result<Value, String> {
-    whole(value).map(Value::from)
+    parse_u64(value).map(Value::from)
 }
 
 /// A rate of zero refuses everything in Tempo, and nothing in Clew.
 fn rate(value: &Value) -> Result<Value, String> {
-    match whole(value)? {
+    match parse_u64(value)? {
         0 => Err("0 refuses all spans in Tempo, and means no limit in Clew".to_owned()),
         rate => Ok(rate.into()),
     }
 }
 
 fn tag_values(value: &Value) -> Result<Value, String> {
-    match whole(value)? {
+    match parse_u64(value)? {
         0 => Err("Clew always limits this, see querier.query.tag_values_bytes_max".to_owned()),
         bytes => Ok(bytes.into()),
     }
@@ -364,9 +385,9 @@ mod tests {
 
     #[test]
     fn every_setting_that_rules_name_exists() {
-        let known = clew_node::config::shown(&clew_wiring::Config::default()).unwrap();
+        let known = clew_config::redact_tree(&clew_wiring::Config::default()).unwrap();
         for (pattern, rule) in RULES {
-            if let Rule::Set { key, .. } = rule {
+            if let MigrationRule::Set { key, .. } = rule {
                 let found = key.split('.').try_fold(&known, |tree, part| tree.get(part));
                 assert!(found.is_some(), "{pattern}: there is no setting {key}");
             }

@@ -3,7 +3,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use clew_node::yaml;
+use clew_config::yaml;
 use serde_json::{Map, Value};
 
 /// The file's name in a ConfigMap.
@@ -67,14 +67,14 @@ const OF_WORKLOADS: [&str; 4] = ["replicas", "config", "resources", "persistence
 
 /// Tempo's configuration with its scalars as written, and where it was found if not at the top.
 #[derive(Debug, PartialEq)]
-pub(super) struct Source {
+pub(super) struct TempoConfig {
     pub(super) tempo: Value,
     pub(super) found_in: Option<String>,
 }
 
 /// # Errors
 /// Text for people: what the file is, and what to do.
-pub(super) fn find(bytes: &[u8]) -> Result<Source, String> {
+pub(super) fn find(bytes: &[u8]) -> Result<TempoConfig, String> {
     let documents = yaml::read_all(bytes).map_err(|error| error.to_string())?;
     let documents: Vec<Value> = documents.iter().map(|document| document.root.to_json()).collect();
     let manifests = documents.iter().flat_map(|document| match document["items"].as_array() {
@@ -86,8 +86,8 @@ pub(super) fn find(bytes: &[u8]) -> Result<Source, String> {
             let kind = manifest["kind"].as_str().unwrap_or_default();
             let name = manifest["metadata"]["name"].as_str().unwrap_or_default();
             let place = format!("{FILE} in the {kind} {name}");
-            let tempo = parsed(&text).map_err(|error| format!("{place}, {error}"))?;
-            return Ok(Source { tempo, found_in: Some(place) });
+            let tempo = parse_yaml(&text).map_err(|error| format!("{place}, {error}"))?;
+            return Ok(TempoConfig { tempo, found_in: Some(place) });
         }
     }
     let mut maps = documents.into_iter().filter(Value::is_object);
@@ -105,7 +105,7 @@ pub(super) fn find(bytes: &[u8]) -> Result<Source, String> {
     if is_values(&file) {
         return in_values(&file);
     }
-    Ok(Source { tempo: file, found_in: None })
+    Ok(TempoConfig { tempo: file, found_in: None })
 }
 
 fn is_values(file: &Value) -> bool {
@@ -116,7 +116,7 @@ fn is_values(file: &Value) -> bool {
         || workloads.any(|value| !value.is_null())
 }
 
-fn parsed(text: &str) -> Result<Value, String> {
+fn parse_yaml(text: &str) -> Result<Value, String> {
     let document = yaml::read(text.as_bytes()).map_err(|error| error.to_string())?;
     let tempo = document.root.to_json();
     if tempo.is_object() { Ok(tempo) } else { Err("it has no keys".to_owned()) }
@@ -134,7 +134,7 @@ fn in_manifest(manifest: &Value) -> Option<String> {
 }
 
 /// The configuration that a chart makes from its values.
-fn in_values(values: &Value) -> Result<Source, String> {
+fn in_values(values: &Value) -> Result<TempoConfig, String> {
     // Values of a chart that has Tempo's as a dependency.
     for (inner, is_chart) in [
         (&values["tempo-distributed"], true),
@@ -148,8 +148,9 @@ fn in_values(values: &Value) -> Result<Source, String> {
     let is_template = given.contains("{{");
     if !given.is_empty() && !is_template {
         let found_in = Some("config in the values of a Helm chart".to_owned());
-        let tempo = parsed(given).map_err(|error| format!("config in these values, {error}"))?;
-        return Ok(Source { tempo, found_in });
+        let tempo =
+            parse_yaml(given).map_err(|error| format!("config in these values, {error}"))?;
+        return Ok(TempoConfig { tempo, found_in });
     }
     let is_one_process = ["storage", "receivers", "retention", "server", "queryFrontend"]
         .iter()
@@ -171,7 +172,7 @@ fn in_values(values: &Value) -> Result<Source, String> {
         return Err(format!("these Helm values contain no Tempo configuration: {RENDER}"));
     }
     let found_in = format!("the values of the Helm chart {chart}; for the exact file, {RENDER}");
-    Ok(Source { tempo, found_in: Some(found_in) })
+    Ok(TempoConfig { tempo, found_in: Some(found_in) })
 }
 
 fn merge(base: &mut Value, over: Value) {

@@ -13,21 +13,21 @@ const STRUCT: u8 = 12;
 const SHORT_LIST: usize = 15;
 
 /// Writes one struct; fields come in ascending order of their ids, which are 1 to 15 apart.
-pub(super) struct Struct<'a> {
+pub(super) struct ThriftStructWriter<'a> {
     out: &'a mut Vec<u8>,
     last: u8,
 }
 
 /// The bytes of a struct.
-pub(super) fn structure(write: impl FnOnce(&mut Struct<'_>)) -> Vec<u8> {
+pub(super) fn structure(write: impl FnOnce(&mut ThriftStructWriter<'_>)) -> Vec<u8> {
     let mut out = Vec::new();
-    Struct::write(&mut out, write);
+    ThriftStructWriter::write(&mut out, write);
     out
 }
 
-impl Struct<'_> {
-    fn write(out: &mut Vec<u8>, write: impl FnOnce(&mut Struct<'_>)) {
-        let mut inner = Struct { out, last: 0 };
+impl ThriftStructWriter<'_> {
+    fn write(out: &mut Vec<u8>, write: impl FnOnce(&mut ThriftStructWriter<'_>)) {
+        let mut inner = ThriftStructWriter { out, last: 0 };
         write(&mut inner);
         inner.out.push(0);
     }
@@ -56,9 +56,9 @@ impl Struct<'_> {
         binary(self.out, value);
     }
 
-    pub(super) fn structure(&mut self, id: u8, write: impl FnOnce(&mut Struct<'_>)) {
+    pub(super) fn structure(&mut self, id: u8, write: impl FnOnce(&mut ThriftStructWriter<'_>)) {
         self.field(id, STRUCT);
-        Struct::write(self.out, write);
+        ThriftStructWriter::write(self.out, write);
     }
 
     pub(super) fn numbers(&mut self, id: u8, values: &[i32]) {
@@ -75,10 +75,12 @@ impl Struct<'_> {
         &mut self,
         id: u8,
         values: &[T],
-        write: impl Fn(&T, &mut Struct<'_>),
+        write: impl Fn(&T, &mut ThriftStructWriter<'_>),
     ) {
         self.list(id, STRUCT, values.len());
-        values.iter().for_each(|value| Struct::write(self.out, |inner| write(value, inner)));
+        values
+            .iter()
+            .for_each(|value| ThriftStructWriter::write(self.out, |inner| write(value, inner)));
     }
 
     fn list(&mut self, id: u8, kind: u8, length: usize) {

@@ -5,18 +5,18 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use clew_node::Clock;
+use clew_runtime::Clock;
 use serde_json::Value;
 
-use super::Outcome;
-use super::door::{Answer, Door};
-use super::trace::{ID_ATTRIBUTE, KnownTrace, SERVICE};
+use super::CheckOutcome;
+use super::target::{ProbeResponse, ProbeTarget};
+use super::trace::{ID_ATTRIBUTE, ProbeTrace, SERVICE};
 
 /// Delay before a trace that was not found is looked up again.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Check {
+pub(super) enum ProbeCheck {
     /// Write a trace.
     Write,
     /// Read it by its ID.
@@ -31,73 +31,80 @@ pub(super) enum Check {
     Older,
 }
 
-impl Check {
-    pub(super) const ALL: [Check; 6] =
-        [Check::Write, Check::Trace, Check::Search, Check::Tags, Check::Metrics, Check::Older];
+impl ProbeCheck {
+    pub(super) const ALL: [ProbeCheck; 6] = [
+        ProbeCheck::Write,
+        ProbeCheck::Trace,
+        ProbeCheck::Search,
+        ProbeCheck::Tags,
+        ProbeCheck::Metrics,
+        ProbeCheck::Older,
+    ];
 
     /// The checks that read a new trace.
-    pub(super) const OF_NEW: [Check; 4] =
-        [Check::Trace, Check::Search, Check::Tags, Check::Metrics];
+    pub(super) const OF_NEW: [ProbeCheck; 4] =
+        [ProbeCheck::Trace, ProbeCheck::Search, ProbeCheck::Tags, ProbeCheck::Metrics];
 
     pub(super) const fn as_str(self) -> &'static str {
         match self {
-            Check::Write => "write",
-            Check::Trace => "trace",
-            Check::Search => "search",
-            Check::Tags => "tags",
-            Check::Metrics => "metrics",
-            Check::Older => "older",
+            ProbeCheck::Write => "write",
+            ProbeCheck::Trace => "trace",
+            ProbeCheck::Search => "search",
+            ProbeCheck::Tags => "tags",
+            ProbeCheck::Metrics => "metrics",
+            ProbeCheck::Older => "older",
         }
     }
 }
 
 /// Tries once to write a trace.
 pub(super) async fn write(
-    door: &Door,
-    known: &KnownTrace,
+    door: &ProbeTarget,
+    known: &ProbeTrace,
     timeout: Duration,
     clock: &Clock,
-) -> Outcome {
+) -> CheckOutcome {
     let request = known.export();
     match clock.timeout(timeout, door.export(&request)).await {
-        None => Outcome::Error(format!("no acknowledgement within {timeout:?}")),
-        Some(Err(message)) => Outcome::Error(message),
-        Some(Ok(answer)) => judge_write(&answer),
+        None => CheckOutcome::Error(format!("no acknowledgement within {timeout:?}")),
+        Some(Err(message)) => CheckOutcome::Error(message),
+        Some(Ok(answer)) => check_write(&answer),
     }
 }
 
-fn judge_write(answer: &Answer) -> Outcome {
+fn check_write(answer: &ProbeResponse) -> CheckOutcome {
     if answer.status != 200 {
-        return Outcome::Error(format!("{}: {}", answer.status, answer.text));
+        return CheckOutcome::Error(format!("{}: {}", answer.status, answer.text));
     }
     // OTLP/JSON encodes 64-bit numbers as strings.
     match &answer.body["partialSuccess"]["rejectedSpans"] {
-        Value::Null => Outcome::Ok,
-        Value::String(count) if count == "0" => Outcome::Ok,
-        Value::Number(count) if count.as_u64() == Some(0) => Outcome::Ok,
-        _ => Outcome::Wrong(format!("spans were rejected: {}", answer.text)),
+        Value::Null => CheckOutcome::Ok,
+        Value::String(count) if count == "0" => CheckOutcome::Ok,
+        Value::Number(count) if count.as_u64() == Some(0) => CheckOutcome::Ok,
+        _ => CheckOutcome::Wrong(format!("spans were rejected: {}", answer.text)),
     }
 }
 
 /// Looks for the trace until it is found or the timeout expires. Missing and partial results and
 /// errors may be temporary; wrong results are not.
 pub(super) async fn find(
-    check: Check,
-    door: &Door,
-    known: &KnownTrace,
+    check: ProbeCheck,
+    door: &ProbeTarget,
+    known: &ProbeTrace,
     timeout: Duration,
     clock: &Clock,
-) -> Outcome {
+) -> CheckOutcome {
     let until = clock.monotonic() + timeout;
     loop {
         let left = until.saturating_sub(clock.monotonic());
-        let asked = clock.timeout(left, ask(check, door, known)).await;
+        let asked = clock.timeout(left, send_query(check, door, known)).await;
         let outcome = match asked {
-            None => Outcome::Error(format!("no response within {timeout:?}")),
-            Some(Err(message)) => Outcome::Error(message),
-            Some(Ok(answer)) => judge(check, &answer, known),
+            None => CheckOutcome::Error(format!("no response within {timeout:?}")),
+            Some(Err(message)) => CheckOutcome::Error(message),
+            Some(Ok(answer)) => check_response(check, &answer, known),
         };
-        let is_final = matches!(outcome, Outcome::Ok | Outcome::Wrong(_) | Outcome::Skipped(_));
+        let is_final =
+            matches!(outcome, CheckOutcome::Ok | CheckOutcome::Wrong(_) | CheckOutcome::Skipped(_));
         if is_final || clock.monotonic() + RETRY_DELAY >= until {
             return outcome;
         }
@@ -105,7 +112,11 @@ pub(super) async fn find(
     }
 }
 
-async fn ask(check: Check, door: &Door, known: &KnownTrace) -> Result<Answer, String> {
+async fn send_query(
+    check: ProbeCheck,
+    door: &ProbeTarget,
+    known: &ProbeTrace,
+) -> Result<ProbeResponse, String> {
     let selector = format!("{{ span.{ID_ATTRIBUTE} = \"{}\" }}", known.id);
     // The trace may be old, so the time range is relative to it, not to the current time.
     let seconds = known.start / 1_000_000_000;
@@ -113,57 +124,59 @@ async fn ask(check: Check, door: &Door, known: &KnownTrace) -> Result<Answer, St
     let range = [("start", start.as_str()), ("end", end.as_str())];
     let with = |q| [("q", q), range[0], range[1]];
     match check {
-        Check::Search => door.ask("/api/search", &with(selector.as_str())).await,
-        Check::Tags => {
+        ProbeCheck::Search => door.query("/api/search", &with(selector.as_str())).await,
+        ProbeCheck::Tags => {
             let path = "/api/v2/search/tag/resource.service.name/values";
-            door.ask(path, &with(selector.as_str())).await
+            door.query(path, &with(selector.as_str())).await
         }
-        Check::Metrics => {
+        ProbeCheck::Metrics => {
             let q = format!("{selector} | count_over_time()");
             let [q, start, end] = with(q.as_str());
-            door.ask("/api/metrics/query_range", &[q, start, end, ("step", "60s")]).await
+            door.query("/api/metrics/query_range", &[q, start, end, ("step", "60s")]).await
         }
-        Check::Write | Check::Trace | Check::Older => {
-            door.ask(&format!("/api/v2/traces/{}", known.trace_id), &[]).await
+        ProbeCheck::Write | ProbeCheck::Trace | ProbeCheck::Older => {
+            door.query(&format!("/api/v2/traces/{}", known.trace_id), &[]).await
         }
     }
 }
 
-fn judge(check: Check, answer: &Answer, known: &KnownTrace) -> Outcome {
+fn check_response(check: ProbeCheck, answer: &ProbeResponse, known: &ProbeTrace) -> CheckOutcome {
     let not_there = matches!(answer.status, 400 | 404 | 501);
     match (answer.status, check) {
         (200, _) => {}
-        (_, Check::Metrics) if not_there => {
-            return Outcome::Skipped(answer.text.clone());
+        (_, ProbeCheck::Metrics) if not_there => {
+            return CheckOutcome::Skipped(answer.text.clone());
         }
-        (404, Check::Trace | Check::Older) => return Outcome::Missing,
-        (status, _) => return Outcome::Error(format!("{status}: {}", answer.text)),
+        (404, ProbeCheck::Trace | ProbeCheck::Older) => return CheckOutcome::Missing,
+        (status, _) => return CheckOutcome::Error(format!("{status}: {}", answer.text)),
     }
     if answer.body["status"] == "PARTIAL" {
         let message = answer.body["message"].as_str().unwrap_or_default();
-        return Outcome::Partial(message.to_owned());
+        return CheckOutcome::Partial(message.to_owned());
     }
     match check {
-        Check::Search => judge_search(&answer.body, known),
-        Check::Tags => judge_tags(&answer.body),
-        Check::Metrics => judge_metrics(&answer.body, known),
-        Check::Write | Check::Trace | Check::Older => judge_trace(&answer.body, known),
+        ProbeCheck::Search => check_search(&answer.body, known),
+        ProbeCheck::Tags => check_tags(&answer.body),
+        ProbeCheck::Metrics => check_metrics(&answer.body, known),
+        ProbeCheck::Write | ProbeCheck::Trace | ProbeCheck::Older => {
+            check_trace(&answer.body, known)
+        }
     }
 }
 
-fn judge_trace(body: &Value, known: &KnownTrace) -> Outcome {
+fn check_trace(body: &Value, known: &ProbeTrace) -> CheckOutcome {
     let mut found = Vec::new();
     span_ids(&body["trace"], &mut found);
     let ids: BTreeSet<&str> = found.iter().map(String::as_str).collect();
     let expected: BTreeSet<&str> = known.span_ids.iter().map(String::as_str).collect();
     if ids.len() != found.len() {
-        Outcome::Wrong(format!("duplicate span: {found:?}"))
+        CheckOutcome::Wrong(format!("duplicate span: {found:?}"))
     } else if !ids.is_subset(&expected) {
-        Outcome::Wrong(format!("unexpected spans: {found:?}"))
+        CheckOutcome::Wrong(format!("unexpected spans: {found:?}"))
     } else if ids == expected {
-        Outcome::Ok
+        CheckOutcome::Ok
     } else {
-        Outcome::Missing
+        CheckOutcome::Missing
     }
 }
 
@@ -195,58 +208,58 @@ fn digits(id: &str) -> String {
     }
 }
 
-fn judge_search(body: &Value, known: &KnownTrace) -> Outcome {
-    let Some(traces) = body["traces"].as_array() else { return Outcome::Missing };
+fn check_search(body: &Value, known: &ProbeTrace) -> CheckOutcome {
+    let Some(traces) = body["traces"].as_array() else { return CheckOutcome::Missing };
     let ids: Vec<String> = traces
         .iter()
         .map(|trace| format!("{:0>32}", trace["traceID"].as_str().unwrap_or_default()))
         .collect();
     match ids.as_slice() {
-        [] => Outcome::Missing,
-        [only] if *only == known.trace_id => Outcome::Ok,
-        _ => Outcome::Wrong(format!("the search for one trace returned {ids:?}")),
+        [] => CheckOutcome::Missing,
+        [only] if *only == known.trace_id => CheckOutcome::Ok,
+        _ => CheckOutcome::Wrong(format!("the search for one trace returned {ids:?}")),
     }
 }
 
-fn judge_tags(body: &Value) -> Outcome {
+fn check_tags(body: &Value) -> CheckOutcome {
     let values = body["tagValues"].as_array().map(Vec::as_slice).unwrap_or_default();
     let names: Vec<&str> = values.iter().filter_map(|value| value["value"].as_str()).collect();
     match names.as_slice() {
-        [] => Outcome::Missing,
-        [SERVICE] => Outcome::Ok,
-        _ => Outcome::Wrong(format!("expected one service, got {names:?}")),
+        [] => CheckOutcome::Missing,
+        [SERVICE] => CheckOutcome::Ok,
+        _ => CheckOutcome::Wrong(format!("expected one service, got {names:?}")),
     }
 }
 
-fn judge_metrics(body: &Value, known: &KnownTrace) -> Outcome {
+fn check_metrics(body: &Value, known: &ProbeTrace) -> CheckOutcome {
     let series = body["series"].as_array().map(Vec::as_slice).unwrap_or_default();
     let samples = series.iter().filter_map(|series| series["samples"].as_array()).flatten();
     let sum: f64 = samples.filter_map(|sample| sample["value"].as_f64()).sum();
     #[allow(clippy::cast_precision_loss, reason = "three")]
     let expected = known.span_ids.len() as f64;
     if sum == expected {
-        Outcome::Ok
+        CheckOutcome::Ok
     } else if sum < expected {
-        Outcome::Missing
+        CheckOutcome::Missing
     } else {
-        Outcome::Wrong(format!("expected a count of {expected} spans, got {sum}"))
+        CheckOutcome::Wrong(format!("expected a count of {expected} spans, got {sum}"))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use clew_model::UnixNanos;
-    use clew_node::Rng;
+    use clew_runtime::Rng;
     use serde_json::json;
 
     use super::*;
 
-    fn known() -> KnownTrace {
-        KnownTrace::new(&Rng::seeded(7), UnixNanos::from_seconds(1_700_000_000))
+    fn known() -> ProbeTrace {
+        ProbeTrace::new(&Rng::seeded(7), UnixNanos::from_seconds(1_700_000_000))
     }
 
-    fn answer(status: u16, body: Value) -> Answer {
-        Answer { status, text: body.to_string(), body }
+    fn answer(status: u16, body: Value) -> ProbeResponse {
+        ProbeResponse { status, text: body.to_string(), body }
     }
 
     fn trace(ids: &[&str]) -> Value {
@@ -259,17 +272,21 @@ mod tests {
     fn a_trace_is_ok_only_with_exactly_its_spans() {
         let known = known();
         let [a, b, c] = [0, 1, 2].map(|n| known.span_ids[n].as_str());
-        let judged = |ids: &[&str]| judge(Check::Trace, &answer(200, trace(ids)), &known);
-        assert_eq!(judged(&[a, b, c]), Outcome::Ok);
-        assert_eq!(judged(&[c, a]), Outcome::Missing);
-        assert_eq!(judged(&[]), Outcome::Missing);
-        assert!(matches!(judged(&[a, b, c, c]), Outcome::Wrong(_)));
-        assert!(matches!(judged(&[a, b, c, "00000000000000ff"]), Outcome::Wrong(_)));
-        assert_eq!(judge(Check::Trace, &answer(404, Value::Null), &known), Outcome::Missing);
+        let judged =
+            |ids: &[&str]| check_response(ProbeCheck::Trace, &answer(200, trace(ids)), &known);
+        assert_eq!(judged(&[a, b, c]), CheckOutcome::Ok);
+        assert_eq!(judged(&[c, a]), CheckOutcome::Missing);
+        assert_eq!(judged(&[]), CheckOutcome::Missing);
+        assert!(matches!(judged(&[a, b, c, c]), CheckOutcome::Wrong(_)));
+        assert!(matches!(judged(&[a, b, c, "00000000000000ff"]), CheckOutcome::Wrong(_)));
+        assert_eq!(
+            check_response(ProbeCheck::Trace, &answer(404, Value::Null), &known),
+            CheckOutcome::Missing
+        );
         let mut partial = trace(&[a]);
         partial["status"] = json!("PARTIAL");
-        let judged = judge(Check::Trace, &answer(200, partial), &known);
-        assert!(matches!(judged, Outcome::Partial(_)));
+        let judged = check_response(ProbeCheck::Trace, &answer(200, partial), &known);
+        assert!(matches!(judged, CheckOutcome::Partial(_)));
     }
 
     #[test]
@@ -283,34 +300,35 @@ mod tests {
         let known = known();
         let search = |ids: &[&str]| {
             let traces: Vec<Value> = ids.iter().map(|id| json!({"traceID": id})).collect();
-            judge(Check::Search, &answer(200, json!({"traces": traces})), &known)
+            check_response(ProbeCheck::Search, &answer(200, json!({"traces": traces})), &known)
         };
-        assert_eq!(search(&[known.trace_id.trim_start_matches('0')]), Outcome::Ok);
-        assert_eq!(search(&[]), Outcome::Missing);
-        assert!(matches!(search(&["1"]), Outcome::Wrong(_)));
-        let tags =
-            |values: Value| judge(Check::Tags, &answer(200, json!({"tagValues": values})), &known);
-        assert_eq!(tags(json!([{"type": "string", "value": SERVICE}])), Outcome::Ok);
-        assert_eq!(tags(json!([])), Outcome::Missing);
+        assert_eq!(search(&[known.trace_id.trim_start_matches('0')]), CheckOutcome::Ok);
+        assert_eq!(search(&[]), CheckOutcome::Missing);
+        assert!(matches!(search(&["1"]), CheckOutcome::Wrong(_)));
+        let tags = |values: Value| {
+            check_response(ProbeCheck::Tags, &answer(200, json!({"tagValues": values})), &known)
+        };
+        assert_eq!(tags(json!([{"type": "string", "value": SERVICE}])), CheckOutcome::Ok);
+        assert_eq!(tags(json!([])), CheckOutcome::Missing);
         let count = |values: Value| {
             let body = json!({"series": [{"samples": values}]});
-            judge(Check::Metrics, &answer(200, body), &known)
+            check_response(ProbeCheck::Metrics, &answer(200, body), &known)
         };
-        assert_eq!(count(json!([{"value": 1.0}, {"value": 2.0}])), Outcome::Ok);
-        assert_eq!(count(json!([])), Outcome::Missing);
-        assert!(matches!(count(json!([{"value": 4.0}])), Outcome::Wrong(_)));
-        let unsupported = judge(Check::Metrics, &answer(400, Value::Null), &known);
-        assert!(matches!(unsupported, Outcome::Skipped(_)));
-        let failed = judge(Check::Metrics, &answer(500, Value::Null), &known);
-        assert!(matches!(failed, Outcome::Error(_)));
+        assert_eq!(count(json!([{"value": 1.0}, {"value": 2.0}])), CheckOutcome::Ok);
+        assert_eq!(count(json!([])), CheckOutcome::Missing);
+        assert!(matches!(count(json!([{"value": 4.0}])), CheckOutcome::Wrong(_)));
+        let unsupported = check_response(ProbeCheck::Metrics, &answer(400, Value::Null), &known);
+        assert!(matches!(unsupported, CheckOutcome::Skipped(_)));
+        let failed = check_response(ProbeCheck::Metrics, &answer(500, Value::Null), &known);
+        assert!(matches!(failed, CheckOutcome::Error(_)));
     }
 
     #[test]
     fn a_write_is_ok_only_if_nothing_was_rejected() {
-        assert_eq!(judge_write(&answer(200, json!({}))), Outcome::Ok);
-        assert_eq!(judge_write(&answer(200, json!({"partialSuccess": {}}))), Outcome::Ok);
+        assert_eq!(check_write(&answer(200, json!({}))), CheckOutcome::Ok);
+        assert_eq!(check_write(&answer(200, json!({"partialSuccess": {}}))), CheckOutcome::Ok);
         let rejected = json!({"partialSuccess": {"rejectedSpans": "1"}});
-        assert!(matches!(judge_write(&answer(200, rejected)), Outcome::Wrong(_)));
-        assert!(matches!(judge_write(&answer(503, Value::Null)), Outcome::Error(_)));
+        assert!(matches!(check_write(&answer(200, rejected)), CheckOutcome::Wrong(_)));
+        assert!(matches!(check_write(&answer(503, Value::Null)), CheckOutcome::Error(_)));
     }
 }

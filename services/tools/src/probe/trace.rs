@@ -1,7 +1,7 @@
 //! The traces that the prober writes: a root span and two children, with random IDs.
 
 use clew_model::UnixNanos;
-use clew_node::Rng;
+use clew_runtime::Rng;
 use serde_json::{Value, json};
 
 /// The service name of the traces.
@@ -14,7 +14,7 @@ pub(super) const ID_ATTRIBUTE: &str = "clew.probe.id";
 const AGE_NANOS: u64 = 1_000_000_000;
 
 /// A trace, and how to find it.
-pub(super) struct KnownTrace {
+pub(super) struct ProbeTrace {
     /// 32 hex digits.
     pub(super) trace_id: String,
     /// 16 hex digits each, the root first.
@@ -25,11 +25,11 @@ pub(super) struct KnownTrace {
     pub(super) start: u64,
 }
 
-impl KnownTrace {
-    pub(super) fn new(rng: &Rng, now: UnixNanos) -> KnownTrace {
+impl ProbeTrace {
+    pub(super) fn new(rng: &Rng, now: UnixNanos) -> ProbeTrace {
         // An ID must not be zero.
         let part = || rng.next_u64().max(1);
-        KnownTrace {
+        ProbeTrace {
             trace_id: format!("{:016x}{:016x}", part(), part()),
             span_ids: [(); 3].map(|()| format!("{:016x}", part())),
             id: format!("{:016x}", part()),
@@ -67,14 +67,14 @@ mod tests {
     #[test]
     fn a_trace_is_one_root_with_two_children() {
         let now = UnixNanos::from_seconds(1_700_000_000);
-        let known = KnownTrace::new(&Rng::seeded(1), now);
+        let known = ProbeTrace::new(&Rng::seeded(1), now);
         let export = known.export();
         let spans = export["resourceSpans"][0]["scopeSpans"][0]["spans"].as_array().unwrap();
         assert_eq!(spans.len(), 3);
         let roots = spans.iter().filter(|span| span["parentSpanId"] == "");
         assert_eq!(roots.count(), 1);
         assert_eq!(known.trace_id.len(), 32);
-        let other = KnownTrace::new(&Rng::seeded(2), now);
+        let other = ProbeTrace::new(&Rng::seeded(2), now);
         assert_ne!(known.id, other.id);
     }
 }

@@ -2,12 +2,12 @@
 
 use clew_catalog::{
     CommitFlush, CreateCluster, DiskId, DropBlocks, FeatureRange, Incarnation, IssueReplicaId,
-    LogPoint, MemoryCatalog, NodeId, ObjectMeta, OpenShardLog, RegisterNode, ReplicaId, RequestId,
-    Roles, ShardId, TenantBlock, Topology,
+    LogPosition, MemoryCatalog, NodeId, ObjectMeta, OpenShardLog, RegisterNode, ReplicaId,
+    RequestId, RoleSet, ShardId, TenantBlock, Topology,
 };
 use clew_model::{TenantId, UnixNanos};
-use clew_node::Deps;
 use clew_proto::metastore::v1 as proto;
+use clew_runtime::Deps;
 use proto::metastore_service_server::{MetastoreService, MetastoreServiceServer};
 use tonic::service::Routes;
 use tonic::{Request, Response, Status};
@@ -16,8 +16,8 @@ use super::*;
 
 const OWN: ClusterId = ClusterId([1; 16]);
 
-const FIRST: Usage = Usage { writes: true, chooses: true, data_dir: None };
-const OTHER: Usage = Usage { writes: true, chooses: false, data_dir: None };
+const FIRST: BucketUsage = BucketUsage { writes: true, chooses: true, data_dir: None };
+const OTHER: BucketUsage = BucketUsage { writes: true, chooses: false, data_dir: None };
 
 #[derive(Clone)]
 struct Metastore(MemoryCatalog);
@@ -55,7 +55,7 @@ impl World {
             addr: "node-0:1".to_owned(),
             zone: String::new(),
             capacity: 1,
-            roles: Roles::ALL,
+            roles: RoleSet::ALL,
             features: FeatureRange::default(),
         };
         catalog.propose(register, at).unwrap();
@@ -93,7 +93,7 @@ impl World {
             key,
             size: 10,
             from: index - 1,
-            through: LogPoint { term: 1, leader: 1, index },
+            through: LogPosition { term: 1, leader: 1, index },
             level: 0,
             created_at: UnixNanos(1),
             data_at: UnixNanos(1),
@@ -105,27 +105,27 @@ impl World {
         key.to_string()
     }
 
-    fn owner(&self, usage: Usage, bucket: &Bucket) -> Ownership {
+    fn owner(&self, usage: BucketUsage, bucket: &Bucket) -> BucketOwnership {
         let topology = Topology { cluster: Some(OWN), ..Topology::default() };
         let (_, topology) = watch::channel(Arc::new(topology));
-        let owner = Ownership::new(bucket, &self.deps, usage, topology);
+        let owner = BucketOwnership::new(bucket, &self.deps, usage, topology);
         let metastore = MetastoreServiceServer::new(Metastore(self.catalog.clone()));
         owner.set_metastore(Channel::local(Routes::new(metastore)));
         owner
     }
 
-    async fn check(&self, usage: Usage, bucket: &Bucket) -> Result<(), Error> {
+    async fn check(&self, usage: BucketUsage, bucket: &Bucket) -> Result<(), BucketError> {
         self.owner(usage, bucket).check().await
     }
 }
 
 async fn is_marked(bucket: &Bucket) -> bool {
-    bucket.head(BucketMark::KEY).await.is_ok()
+    bucket.head(BucketMarker::KEY).await.is_ok()
 }
 
-fn reason(found: Result<(), Error>) -> String {
+fn reason(found: Result<(), BucketError>) -> String {
     match found {
-        Err(Error::Refused { reason }) => reason,
+        Err(BucketError::Refused { reason }) => reason,
         other => panic!("{other:?}"),
     }
 }
@@ -134,22 +134,22 @@ fn reason(found: Result<(), Error>) -> String {
 async fn only_the_first_member_decides_which_bucket_a_new_cluster_has() {
     let world = World::new();
     let found = world.check(OTHER, &world.bucket).await;
-    assert!(matches!(found, Err(Error::Unchecked { .. })), "{found:?}");
+    assert!(matches!(found, Err(BucketError::Unchecked { .. })), "{found:?}");
     assert!(!is_marked(&world.bucket).await);
     world.check(FIRST, &world.bucket).await.unwrap();
     world.check(OTHER, &world.bucket).await.unwrap();
     // A folder of its own, or one below a mount that is missing.
     let elsewhere = Bucket::memory(&world.deps);
     let found = world.check(OTHER, &elsewhere).await;
-    assert!(matches!(found, Err(Error::Unchecked { .. })), "{found:?}");
+    assert!(matches!(found, Err(BucketError::Unchecked { .. })), "{found:?}");
 }
 
 #[tokio::test]
 async fn an_empty_bucket_is_refused_after_a_restart_before_the_first_flush() {
     let (world, folder) = (World::new(), tempfile::tempdir().unwrap());
-    let first = || Usage { data_dir: Some(folder.path().into()), ..FIRST };
+    let first = || BucketUsage { data_dir: Some(folder.path().into()), ..FIRST };
     // Left by a cluster that used this folder before.
-    let earlier = BucketMark { cluster: ClusterId([2; 16]) };
+    let earlier = BucketMarker { cluster: ClusterId([2; 16]) };
     std::fs::write(folder.path().join(COPY_FILE), earlier.encode()).unwrap();
     world.check(first(), &world.bucket).await.unwrap();
     let empty = Bucket::memory(&world.deps);
@@ -161,7 +161,7 @@ async fn an_empty_bucket_is_refused_after_a_restart_before_the_first_flush() {
 #[tokio::test]
 async fn a_copy_of_the_mark_that_cannot_be_written_does_not_stop_flushes() {
     let (world, folder) = (World::new(), tempfile::tempdir().unwrap());
-    let usage = Usage { data_dir: Some(folder.path().join("missing")), ..FIRST };
+    let usage = BucketUsage { data_dir: Some(folder.path().join("missing")), ..FIRST };
     world.check(usage, &world.bucket).await.unwrap();
 }
 
@@ -186,8 +186,8 @@ async fn a_bucket_without_a_mark_is_known_by_the_catalogs_objects() {
 #[tokio::test]
 async fn the_bucket_of_another_cluster_is_refused() {
     let world = World::new();
-    let other = BucketMark { cluster: ClusterId([2; 16]) };
-    world.bucket.put_new(BucketMark::KEY, other.encode().into()).await.unwrap();
+    let other = BucketMarker { cluster: ClusterId([2; 16]) };
+    world.bucket.put_new(BucketMarker::KEY, other.encode().into()).await.unwrap();
     let why = reason(world.check(FIRST, &world.bucket).await);
     assert!(why.contains("belongs to cluster 0202") && why.contains("bucket.url"), "{why}");
     // One that has no mark yet.
@@ -221,7 +221,7 @@ async fn nothing_is_changed_in_a_bucket_that_is_refused() {
     reason(owner.begin(Duration::from_millis(300)).await);
     // While nothing is known, a process starts and writes nothing.
     let (_, topology) = watch::channel(SharedTopology::default());
-    let owner = Ownership::new(&empty, &world.deps, FIRST, topology);
+    let owner = BucketOwnership::new(&empty, &world.deps, FIRST, topology);
     owner.begin(Duration::from_millis(300)).await.unwrap();
     assert!(owner.check().await.is_err());
 }

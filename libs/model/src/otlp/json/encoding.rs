@@ -8,7 +8,7 @@ use crate::otlp::request::ScanLimits;
 
 const REPLACEMENT: &str = "\u{fffd}";
 
-enum Encoding {
+enum TextEncoding {
     Utf8,
     /// UTF-8, but for some bytes.
     Damaged,
@@ -17,8 +17,9 @@ enum Encoding {
 
 /// The encoding of `body`, and what follows its byte order mark. Without one the first character
 /// tells, which is of ASCII in JSON.
-fn encoding_of(body: &[u8]) -> (Encoding, &[u8]) {
-    let (little, big) = (Encoding::Utf16(u16::from_le_bytes), Encoding::Utf16(u16::from_be_bytes));
+fn detect_encoding(body: &[u8]) -> (TextEncoding, &[u8]) {
+    let (little, big) =
+        (TextEncoding::Utf16(u16::from_le_bytes), TextEncoding::Utf16(u16::from_be_bytes));
     match body {
         [0xff, 0xfe, rest @ ..] => (little, rest),
         [0xfe, 0xff, rest @ ..] => (big, rest),
@@ -27,15 +28,15 @@ fn encoding_of(body: &[u8]) -> (Encoding, &[u8]) {
         _ => {
             let rest = body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body);
             let is_utf8 = std::str::from_utf8(rest).is_ok();
-            (if is_utf8 { Encoding::Utf8 } else { Encoding::Damaged }, rest)
+            (if is_utf8 { TextEncoding::Utf8 } else { TextEncoding::Damaged }, rest)
         }
     }
 }
 
 /// The most bytes of the copy that [`super::json_to_protobuf`] makes of a body that is not UTF-8.
 pub fn json_copy_len(body: &[u8], limits: &ScanLimits) -> usize {
-    match encoding_of(body).0 {
-        Encoding::Utf8 => 0,
+    match detect_encoding(body).0 {
+        TextEncoding::Utf8 => 0,
         // A replaced byte becomes three; two of UTF-16 become three at most.
         _ => body.len().saturating_mul(3).min(limits.request_bytes_max),
     }
@@ -50,7 +51,7 @@ pub(super) fn as_utf8<'b>(
     limits: &ScanLimits,
 ) -> Result<Cow<'b, [u8]>, ModelError> {
     let bytes_max = limits.request_bytes_max;
-    let (encoding, text) = encoding_of(body);
+    let (encoding, text) = detect_encoding(body);
     let mut out = String::new();
     let mut put = |part: &str| {
         if part.len() > bytes_max - out.len() {
@@ -60,8 +61,8 @@ pub(super) fn as_utf8<'b>(
         Ok(())
     };
     match encoding {
-        Encoding::Utf8 => return Ok(Cow::Borrowed(text)),
-        Encoding::Damaged => {
+        TextEncoding::Utf8 => return Ok(Cow::Borrowed(text)),
+        TextEncoding::Damaged => {
             for chunk in text.utf8_chunks() {
                 put(chunk.valid())?;
                 if !chunk.invalid().is_empty() {
@@ -69,7 +70,7 @@ pub(super) fn as_utf8<'b>(
                 }
             }
         }
-        Encoding::Utf16(unit) => {
+        TextEncoding::Utf16(unit) => {
             let (pairs, odd) = text.as_chunks::<2>();
             for character in char::decode_utf16(pairs.iter().map(|pair| unit(*pair))) {
                 let character = character.unwrap_or(char::REPLACEMENT_CHARACTER);

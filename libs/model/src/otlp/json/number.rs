@@ -4,7 +4,7 @@ use std::fmt::{self, Formatter};
 
 use serde::de::{DeserializeSeed, Deserializer, Error, Unexpected, Visitor};
 
-use super::Presence;
+use super::FieldPresence;
 use crate::otlp::schema::{FieldDef, FieldKind};
 use crate::wire::{put_fixed32_field, put_fixed64_field, put_varint_field};
 
@@ -15,13 +15,13 @@ const I64_END: f64 = 9_223_372_036_854_775_808.0;
 /// Appends one numeric field.
 pub(super) struct NumberSeed<'o> {
     pub(super) field: &'static FieldDef,
-    pub(super) presence: Presence,
+    pub(super) presence: FieldPresence,
     pub(super) out: &'o mut Vec<u8>,
 }
 
 /// A JSON value before it is fitted into the field's type.
 #[derive(Clone, Copy)]
-enum Number {
+enum JsonNumber {
     Unsigned(u64),
     Signed(i64),
     Double(f64),
@@ -51,7 +51,11 @@ impl Visitor<'_> for NumberSeed<'_> {
     }
 
     fn visit_unit<E: Error>(self) -> Result<(), E> {
-        if self.presence == Presence::Element { self.put(Number::Unsigned(0)) } else { Ok(()) }
+        if self.presence == FieldPresence::Element {
+            self.put(JsonNumber::Unsigned(0))
+        } else {
+            Ok(())
+        }
     }
 
     fn visit_bool<E: Error>(self, value: bool) -> Result<(), E> {
@@ -63,22 +67,22 @@ impl Visitor<'_> for NumberSeed<'_> {
     }
 
     fn visit_u64<E: Error>(self, value: u64) -> Result<(), E> {
-        self.put(Number::Unsigned(value))
+        self.put(JsonNumber::Unsigned(value))
     }
 
     fn visit_i64<E: Error>(self, value: i64) -> Result<(), E> {
-        self.put(Number::Signed(value))
+        self.put(JsonNumber::Signed(value))
     }
 
     fn visit_f64<E: Error>(self, value: f64) -> Result<(), E> {
-        self.put(Number::Double(value))
+        self.put(JsonNumber::Double(value))
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<(), E> {
         if let FieldKind::Enum(names) = self.field.kind
             && let Some((_, value)) = names.iter().find(|(name, _)| is_name(name, text))
         {
-            return self.put(Number::Signed(i64::from(*value)));
+            return self.put(JsonNumber::Signed(i64::from(*value)));
         }
         let number = match self.field.kind {
             FieldKind::Bool => None,
@@ -102,7 +106,7 @@ fn is_name(name: &str, text: &str) -> bool {
 
 impl NumberSeed<'_> {
     /// Fits `number` into the field's type and appends it.
-    fn put<E: Error>(self, number: Number) -> Result<(), E> {
+    fn put<E: Error>(self, number: JsonNumber) -> Result<(), E> {
         let bits = match self.field.kind {
             FieldKind::Double => Some(as_double(number).to_bits()),
             FieldKind::Fixed64 => as_unsigned(number),
@@ -118,9 +122,9 @@ impl NumberSeed<'_> {
         };
         let Some(bits) = bits else {
             let unexpected = match number {
-                Number::Unsigned(value) => Unexpected::Unsigned(value),
-                Number::Signed(value) => Unexpected::Signed(value),
-                Number::Double(value) => Unexpected::Float(value),
+                JsonNumber::Unsigned(value) => Unexpected::Unsigned(value),
+                JsonNumber::Signed(value) => Unexpected::Signed(value),
+                JsonNumber::Double(value) => Unexpected::Float(value),
             };
             return Err(E::invalid_value(unexpected, &self));
         };
@@ -129,7 +133,7 @@ impl NumberSeed<'_> {
     }
 
     fn put_bits(self, bits: u64) {
-        if bits == 0 && self.presence == Presence::NonZero {
+        if bits == 0 && self.presence == FieldPresence::NonZero {
             return;
         }
         let NumberSeed { field, out, .. } = self;
@@ -142,15 +146,15 @@ impl NumberSeed<'_> {
     }
 }
 
-fn parse_integer(text: &str) -> Option<Number> {
-    let unsigned = text.parse().ok().map(Number::Unsigned);
-    let signed = || text.parse().ok().map(Number::Signed);
+fn parse_integer(text: &str) -> Option<JsonNumber> {
+    let unsigned = text.parse().ok().map(JsonNumber::Unsigned);
+    let signed = || text.parse().ok().map(JsonNumber::Signed);
     // "1.0" and "1e3" are integers too, as the protobuf mapping has it.
-    let double = || text.parse().ok().map(Number::Double);
+    let double = || text.parse().ok().map(JsonNumber::Double);
     unsigned.or_else(signed).or_else(double)
 }
 
-fn parse_double(text: &str) -> Option<Number> {
+fn parse_double(text: &str) -> Option<JsonNumber> {
     let value = match text {
         "NaN" => f64::NAN,
         "Infinity" => f64::INFINITY,
@@ -161,15 +165,15 @@ fn parse_double(text: &str) -> Option<Number> {
         }
         _ => text.parse().ok()?,
     };
-    Some(Number::Double(value))
+    Some(JsonNumber::Double(value))
 }
 
 #[allow(clippy::cast_precision_loss, reason = "a double is what was asked for")]
-fn as_double(number: Number) -> f64 {
+fn as_double(number: JsonNumber) -> f64 {
     match number {
-        Number::Unsigned(value) => value as f64,
-        Number::Signed(value) => value as f64,
-        Number::Double(value) => value,
+        JsonNumber::Unsigned(value) => value as f64,
+        JsonNumber::Signed(value) => value as f64,
+        JsonNumber::Double(value) => value,
     }
 }
 
@@ -178,22 +182,22 @@ fn as_double(number: Number) -> f64 {
     clippy::cast_sign_loss,
     reason = "whole and in range, as checked"
 )]
-fn as_unsigned(number: Number) -> Option<u64> {
+fn as_unsigned(number: JsonNumber) -> Option<u64> {
     match number {
-        Number::Unsigned(value) => Some(value),
-        Number::Signed(value) => u64::try_from(value).ok(),
-        Number::Double(value) => {
+        JsonNumber::Unsigned(value) => Some(value),
+        JsonNumber::Signed(value) => u64::try_from(value).ok(),
+        JsonNumber::Double(value) => {
             (value.fract() == 0.0 && (0.0..U64_END).contains(&value)).then_some(value as u64)
         }
     }
 }
 
 #[allow(clippy::cast_possible_truncation, reason = "whole and in range, as checked")]
-fn as_signed(number: Number) -> Option<i64> {
+fn as_signed(number: JsonNumber) -> Option<i64> {
     match number {
-        Number::Unsigned(value) => i64::try_from(value).ok(),
-        Number::Signed(value) => Some(value),
-        Number::Double(value) => {
+        JsonNumber::Unsigned(value) => i64::try_from(value).ok(),
+        JsonNumber::Signed(value) => Some(value),
+        JsonNumber::Double(value) => {
             (value.fract() == 0.0 && (-I64_END..I64_END).contains(&value)).then_some(value as i64)
         }
     }

@@ -4,8 +4,8 @@ use std::fmt::{self, Formatter};
 
 use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
-use super::text::{Key, KeySeed};
-use super::{Output, RepeatedSeed};
+use super::text::{JsonKey, KeySeed};
+use super::{RepeatedSeed, TranscodeOutput};
 use crate::otlp::schema::TRACES_DATA;
 
 /// The fields in which query APIs return OTLP: version 2 of Tempo's, and version 3 of Jaeger's.
@@ -22,7 +22,7 @@ const OTHER_FORMATS: [(&str, &str); 5] = [
 
 /// What an object turned out to be.
 #[derive(Clone, Copy)]
-pub(super) enum Format {
+pub(super) enum JsonEnvelope {
     /// It has `resourceSpans`, even if they are empty.
     Otlp,
     /// Another format, with advice for the sender.
@@ -33,33 +33,33 @@ pub(super) enum Format {
 
 /// Appends the content of a request.
 pub(super) struct RequestSeed<'o> {
-    pub(super) out: &'o mut Output,
+    pub(super) out: &'o mut TranscodeOutput,
 }
 
 impl<'de> Visitor<'de> for RequestSeed<'_> {
-    type Value = Format;
+    type Value = JsonEnvelope;
 
     fn expecting(&self, f: &mut Formatter<'_>) -> fmt::Result {
         f.write_str("an object with resourceSpans")
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Format, A::Error> {
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<JsonEnvelope, A::Error> {
         let RequestSeed { out } = self;
         let (spans_before, mut is_otlp) = (out.spans, false);
         let (mut unknown, mut other) = (None, None);
         while let Some(key) = map.next_key_seed(KeySeed { def: &TRACES_DATA })? {
             match key {
-                Key::Known(field) => {
+                JsonKey::Known(field) => {
                     map.next_value_seed(RepeatedSeed { field, out })?;
                     is_otlp = true;
                 }
-                Key::Unknown(name) if WRAPPERS.contains(&&*name) => {
+                JsonKey::Unknown(name) if WRAPPERS.contains(&&*name) => {
                     match map.next_value_seed(WrappedSeed { out })? {
-                        Format::Otlp => is_otlp = true,
+                        JsonEnvelope::Otlp => is_otlp = true,
                         _ => unknown = unknown.or(Some(name)),
                     }
                 }
-                Key::Unknown(name) => {
+                JsonKey::Unknown(name) => {
                     map.next_value::<IgnoredAny>()?;
                     match OTHER_FORMATS.iter().find(|(field, _)| *field == name) {
                         Some(format) => other = other.or(Some(format)),
@@ -74,62 +74,62 @@ impl<'de> Visitor<'de> for RequestSeed<'_> {
             out.ignored.add(TRACES_DATA.name, format_args!("{name:?}"));
         }
         Ok(match other {
-            _ if is_otlp => Format::Otlp,
-            Some((_, advice)) => Format::Other(advice),
-            None => Format::Unknown,
+            _ if is_otlp => JsonEnvelope::Otlp,
+            Some((_, advice)) => JsonEnvelope::Other(advice),
+            None => JsonEnvelope::Unknown,
         })
     }
 }
 
 /// The value of a wrapping field. If it is not an object, it is ignored like any unknown field.
 struct WrappedSeed<'o> {
-    out: &'o mut Output,
+    out: &'o mut TranscodeOutput,
 }
 
 impl<'de> DeserializeSeed<'de> for WrappedSeed<'_> {
-    type Value = Format;
+    type Value = JsonEnvelope;
 
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Format, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<JsonEnvelope, D::Error> {
         deserializer.deserialize_any(self)
     }
 }
 
 impl<'de> Visitor<'de> for WrappedSeed<'_> {
-    type Value = Format;
+    type Value = JsonEnvelope;
 
     fn expecting(&self, f: &mut Formatter<'_>) -> fmt::Result {
         f.write_str("any value")
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Format, A::Error> {
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<JsonEnvelope, A::Error> {
         RequestSeed { out: self.out }.visit_map(map)
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, elements: A) -> Result<Format, A::Error> {
-        IgnoredAny.visit_seq(elements).map(|_| Format::Unknown)
+    fn visit_seq<A: SeqAccess<'de>>(self, elements: A) -> Result<JsonEnvelope, A::Error> {
+        IgnoredAny.visit_seq(elements).map(|_| JsonEnvelope::Unknown)
     }
 
-    fn visit_unit<E: Error>(self) -> Result<Format, E> {
-        Ok(Format::Unknown)
+    fn visit_unit<E: Error>(self) -> Result<JsonEnvelope, E> {
+        Ok(JsonEnvelope::Unknown)
     }
 
-    fn visit_bool<E: Error>(self, _: bool) -> Result<Format, E> {
-        Ok(Format::Unknown)
+    fn visit_bool<E: Error>(self, _: bool) -> Result<JsonEnvelope, E> {
+        Ok(JsonEnvelope::Unknown)
     }
 
-    fn visit_i64<E: Error>(self, _: i64) -> Result<Format, E> {
-        Ok(Format::Unknown)
+    fn visit_i64<E: Error>(self, _: i64) -> Result<JsonEnvelope, E> {
+        Ok(JsonEnvelope::Unknown)
     }
 
-    fn visit_u64<E: Error>(self, _: u64) -> Result<Format, E> {
-        Ok(Format::Unknown)
+    fn visit_u64<E: Error>(self, _: u64) -> Result<JsonEnvelope, E> {
+        Ok(JsonEnvelope::Unknown)
     }
 
-    fn visit_f64<E: Error>(self, _: f64) -> Result<Format, E> {
-        Ok(Format::Unknown)
+    fn visit_f64<E: Error>(self, _: f64) -> Result<JsonEnvelope, E> {
+        Ok(JsonEnvelope::Unknown)
     }
 
-    fn visit_str<E: Error>(self, _: &str) -> Result<Format, E> {
-        Ok(Format::Unknown)
+    fn visit_str<E: Error>(self, _: &str) -> Result<JsonEnvelope, E> {
+        Ok(JsonEnvelope::Unknown)
     }
 }

@@ -68,7 +68,7 @@ fn other_spellings_are_understood() {
     // Digits that are too few for an id are no base64.
     let short = body.replace("7uGbfsPBsXQ=", "eee19b7ec3c");
     let scanned = scan(&convert(&short).unwrap().into(), &ScanLimits::default()).unwrap();
-    assert_eq!(scanned.rejected.of(RejectReason::InvalidSpanId), 1);
+    assert_eq!(scanned.rejected.count_for(RejectReason::InvalidSpanId), 1);
 }
 
 #[test]

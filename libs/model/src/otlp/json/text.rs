@@ -20,7 +20,7 @@ const BASE64_URL: GeneralPurpose = GeneralPurpose::new(&URL_SAFE, CONFIG);
 const NAME_BYTES_MAX: usize = 64;
 
 /// A key of a JSON object.
-pub(super) enum Key {
+pub(super) enum JsonKey {
     Known(&'static FieldDef),
     /// The beginning of a name that the message does not have.
     Unknown(String),
@@ -32,7 +32,7 @@ pub(super) struct KeySeed {
 }
 
 impl<'de> DeserializeSeed<'de> for KeySeed {
-    type Value = Key;
+    type Value = JsonKey;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
         deserializer.deserialize_bytes(self)
@@ -40,7 +40,7 @@ impl<'de> DeserializeSeed<'de> for KeySeed {
 }
 
 impl Visitor<'_> for KeySeed {
-    type Value = Key;
+    type Value = JsonKey;
 
     fn expecting(&self, f: &mut Formatter<'_>) -> fmt::Result {
         f.write_str("a field name")
@@ -51,15 +51,15 @@ impl Visitor<'_> for KeySeed {
     }
 
     fn visit_bytes<E: Error>(self, name: &[u8]) -> Result<Self::Value, E> {
-        let field = std::str::from_utf8(name).ok().and_then(|name| self.def.named(name));
+        let field = std::str::from_utf8(name).ok().and_then(|name| self.def.field_by_name(name));
         let unknown = || String::from_utf8_lossy(&name[..name.len().min(NAME_BYTES_MAX)]);
-        Ok(field.map_or_else(|| Key::Unknown(unknown().into_owned()), Key::Known))
+        Ok(field.map_or_else(|| JsonKey::Unknown(unknown().into_owned()), JsonKey::Known))
     }
 }
 
 /// What the characters of a string stand for.
 #[derive(Clone, Copy)]
-pub(super) enum TextForm {
+pub(super) enum StringFieldFormat {
     Text,
     /// An id of so many bytes: hexadecimal in OTLP/JSON, base64 in other protobuf-JSON.
     Id {
@@ -71,7 +71,7 @@ pub(super) enum TextForm {
 /// A string that becomes the content of a `string` or `bytes` field; nothing for null.
 pub(super) struct BytesSeed {
     pub(super) field: &'static FieldDef,
-    pub(super) form: TextForm,
+    pub(super) form: StringFieldFormat,
 }
 
 impl<'de> DeserializeSeed<'de> for BytesSeed {
@@ -109,10 +109,12 @@ impl<'de> Visitor<'de> for BytesSeed {
 
     fn visit_bytes<E: Error>(self, text: &[u8]) -> Result<Self::Value, E> {
         match self.form {
-            TextForm::Text => Ok(Some(without_lone_surrogates(text))),
+            StringFieldFormat::Text => Ok(Some(without_lone_surrogates(text))),
             // An invalid ID is passed on, so that the scan rejects this one span.
-            TextForm::Id { bytes } => Ok(Some(id_of(text, bytes).unwrap_or_else(|| text.to_vec()))),
-            TextForm::Base64 => {
+            StringFieldFormat::Id { bytes } => {
+                Ok(Some(parse_id(text, bytes).unwrap_or_else(|| text.to_vec())))
+            }
+            StringFieldFormat::Base64 => {
                 let bytes = from_base64(text)
                     .map_err(|error| E::custom(format_args!("{}: {error}", self.field.json)))?;
                 Ok(Some(bytes))
@@ -127,7 +129,7 @@ fn from_base64(text: &[u8]) -> Result<Vec<u8>, base64::DecodeError> {
 }
 
 /// The ID in a text. Hexadecimal digits would also be valid base64, but are never read as such.
-fn id_of(text: &[u8], bytes: usize) -> Option<Vec<u8>> {
+fn parse_id(text: &[u8], bytes: usize) -> Option<Vec<u8>> {
     if text.iter().all(u8::is_ascii_hexdigit) {
         return std::str::from_utf8(text).ok().and_then(from_hex);
     }

@@ -6,12 +6,12 @@ use std::fmt::{Display, Formatter};
 use super::{RejectReason, ScanLimits, VALUE_DEPTH_MAX};
 use crate::TraceId;
 use crate::otlp::schema::{FieldKind, MessageDef, SPAN, span_field};
-use crate::otlp::view::{PlainValue, is_utf8, plain_pair, plain_value};
-use crate::wire::{Field, Reader, Value, WireError};
+use crate::otlp::view::{ScalarValueView, is_utf8, plain_pair, plain_value};
+use crate::wire::{ProtobufField, ProtobufReader, WireError, WireValue};
 
 /// What is wrong with a span.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Defect {
+pub(super) enum SpanDefect {
     /// Not the length and content a trace id has.
     TraceId { bytes: usize },
     /// Not the length and content a span id has.
@@ -28,79 +28,79 @@ pub(super) enum Defect {
     Message { message: &'static str, error: WireError },
 }
 
-impl Defect {
+impl SpanDefect {
     /// The class this defect is counted in.
     pub(super) fn reason(&self) -> RejectReason {
         match self {
-            Defect::TraceId { .. } => RejectReason::InvalidTraceId,
-            Defect::SpanId { .. } | Defect::ParentId { .. } => RejectReason::InvalidSpanId,
-            Defect::LinkId { .. } => RejectReason::InvalidLink,
-            Defect::TooMany { .. } => RejectReason::TooMany,
-            Defect::TooLarge { .. } => RejectReason::TooLarge,
-            Defect::Message { error: WireError::TooDeep, .. } => RejectReason::TooDeep,
-            Defect::Message { error: WireError::NotUtf8(_), .. } => RejectReason::NotUtf8,
-            Defect::Message { .. } => RejectReason::Malformed,
+            SpanDefect::TraceId { .. } => RejectReason::InvalidTraceId,
+            SpanDefect::SpanId { .. } | SpanDefect::ParentId { .. } => RejectReason::InvalidSpanId,
+            SpanDefect::LinkId { .. } => RejectReason::InvalidLink,
+            SpanDefect::TooMany { .. } => RejectReason::TooMany,
+            SpanDefect::TooLarge { .. } => RejectReason::TooLarge,
+            SpanDefect::Message { error: WireError::TooDeep, .. } => RejectReason::TooDeep,
+            SpanDefect::Message { error: WireError::NotUtf8(_), .. } => RejectReason::NotUtf8,
+            SpanDefect::Message { .. } => RejectReason::Malformed,
         }
     }
 }
 
-impl Display for Defect {
+impl Display for SpanDefect {
     fn fmt(&self, f: &mut Formatter<'_>) -> std::fmt::Result {
         match *self {
-            Defect::TraceId { bytes } => {
+            SpanDefect::TraceId { bytes } => {
                 write!(
                     f,
                     "invalid trace ID with {bytes} bytes: it must have 16 bytes that are not all \
                      zero"
                 )
             }
-            Defect::SpanId { bytes } => {
+            SpanDefect::SpanId { bytes } => {
                 write!(
                     f,
                     "invalid span ID with {bytes} bytes: it must have 8 bytes that are not all zero"
                 )
             }
-            Defect::ParentId { bytes } => {
+            SpanDefect::ParentId { bytes } => {
                 write!(
                     f,
                     "invalid parent span ID with {bytes} bytes: it must have 8 bytes or be absent"
                 )
             }
-            Defect::LinkId { bytes } => {
+            SpanDefect::LinkId { bytes } => {
                 write!(
                     f,
                     "invalid ID of a link with {bytes} bytes: trace IDs have 16 bytes and span IDs \
                      8"
                 )
             }
-            Defect::TooMany { message, parts, parts_max } => {
+            SpanDefect::TooMany { message, parts, parts_max } => {
                 write!(f, "{message} has too many {parts}: the limit is {parts_max}")
             }
-            Defect::TooLarge { bytes, bytes_max } => {
+            SpanDefect::TooLarge { bytes, bytes_max } => {
                 write!(f, "a span is too large: {bytes} bytes, the limit is {bytes_max}")
             }
-            Defect::Message { message, error } => write!(f, "{message}: {error}"),
+            SpanDefect::Message { message, error } => write!(f, "{message}: {error}"),
         }
     }
 }
 
 /// Checks an encoded span and returns its trace id.
-pub(super) fn check_span(raw: &[u8], limits: &ScanLimits) -> Result<TraceId, Defect> {
+pub(super) fn check_span(raw: &[u8], limits: &ScanLimits) -> Result<TraceId, SpanDefect> {
     if raw.len() > limits.span_bytes_max {
-        return Err(Defect::TooLarge { bytes: raw.len(), bytes_max: limits.span_bytes_max });
+        return Err(SpanDefect::TooLarge { bytes: raw.len(), bytes_max: limits.span_bytes_max });
     }
-    let checker = Checker { outer: SPAN.name, limits };
+    let checker = SpanValidator { outer: SPAN.name, limits };
     let (mut trace_id, mut span_id): (&[u8], &[u8]) = (&[], &[]);
     let (mut attributes, mut events, mut links) = (0usize, 0usize, 0usize);
-    let mut reader = Reader::new(raw);
-    while let Some(field) = reader.next_field().map_err(|error| checker.wire(error))? {
+    let mut reader = ProtobufReader::new(raw);
+    while let Some(field) = reader.next_field().map_err(|error| checker.wire_defect(error))? {
         match field.number {
-            span_field::TRACE_ID => trace_id = field.bytes().map_err(|e| checker.wire(e))?,
-            span_field::SPAN_ID => span_id = field.bytes().map_err(|e| checker.wire(e))?,
+            span_field::TRACE_ID => trace_id = field.bytes().map_err(|e| checker.wire_defect(e))?,
+            span_field::SPAN_ID => span_id = field.bytes().map_err(|e| checker.wire_defect(e))?,
             span_field::PARENT_SPAN_ID => {
-                let bytes = field.bytes().map_err(|e| checker.wire(e))?.len();
+                let bytes = field.bytes().map_err(|e| checker.wire_defect(e))?.len();
                 if bytes != 0 && bytes != 8 {
-                    return Err(Defect::ParentId { bytes });
+                    return Err(SpanDefect::ParentId { bytes });
                 }
             }
             span_field::ATTRIBUTES if is_plain_attribute(&field) && checker.depth() > 0 => {
@@ -110,13 +110,13 @@ pub(super) fn check_span(raw: &[u8], limits: &ScanLimits) -> Result<TraceId, Def
                 attributes += usize::from(number == span_field::ATTRIBUTES);
                 events += usize::from(number == span_field::EVENTS);
                 links += usize::from(number == span_field::LINKS);
-                checker.field(&field, &SPAN, checker.depth())?;
+                checker.check_field(&field, &SPAN, checker.depth())?;
             }
         }
     }
-    let id = TraceId::from_wire(trace_id).ok_or(Defect::TraceId { bytes: trace_id.len() })?;
+    let id = TraceId::from_wire(trace_id).ok_or(SpanDefect::TraceId { bytes: trace_id.len() })?;
     if crate::SpanId::from_wire(span_id).is_none() {
-        return Err(Defect::SpanId { bytes: span_id.len() });
+        return Err(SpanDefect::SpanId { bytes: span_id.len() });
     }
     checker.count(attributes, "attributes", limits.attributes_max)?;
     checker.count(events, "events", limits.events_max)?;
@@ -127,13 +127,15 @@ pub(super) fn check_span(raw: &[u8], limits: &ScanLimits) -> Result<TraceId, Def
 /// Whether the field is an attribute in its usual form, where everything that can be wrong is
 /// checked here.
 #[inline]
-fn is_plain_attribute(field: &Field<'_>) -> bool {
-    let Value::Bytes(raw) = field.value else { return false };
+fn is_plain_attribute(field: &ProtobufField<'_>) -> bool {
+    let WireValue::Bytes(raw) = field.value else { return false };
     let Some((key, value)) = plain_pair(raw) else { return false };
     is_utf8(key)
         && match plain_value(value) {
-            Some(PlainValue::Text(text)) => is_utf8(text),
-            Some(PlainValue::Bool(_) | PlainValue::Int(_) | PlainValue::Double(_)) => true,
+            Some(ScalarValueView::Text(text)) => is_utf8(text),
+            Some(
+                ScalarValueView::Bool(_) | ScalarValueView::Int(_) | ScalarValueView::Double(_),
+            ) => true,
             None => false,
         }
 }
@@ -144,30 +146,30 @@ pub(super) fn check_description(
     schema_url: &[u8],
     def: &'static MessageDef,
     limits: &ScanLimits,
-) -> Result<(), Defect> {
-    let checker = Checker { outer: def.name, limits };
+) -> Result<(), SpanDefect> {
+    let checker = SpanValidator { outer: def.name, limits };
     if std::str::from_utf8(schema_url).is_err() {
-        return Err(checker.wire(WireError::NotUtf8(3)));
+        return Err(checker.wire_defect(WireError::NotUtf8(3)));
     }
-    let attributes_number = def.named("attributes").map_or(0, |field| field.number);
+    let attributes_number = def.field_by_name("attributes").map_or(0, |field| field.number);
     let mut attributes = 0;
-    let mut reader = Reader::new(raw);
-    while let Some(field) = reader.next_field().map_err(|error| checker.wire(error))? {
+    let mut reader = ProtobufReader::new(raw);
+    while let Some(field) = reader.next_field().map_err(|error| checker.wire_defect(error))? {
         attributes += usize::from(field.number == attributes_number);
-        checker.field(&field, def, checker.depth())?;
+        checker.check_field(&field, def, checker.depth())?;
     }
     checker.count(attributes, "attributes", limits.attributes_max)
 }
 
-struct Checker<'l> {
+struct SpanValidator<'l> {
     /// The name of the outermost message, for the error text.
     outer: &'static str,
     limits: &'l ScanLimits,
 }
 
-impl Checker<'_> {
-    fn wire(&self, error: WireError) -> Defect {
-        Defect::Message { message: self.outer, error }
+impl SpanValidator<'_> {
+    fn wire_defect(&self, error: WireError) -> SpanDefect {
+        SpanDefect::Message { message: self.outer, error }
     }
 
     /// How deeply values may be nested.
@@ -175,41 +177,46 @@ impl Checker<'_> {
         self.limits.depth_max.min(VALUE_DEPTH_MAX)
     }
 
-    fn count(&self, found: usize, parts: &'static str, parts_max: usize) -> Result<(), Defect> {
+    fn count(&self, found: usize, parts: &'static str, parts_max: usize) -> Result<(), SpanDefect> {
         if found > parts_max {
-            return Err(Defect::TooMany { message: self.outer, parts, parts_max });
+            return Err(SpanDefect::TooMany { message: self.outer, parts, parts_max });
         }
         Ok(())
     }
 
     /// Checks a message that is not the outermost. Recursion ends after `depth_left` values.
-    fn message(&self, raw: &[u8], def: &'static MessageDef, depth_left: u32) -> Result<(), Defect> {
+    fn check_message(
+        &self,
+        raw: &[u8],
+        def: &'static MessageDef,
+        depth_left: u32,
+    ) -> Result<(), SpanDefect> {
         let depth_left = match (def.any_value, depth_left.checked_sub(1)) {
-            (true, None) => return Err(self.wire(WireError::TooDeep)),
+            (true, None) => return Err(self.wire_defect(WireError::TooDeep)),
             (true, Some(left)) => left,
             (false, _) => depth_left,
         };
-        let mut reader = Reader::new(raw);
-        while let Some(field) = reader.next_field().map_err(|error| self.wire(error))? {
-            self.field(&field, def, depth_left)?;
+        let mut reader = ProtobufReader::new(raw);
+        while let Some(field) = reader.next_field().map_err(|error| self.wire_defect(error))? {
+            self.check_field(&field, def, depth_left)?;
         }
         Ok(())
     }
 
-    fn field(
+    fn check_field(
         &self,
-        field: &Field<'_>,
+        field: &ProtobufField<'_>,
         def: &'static MessageDef,
         depth_left: u32,
-    ) -> Result<(), Defect> {
+    ) -> Result<(), SpanDefect> {
         let Some((_, known)) = def.field(field.number) else { return Ok(()) };
-        if let (FieldKind::Message(inner), Value::Bytes(raw)) = (known.kind, field.value) {
-            return self.message(raw, inner, depth_left);
+        if let (FieldKind::Message(inner), WireValue::Bytes(raw)) = (known.kind, field.value) {
+            return self.check_message(raw, inner, depth_left);
         }
         let checked = match known.kind {
             FieldKind::Text => field.text().map(drop),
-            FieldKind::TraceId => return self.link_id(field, 16),
-            FieldKind::SpanId => return self.link_id(field, 8),
+            FieldKind::TraceId => return self.check_link_id(field, 16),
+            FieldKind::SpanId => return self.check_link_id(field, 8),
             FieldKind::Bytes | FieldKind::Message(_) => field.bytes().map(drop),
             FieldKind::Bool | FieldKind::Int64 | FieldKind::Uint32 | FieldKind::Enum(_) => {
                 field.varint().map(drop)
@@ -217,14 +224,14 @@ impl Checker<'_> {
             FieldKind::Fixed32 => field.fixed32().map(drop),
             FieldKind::Fixed64 | FieldKind::Double => field.fixed64().map(drop),
         };
-        checked.map_err(|error| self.wire(error))
+        checked.map_err(|error| self.wire_defect(error))
     }
 
     /// Ids of a span are checked by [`check_span`], so these are a link's.
-    fn link_id(&self, field: &Field<'_>, length: usize) -> Result<(), Defect> {
-        let bytes = field.bytes().map_err(|error| self.wire(error))?.len();
+    fn check_link_id(&self, field: &ProtobufField<'_>, length: usize) -> Result<(), SpanDefect> {
+        let bytes = field.bytes().map_err(|error| self.wire_defect(error))?.len();
         if bytes != 0 && bytes != length {
-            return Err(Defect::LinkId { bytes });
+            return Err(SpanDefect::LinkId { bytes });
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Splitting a scanned request by destination.
 
-use super::{Scan, ScannedSpan};
+use super::{ScannedRequest, ScannedSpan};
 use crate::TraceId;
 use crate::otlp::envelope::{CHILDREN, envelope_len, put_message, put_schema_url};
 use crate::wire::{bytes_field_len, put_bytes_field, put_len_header};
@@ -11,7 +11,11 @@ use crate::wire::{bytes_field_len, put_bytes_field, put_len_header};
 /// Each destination gets its spans in the order sent, and a resource or scope once for each
 /// occurrence in the request that has spans for it. The message of a destination without spans is
 /// empty. Fields of `ResourceSpans` and `ScopeSpans` that the schema does not know are dropped.
-pub fn regroup(scan: &Scan, pick: impl Fn(TraceId) -> usize, places: usize) -> Vec<Vec<u8>> {
+pub fn regroup(
+    scan: &ScannedRequest,
+    pick: impl Fn(TraceId) -> usize,
+    places: usize,
+) -> Vec<Vec<u8>> {
     let Some(last) = places.checked_sub(1) else { return Vec::new() };
     let mut sizes = vec![0usize; places];
     let destinations: Vec<usize> = scan
@@ -55,7 +59,7 @@ fn sort_by_place(
     sorted
 }
 
-fn encode(scan: &Scan, spans: &[ScannedSpan]) -> Vec<u8> {
+fn encode(scan: &ScannedRequest, spans: &[ScannedSpan]) -> Vec<u8> {
     let runs = || spans.chunk_by(|a, b| a.resource == b.resource);
     let length = runs().map(|run| bytes_field_len(1, resource_len(scan, run))).sum();
     let mut out = Vec::with_capacity(length);
@@ -72,7 +76,7 @@ fn scope_runs(spans: &[ScannedSpan]) -> impl Iterator<Item = &[ScannedSpan]> {
 }
 
 /// Content length of the `ResourceSpans` of a run of spans of one resource.
-fn resource_len(scan: &Scan, run: &[ScannedSpan]) -> usize {
+fn resource_len(scan: &ScannedRequest, run: &[ScannedSpan]) -> usize {
     let Some(resource) = run.first().and_then(|span| scan.resources.get(span.resource as usize))
     else {
         return 0;
@@ -83,7 +87,7 @@ fn resource_len(scan: &Scan, run: &[ScannedSpan]) -> usize {
 }
 
 /// Content length of the `ScopeSpans` of a run of spans of one scope.
-fn scope_len(scan: &Scan, run: &[ScannedSpan]) -> usize {
+fn scope_len(scan: &ScannedRequest, run: &[ScannedSpan]) -> usize {
     let Some(scope) = run.first().and_then(|span| scan.scopes.get(span.scope as usize)) else {
         return 0;
     };
@@ -91,7 +95,7 @@ fn scope_len(scan: &Scan, run: &[ScannedSpan]) -> usize {
     envelope_len(&scope.message, &scope.schema_url) + spans
 }
 
-fn put_resource(scan: &Scan, run: &[ScannedSpan], out: &mut Vec<u8>) {
+fn put_resource(scan: &ScannedRequest, run: &[ScannedSpan], out: &mut Vec<u8>) {
     let Some(resource) = run.first().and_then(|span| scan.resources.get(span.resource as usize))
     else {
         return;
@@ -104,7 +108,7 @@ fn put_resource(scan: &Scan, run: &[ScannedSpan], out: &mut Vec<u8>) {
     put_schema_url(out, &resource.schema_url);
 }
 
-fn put_scope(scan: &Scan, run: &[ScannedSpan], out: &mut Vec<u8>) {
+fn put_scope(scan: &ScannedRequest, run: &[ScannedSpan], out: &mut Vec<u8>) {
     let Some(scope) = run.first().and_then(|span| scan.scopes.get(span.scope as usize)) else {
         return;
     };

@@ -60,11 +60,11 @@ impl Display for RejectReason {
 /// How many spans were rejected, by reason, with the first example of each.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Rejections {
-    entries: [Entry; RejectReason::ALL.len()],
+    entries: [RejectionEntry; RejectReason::ALL.len()],
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct Entry {
+struct RejectionEntry {
     spans: u64,
     example: String,
 }
@@ -85,7 +85,7 @@ impl Rejections {
     }
 
     /// The number of spans rejected for this reason.
-    pub fn of(&self, reason: RejectReason) -> u64 {
+    pub fn count_for(&self, reason: RejectReason) -> u64 {
         self.entries[reason as usize].spans
     }
 

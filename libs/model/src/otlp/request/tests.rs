@@ -227,10 +227,10 @@ fn text_is_mended_wherever_it_stands() {
     };
     let bad = text(b"caf\xc3");
     assert_eq!(reasons(&bad), [(RejectReason::NotUtf8, 1)]);
-    assert_eq!(mend_text(&bad), text("caf\u{fffd}".as_bytes()));
+    assert_eq!(repair_utf8(&bad), text("caf\u{fffd}".as_bytes()));
     // Long enough for a length of another length.
     let long = |end: &[u8]| text(&[&[b'a'; 125], end].concat());
-    assert_eq!(mend_text(&long(b"\xff")), long("\u{fffd}".as_bytes()));
+    assert_eq!(repair_utf8(&long(b"\xff")), long("\u{fffd}".as_bytes()));
 }
 
 #[test]

@@ -155,7 +155,7 @@ fn doubles_are_short_and_read_back() {
         (-2.5e300, "-2.5e300"),
     ] {
         let mut out = String::new();
-        Writer { ids: IdStyle::Hex, out: &mut out }.double(value);
+        OtlpJsonWriter { ids: IdStyle::Hex, out: &mut out }.write_double(value);
         assert_eq!(out, text);
         assert_eq!(out.parse::<f64>().unwrap().to_bits(), value.to_bits());
     }

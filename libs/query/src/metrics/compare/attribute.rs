@@ -6,22 +6,22 @@
 use std::cmp::Reverse;
 use std::ops::Range;
 
-use clew_block::LentValue;
+use clew_block::BorrowedValue;
 
-use super::counter::{Cell, CellCounts};
-use super::value::{KeptValue, Value};
+use super::counter::{CellCounts, CompareCellId};
+use super::value::{BufferedValue, CompareValue};
 use super::{SIDES, VALUES_MAX, is_told};
 
 /// If there are too many values to keep all, this many are kept for each one that is shown.
 const KEPT_PER_SHOWN: usize = 10;
 
 #[derive(Debug, Default)]
-pub(super) struct Attribute {
+pub(super) struct AttributeCounts {
     /// Counts of all spans that have the attribute.
-    pub(super) all: Vec<(Cell, u32)>,
-    rankings: [Ranking; SIDES],
+    pub(super) all: Vec<(CompareCellId, u32)>,
+    rankings: [TopValues; SIDES],
     /// The counts of all values, concatenated.
-    counts: Vec<(Cell, u32)>,
+    counts: Vec<(CompareCellId, u32)>,
     /// The same for their texts.
     texts: String,
     /// Number of values per side that are kept once there are too many.
@@ -30,14 +30,14 @@ pub(super) struct Attribute {
 }
 
 #[derive(Debug, Default)]
-struct Ranking {
+struct TopValues {
     /// Each with its number of spans on this side, and the place of its counts.
-    values: Vec<(u64, KeptValue, Range<usize>)>,
+    values: Vec<(u64, BufferedValue, Range<usize>)>,
     /// Values on this many spans or fewer are no longer kept.
     least: u64,
 }
 
-impl Ranking {
+impl TopValues {
     fn keep(&mut self, count: usize) {
         if self.values.len() > count {
             let most_first = |(spans, ..): &(u64, _, _)| Reverse(*spans);
@@ -47,11 +47,11 @@ impl Ranking {
     }
 }
 
-impl Attribute {
+impl AttributeCounts {
     /// `shown` is the number of values in the response.
-    pub(super) fn new(shown: usize) -> Attribute {
+    pub(super) fn new(shown: usize) -> AttributeCounts {
         let kept = shown.saturating_mul(KEPT_PER_SHOWN).min(VALUES_MAX);
-        Attribute { kept, ..Attribute::default() }
+        AttributeCounts { kept, ..AttributeCounts::default() }
     }
 
     /// Whether a value on this many spans of a side may be among those that are kept.
@@ -63,13 +63,13 @@ impl Attribute {
     /// Adds a value if it has enough spans on either side. Other values are not decoded.
     pub(super) fn add<'a>(
         &mut self,
-        value: &dyn Fn() -> Option<LentValue<'a>>,
+        value: &dyn Fn() -> Option<BorrowedValue<'a>>,
         spans: [u64; SIDES],
         counts: &CellCounts,
     ) {
         let is_wanted = (0..SIDES).any(|side| self.wants(side, spans[side]));
         let Some(value) = is_wanted.then(value).flatten().filter(is_told) else { return };
-        let value = KeptValue::new(value, &mut self.texts);
+        let value = BufferedValue::new(value, &mut self.texts);
         let place = self.counts.len()..self.counts.len() + counts.len();
         self.counts.extend_from_slice(counts);
         for (ranking, spans) in self.rankings.iter_mut().zip(spans) {
@@ -85,9 +85,9 @@ impl Attribute {
 
     /// Returns a copy without the values that are not kept, and starts over. The memory is reused
     /// for the next attribute. `all` has the counts of all spans with this one.
-    pub(super) fn take(&mut self, all: Vec<(Cell, u32)>) -> Attribute {
+    pub(super) fn take(&mut self, all: Vec<(CompareCellId, u32)>) -> AttributeCounts {
         let has_too_many = std::mem::take(&mut self.has_too_many);
-        let mut taken = Attribute { all, has_too_many, ..Attribute::default() };
+        let mut taken = AttributeCounts { all, has_too_many, ..AttributeCounts::default() };
         for (ranking, copy) in self.rankings.iter_mut().zip(&mut taken.rankings) {
             if has_too_many {
                 ranking.keep(self.kept);
@@ -106,7 +106,7 @@ impl Attribute {
     }
 
     /// Copies the counts and texts that the rankings refer to.
-    fn copy_kept(&mut self, from: &Attribute) {
+    fn copy_kept(&mut self, from: &AttributeCounts) {
         let values = self.rankings.iter().flat_map(|ranking| &ranking.values);
         self.counts.reserve_exact(values.map(|(.., place)| place.len()).sum());
         for (_, value, place) in self.rankings.iter_mut().flat_map(|ranking| &mut ranking.values) {
@@ -121,7 +121,7 @@ impl Attribute {
     pub(super) fn values(
         &self,
         side: usize,
-    ) -> impl ExactSizeIterator<Item = (Value<'_>, u64, &CellCounts)> {
+    ) -> impl ExactSizeIterator<Item = (CompareValue<'_>, u64, &CellCounts)> {
         let values = self.rankings[side].values.iter();
         values.map(|(spans, value, place)| {
             (value.get(&self.texts), *spans, &self.counts[place.clone()])
@@ -132,7 +132,7 @@ impl Attribute {
     pub(super) fn bytes(&self) -> usize {
         let values = self.rankings.iter().map(|ranking| size_of_val(&*ranking.values));
         let counts = size_of_val(&*self.all) + size_of_val(&*self.counts);
-        size_of::<Attribute>() + counts + self.texts.len() + values.sum::<usize>()
+        size_of::<AttributeCounts>() + counts + self.texts.len() + values.sum::<usize>()
     }
 }
 
@@ -144,11 +144,11 @@ mod tests {
 
     #[test]
     fn a_value_of_few_selected_spans_is_kept_among_many_frequent_ones() {
-        let mut attribute = Attribute::new(10);
+        let mut attribute = AttributeCounts::new(10);
         for user in 0..5_000 {
             let counts = [(0, 10 + user), (1, if user == 7 { 3 } else { 0 })];
             let spans = counts.map(|(_, count)| u64::from(count));
-            attribute.add(&|| Some(LentValue::Other(Static::Int(user.into()))), spans, &counts);
+            attribute.add(&|| Some(BorrowedValue::Other(Static::Int(user.into()))), spans, &counts);
         }
         let (attribute, next) = (attribute.take(Vec::new()), attribute);
         assert!(next.wants(0, 1) && next.values(0).len() == 0 && !next.has_too_many);

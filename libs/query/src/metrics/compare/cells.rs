@@ -1,29 +1,29 @@
 //! Assigns each row of a source to a cell, and counts values by cell. The cell of a row is its
 //! step, offset by the number of steps if the span is selected.
 
-use clew_block::{LentValue, NO_STEP, ValueRows};
+use clew_block::{BorrowedValue, NO_STEP, ValueRows};
 
-use super::attribute::Attribute;
-use super::counter::{Cell, CellCounter, CellCounts, NO_CELL, used_cells};
-use crate::metrics::cells::extent;
-use crate::metrics::columns::Rows;
+use super::attribute::AttributeCounts;
+use super::counter::{CellCounter, CellCounts, CompareCellId, NO_CELL, used_cells};
+use crate::metrics::cells::step_extent;
+use crate::metrics::columns::SelectedRows;
 
 /// The steps that the cells of a source stand for.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Layout {
+pub(super) struct CompareCellLayout {
     pub(super) first: u32,
     /// Number of steps.
-    pub(super) width: Cell,
+    pub(super) width: CompareCellId,
 }
 
-impl Layout {
+impl CompareCellLayout {
     /// The counts of one side, by step.
     pub(super) fn steps(
         self,
         counts: &CellCounts,
         side: usize,
     ) -> impl Iterator<Item = (u32, u64)> {
-        let of_side = move |(cell, count): &(Cell, u32)| {
+        let of_side = move |(cell, count): &(CompareCellId, u32)| {
             let step = if side == 0 { *cell } else { cell.wrapping_sub(self.width) };
             (step < self.width).then(|| (self.first + u32::from(step), u64::from(*count)))
         };
@@ -31,30 +31,39 @@ impl Layout {
     }
 }
 
-pub(super) struct Cells {
-    pub(super) layout: Layout,
+pub(super) struct CompareCells {
+    pub(super) layout: CompareCellLayout,
     /// Counts the current value.
     pub(super) counter: CellCounter,
-    /// Counts of all values since the last [`Cells::take_all`].
+    /// Counts of all values since the last [`CompareCells::take_all`].
     all: Vec<u32>,
 }
 
-impl Cells {
+impl CompareCells {
     /// `steps` has an entry for each of the rows. `None` if they are too far apart.
-    pub(super) fn new(rows: Rows<'_>, steps: &[u32], selected: &[u32]) -> Option<Cells> {
-        let extent = extent(steps)?;
-        let width = Cell::try_from(extent.len()).ok().filter(|width| *width < NO_CELL / 2)?;
+    pub(super) fn new(
+        rows: SelectedRows<'_>,
+        steps: &[u32],
+        selected: &[u32],
+    ) -> Option<CompareCells> {
+        let extent = step_extent(steps)?;
+        let width =
+            CompareCellId::try_from(extent.len()).ok().filter(|width| *width < NO_CELL / 2)?;
         let cell = |step: &u32| {
             let cell = if *step == NO_STEP { NO_STEP } else { step.wrapping_sub(extent.start) };
-            Cell::try_from(cell).unwrap_or(NO_CELL)
+            CompareCellId::try_from(cell).unwrap_or(NO_CELL)
         };
-        let mut of_rows = rows.by_row(steps.iter().map(cell).collect(), NO_CELL);
+        let mut of_rows = rows.scatter_to_rows(steps.iter().map(cell).collect(), NO_CELL);
         for row in selected {
             of_rows[*row as usize] = of_rows[*row as usize].saturating_add(width);
         }
         let size = 2 * usize::from(width);
         let (counter, all) = (CellCounter::new(of_rows, size), vec![0; size]);
-        Some(Cells { layout: Layout { first: extent.start, width }, counter, all })
+        Some(CompareCells {
+            layout: CompareCellLayout { first: extent.start, width },
+            counter,
+            all,
+        })
     }
 
     /// Number of cells.
@@ -65,9 +74,9 @@ impl Cells {
     /// Counts the rows of a value, and adds them to its attribute.
     pub(super) fn add<'a>(
         &mut self,
-        value: &dyn Fn() -> Option<LentValue<'a>>,
+        value: &dyn Fn() -> Option<BorrowedValue<'a>>,
         rows: ValueRows<'_>,
-        found: &mut Attribute,
+        found: &mut AttributeCounts,
     ) {
         match rows {
             ValueRows::List(list) if !found.wants(0, list.len() as u64) => {
@@ -100,8 +109,8 @@ impl Cells {
     /// Adds the result of the counter to an attribute.
     pub(super) fn add_counted<'a>(
         &mut self,
-        value: &dyn Fn() -> Option<LentValue<'a>>,
-        found: &mut Attribute,
+        value: &dyn Fn() -> Option<BorrowedValue<'a>>,
+        found: &mut AttributeCounts,
     ) {
         let (mut all, mut selected) = (0u64, 0u64);
         for (cell, count) in self.counter.counts() {
@@ -115,7 +124,7 @@ impl Cells {
     }
 
     /// Returns and resets the counts of all values.
-    pub(super) fn take_all(&mut self) -> Vec<(Cell, u32)> {
+    pub(super) fn take_all(&mut self) -> Vec<(CompareCellId, u32)> {
         let used = used_cells(&self.all);
         self.all.fill(0);
         used

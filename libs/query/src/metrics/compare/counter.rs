@@ -3,39 +3,39 @@
 
 use std::cell::OnceCell;
 
-use clew_block::{RowBits, Segments, ValueRows};
+use clew_block::{RowBitmap, RowSegments, ValueRows};
 
-use crate::metrics::lanes::{LANES, Lanes, add_each};
+use crate::metrics::lanes::{LANES, LaneCounts, add_each};
 
 /// Short, so that the cells of all rows stay in the caches of the CPU.
-pub(super) type Cell = u16;
+pub(super) type CompareCellId = u16;
 
 /// For rows that do not count.
-pub(super) const NO_CELL: Cell = Cell::MAX;
+pub(super) const NO_CELL: CompareCellId = CompareCellId::MAX;
 
 /// Cells that are not empty, each with its number of rows.
-pub(super) type CellCounts = [(Cell, u32)];
+pub(super) type CellCounts = [(CompareCellId, u32)];
 
 /// Segments are only made for a bitmap with at least one in this many rows.
 const DENSE: usize = 16;
 
 pub(super) struct CellCounter {
-    /// The cell of every row of the source, padded to whole words of [`RowBits`].
-    of_rows: Vec<Cell>,
-    segments: OnceCell<Option<Segments>>,
+    /// The cell of every row of the source, padded to whole words of [`RowBitmap`].
+    of_rows: Vec<CompareCellId>,
+    segments: OnceCell<Option<RowSegments>>,
     /// The number of rows in each cell.
     totals: Vec<u32>,
     /// Only used during a count. Otherwise, all are zero.
-    lanes: Vec<Lanes>,
+    lanes: Vec<LaneCounts>,
     /// The first `used` entries are the result: cells, and their counts.
-    counts: Vec<(Cell, u32)>,
+    counts: Vec<(CompareCellId, u32)>,
     used: usize,
 }
 
 impl CellCounter {
-    pub(super) fn new(mut of_rows: Vec<Cell>, cells: usize) -> CellCounter {
+    pub(super) fn new(mut of_rows: Vec<CompareCellId>, cells: usize) -> CellCounter {
         of_rows.resize(of_rows.len().next_multiple_of(64), NO_CELL);
-        let mut lanes = vec![Lanes::default(); cells];
+        let mut lanes = vec![LaneCounts::default(); cells];
         add_each(&of_rows, usize::from, &mut lanes);
         let totals = lanes.iter_mut().map(|of| std::mem::take(of).into_iter().sum()).collect();
         let (segments, counts) = (OnceCell::new(), vec![(0, 0); cells + 1]);
@@ -43,12 +43,12 @@ impl CellCounter {
     }
 
     #[inline]
-    pub(super) fn cell(&self, row: u32) -> Cell {
+    pub(super) fn cell(&self, row: u32) -> CompareCellId {
         self.of_rows.get(row as usize).copied().unwrap_or(NO_CELL)
     }
 
     /// The cell of every row.
-    pub(super) fn cells(&self) -> &[Cell] {
+    pub(super) fn cells(&self) -> &[CompareCellId] {
         &self.of_rows
     }
 
@@ -70,11 +70,12 @@ impl CellCounter {
     }
 
     /// Counts by segment, row by row, or via the complement, whichever is cheapest.
-    fn count_bits(&mut self, rows: &RowBits) {
+    fn count_bits(&mut self, rows: &RowBitmap) {
         let others = self.of_rows.len().saturating_sub(rows.len());
         let fewest = rows.len().min(others);
-        let segments = (fewest * DENSE >= self.of_rows.len())
-            .then(|| self.segments.get_or_init(|| Segments::of(&self.of_rows)).as_ref());
+        let segments = (fewest * DENSE >= self.of_rows.len()).then(|| {
+            self.segments.get_or_init(|| RowSegments::from_row_cells(&self.of_rows)).as_ref()
+        });
         match segments.flatten().filter(|segments| segments.count() < 2 * fewest) {
             Some(segments) => segments.add(rows, &mut self.lanes),
             None if others < rows.len() => {
@@ -93,7 +94,7 @@ impl CellCounter {
     }
 
     /// Adds up counts by cell. The work does not depend on the number of cells.
-    pub(super) fn sum(&mut self, parts: impl Iterator<Item = (Cell, u32)>) {
+    pub(super) fn sum(&mut self, parts: impl Iterator<Item = (CompareCellId, u32)>) {
         let (lanes, counts, mut used) = (&mut *self.lanes, &mut *self.counts, 0);
         parts.for_each(|(cell, more)| {
             // Written without a branch on the count, because it would be unpredictable.
@@ -121,14 +122,14 @@ impl CellCounter {
 }
 
 /// The cells that are not empty, given the count of each.
-pub(super) fn used_cells(counts: &[u32]) -> Vec<(Cell, u32)> {
+pub(super) fn used_cells(counts: &[u32]) -> Vec<(CompareCellId, u32)> {
     let mut used = Vec::with_capacity(counts.iter().filter(|count| **count > 0).count());
     used.extend((0..NO_CELL).zip(counts.iter().copied()).filter(|(_, count)| *count > 0));
     used
 }
 
 #[inline(never)]
-fn add_rows(rows: &[u32], of_rows: &[Cell], lanes: &mut [Lanes]) {
+fn add_rows(rows: &[u32], of_rows: &[CompareCellId], lanes: &mut [LaneCounts]) {
     #[cold]
     const fn beyond() -> usize {
         usize::MAX
@@ -141,7 +142,7 @@ fn add_rows(rows: &[u32], of_rows: &[Cell], lanes: &mut [Lanes]) {
 }
 
 #[inline(never)]
-fn add_bits(rows: &RowBits, of_rows: &[Cell], lanes: &mut [Lanes]) {
+fn add_bits(rows: &RowBitmap, of_rows: &[CompareCellId], lanes: &mut [LaneCounts]) {
     for (mut word, cells) in rows.words().iter().copied().zip(of_rows.as_chunks::<64>().0) {
         while word != 0 {
             let at = word.trailing_zeros() as usize;
@@ -178,7 +179,7 @@ mod tests {
                 for cell in cells.filter(|cell| **cell < 26) {
                     *right.entry(*cell).or_default() += 1;
                 }
-                let bits = RowBits::from(&RowSet::from_ascending(&rows));
+                let bits = RowBitmap::from(&RowSet::from_ascending(&rows));
                 for rows in [ValueRows::List(&rows), ValueRows::Bits(&bits)] {
                     counter.count(rows);
                     prop_assert_eq!(counter.counts().len(), right.len());

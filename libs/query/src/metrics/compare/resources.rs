@@ -4,36 +4,36 @@
 use std::collections::BTreeMap;
 
 use clew_model::otlp::view::resource_attributes;
-use clew_traceql::plan::Scope;
-use clew_traceql::series::Exact;
+use clew_traceql::plan::AttributeScope;
+use clew_traceql::series::LabelValue;
 use clew_traceql::value::Static;
 
-use super::attribute::Attribute;
-use super::attribute_of;
-use super::cells::Cells;
-use super::counter::{Cell, CellCounts, used_cells};
-use crate::metrics::columns::Rows;
-use crate::view::static_of;
+use super::attribute::AttributeCounts;
+use super::attribute_label;
+use super::cells::CompareCells;
+use super::counter::{CellCounts, CompareCellId, used_cells};
+use crate::eval::trace_view::to_static;
+use crate::metrics::columns::SelectedRows;
 
 /// Maximum size of the table of counts by resource and cell. Beyond it, rows are sorted instead.
 const TABLE_MAX: usize = 8 << 20;
 
 /// The counts of the resources that have an attribute.
 #[derive(Default)]
-struct Having<'a> {
+struct ResourceAttributeCounts<'a> {
     last_resource: Option<u32>,
     any_value: Vec<&'a CellCounts>,
-    by_value: BTreeMap<Exact, Vec<&'a CellCounts>>,
+    by_value: BTreeMap<LabelValue, Vec<&'a CellCounts>>,
 }
 
 /// Counts the values of all resource attributes. `found` is working memory.
-pub(super) fn of_resources(
-    cells: &mut Cells,
-    rows: Rows<'_>,
-    found: &mut Attribute,
-) -> Vec<(Static, Attribute)> {
+pub(super) fn count_resource_attributes(
+    cells: &mut CompareCells,
+    rows: SelectedRows<'_>,
+    found: &mut AttributeCounts,
+) -> Vec<(Static, AttributeCounts)> {
     let counts = by_resource(cells, rows);
-    let mut attributes: BTreeMap<&str, Having<'_>> = BTreeMap::new();
+    let mut attributes: BTreeMap<&str, ResourceAttributeCounts<'_>> = BTreeMap::new();
     for (ordinal, counts) in (0..).zip(&counts).filter(|(_, counts)| !counts.is_empty()) {
         let pairs = resource_attributes(rows.columns.resource_message(ordinal));
         for pair in pairs.filter_map(Result::ok) {
@@ -43,27 +43,33 @@ pub(super) fn of_resources(
                 continue;
             }
             having.any_value.push(counts);
-            for value in distinct(static_of(&pair.value).ok().flatten()) {
+            for value in distinct(to_static(&pair.value).ok().flatten()) {
                 having.by_value.entry(value).or_default().push(counts);
             }
         }
     }
-    let count = |(name, having)| (attribute_of(Scope::Resource, name), count(cells, having, found));
+    let count = |(name, having)| {
+        (attribute_label(AttributeScope::Resource, name), count(cells, having, found))
+    };
     attributes.into_iter().map(count).collect()
 }
 
 /// A value, or the distinct elements of an array.
-fn distinct(value: Option<Static>) -> Vec<Exact> {
-    let mut each: Vec<Exact> = match value {
-        Some(Static::Array(elements)) => elements.into_iter().map(Exact).collect(),
-        scalar => scalar.map(Exact).into_iter().collect(),
+fn distinct(value: Option<Static>) -> Vec<LabelValue> {
+    let mut each: Vec<LabelValue> = match value {
+        Some(Static::Array(elements)) => elements.into_iter().map(LabelValue).collect(),
+        scalar => scalar.map(LabelValue).into_iter().collect(),
     };
     each.sort();
     each.dedup();
     each
 }
 
-fn count(cells: &mut Cells, having: Having<'_>, found: &mut Attribute) -> Attribute {
+fn count(
+    cells: &mut CompareCells,
+    having: ResourceAttributeCounts<'_>,
+    found: &mut AttributeCounts,
+) -> AttributeCounts {
     for (value, counts) in having.by_value {
         cells.counter.sum(counts.into_iter().flatten().copied());
         cells.add_counted(&|| Some((&value.0).into()), found);
@@ -75,7 +81,7 @@ fn count(cells: &mut Cells, having: Having<'_>, found: &mut Attribute) -> Attrib
     found.take(cells.take_all())
 }
 
-fn by_resource(cells: &Cells, rows: Rows<'_>) -> Vec<Vec<(Cell, u32)>> {
+fn by_resource(cells: &CompareCells, rows: SelectedRows<'_>) -> Vec<Vec<(CompareCellId, u32)>> {
     let (count, size) = (rows.columns.resource_count() as usize, cells.size());
     let (resources, of_rows) = (rows.columns.resources(rows.rows), cells.counter.cells());
     let place = |(resource, row): (&u32, &u32)| (*resource as usize, of_rows[*row as usize]);

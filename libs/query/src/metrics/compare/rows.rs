@@ -1,16 +1,16 @@
 //! Compares the rows of a source by its index: counts the rows of every value without decoding a
 //! span.
 
-use clew_block::{BlockError, Grid, NO_STEP, RowBits, RowSet, ValueRows};
-use clew_traceql::plan::{Field, Scope};
+use clew_block::{BlockError, NO_STEP, RowBitmap, RowSet, StepGrid, ValueRows};
+use clew_traceql::plan::{AttributeScope, ScopedField};
 use clew_traceql::value::Static;
 
-use super::attribute::Attribute;
-use super::cells::Cells;
-use super::pending::Pending;
-use super::resources::of_resources;
-use super::{INTRINSICS, Selected, attribute_of, is_said};
-use crate::metrics::columns::Rows;
+use super::attribute::AttributeCounts;
+use super::cells::CompareCells;
+use super::pending::PendingComparisons;
+use super::resources::count_resource_attributes;
+use super::{CompareSelection, INTRINSICS, attribute_label, is_said};
+use crate::metrics::columns::SelectedRows;
 use crate::select::{RowIndex, rows_passing};
 
 /// If less than one in this many rows counts, it pays to skip the others.
@@ -19,52 +19,53 @@ const FEW: usize = 8;
 /// Counts the attributes of a source's rows, or returns `None` if its index is not sufficient.
 pub(in crate::metrics) fn compare_rows(
     index: &impl RowIndex,
-    selected: &Selected,
-    rows: Rows<'_>,
-    grid: &Grid,
-) -> Result<Option<Pending>, BlockError> {
+    selected: &CompareSelection,
+    rows: SelectedRows<'_>,
+    grid: &StepGrid,
+) -> Result<Option<PendingComparisons>, BlockError> {
     let steps = &rows.columns.steps(rows.rows, grid);
     // Blocks overlap in time, so a short range may leave few of the rows.
     let count = steps.iter().filter(|step| **step != NO_STEP).count();
     if count == 0 {
-        return Ok(Some(Pending::default()));
+        return Ok(Some(PendingComparisons::default()));
     }
-    let few = (count < rows.columns.row_count() as usize / FEW).then(|| inside(rows.rows, steps));
+    let few =
+        (count < rows.columns.row_count() as usize / FEW).then(|| rows_in_range(rows.rows, steps));
     let few = few.as_deref().map(RowSet::from_ascending);
-    let rows = Rows { within: few.as_ref(), ..rows };
+    let rows = SelectedRows { within: few.as_ref(), ..rows };
     let Some(chosen) = selected_rows(index, selected, rows)? else { return Ok(None) };
     rows.columns.require_values();
     rows.columns.require_narrow(grid, true, false);
     if index.lacks_parts() {
-        return Ok(Some(Pending::default()));
+        return Ok(Some(PendingComparisons::default()));
     }
-    let Some(mut cells) = Cells::new(rows, steps, &chosen) else { return Ok(None) };
-    let found = &mut Attribute::new(selected.top);
-    let mut attributes = of_resources(&mut cells, rows, found);
-    let within = rows.within.map(RowBits::from);
-    let mut count = |field| of_field(&mut cells, rows, within.as_ref(), &field, found);
+    let Some(mut cells) = CompareCells::new(rows, steps, &chosen) else { return Ok(None) };
+    let found = &mut AttributeCounts::new(selected.top);
+    let mut attributes = count_resource_attributes(&mut cells, rows, found);
+    let within = rows.within.map(RowBitmap::from);
+    let mut count = |field| count_field(&mut cells, rows, within.as_ref(), &field, found);
     for name in rows.columns.attribute_names() {
         if rows.within.map_or(Ok(true), |within| rows.columns.may_have(&name, within))? {
-            let label = attribute_of(Scope::Span, &name);
-            attributes.push((label, count(Field::Attribute(Scope::Span, name))?));
+            let label = attribute_label(AttributeScope::Span, &name);
+            attributes.push((label, count(ScopedField::Attribute(AttributeScope::Span, name))?));
         }
     }
     for (intrinsic, name) in INTRINSICS {
-        attributes.push((Static::string(name), count(Field::Intrinsic(intrinsic))?));
+        attributes.push((Static::string(name), count(ScopedField::Intrinsic(intrinsic))?));
     }
-    Ok(Some(Pending::of_source(cells.layout, attributes)))
+    Ok(Some(PendingComparisons::from_source(cells.layout, attributes)))
 }
 
 /// The rows that have a step.
-fn inside(rows: &[u32], steps: &[u32]) -> Vec<u32> {
+fn rows_in_range(rows: &[u32], steps: &[u32]) -> Vec<u32> {
     rows.iter().zip(steps).filter(|(_, step)| **step != NO_STEP).map(|(row, _)| *row).collect()
 }
 
 /// The rows of the selected spans, or `None` if the index cannot tell.
 fn selected_rows(
     index: &impl RowIndex,
-    selected: &Selected,
-    rows: Rows<'_>,
+    selected: &CompareSelection,
+    rows: SelectedRows<'_>,
 ) -> Result<Option<Vec<u32>>, BlockError> {
     let passing = if selected.indexed { rows_passing(index, &selected.filter)? } else { None };
     let Some(passing) = passing else { return Ok(None) };
@@ -73,20 +74,20 @@ fn selected_rows(
     let Some((from, to)) = selected.window else { return Ok(Some(passing)) };
     let after = from.saturating_sub(1);
     // Nothing can start in an empty window.
-    let window = Grid::new(after, to.saturating_sub(after), 1);
+    let window = StepGrid::new(after, to.saturating_sub(after), 1);
     let steps = window.map(|window| rows.columns.steps(&passing, &window)).unwrap_or_default();
-    Ok(Some(inside(&passing, &steps)))
+    Ok(Some(rows_in_range(&passing, &steps)))
 }
 
 /// Counts the values of a span attribute or an intrinsic. `found` is working memory.
-fn of_field(
-    cells: &mut Cells,
-    rows: Rows<'_>,
-    within: Option<&RowBits>,
-    field: &Field,
-    found: &mut Attribute,
-) -> Result<Attribute, BlockError> {
-    let is_intrinsic = matches!(field, Field::Intrinsic(_));
+fn count_field(
+    cells: &mut CompareCells,
+    rows: SelectedRows<'_>,
+    within: Option<&RowBitmap>,
+    field: &ScopedField,
+    found: &mut AttributeCounts,
+) -> Result<AttributeCounts, BlockError> {
+    let is_intrinsic = matches!(field, ScopedField::Intrinsic(_));
     // In a head, the spans of a short time range are close to each other.
     let extent = rows.within.map_or(0..0, RowSet::extent);
     let several = rows.columns.each_value(field, &mut |value, rows| match (rows, within) {
@@ -94,7 +95,7 @@ fn of_field(
         (ValueRows::Bits(rows), Some(within)) => {
             cells.add(value, ValueRows::Bits(&rows.intersection(within)), found);
         }
-        (_, Some(_)) => cells.add(value, rows.near(&extent), found),
+        (_, Some(_)) => cells.add(value, rows.trim_to_range(&extent), found),
         (_, None) => cells.add(value, rows, found),
     })?;
     let mut all = cells.take_all();

@@ -4,78 +4,78 @@
 use std::cmp::Ordering;
 use std::ops::Range;
 
-use clew_block::LentValue;
-use clew_traceql::series::Exact;
+use clew_block::BorrowedValue;
+use clew_traceql::series::LabelValue;
 use clew_traceql::value::Static;
 
 /// A value that refers to a buffer of texts.
 #[derive(Debug, Clone)]
-pub(super) enum KeptValue {
+pub(super) enum BufferedValue {
     Text(Range<usize>),
-    Other(Exact),
+    Other(LabelValue),
 }
 
-impl KeptValue {
-    pub(super) fn new(value: LentValue<'_>, texts: &mut String) -> KeptValue {
+impl BufferedValue {
+    pub(super) fn new(value: BorrowedValue<'_>, texts: &mut String) -> BufferedValue {
         match value {
-            LentValue::Text(text) => {
+            BorrowedValue::Text(text) => {
                 texts.push_str(text);
-                KeptValue::Text(texts.len() - text.len()..texts.len())
+                BufferedValue::Text(texts.len() - text.len()..texts.len())
             }
-            LentValue::Other(other) => KeptValue::Other(Exact(other)),
+            BorrowedValue::Other(other) => BufferedValue::Other(LabelValue(other)),
         }
     }
 
-    pub(super) fn get<'a>(&'a self, texts: &'a str) -> Value<'a> {
+    pub(super) fn get<'a>(&'a self, texts: &'a str) -> CompareValue<'a> {
         match self {
-            KeptValue::Text(range) => Value::Text(&texts[range.clone()]),
-            KeptValue::Other(other) => Value::Other(other),
+            BufferedValue::Text(range) => CompareValue::Text(&texts[range.clone()]),
+            BufferedValue::Other(other) => CompareValue::Other(other),
         }
     }
 
     /// Copies the text to another buffer, and refers to that from now on.
     pub(super) fn move_text(&mut self, from: &str, to: &mut String) {
-        if let KeptValue::Text(range) = self {
-            *self = KeptValue::new(LentValue::Text(&from[range.clone()]), to);
+        if let BufferedValue::Text(range) = self {
+            *self = BufferedValue::new(BorrowedValue::Text(&from[range.clone()]), to);
         }
     }
 }
 
-/// Compares like an [`Exact`] value.
+/// Compares like an [`LabelValue`] value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) enum Value<'a> {
+pub(super) enum CompareValue<'a> {
     Text(&'a str),
     /// Never a string.
-    Other(&'a Exact),
+    Other(&'a LabelValue),
 }
 
-impl<'a> Value<'a> {
-    pub(super) fn of(value: &'a Exact) -> Value<'a> {
+impl<'a> CompareValue<'a> {
+    pub(super) fn from_label(value: &'a LabelValue) -> CompareValue<'a> {
         match &value.0 {
-            Static::String(text) => Value::Text(text),
-            _ => Value::Other(value),
+            Static::String(text) => CompareValue::Text(text),
+            _ => CompareValue::Other(value),
         }
     }
 
     pub(super) fn to_static(self) -> Static {
         match self {
-            Value::Text(text) => Static::string(text),
-            Value::Other(other) => other.0.clone(),
+            CompareValue::Text(text) => Static::string(text),
+            CompareValue::Other(other) => other.0.clone(),
         }
     }
 }
 
-impl Ord for Value<'_> {
+impl Ord for CompareValue<'_> {
     fn cmp(&self, other: &Self) -> Ordering {
         match (self, other) {
-            (Value::Text(own), Value::Text(other)) => own.cmp(other),
-            (Value::Other(own), Value::Other(other)) => own.cmp(other),
-            _ => Exact(self.to_static()).cmp(&Exact(other.to_static())),
+            (CompareValue::Text(own), CompareValue::Text(other)) => own.cmp(other),
+            (CompareValue::Other(own), CompareValue::Other(other)) => own.cmp(other),
+            _ => LabelValue(self.to_static()).cmp(&LabelValue(other.to_static())),
         }
     }
 }
 
-impl PartialOrd for Value<'_> {
+impl PartialOrd for CompareValue<'_> {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
@@ -83,7 +83,7 @@ impl PartialOrd for Value<'_> {
 
 #[cfg(test)]
 mod tests {
-    use clew_traceql::value::Status;
+    use clew_traceql::value::SpanStatus;
 
     use super::*;
 
@@ -93,17 +93,20 @@ mod tests {
             Static::string("b"),
             Static::Int(7),
             Static::string(""),
-            Static::Status(Status::Ok),
+            Static::Status(SpanStatus::Ok),
             Static::string("ä"),
         ];
         let (mut texts, mut moved) = (String::new(), String::from("other"));
-        let mut kept = all.each_ref().map(|value| KeptValue::new(value.into(), &mut texts));
+        let mut kept = all.each_ref().map(|value| BufferedValue::new(value.into(), &mut texts));
         kept.iter_mut().rev().for_each(|value| value.move_text(&texts, &mut moved));
-        let all = all.map(Exact);
+        let all = all.map(LabelValue);
         for (kept, original) in kept.iter().zip(&all) {
             assert_eq!(kept.get(&moved).to_static(), original.0);
             for other in &all {
-                assert_eq!(kept.get(&moved).cmp(&Value::of(other)), original.cmp(other));
+                assert_eq!(
+                    kept.get(&moved).cmp(&CompareValue::from_label(other)),
+                    original.cmp(other)
+                );
             }
         }
     }

@@ -9,14 +9,14 @@ use super::*;
 struct Website(HashMap<String, String>);
 
 #[async_trait]
-impl Fetch for Website {
+impl FileFetcher for Website {
     async fn get(&self, url: &Url) -> Result<Vec<u8>, String> {
         let file = self.0.get(url.as_str()).ok_or("it returned status 404")?;
         Ok(file.clone().into_bytes())
     }
 }
 
-fn load(issuer: &str, website: Website) -> Result<Access, ConfigError> {
+fn load(issuer: &str, website: Website) -> Result<AccessControl, ConfigError> {
     let mut config = Config::default();
     config.access.jwt = JwtConfig {
         issuer: issuer.to_owned(),
@@ -24,7 +24,7 @@ fn load(issuer: &str, website: Website) -> Result<Access, ConfigError> {
         rights: vec!["read".to_owned()],
         ..sign_on::settings()
     };
-    Access::load(&config, Arc::new(website), &Deps::system(1))
+    AccessControl::load(&config, Arc::new(website), &Deps::system(1))
 }
 
 #[tokio::test]
@@ -44,7 +44,7 @@ async fn keys_are_discovered_from_the_issuer() {
             (jwks_uri.to_owned(), signer.keys()),
         ]));
         let reached = Router::new().fallback(async || "reached");
-        let router = load(issuer, website).unwrap().guard(Port::Api, reached);
+        let router = load(issuer, website).unwrap().guard(PortKind::Api, reached);
         let token = signer.token(json!({"iss": issuer}));
         assert_eq!(ask(&router, "/api/search", false, Some(&token)).await, expected, "{document}");
     }

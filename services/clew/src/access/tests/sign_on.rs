@@ -8,7 +8,7 @@ use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair as _};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use clew_model::UnixNanos;
-use clew_node::clock::ManualTime;
+use clew_runtime::clock::ManualTime;
 use reqwest::Url;
 
 use super::*;
@@ -66,7 +66,7 @@ pub(super) struct Provider {
 }
 
 #[async_trait]
-impl Fetch for Provider {
+impl FileFetcher for Provider {
     async fn get(&self, url: &Url) -> Result<Vec<u8>, String> {
         assert_eq!(url.as_str(), settings().keys);
         self.asked.fetch_add(1, Ordering::Relaxed);
@@ -81,8 +81,8 @@ async fn keys_change_and_outlast_their_provider() {
     let mut config = Config::default();
     config.access.jwt = JwtConfig { rights: vec!["read".to_owned()], ..settings() };
     let deps = Deps { clock: time.clock(), ..Deps::system(1) };
-    let access = Access::load(&config, provider.clone(), &deps).unwrap();
-    let router = access.guard(Port::Api, Router::new().fallback(async || "reached"));
+    let access = AccessControl::load(&config, provider.clone(), &deps).unwrap();
+    let router = access.guard(PortKind::Api, Router::new().fallback(async || "reached"));
     let [first, second] = ["first", "second"].map(Signer::new);
     let [old, new] = [&first, &second].map(|signer| signer.token(json!({})));
     let search = async |token: &str| ask(&router, "/api/search", false, Some(token)).await;
@@ -115,7 +115,7 @@ fn keys_come_from_where_nobody_can_change_them() {
     let load = |keys: &str| {
         let mut config = Config::default();
         config.access.jwt = JwtConfig { keys: keys.to_owned(), ..settings() };
-        Access::load(&config, Arc::new(Provider::default()), &Deps::system(1)).err()
+        AccessControl::load(&config, Arc::new(Provider::default()), &Deps::system(1)).err()
     };
     for good in ["https://id.example/keys", "http://127.0.0.1/keys", "http://[::1]/"] {
         assert!(load(good).is_none(), "{good}");

@@ -1,0 +1,218 @@
+//! Reading and writing the small binary structures of a block, with every length checked.
+
+use std::cell::Cell;
+
+use bytes::Bytes;
+use clew_model::byte_reader::{ByteReader, DecodeContext};
+use clew_model::wire::put_varint;
+
+use crate::error::BlockError;
+
+/// More than this is never decompressed at once: no writer makes a larger piece.
+pub(crate) const DECOMPRESSED_BYTES_MAX: usize = 1 << 30;
+
+/// A stored length is trusted for allocations up to this size.
+const TRUSTED_RESERVE_BYTES: usize = 1 << 20;
+
+/// Reads a section. Whatever is wrong with it is [`BlockError::Corrupt`].
+pub(crate) type SectionReader<'a> = ByteReader<'a, SectionName>;
+
+/// The name of a section in errors.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SectionName(&'static str);
+
+impl From<&'static str> for SectionName {
+    fn from(name: &'static str) -> SectionName {
+        SectionName(name)
+    }
+}
+
+impl DecodeContext for SectionName {
+    type Error = BlockError;
+
+    fn truncated(self) -> BlockError {
+        self.corrupt("it ends too early")
+    }
+
+    fn corrupt(self, reason: &'static str) -> BlockError {
+        BlockError::corrupt(self.0, reason)
+    }
+}
+
+/// Appends `bytes` with their length in front.
+pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+    put_varint(out, bytes.len() as u64);
+    out.extend_from_slice(bytes);
+}
+
+/// `value` as a 32-bit number. Callers have checked the bound that makes it fit; a count past it
+/// saturates.
+pub(crate) fn to_u32(value: usize) -> u32 {
+    u32::try_from(value).unwrap_or(u32::MAX)
+}
+
+/// Makes zstd frames. One that makes several is cheaper than several.
+#[derive(Default)]
+pub(crate) struct Compressor(Option<zstd::bulk::Compressor<'static>>);
+
+impl Compressor {
+    /// Compresses `raw` into one frame.
+    pub(crate) fn compress(&mut self, raw: &[u8], level: i32) -> Result<Vec<u8>, BlockError> {
+        // At its lowest level, zstd stores the bytes as they are, so a fuzzer can change them.
+        let level = if cfg!(fuzzing) { *zstd::compression_level_range().start() } else { level };
+        let failed = BlockError::engine("compression");
+        let mut context = match self.0.take() {
+            Some(context) => context,
+            None => zstd::bulk::Compressor::new(level).map_err(&failed)?,
+        };
+        context.set_compression_level(level).map_err(&failed)?;
+        self.0.insert(context).compress(raw).map_err(failed)
+    }
+}
+
+impl std::fmt::Debug for Compressor {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Compressor")
+    }
+}
+
+thread_local! {
+    /// The context of the last [`Decompressor`] of this thread: memory and nothing else, since each
+    /// frame begins anew. A new one asks the processor what it can do, for which a virtual machine
+    /// may need as long as for the bytes of a small section; blocks are opened by the thousand.
+    static SPARE: Cell<Option<zstd::bulk::Decompressor<'static>>> = const { Cell::new(None) };
+}
+
+/// Decompresses zstd frames.
+#[derive(Default)]
+pub(crate) struct Decompressor(Option<zstd::bulk::Decompressor<'static>>);
+
+impl Drop for Decompressor {
+    fn drop(&mut self) {
+        if let Some(context) = self.0.take() {
+            // A thread that ends keeps nothing.
+            let _ = SPARE.try_with(|spare| spare.set(Some(context)));
+        }
+    }
+}
+
+impl Decompressor {
+    /// Decompresses one frame that must yield exactly `raw_length` bytes. Memory follows what comes
+    /// out, not what is claimed.
+    pub(crate) fn decompress(
+        &mut self,
+        section: &'static str,
+        packed: &[u8],
+        raw_length: usize,
+    ) -> Result<Bytes, BlockError> {
+        if raw_length > DECOMPRESSED_BYTES_MAX {
+            return Err(BlockError::corrupt(section, "its raw length is out of range"));
+        }
+        let wrong = |_| BlockError::corrupt(section, "it cannot be decompressed");
+        let raw = if raw_length <= TRUSTED_RESERVE_BYTES {
+            self.context()?.decompress(packed, raw_length).map_err(wrong)?
+        } else {
+            let mut raw = Vec::with_capacity(TRUSTED_RESERVE_BYTES);
+            let decoder = zstd::stream::read::Decoder::with_buffer(packed).map_err(wrong)?;
+            let mut limited = std::io::Read::take(decoder, raw_length as u64 + 1);
+            std::io::Read::read_to_end(&mut limited, &mut raw).map_err(wrong)?;
+            raw
+        };
+        if raw.len() == raw_length {
+            Ok(Bytes::from(raw))
+        } else {
+            Err(BlockError::corrupt(section, "its raw length is different than stated"))
+        }
+    }
+
+    fn context(&mut self) -> Result<&mut zstd::bulk::Decompressor<'static>, BlockError> {
+        let context = match self.0.take().or_else(|| SPARE.try_with(Cell::take).ok().flatten()) {
+            Some(context) => context,
+            None => zstd::bulk::Decompressor::new()
+                .map_err(BlockError::engine("starting a decompressor"))?,
+        };
+        Ok(self.0.insert(context))
+    }
+}
+
+/// Fails unless the CRC-32C of `bytes` is `expected`.
+pub(crate) fn verify_checksum(
+    section: &'static str,
+    bytes: &[u8],
+    expected: u32,
+) -> Result<(), BlockError> {
+    // A fuzzer cannot guess checksums, and has to reach the decoders behind them.
+    if cfg!(fuzzing) || crc32c::crc32c(bytes) == expected {
+        Ok(())
+    } else {
+        Err(BlockError::corrupt(section, "checksum mismatch"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        /// Contexts that are used again make what new ones make, also after a failure.
+        #[test]
+        fn frames_round_trip_one_after_the_other(raws: Vec<Vec<u8>>) {
+            let (mut zstd, mut compressor) = (Decompressor::default(), Compressor::default());
+            for (raw, level) in raws.iter().zip((1..4).cycle()) {
+                let packed = compressor.compress(raw, level).unwrap();
+                prop_assert_eq!(&packed, &Compressor::default().compress(raw, level).unwrap());
+                prop_assert!(zstd.decompress("test", &packed, raw.len() + 1).is_err());
+                if let Some(less) = raw.len().checked_sub(1) {
+                    prop_assert!(zstd.decompress("test", &packed, less).is_err());
+                }
+                prop_assert_eq!(zstd.decompress("test", &packed, raw.len()).unwrap(), &raw[..]);
+            }
+        }
+
+        #[test]
+        fn lists_of_short_and_long_varints_come_back(
+            numbers in prop::collection::vec(prop_oneof![9 => 0u64..128, 1 => any::<u64>()], 0..40),
+        ) {
+            let mut bytes = Vec::new();
+            numbers.iter().for_each(|number| clew_model::wire::put_varint(&mut bytes, *number));
+            let read = |count: usize| {
+                let (mut reader, mut found) = (SectionReader::new("test", &bytes), vec![0; count]);
+                reader.varints(&mut found).ok().map(|()| (found, reader.remaining()))
+            };
+            prop_assert_eq!(read(numbers.len() + 1), None);
+            prop_assert_eq!(read(numbers.len()), Some((numbers, 0)));
+        }
+
+        #[test]
+        fn any_bytes_are_read_or_refused(bytes: Vec<u8>) {
+            let mut reader = SectionReader::new("test", &bytes);
+            while reader.remaining() > 0 {
+                let before = reader.remaining();
+                if reader.bytes().is_err() {
+                    break;
+                }
+                prop_assert!(reader.remaining() < before);
+            }
+        }
+    }
+
+    #[test]
+    fn a_large_frame_round_trips_and_a_lying_length_is_refused() {
+        let raw = vec![7u8; 3 << 20];
+        let packed = Compressor::default().compress(&raw, 1).unwrap();
+        let mut zstd = Decompressor::default();
+        assert_eq!(zstd.decompress("test", &packed, raw.len()).unwrap(), raw);
+        assert!(zstd.decompress("test", &packed, raw.len() - 1).is_err());
+        assert!(zstd.decompress("test", &packed, DECOMPRESSED_BYTES_MAX + 1).is_err());
+    }
+
+    #[test]
+    fn counts_larger_than_the_data_are_refused() {
+        let mut bytes = Vec::new();
+        put_varint(&mut bytes, u64::MAX);
+        assert!(SectionReader::new("test", &bytes).count(8).is_err());
+        assert!(SectionReader::new("test", &bytes).bytes().is_err());
+    }
+}

@@ -1,0 +1,418 @@
+//! The footer: what a block is, and where its sections are. It is found from the block's end, so
+//! a reader needs to know nothing but the bytes.
+//!
+//! The last 24 bytes are the trailer: footer length (4 bytes), format version (2), zero (2),
+//! CRC-32C of the footer and of the trailer's first 8 bytes (4), length of the tail (4), magic (8).
+//! The tail is what a reader wants at once: all sections but pages, index, columns and traces,
+//! and the footer. Numbers are little-endian.
+//!
+//! Version rules: a reader refuses a version above its own. What a new release can add without a
+//! new version: section kinds (unknown ones are left alone) and fields at the end of the footer.
+
+use std::ops::Range;
+
+use clew_model::TenantId;
+use clew_model::wire::put_varint;
+
+use super::compaction_meta::CompactionMeta;
+use crate::encoding::codec::{SectionReader, put_bytes, to_u32};
+use crate::error::BlockError;
+
+/// The format version this release writes, and the only one it reads: version 1 was never released.
+pub const FORMAT_VERSION: u16 = 2;
+
+/// The length of the trailer in bytes.
+pub const TRAILER_BYTES: usize = 24;
+
+/// The longest footer; a longer one counts as damage.
+const FOOTER_BYTES_MAX: usize = 16 << 20;
+
+const SECTION: &str = "footer";
+const MAGIC: &[u8; 8] = b"ClewBlk1";
+
+/// What a section is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[repr(u8)]
+pub enum SectionKind {
+    /// The trace pages, each with a checksum of its own in the directory.
+    Pages = 1,
+    /// Which page holds what.
+    PageDirectory = 2,
+    /// One entry per trace.
+    Traces = 3,
+    /// The distinct resources.
+    Resources = 4,
+    /// The distinct instrumentation scopes.
+    Scopes = 5,
+    /// The trace-id filter.
+    Filter = 6,
+    /// The ids of traces whose other spans may be elsewhere.
+    SplitIds = 7,
+    /// The attribute keys.
+    Keys = 8,
+    /// The term dictionary.
+    Dictionary = 9,
+    /// The posting lists.
+    Postings = 10,
+    /// Ids, times and other numbers of every span, a chunk per page, each with a checksum of its
+    /// own in the directory.
+    Columns = 11,
+    /// Which fields spans have, and in which order.
+    Shapes = 12,
+    /// Where values lie that the dictionary does not have.
+    Locator = 13,
+    /// Columns of numbers that the dictionary does not have.
+    Numbers = 14,
+    /// Where the frames of posting lists and the pieces of the locator are, each with a checksum.
+    /// Earlier writers left it out.
+    IndexDirectory = 15,
+    /// Which traces are linked to. Earlier writers left it out.
+    Links = 16,
+    /// How many spans, calls and requests there were in each minute. Earlier writers left it out.
+    Rollup = 17,
+    /// The traces that were removed with age. Most blocks have none.
+    Removed = 18,
+    /// The second in which each span starts. Earlier writers left it out.
+    Seconds = 19,
+    /// The resource of each span. Earlier writers left it out.
+    RowResources = 20,
+    /// The rough duration of each span. Earlier writers left it out.
+    RoughDurations = 21,
+    /// Makes the trace ID filter more precise. Earlier writers left it out.
+    SecondFilter = 22,
+    /// What rollups need of the traces that are probably split. Only flushes have it.
+    Skeletons = 23,
+}
+
+impl SectionKind {
+    /// Every kind that this release knows.
+    pub const ALL: [SectionKind; 23] = [
+        SectionKind::Pages,
+        SectionKind::PageDirectory,
+        SectionKind::Traces,
+        SectionKind::Resources,
+        SectionKind::Scopes,
+        SectionKind::Filter,
+        SectionKind::SplitIds,
+        SectionKind::Keys,
+        SectionKind::Dictionary,
+        SectionKind::Postings,
+        SectionKind::Columns,
+        SectionKind::Shapes,
+        SectionKind::Locator,
+        SectionKind::Numbers,
+        SectionKind::IndexDirectory,
+        SectionKind::Links,
+        SectionKind::Rollup,
+        SectionKind::Removed,
+        SectionKind::Seconds,
+        SectionKind::RowResources,
+        SectionKind::RoughDurations,
+        SectionKind::SecondFilter,
+        SectionKind::Skeletons,
+    ];
+
+    /// The name of the section that a footer lists as `kind`, if this release knows it.
+    pub fn name_from_code(kind: u8) -> Option<&'static str> {
+        SectionKind::ALL.iter().find(|known| **known as u8 == kind).map(|known| known.as_str())
+    }
+
+    /// The name used in errors and documents.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            SectionKind::Pages => "pages",
+            SectionKind::PageDirectory => "page directory",
+            SectionKind::Traces => "trace table",
+            SectionKind::Resources => "resources",
+            SectionKind::Scopes => "scopes",
+            SectionKind::Filter => "filter",
+            SectionKind::SplitIds => "split ids",
+            SectionKind::Keys => "keys",
+            SectionKind::Dictionary => "term dictionary",
+            SectionKind::Postings => "postings",
+            SectionKind::Columns => "columns",
+            SectionKind::Shapes => "shapes",
+            SectionKind::Locator => "locator",
+            SectionKind::Numbers => "numbers",
+            SectionKind::IndexDirectory => "index directory",
+            SectionKind::Links => "links",
+            SectionKind::Rollup => "rollup",
+            SectionKind::Removed => "removed traces",
+            SectionKind::Seconds => "seconds",
+            SectionKind::RowResources => "row resources",
+            SectionKind::RoughDurations => "rough durations",
+            SectionKind::SecondFilter => "second filter",
+            SectionKind::Skeletons => "skeletons",
+        }
+    }
+}
+
+/// How a section is stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(u8)]
+pub enum SectionCodec {
+    /// As it is.
+    Raw = 0,
+    /// One zstd frame.
+    Zstd = 1,
+}
+
+/// Where a section is and how to verify it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SectionEntry {
+    /// The [`SectionKind`] as a number; may be one this release does not know.
+    pub kind: u8,
+    /// How it is stored.
+    pub codec: SectionCodec,
+    /// Its bytes, counted from the beginning of the block.
+    pub bytes: Range<u64>,
+    /// Its length after decompression.
+    pub raw_length: u64,
+    /// The CRC-32C of its stored bytes. Zero for pages and columns, which are verified page by
+    /// page.
+    pub crc32c: u32,
+}
+
+/// Which part of which shard log a block was made from. The format gives these no meaning.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct BlockOrigin {
+    /// The shard.
+    pub shard: u64,
+    /// The incarnation of its log.
+    pub incarnation: u64,
+    /// The first log index.
+    pub from: u64,
+    /// The last log index.
+    pub through: u64,
+}
+
+/// See the [module](self).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BlockFooter {
+    /// The format version.
+    pub version: u16,
+    /// Whose block it is.
+    pub tenant: TenantId,
+    /// Where its spans came from.
+    pub origin: BlockOrigin,
+    /// Keys of the objects it replaces.
+    pub lineage: Vec<String>,
+    /// How many spans it holds.
+    pub spans: u64,
+    /// How many traces it holds.
+    pub traces: u64,
+    /// How many of them may have spans elsewhere.
+    pub split: u64,
+    /// The earliest start of a span, nanoseconds since the epoch.
+    pub min_start: u64,
+    /// The latest end of a span.
+    pub max_end: u64,
+    /// The sections in the order of their bytes.
+    pub sections: Vec<SectionEntry>,
+    /// What is needed to rebuild a catalog.
+    pub compaction_meta: CompactionMeta,
+    /// How many bytes at the block's end hold everything that is read when it is opened.
+    pub tail_length: u32,
+    /// Where the footer begins, which is the length of all sections.
+    pub footer_start: u64,
+    /// The length of footer and trailer in bytes; not stored, as the trailer tells it.
+    pub footer_length: u32,
+}
+
+impl BlockFooter {
+    /// Footer and trailer as bytes, to follow the last section.
+    pub(crate) fn to_bytes(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        put_bytes(&mut out, self.tenant.as_str().as_bytes());
+        let BlockOrigin { shard, incarnation, from, through } = self.origin;
+        for number in [shard, incarnation, from, through] {
+            put_varint(&mut out, number);
+        }
+        put_varint(&mut out, self.lineage.len() as u64);
+        for key in &self.lineage {
+            put_bytes(&mut out, key.as_bytes());
+        }
+        for number in [self.spans, self.traces, self.split, self.min_start, self.max_end] {
+            put_varint(&mut out, number);
+        }
+        put_varint(&mut out, self.footer_start);
+        put_varint(&mut out, self.sections.len() as u64);
+        for section in &self.sections {
+            out.push(section.kind);
+            out.push(section.codec as u8);
+            put_varint(&mut out, section.bytes.start);
+            put_varint(&mut out, section.bytes.end - section.bytes.start);
+            put_varint(&mut out, section.raw_length);
+            out.extend_from_slice(&section.crc32c.to_le_bytes());
+        }
+        self.compaction_meta.encode_into(&mut out);
+        let footer_length = to_u32(out.len());
+        let tail = self.footer_start - self.tail_start() + out.len() as u64 + TRAILER_BYTES as u64;
+        out.extend_from_slice(&footer_length.to_le_bytes());
+        out.extend_from_slice(&self.version.to_le_bytes());
+        out.extend_from_slice(&[0; 2]);
+        let tail = u32::try_from(tail).unwrap_or(u32::MAX);
+        let crc = crc32c::crc32c_append(crc32c::crc32c(&out), &tail.to_le_bytes());
+        out.extend_from_slice(&crc.to_le_bytes());
+        out.extend_from_slice(&tail.to_le_bytes());
+        out.extend_from_slice(MAGIC);
+        out
+    }
+
+    /// Where the sections begin that are read when a block is opened.
+    fn tail_start(&self) -> u64 {
+        self.sections
+            .iter()
+            .filter(|section| TAIL_SECTIONS.iter().any(|kind| *kind as u8 == section.kind))
+            .map(|section| section.bytes.start)
+            .min()
+            .unwrap_or(self.footer_start)
+    }
+
+    /// Reads the footer of the block that ends with `tail`.
+    ///
+    /// # Errors
+    /// [`BlockError::TailTooShort`] with what is needed, [`BlockError::Corrupt`], or
+    /// [`BlockError::UnsupportedVersion`].
+    pub fn parse(tail: &[u8]) -> Result<BlockFooter, BlockError> {
+        let Some((before, trailer)) = tail.split_last_chunk::<TRAILER_BYTES>() else {
+            return Err(BlockError::TailTooShort { needed: TRAILER_BYTES as u64 });
+        };
+        let mut reader = SectionReader::new(SECTION, trailer);
+        let length = reader.u32()? as usize;
+        let (version, _zero) = (reader.u16()?, reader.u16()?);
+        let crc = reader.u32()?;
+        let tail_length = reader.u32()?;
+        if reader.take(MAGIC.len())? != MAGIC {
+            return Err(reader.corrupt("it does not end like a block"));
+        }
+        if length > FOOTER_BYTES_MAX {
+            return Err(reader.corrupt("its length is out of range"));
+        }
+        let Some(start) = before.len().checked_sub(length) else {
+            let needed = (length + TRAILER_BYTES) as u64;
+            return Err(BlockError::TailTooShort { needed });
+        };
+        let checked = &tail[start..before.len() + 8];
+        let actual = crc32c::crc32c_append(crc32c::crc32c(checked), &tail_length.to_le_bytes());
+        if actual != crc && !cfg!(fuzzing) {
+            return Err(reader.corrupt("checksum mismatch"));
+        }
+        if version != FORMAT_VERSION {
+            return Err(BlockError::UnsupportedVersion { version });
+        }
+        let mut footer = BlockFooter::read(&before[start..], version, tail_length)?;
+        footer.footer_length = to_u32(length + TRAILER_BYTES);
+        if u64::from(tail_length) > footer.block_length()
+            || (tail_length as usize) < length + TRAILER_BYTES
+        {
+            return Err(reader.corrupt("the length of its tail is out of range"));
+        }
+        Ok(footer)
+    }
+
+    fn read(bytes: &[u8], version: u16, tail_length: u32) -> Result<BlockFooter, BlockError> {
+        let mut reader = SectionReader::new(SECTION, bytes);
+        let tenant = TenantId::parse(reader.text()?)
+            .map_err(|_| BlockError::corrupt(SECTION, "its tenant is invalid"))?;
+        let origin = BlockOrigin {
+            shard: reader.short_varint()?,
+            incarnation: reader.short_varint()?,
+            from: reader.short_varint()?,
+            through: reader.short_varint()?,
+        };
+        let lineage = (0..reader.count(1)?)
+            .map(|_| reader.text().map(str::to_owned))
+            .collect::<Result<Vec<_>, _>>()?;
+        let (spans, traces, split) =
+            (reader.short_varint()?, reader.short_varint()?, reader.short_varint()?);
+        let (min_start, max_end) = (reader.short_varint()?, reader.short_varint()?);
+        let footer_start = reader.short_varint()?;
+        let count = reader.count(9)?;
+        let mut sections: Vec<SectionEntry> = Vec::with_capacity(count);
+        for _ in 0..count {
+            let section = read_section(&mut reader)?;
+            let begin = sections.last().map_or(0, |before| before.bytes.end);
+            if section.bytes.start < begin || section.bytes.end > footer_start {
+                return Err(reader.corrupt("a section is outside the block"));
+            }
+            if sections.iter().any(|other| other.kind == section.kind) {
+                return Err(reader.corrupt("a section occurs twice"));
+            }
+            sections.push(section);
+        }
+        let compaction_meta = CompactionMeta::read(&mut reader)?;
+        Ok(BlockFooter {
+            version,
+            tenant,
+            origin,
+            lineage,
+            spans,
+            traces,
+            split,
+            min_start,
+            max_end,
+            sections,
+            compaction_meta,
+            tail_length,
+            footer_start,
+            footer_length: 0,
+        })
+    }
+
+    /// The length of the whole block in bytes.
+    pub fn block_length(&self) -> u64 {
+        self.footer_start.saturating_add(u64::from(self.footer_length))
+    }
+
+    /// Where a section is.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`] when the block lacks it.
+    pub fn section(&self, kind: SectionKind) -> Result<&SectionEntry, BlockError> {
+        self.sections
+            .iter()
+            .find(|section| section.kind == kind as u8)
+            .ok_or_else(|| BlockError::corrupt(kind.as_str(), "it is missing"))
+    }
+
+    /// Whether the block has a section: later writers add some.
+    pub fn has_section(&self, kind: SectionKind) -> bool {
+        self.sections.iter().any(|section| section.kind == kind as u8)
+    }
+
+    /// The bytes of a section, counted from the beginning of the block.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`] when the block lacks it.
+    pub fn section_range(&self, kind: SectionKind) -> Result<Range<u64>, BlockError> {
+        Ok(self.section(kind)?.bytes.clone())
+    }
+}
+
+/// The sections read when a block is opened.
+const TAIL_SECTIONS: [SectionKind; 8] = [
+    SectionKind::PageDirectory,
+    SectionKind::Resources,
+    SectionKind::Scopes,
+    SectionKind::Keys,
+    SectionKind::Filter,
+    SectionKind::SecondFilter,
+    SectionKind::SplitIds,
+    SectionKind::IndexDirectory,
+];
+
+fn read_section(reader: &mut SectionReader<'_>) -> Result<SectionEntry, BlockError> {
+    let kind = reader.u8()?;
+    let codec = match reader.u8()? {
+        0 => SectionCodec::Raw,
+        1 => SectionCodec::Zstd,
+        _ => return Err(reader.corrupt("a codec is unknown")),
+    };
+    let start = reader.short_varint()?;
+    let end = start.checked_add(reader.short_varint()?);
+    let end = end.ok_or_else(|| reader.corrupt("a section is outside the block"))?;
+    let raw_length = reader.short_varint()?;
+    let crc32c = reader.u32()?;
+    Ok(SectionEntry { kind, codec, bytes: start..end, raw_length, crc32c })
+}

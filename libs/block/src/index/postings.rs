@@ -1,0 +1,388 @@
+//! Posting lists as they are stored: which rows have a term.
+//!
+//! A list is dense if it has at least 64 rows and at least one in sixteen of the block's; it is
+//! then a roaring bitmap in the portable format. Any other list is varints: the first row, then
+//! for each further row its distance from the one before. The number of rows stands beside the
+//! list, so nothing in the list says which form it has.
+//!
+//! Lists are packed in zstd frames of about 16 KiB, which takes a third off them; a list lies in
+//! one frame and is named by its place in the frames' content as if they were one. Stored form of
+//! the section: the frames; per frame its raw and packed length (varints); the length of those
+//! numbers (4 bytes).
+//!
+//! The same numbers with the CRC-32C of each packed frame stand in the index directory, which is
+//! read when a block is opened: with it frames are read one by one. Its form: per frame raw and
+//! packed length (varints) and the checksum (4 bytes).
+
+mod deltas;
+mod read;
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use clew_model::wire::put_varint;
+use roaring::RoaringBitmap;
+
+use self::read::StoredPostingList;
+use crate::encoding::codec::{Compressor, Decompressor, SectionReader, verify_checksum};
+use crate::error::BlockError;
+use crate::index::{IndexPart, IndexPartContent, LoadedIndexParts, OpenIndexPart};
+use crate::rowset::row_set::RowSet;
+
+const SECTION: &str = "postings";
+
+/// A frame ends behind the list that brings it to this size.
+const FRAME_BYTES: usize = 16 << 10;
+const FRAME_LEVEL: i32 = 1;
+
+/// A list with one of so many rows is sorted by setting bits: a pass over so many rows costs about
+/// as much as sorting one.
+const SORTED_BY_BITS: u64 = 256;
+
+fn is_dense(count: u32, rows: u32) -> bool {
+    count >= 64 && u64::from(count) * 16 >= u64::from(rows)
+}
+
+/// Turns rows in any order into posting lists; reused for all lists of a block.
+#[derive(Debug)]
+pub(crate) struct PostingsWriter {
+    rows: u32,
+    bits: Vec<u64>,
+    /// The current frame, and where it begins in the content of all frames.
+    out: Vec<u8>,
+    start: usize,
+    frames: PackedPostingsFrames,
+}
+
+/// Packed frames with their raw and packed lengths.
+#[derive(Debug, Default)]
+struct PackedPostingsFrames {
+    zstd: Compressor,
+    packed: Vec<u8>,
+    lengths: Vec<(usize, usize)>,
+}
+
+impl PackedPostingsFrames {
+    fn put(&mut self, raw: &[u8]) -> Result<(), BlockError> {
+        let packed = self.zstd.compress(raw, FRAME_LEVEL)?;
+        self.packed.extend_from_slice(&packed);
+        self.lengths.push((raw.len(), packed.len()));
+        Ok(())
+    }
+}
+
+impl PostingsWriter {
+    /// For a block with that many rows.
+    pub(crate) fn new(rows: u32) -> PostingsWriter {
+        PostingsWriter {
+            rows,
+            bits: vec![0; (rows as usize).div_ceil(64)],
+            out: Vec::new(),
+            start: 0,
+            frames: PackedPostingsFrames::default(),
+        }
+    }
+
+    /// Appends the list of `list`, which it sorts and rids of repeated rows; returns how many are
+    /// left.
+    pub(crate) fn put(&mut self, list: &mut Vec<u32>) -> Result<u32, BlockError> {
+        if !list.is_sorted_by(|a, b| a < b) {
+            if list.len() as u64 * SORTED_BY_BITS >= u64::from(self.rows) {
+                self.sort_by_bits(list);
+            } else {
+                list.sort_unstable();
+                list.dedup();
+            }
+        }
+        let count = crate::encoding::codec::to_u32(list.len());
+        if is_dense(count, self.rows) {
+            let mut bitmap = RoaringBitmap::new();
+            // The list ascends strictly, so nothing is refused.
+            let _ = bitmap.append(list.iter().copied());
+            bitmap.optimize();
+            bitmap
+                .serialize_into(&mut self.out)
+                .map_err(BlockError::engine("writing a posting list"))?;
+        } else {
+            let mut before = 0;
+            for row in list.iter() {
+                put_varint(&mut self.out, u64::from(row - before));
+                before = *row;
+            }
+        }
+        if self.out.len() >= FRAME_BYTES {
+            self.end_frame()?;
+        }
+        Ok(count)
+    }
+
+    fn end_frame(&mut self) -> Result<(), BlockError> {
+        if !self.out.is_empty() {
+            self.frames.put(&self.out)?;
+            self.start += self.out.len();
+            self.out.clear();
+        }
+        Ok(())
+    }
+
+    /// Sorting by setting bits costs one pass over the block's rows, whatever the order.
+    fn sort_by_bits(&mut self, list: &mut Vec<u32>) {
+        for row in list.iter() {
+            if let Some(word) = self.bits.get_mut(*row as usize / 64) {
+                *word |= 1 << (row % 64);
+            }
+        }
+        list.clear();
+        for (at, word) in (0u32..).zip(&mut self.bits) {
+            let mut left = std::mem::take(word);
+            while left != 0 {
+                list.push(at * 64 + left.trailing_zeros());
+                left &= left - 1;
+            }
+        }
+    }
+
+    /// Where the next list will begin, or the one before ended.
+    pub(crate) fn position(&self) -> usize {
+        self.start + self.out.len()
+    }
+
+    /// The section, with the lists of `behind` after its own, and its directory.
+    pub(crate) fn finish(
+        mut self,
+        mut behind: PostingsWriter,
+    ) -> Result<(Vec<u8>, Vec<u8>), BlockError> {
+        self.end_frame()?;
+        behind.end_frame()?;
+        let PackedPostingsFrames { packed: mut out, mut lengths, .. } = self.frames;
+        out.append(&mut behind.frames.packed);
+        lengths.append(&mut behind.frames.lengths);
+        let start = out.len();
+        let (mut directory, mut at) = (Vec::new(), 0);
+        for (raw, packed) in lengths {
+            let crc32c = crc32c::crc32c(&out[at..at + packed]);
+            at += packed;
+            for out in [&mut out, &mut directory] {
+                put_varint(out, raw as u64);
+                put_varint(out, packed as u64);
+            }
+            directory.extend_from_slice(&crc32c.to_le_bytes());
+        }
+        let length = crate::encoding::codec::to_u32(out.len() - start);
+        out.extend_from_slice(&length.to_le_bytes());
+        Ok((out, directory))
+    }
+}
+
+/// Where posting lists are: which frame holds them, and its bytes if the whole section was read.
+#[derive(Debug, Clone)]
+pub(crate) struct Postings {
+    frames: Arc<[PostingsFrame]>,
+}
+
+#[derive(Debug)]
+struct PostingsFrame {
+    /// Where its content begins among that of all frames.
+    start: usize,
+    raw_length: usize,
+    /// Where it lies in the section.
+    place: Range<u64>,
+    source: PostingsFrameSource,
+}
+
+/// Where a frame comes from.
+#[derive(Debug)]
+enum PostingsFrameSource {
+    /// It is here, packed.
+    Here(Bytes),
+    /// It is a part, with this checksum.
+    Part(u32),
+}
+
+impl Postings {
+    /// Reads the whole section.
+    pub(crate) fn parse(section: &Bytes) -> Result<Postings, BlockError> {
+        let corrupt = |reason| BlockError::corrupt(SECTION, reason);
+        let (rest, length) =
+            section.split_last_chunk::<4>().ok_or_else(|| corrupt("it is too short"))?;
+        let length = u32::from_le_bytes(*length) as usize;
+        let packed = rest.len().checked_sub(length).ok_or_else(|| corrupt("it is too short"))?;
+        let mut reader = SectionReader::new(SECTION, &rest[packed..]);
+        Postings::read(&mut reader, packed as u64, |_, place| {
+            let place = usize::try_from(place.start).ok().zip(usize::try_from(place.end).ok());
+            let (start, end) = place.ok_or_else(|| corrupt("a frame is outside the section"))?;
+            Ok(PostingsFrameSource::Here(section.slice(start..end)))
+        })
+    }
+
+    /// Reads the directory of a section of that length, whose frames are parts.
+    pub(crate) fn from_directory(directory: &[u8], length: u64) -> Result<Postings, BlockError> {
+        let mut reader = SectionReader::new(SECTION, directory);
+        Postings::read(&mut reader, length, |reader, _| {
+            Ok(PostingsFrameSource::Part(reader.u32()?))
+        })
+    }
+
+    fn read(
+        reader: &mut SectionReader<'_>,
+        length: u64,
+        source: impl Fn(&mut SectionReader<'_>, &Range<u64>) -> Result<PostingsFrameSource, BlockError>,
+    ) -> Result<Postings, BlockError> {
+        let (mut start, mut at) = (0usize, 0u64);
+        let mut frames = Vec::new();
+        while reader.remaining() > 0 {
+            let (raw_length, packed_length) = (reader.varint_u32()?, reader.varint_u32()?);
+            let place = at..at.saturating_add(u64::from(packed_length));
+            if place.end > length {
+                return Err(reader.corrupt("a frame is outside the section"));
+            }
+            let raw_length = raw_length as usize;
+            at = place.end;
+            let source = source(reader, &place)?;
+            frames.push(PostingsFrame { start, raw_length, place, source });
+            start = start.saturating_add(raw_length);
+        }
+        Ok(Postings { frames: frames.into() })
+    }
+
+    /// How many frames there are.
+    pub(crate) fn len(&self) -> usize {
+        self.frames.len()
+    }
+
+    /// How many bytes all lists take.
+    pub(crate) fn raw_length(&self) -> usize {
+        self.frames.last().map_or(0, |frame| frame.start.saturating_add(frame.raw_length))
+    }
+
+    /// Where a frame lies in the section.
+    pub(crate) fn frame_range(&self, frame: u32) -> Option<Range<u64>> {
+        self.frames.get(frame as usize).map(|frame| frame.place.clone())
+    }
+
+    /// Verifies and unpacks a frame that is a part.
+    pub(crate) fn open_frame(&self, frame: u32, packed: &[u8]) -> Result<Bytes, BlockError> {
+        let frame = self.frames.get(frame as usize);
+        let frame = frame.ok_or(BlockError::NotLoaded { section: SECTION })?;
+        if let PostingsFrameSource::Part(crc32c) = &frame.source {
+            verify_checksum(SECTION, packed, *crc32c)?;
+        }
+        Decompressor::default().decompress(SECTION, packed, frame.raw_length)
+    }
+
+    /// Adds the rows of the list at `place`, which has `count` of a block's `rows`, to `into`;
+    /// nothing while its frame is absent from `parts`.
+    pub(crate) fn add(
+        &self,
+        place: &Range<usize>,
+        count: u32,
+        rows: u32,
+        into: &mut RowSet,
+        parts: &LoadedIndexParts,
+    ) -> Result<(), BlockError> {
+        self.list(place, count, rows, parts)?.map_or(Ok(()), |list| list.add_to(into))
+    }
+
+    /// Asks for the frame of a list, without reading the list.
+    pub(crate) fn require(&self, place: &Range<usize>, parts: &LoadedIndexParts) {
+        parts
+            .frame(self.frames.partition_point(|frame| frame.start <= place.start).wrapping_sub(1));
+    }
+
+    /// The list at `place`, which has `count` of a block's `rows`; nothing while its frame is
+    /// absent from `parts`.
+    pub(crate) fn list<'a>(
+        &self,
+        place: &Range<usize>,
+        count: u32,
+        rows: u32,
+        parts: &'a LoadedIndexParts,
+    ) -> Result<Option<StoredPostingList<'a>>, BlockError> {
+        let outside = || BlockError::corrupt(SECTION, "a list is outside the section");
+        let at = self.frames.partition_point(|frame| frame.start <= place.start);
+        let at = at.checked_sub(1).ok_or_else(outside)?;
+        let frame = self.frames.get(at).ok_or_else(outside)?;
+        if let (None, PostingsFrameSource::Here(packed)) = (parts.loaded_frame(at), &frame.source) {
+            let number = crate::encoding::codec::to_u32(at);
+            let part = OpenIndexPart(IndexPartContent::Postings(self.open_frame(number, packed)?));
+            parts.supply(IndexPart::Postings(number), part);
+        }
+        let Some(raw) = parts.frame(at) else { return Ok(None) };
+        let end = place.end.checked_sub(frame.start).ok_or_else(outside)?;
+        let bytes = raw.get(place.start - frame.start..end).ok_or_else(outside)?;
+        Ok(Some(StoredPostingList { bytes, count, rows }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::index::IndexPartCounts;
+
+    fn counts(postings: &Postings) -> IndexPartCounts {
+        IndexPartCounts { frames: postings.len(), ..IndexPartCounts::default() }
+    }
+
+    proptest! {
+        #[test]
+        fn lists_round_trip_in_any_order(
+            rows in 1u32..3_000, list in proptest::collection::vec(any::<u32>(), 0..2_000),
+        ) {
+            let mut list: Vec<u32> = list.into_iter().map(|row| row % rows).collect();
+            let model: BTreeSet<u32> = list.iter().copied().collect();
+            let mut writer = PostingsWriter::new(rows);
+            let count = writer.put(&mut list).unwrap();
+            prop_assert_eq!(count as usize, model.len());
+            // A second list finds the scratch space clean.
+            let first_end = writer.position();
+            writer.put(&mut vec![0]).unwrap();
+            let end = writer.position();
+            let mut behind = PostingsWriter::new(rows);
+            behind.put(&mut vec![0]).unwrap();
+            let (section, directory) = writer.finish(behind).unwrap();
+            let section = Bytes::from(section);
+            let postings = Postings::parse(&section).unwrap();
+            let parts = LoadedIndexParts::new(counts(&postings), None);
+            let in_parts = Postings::from_directory(&directory, section.len() as u64).unwrap();
+            let read = |place: Range<usize>, count| {
+                let mut set = RowSet::new();
+                postings.add(&place, count, rows, &mut set, &parts).unwrap();
+                let set = set.iter().collect::<Vec<_>>();
+                // The same from the one frame that it takes.
+                let (lent, mut same) = (LoadedIndexParts::new(counts(&in_parts), None), RowSet::new());
+                in_parts.add(&place, count, rows, &mut same, &lent).unwrap();
+                assert!(same.is_empty());
+                let absent: Vec<IndexPart> = lent.take_absent().into_iter().collect();
+                let [IndexPart::Postings(frame)] = absent[..] else { panic!("{absent:?}") };
+                let bytes = in_parts.frame_range(frame).unwrap();
+                let at = |at: u64| usize::try_from(at).unwrap();
+                let packed = &section[at(bytes.start)..at(bytes.end)];
+                let raw = in_parts.open_frame(frame, packed).unwrap();
+                lent.supply(absent[0], OpenIndexPart(IndexPartContent::Postings(raw)));
+                in_parts.add(&place, count, rows, &mut same, &lent).unwrap();
+                assert_eq!(same.iter().collect::<Vec<_>>(), set);
+                assert!(in_parts.open_frame(frame, &packed[1..]).is_err());
+                set
+            };
+            if count > 0 {
+                prop_assert_eq!(read(0..first_end, count), model.into_iter().collect::<Vec<_>>());
+            }
+            prop_assert_eq!(read(first_end..end, 1), [0]);
+            prop_assert_eq!(read(end..end + 1, 1), [0]);
+            prop_assert_eq!(postings.raw_length(), end + 1);
+        }
+
+        #[test]
+        fn any_bytes_are_a_section_or_an_error(bytes: Vec<u8>, place in 0usize..300) {
+            if let Ok(postings) = Postings::parse(&Bytes::from(bytes)) {
+                let parts = LoadedIndexParts::new(counts(&postings), None);
+                let _ = postings.add(&(place..place + 2), 1, 10, &mut RowSet::new(), &parts);
+            }
+        }
+    }
+}

@@ -1,0 +1,406 @@
+//! Lookups in a block: the index together with the tables its answers need.
+
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+use std::sync::{Arc, LazyLock};
+
+use clew_model::TraceId;
+use clew_traceql::plan::{AttributeScope, FieldCondition, ScopedField, ValuePredicate};
+use clew_traceql::value::Static;
+
+use super::keys::BlockKeys;
+use super::postings::Postings;
+use super::{AttributeIndex, IndexPart, LoadedIndexParts, OpenIndexPart};
+use crate::columns::{BlockColumns, ParentLocation};
+use crate::error::BlockError;
+use crate::format::trace_table::TraceTable;
+use crate::lookup::probe::{TermProbe, scalar_probe};
+use crate::lookup::source::{
+    IndexSource, IndexedTraceInfo, KeyInfo, PostingsAddress, RecordKind, TermVisitor,
+};
+use crate::lookup::tags::{self, TagName, TagValueSink, TagValuesEnd};
+use crate::lookup::{FILTERED_SHARE, duration_bounds, lookup, row_values};
+use crate::page::{BlockRecords, PageDirectory};
+use crate::rowset::row_set::{LookupResult, RowSet, ValueRows};
+use crate::term::{KeyScope, STRING_BYTES_MAX, code, intrinsic};
+
+/// Answers conditions and tag requests on a block. Opened by
+/// [`Block::search`](crate::Block::search).
+///
+/// One that was opened [in parts](crate::Block::search_in_parts) reads what it needs from a
+/// [`PartCache`](crate::PartCache). After each piece of work [`BlockSearcher::take_absent`] says what was
+/// missing. If that is anything, what the work came to is void: the parts are to be
+/// [supplied](BlockSearcher::supply), and the work done again.
+#[derive(Debug, Clone)]
+pub struct BlockSearcher {
+    index: AttributeIndex,
+    parts: Arc<LoadedIndexParts>,
+    records: Arc<BlockRecords>,
+    pages: Arc<PageDirectory>,
+    has_links: bool,
+}
+
+/// What a search works on.
+pub(crate) struct SearcherInputs {
+    pub(crate) keys: Arc<BlockKeys>,
+    pub(crate) postings: Postings,
+    pub(crate) parts: LoadedIndexParts,
+    pub(crate) pages: Arc<PageDirectory>,
+    pub(crate) records: Arc<BlockRecords>,
+    /// How many rows the block has.
+    pub(crate) rows: u32,
+    /// Whether the block knows which traces it links to.
+    pub(crate) has_links: bool,
+}
+
+/// Stands for a trace table that is not loaded.
+static NO_TRACES: LazyLock<TraceTable> = LazyLock::new(TraceTable::default);
+
+impl BlockSearcher {
+    pub(crate) fn new(search: SearcherInputs) -> BlockSearcher {
+        let SearcherInputs { keys, postings, parts, pages, records, rows, has_links } = search;
+        let parts = Arc::new(parts);
+        let index = AttributeIndex::new(keys, postings, Arc::clone(&parts), rows);
+        BlockSearcher { index, parts, records, pages, has_links }
+    }
+
+    /// The parts that were needed since the last call and not there.
+    pub fn take_absent(&self) -> BTreeSet<IndexPart> {
+        self.parts.take_absent()
+    }
+
+    /// Whether a needed part was not there. The work will be done again, so it may stop now.
+    pub fn is_missing_parts(&self) -> bool {
+        self.parts.has_absent()
+    }
+
+    /// Hands in a part.
+    pub fn supply(&self, part: IndexPart, opened: OpenIndexPart) {
+        self.parts.supply(part, opened);
+    }
+
+    /// The rows that can pass a condition.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`] when the index is damaged.
+    pub fn lookup(&self, condition: &FieldCondition) -> Result<LookupResult, BlockError> {
+        lookup(self, condition)
+    }
+
+    /// The pages that tell which rows have the rare text that a condition asks for: a lookup alone
+    /// answers with all rows of those pages that have rare texts. By their index in the directory;
+    /// none if the condition asks for nothing of that kind.
+    pub fn pages_to_verify(&self, condition: &FieldCondition) -> Vec<usize> {
+        let (
+            ScopedField::Attribute(AttributeScope::Span, name),
+            ValuePredicate::Equals(Static::String(text)),
+        ) = (&condition.field, &condition.test)
+        else {
+            return Vec::new();
+        };
+        match self.key(KeyScope::Span, name.as_bytes()) {
+            Some(key) if !key.repeated && text.len() <= STRING_BYTES_MAX => {
+                let pages = self.index.pages_of_text(key.handle, text.as_bytes());
+                pages.into_iter().map(|page| page as usize).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// The lookup of a condition whose pages were looked at: `verified` are the rows of those that
+    /// have the text.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`] when the index is damaged.
+    pub fn lookup_verified(
+        &self,
+        condition: &FieldCondition,
+        verified: &[u32],
+    ) -> Result<LookupResult, BlockError> {
+        let mut found = self.lookup(condition)?;
+        let ScopedField::Attribute(AttributeScope::Span, name) = &condition.field else {
+            return Ok(found);
+        };
+        if let Some(key) = self.key(KeyScope::Span, name.as_bytes()) {
+            // A row has one value, so none of them is there for another reason.
+            found.rows.subtract(&self.index.rare_text_rows(key.handle)?);
+            found.rows.unite(&RowSet::from_ascending(verified));
+            found.exact = true;
+        }
+        Ok(found)
+    }
+
+    /// Keeps those of the rows that can pass a condition, and tells whether all of them do. `None`:
+    /// [`BlockSearcher::lookup`] costs no more.
+    pub fn filter(&self, condition: &FieldCondition, rows: &mut RowSet) -> Option<bool> {
+        if rows.len() > u64::from(self.row_count() / FILTERED_SHARE) {
+            return None;
+        }
+        let (shortest, longest, exact) = duration_bounds(condition)?;
+        *rows = RowSet::from_ascending(
+            &self.columns().with_duration(&rows.to_vec(), &(shortest..=longest)),
+        );
+        Some(exact)
+    }
+
+    /// The names of attributes that spans have, of one scope or of all, sorted.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`] when the index is damaged.
+    pub fn tag_names(&self, scope: Option<AttributeScope>) -> Result<Vec<TagName>, BlockError> {
+        tags::tag_names(self, scope)
+    }
+
+    /// Visits the values of a field, only on the rows in `within` if given. Values of attributes
+    /// come once each, by type and then ascending.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`] when the index is damaged.
+    pub fn tag_values(
+        &self,
+        field: &ScopedField,
+        within: Option<&RowSet>,
+        sink: &mut TagValueSink<'_>,
+    ) -> Result<TagValuesEnd, BlockError> {
+        tags::visit_tag_values(self, field, within, sink)
+    }
+
+    /// Visits the value that each row in `within` has under an attribute of spans, a name or a
+    /// status message; returns the rows whose value the index does not hold as a whole. Rows that
+    /// are neither visited nor returned have none. A `test` that all rows pass makes it cheaper.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`] when the index is damaged.
+    pub fn row_values(
+        &self,
+        field: &ScopedField,
+        within: &RowSet,
+        test: Option<&ValuePredicate>,
+        visit: &mut dyn FnMut(u32, &Static),
+    ) -> Result<RowSet, BlockError> {
+        row_values::visit(self, field, within, test, visit)
+    }
+
+    /// How many rows the block has.
+    pub fn row_count(&self) -> u32 {
+        self.index.rows()
+    }
+
+    /// About how many bytes of memory the posting lists take.
+    pub fn postings_bytes(&self) -> usize {
+        self.index.postings_bytes()
+    }
+
+    /// The block's traces.
+    pub fn traces(&self) -> &TraceTable {
+        self.parts.traces().map_or_else(|| &*NO_TRACES, Arc::as_ref)
+    }
+
+    /// The block's columns.
+    pub fn columns(&self) -> BlockColumns<'_> {
+        BlockColumns::new(&self.pages, &self.parts)
+    }
+
+    /// Whether the rows of a key have a posting list of their own.
+    pub(crate) fn has_key_postings(&self, key: u32) -> bool {
+        self.index.keys().get(key).is_some_and(|key| !key.postings.is_empty())
+    }
+
+    pub(crate) fn parts(&self) -> &LoadedIndexParts {
+        &self.parts
+    }
+
+    pub(crate) fn records(&self) -> &BlockRecords {
+        &self.records
+    }
+
+    /// The start and end of a row's span, nanoseconds since the epoch.
+    pub fn row_start_end(&self, row: u32) -> Option<(u64, u64)> {
+        let (traces, columns) = (self.traces(), self.columns());
+        let trace = traces.get(traces.trace_of_row(row)?)?;
+        let start = trace.start().saturating_add(columns.start_in_trace(row)?);
+        Some((start, start.saturating_add(columns.duration(row)?)))
+    }
+}
+
+impl IndexSource for BlockSearcher {
+    fn row_limit(&self) -> u32 {
+        self.index.rows()
+    }
+
+    fn key(&self, scope: KeyScope, name: &[u8]) -> Option<KeyInfo> {
+        let handle = self.index.keys().find(scope, name)?;
+        let repeated = self.index.keys().get(handle)?.repeated;
+        Some(KeyInfo { handle, repeated })
+    }
+
+    fn visit_keys(&self, visit: &mut dyn FnMut(KeyScope, &str, u64)) {
+        for key in self.index.keys().all() {
+            visit(key.scope, &key.name, u64::from(key.rows));
+        }
+    }
+
+    fn visit_terms(
+        &self,
+        key: u32,
+        probe: Option<&TermProbe>,
+        visit: &mut TermVisitor<'_>,
+    ) -> Result<(), BlockError> {
+        self.index.visit_terms(key, probe, visit)
+    }
+
+    fn add_rows(&self, place: &PostingsAddress, rows: &mut RowSet) -> Result<(), BlockError> {
+        match place {
+            PostingsAddress::Postings(range, count) => self.index.add_postings(range, *count, rows),
+            PostingsAddress::Term(_) => Ok(()),
+        }
+    }
+
+    fn visit_rows(
+        &self,
+        place: &PostingsAddress,
+        visit: &mut dyn FnMut(ValueRows<'_>),
+    ) -> Result<(), BlockError> {
+        match place {
+            PostingsAddress::Postings(range, count) => {
+                self.index.visit_postings(range, *count, visit)
+            }
+            PostingsAddress::Term(_) => Ok(()),
+        }
+    }
+
+    fn add_rare_text(&self, key: u32, text: &[u8], rows: &mut RowSet) -> Result<bool, BlockError> {
+        let pages = self.index.pages_of_text(key, text);
+        if pages.is_empty() {
+            return Ok(true);
+        }
+        let rare = self.index.rare_text_rows(key)?;
+        for page in pages {
+            let page = self.pages.entries().get(page as usize);
+            let page = page.map_or(0..0, |page| page.first_row..page.first_row + page.rows);
+            rare.range(page).for_each(|row| rows.insert(row));
+        }
+        Ok(false)
+    }
+
+    fn rare_text_rows(&self, key: u32) -> Result<RowSet, BlockError> {
+        self.index.rare_text_rows(key)
+    }
+
+    fn visit_rare_text_rows(
+        &self,
+        key: u32,
+        visit: &mut dyn FnMut(ValueRows<'_>),
+    ) -> Result<(), BlockError> {
+        self.index.visit_rare_text_rows(key, visit)
+    }
+
+    fn visit_rare_numbers(
+        &self,
+        key: u32,
+        type_code: u8,
+        visit: &mut dyn FnMut(u32, u64),
+    ) -> Result<(), BlockError> {
+        self.index.visit_rare_numbers(key, type_code, visit)
+    }
+
+    fn count_rows(&self, place: &PostingsAddress) -> u64 {
+        match place {
+            PostingsAddress::Postings(_, count) => u64::from(*count),
+            PostingsAddress::Term(_) => 0,
+        }
+    }
+
+    fn count_record_rows(&self, kind: RecordKind) -> Result<Vec<u64>, BlockError> {
+        let mut counts = vec![0; self.record_count(kind) as usize];
+        self.index.visit_terms(record_key(kind), None, &mut |term| {
+            let ordinal = term.value.try_into().map_or(u32::MAX, u32::from_be_bytes);
+            if let Some(count) = counts.get_mut(ordinal as usize) {
+                *count = self.count_rows(&term.place);
+            }
+            Ok(ControlFlow::Continue(()))
+        })?;
+        Ok(counts)
+    }
+
+    fn key_rows(&self, key: u32) -> Result<RowSet, BlockError> {
+        self.index.key_rows(key)
+    }
+
+    fn record_count(&self, kind: RecordKind) -> u32 {
+        crate::encoding::codec::to_u32(match kind {
+            RecordKind::Resource => self.records.resources.len(),
+            RecordKind::Scope => self.records.scopes.len(),
+        })
+    }
+
+    fn record_message(&self, kind: RecordKind, ordinal: u32) -> &[u8] {
+        let at = ordinal as usize;
+        match kind {
+            RecordKind::Resource => self.records.resources.get(at).map_or(&[], |r| &r.bytes),
+            RecordKind::Scope => self.records.scopes.get(at).map_or(&[], |s| &s.bytes),
+        }
+    }
+
+    fn record_rows(&self, kind: RecordKind, ordinal: u32) -> Result<RowSet, BlockError> {
+        let probe = scalar_probe(code::ORDINAL, &ordinal.to_be_bytes());
+        let mut rows = RowSet::new();
+        self.index.visit_terms(record_key(kind), Some(&probe), &mut |term| {
+            self.add_rows(&term.place, &mut rows)?;
+            Ok(ControlFlow::Continue(()))
+        })?;
+        Ok(rows)
+    }
+
+    fn rows_by_duration(&self, shortest: u64, longest: u64) -> RowSet {
+        let all = Vec::from_iter(0..self.row_count());
+        RowSet::from_ascending(&self.columns().with_duration(&all, &(shortest..=longest)))
+    }
+
+    fn keep_roots(&self, rows: &mut RowSet) {
+        let columns = self.columns();
+        let is_root = |row: &u32| columns.parent(*row) == Some(ParentLocation::Root);
+        *rows = rows.iter().filter(is_root).collect();
+    }
+
+    fn visit_traces(
+        &self,
+        visit: &mut dyn FnMut(u32, &IndexedTraceInfo<'_>) -> ControlFlow<()>,
+    ) -> Result<(), BlockError> {
+        for (ordinal, trace) in (0..).zip(self.traces().entries()) {
+            let facts = IndexedTraceInfo {
+                start: trace.start(),
+                end: trace.end(),
+                root: trace.root().map(|(service, name)| (&**name, &**service)),
+                uncertain: trace.is_split(),
+            };
+            if visit(ordinal, &facts).is_break() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn rows_linking(&self, trace: &[u8]) -> Option<RowSet> {
+        let links = self.has_links.then(|| self.parts.links())?;
+        Some(links.map(|links| links.rows(trace, self.index.rows())).unwrap_or_default())
+    }
+
+    fn find_trace(&self, id: &TraceId) -> Option<u32> {
+        self.traces().find(id)
+    }
+
+    fn add_trace_rows(&self, trace: u32, rows: &mut RowSet) {
+        if let Some(trace) = self.traces().get(trace) {
+            rows.insert_range(trace.rows());
+        }
+    }
+}
+
+/// The key under which rows are filed by their record.
+const fn record_key(kind: RecordKind) -> u32 {
+    match kind {
+        RecordKind::Resource => intrinsic::RESOURCE,
+        RecordKind::Scope => intrinsic::SCOPE,
+    }
+}

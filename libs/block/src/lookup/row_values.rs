@@ -1,0 +1,272 @@
+//! The values that given rows have under a field, from an index: what a search shows of spans that
+//! it found without decoding them, and what metrics group and measure by.
+
+use std::cell::{Cell, OnceCell};
+use std::ops::{ControlFlow, Range};
+
+use clew_traceql::plan::{AttributeScope, Intrinsic, ScopedField, ValuePredicate};
+use clew_traceql::value::Static;
+use hashbrown::HashMap;
+
+use super::probe::{self, ProbePlan};
+use super::source::{IndexSource, KeyInfo, TermRef};
+use crate::encoding::codec::to_u32;
+use crate::error::BlockError;
+use crate::rowset::bitmap::RowBitmap;
+use crate::rowset::row_set::{RowSet, ValueRows};
+use crate::term::{DecodedTerm, KeyScope, SENDER_WEIGHT, code, decode, intrinsic};
+
+/// Takes a value with rows that have it. A value may come several times.
+pub type ValueVisitor<'a> = dyn FnMut(&Static, ValueRows<'_>) + 'a;
+
+/// Visits the value that each row in `within` has under a field that [has a key](index_key); returns
+/// the rows whose value the index does not hold as a whole. Rows that are neither visited nor
+/// returned have none. With a `test` that all rows pass only its terms are looked at.
+pub(crate) fn visit(
+    source: &impl IndexSource,
+    field: &ScopedField,
+    within: &RowSet,
+    test: Option<&ValuePredicate>,
+    visit: &mut dyn FnMut(u32, &Static),
+) -> Result<RowSet, BlockError> {
+    visit_by_value(source, field, Some(within), test, &mut |value, rows| {
+        rows.for_each(|row| visit(row, value));
+    })
+}
+
+/// The same, value by value; on all rows without `within`.
+pub(crate) fn visit_by_value(
+    source: &impl IndexSource,
+    field: &ScopedField,
+    within: Option<&RowSet>,
+    test: Option<&ValuePredicate>,
+    visit: &mut ValueVisitor<'_>,
+) -> Result<RowSet, BlockError> {
+    let Some((scope, name)) = index_key(field) else {
+        return Ok(within.cloned().unwrap_or(RowSet::from_range(0..source.row_limit())));
+    };
+    match source.key(scope, name.as_bytes()) {
+        Some(key) => visit_key(source, key, within, test, visit),
+        None => Ok(RowSet::new()),
+    }
+}
+
+/// The key whose terms are the values of a field, if there is one.
+fn index_key(field: &ScopedField) -> Option<(KeyScope, &str)> {
+    let ordinal = match field {
+        ScopedField::Attribute(AttributeScope::Span, name) => return Some((KeyScope::Span, name)),
+        ScopedField::Intrinsic(Intrinsic::Name) => intrinsic::NAME,
+        ScopedField::Intrinsic(Intrinsic::Status) => intrinsic::STATUS,
+        ScopedField::Intrinsic(Intrinsic::StatusMessage) => intrinsic::STATUS_MESSAGE,
+        ScopedField::Intrinsic(Intrinsic::Kind) => intrinsic::KIND,
+        _ => return None,
+    };
+    Some((KeyScope::Intrinsic, intrinsic::NAMES[ordinal as usize]))
+}
+
+/// Visits the weights that senders gave to spans, value by value; rows that are not visited have
+/// none.
+pub(crate) fn sender_weights(
+    source: &impl IndexSource,
+    within: Option<&RowSet>,
+    visit: &mut ValueVisitor<'_>,
+) -> Result<(), BlockError> {
+    if let Some(key) = source.key(KeyScope::Intrinsic, SENDER_WEIGHT.as_bytes()) {
+        visit_key(source, key, within, None, visit)?;
+    }
+    Ok(())
+}
+
+fn visit_key(
+    source: &impl IndexSource,
+    key: KeyInfo,
+    within: Option<&RowSet>,
+    test: Option<&ValuePredicate>,
+    visit: &mut ValueVisitor<'_>,
+) -> Result<RowSet, BlockError> {
+    let cut = |mut rows: RowSet| {
+        if let Some(within) = within {
+            rows.intersect(within);
+        }
+        rows
+    };
+    if key.repeated {
+        return Ok(cut(source.key_rows(key.handle)?));
+    }
+    let mut unknown = cut(source.rare_text_rows(key.handle)?);
+    let wanted = within.map(RowSelector::new);
+    let mut take = |term: &TermRef<'_>| {
+        let value = match decode(term.code, term.value) {
+            Some(DecodedTerm::Value(value)) if term.code & code::ARRAY == 0 => Some(value),
+            Some(_) => None,
+            None => return Err(invalid_term_error()),
+        };
+        let mut hand_on = |rows: ValueRows<'_>| match &value {
+            _ if rows.is_empty() => {}
+            Some(value) => visit(value, rows),
+            None => rows.for_each(|row| unknown.insert(row)),
+        };
+        source.visit_rows(&term.place, &mut |rows| match &wanted {
+            Some(wanted) => wanted.visit(rows, &mut hand_on),
+            None => hand_on(rows),
+        })?;
+        Ok(ControlFlow::Continue(()))
+    };
+    match test.map(probe::plan_probes) {
+        Some(ProbePlan::Probes(probes)) => {
+            for probe in &probes {
+                source.visit_terms(key.handle, Some(probe), &mut |term| {
+                    if probe.matches(term.value) {
+                        take(term)
+                    } else {
+                        Ok(ControlFlow::Continue(()))
+                    }
+                })?;
+            }
+        }
+        _ => source.visit_terms(key.handle, None, &mut take)?,
+    }
+    for type_code in [code::INT, code::FLOAT] {
+        source.visit_rare_numbers(key.handle, type_code, &mut |row, value| {
+            if within.is_none_or(|within| within.contains(row))
+                && let Some(DecodedTerm::Value(value)) = decode(type_code, &value.to_be_bytes())
+            {
+                visit(&value, ValueRows::One(row));
+            }
+        })?;
+    }
+    Ok(unknown)
+}
+
+/// Selects some rows from the lists of many terms.
+struct RowSelector<'a> {
+    set: &'a RowSet,
+    extent: Range<u32>,
+    /// The same as plain bits, which are quicker to test.
+    bits: OnceCell<RowBitmap>,
+}
+
+impl RowSelector<'_> {
+    fn new(set: &RowSet) -> RowSelector<'_> {
+        RowSelector { set, extent: set.extent(), bits: OnceCell::new() }
+    }
+
+    fn visit(&self, rows: ValueRows<'_>, visit: impl FnOnce(ValueRows<'_>)) {
+        let bits = self.bits.get_or_init(|| RowBitmap::from(self.set));
+        if let ValueRows::Bits(rows) = rows {
+            return visit(ValueRows::Bits(&rows.intersection(bits)));
+        }
+        let mut kept = Vec::new();
+        rows.trim_to_range(&self.extent)
+            .for_each(|row| kept.extend(bits.contains(row).then_some(row)));
+        visit(ValueRows::List(&kept));
+    }
+}
+
+fn invalid_term_error() -> BlockError {
+    BlockError::corrupt("index", "a term is not a value")
+}
+
+/// A value whose text is not copied.
+#[derive(Debug, Clone, PartialEq)]
+pub enum BorrowedValue<'a> {
+    Text(&'a str),
+    /// Never a string.
+    Other(Static),
+}
+
+impl<'a> From<&'a Static> for BorrowedValue<'a> {
+    fn from(value: &'a Static) -> BorrowedValue<'a> {
+        match value {
+            Static::String(text) => BorrowedValue::Text(text),
+            other => BorrowedValue::Other(other.clone()),
+        }
+    }
+}
+
+/// Takes all rows that have a value. Most values are of no interest, so they are only decoded on
+/// demand. `None` stands for values that the index does not hold as a whole.
+pub type ValueRowsVisitor<'a> =
+    dyn for<'v> FnMut(&dyn Fn() -> Option<BorrowedValue<'v>>, ValueRows<'_>) + 'a;
+
+/// Visits every value that spans have under a field once, and each element of an array on its
+/// own. Returns whether a row may have several values.
+pub(crate) fn visit_every_value(
+    source: &impl IndexSource,
+    field: &ScopedField,
+    visit: &mut ValueRowsVisitor<'_>,
+) -> Result<bool, BlockError> {
+    let key = index_key(field).and_then(|(scope, name)| source.key(scope, name.as_bytes()));
+    let Some(key) = key else { return Ok(false) };
+    let mut several = key.repeated;
+    source.visit_rare_text_rows(key.handle, &mut |rows| visit(&|| None, rows))?;
+    let is_damaged = Cell::new(false);
+    source.visit_terms(key.handle, None, &mut |term| {
+        several |= term.code & code::ARRAY != 0;
+        source.visit_rows(&term.place, &mut |rows| {
+            visit(&|| decode_whole_value(term.code, term.value, &is_damaged), rows)
+        })?;
+        Ok(ControlFlow::Continue(()))
+    })?;
+    for type_code in [code::INT, code::FLOAT] {
+        visit_rare_numbers(source, key.handle, type_code, |value, rows| {
+            let bytes = value.to_be_bytes();
+            visit(&|| decode_whole_value(type_code, &bytes, &is_damaged), ValueRows::List(rows));
+        })?;
+    }
+    if is_damaged.get() { Err(invalid_term_error()) } else { Ok(several) }
+}
+
+/// Decodes a term. `None` if the index does not store the complete value.
+fn decode_whole_value<'a>(
+    type_code: u8,
+    bytes: &'a [u8],
+    is_damaged: &Cell<bool>,
+) -> Option<BorrowedValue<'a>> {
+    if type_code & !code::ARRAY == code::STRING
+        && let Ok(text) = std::str::from_utf8(bytes)
+    {
+        return Some(BorrowedValue::Text(text));
+    }
+    match decode(type_code, bytes) {
+        Some(DecodedTerm::Value(value)) => Some(BorrowedValue::Other(value)),
+        other => {
+            is_damaged.set(is_damaged.get() || other.is_none());
+            None
+        }
+    }
+}
+
+/// Visits the rare numbers of a type in ascending order, each with all its rows. Grouping the rows
+/// by a hash table is quicker than sorting them by value.
+fn visit_rare_numbers(
+    source: &impl IndexSource,
+    key: u32,
+    type_code: u8,
+    mut visit: impl FnMut(u64, &[u32]),
+) -> Result<(), BlockError> {
+    let (mut places, mut values, mut rows) = (HashMap::new(), Vec::new(), Vec::new());
+    source.visit_rare_numbers(key, type_code, &mut |row, value| {
+        let place = *places.entry(value).or_insert_with(|| {
+            values.push((value, 0usize));
+            to_u32(values.len() - 1)
+        });
+        values[place as usize].1 += 1;
+        rows.push((place, row));
+    })?;
+    // From here on, each value has the position for its next row.
+    let mut total = 0;
+    values.iter_mut().for_each(|(_, count)| total += std::mem::replace(count, total));
+    let mut sorted = vec![0; total];
+    for (place, row) in rows {
+        let (_, next) = &mut values[place as usize];
+        sorted[*next] = row;
+        *next += 1;
+    }
+    let mut begin = 0;
+    let range = |(value, end)| (value, std::mem::replace(&mut begin, end)..end);
+    let mut values: Vec<_> = values.into_iter().map(range).collect();
+    values.sort_unstable_by_key(|(value, _)| *value);
+    values.into_iter().for_each(|(value, range)| visit(value, &sorted[range]));
+    Ok(())
+}

@@ -1,0 +1,434 @@
+//! The append-only indexed table of spans in memory: what a shard leader answers recent reads
+//! from, and what a block is written from.
+//!
+//! A table keeps the buffers it is given and points into them; a span costs one [`SpanTableRow`], its
+//! postings and the bytes of values not seen before. Rows are numbered in the order of arrival and
+//! every read is cut at a row, so a query sees the same prefix on every leader.
+//!
+//! Readers take `&self`; whoever owns the table decides between a lock and sealing it.
+
+mod batch_layout;
+mod read;
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use clew_model::otlp::SpanView;
+use clew_model::otlp::view::kind;
+use clew_model::trace::{ResourceRecord, ScopeRecord};
+use clew_model::{TimeInterval, TraceId};
+use hashbrown::HashTable;
+
+use self::batch_layout::{ResourceScopeRef, read_frames};
+pub use self::read::RowSummary;
+pub(crate) use self::read::TableView;
+use crate::columns::quantized_duration::QuantizedDuration;
+use crate::columns::start_seconds::to_second;
+use crate::encoding::codec::to_u32;
+use crate::encoding::hash::hash64;
+use crate::error::BlockError;
+use crate::format::records::RecordInterner;
+use crate::term::extract::{KeyPredictor, TermExtractor, index_span};
+use crate::term::store::{TermStore, shorten_hash, widen_hash};
+use crate::term::{kind_byte, status_byte};
+
+/// Marks the end of a trace's chain of rows.
+const NO_ROW: u32 = u32::MAX;
+
+/// The most rows of one table.
+pub const ROWS_MAX: u64 = 1 << 31;
+
+/// So many traces, in the order of their ordinals, share a bound of [`SpanTable::newest_starts`].
+pub const NEWEST_STEP: u32 = 128;
+
+/// What one call of [`SpanTable::push`] did.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct TablePushStats {
+    /// The rows of the new spans.
+    pub rows: Range<u32>,
+    /// Ordinals of the traces that this table had no span of before.
+    pub new_traces: Range<u32>,
+    /// Spans that were left out because their bytes are damaged. Validated input has none.
+    pub rejected: u32,
+}
+
+/// What is kept of a span beside its bytes.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SpanTableRow {
+    pub(crate) period: TimeInterval,
+    pub(crate) span_id: [u8; 8],
+    /// All zero for a root span.
+    pub(crate) parent_id: [u8; 8],
+    pub(crate) kind: i32,
+    pub(crate) status: i32,
+    pub(crate) resource: u32,
+    pub(crate) scope: u32,
+    chunk: u32,
+    offset: u32,
+    pub(crate) length: u32,
+}
+
+/// Copies of the fields of [`SpanTableRow`] that metrics read of all spans. A pass over one of these moves
+/// an eighth of the memory, while whoever reads a whole row still has one cache miss.
+#[derive(Debug, Default)]
+pub(crate) struct MetricsColumns {
+    /// Zero if the span has no times.
+    starts: Vec<u64>,
+    /// The starts in seconds, rounded up. Zero if the span has no times, or this overflows.
+    pub(crate) seconds: Vec<u32>,
+    /// Whether any of them is zero.
+    pub(crate) lacks_seconds: bool,
+    pub(crate) durations: Vec<u64>,
+    pub(crate) rough_durations: Vec<u16>,
+    pub(crate) resources: Vec<u32>,
+    pub(crate) kinds: Vec<u8>,
+    pub(crate) statuses: Vec<u8>,
+}
+
+impl MetricsColumns {
+    const ROW_BYTES: usize = 8 + 4 + 8 + 2 + 4 + 1 + 1;
+
+    fn push(&mut self, period: TimeInterval, resource: u32, kind: i32, status: i32) {
+        self.starts.push(period.start);
+        let second = u32::try_from(to_second(period.start)).unwrap_or(0);
+        self.seconds.push(second);
+        self.lacks_seconds |= second == 0;
+        self.durations.push(period.nanos());
+        self.rough_durations.push(QuantizedDuration::from_nanos(period.nanos()).0);
+        self.resources.push(resource);
+        self.kinds.push(kind_byte(kind));
+        self.statuses.push(status_byte(status));
+    }
+}
+
+/// What is kept of a trace.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SpanTableTrace {
+    pub(crate) id: TraceId,
+    first: u32,
+    last: u32,
+    /// Of all its rows: when they happened, how many there are.
+    period: TimeInterval,
+    rows: u32,
+    pub(crate) split: bool,
+    /// It has a span that came several times.
+    repeated: bool,
+}
+
+/// See the [module](self).
+#[derive(Debug)]
+pub struct SpanTable {
+    seed: u64,
+    chunks: Vec<Bytes>,
+    chunk_bytes: usize,
+    rows: Vec<SpanTableRow>,
+    scanned: MetricsColumns,
+    /// The trace of each row, apart because a search looks at it for every row it finds.
+    trace_of: Vec<u32>,
+    /// The next row of the same trace. Kept outside of [`SpanTableRow`], so walking a trace loads no rows.
+    next_of: Vec<u32>,
+    traces: Vec<SpanTableTrace>,
+    /// See [`SpanTable::newest_starts`].
+    newest_starts: Vec<u64>,
+    /// The traces that are marked as split.
+    split: Vec<u32>,
+    trace_index: HashTable<u32>,
+    /// The first row of every span, by the hash of its identity.
+    identities: HashTable<(u32, u32)>,
+    /// The traces with a span that came several times.
+    repeated: Vec<u32>,
+    resources: RecordInterner<ResourceRecord>,
+    scopes: RecordInterner<ScopeRecord>,
+    terms: TermStore,
+    guess: KeyPredictor,
+    /// The earliest start and the latest end of all rows.
+    bounds: Option<(u64, u64)>,
+}
+
+impl SpanTable {
+    /// An empty table. `seed` goes into its hash tables and should not be guessable by those who
+    /// send spans; it has no influence on any answer.
+    pub fn new(seed: u64) -> SpanTable {
+        SpanTable {
+            seed,
+            chunks: Vec::new(),
+            chunk_bytes: 0,
+            rows: Vec::new(),
+            scanned: MetricsColumns::default(),
+            trace_of: Vec::new(),
+            next_of: Vec::new(),
+            traces: Vec::new(),
+            newest_starts: Vec::new(),
+            split: Vec::new(),
+            trace_index: HashTable::new(),
+            identities: HashTable::new(),
+            repeated: Vec::new(),
+            resources: RecordInterner::new(seed),
+            scopes: RecordInterner::new(seed),
+            terms: TermStore::new(seed),
+            guess: KeyPredictor::default(),
+            bounds: None,
+        }
+    }
+
+    /// Appends the spans of an encoded, uncompressed OTLP `TracesData` in their order and keeps
+    /// the buffer.
+    ///
+    /// # Errors
+    /// [`BlockError::NotOtlp`] when the bytes do not even divide into spans and
+    /// [`BlockError::Limit`] when the table is full; the table is unchanged then. A span whose
+    /// own bytes are damaged is left out and counted.
+    pub fn push(&mut self, traces_data: &Bytes) -> Result<TablePushStats, BlockError> {
+        let frames = read_frames(traces_data)?;
+        self.check_room(traces_data.len(), frames.spans.len())?;
+        let (first_row, first_trace) = (self.row_count(), self.trace_count());
+        let mut rejected = 0;
+        let mut at = usize::MAX;
+        let (mut resource, mut scope) = (0, 0);
+        let mut extracted = TermExtractor::default();
+        for span in &frames.spans {
+            let row = to_u32(self.rows.len());
+            let raw = &traces_data[span.bytes.clone()];
+            let has_ids = |view: &SpanView<'_>| view.trace().is_some() && view.span().is_some();
+            let (terms, guess) = (&mut self.terms, &mut self.guess);
+            let indexed = index_span(terms, guess, &mut extracted, raw, row, has_ids);
+            let ids =
+                indexed.ok().flatten().and_then(|view| Some((view, view.trace()?, view.span()?)));
+            let Some((view, trace, id)) = ids else {
+                rejected += 1;
+                continue;
+            };
+            if span.frame != at {
+                at = span.frame;
+                let frame: &ResourceScopeRef<'_> = &frames.frames[at];
+                resource = self.resources.intern(&frame.resource, frame.resource_schema_url);
+                scope = self.scopes.intern(&frame.scope, frame.scope_schema_url);
+            }
+            self.resources.add_row(resource, row);
+            self.scopes.add_row(scope, row);
+            let period = view.period();
+            let trace = self.link_to_trace(trace, row, period);
+            let TimeInterval { start, end } = period;
+            let (first, last) = self.bounds.unwrap_or((start, end));
+            self.bounds = Some((first.min(start), last.max(end)));
+            self.mark_if_duplicate(trace, row, id.0, view.kind);
+            self.trace_of.push(trace);
+            self.next_of.push(NO_ROW);
+            self.scanned.push(period, resource, view.kind, view.status_code);
+            self.rows.push(SpanTableRow {
+                period,
+                span_id: id.0,
+                parent_id: view.parent().map_or([0; 8], |parent| parent.0),
+                kind: view.kind,
+                status: view.status_code,
+                resource,
+                scope,
+                chunk: to_u32(self.chunks.len()),
+                offset: to_u32(span.bytes.start),
+                length: to_u32(span.bytes.len()),
+            });
+        }
+        let pushed = TablePushStats {
+            rows: first_row..self.row_count(),
+            new_traces: first_trace..self.trace_count(),
+            rejected,
+        };
+        if !pushed.rows.is_empty() {
+            self.chunk_bytes += traces_data.len();
+            self.chunks.push(traces_data.clone());
+        }
+        Ok(pushed)
+    }
+
+    fn check_room(&self, bytes: usize, spans: usize) -> Result<(), BlockError> {
+        if (self.rows.len() + spans) as u64 > ROWS_MAX {
+            return Err(BlockError::Limit { what: "rows in a table", limit: ROWS_MAX });
+        }
+        if u32::try_from(bytes).is_err() {
+            return Err(BlockError::Limit { what: "bytes at once", limit: u64::from(u32::MAX) });
+        }
+        self.terms.reserve(bytes)
+    }
+
+    /// The ordinal of the row's trace; links the row to the trace's other rows.
+    fn link_to_trace(&mut self, id: TraceId, row: u32, period: TimeInterval) -> u32 {
+        if let Some(ordinal) = self.find(&id) {
+            let trace = &mut self.traces[ordinal as usize];
+            self.next_of[trace.last as usize] = row;
+            trace.last = row;
+            let was_known = trace.period.is_known();
+            trace.period = trace.period.covering(period);
+            trace.rows += 1;
+            if !was_known {
+                self.record_start(ordinal, period.start);
+            }
+            return ordinal;
+        }
+        let ordinal = to_u32(self.traces.len());
+        self.record_start(ordinal, period.start);
+        let (first, last) = (row, row);
+        let (rows, split, repeated) = (1, false, false);
+        self.traces.push(SpanTableTrace { id, first, last, period, rows, split, repeated });
+        let (seed, traces) = (self.seed, &self.traces);
+        self.trace_index.insert_unique(hash64(seed, &id.0), ordinal, |other| {
+            hash64(seed, &traces[*other as usize].id.0)
+        });
+        ordinal
+    }
+
+    /// Takes the first start that is known of a trace: from then on it can only become earlier.
+    fn record_start(&mut self, trace: u32, start: u64) {
+        match self.newest_starts.get_mut((trace / NEWEST_STEP) as usize) {
+            Some(newest) => *newest = start.max(*newest),
+            None => self.newest_starts.push(start),
+        }
+    }
+
+    /// Marks the trace if it has a span of that id and kind already.
+    fn mark_if_duplicate(&mut self, trace: u32, row: u32, id: [u8; 8], kind: i32) {
+        let hash = shorten_hash(hash64(self.seed ^ u64::from(trace), &id));
+        let (rows, traces) = (&self.rows, &self.trace_of);
+        let is_same = |(kept, other): &(u32, u32)| {
+            let at = *other as usize;
+            *kept == hash && traces[at] == trace && rows[at].span_id == id && rows[at].kind == kind
+        };
+        if self.identities.find(widen_hash(hash), is_same).is_none() {
+            self.identities
+                .insert_unique(widen_hash(hash), (hash, row), |(hash, _)| widen_hash(*hash));
+        } else if !self.traces[trace as usize].repeated {
+            self.traces[trace as usize].repeated = true;
+            self.repeated.push(trace);
+        }
+    }
+
+    /// Whether the span of a row is the server's side of a call whose client's side has the same id
+    /// and lies below `rows_max`.
+    pub(crate) fn is_called(&self, row: u32, rows_max: u32) -> bool {
+        let (Some(span), Some(trace)) = (self.rows.get(row as usize), self.trace_of_row(row))
+        else {
+            return false;
+        };
+        let hash = shorten_hash(hash64(self.seed ^ u64::from(trace), &span.span_id));
+        let is_client = |(kept, other): &(u32, u32)| {
+            let (at, other) = (*other as usize, *other);
+            *kept == hash
+                && other < rows_max
+                && self.trace_of[at] == trace
+                && self.rows[at].span_id == span.span_id
+                && self.rows[at].kind == kind::CLIENT
+        };
+        span.kind == kind::SERVER && self.identities.find(widen_hash(hash), is_client).is_some()
+    }
+
+    /// The ordinals of the traces with a span that came several times, in no particular order.
+    pub fn repeated_traces(&self) -> &[u32] {
+        &self.repeated
+    }
+
+    /// The ordinal of a trace, if the table has a span of it.
+    pub fn find(&self, id: &TraceId) -> Option<u32> {
+        self.trace_index
+            .find(hash64(self.seed, &id.0), |trace| self.traces[*trace as usize].id == *id)
+            .copied()
+    }
+
+    /// Marks a trace as one whose other spans may be elsewhere. No effect on an unknown ordinal.
+    pub fn mark_split(&mut self, trace: u32) {
+        if let Some(entry) = self.traces.get_mut(trace as usize)
+            && !entry.split
+        {
+            entry.split = true;
+            self.split.push(trace);
+        }
+    }
+
+    /// Whether the trace was marked.
+    pub fn is_split(&self, trace: u32) -> bool {
+        self.traces.get(trace as usize).is_some_and(|trace| trace.split)
+    }
+
+    /// The ordinals of the marked traces, in no particular order.
+    pub fn split_traces(&self) -> &[u32] {
+        &self.split
+    }
+
+    /// The id of a trace by its ordinal.
+    pub fn trace_id(&self, trace: u32) -> Option<TraceId> {
+        self.traces.get(trace as usize).map(|trace| trace.id)
+    }
+
+    /// How many spans there are. Rows are numbered from zero.
+    pub fn row_count(&self) -> u32 {
+        to_u32(self.rows.len())
+    }
+
+    /// How many traces there are. Their ordinals count from zero in order of first appearance.
+    pub fn trace_count(&self) -> u32 {
+        to_u32(self.traces.len())
+    }
+
+    /// For every [`NEWEST_STEP`] traces in the order of their ordinals a time after which none of
+    /// them starts, nanoseconds since the epoch.
+    pub fn newest_starts(&self) -> &[u64] {
+        &self.newest_starts
+    }
+
+    /// About how many bytes of memory the table takes, with the buffers it keeps.
+    pub fn memory_bytes(&self) -> usize {
+        self.chunk_bytes
+            + self.rows.capacity() * (size_of::<SpanTableRow>() + MetricsColumns::ROW_BYTES + 4 + 4)
+            + self.traces.capacity() * size_of::<SpanTableTrace>()
+            + self.trace_index.capacity() * 5
+            + self.identities.capacity() * 9
+            + self.resources.memory_bytes()
+            + self.scopes.memory_bytes()
+            + self.terms.memory_bytes()
+    }
+
+    pub(crate) fn rows(&self) -> &[SpanTableRow] {
+        &self.rows
+    }
+
+    pub(crate) fn metrics_columns(&self) -> &MetricsColumns {
+        &self.scanned
+    }
+
+    pub(crate) fn traces(&self) -> &[SpanTableTrace] {
+        &self.traces
+    }
+
+    pub(crate) fn terms(&self) -> &TermStore {
+        &self.terms
+    }
+
+    pub(crate) fn resources(&self) -> &RecordInterner<ResourceRecord> {
+        &self.resources
+    }
+
+    pub(crate) fn scopes(&self) -> &RecordInterner<ScopeRecord> {
+        &self.scopes
+    }
+
+    /// The encoded span of a row.
+    pub(crate) fn span_bytes(&self, row: &SpanTableRow) -> &[u8] {
+        &self.chunks[row.chunk as usize][row.offset as usize..][..row.length as usize]
+    }
+
+    fn span_slice(&self, row: &SpanTableRow) -> Bytes {
+        let start = row.offset as usize;
+        self.chunks[row.chunk as usize].slice(start..start + row.length as usize)
+    }
+
+    /// The rows of a trace below `rows_max`, ascending.
+    pub(crate) fn trace_rows(&self, trace: u32, rows_max: u32) -> impl Iterator<Item = u32> + '_ {
+        let mut next = self.traces.get(trace as usize).map_or(NO_ROW, |trace| trace.first);
+        std::iter::from_fn(move || {
+            let row = next;
+            if row >= rows_max {
+                return None;
+            }
+            next = *self.next_of.get(row as usize)?;
+            Some(row)
+        })
+    }
+}

@@ -1,0 +1,481 @@
+//! Reads a block: opened from its tail, then asked for what each step needs.
+//!
+//! The block itself fetches nothing. [`BlockFooter::section_range`] and [`PageDirectory`] say which
+//! bytes to get; methods take those bytes, verify them and answer.
+
+mod parts;
+
+use std::ops::Range;
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use clew_model::TraceId;
+use clew_model::trace::{ResourceRecord, ScopeRecord, Trace};
+use clew_rollup::Rollup;
+
+use self::parts::IndexDirectory;
+use crate::columns::open_chunks;
+use crate::encoding::codec::{Decompressor, SectionReader, verify_checksum};
+use crate::error::BlockError;
+use crate::format::footer::{BlockFooter, SectionCodec, SectionEntry, SectionKind};
+use crate::format::records::SchemaRecord;
+use crate::format::removed_traces::RemovedTraces;
+use crate::format::trace_filter::TraceFilter;
+use crate::format::trace_table::TraceTable;
+use crate::index::keys::{BlockKey, BlockKeys};
+use crate::index::postings::Postings;
+use crate::index::{
+    BlockSearcher, IndexPart, IndexPartContent, IndexPartCounts, LoadedIndexParts, OpenIndexPart,
+    RareValueLocator, SearcherInputs,
+};
+use crate::page::{BlockRecords, PageDirectory, SpanPage, SpanShapes};
+use crate::term::{KeyScope, SENDER_WEIGHT};
+
+/// The ids of traces whose other spans may be elsewhere, ascending.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SplitIds(Vec<TraceId>);
+
+impl SplitIds {
+    fn parse(raw: &[u8]) -> Result<SplitIds, BlockError> {
+        let corrupt = |reason| BlockError::corrupt(SectionKind::SplitIds.as_str(), reason);
+        let (ids, rest) = raw.as_chunks::<16>();
+        if !rest.is_empty() {
+            return Err(corrupt("it ends in the middle of an ID"));
+        }
+        let ids: Vec<TraceId> = ids.iter().copied().map(TraceId).collect();
+        if !ids.is_sorted_by(|a, b| a < b) {
+            return Err(corrupt("its IDs are not sorted"));
+        }
+        Ok(SplitIds(ids))
+    }
+
+    /// The ids, ascending.
+    pub fn ids(&self) -> &[TraceId] {
+        &self.0
+    }
+
+    /// Whether the trace is one of them.
+    pub fn contains(&self, id: &TraceId) -> bool {
+        self.0.binary_search(id).is_ok()
+    }
+}
+
+/// An opened block. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Block {
+    footer: Arc<BlockFooter>,
+    pages: Arc<PageDirectory>,
+    records: Arc<BlockRecords>,
+    filter: Arc<TraceFilter>,
+    split: Arc<SplitIds>,
+    keys: Arc<BlockKeys>,
+    /// Where the parts of the index are, if the block says so in its tail.
+    directory: Option<IndexDirectory>,
+}
+
+impl Block {
+    /// Opens the block that ends with `tail`.
+    ///
+    /// # Errors
+    /// [`BlockError::TailTooShort`] with the number of bytes needed, [`BlockError::Corrupt`], or
+    /// [`BlockError::UnsupportedVersion`].
+    pub fn open(tail: &Bytes) -> Result<Block, BlockError> {
+        let footer = BlockFooter::parse(tail)?;
+        let length = usize::try_from(footer.block_length()).unwrap_or(usize::MAX);
+        // The tail may begin with bytes of the previous block in the object.
+        let tail = &tail.slice(tail.len().saturating_sub(length)..);
+        if tail.len() < footer.tail_length as usize {
+            return Err(BlockError::TailTooShort { needed: u64::from(footer.tail_length) });
+        }
+        let mut zstd = Decompressor::default();
+        let mut read = |kind| -> Result<Bytes, BlockError> {
+            let section = footer.section(kind)?;
+            let range = range_in_tail(&footer, section, tail.len())
+                .ok_or(BlockError::NotLoaded { section: kind.as_str() })?;
+            unpack_section(kind, section, tail.slice(range), &mut zstd)
+        };
+        let pages = footer.section_range(SectionKind::Pages)?;
+        let columns = footer.section_range(SectionKind::Columns)?;
+        let page_directory = read(SectionKind::PageDirectory)?;
+        let directory = if footer.has_section(SectionKind::IndexDirectory) {
+            Some(IndexDirectory::parse(&read(SectionKind::IndexDirectory)?, &footer)?)
+        } else {
+            None
+        };
+        let second = SectionKind::SecondFilter;
+        let second = footer.has_section(second).then(|| read(second)).transpose()?;
+        let filter = TraceFilter::from_bytes(&read(SectionKind::Filter)?, second.as_deref())?;
+        Ok(Block {
+            directory,
+            pages: Arc::new(PageDirectory::parse(&page_directory, pages, columns)?),
+            records: Arc::new(BlockRecords {
+                resources: read_records::<ResourceRecord>(
+                    SectionKind::Resources,
+                    &read(SectionKind::Resources)?,
+                )?,
+                scopes: read_records::<ScopeRecord>(
+                    SectionKind::Scopes,
+                    &read(SectionKind::Scopes)?,
+                )?,
+                shapes: SpanShapes::parse(&read(SectionKind::Shapes)?)?,
+                services: OnceLock::new(),
+            }),
+            filter: Arc::new(filter),
+            split: Arc::new(SplitIds::parse(&read(SectionKind::SplitIds)?)?),
+            keys: Arc::new(BlockKeys::parse(&read(SectionKind::Keys)?)?),
+            footer: Arc::new(footer),
+        })
+    }
+
+    /// What the block is.
+    pub fn footer(&self) -> &BlockFooter {
+        &self.footer
+    }
+
+    /// Which page holds what.
+    pub fn pages(&self) -> &PageDirectory {
+        &self.pages
+    }
+
+    /// The distinct resources and scopes.
+    pub fn records(&self) -> &Arc<BlockRecords> {
+        &self.records
+    }
+
+    /// The trace-id filter.
+    pub fn filter(&self) -> &Arc<TraceFilter> {
+        &self.filter
+    }
+
+    /// The ids of traces whose other spans may be elsewhere.
+    pub fn split_ids(&self) -> &Arc<SplitIds> {
+        &self.split
+    }
+
+    /// The byte range of the list of traces that were removed with age, if there is one.
+    pub fn removed_range(&self) -> Option<Range<u64>> {
+        self.footer.section_range(SectionKind::Removed).ok()
+    }
+
+    /// Reads that list.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`] when it is damaged.
+    pub fn read_removed_traces(&self, section: &Bytes) -> Result<RemovedTraces, BlockError> {
+        RemovedTraces::parse(&self.verify_section(SectionKind::Removed, section)?)
+    }
+
+    /// Whether some spans stand for others that their senders have not sent: their trace state may
+    /// say so, or an attribute of that name.
+    pub fn has_sender_weights(&self, attribute: Option<&str>) -> bool {
+        let has = |scope, name: &str| self.keys.find(scope, name.as_bytes()).is_some();
+        has(KeyScope::Intrinsic, SENDER_WEIGHT)
+            || attribute.is_some_and(|name| has(KeyScope::Span, name))
+    }
+
+    /// What each attribute costs in the index, as far as its key table tells: posting lists and
+    /// columns of its own, not its share of the dictionary.
+    pub fn key_costs(&self) -> Vec<KeyCost> {
+        self.keys.all().iter().map(KeyCost::from_key).collect()
+    }
+
+    /// The byte ranges of the block that [`Block::search`] takes, in that order.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`] when the block lacks one of the sections.
+    pub fn search_ranges(&self) -> Result<SearchSections<Range<u64>>, BlockError> {
+        Ok(SearchSections {
+            traces: self.footer.section_range(SectionKind::Traces)?,
+            dictionary: self.footer.section_range(SectionKind::Dictionary)?,
+            postings: self.footer.section_range(SectionKind::Postings)?,
+            locator: self.footer.section_range(SectionKind::Locator)?,
+            numbers: self.footer.section_range(SectionKind::Numbers)?,
+            columns: self.footer.section_range(SectionKind::Columns)?,
+            links: if self.has_links() {
+                self.footer.section_range(SectionKind::Links)?
+            } else {
+                0..0
+            },
+        })
+    }
+
+    /// The byte range of the block that [`Block::rollup`] takes; `None` if it has no rollup.
+    pub fn rollup_range(&self) -> Option<Range<u64>> {
+        self.footer.section_range(SectionKind::Rollup).ok()
+    }
+
+    /// The rollup from the bytes of its section, as `clew_rollup` reads it.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`].
+    pub fn rollup(&self, section: &Bytes) -> Result<Bytes, BlockError> {
+        self.verify_section(SectionKind::Rollup, section)
+    }
+
+    /// How many spans, calls and requests of `block`, which is all of its bytes, have no series of
+    /// their own in its rollup, because a minute had too many.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`].
+    pub fn rollup_overflow(&self, block: &Bytes) -> Result<u64, BlockError> {
+        let Some(range) = self.rollup_range() else { return Ok(0) };
+        let place = |at: u64| usize::try_from(at).unwrap_or(usize::MAX);
+        let section = block.get(place(range.start)..place(range.end)).unwrap_or_default();
+        let rollup = self.rollup(&block.slice_ref(section))?;
+        Rollup::overflow(&rollup).map_err(|_| BlockError::corrupt("rollup", "it cannot be read"))
+    }
+
+    /// The byte range of the block that [`Block::read_span_trees`] takes, or `None` if it has none.
+    pub fn span_trees_range(&self) -> Option<Range<u64>> {
+        self.footer.section_range(SectionKind::Skeletons).ok()
+    }
+
+    /// The skeletons of the traces that were probably split when the block was flushed, from the
+    /// bytes of their section, as `clew_rollup` reads them.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`].
+    pub fn read_span_trees(&self, section: &Bytes) -> Result<Bytes, BlockError> {
+        self.verify_section(SectionKind::Skeletons, section)
+    }
+
+    /// Reads the trace table from the bytes of its section.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`].
+    pub fn trace_table(&self, section: &Bytes) -> Result<TraceTable, BlockError> {
+        let raw = self.verify_section(SectionKind::Traces, section)?;
+        let table = TraceTable::parse(&raw, self.footer.min_start)?;
+        let counted = (table.entries().len() as u64, u64::from(table.row_count()));
+        if counted != (self.footer.traces, self.footer.spans) {
+            return Err(BlockError::corrupt(
+                "trace table",
+                "it has a different number of traces than stated",
+            ));
+        }
+        Ok(table)
+    }
+
+    /// Opens the index for lookups from the bytes of its sections.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`].
+    pub fn search(&self, sections: &SearchSections<Bytes>) -> Result<BlockSearcher, BlockError> {
+        self.search_with(Arc::new(self.trace_table(&sections.traces)?), sections)
+    }
+
+    /// As [`Block::search`], with a trace table that was read before.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`].
+    pub fn search_with(
+        &self,
+        traces: Arc<TraceTable>,
+        sections: &SearchSections<Bytes>,
+    ) -> Result<BlockSearcher, BlockError> {
+        if u64::from(traces.row_count()) != self.footer.spans {
+            return Err(BlockError::corrupt("trace table", "it belongs to another block"));
+        }
+        let postings = self.verify_section(SectionKind::Postings, &sections.postings)?;
+        let postings = Postings::parse(&postings)?;
+        let counts =
+            IndexPartCounts { frames: postings.len(), pages: self.pages.entries().len(), slots: 0 };
+        let parts = LoadedIndexParts::new(counts, None);
+        parts.supply(IndexPart::Traces, OpenIndexPart(IndexPartContent::Traces(traces)));
+        let locator = RareValueLocator::parse(
+            &self.verify_section(SectionKind::Locator, &sections.locator)?,
+        )?;
+        parts.supply(
+            IndexPart::Locator,
+            OpenIndexPart(IndexPartContent::Locator(Arc::new(locator))),
+        );
+        let whole = [
+            (IndexPart::Dictionary, &sections.dictionary),
+            (IndexPart::Numbers, &sections.numbers),
+        ];
+        for (part, bytes) in whole {
+            parts.supply(part, self.open_part(part, bytes)?);
+        }
+        if self.has_links() {
+            parts.supply(IndexPart::Links, self.open_part(IndexPart::Links, &sections.links)?);
+        }
+        for (page, chunk) in (0..).zip(open_chunks(&sections.columns, self.pages.entries())?) {
+            let chunk = OpenIndexPart(IndexPartContent::Columns(Arc::new(chunk)));
+            parts.supply(IndexPart::Columns(page), chunk);
+        }
+        self.new_searcher(postings, parts)
+    }
+
+    fn new_searcher(
+        &self,
+        postings: Postings,
+        parts: LoadedIndexParts,
+    ) -> Result<BlockSearcher, BlockError> {
+        Ok(BlockSearcher::new(SearcherInputs {
+            keys: Arc::clone(&self.keys),
+            postings,
+            parts,
+            pages: Arc::clone(&self.pages),
+            records: Arc::clone(&self.records),
+            rows: self.rows()?,
+            has_links: self.has_links(),
+        }))
+    }
+
+    fn rows(&self) -> Result<u32, BlockError> {
+        u32::try_from(self.footer.spans)
+            .map_err(|_| BlockError::corrupt("footer", "it states too many spans"))
+    }
+
+    fn has_links(&self) -> bool {
+        self.footer.has_section(SectionKind::Links)
+    }
+
+    /// Decodes a page, by its index in the directory, from its bytes and those of its columns.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`].
+    pub fn page(
+        &self,
+        index: usize,
+        packed: &[u8],
+        columns: &Bytes,
+    ) -> Result<SpanPage, BlockError> {
+        let entry = self.pages.entries().get(index);
+        let entry = entry.ok_or(BlockError::NotLoaded { section: "page" })?;
+        SpanPage::decode(packed, columns, entry, &self.records)
+    }
+
+    /// The spans of a trace from the pages that [`PageDirectory::pages_for_trace`] names, in that order.
+    /// `None` if the block does not have the trace.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`].
+    pub fn trace<'a>(
+        &self,
+        id: &TraceId,
+        pages: impl IntoIterator<Item = &'a SpanPage>,
+    ) -> Result<Option<Trace>, BlockError> {
+        let mut trace = Trace { id: *id, spans: Vec::new() };
+        for page in pages {
+            trace.spans.extend(page.trace(id, &self.records)?.spans);
+        }
+        Ok((!trace.spans.is_empty()).then_some(trace))
+    }
+
+    /// The content of a section other than pages and columns, from its stored bytes.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`].
+    pub fn verify_section(&self, kind: SectionKind, bytes: &Bytes) -> Result<Bytes, BlockError> {
+        unpack_section(
+            kind,
+            self.footer.section(kind)?,
+            bytes.clone(),
+            &mut Decompressor::default(),
+        )
+    }
+}
+
+/// What an attribute costs in the index of a block.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeyCost {
+    /// Whose attribute: `intrinsic`, `span`, `event` or `link`.
+    pub scope: &'static str,
+    /// Its name.
+    pub name: String,
+    /// Bytes of posting lists and columns of its own.
+    pub bytes: u64,
+    /// How many spans have it.
+    pub rows: u64,
+    /// How many distinct values it has; of rare ones each counts.
+    pub values: u64,
+}
+
+impl KeyCost {
+    fn from_key(key: &BlockKey) -> KeyCost {
+        let rare = [&key.rare_texts, &key.rare_ints, &key.rare_floats];
+        let rare = || rare.iter().filter_map(|rare| rare.as_ref());
+        let bytes = key.postings.len() + rare().map(|rare| rare.place.len()).sum::<usize>();
+        let values = u64::from(key.terms) + rare().map(|rare| u64::from(rare.count)).sum::<u64>();
+        KeyCost {
+            scope: key.scope.as_str(),
+            name: key.name.to_string(),
+            bytes: bytes as u64,
+            rows: u64::from(key.rows),
+            values,
+        }
+    }
+}
+
+/// The sections a search needs: their byte ranges, or their bytes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SearchSections<T> {
+    /// [`SectionKind::Traces`].
+    pub traces: T,
+    /// [`SectionKind::Dictionary`].
+    pub dictionary: T,
+    /// [`SectionKind::Postings`].
+    pub postings: T,
+    /// [`SectionKind::Locator`].
+    pub locator: T,
+    /// [`SectionKind::Numbers`].
+    pub numbers: T,
+    /// [`SectionKind::Columns`].
+    pub columns: T,
+    /// [`SectionKind::Links`]; nothing if the block has none.
+    pub links: T,
+}
+
+fn range_in_tail(
+    footer: &BlockFooter,
+    section: &SectionEntry,
+    tail: usize,
+) -> Option<Range<usize>> {
+    // The footer's own length is what lies between its start and the tail's end.
+    let tail_start = footer.block_length().checked_sub(tail as u64)?;
+    let start = usize::try_from(section.bytes.start.checked_sub(tail_start)?).ok()?;
+    let length = usize::try_from(section.bytes.end - section.bytes.start).ok()?;
+    Some(start..start.checked_add(length).filter(|end| *end <= tail)?)
+}
+
+/// Verifies and decompresses a section.
+fn unpack_section(
+    kind: SectionKind,
+    section: &SectionEntry,
+    bytes: Bytes,
+    zstd: &mut Decompressor,
+) -> Result<Bytes, BlockError> {
+    let name = kind.as_str();
+    if bytes.len() as u64 != section.bytes.end - section.bytes.start {
+        return Err(BlockError::corrupt(name, "its length is different than stated"));
+    }
+    verify_checksum(name, &bytes, section.crc32c)?;
+    match section.codec {
+        SectionCodec::Raw if section.raw_length == bytes.len() as u64 => Ok(bytes),
+        SectionCodec::Raw => Err(BlockError::corrupt(name, "its length is different than stated")),
+        SectionCodec::Zstd => {
+            let length = usize::try_from(section.raw_length).unwrap_or(usize::MAX);
+            zstd.decompress(name, &bytes, length)
+        }
+    }
+}
+
+/// Raw form of resources or scopes: count, then per record message and schema URL, each with its
+/// length in front.
+fn read_records<R: SchemaRecord>(
+    kind: SectionKind,
+    raw: &Bytes,
+) -> Result<Vec<Arc<R>>, BlockError> {
+    let mut reader = SectionReader::new(kind.as_str(), raw);
+    let count = reader.count(2)?;
+    let mut records = Vec::with_capacity(count);
+    for _ in 0..count {
+        let message = reader.bytes()?;
+        let end = raw.len() - reader.remaining();
+        let message = raw.slice(end - message.len()..end);
+        records.push(Arc::new(R::new(message, Arc::from(reader.text()?))));
+    }
+    reader.finish()?;
+    Ok(records)
+}

@@ -1,0 +1,140 @@
+//! Finds and opens the parts of a block's index that are read on their own.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::Block;
+use crate::columns::ColumnChunk;
+use crate::columns::narrow::NarrowColumn;
+use crate::columns::start_seconds::StartSecondsColumn;
+use crate::encoding::codec::SectionReader;
+use crate::error::BlockError;
+use crate::format::footer::{BlockFooter, SectionKind};
+use crate::index::postings::Postings;
+use crate::index::{
+    BlockSearcher, IndexPart, IndexPartContent, IndexPartCounts, LoadedIndexParts, LocatorChunks,
+    OpenIndexPart, ParentLinks, PartCache, RareValueLocator, TermDictionary,
+};
+
+/// Where the parts of an index are that are read by themselves, with their checksums.
+#[derive(Debug, Clone)]
+pub(super) struct IndexDirectory {
+    postings: Postings,
+    locator: Arc<LocatorChunks>,
+}
+
+impl IndexDirectory {
+    /// Reads the section: the frames of posting lists (with their length in front), the pieces of
+    /// the locator.
+    pub(super) fn parse(raw: &[u8], footer: &BlockFooter) -> Result<IndexDirectory, BlockError> {
+        let length = |kind| footer.section_range(kind).map(|range| range.end - range.start);
+        let mut reader = SectionReader::new(SectionKind::IndexDirectory.as_str(), raw);
+        let frames = reader.bytes()?;
+        let postings = Postings::from_directory(frames, length(SectionKind::Postings)?)?;
+        let locator = LocatorChunks::read(&mut reader, length(SectionKind::Locator)?)?;
+        Ok(IndexDirectory { postings, locator: Arc::new(locator) })
+    }
+}
+
+impl Block {
+    /// Opens the index for lookups that take its parts from `shelf`; `None` if the block does not
+    /// say where they are, as those of earlier writers.
+    pub fn search_in_parts(&self, shelf: Arc<dyn PartCache>) -> Option<BlockSearcher> {
+        let IndexDirectory { postings, locator } = self.directory.clone()?;
+        let pages = self.pages.entries().len();
+        let counts = IndexPartCounts { frames: postings.len(), pages, slots: locator.len() };
+        let mut parts = LoadedIndexParts::new(counts, Some(shelf));
+        parts.has_narrow = self.footer.has_section(SectionKind::RoughDurations);
+        self.new_searcher(postings, parts).ok()
+    }
+
+    /// The byte range of the block that [`Block::open_part`] takes.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`] when the block has no such part.
+    pub fn part_range(&self, part: IndexPart) -> Result<Range<u64>, BlockError> {
+        let missing = || BlockError::corrupt("index", "a part is missing");
+        let directory = || self.directory.as_ref().ok_or_else(missing);
+        let within = |kind, place: Option<Range<u64>>| {
+            let (section, place) = (self.footer.section_range(kind)?, place.ok_or_else(missing)?);
+            Ok(section.start + place.start..section.start + place.end)
+        };
+        match part {
+            IndexPart::Postings(frame) => {
+                within(SectionKind::Postings, directory()?.postings.frame_range(frame))
+            }
+            IndexPart::Locator => {
+                within(SectionKind::Locator, Some(directory()?.locator.head_range()))
+            }
+            IndexPart::Slots(piece) => {
+                within(SectionKind::Locator, directory()?.locator.range(piece))
+            }
+            IndexPart::Columns(page) => {
+                let page = self.pages.entries().get(page as usize).ok_or_else(missing)?;
+                Ok(page.columns.clone())
+            }
+            IndexPart::Traces => self.footer.section_range(SectionKind::Traces),
+            IndexPart::Dictionary => self.footer.section_range(SectionKind::Dictionary),
+            IndexPart::Numbers => self.footer.section_range(SectionKind::Numbers),
+            IndexPart::Seconds => self.footer.section_range(SectionKind::Seconds),
+            IndexPart::RowResources => self.footer.section_range(SectionKind::RowResources),
+            IndexPart::RoughDurations => self.footer.section_range(SectionKind::RoughDurations),
+            IndexPart::Links => self.footer.section_range(SectionKind::Links),
+        }
+    }
+
+    /// Verifies and opens a part of the index from its bytes.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`].
+    pub fn open_part(&self, part: IndexPart, bytes: &Bytes) -> Result<OpenIndexPart, BlockError> {
+        let missing = || BlockError::corrupt("index", "a part is missing");
+        let directory = || self.directory.as_ref().ok_or_else(missing);
+        Ok(OpenIndexPart(match part {
+            IndexPart::Traces => IndexPartContent::Traces(Arc::new(self.trace_table(bytes)?)),
+            IndexPart::Dictionary => {
+                let section = self.verify_section(SectionKind::Dictionary, bytes)?;
+                IndexPartContent::Dictionary(Arc::new(TermDictionary::open(section)?))
+            }
+            IndexPart::Locator => IndexPartContent::Locator(Arc::new(RareValueLocator::open_head(
+                &directory()?.locator,
+                bytes,
+            )?)),
+            IndexPart::Slots(piece) => {
+                directory()?.locator.verify(piece, bytes)?;
+                IndexPartContent::Slots(bytes.clone())
+            }
+            IndexPart::Numbers => {
+                IndexPartContent::Numbers(self.verify_section(SectionKind::Numbers, bytes)?)
+            }
+            IndexPart::Seconds => {
+                let section = self.verify_section(SectionKind::Seconds, bytes)?;
+                IndexPartContent::Seconds(Arc::new(StartSecondsColumn::parse(
+                    &section,
+                    self.rows()?,
+                )?))
+            }
+            IndexPart::RowResources => {
+                let section = self.verify_section(SectionKind::RowResources, bytes)?;
+                IndexPartContent::RowResources(NarrowColumn::parse(section, self.rows()?)?)
+            }
+            IndexPart::RoughDurations => {
+                let section = self.verify_section(SectionKind::RoughDurations, bytes)?;
+                IndexPartContent::RoughDurations(NarrowColumn::parse(section, self.rows()?)?)
+            }
+            IndexPart::Links => {
+                let section = self.verify_section(SectionKind::Links, bytes)?;
+                IndexPartContent::Links(Arc::new(ParentLinks::parse(&section)?))
+            }
+            IndexPart::Postings(frame) => {
+                IndexPartContent::Postings(directory()?.postings.open_frame(frame, bytes)?)
+            }
+            IndexPart::Columns(page) => {
+                let page = self.pages.entries().get(page as usize).ok_or_else(missing)?;
+                IndexPartContent::Columns(Arc::new(ColumnChunk::parse(bytes, page)?))
+            }
+        }))
+    }
+}

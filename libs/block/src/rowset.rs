@@ -1,0 +1,5 @@
+//! Sets of rows, as Roaring bitmaps and as plain bitmaps.
+
+pub(crate) mod bitmap;
+pub(crate) mod row_set;
+pub(crate) mod segments;

@@ -1,0 +1,327 @@
+//! Sets of rows: what a lookup answers and what a query intersects and unites.
+
+use std::ops::Range;
+
+use roaring::RoaringBitmap;
+
+use super::bitmap::RowBitmap;
+
+/// From this length on, it is faster to write a list in roaring's portable format and load that.
+const LONG_LIST: usize = 64;
+
+/// In that format: the first word, and the most rows that a container stores as an array.
+pub(crate) const COOKIE: u32 = 12_346;
+pub(crate) const ARRAY_MAX: usize = 4096;
+
+/// A set of rows of one span table or of one block.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct RowSet(pub(crate) RoaringBitmap);
+
+impl RowSet {
+    /// No row.
+    pub fn new() -> RowSet {
+        RowSet(RoaringBitmap::new())
+    }
+
+    /// The rows in `range`.
+    pub fn from_range(range: Range<u32>) -> RowSet {
+        let mut rows = RoaringBitmap::new();
+        rows.insert_range(range);
+        RowSet(rows)
+    }
+
+    /// The set of rows that ascend.
+    pub fn from_ascending(rows: &[u32]) -> RowSet {
+        let mut set = RowSet::new();
+        set.extend_sorted(rows);
+        set
+    }
+
+    /// How many rows there are.
+    pub fn len(&self) -> u64 {
+        self.0.len()
+    }
+
+    /// Whether there is none.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Whether `row` is in the set.
+    pub fn contains(&self, row: u32) -> bool {
+        self.0.contains(row)
+    }
+
+    /// Adds one row.
+    pub fn insert(&mut self, row: u32) {
+        self.0.insert(row);
+    }
+
+    /// Adds the rows in `range`.
+    pub fn insert_range(&mut self, range: Range<u32>) {
+        self.0.insert_range(range);
+    }
+
+    /// Keeps the rows that are also in `other`.
+    pub fn intersect(&mut self, other: &RowSet) {
+        self.0 &= &other.0;
+    }
+
+    /// Adds the rows of `other`.
+    pub fn unite(&mut self, other: &RowSet) {
+        self.0 |= &other.0;
+    }
+
+    /// Removes the rows of `other`.
+    pub fn subtract(&mut self, other: &RowSet) {
+        self.0 -= &other.0;
+    }
+
+    #[must_use]
+    pub fn intersection(&self, other: &RowSet) -> RowSet {
+        RowSet(&self.0 & &other.0)
+    }
+
+    /// How many rows are in both sets.
+    pub fn intersection_len(&self, other: &RowSet) -> u64 {
+        self.0.intersection_len(&other.0)
+    }
+
+    /// The rows, ascending.
+    pub fn iter(&self) -> impl Iterator<Item = u32> + '_ {
+        self.0.iter()
+    }
+
+    /// The rows as an ascending list.
+    pub fn to_vec(&self) -> Vec<u32> {
+        let mut all = Vec::with_capacity(usize::try_from(self.len()).unwrap_or(0));
+        ValueRows::Set(self).for_each_batch(&mut |rows| all.extend_from_slice(rows));
+        all
+    }
+
+    /// The rows within `range`, ascending.
+    pub fn range(&self, range: Range<u32>) -> impl Iterator<Item = u32> + '_ {
+        self.0.range(range)
+    }
+
+    /// The range from the first row to the last.
+    pub fn extent(&self) -> Range<u32> {
+        self.0.min().unwrap_or(0)..self.0.max().map_or(0, |last| last.saturating_add(1))
+    }
+
+    /// The smallest row at or after `row`.
+    pub fn first_at_or_after(&self, row: u32) -> Option<u32> {
+        self.0.range(row..).next()
+    }
+
+    fn fills_a_container(&self) -> bool {
+        let mut firsts = (0..=self.0.max().unwrap_or(0)).step_by(1 << 16);
+        firsts.any(|first| self.0.contains_range(first..=first | 0xffff))
+    }
+
+    /// Adds rows that ascend and come in any relation to those there are.
+    pub(crate) fn extend_sorted(&mut self, rows: &[u32]) {
+        match from_long_list(rows) {
+            Some(more) if self.is_empty() => return self.0 = more,
+            Some(more) => return self.0 |= more,
+            None if self.0.append(rows.iter().copied()).is_ok() => return,
+            None => {}
+        }
+        // Inserting a row may move thousands of others. A union moves each of them once.
+        match (rows.len() > 32).then(|| RoaringBitmap::from_sorted_iter(rows.iter().copied())) {
+            Some(Ok(more)) => self.0 |= more,
+            _ => self.0.extend(rows.iter().copied()),
+        }
+    }
+}
+
+/// The set of many rows, if they ascend strictly. Appending them takes several times as long.
+#[allow(clippy::cast_possible_truncation, reason = "the format stores halves of rows")]
+fn from_long_list(rows: &[u32]) -> Option<RoaringBitmap> {
+    if rows.len() < LONG_LIST || !is_strictly_ascending(rows) {
+        return None;
+    }
+    let (mut containers, mut rest) = (Vec::new(), rows);
+    while let Some(first) = rest.first() {
+        containers.push(rest.split_off(..rest.partition_point(|row| row >> 16 == first >> 16))?);
+    }
+    let mut bytes = [COOKIE, containers.len() as u32].map(u32::to_le_bytes).concat();
+    for rows in &containers {
+        bytes.extend((rows[0] >> 16 | (rows.len() as u32 - 1) << 16).to_le_bytes());
+    }
+    // The offsets of the containers, which the reader skips.
+    bytes.resize(bytes.len() + 4 * containers.len(), 0);
+    for rows in containers {
+        let begin = bytes.len();
+        bytes.resize(begin + 2 * rows.len().min(ARRAY_MAX), 0);
+        let (container, lows) = (&mut bytes[begin..], rows.iter().map(|row| *row as u16));
+        if rows.len() <= ARRAY_MAX {
+            let array = container.as_chunks_mut().0.iter_mut();
+            array.zip(lows).for_each(|(place, low)| *place = low.to_le_bytes());
+        } else {
+            lows.for_each(|low| container[usize::from(low / 8)] |= 1 << (low % 8));
+        }
+    }
+    RoaringBitmap::deserialize_unchecked_from(&*bytes).ok()
+}
+
+/// Whether the rows are strictly ascending. There is no early exit, so the loop is vectorised.
+pub(crate) fn is_strictly_ascending(rows: &[u32]) -> bool {
+    let later = rows.get(1..).unwrap_or_default();
+    rows.iter().zip(later).fold(true, |all, (row, next)| all & (row < next))
+}
+
+impl FromIterator<u32> for RowSet {
+    fn from_iter<I: IntoIterator<Item = u32>>(rows: I) -> RowSet {
+        RowSet(rows.into_iter().collect())
+    }
+}
+
+/// How many of the rows, which ascend strictly, are below `end`. Quick if there are no gaps.
+#[inline]
+pub(crate) fn count_below(rows: &[u32], end: u32) -> usize {
+    let most = rows.first().map_or(0, |first| end.saturating_sub(*first));
+    let near = &rows[..rows.len().min(most as usize)];
+    match near.last() {
+        Some(last) if *last >= end => near.partition_point(|row| *row < end),
+        _ => near.len(),
+    }
+}
+
+/// The entries of a column for strictly ascending rows, if these are adjacent.
+pub(crate) fn contiguous_entries<'a, T>(column: &'a [T], rows: &[u32]) -> Option<&'a [T]> {
+    let part = column.get(*rows.first()? as usize..=*rows.last()? as usize)?;
+    (part.len() == rows.len()).then_some(part)
+}
+
+/// The rows that have a value.
+#[derive(Debug, Clone, Copy)]
+pub enum ValueRows<'a> {
+    /// Several.
+    Set(&'a RowSet),
+    /// Many.
+    Bits(&'a RowBitmap),
+    /// Some, in ascending order.
+    List(&'a [u32]),
+    /// One.
+    One(u32),
+}
+
+impl ValueRows<'_> {
+    /// Whether there is none.
+    pub fn is_empty(&self) -> bool {
+        match self {
+            ValueRows::Set(rows) => rows.is_empty(),
+            ValueRows::Bits(rows) => rows.is_empty(),
+            ValueRows::List(rows) => rows.is_empty(),
+            ValueRows::One(_) => false,
+        }
+    }
+
+    /// Trims a list to the rows in a range. Other forms are returned unchanged.
+    #[must_use]
+    pub fn trim_to_range(self, range: &Range<u32>) -> Self {
+        let ValueRows::List(rows) = self else { return self };
+        let rows = &rows[rows.partition_point(|row| *row < range.start)..];
+        ValueRows::List(&rows[..rows.partition_point(|row| *row < range.end)])
+    }
+
+    /// Calls `visit` with each of them.
+    #[inline]
+    pub fn for_each(&self, mut visit: impl FnMut(u32)) {
+        self.for_each_batch(&mut |rows| rows.iter().copied().for_each(&mut visit));
+    }
+
+    /// Calls `visit` with the rows, in batches.
+    pub fn for_each_batch(&self, visit: &mut dyn FnMut(&[u32])) {
+        match self {
+            // `next_many` of roaring 0.12 overflows on a run that fills a whole container.
+            ValueRows::Set(rows) if rows.fills_a_container() => visit(&Vec::from_iter(rows.iter())),
+            ValueRows::Set(rows) => {
+                let (mut rows, mut batch) = (rows.0.iter(), [0; 1024]);
+                while let some @ [_, ..] = rows.next_many(&mut batch) {
+                    visit(some);
+                }
+            }
+            ValueRows::Bits(rows) => rows.for_each_batch(visit),
+            ValueRows::List(rows) => visit(rows),
+            ValueRows::One(row) => visit(&[*row]),
+        }
+    }
+}
+
+/// What a lookup found.
+#[derive(Debug, Clone, PartialEq)]
+pub struct LookupResult {
+    /// Every row that can pass the condition, and maybe others.
+    pub rows: RowSet,
+    /// Whether every one of the rows passes it.
+    pub exact: bool,
+}
+
+impl LookupResult {
+    pub(crate) fn from_exact(rows: RowSet) -> LookupResult {
+        LookupResult { rows, exact: true }
+    }
+
+    pub(crate) fn from_superset(rows: RowSet) -> LookupResult {
+        LookupResult { rows, exact: false }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn long_runs_of_rows_are_visited() {
+        for range in [0..65_535, 1..65_536, 0..65_536, 5..200_000] {
+            let (mut set, mut visited) = (RowSet::from_range(range.clone()), Vec::new());
+            set.0.optimize();
+            ValueRows::Set(&set).for_each(|row| visited.push(row));
+            assert!(visited.into_iter().eq(range));
+        }
+    }
+
+    #[test]
+    fn lists_are_shortened_to_the_extent_of_a_set() {
+        let near = |set: &[u32]| {
+            let (extent, mut rows) = (RowSet::from_ascending(set).extent(), Vec::new());
+            ValueRows::List(&[1, 3, 5, 7, 9]).trim_to_range(&extent).for_each(|row| rows.push(row));
+            rows
+        };
+        assert_eq!(near(&[3, 7]), [3, 5, 7]);
+        assert_eq!(near(&[4, 6]), [5]);
+        assert!(near(&[]).is_empty() && near(&[10]).is_empty());
+    }
+
+    proptest! {
+        #[test]
+        fn long_lists_equal_inserted_rows(
+            first in prop::sample::select(vec![0, 65_000, 3 << 16, u32::MAX - 9_000]),
+            count in prop::sample::select(vec![64usize, 4_095, 4_096, 4_097, 9_001]),
+            stride in prop_oneof![1usize..20, Just(70_000)],
+            before: Option<u32>,
+        ) {
+            let rows: Vec<u32> = (first..=u32::MAX).step_by(stride).take(count).collect();
+            let mut extended = RowSet::from_iter(before);
+            extended.extend_sorted(&rows);
+            prop_assert_eq!(extended, rows.into_iter().chain(before).collect::<RowSet>());
+        }
+
+        #[test]
+        fn extending_equals_inserting(parts: Vec<BTreeSet<u32>>) {
+            let mut extended = RowSet::new();
+            let mut model = BTreeSet::new();
+            for part in parts {
+                extended.extend_sorted(&part.iter().copied().collect::<Vec<_>>());
+                model.extend(part);
+            }
+            prop_assert_eq!(extended.iter().collect::<Vec<_>>(), model.into_iter().collect::<Vec<_>>());
+        }
+    }
+}

@@ -1,0 +1,284 @@
+//! From the bytes of one span to the terms it is indexed under.
+//!
+//! Two steps, so that a damaged span leaves nothing behind: first everything is read into a
+//! reused list, then the list is applied, which cannot fail.
+
+use clew_model::otlp::view::{is_utf8, messages, plain_pair, plain_value};
+use clew_model::otlp::{
+    AnyValueView, EventView, KeyValueView, LinkView, SpanView, weight_from_trace_state,
+};
+use clew_model::wire::{ProtobufReader, WireError, WireValue};
+
+use super::store::{KeyOrdinal, TermStore};
+use crate::term::{
+    KeyScope, SENDER_WEIGHT, TermBytes, code, encode_float, intrinsic, kind_byte, plain_term,
+    status_byte, text_term, value_terms,
+};
+
+const ATTRIBUTES: u32 = 9;
+const EVENTS: u32 = 11;
+const LINKS: u32 = 13;
+const EVENT_ATTRIBUTES: u32 = 3;
+const LINK_TRACE: u32 = 1;
+const LINK_ATTRIBUTES: u32 = 4;
+
+/// One term of the current span.
+#[derive(Debug, Clone, Copy)]
+struct ExtractedTerm<'a> {
+    key: KeyOrdinal,
+    code: u8,
+    /// Whether this begins another value of the key, rather than an element of the same array.
+    fresh: bool,
+    value: TermBytes<'a>,
+}
+
+/// Remembers which key followed which: senders repeat themselves.
+#[derive(Debug, Default)]
+pub(crate) struct KeyPredictor {
+    /// By key ordinal.
+    followers: Vec<KeyOrdinal>,
+    before: KeyOrdinal,
+}
+
+impl KeyPredictor {
+    #[inline]
+    fn resolve_key(&mut self, store: &mut TermStore, scope: KeyScope, name: &[u8]) -> KeyOrdinal {
+        if let Some(guess) = self.followers.get(self.before as usize)
+            && store.key_is(*guess, scope, name)
+        {
+            self.before = *guess;
+            return *guess;
+        }
+        let key = store.intern_key(scope, name);
+        let known = store.keys().len();
+        if self.followers.len() < known {
+            // An invalid key is just a wrong guess.
+            self.followers.resize(known, KeyOrdinal::MAX);
+        }
+        self.followers[self.before as usize] = key;
+        self.before = key;
+        key
+    }
+}
+
+/// Scratch space for reading a span; reused for all spans of a buffer.
+#[derive(Debug, Default)]
+pub(crate) struct TermExtractor<'a> {
+    items: Vec<ExtractedTerm<'a>>,
+    /// The ids of traces that the span links to.
+    links: Vec<&'a [u8]>,
+}
+
+/// Reads the encoded span and indexes it under `row`, if `accepts` says so. On an error nothing was
+/// indexed, though keys may be known that have no rows.
+///
+/// # Errors
+/// [`WireError`] when the span, an attribute, an event or a link is damaged.
+pub(crate) fn index_span<'a>(
+    store: &mut TermStore,
+    guess: &mut KeyPredictor,
+    extracted: &mut TermExtractor<'a>,
+    raw: &'a [u8],
+    row: u32,
+    accepts: impl FnOnce(&SpanView<'a>) -> bool,
+) -> Result<Option<SpanView<'a>>, WireError> {
+    let TermExtractor { items, links } = extracted;
+    items.clear();
+    links.clear();
+    guess.before = 0;
+    let span = SpanView::parse_with(raw, |field| {
+        match field.number {
+            ATTRIBUTES => extract_attribute(store, guess, items, KeyScope::Span, field.bytes()?)?,
+            EVENTS => extract_event(store, guess, items, field.bytes()?)?,
+            LINKS => extract_link(store, guess, items, links, field.bytes()?)?,
+            _ => {}
+        }
+        Ok(())
+    })?;
+    if !accepts(&span) {
+        return Ok(None);
+    }
+    extract_intrinsics(items, &span);
+    if let Some((code, value)) = weight_term(span.trace_state) {
+        let key = weight_key(store);
+        items.push(ExtractedTerm { key, code, fresh: true, value });
+    }
+    apply(store, items, links, row);
+    Ok(Some(span))
+}
+
+/// The key of the weights that senders give to spans.
+pub(crate) fn weight_key(store: &mut TermStore) -> KeyOrdinal {
+    store.intern_key(KeyScope::Intrinsic, SENDER_WEIGHT.as_bytes())
+}
+
+/// What a trace state says to the index.
+#[inline]
+pub(crate) fn weight_term(state: &str) -> Option<(u8, TermBytes<'static>)> {
+    let weight = if state.is_empty() { None } else { weight_from_trace_state(state) };
+    weight.map(|weight| (code::FLOAT, TermBytes::Word(encode_float(weight))))
+}
+
+/// What an encoded field of a span that stands for itself says to the index.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum StandaloneFieldTerm<'a> {
+    /// Nothing.
+    Nothing,
+    /// It is a link.
+    Link(&'a [u8]),
+    /// It depends on the rest of the span.
+    Unclear,
+}
+
+impl<'a> StandaloneFieldTerm<'a> {
+    /// Reads a field with its tag.
+    #[inline]
+    pub(crate) fn read(raw: &'a [u8]) -> StandaloneFieldTerm<'a> {
+        // What many senders put into spans without a status.
+        if raw == [15 << 3 | 2, 0] {
+            return StandaloneFieldTerm::Nothing;
+        }
+        match ProtobufReader::new(raw).next_field() {
+            Ok(Some(field)) => match (field.number, field.value) {
+                (LINKS, WireValue::Bytes(link)) => StandaloneFieldTerm::Link(link),
+                (1..=ATTRIBUTES | EVENTS | LINKS | 15, _) => StandaloneFieldTerm::Unclear,
+                _ => StandaloneFieldTerm::Nothing,
+            },
+            _ => StandaloneFieldTerm::Unclear,
+        }
+    }
+}
+
+/// Indexes an encoded link of the span at `row`, as [`index_span`] does.
+///
+/// # Errors
+/// [`WireError`] when the link or an attribute is damaged.
+pub(crate) fn index_link(
+    store: &mut TermStore,
+    guess: &mut KeyPredictor,
+    raw: &[u8],
+    row: u32,
+) -> Result<(), WireError> {
+    let (mut items, mut links) = (Vec::new(), Vec::new());
+    extract_link(store, guess, &mut items, &mut links, raw)?;
+    apply(store, &items, &links, row);
+    Ok(())
+}
+
+fn extract_link<'a>(
+    store: &mut TermStore,
+    guess: &mut KeyPredictor,
+    items: &mut Vec<ExtractedTerm<'a>>,
+    links: &mut Vec<&'a [u8]>,
+    raw: &'a [u8],
+) -> Result<(), WireError> {
+    for pair in messages(raw, LINK_ATTRIBUTES) {
+        extract_attribute(store, guess, items, KeyScope::Link, pair?)?;
+    }
+    for trace in messages(raw, LINK_TRACE) {
+        links.push(trace?);
+    }
+    Ok(())
+}
+
+fn apply(store: &mut TermStore, items: &[ExtractedTerm<'_>], links: &[&[u8]], row: u32) {
+    for trace in links {
+        store.add_link(trace, row);
+    }
+    for item in items {
+        if item.fresh {
+            store.add_key_row(item.key, row);
+        }
+        let _ = store.add(item.key, item.code, &item.value, row);
+    }
+}
+
+fn extract_intrinsics<'a>(items: &mut Vec<ExtractedTerm<'a>>, span: &SpanView<'a>) {
+    let mut put = |key, (code, value)| items.push(ExtractedTerm { key, code, fresh: true, value });
+    put(intrinsic::NAME, text_term(span.name.as_bytes()));
+    let status = TermBytes::Byte(status_byte(span.status_code));
+    put(intrinsic::STATUS, (code::STATUS, status));
+    put(intrinsic::KIND, (code::KIND, TermBytes::Byte(kind_byte(span.kind))));
+    if !span.status_message.is_empty() {
+        put(intrinsic::STATUS_MESSAGE, text_term(span.status_message.as_bytes()));
+    }
+    if span.parent().is_none() {
+        put(intrinsic::ROOT, (code::BOOL, TermBytes::Byte(1)));
+    }
+}
+
+fn extract_event<'a>(
+    store: &mut TermStore,
+    guess: &mut KeyPredictor,
+    items: &mut Vec<ExtractedTerm<'a>>,
+    raw: &'a [u8],
+) -> Result<(), WireError> {
+    let event = EventView::parse(raw)?;
+    let (code, value) = text_term(event.name.as_bytes());
+    items.push(ExtractedTerm { key: intrinsic::EVENT_NAME, code, fresh: true, value });
+    for pair in messages(raw, EVENT_ATTRIBUTES) {
+        extract_attribute(store, guess, items, KeyScope::Event, pair?)?;
+    }
+    Ok(())
+}
+
+#[inline]
+fn extract_attribute<'a>(
+    store: &mut TermStore,
+    guess: &mut KeyPredictor,
+    items: &mut Vec<ExtractedTerm<'a>>,
+    scope: KeyScope,
+    raw: &'a [u8],
+) -> Result<(), WireError> {
+    if let Some((key, value)) = plain_pair(raw)
+        && let Some((code, value)) = plain_value(value).and_then(plain_term)
+        && is_utf8(key)
+    {
+        let key = guess.resolve_key(store, scope, key);
+        items.push(ExtractedTerm { key, code, fresh: true, value });
+        return Ok(());
+    }
+    let pair = KeyValueView::parse(raw)?;
+    let key = guess.resolve_key(store, scope, pair.key.as_bytes());
+    let mut fresh = true;
+    value_terms(&pair.value, &mut |code, value| {
+        items.push(ExtractedTerm { key, code, fresh, value });
+        fresh = false;
+    })
+}
+
+/// Visits the texts that a span has under a key: of the span itself, its events or its links.
+///
+/// # Errors
+/// [`WireError`] when the span's bytes are damaged.
+pub(crate) fn visit_texts(
+    span: &[u8],
+    scope: KeyScope,
+    name: &[u8],
+    visit: &mut impl FnMut(&[u8]),
+) -> Result<(), WireError> {
+    let mut text = |pair: &KeyValueView<'_>| {
+        if let (true, AnyValueView::String(text)) = (pair.key.as_bytes() == name, pair.value) {
+            visit(text.as_bytes());
+        }
+    };
+    let mut reader = ProtobufReader::new(span);
+    while let Some(field) = reader.next_field()? {
+        match (field.number, scope) {
+            (ATTRIBUTES, KeyScope::Span) => text(&KeyValueView::parse(field.bytes()?)?),
+            (EVENTS, KeyScope::Event) => {
+                for pair in EventView::parse(field.bytes()?)?.attributes() {
+                    text(&pair?);
+                }
+            }
+            (LINKS, KeyScope::Link) => {
+                for pair in LinkView::parse(field.bytes()?)?.attributes() {
+                    text(&pair?);
+                }
+            }
+            // Names and messages repeat; even the rare ones are terms.
+            _ => {}
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,87 @@
+//! The object that says which cluster a bucket belongs to. Nothing else in a bucket does: if a
+//! volume is not mounted, the folder below is as empty as the bucket of a new cluster.
+
+use crate::ids::ClusterId;
+
+/// What the object begins with, before the id.
+const HEAD: &str = "clew cluster 1 ";
+
+/// A note for people who find the object. It also makes the object much longer than the part that
+/// is read, which reveals stores that return whole objects instead of ranges.
+const NOTE: &str = "\n\nThis bucket belongs to the Clew cluster with this id. Its nodes write to no \
+                    other bucket, and those of other clusters do not write to this one.\nDo not delete \
+                    this object.\n";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct BucketMarker {
+    pub cluster: ClusterId,
+}
+
+impl BucketMarker {
+    /// The name of the object.
+    pub const KEY: &'static str = "cluster/owner";
+
+    /// Below this name nodes write for a moment, to see what the store can do.
+    pub const TRIALS: &'static str = "cluster/trial";
+
+    /// How many of its first bytes say all of it.
+    pub const HEAD_BYTES: u64 = 47;
+
+    /// The object's content: the same bytes for the same cluster, whoever writes them.
+    pub fn encode(&self) -> Vec<u8> {
+        format!("{HEAD}{}{NOTE}", self.cluster).into_bytes()
+    }
+
+    /// The mark that starts with `head`; nothing if it is not a mark, or has a later format.
+    pub fn decode(head: &[u8]) -> Option<BucketMarker> {
+        let id = std::str::from_utf8(head).ok()?.strip_prefix(HEAD)?.get(..32)?;
+        ClusterId::parse(id).map(|cluster| BucketMarker { cluster })
+    }
+
+    /// Whether an object with this name is the mark, or was written to test the store.
+    pub fn is_about_bucket(name: &str) -> bool {
+        let trial = name.strip_prefix(BucketMarker::TRIALS);
+        name == BucketMarker::KEY || trial.is_some_and(|rest| rest.starts_with('/'))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mark_is_read_from_its_head() {
+        let mark = BucketMarker { cluster: ClusterId([0xab; 16]) };
+        let bytes = mark.encode();
+        let head = &bytes[..usize::try_from(BucketMarker::HEAD_BYTES).unwrap()];
+        assert_eq!(head, "clew cluster 1 abababababababababababababababab".as_bytes());
+        assert_eq!(BucketMarker::decode(head), Some(mark));
+        assert_eq!(BucketMarker::decode(&bytes), Some(mark));
+        assert!(bytes.len() > 4 * head.len());
+        for other in ["", "clew cluster 1 abab", "clew cluster 2 abababababababababababababababab"]
+        {
+            assert_eq!(BucketMarker::decode(other.as_bytes()), None, "{other}");
+        }
+    }
+
+    #[test]
+    fn the_same_cluster_writes_the_same_bytes() {
+        // Nodes of several releases write it beside each other: it must not change.
+        let text =
+            String::from_utf8(BucketMarker { cluster: ClusterId([1; 16]) }.encode()).unwrap();
+        let note = "This bucket belongs to the Clew cluster with this id. Its nodes write to no other \
+                    bucket, and those of other clusters do not write to this one.";
+        let expected =
+            format!("clew cluster 1 {}\n\n{note}\nDo not delete this object.\n", "01".repeat(16));
+        assert_eq!(text, expected);
+    }
+
+    #[test]
+    fn names_of_the_buckets_own_objects_are_known() {
+        assert!(BucketMarker::is_about_bucket("cluster/owner"));
+        assert!(BucketMarker::is_about_bucket("cluster/trial/00ff"));
+        for other in ["cluster/owners", "cluster/trial", "cluster/trials/1", "flush/1"] {
+            assert!(!BucketMarker::is_about_bucket(other), "{other}");
+        }
+    }
+}

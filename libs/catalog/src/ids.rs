@@ -1,0 +1,101 @@
+//! The identifiers the catalog hands out or keeps, and positions in a shard's log.
+
+use clew_model::id::{from_hex, to_hex};
+
+/// A cluster, chosen at random when it is created.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct ClusterId(pub [u8; 16]);
+
+/// A data folder. The ID is random and is stored in the folder when it is first used.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct DiskId(pub [u8; 16]);
+
+/// An attempt to do something once: a random ID that stays the same over retries.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct RequestId(pub [u8; 16]);
+
+macro_rules! id_text {
+    ($($id:ident),*) => {$(
+        impl $id {
+            /// Parses 32 hexadecimal digits.
+            pub fn parse(text: &str) -> Option<$id> {
+                from_hex(text)?.try_into().ok().map($id)
+            }
+        }
+        impl std::fmt::Display for $id {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                f.write_str(&to_hex(&self.0))
+            }
+        }
+        impl std::fmt::Debug for $id {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                write!(f, "{}({})", stringify!($id), to_hex(&self.0))
+            }
+        }
+    )*};
+}
+id_text!(ClusterId, DiskId, RequestId);
+
+/// One log of a shard. A shard gets a new incarnation when its log is given up; the first is 1.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct Incarnation(pub u64);
+
+/// A raft replica, bound to one disk; the first is 1. An emptied disk gets a new one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
+pub struct ReplicaId(pub u64);
+
+/// An attempt at a compaction. A later attempt with the same objects is another job.
+///
+/// The ID is the revision at which the attempt began. So it is never reused, and everything that
+/// was in the catalog at that time has a lower revision.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct JobId(pub u64);
+
+/// A deletion, by the revision at which it was asked for: it covers what was registered before.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct DeletionId(pub u64);
+
+macro_rules! number_text {
+    ($($id:ident),*) => {$(
+        impl std::fmt::Display for $id {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                write!(f, "{}", self.0)
+            }
+        }
+    )*};
+}
+number_text!(Incarnation, ReplicaId, JobId, DeletionId);
+
+/// A position in the log of a shard as a full raft log ID. All zero is before the first entry.
+///
+/// Within one incarnation, the index alone identifies a committed entry. Term and leader are stored
+/// because purging a log needs the full ID.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+pub struct LogPosition {
+    /// The term of the leader that wrote the entry.
+    pub term: u64,
+    /// The replica that was leader in that term.
+    pub leader: u64,
+    /// The index of the entry.
+    pub index: u64,
+}
+
+impl std::fmt::Display for LogPosition {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}@{}/{}", self.index, self.term, self.leader)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ids_print_and_parse() {
+        let id = ClusterId(std::array::from_fn(|at| u8::try_from(at).unwrap()));
+        assert_eq!(id.to_string(), "000102030405060708090a0b0c0d0e0f");
+        assert_eq!(ClusterId::parse(&id.to_string()), Some(id));
+        assert_eq!(ClusterId::parse("00"), None);
+        assert_eq!(ClusterId::parse("zz0102030405060708090a0b0c0d0e0f"), None);
+    }
+}

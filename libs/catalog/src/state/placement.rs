@@ -1,0 +1,105 @@
+//! Commands about where shards are: their replicas, their leaders, and new map generations.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use clew_ring::MapGeneration;
+
+use super::CatalogState;
+use super::logs::LOG_REPLICAS_MAX;
+use super::members::limit_error;
+use crate::changes::ChangeKind;
+use crate::command::{AddGeneration, NoteLead, PlaceShard};
+use crate::generation::Generation;
+use crate::ids::{LogPosition, ReplicaId};
+use crate::outcome::{CommandError, CommandOutcome, GenerationOutcome, LeadOutcome, PlaceOutcome};
+
+/// The most map generations that live at the same time.
+const GENERATIONS_MAX: usize = 64;
+
+impl CatalogState {
+    pub(super) fn record_leadership(
+        &mut self,
+        command: NoteLead,
+    ) -> Result<CommandOutcome, CommandError> {
+        let NoteLead { shard, incarnation, lead, flushed } = command;
+        let members = lead.voters.len() + lead.learners.len();
+        if members > 2 * LOG_REPLICAS_MAX {
+            return Err(CommandError::Invalid { reason: format!("too many members: {members}") });
+        }
+        let log = self.shards.get_mut(&shard).filter(|log| log.incarnation == incarnation);
+        let Some(log) = log else { return Ok(CommandOutcome::Lead(LeadOutcome::Closed)) };
+        if log.lead.as_ref().is_some_and(|known| known.recency() > lead.recency()) {
+            return Ok(CommandOutcome::Lead(LeadOutcome::Stale));
+        }
+        if std::mem::take(&mut log.awaits) {
+            // Its place at the time of the backup does not matter: it is here now.
+            log.placed = lead.voters.clone();
+            log.replicas = lead.voters.clone();
+        }
+        // A replica may hear of a purge later than the leader before it did.
+        let beyond = |point: &LogPosition| point.index > log.watermark.index;
+        let ahead = log.ahead.into_iter().chain([flushed]).filter(beyond);
+        log.ahead = ahead.max_by_key(|point| point.index);
+        log.lead = Some(lead);
+        Ok(CommandOutcome::Lead(LeadOutcome::Noted))
+    }
+
+    pub(super) fn place_shard(
+        &mut self,
+        command: PlaceShard,
+    ) -> Result<CommandOutcome, CommandError> {
+        let PlaceShard { shard, incarnation, from, to } = command;
+        let unique: BTreeSet<&ReplicaId> = to.iter().collect();
+        if to.is_empty() || to.len() > LOG_REPLICAS_MAX || unique.len() < to.len() {
+            let reason = format!("a log needs 1 to {LOG_REPLICAS_MAX} different replicas");
+            return Err(CommandError::Invalid { reason });
+        }
+        if let Some(&replica) = to.iter().find(|id| !self.replica_disks.contains_key(id)) {
+            return Err(CommandError::UnknownReplica { replica });
+        }
+        let log = self.shards.get_mut(&shard).filter(|log| log.incarnation == incarnation);
+        let Some(log) = log else { return Ok(CommandOutcome::Place(PlaceOutcome::Closed)) };
+        if log.placed == to {
+            return Ok(CommandOutcome::Place(PlaceOutcome::Placed));
+        }
+        if log.placed != from {
+            return Ok(CommandOutcome::Place(PlaceOutcome::Conflict));
+        }
+        log.placed = to;
+        Ok(CommandOutcome::Place(PlaceOutcome::Placed))
+    }
+
+    pub(super) fn add_generation(
+        &mut self,
+        command: &AddGeneration,
+    ) -> Result<CommandOutcome, CommandError> {
+        let newest = self.generations.last().map_or(0, |newest| newest.map.generation());
+        let shards = self.generations.last().map_or(0, |newest| newest.map.shards().len());
+        let count = usize::try_from(command.shard_count).unwrap_or(usize::MAX);
+        if newest != command.after {
+            if command.after.checked_add(1) == Some(newest) && shards == count {
+                let again = GenerationOutcome::AlreadyAdded { generation: newest };
+                return Ok(CommandOutcome::Generation(again));
+            }
+            return Ok(CommandOutcome::Generation(GenerationOutcome::Conflict { newest }));
+        }
+        let invalid = |reason: String| CommandError::Invalid { reason };
+        if count < shards {
+            return Err(invalid(format!(
+                "there are already {shards} shards, and the number can only grow"
+            )));
+        }
+        if self.generations.len() >= GENERATIONS_MAX {
+            return Err(limit_error("map generations", GENERATIONS_MAX as u64));
+        }
+        let generation =
+            newest.checked_add(1).ok_or_else(|| limit_error("map generations", u64::MAX))?;
+        let map = MapGeneration::uniform(generation, command.shard_count)
+            .map_err(|error| invalid(error.to_string()))?;
+        let added = Generation { map: Arc::new(map), created_at: self.now };
+        self.record_change(ChangeKind::GenerationAdded(added.clone()));
+        self.generations.push(added);
+        Ok(CommandOutcome::Generation(GenerationOutcome::Added { generation }))
+    }
+}

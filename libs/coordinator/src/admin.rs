@@ -1,0 +1,7 @@
+//! Operations that change the catalog: deletions, sampling rules, SLOs and leases.
+
+pub(crate) mod deletion;
+mod lease;
+mod sampling;
+pub(crate) mod series_deletion;
+pub(crate) mod slos;

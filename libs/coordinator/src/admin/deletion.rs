@@ -1,0 +1,209 @@
+//! Deletes traces. A search finds them, the heads are flushed so that all their spans are in
+//! objects, and the deletion is added to the catalog. From then on, no query returns the traces.
+//! Compaction removes the data.
+
+use clew_catalog::{
+    CatalogRequest, DELETION_TRACES_MAX, DeleteTraces, DeletionOutcome, RemoveTenant, RequestId,
+};
+use clew_model::{ErrorKind, TenantId, TraceId};
+use clew_net::rpc::MESSAGE_BYTES_MAX;
+use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
+use clew_proto::metastore::v1::{DeletionRecord, DeletionsRequest};
+use clew_proto::shard::v1::FlushRequest;
+use clew_runtime::ServiceError;
+use futures::future::join_all;
+
+use crate::partial::missing::MissingSources;
+use crate::request::{DeletionRequest, SearchRequest};
+use crate::{PartialResult, QueryCoordinator, SearchProgress};
+
+/// Maximum number of traces that are found and deleted in one step.
+pub(crate) const STEP_TRACES: usize = 20_000;
+
+/// Maximum number of IDs in a response.
+pub(crate) const SHOWN_IDS: usize = 100;
+
+/// The result of a deletion.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct DeletionResult {
+    /// Number of traces that were deleted or, in a dry run, would be.
+    pub traces: u64,
+    /// Whether there are more. A dry run only looks for a limited number.
+    pub more: bool,
+    /// Some of the traces.
+    pub ids: Vec<TraceId>,
+    /// IDs of the deletions in the catalog. Empty for a dry run.
+    pub deletions: Vec<u64>,
+}
+
+impl QueryCoordinator {
+    /// Deletes traces of `tenant` or, in a dry run, only finds them.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if the query is invalid, or if anything cannot be read: traces that are not
+    /// found would not be deleted.
+    pub async fn delete(
+        &self,
+        tenant: &TenantId,
+        ask: &DeletionRequest,
+    ) -> Result<DeletionResult, ServiceError> {
+        let mut deleted = DeletionResult::default();
+        loop {
+            let ids = match &ask.search {
+                None => ask.ids.clone(),
+                Some(search) => self.find_all(tenant, search).await?,
+            };
+            let found = ids.len();
+            deleted.traces += found as u64;
+            let room = SHOWN_IDS.saturating_sub(deleted.ids.len());
+            deleted.ids.extend(ids.iter().take(room));
+            if ask.dry_run {
+                deleted.more = ask.search.is_some() && found >= STEP_TRACES;
+                return Ok(deleted);
+            }
+            if found > 0 {
+                self.flush_heads(tenant).await?;
+                let query = ask.search.as_ref().map(|s| mask_values(&s.query)).unwrap_or_default();
+                for part in ids.chunks(DELETION_TRACES_MAX) {
+                    let request = DeleteTraces {
+                        tenant: tenant.clone(),
+                        ids: part.to_vec(),
+                        query: query.clone(),
+                        request: self.request_id(),
+                    };
+                    deleted.deletions.push(self.accept(request).await?);
+                }
+            }
+            if ask.search.is_none() || found < STEP_TRACES {
+                return Ok(deleted);
+            }
+        }
+    }
+
+    /// Deletes all data of `tenant`, and returns the ID of the deletion.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if a head cannot be flushed or the metastore is unavailable.
+    pub async fn remove_tenant(&self, tenant: &TenantId) -> Result<u64, ServiceError> {
+        self.flush_heads(tenant).await?;
+        let request = RemoveTenant { tenant: tenant.clone(), request: self.request_id() };
+        self.accept(request).await
+    }
+
+    /// Past deletions of `tenant`, latest first.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if the metastore is unavailable.
+    pub async fn deletions(&self, tenant: &TenantId) -> Result<Vec<DeletionRecord>, ServiceError> {
+        let mut client = CompactionServiceClient::new(self.metastore.clone())
+            .max_decoding_message_size(MESSAGE_BYTES_MAX);
+        let request = DeletionsRequest { tenant: tenant.to_string() };
+        Ok(client.deletions(request).await?.into_inner().deletions)
+    }
+
+    /// The matching traces, up to the limit of one step.
+    pub(crate) async fn find_all(
+        &self,
+        tenant: &TenantId,
+        search: &SearchRequest,
+    ) -> Result<Vec<TraceId>, ServiceError> {
+        let limit = u32::try_from(STEP_TRACES).unwrap_or(u32::MAX);
+        let ask = SearchRequest { limit, spans_per_spanset: 1, ..search.clone() };
+        let found =
+            self.search(std::slice::from_ref(tenant), &ask, &SearchProgress::default()).await?;
+        let PartialResult { value, missing } = found;
+        require_complete(&missing)?;
+        let ids = value.response.traces.iter().map(|trace| TraceId::parse_padded(&trace.trace_id));
+        ids.collect::<Result<_, _>>().map_err(|error| {
+            ServiceError::new(ErrorKind::Internal, "search_answer", error.to_string())
+        })
+    }
+
+    /// Flushes all heads, because a deletion applies to the objects that existed before it.
+    async fn flush_heads(&self, tenant: &TenantId) -> Result<(), ServiceError> {
+        let mut missing = MissingSources::default();
+        let view = self.views.fresh_view(tenant, &mut missing).await?;
+        require_complete(&missing)?;
+        let flushes = view.shards.keys().map(|shard| async move {
+            let request = FlushRequest { shards: vec![shard.0] };
+            let call = |client: crate::fanout::shard_clients::ShardClient| {
+                let request = request.clone();
+                async move { client.flush(request).await }
+            };
+            self.shards.call(*shard, call).await
+        });
+        for flushed in join_all(flushes).await {
+            flushed?;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn accept<R>(&self, request: R) -> Result<u64, ServiceError>
+    where
+        R: CatalogRequest<Answer = DeletionOutcome>,
+    {
+        let DeletionOutcome::Accepted { deletion } =
+            self.propose(request, "deletion_refused").await?;
+        Ok(deletion.0)
+    }
+
+    pub(crate) fn request_id(&self) -> RequestId {
+        let mut id = [0; 16];
+        id[..8].copy_from_slice(&self.rng.next_u64().to_be_bytes());
+        id[8..].copy_from_slice(&self.rng.next_u64().to_be_bytes());
+        RequestId(id)
+    }
+}
+
+/// The query for the record of a deletion, with `?` for each string and number. These are often the
+/// very data that is to be deleted, and the catalog would keep them in its log and its backups.
+fn mask_values(query: &str) -> String {
+    // Printing drops comments, and puts all strings in double quotes.
+    let printed = clew_traceql::parse(query).map(|query| query.to_string()).unwrap_or_default();
+    let is_in_word = |character: &char| character.is_alphanumeric() || "._".contains(*character);
+    let (mut masked, mut rest) = (String::new(), printed.chars().peekable());
+    while let Some(character) = rest.next() {
+        if character == '"' {
+            while let Some(quoted) = rest.next().filter(|quoted| *quoted != '"') {
+                if quoted == '\\' {
+                    rest.next();
+                }
+            }
+            masked.push('?');
+        } else if character.is_ascii_digit() && !masked.ends_with(|last| is_in_word(&last)) {
+            while rest.next_if(is_in_word).is_some() {}
+            masked.push('?');
+        } else {
+            masked.push(character);
+        }
+    }
+    masked
+}
+
+pub(crate) fn require_complete(missing: &MissingSources) -> Result<(), ServiceError> {
+    match missing.message() {
+        None => Ok(()),
+        Some(message) => {
+            Err(ServiceError::new(ErrorKind::Unavailable, "not_all_readable", message))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_record_of_a_query_has_no_values() {
+        for (query, masked) in [
+            (r#"{ span.user.email = "jo@example.org" }"#, "{ span.user.email = ? }"),
+            (r#"{ name =~ `.*"jo\d"` } // for Jo"#, "{ name =~ ? }"),
+            (r#"{ name = "jo\\" /* Jo */ }"#, "{ name = ? }"),
+            ("{ span.ipv4.id = 8123 }", "{ span.ipv4.id = ? }"),
+            ("{ span.latitude > 48.137 }", "{ span.latitude > ? }"),
+            ("{ status = error }", "{ status = error }"),
+        ] {
+            assert_eq!(mask_values(query), masked);
+        }
+    }
+}

@@ -1,0 +1,40 @@
+//! Sampling rules that were set by API. The metastore keeps them, and compactors apply them.
+
+use clew_catalog::{FeatureLevel, SetSampling, TenantSampling};
+use clew_model::TenantId;
+use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
+use clew_proto::metastore::v1::{SamplingRequest, SamplingResponse};
+use clew_runtime::ServiceError;
+
+use crate::QueryCoordinator;
+
+impl QueryCoordinator {
+    /// The rules that were set for a tenant, if there are any.
+    ///
+    /// # Errors
+    /// [`ServiceError`] when the metastore is away.
+    pub async fn sampling(
+        &self,
+        tenant: &TenantId,
+    ) -> Result<Option<SamplingResponse>, ServiceError> {
+        if self.router.feature_level() < FeatureLevel::SAMPLING_IS_SET {
+            return Ok(None);
+        }
+        let mut client = CompactionServiceClient::new(self.metastore.clone());
+        let answer = client.sampling(SamplingRequest { tenant: tenant.to_string() }).await?;
+        Ok(Some(answer.into_inner()).filter(|answer| answer.is_set))
+    }
+
+    /// Sets the rules of a tenant, or removes them.
+    ///
+    /// # Errors
+    /// [`ServiceError`] when the metastore is away, or refuses them.
+    pub async fn set_sampling(
+        &self,
+        tenant: &TenantId,
+        sampling: Option<TenantSampling>,
+    ) -> Result<(), ServiceError> {
+        let request = SetSampling { tenant: tenant.clone(), sampling };
+        self.propose(request, "sampling_refused").await
+    }
+}

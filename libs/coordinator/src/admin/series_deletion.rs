@@ -1,0 +1,165 @@
+//! Deletes series of rollups by name. Rollups outlive spans, so they have names that no deletion of
+//! traces can reach.
+//!
+//! Most rollups are counted again from spans, so a name can only be erased for good if no stored
+//! trace has it. Such traces are deleted first if the caller agrees; otherwise it is refused.
+
+use std::collections::BTreeSet;
+
+use clew_catalog::{DeleteSeries, FeatureLevel};
+use clew_model::{ErrorKind, TenantId, TraceId};
+use clew_query::DeletedNames;
+use clew_rollup::{FamilySet, PEER_ATTRIBUTES, RollupSelection, RollupSeries, TEXT_BYTES_MAX};
+use clew_runtime::ServiceError;
+use clew_traceql::Static;
+
+use super::deletion::{DeletionResult, SHOWN_IDS, STEP_TRACES, require_complete};
+use crate::QueryCoordinator;
+use crate::request::{DeletionRequest, SearchRequest};
+
+/// Every series, with as few figures as possible.
+const ALL_SERIES: RollupSelection =
+    RollupSelection { step: 24 * 60, histograms: FamilySet::NONE, ..RollupSelection::ALL };
+
+/// What [`clew_rollup::without_ids`] replaces with `*`, and `*` itself, as a regular expression.
+const ID_PATTERN: &str = r"(?:\*|[0-9]+|(?:[A-Za-z-]*[0-9]){4}[0-9A-Za-z-]*|[0-9A-Fa-f-]{8,})";
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SeriesDeletionRequest {
+    /// Names of spans, services, namespaces or servers, as label values show them.
+    pub names: Vec<String>,
+    /// Whether stored traces that have one of the names are deleted too.
+    pub with_traces: bool,
+    /// Only report what would be deleted.
+    pub dry_run: bool,
+}
+
+/// How many series of rollups have one of the names.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SeriesCount {
+    pub count: usize,
+    /// Whether there may be more among the series that exceeded the limit of a rollup.
+    pub is_lower_bound: bool,
+}
+
+impl QueryCoordinator {
+    /// Deletes the series of `tenant` that have one of the names. The result describes the traces
+    /// that have one.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if traces have a name and are to stay, or if anything cannot be read.
+    pub async fn delete_series(
+        &self,
+        tenant: &TenantId,
+        request: &SeriesDeletionRequest,
+    ) -> Result<DeletionResult, ServiceError> {
+        // Before any trace is deleted.
+        let (level, needs) = (self.router.feature_level(), FeatureLevel::SERIES_DELETION);
+        if level < needs {
+            let message = format!(
+                "deleting series needs feature level {needs}, but the cluster is at {level}: see \
+                 `clew cluster status`"
+            );
+            return Err(ServiceError::new(ErrorKind::Conflict, "feature_level", message));
+        }
+        let mut deleted = DeletionResult::default();
+        loop {
+            let ids = self.find_traces_with_names(tenant, &request.names).await?;
+            let has_more = ids.len() >= STEP_TRACES;
+            deleted.traces += ids.len() as u64;
+            deleted.ids.extend(ids.iter().take(SHOWN_IDS.saturating_sub(deleted.ids.len())));
+            if request.dry_run {
+                return Ok(DeletionResult { more: has_more, ..deleted });
+            }
+            if let Some(first) = ids.first().filter(|_| !request.with_traces) {
+                let message = format!(
+                    "stored traces still have the name, such as {first}: delete them first, or \
+                     together with the series by withTraces=true (--with-traces)"
+                );
+                return Err(ServiceError::new(ErrorKind::Conflict, "name_in_traces", message));
+            }
+            let traces = DeletionRequest { ids, search: None, dry_run: false };
+            deleted.deletions.extend(self.delete(tenant, &traces).await?.deletions);
+            if !has_more {
+                break;
+            }
+        }
+        let name_hashes = request.names.iter().map(|name| DeletedNames::hash_name(name)).collect();
+        let command =
+            DeleteSeries { tenant: tenant.clone(), name_hashes, request: self.request_id() };
+        deleted.deletions.push(self.accept(command).await?);
+        Ok(deleted)
+    }
+
+    /// Counts the series of `tenant` that have one of the names.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if a limit is exceeded, or if anything cannot be read.
+    pub async fn count_series(
+        &self,
+        tenant: &TenantId,
+        names: &[String],
+    ) -> Result<SeriesCount, ServiceError> {
+        let names: DeletedNames = names.iter().map(|name| DeletedNames::hash_name(name)).collect();
+        let found = self.rollups(std::slice::from_ref(tenant), &ALL_SERIES).await?;
+        require_complete(&found.missing)?;
+        let all = found.value.rollup.series();
+        Ok(SeriesCount {
+            count: all.iter().filter(|series| names.matches(series, false)).count(),
+            is_lower_bound: all.iter().any(|series| matches!(series, RollupSeries::Other(_))),
+        })
+    }
+
+    /// The traces that have one of the names. It stops when there are enough for one step.
+    async fn find_traces_with_names(
+        &self,
+        tenant: &TenantId,
+        names: &[String],
+    ) -> Result<Vec<TraceId>, ServiceError> {
+        let mut ids = BTreeSet::new();
+        for name in names {
+            let query = query_for_name(name, self.config.replace_ids);
+            ids.extend(
+                self.find_all(tenant, &SearchRequest { query, ..SearchRequest::default() }).await?,
+            );
+            if ids.len() >= STEP_TRACES {
+                break;
+            }
+        }
+        Ok(ids.into_iter().collect())
+    }
+}
+
+/// A TraceQL query for the spans that can bring a name into a rollup.
+fn query_for_name(name: &str, replaces_ids: bool) -> String {
+    let name = DeletedNames::truncate_name(name);
+    // A longer name is cut before the first character that does not fit as a whole.
+    let rest = match TEXT_BYTES_MAX - name.len() {
+        0 => "(?s:.*)",
+        1 => r"(?s:[^\x00-\x7f].*)?",
+        2 => r"(?s:[^\x00-\x{7ff}].*)?",
+        3 => r"(?s:[^\x00-\x{ffff}].*)?",
+        _ => "",
+    };
+    let condition = |field: &str, has_ids: bool| {
+        if rest.is_empty() && !has_ids {
+            return format!("{field} = {}", Static::string(name));
+        }
+        let mut pattern = String::new();
+        for character in name.chars() {
+            match character {
+                '*' if has_ids => pattern.push_str(ID_PATTERN),
+                _ if r"\.+*?()|[]{}^$".contains(character) => pattern.extend(['\\', character]),
+                _ => pattern.push(character),
+            }
+        }
+        format!("{field} =~ {}", Static::string(&(pattern + rest)))
+    };
+    let mut conditions = vec![
+        condition("name", replaces_ids && name.contains('*')),
+        condition("resource.service.name", false),
+        condition("resource.service.namespace", false),
+    ];
+    conditions.extend(PEER_ATTRIBUTES.map(|(key, _)| condition(&format!("span.{key}"), false)));
+    format!("{{ {} }}", conditions.join(" || "))
+}

@@ -1,0 +1,100 @@
+//! What the metastore stores for SLOs: those that were set by API, and records of their requests.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use clew_catalog::{DeletionId, FeatureLevel, RecordSlo, SetSlo};
+use clew_model::TenantId;
+use clew_net::rpc::MESSAGE_BYTES_MAX;
+use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
+use clew_proto::metastore::v1::{SlosRequest, SlosResponse, StoredSlo};
+use clew_runtime::ServiceError;
+
+use crate::{MissingSources, QueryCoordinator};
+
+/// Up to this many blocks and spans, it is cheap to count everything that a tenant has.
+const FEW_BLOCKS: usize = 32;
+const FEW_SPANS: u64 = 500_000;
+
+/// The encoded records of a tenant.
+#[derive(Debug, Default)]
+pub struct StoredRecords {
+    pub by_key: BTreeMap<u64, Bytes>,
+    /// The revision of the catalog that they are from.
+    pub revision: u64,
+}
+
+/// What decides how much of a tenant's past is counted again.
+#[derive(Debug, Clone, Copy)]
+pub struct RecountBounds {
+    /// Whether all of it can be counted every time. Then spans of any age show at once, such as
+    /// recorded ones that somebody replays to try an SLO.
+    pub is_small: bool,
+    /// The latest deletion that is under way.
+    pub deletion: Option<DeletionId>,
+}
+
+impl QueryCoordinator {
+    /// The SLOs of all tenants.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if the metastore is unavailable.
+    pub async fn stored_slos(&self) -> Result<Vec<StoredSlo>, ServiceError> {
+        if self.router.feature_level() < FeatureLevel::SLOS_ARE_SET {
+            return Ok(Vec::new());
+        }
+        Ok(self.fetch_slos(SlosRequest::default()).await?.slos)
+    }
+
+    /// Whether every node of the cluster knows records of SLOs.
+    pub fn keeps_records(&self) -> bool {
+        self.router.feature_level() >= FeatureLevel::SLOS_ARE_RECORDED
+    }
+
+    /// # Errors
+    /// [`ServiceError`] if the metastore is unavailable.
+    pub async fn stored_records(&self, tenant: &TenantId) -> Result<StoredRecords, ServiceError> {
+        if !self.keeps_records() {
+            return Ok(StoredRecords::default());
+        }
+        let response = self.fetch_slos(SlosRequest { records_of: tenant.to_string() }).await?;
+        Ok(StoredRecords { by_key: response.records, revision: response.revision })
+    }
+
+    async fn fetch_slos(&self, request: SlosRequest) -> Result<SlosResponse, ServiceError> {
+        let mut client = CompactionServiceClient::new(self.metastore.clone())
+            .max_decoding_message_size(MESSAGE_BYTES_MAX);
+        Ok(client.slos(request).await?.into_inner())
+    }
+
+    /// # Errors
+    /// [`ServiceError`] if the metastore is unavailable, or there are too many records.
+    pub async fn store_record(&self, request: RecordSlo) -> Result<(), ServiceError> {
+        self.propose(request, "slo_record_refused").await
+    }
+
+    /// # Errors
+    /// [`ServiceError`] if there is no view of the catalog.
+    pub async fn extent(&self, tenant: &TenantId) -> Result<RecountBounds, ServiceError> {
+        // If the view is old, the queries that follow report it.
+        let view = self.views.fresh_view(tenant, &mut MissingSources::default()).await?;
+        let spans = || view.blocks(tenant).map(|(_, block)| block.spans);
+        let is_small = spans().nth(FEW_BLOCKS).is_none() && spans().sum::<u64>() <= FEW_SPANS;
+        let own = view.deletions().filter(|deletion| deletion.tenant == *tenant);
+        Ok(RecountBounds { is_small, deletion: own.map(|deletion| deletion.id).max() })
+    }
+
+    /// Sets an SLO, or removes it if the document is empty.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if the metastore is unavailable, or there are too many SLOs.
+    pub async fn store_slo(
+        &self,
+        tenant: &TenantId,
+        name: &str,
+        document: String,
+    ) -> Result<(), ServiceError> {
+        let request = SetSlo { tenant: tenant.clone(), name: name.to_owned(), document };
+        self.propose(request, "slo_refused").await
+    }
+}

@@ -1,0 +1,82 @@
+//! The settings of the coordinator. Users set them in the section `querier`.
+
+use clew_runtime::units::{AutoBytes, ByteSize, HumanDuration};
+use serde::{Deserialize, Serialize};
+
+/// The settings of a querier that concern running queries. The querier's configuration documents
+/// and validates them.
+#[derive(Debug, Clone)]
+pub struct CoordinatorConfig {
+    pub query: QueryConfig,
+    pub concurrent_queries_max: usize,
+    pub concurrent_reads_max: usize,
+    pub query_timeout: HumanDuration,
+    pub leader_wait: HumanDuration,
+    pub hedge_after: HumanDuration,
+    pub view_age_max: HumanDuration,
+    pub cached_objects_max: usize,
+    pub cache_bytes: AutoBytes,
+    pub filter_cache_bytes: ByteSize,
+    pub trace_horizon: HumanDuration,
+    pub replace_ids: bool,
+}
+
+/// Limits of one request.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct QueryConfig {
+    /// Number of traces that a search returns if it sets no `limit`.
+    pub default_limit: u32,
+    /// Highest `limit` of a search. 0: unlimited.
+    pub limit_max: u32,
+    /// Number of spans shown per spanset if a search sets no `spss`.
+    pub default_spans_per_spanset: u32,
+    /// Highest `spss` of a search. 0: unlimited.
+    pub spans_per_spanset_max: u32,
+    /// Longest time range of a search, from `start` to `end`. 0: unlimited.
+    pub search_range_max: HumanDuration,
+    /// Maximum length of a TraceQL query.
+    pub expression_bytes_max: ByteSize,
+    /// Maximum size of a trace in a response. 0: unlimited.
+    pub trace_bytes_max: ByteSize,
+    /// Maximum size of the tag values in a response. Further values are left out.
+    pub tag_values_bytes_max: ByteSize,
+    /// Maximum size of the spans that a search may decode.
+    pub inspected_bytes_max: ByteSize,
+    /// Maximum number of spans that a search may decode.
+    pub inspected_spans_max: u64,
+    /// Maximum size of the traces that a search fetches by ID in one step.
+    pub fetched_bytes_max: ByteSize,
+    /// Longest time range of a metrics query, from `start` to `end`. 0: unlimited.
+    pub metrics_range_max: HumanDuration,
+    /// Maximum number of series in a metrics query, before `topk` or `bottomk` leave some out.
+    pub series_max: u32,
+    /// Maximum number of values in all series of a metrics query. Each takes up to 16 bytes of
+    /// memory.
+    pub samples_max: usize,
+    /// Attribute of spans by which senders that sample say how many spans one stands for, such as
+    /// `SampleRate`. Empty: none. Thresholds in `tracestate` always count. See [sampling](../guides/sampling.md).
+    pub weight_attribute: String,
+}
+
+impl Default for QueryConfig {
+    fn default() -> Self {
+        QueryConfig {
+            default_limit: 20,
+            limit_max: 262_144,
+            default_spans_per_spanset: 3,
+            spans_per_spanset_max: 100,
+            search_range_max: HumanDuration::seconds(168 * 3_600),
+            expression_bytes_max: ByteSize(128 << 10),
+            trace_bytes_max: ByteSize::mebi(64),
+            tag_values_bytes_max: ByteSize(1_000_000),
+            inspected_bytes_max: ByteSize(16 << 30),
+            inspected_spans_max: 50_000_000,
+            fetched_bytes_max: ByteSize::mebi(256),
+            metrics_range_max: HumanDuration::seconds(0),
+            series_max: 10_000,
+            samples_max: 10_000_000,
+            weight_attribute: String::new(),
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! The state that all queries share.
+
+use std::sync::Arc;
+
+use clew_metastore_client::MetastoreClient;
+use clew_net::rpc::Channel;
+use clew_query::DiskCache;
+use clew_runtime::{Clock, Deps, MemoryBudget, Rng, ServiceError};
+use clew_storage::Bucket;
+
+use crate::config::{CoordinatorConfig, QueryConfig};
+use crate::fanout::block_placer::BlockPlacer;
+use crate::fanout::local_blocks::BlockExecutor;
+use crate::fanout::shard_clients::{ReadRouter, ShardClients};
+use crate::metrics::CoordinatorMetrics;
+use crate::partial::quarantine::{DamageReporter, DamageReports};
+use crate::snapshot::catalog_view::CatalogViewCache;
+use crate::snapshot::rings::GenerationRings;
+
+/// Runs queries over the whole cluster, and holds the caches and connections that they share.
+pub struct QueryCoordinator {
+    pub(crate) config: CoordinatorConfig,
+    pub(crate) views: CatalogViewCache,
+    pub(crate) router: Arc<dyn ReadRouter>,
+    pub(crate) shards: ShardClients,
+    pub(crate) blocks: BlockExecutor,
+    pub(crate) spread: BlockPlacer,
+    pub(crate) homes: GenerationRings,
+    pub(crate) reports: DamageReports,
+    pub(crate) catalog: MetastoreClient,
+    pub(crate) metastore: Channel,
+    pub(crate) clock: Clock,
+    pub(crate) rng: Rng,
+    pub(crate) reads: MemoryBudget,
+    pub(crate) metrics: Arc<CoordinatorMetrics>,
+}
+
+impl QueryCoordinator {
+    pub fn new(
+        config: CoordinatorConfig,
+        deps: &Deps,
+        metastore: Channel,
+        router: Arc<dyn ReadRouter>,
+        bucket: Bucket,
+        disk: Option<DiskCache>,
+    ) -> (QueryCoordinator, DamageReporter) {
+        let metrics = Arc::new(CoordinatorMetrics::new(&deps.metrics));
+        let catalog = MetastoreClient::new(metastore.clone(), deps.clock.clone());
+        let (reports, reporter) = DamageReports::new(deps, catalog.clone(), Arc::clone(&metrics));
+        let root = QueryCoordinator {
+            views: CatalogViewCache::new(
+                catalog.clone(),
+                deps.clock.clone(),
+                config.leader_wait.0,
+                config.view_age_max.0,
+                config.cached_objects_max,
+            ),
+            shards: ShardClients::new(
+                Arc::clone(&router),
+                deps.clock.clone(),
+                config.leader_wait.0,
+            ),
+            router,
+            blocks: BlockExecutor::new(bucket, disk, deps, &config),
+            spread: BlockPlacer::new(deps.clock.clone(), config.hedge_after.0),
+            homes: GenerationRings::default(),
+            reports,
+            catalog,
+            metastore,
+            clock: deps.clock.clone(),
+            rng: deps.rng.clone(),
+            reads: deps.reads.clone(),
+            config,
+            metrics,
+        };
+        (root, reporter)
+    }
+
+    /// The limits of a request, unless its tenant has its own.
+    pub fn query_limits(&self) -> &QueryConfig {
+        &self.config.query
+    }
+
+    /// Runs CPU-heavy work, such as encoding a large response, outside of the async threads.
+    pub async fn compute<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, ServiceError> {
+        self.blocks.compute(work).await
+    }
+
+    /// The maximum distance between fragments of one trace, in nanoseconds.
+    pub(crate) fn horizon(&self) -> u64 {
+        u64::try_from(self.config.trace_horizon.0.as_nanos()).unwrap_or(u64::MAX)
+    }
+}

@@ -1,0 +1,53 @@
+//! The cost of each step of a search, for requests that ask for an explanation.
+
+use clew_proto::query::v1::Inspected;
+
+use super::QueryCoordinator;
+
+/// A step of a search, summed over all places.
+#[derive(Debug, Clone, PartialEq)]
+pub struct StepCost {
+    pub step: &'static str,
+    /// Number of blocks, heads or traces that it read.
+    pub places: u64,
+    /// Number of traces that it kept.
+    pub kept: u64,
+    /// How much data it read.
+    pub inspected: Inspected,
+    /// Its duration. Steps may run concurrently.
+    pub nanos: u64,
+}
+
+impl StepCost {
+    pub(crate) fn new(step: &'static str, places: usize) -> StepCost {
+        let places = places as u64;
+        StepCost { step, places, kept: 0, inspected: Inspected::default(), nanos: 0 }
+    }
+
+    /// Adds the cost that a response reports.
+    pub(crate) fn add(&mut self, kept: usize, inspected: Option<&Inspected>) {
+        self.kept = self.kept.saturating_add(kept as u64);
+        let Some(more) = inspected else { return };
+        let sum = &mut self.inspected;
+        for (sum, more) in [
+            (&mut sum.traces, more.traces),
+            (&mut sum.spans, more.spans),
+            (&mut sum.bytes, more.bytes),
+            (&mut sum.reads, more.reads),
+            (&mut sum.read_bytes, more.read_bytes),
+            (&mut sum.candidates, more.candidates),
+        ] {
+            *sum = sum.saturating_add(more);
+        }
+    }
+}
+
+impl QueryCoordinator {
+    /// Runs a step, and measures its duration in nanoseconds.
+    pub(crate) async fn timed<T>(&self, step: impl Future<Output = T>) -> (T, u64) {
+        let began = self.clock.monotonic();
+        let output = step.await;
+        let took = self.clock.monotonic().saturating_sub(began);
+        (output, u64::try_from(took.as_nanos()).unwrap_or(u64::MAX))
+    }
+}

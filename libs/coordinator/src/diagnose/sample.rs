@@ -1,0 +1,218 @@
+//! Computes the rollup of requests that match a filter. Rollups have no attributes, so this counts
+//! a sample of whole traces from each part of the time range.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use crate::QueryCoordinator;
+use clew_model::{TenantId, TraceId, UnixNanos};
+use clew_proto::tempopb::TraceSearchMetadata;
+use clew_query::{PartialRollup, RollupPlan};
+use clew_rollup::{MINUTE_NANOS, Minute, Rollup, RollupSelection};
+use clew_runtime::ServiceError;
+use futures::future::try_join_all;
+
+use super::evidence::time_range;
+use crate::request::{RequestRange, SearchRequest};
+use crate::{MissingSources, SearchProgress};
+
+/// Maximum number of parts that the time range is divided into.
+const PARTS_MAX: u32 = 12;
+
+/// Number of traces per part.
+const TRACES: u32 = 30;
+
+/// Once the traces of a part have this many spans, no more of them are read.
+const SPANS_ENOUGH: u64 = 30_000;
+
+/// Number of traces that are read concurrently.
+const READS: usize = 8;
+
+/// How far from its known time the spans of a trace are looked for.
+const MARGIN_NANOS: u64 = 60 * MINUTE_NANOS;
+
+/// Samples the traces of one diagnosis. A long trace is found in every part that it overlaps, but
+/// is read and counted only once, with all of its minutes.
+pub(super) struct TraceSampler<'a> {
+    coordinator: &'a QueryCoordinator,
+    tenants: &'a [TenantId],
+    query: &'a str,
+    plan: RollupPlan,
+    counted: BTreeSet<TraceId>,
+    /// When the spans of large split traces start.
+    large: BTreeMap<TraceId, RequestRange>,
+    /// Large split traces that the search of a part has already had the chance to find.
+    searched: BTreeSet<TraceId>,
+}
+
+impl<'a> TraceSampler<'a> {
+    /// `minutes` covers all ranges that may be sampled.
+    pub(super) fn new(
+        coordinator: &'a QueryCoordinator,
+        tenants: &'a [TenantId],
+        query: &'a str,
+        minutes: Range<Minute>,
+    ) -> TraceSampler<'a> {
+        let plan = RollupPlan::new(RollupSelection { minutes, ..RollupSelection::ALL });
+        TraceSampler {
+            coordinator,
+            tenants,
+            query,
+            plan,
+            counted: BTreeSet::new(),
+            large: BTreeMap::new(),
+            searched: BTreeSet::new(),
+        }
+    }
+
+    /// Counts a sample of new matching traces from each part of `minutes`.
+    pub(super) async fn sample(
+        &mut self,
+        minutes: Range<Minute>,
+        missing: &mut MissingSources,
+    ) -> Result<Rollup, ServiceError> {
+        let size = u32::try_from(minutes.len()).unwrap_or(u32::MAX).div_ceil(PARTS_MAX).max(1);
+        // If there are few traces, one search finds them for all parts.
+        let limit = TRACES * PARTS_MAX;
+        let all = self.search(time_range(minutes.start, minutes.end), limit, missing).await?;
+        let is_complete = all.len() < limit as usize;
+        let mut sum = PartialRollup::default();
+        for from in minutes.clone().step_by(size as usize) {
+            let range = time_range(from, from.saturating_add(size).min(minutes.end));
+            let found = match is_complete {
+                true => newest_in(&all, range),
+                false => {
+                    let found = self.search(range, TRACES, missing).await?;
+                    let overlapping = self
+                        .large
+                        .iter()
+                        .filter(|(_, starts)| range.overlaps(starts.start, starts.end));
+                    self.searched.extend(overlapping.map(|(id, _)| *id));
+                    found
+                }
+            };
+            for batch in select_traces(&found, range, &mut self.counted).chunks(READS) {
+                self.count(batch, &mut sum, missing).await?;
+            }
+        }
+        Ok(sum.rollup)
+    }
+
+    /// Skips large split traces that are known to start elsewhere, or were searched before.
+    async fn search(
+        &mut self,
+        range: RequestRange,
+        limit: u32,
+        missing: &mut MissingSources,
+    ) -> Result<Vec<TraceSearchMetadata>, ServiceError> {
+        let elsewhere =
+            self.large.iter().filter(|(_, starts)| !range.overlaps(starts.start, starts.end));
+        let ask = SearchRequest {
+            skipped_split_traces: elsewhere
+                .map(|(id, _)| id)
+                .chain(&self.searched)
+                .copied()
+                .collect(),
+            query: self.query.to_owned(),
+            range: Some(range),
+            limit,
+            spans_per_spanset: 1,
+            ..SearchRequest::default()
+        };
+        let found = self.coordinator.search(self.tenants, &ask, &SearchProgress::default()).await?;
+        missing.merge(found.missing);
+        self.large
+            .extend(found.value.large_split_traces.iter().map(|trace| (trace.id, trace.starts)));
+        Ok(found.value.response.traces)
+    }
+
+    /// Reads traces and counts them while their memory is still reserved.
+    async fn count(
+        &self,
+        batch: &[(TraceId, RequestRange)],
+        sum: &mut PartialRollup,
+        missing: &mut MissingSources,
+    ) -> Result<(), ServiceError> {
+        let root = &self.coordinator;
+        let reads = batch.iter().map(|(id, near)| root.trace(self.tenants, *id, Some(*near), None));
+        let (mut traces, mut reservations) = (Vec::new(), Vec::new());
+        for answer in try_join_all(reads).await? {
+            missing.merge(answer.missing);
+            traces.extend(answer.value.trace);
+            reservations.extend(answer.value.reservations);
+        }
+        for part in root.roll_up_traces(traces, &self.plan, missing).await? {
+            sum.merge(part);
+        }
+        Ok(())
+    }
+}
+
+fn trace_extent(trace: &TraceSearchMetadata) -> (UnixNanos, UnixNanos) {
+    let start = trace.start_time_unix_nano;
+    (UnixNanos(start), UnixNanos(start.saturating_add(u64::from(trace.duration_ms) * 1_000_000)))
+}
+
+/// What a search in `range` would find among `all`, which are sorted newest first.
+fn newest_in(all: &[TraceSearchMetadata], range: RequestRange) -> Vec<TraceSearchMetadata> {
+    let overlaps = |trace: &&TraceSearchMetadata| {
+        let (start, end) = trace_extent(trace);
+        range.overlaps(start, end)
+    };
+    all.iter().filter(overlaps).take(TRACES as usize).cloned().collect()
+}
+
+/// The traces to read of those that were found in `range`, each with the time to look in.
+fn select_traces(
+    found: &[TraceSearchMetadata],
+    range: RequestRange,
+    counted: &mut BTreeSet<TraceId>,
+) -> Vec<(TraceId, RequestRange)> {
+    let (mut selected, mut spans) = (Vec::new(), 0);
+    for trace in found {
+        let Ok(id) = TraceId::parse_padded(&trace.trace_id) else { continue };
+        if spans < SPANS_ENOUGH && counted.insert(id) {
+            spans += trace.service_stats.values().map(|of| u64::from(of.span_count)).sum::<u64>();
+            let (start, end) = trace_extent(trace);
+            let (start, end) = (range.start.min(start), range.end.max(end));
+            selected.push((id, RequestRange { start, end }.widened(MARGIN_NANOS)));
+        }
+    }
+    selected
+}
+
+#[cfg(test)]
+mod tests {
+    use clew_proto::tempopb::ServiceStats;
+
+    use super::*;
+
+    #[test]
+    fn a_part_gets_the_newest_traces_that_overlap_it() {
+        let trace = |second: u64| TraceSearchMetadata {
+            start_time_unix_nano: second * 1_000_000_000,
+            duration_ms: 1_500,
+            ..TraceSearchMetadata::default()
+        };
+        let all = [200, 121, 120, 59, 58].map(trace);
+        assert_eq!(newest_in(&all, time_range(1, 2)), [120, 59].map(trace));
+        let many = Vec::from_iter((61..=120).rev().map(trace));
+        assert_eq!(newest_in(&many, time_range(1, 2)), many[..TRACES as usize]);
+    }
+
+    #[test]
+    fn a_trace_is_selected_once_and_large_ones_end_the_sample() {
+        let trace = |id: u8, span_count| TraceSearchMetadata {
+            trace_id: format!("{id:x}"),
+            service_stats: [("a".to_owned(), ServiceStats { span_count, error_count: 0 })].into(),
+            ..TraceSearchMetadata::default()
+        };
+        let found = [trace(1, 10), trace(2, 300_000), trace(3, 10), trace(4, 10)];
+        let mut counted = BTreeSet::new();
+        let mut select = || {
+            let selected = select_traces(&found, RequestRange::ALL, &mut counted);
+            Vec::from_iter(selected.into_iter().map(|(id, _)| id.0[15]))
+        };
+        assert_eq!([select(), select(), select()], [vec![1, 2], vec![3, 4], vec![]]);
+    }
+}

@@ -1,0 +1,75 @@
+//! Why the coordinator refuses a request.
+
+use clew_model::ErrorKind;
+use clew_runtime::ServiceError;
+use clew_runtime::memory_budget::OVER_SHARE;
+
+/// The reason of a PromQL query that is well-formed, but cannot be evaluated.
+const PROMQL_EVALUATION: &str = "promql_evaluation";
+
+/// The reason of a PromQL query with more series than [`TenantLimit::Series`] allows.
+const PROMQL_SERIES: &str = "promql_series";
+
+/// A limit that can be set per tenant.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TenantLimit {
+    SearchRange,
+    MetricsRange,
+    Series,
+    Queries,
+}
+
+impl TenantLimit {
+    /// The name in messages, metrics and `clew tenant limit`.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            TenantLimit::SearchRange => "search_range_max",
+            TenantLimit::MetricsRange => "metrics_range_max",
+            TenantLimit::Series => "series_max",
+            TenantLimit::Queries => "queries_percent",
+        }
+    }
+
+    /// The limit that caused an error, if it can be set per tenant.
+    pub fn exceeded_by(error: &ServiceError) -> Option<TenantLimit> {
+        match error.reason.as_str() {
+            OVER_SHARE => Some(TenantLimit::Queries),
+            PROMQL_SERIES => Some(TenantLimit::Series),
+            reason => Some(TenantLimit::MetricsRange).filter(|limit| limit.as_str() == reason),
+        }
+    }
+}
+
+impl std::fmt::Display for TenantLimit {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+/// An error for a request that can never succeed.
+pub(crate) fn invalid_request(message: impl Into<String>) -> ServiceError {
+    ServiceError::new(ErrorKind::Invalid, "request", message)
+}
+
+/// An error for a PromQL query that is well-formed, but cannot be evaluated.
+pub(crate) fn evaluation_error(message: String) -> ServiceError {
+    ServiceError::new(ErrorKind::Invalid, PROMQL_EVALUATION, message)
+}
+
+/// Converts an error of the PromQL engine.
+pub fn promql_error(error: clew_promql::PromqlError) -> ServiceError {
+    let message = error.to_string();
+    match error {
+        clew_promql::PromqlError::TooLarge { what: "series", .. } => {
+            ServiceError::new(ErrorKind::Invalid, PROMQL_SERIES, message)
+        }
+        _ if error.is_in_text() => invalid_request(message),
+        _ => evaluation_error(message),
+    }
+}
+
+/// Whether a PromQL query was well-formed, but could not be evaluated. Prometheus reports this with
+/// another status than a syntax error.
+pub fn is_evaluation_error(error: &ServiceError) -> bool {
+    [PROMQL_EVALUATION, PROMQL_SERIES].contains(&error.reason.as_str())
+}

@@ -1,0 +1,14 @@
+//! Sends a leaf query to every source: to the leaders of shards for their heads, and to the
+//! queriers that have the blocks in their caches.
+
+pub(crate) mod block_placer;
+mod block_set;
+mod filter_cache;
+pub(crate) mod heads;
+mod leaf;
+pub(crate) mod leaf_query;
+pub(crate) mod leaf_service;
+mod legacy_rpc;
+pub(crate) mod local_blocks;
+pub(crate) mod run;
+pub(crate) mod shard_clients;

@@ -1,0 +1,197 @@
+//! Messages to the querier that should read some blocks, and from it about those that it could not
+//! read.
+
+use std::sync::Arc;
+
+use clew_catalog::{OBJECT_BYTES_MAX, ObjectKey, TenantBlock};
+use clew_model::{ErrorKind, TenantId, TraceId, UnixNanos};
+use clew_proto::query::v1::block_set::{Block, NameHashes};
+use clew_proto::query::v1::{BlockFailure, BlockSet};
+use clew_query::{DeletedNames, decode_ids, encode_ids};
+use clew_runtime::ServiceError;
+
+use super::local_blocks::{UnreadableBlock, to_service_error};
+use crate::snapshot::tenant::BlockRef;
+
+pub(crate) fn encode(blocks: &[BlockRef]) -> BlockSet {
+    let mut lists: Vec<&Arc<[TraceId]>> = Vec::new();
+    let mut names: Vec<&DeletedNames> = Vec::new();
+    let mut set = BlockSet::default();
+    for BlockRef { object, block, deleted, deleted_names } in blocks {
+        // Most blocks share their list of deleted traces with others, or have none.
+        let known = lists.iter().rposition(|list| Arc::ptr_eq(list, deleted));
+        let deleted = match known {
+            _ if deleted.is_empty() => 0,
+            Some(at) => at + 1,
+            None => {
+                lists.push(deleted);
+                lists.len()
+            }
+        };
+        let deleted_names = match names.iter().rposition(|known| *known == deleted_names) {
+            _ if deleted_names.is_empty() => 0,
+            Some(at) => at + 1,
+            None => {
+                names.push(deleted_names);
+                names.len()
+            }
+        };
+        set.blocks.push(Block {
+            object: object.to_string(),
+            offset: block.offset,
+            length: block.length,
+            tail_length: block.tail_length,
+            min_unix_nanos: block.min_time.0,
+            max_unix_nanos: block.max_time.0,
+            spans: block.spans,
+            traces: block.traces,
+            splits: block.splits,
+            deleted: u32::try_from(deleted).unwrap_or(u32::MAX),
+            deleted_names: u32::try_from(deleted_names).unwrap_or(u32::MAX),
+        });
+    }
+    set.deleted = lists.into_iter().map(|list| encode_ids(list.iter()).into()).collect();
+    let encode_names = |names: &DeletedNames| NameHashes { hashes: names.hashes().to_vec() };
+    set.deleted_names = names.into_iter().map(encode_names).collect();
+    set
+}
+
+/// The blocks of `tenant` in a message.
+///
+/// # Errors
+/// [`ErrorKind::Invalid`] if the message is malformed.
+pub(crate) fn decode(
+    tenant: &TenantId,
+    set: Option<BlockSet>,
+) -> Result<Vec<BlockRef>, ServiceError> {
+    let BlockSet { blocks, deleted, deleted_names } = set.ok_or_else(|| invalid("no blocks"))?;
+    let mut lists: Vec<Arc<[TraceId]>> = vec![Arc::new([])];
+    for list in deleted {
+        let mut ids = decode_ids(&list).map_err(to_service_error)?;
+        // Sorted for binary search.
+        ids.sort_unstable();
+        lists.push(ids.into());
+    }
+    let mut names = vec![DeletedNames::default()];
+    names.extend(deleted_names.into_iter().map(|list| DeletedNames::from_iter(list.hashes)));
+    let block_of = |block: Block| {
+        let object = ObjectKey::parse(&block.object).map_err(|error| invalid(error.to_string()))?;
+        let end = block.offset.checked_add(block.length);
+        let fits = end.is_some_and(|end| end <= OBJECT_BYTES_MAX)
+            && u64::from(block.tail_length) <= block.length;
+        let list = usize::try_from(block.deleted).ok().and_then(|list| lists.get(list));
+        let names = usize::try_from(block.deleted_names).ok().and_then(|list| names.get(list));
+        match list.zip(names) {
+            Some((list, names)) if fits => Ok(BlockRef {
+                object,
+                block: TenantBlock {
+                    tenant: tenant.clone(),
+                    offset: block.offset,
+                    length: block.length,
+                    tail_length: block.tail_length,
+                    min_time: UnixNanos(block.min_unix_nanos),
+                    max_time: UnixNanos(block.max_unix_nanos),
+                    spans: block.spans,
+                    traces: block.traces,
+                    splits: block.splits,
+                    // The caller has already checked the IDs.
+                    ids: None,
+                },
+                deleted: Arc::clone(list),
+                deleted_names: names.clone(),
+            }),
+            _ => Err(invalid(format!("block {object} is out of bounds"))),
+        }
+    };
+    blocks.into_iter().map(block_of).collect()
+}
+
+pub(crate) fn encode_failures(failed: Vec<UnreadableBlock>) -> Vec<BlockFailure> {
+    let failure = |UnreadableBlock { block, kind, why }| BlockFailure {
+        block: u32::try_from(block).unwrap_or(u32::MAX),
+        kind: kind.as_str().to_owned(),
+        message: why,
+    };
+    failed.into_iter().map(failure).collect()
+}
+
+pub(crate) fn decode_failures(failed: Vec<BlockFailure>) -> Vec<UnreadableBlock> {
+    let failure = |BlockFailure { block, kind, message }| UnreadableBlock {
+        block: usize::try_from(block).unwrap_or(usize::MAX),
+        kind: ErrorKind::from_name(&kind).unwrap_or(ErrorKind::Internal),
+        why: message,
+    };
+    failed.into_iter().map(failure).collect()
+}
+
+fn invalid(message: impl Into<String>) -> ServiceError {
+    ServiceError::new(ErrorKind::Invalid, "block_set", message)
+}
+
+#[cfg(test)]
+mod tests {
+    use clew_catalog::{Incarnation, ShardId};
+
+    use super::*;
+
+    fn block(through: u64, deleted: &Arc<[TraceId]>) -> BlockRef {
+        BlockRef {
+            object: ObjectKey::flush(ShardId(3), Incarnation(2), through, 77),
+            block: TenantBlock {
+                tenant: TenantId::single(),
+                offset: 8,
+                length: 1_000 + through,
+                tail_length: 90,
+                min_time: UnixNanos(5),
+                max_time: UnixNanos(6),
+                spans: 7,
+                traces: 4,
+                splits: 1,
+                ids: None,
+            },
+            deleted: Arc::clone(deleted),
+            deleted_names: (0..through % 3).collect(),
+        }
+    }
+
+    #[test]
+    fn blocks_arrive_as_they_were_sent() {
+        let none: Arc<[TraceId]> = Arc::new([]);
+        let some: Arc<[TraceId]> = Arc::new([TraceId([1; 16]), TraceId([2; 16])]);
+        let more: Arc<[TraceId]> = Arc::new([TraceId([3; 16])]);
+        let sent = [block(1, &some), block(2, &none), block(3, &more), block(4, &some)];
+        let set = encode(&sent);
+        assert_eq!(set.deleted.len(), 2, "each list travels once");
+        let arrived = decode(&TenantId::single(), Some(set)).unwrap();
+        let seen = |blocks: &[BlockRef]| -> Vec<_> {
+            blocks
+                .iter()
+                .map(|b| (b.object, b.block.clone(), b.deleted.to_vec(), b.deleted_names.clone()))
+                .collect()
+        };
+        assert_eq!(seen(&arrived), seen(&sent));
+    }
+
+    #[test]
+    fn nonsense_is_refused() {
+        let none: Arc<[TraceId]> = Arc::new([]);
+        let good = encode(&[block(1, &none)]);
+        type Change = fn(&mut BlockSet);
+        let changes: [Change; 7] = [
+            |set| set.blocks[0].object = "flush/../x".to_owned(),
+            |set| set.blocks[0].offset = u64::MAX,
+            |set| set.blocks[0].length = u64::MAX - 1_000,
+            |set| set.blocks[0].tail_length = u32::MAX,
+            |set| set.blocks[0].deleted = 1,
+            |set| set.blocks[0].deleted_names = 2,
+            |set| set.deleted.push(vec![1, 2, 3].into()),
+        ];
+        for change in changes {
+            let mut set = good.clone();
+            change(&mut set);
+            let refused = decode(&TenantId::single(), Some(set.clone())).unwrap_err();
+            assert_eq!(refused.kind, ErrorKind::Invalid, "{set:?}");
+        }
+        assert!(decode(&TenantId::single(), None).is_err());
+    }
+}

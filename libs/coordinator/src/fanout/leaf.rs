@@ -1,0 +1,45 @@
+//! Reads blocks for the roots of other queriers.
+
+use clew_model::{ErrorKind, TenantId};
+use clew_proto::query::v1::leaf_request::{Place, Question};
+use clew_proto::query::v1::{LeafRequest, LeafResponse};
+use clew_query::{LeafOutcome, decode_ids};
+use clew_runtime::ServiceError;
+
+use super::block_set::{decode, encode_failures};
+use super::local_blocks::{block_failures, to_service_error};
+use crate::QueryCoordinator;
+
+impl QueryCoordinator {
+    /// Answers a question about blocks.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if the request is invalid or exceeds a limit.
+    pub async fn execute_leaf(&self, request: LeafRequest) -> Result<LeafResponse, ServiceError> {
+        let invalid =
+            |message: &str| ServiceError::new(ErrorKind::Invalid, "leaf_request", message);
+        let tenant = TenantId::parse(&request.tenant)
+            .map_err(|error| ServiceError::new(ErrorKind::Invalid, "tenant", error.to_string()))?;
+        let Some(Place::Blocks(blocks)) = request.place else {
+            return Err(invalid("a querier can only read blocks"));
+        };
+        let question = request.question.ok_or_else(|| invalid("the request has no question"))?;
+        let which = decode(&tenant, Some(blocks))?;
+        let possible = match &question {
+            Question::Fetch(request) => {
+                let ids = decode_ids(&request.trace_ids).map_err(to_service_error)?;
+                Some(self.blocks.candidate_blocks(&which, &ids))
+            }
+            _ => None,
+        };
+        let sources = self.blocks.sources(possible.as_ref().unwrap_or(&which));
+        let part = self.blocks.engine().execute(&sources, question);
+        let outcome = self.reads.run_leaf(tenant.as_str(), part).await;
+        if let Some(possible) = &possible {
+            self.blocks.cache_filters(possible);
+        }
+        let LeafOutcome { response, failed } = outcome.map_err(to_service_error)?;
+        let failed = encode_failures(block_failures(failed, &which));
+        Ok(LeafResponse { answer: Some(response), failed })
+    }
+}

@@ -1,0 +1,285 @@
+//! The questions that the root of a query asks every place: the heads of shards, blocks that this
+//! process reads, and blocks that other queriers read. Each kind of question is a [`LeafQuery`], and
+//! all are sent the same way.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use clew_model::{ErrorKind, TraceId};
+use clew_proto::query::v1 as query;
+use clew_proto::query::v1::leaf_request::Question as Message;
+use clew_proto::query::v1::leaf_response::Answer;
+use clew_query::{
+    FetchedTraces, LeafOutcome, MetricsPlan, PartialMetrics, PartialRollup, QueryEngine,
+    QueryError, RollupPlan, SearchPlan, SpanSource, decode_ids, encode_ids,
+};
+use clew_runtime::ServiceError;
+
+use super::local_blocks::to_service_error;
+
+/// A kind of question, compiled for this process and as a message for others.
+#[async_trait]
+pub(crate) trait LeafQuery: Sync {
+    type Answer: Send;
+
+    /// The request to another process.
+    fn message(&self) -> Message;
+
+    /// Decodes the response of another process. `None` if it belongs to another kind of question.
+    fn read(&self, answer: Answer) -> Result<Option<Self::Answer>, QueryError>;
+
+    /// Answers the question from blocks that this process reads.
+    async fn answer(
+        &self,
+        engine: &QueryEngine,
+        sources: &[Arc<dyn SpanSource>],
+    ) -> Result<LeafOutcome<Self::Answer>, QueryError>;
+
+    /// The traces that the question is limited to, if any.
+    fn traces(&self) -> Option<&[TraceId]> {
+        None
+    }
+
+    /// Whether nodes from before feature level 4 also support this question.
+    fn is_old(&self) -> bool {
+        true
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct SearchLeafQuery<'a> {
+    pub(crate) request: &'a query::SearchRequest,
+    pub(crate) plan: &'a SearchPlan,
+}
+
+/// Fetches what a place has of some traces.
+#[derive(Clone, Copy)]
+pub(crate) struct FetchLeafQuery<'a> {
+    pub(crate) ids: &'a [TraceId],
+    pub(crate) detail: FetchDetail<'a>,
+}
+
+/// How much of a trace is needed.
+#[derive(Clone, Copy)]
+pub(crate) enum FetchDetail<'a> {
+    Spans,
+    /// What a search needs.
+    Pieces(SearchLeafQuery<'a>),
+    /// What rollups need.
+    Skeletons,
+}
+
+/// Lists attribute names.
+pub(crate) struct TagNamesLeafQuery<'a>(pub(crate) &'a query::TagNamesRequest);
+
+/// Lists the values of an attribute.
+pub(crate) struct TagValuesLeafQuery<'a>(pub(crate) &'a query::TagValuesRequest);
+
+/// Lists traces that may have spans elsewhere.
+pub(crate) struct SplitIdsLeafQuery;
+
+/// A metrics query, with its plan.
+pub(crate) struct MetricsLeafQuery<'a> {
+    pub(crate) request: &'a query::MetricsRequest,
+    pub(crate) plan: &'a MetricsPlan,
+}
+
+/// Counts spans, calls and requests.
+pub(crate) struct RollupLeafQuery<'a>(pub(crate) &'a RollupPlan);
+
+#[async_trait]
+impl LeafQuery for SearchLeafQuery<'_> {
+    type Answer = query::SearchResponse;
+
+    fn message(&self) -> Message {
+        Message::Search(self.request.clone())
+    }
+
+    fn read(&self, answer: Answer) -> Result<Option<Self::Answer>, QueryError> {
+        Ok(if let Answer::Search(answer) = answer { Some(answer) } else { None })
+    }
+
+    async fn answer(
+        &self,
+        engine: &QueryEngine,
+        sources: &[Arc<dyn SpanSource>],
+    ) -> Result<LeafOutcome<Self::Answer>, QueryError> {
+        engine.search(sources, self.plan).await
+    }
+}
+
+#[async_trait]
+impl LeafQuery for FetchLeafQuery<'_> {
+    type Answer = FetchedTraces;
+
+    fn message(&self) -> Message {
+        Message::Fetch(query::FetchRequest {
+            tenant: String::new(),
+            trace_ids: encode_ids(self.ids).into(),
+            judge: match self.detail {
+                FetchDetail::Pieces(search) => Some(search.request.clone()),
+                _ => None,
+            },
+            skeletons: matches!(self.detail, FetchDetail::Skeletons),
+        })
+    }
+
+    fn read(&self, answer: Answer) -> Result<Option<Self::Answer>, QueryError> {
+        let Answer::Fetch(answer) = answer else { return Ok(None) };
+        FetchedTraces::decode(answer).map(Some)
+    }
+
+    async fn answer(
+        &self,
+        engine: &QueryEngine,
+        sources: &[Arc<dyn SpanSource>],
+    ) -> Result<LeafOutcome<Self::Answer>, QueryError> {
+        match self.detail {
+            FetchDetail::Pieces(search) => {
+                engine.partial_matches(sources, search.plan, self.ids).await
+            }
+            FetchDetail::Skeletons => engine.span_trees(sources, self.ids).await,
+            FetchDetail::Spans => engine.fetch_traces(sources, self.ids).await,
+        }
+    }
+
+    fn traces(&self) -> Option<&[TraceId]> {
+        Some(self.ids)
+    }
+}
+
+#[async_trait]
+impl LeafQuery for TagNamesLeafQuery<'_> {
+    type Answer = query::TagNamesResponse;
+
+    fn message(&self) -> Message {
+        Message::TagNames(self.0.clone())
+    }
+
+    fn read(&self, answer: Answer) -> Result<Option<Self::Answer>, QueryError> {
+        Ok(if let Answer::TagNames(answer) = answer { Some(answer) } else { None })
+    }
+
+    async fn answer(
+        &self,
+        engine: &QueryEngine,
+        sources: &[Arc<dyn SpanSource>],
+    ) -> Result<LeafOutcome<Self::Answer>, QueryError> {
+        engine.tag_names(sources, self.0).await
+    }
+}
+
+#[async_trait]
+impl LeafQuery for TagValuesLeafQuery<'_> {
+    type Answer = query::TagValuesResponse;
+
+    fn message(&self) -> Message {
+        Message::TagValues(self.0.clone())
+    }
+
+    fn read(&self, answer: Answer) -> Result<Option<Self::Answer>, QueryError> {
+        Ok(if let Answer::TagValues(answer) = answer { Some(answer) } else { None })
+    }
+
+    async fn answer(
+        &self,
+        engine: &QueryEngine,
+        sources: &[Arc<dyn SpanSource>],
+    ) -> Result<LeafOutcome<Self::Answer>, QueryError> {
+        engine.tag_values(sources, self.0).await
+    }
+}
+
+#[async_trait]
+impl LeafQuery for SplitIdsLeafQuery {
+    type Answer = Vec<TraceId>;
+
+    fn message(&self) -> Message {
+        Message::SplitIds(query::SplitIdsRequest {})
+    }
+
+    fn read(&self, answer: Answer) -> Result<Option<Self::Answer>, QueryError> {
+        let Answer::SplitIds(answer) = answer else { return Ok(None) };
+        decode_ids(&answer.split_ids).map(Some)
+    }
+
+    async fn answer(
+        &self,
+        engine: &QueryEngine,
+        sources: &[Arc<dyn SpanSource>],
+    ) -> Result<LeafOutcome<Self::Answer>, QueryError> {
+        Ok(engine.split_ids(sources).await)
+    }
+}
+
+#[async_trait]
+impl LeafQuery for MetricsLeafQuery<'_> {
+    type Answer = PartialMetrics;
+
+    fn message(&self) -> Message {
+        Message::Metrics(self.request.clone())
+    }
+
+    fn read(&self, answer: Answer) -> Result<Option<Self::Answer>, QueryError> {
+        let Answer::Metrics(answer) = answer else { return Ok(None) };
+        PartialMetrics::decode(self.plan, answer).map(Some)
+    }
+
+    async fn answer(
+        &self,
+        engine: &QueryEngine,
+        sources: &[Arc<dyn SpanSource>],
+    ) -> Result<LeafOutcome<Self::Answer>, QueryError> {
+        engine.metrics(sources, self.plan).await
+    }
+
+    fn is_old(&self) -> bool {
+        false
+    }
+}
+
+#[async_trait]
+impl LeafQuery for RollupLeafQuery<'_> {
+    type Answer = PartialRollup;
+
+    fn message(&self) -> Message {
+        Message::Rollup(self.0.request())
+    }
+
+    fn read(&self, answer: Answer) -> Result<Option<Self::Answer>, QueryError> {
+        let Answer::Rollup(answer) = answer else { return Ok(None) };
+        PartialRollup::decode(&answer).map(Some)
+    }
+
+    async fn answer(
+        &self,
+        engine: &QueryEngine,
+        sources: &[Arc<dyn SpanSource>],
+    ) -> Result<LeafOutcome<Self::Answer>, QueryError> {
+        engine.roll_up(sources, self.0).await
+    }
+
+    fn is_old(&self) -> bool {
+        false
+    }
+}
+
+/// Decodes the response of another process.
+pub(crate) fn read_answer<Q: LeafQuery>(
+    question: &Q,
+    answer: Option<Answer>,
+) -> Result<Q::Answer, ServiceError> {
+    let read = answer.map(|answer| question.read(answer)).transpose();
+    let unreadable = |why: String| {
+        let message = format!("invalid response from a leaf: {why}");
+        ServiceError::new(ErrorKind::Internal, "leaf_answer", message)
+    };
+    match read {
+        Ok(answer) => {
+            answer.flatten().ok_or_else(|| unreadable("it does not match the question".to_owned()))
+        }
+        // The sum of all responses exceeds a limit.
+        Err(error) if error.is_of_query() => Err(to_service_error(error)),
+        Err(error) => Err(unreadable(error.to_string())),
+    }
+}

@@ -1,0 +1,135 @@
+//! What all queries have in common: they run once per tenant, start again if a shard was flushed in
+//! the meantime, and report what could not be read.
+
+use async_trait::async_trait;
+use clew_model::{ErrorKind, TenantId, TraceId};
+use clew_runtime::ServiceError;
+use futures::FutureExt;
+use futures::stream::{self, StreamExt};
+
+use crate::partial::missing::MissingSources;
+use crate::request::RequestRange;
+use crate::snapshot::tenant::TenantSnapshot;
+use crate::{PartialResult, QueryCoordinator};
+
+/// How many times a query starts again because a shard was flushed.
+const RESTARTS_MAX: usize = 4;
+
+/// Number of tenants that a query reads concurrently.
+const TENANTS_AT_ONCE: usize = 8;
+
+/// Reads one snapshot for a kind of query.
+#[async_trait]
+pub(crate) trait SnapshotRead: Send + Sync {
+    type Value: Send;
+
+    /// The trace to read, if there is only one.
+    fn trace(&self) -> Option<TraceId> {
+        None
+    }
+
+    /// Reads a snapshot. Places that cannot be read are added to `missing`. In the `last` attempt,
+    /// this includes shards that were flushed in the meantime.
+    async fn read(
+        &self,
+        root: &QueryCoordinator,
+        snapshot: &TenantSnapshot,
+        last: bool,
+        missing: &mut MissingSources,
+    ) -> Result<ReadStep<Self::Value>, ServiceError>;
+}
+
+impl QueryCoordinator {
+    /// Runs `read` for each tenant. Fails if it fails for all of them.
+    pub(crate) async fn run<R: SnapshotRead>(
+        &self,
+        tenants: &[TenantId],
+        read: &R,
+    ) -> Result<(Vec<R::Value>, MissingSources), ServiceError> {
+        let mut runs = Vec::new();
+        for tenant in tenants {
+            runs.push(self.retry_until_stable(tenant, read).boxed());
+        }
+        let runs = stream::iter(runs).buffered(TENANTS_AT_ONCE).collect().await;
+        join_tenants(tenants, runs)
+    }
+
+    /// Reads new snapshots until no shard is flushed in the meantime.
+    async fn retry_until_stable<R: SnapshotRead>(
+        &self,
+        tenant: &TenantId,
+        read: &R,
+    ) -> Result<PartialResult<R::Value>, ServiceError> {
+        let mut restarts = 0;
+        loop {
+            let mut snapshot = self.snapshot(tenant, read.trace()).await?;
+            let mut missing = std::mem::take(&mut snapshot.missing);
+            let last = restarts == RESTARTS_MAX;
+            let step = read.read(self, &snapshot, last, &mut missing).await?;
+            if let ReadStep::Done(value) = step {
+                if snapshot.is_blind(&missing) {
+                    return Err(nothing_readable_error(&missing));
+                }
+                return Ok(PartialResult { value, missing });
+            }
+            restarts += 1;
+            self.metrics.restarts.inc();
+        }
+    }
+}
+
+/// The bounds of a range for requests, where 0 for both means that there is none.
+pub(crate) fn bounds(range: Option<RequestRange>) -> (u64, u64) {
+    range.map_or((0, 0), |range| (range.start.0, range.end.0))
+}
+
+/// Whether the request itself was rejected, as opposed to a place that could not be read.
+pub(crate) fn is_of_request(problem: &ServiceError) -> bool {
+    matches!(problem.kind, ErrorKind::Invalid | ErrorKind::Overloaded)
+}
+
+/// The name of a shard in messages.
+pub(crate) fn shard_name(shard: u32) -> String {
+    format!("shard {shard}")
+}
+
+/// The error if nothing could be read.
+fn nothing_readable_error(missing: &MissingSources) -> ServiceError {
+    let why = missing.message().unwrap_or_default();
+    ServiceError::new(ErrorKind::Unavailable, "nothing_readable", why)
+}
+
+/// The result of one step of a query.
+pub(crate) enum ReadStep<T> {
+    Done(T),
+    /// A shard was flushed in the meantime. The query has to start again with a new snapshot.
+    Moved,
+}
+
+/// Collects the results of all tenants. Fails only if there are none.
+fn join_tenants<T>(
+    tenants: &[TenantId],
+    runs: Vec<Result<PartialResult<T>, ServiceError>>,
+) -> Result<(Vec<T>, MissingSources), ServiceError> {
+    let mut values = Vec::new();
+    let mut missing = MissingSources::default();
+    let mut failed = None;
+    for (tenant, run) in tenants.iter().zip(runs) {
+        match run {
+            Ok(answer) => {
+                values.push(answer.value);
+                missing.merge(answer.missing);
+            }
+            // An invalid or too large request fails for every tenant.
+            Err(problem) if is_of_request(&problem) => return Err(problem),
+            Err(problem) => {
+                missing.add("tenant", format!("tenant {tenant}"), problem.message.clone());
+                failed = Some(problem);
+            }
+        }
+    }
+    match failed {
+        Some(problem) if values.is_empty() => Err(problem),
+        _ => Ok((values, missing)),
+    }
+}

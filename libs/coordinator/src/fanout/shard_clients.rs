@@ -1,0 +1,190 @@
+//! Calls the leaders of shards, and retries while there is no leader.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use clew_catalog::{FeatureLevel, FeatureRange, ShardId, TenantLimits};
+use clew_model::{ErrorKind, TenantId};
+use clew_net::rpc::{Channel, MESSAGE_BYTES_MAX};
+use clew_proto::query::v1::{LeafRequest, LeafResponse};
+use clew_proto::shard::v1 as shard;
+use clew_proto::shard::v1::shard_service_client::ShardServiceClient;
+use clew_proto::shard::v1::shard_service_server::ShardService;
+use clew_runtime::{Clock, ServiceError};
+use futures::future::{BoxFuture, Either, select};
+use tonic::{Request, Response, Status};
+
+use super::block_placer::PeerQuerier;
+use crate::timeout::with_timeout;
+
+/// Delay between two attempts to reach a shard's leader.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// Additional time for a leader to respond to a call that is normally quick.
+const ANSWER_MARGIN: Duration = Duration::from_secs(1);
+
+/// Maximum duration of one attempt of such a call. After that, the leader is looked up again,
+/// because it may have been cut off.
+const ATTEMPT_MAX: Duration = Duration::from_millis(1500);
+
+/// A connection to a shard's leader.
+#[derive(Clone)]
+pub enum LeaderConnection {
+    /// The leader is in this process, so messages are passed directly. This saves encoding and
+    /// decoding large responses.
+    Here(Arc<dyn ShardService>),
+    /// The leader is on another node.
+    There(Channel),
+}
+
+/// Knows the leaders of shards.
+pub trait ReadRouter: Send + Sync + 'static {
+    /// The node that probably leads `shard`. This is called again after every failure, in case
+    /// there is a new leader.
+    fn leader(&self, shard: ShardId) -> Option<LeaderConnection>;
+
+    /// Completes when the leader of `shard` changes. Never completes if the router is not notified
+    /// of changes.
+    fn moved(&self, _shard: ShardId) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::pending())
+    }
+
+    /// The feature level that all nodes of the cluster support.
+    fn feature_level(&self) -> FeatureLevel {
+        FeatureRange::OURS.newest
+    }
+
+    /// The limits that are set for `tenant`.
+    fn limits(&self, _tenant: &TenantId) -> TenantLimits {
+        TenantLimits::default()
+    }
+
+    /// The queriers that share the blocks, including this one. Empty if this one reads all blocks.
+    fn queriers(&self) -> Arc<[PeerQuerier]> {
+        Arc::new([])
+    }
+}
+
+#[derive(Clone)]
+pub(crate) struct ShardClients {
+    router: Arc<dyn ReadRouter>,
+    clock: Clock,
+    wait: Duration,
+}
+
+/// A client for the leader of a shard.
+pub(crate) struct ShardClient(LeaderConnection);
+
+macro_rules! calls {
+    ($($name:ident($request:ty) -> $response:ty;)*) => {
+        impl ShardClient {$(
+            pub(crate) async fn $name(
+                self,
+                request: $request,
+            ) -> Result<Response<$response>, Status> {
+                match self.0 {
+                    LeaderConnection::Here(service) => service.$name(Request::new(request)).await,
+                    LeaderConnection::There(channel) => {
+                        ShardServiceClient::new(channel)
+                            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+                            .max_encoding_message_size(MESSAGE_BYTES_MAX)
+                            .$name(request)
+                            .await
+                    }
+                }
+            }
+        )*}
+    };
+}
+calls! {
+    cut(shard::CutRequest) -> shard::CutResponse;
+    ask(LeafRequest) -> LeafResponse;
+    flush(shard::FlushRequest) -> shard::FlushResponse;
+    search(shard::ShardSearchRequest) -> shard::ShardSearchResponse;
+    fetch(shard::ShardFetchRequest) -> shard::ShardFetchResponse;
+    tag_names(shard::ShardTagNamesRequest) -> shard::ShardTagNamesResponse;
+    tag_values(shard::ShardTagValuesRequest) -> shard::ShardTagValuesResponse;
+}
+
+impl ShardClients {
+    pub(crate) fn new(router: Arc<dyn ReadRouter>, clock: Clock, wait: Duration) -> ShardClients {
+        ShardClients { router, clock, wait }
+    }
+
+    /// Calls the leader of `shard`. While there is none, or the node turns out not to be the
+    /// leader, this retries until the wait is over.
+    pub(crate) async fn call<T, F>(
+        &self,
+        shard: ShardId,
+        call: impl Fn(ShardClient) -> F,
+    ) -> Result<T, ServiceError>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        self.attempt(shard, None, call).await
+    }
+
+    async fn attempt<T, F>(
+        &self,
+        shard: ShardId,
+        attempt_max: Option<Duration>,
+        call: impl Fn(ShardClient) -> F,
+    ) -> Result<T, ServiceError>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        let deadline = self.clock.monotonic().saturating_add(self.wait);
+        loop {
+            // Subscribe before looking up the leader, so that no change is missed in between.
+            let moved = self.router.moved(shard);
+            let problem = match self.router.leader(shard) {
+                None => {
+                    ServiceError::new(ErrorKind::Unavailable, "no_leader", "no leader is known")
+                }
+                Some(leader) => {
+                    let client = ShardClient(leader);
+                    // A leader that was cut off or stopped never responds, but its successor will.
+                    let first = select(Box::pin(call(client)), moved);
+                    let answer = match attempt_max {
+                        Some(limit) => with_timeout(&self.clock, limit, first).await,
+                        None => Some(first.await),
+                    };
+                    match answer {
+                        Some(Either::Left((Ok(answer), _))) => return Ok(answer.into_inner()),
+                        Some(Either::Left((Err(status), _))) => ServiceError::from(status),
+                        Some(Either::Right(_)) => continue,
+                        None => timeout_error(),
+                    }
+                }
+            };
+            let over = self.clock.monotonic().saturating_add(RETRY_DELAY) >= deadline;
+            // A node without memory for the query may have some in a moment.
+            if problem.kind != ErrorKind::Unavailable || over {
+                return Err(problem);
+            }
+            self.clock.sleep(RETRY_DELAY).await;
+        }
+    }
+
+    /// The same for calls that are normally quick. All attempts together take no longer than the
+    /// wait, so that a leader that hangs does not hold up the query.
+    pub(crate) async fn call_soon<T, F>(
+        &self,
+        shard: ShardId,
+        call: impl Fn(ShardClient) -> F,
+    ) -> Result<T, ServiceError>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        // Allow a little more time, so that the result is an error from the leader rather than a
+        // timeout.
+        let wait = self.wait.saturating_add(ANSWER_MARGIN);
+        let answer = self.attempt(shard, Some(ATTEMPT_MAX), call);
+        with_timeout(&self.clock, wait, answer).await.unwrap_or_else(|| Err(timeout_error()))
+    }
+}
+
+fn timeout_error() -> ServiceError {
+    let message = "the leader did not respond in time";
+    ServiceError::new(ErrorKind::Unavailable, "shard_silent", message)
+}

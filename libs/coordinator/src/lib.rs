@@ -1,0 +1,46 @@
+//! The root of every query: plans it, fans it out to the leaves, and merges their responses. It knows
+//! nothing of HTTP.
+//!
+//! - [`request`]: what the APIs ask for.
+//! - `snapshot`: fixes what a query reads. These are the objects in one view of the catalog and, from
+//!   the log of every shard, the entries after that view's watermark, up to an index that the leader
+//!   returned. No wall clock decides where data is read.
+//! - `fanout`: sends a leaf query to the leaders of shards, and to the queriers that cache the blocks.
+//! - `split`: evaluates traces that have spans in several sources.
+//! - [`queries`]: one module per kind of query, which puts these steps together.
+//! - `partial`: records what could not be read, in [`MissingSources`]. So a response is either
+//!   complete, or says what is missing.
+
+mod admin;
+mod config;
+mod coordinator;
+mod cost;
+pub mod diagnose;
+mod error;
+mod fanout;
+mod metrics;
+mod partial;
+mod progress;
+pub mod queries;
+pub mod request;
+mod snapshot;
+mod split;
+mod timeout;
+
+pub use admin::deletion::DeletionResult;
+pub use admin::series_deletion::SeriesDeletionRequest;
+pub use admin::slos::{RecountBounds, StoredRecords};
+pub use config::{CoordinatorConfig, QueryConfig};
+pub use coordinator::QueryCoordinator;
+pub use cost::StepCost;
+pub use error::{TenantLimit, is_evaluation_error, promql_error};
+pub use fanout::block_placer::PeerQuerier;
+pub use fanout::leaf_service::LeafService;
+pub use fanout::shard_clients::{LeaderConnection, ReadRouter};
+pub use partial::missing::{MissingSources, PartialResult};
+pub use partial::quarantine::DamageReporter;
+pub use progress::{ProgressUpdate, SearchProgress, SeriesProgress};
+pub use queries::metrics::MetricsOutput;
+pub use queries::search::{QueryExplanation, SearchResult, search_metrics};
+pub use queries::tags::{TagNamesResult, TagValuesResult};
+pub use queries::trace_by_id::TraceLookupResult;

@@ -1,0 +1,42 @@
+//! The coordinator's own Prometheus metrics.
+
+use clew_runtime::MetricsRegistry;
+use prometheus::{IntCounter, IntCounterVec, IntGauge};
+
+pub(crate) struct CoordinatorMetrics {
+    pub(crate) restarts: IntCounter,
+    pub(crate) blocks: IntCounter,
+    /// By outcome.
+    pub(crate) block_calls: IntCounterVec,
+    pub(crate) damaged_blocks: IntCounter,
+    pub(crate) cache_bytes: IntGauge,
+}
+
+impl CoordinatorMetrics {
+    pub(crate) fn new(metrics: &MetricsRegistry) -> CoordinatorMetrics {
+        let block_calls = metrics.counters(
+            "clew_querier_block_calls_total",
+            "Calls to other queriers that have blocks in their caches: answered, failed (this querier \
+             read the blocks), or overtaken by this querier because they took long.",
+            &["result"],
+        );
+        for result in ["answered", "failed", "overtaken"] {
+            block_calls.with_label_values(&[result]).inc_by(0);
+        }
+        CoordinatorMetrics {
+            restarts: metrics.counter(
+                "clew_querier_restarts_total",
+                "Queries that restarted because a shard was flushed while they ran.",
+            ),
+            blocks: metrics.counter(
+                "clew_querier_blocks_total",
+                "Blocks that were searched, counted once per query.",
+            ),
+            block_calls,
+            damaged_blocks: metrics
+                .counter("clew_querier_damaged_blocks_total", "Blocks that failed verification."),
+            cache_bytes: metrics
+                .gauge("clew_querier_cache_bytes", "Size of the block cache in memory, in bytes."),
+        }
+    }
+}

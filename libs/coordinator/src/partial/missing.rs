@@ -1,0 +1,95 @@
+//! Lists what is missing from a response: the places that could not be read, and why.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Number of places that a message names. The others are only counted.
+const NAMED_MAX: usize = 8;
+
+/// Maximum length of the reason for one place, in characters.
+const REASON_CHARS_MAX: usize = 200;
+
+/// The missing places. If there are none, the response is complete.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct MissingSources {
+    places: BTreeMap<String, String>,
+    reasons: BTreeSet<&'static str>,
+}
+
+impl MissingSources {
+    /// Adds a place that could not be read. `reason` is a label value for metrics, and `why` is for
+    /// humans.
+    pub fn add(&mut self, reason: &'static str, place: String, why: impl Into<String>) {
+        let why: String = why.into();
+        let why = why.chars().take(REASON_CHARS_MAX).collect();
+        self.reasons.insert(reason);
+        self.places.entry(place).or_insert(why);
+    }
+
+    pub fn merge(&mut self, other: MissingSources) {
+        self.reasons.extend(other.reasons);
+        for (place, why) in other.places {
+            self.places.entry(place).or_insert(why);
+        }
+    }
+
+    pub fn contains(&self, place: &str) -> bool {
+        self.places.contains_key(place)
+    }
+
+    /// Whether the response is complete.
+    pub fn is_empty(&self) -> bool {
+        self.places.is_empty()
+    }
+
+    /// Whether a later query may be able to read more.
+    pub fn is_temporary(&self) -> bool {
+        self.reasons().any(|reason| !matches!(reason, "quarantined" | "gap"))
+    }
+
+    /// The label values for metrics.
+    pub fn reasons(&self) -> impl Iterator<Item = &'static str> {
+        self.reasons.iter().copied()
+    }
+
+    /// The message for humans, or `None` if the response is complete.
+    pub fn message(&self) -> Option<String> {
+        if self.is_empty() {
+            return None;
+        }
+        let named = self.places.iter().take(NAMED_MAX);
+        let mut parts: Vec<String> = named.map(|(place, why)| format!("{place}: {why}")).collect();
+        if let Some(more) = self.places.len().checked_sub(NAMED_MAX).filter(|more| *more > 0) {
+            parts.push(format!("and {more} more"));
+        }
+        Some(parts.join("; "))
+    }
+}
+
+/// A response, and what is missing from it.
+#[derive(Debug, Clone)]
+pub struct PartialResult<T> {
+    pub value: T,
+    pub missing: MissingSources,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn places_are_named_once_and_bounded() {
+        let mut missing = MissingSources::default();
+        assert_eq!(missing.message(), None);
+        missing.add("shard", "shard 2".to_owned(), "no leader");
+        missing.add("shard", "shard 2".to_owned(), "again");
+        assert_eq!(missing.message().unwrap(), "shard 2: no leader");
+        let mut other = MissingSources::default();
+        for at in 0..9 {
+            other.add("block", format!("block {at}"), "x".repeat(1_000));
+        }
+        missing.merge(other);
+        let message = missing.message().unwrap();
+        assert!(message.ends_with("and 2 more") && message.len() < 2_000, "{message}");
+        assert_eq!(missing.reasons().collect::<Vec<_>>(), ["block", "shard"]);
+    }
+}

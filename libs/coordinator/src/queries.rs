@@ -1,0 +1,10 @@
+//! One module per kind of query. Each fans out leaf queries and merges their responses.
+
+pub mod budgeted;
+pub mod exemplars;
+pub(crate) mod metrics;
+pub mod promql;
+mod rollups;
+pub(crate) mod search;
+pub(crate) mod tags;
+pub(crate) mod trace_by_id;

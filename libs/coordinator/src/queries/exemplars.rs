@@ -1,0 +1,103 @@
+//! Exemplars for Prometheus series. Rollups have none, so they come from TraceQL metrics queries.
+
+use std::collections::BTreeMap;
+
+use clew_model::TenantId;
+use clew_rollup::{MINUTE_NANOS, Minute};
+use clew_runtime::ServiceError;
+use clew_traceql::Static;
+use clew_traceql::series::{Exemplar, StepSeries};
+
+use crate::request::metrics::MetricsParams;
+use crate::{QueryCoordinator, SeriesProgress};
+
+/// The fields that distinguish series of spans.
+pub const OPERATION: &str = "resource.service.name, resource.service.namespace, name, kind, status";
+
+/// Kinds and status codes, each as a label value and in TraceQL.
+pub const KINDS: [(&str, &str); 6] = [
+    ("SPAN_KIND_UNSPECIFIED", "unspecified"),
+    ("SPAN_KIND_INTERNAL", "internal"),
+    ("SPAN_KIND_SERVER", "server"),
+    ("SPAN_KIND_CLIENT", "client"),
+    ("SPAN_KIND_PRODUCER", "producer"),
+    ("SPAN_KIND_CONSUMER", "consumer"),
+];
+
+pub const CODES: [(&str, &str); 3] =
+    [("STATUS_CODE_UNSET", "unset"), ("STATUS_CODE_OK", "ok"), ("STATUS_CODE_ERROR", "error")];
+
+/// An example span of an operation.
+pub struct SpanExemplar {
+    /// The labels of the operation.
+    pub labels: BTreeMap<&'static str, String>,
+    pub trace_id: String,
+    /// Duration in seconds.
+    pub seconds: f64,
+    /// The start, in milliseconds since 1970.
+    pub time: i64,
+}
+
+impl QueryCoordinator {
+    /// Some spans of a minute, including slow and failed ones.
+    ///
+    /// # Errors
+    /// If nothing can be read.
+    pub async fn span_exemplars(
+        &self,
+        tenants: &[TenantId],
+        minute: Minute,
+    ) -> Result<Vec<SpanExemplar>, ServiceError> {
+        let start = u64::from(minute) * MINUTE_NANOS;
+        let request = MetricsParams {
+            query: format!("{{}} | max_over_time(duration) by ({OPERATION})"),
+            start: Some(start),
+            end: Some(start + MINUTE_NANOS),
+            step: Some(MINUTE_NANOS),
+            ..MetricsParams::default()
+        };
+        let ask = request.check(&self.config.query, self.clock.now_unix())?;
+        let answer = self.metrics(tenants, &ask, &SeriesProgress::default()).await?;
+        let of_series = |series: &StepSeries| {
+            let labels = to_prometheus_labels(series, false);
+            let example = |exemplar: &Exemplar| SpanExemplar {
+                labels: labels.clone(),
+                trace_id: label(exemplar, "trace:id"),
+                seconds: exemplar.value,
+                time: i64::try_from(exemplar.start / 1_000_000).unwrap_or(i64::MAX),
+            };
+            series.exemplars.iter().map(example).collect::<Vec<_>>()
+        };
+        Ok(answer.value.series.iter().flat_map(of_series).collect())
+    }
+}
+
+/// Converts the labels of a TraceQL series to those of Prometheus.
+pub fn to_prometheus_labels(series: &StepSeries, is_call: bool) -> BTreeMap<&'static str, String> {
+    let mut labels = BTreeMap::new();
+    for (field, value) in series.labels.iter().filter(|(_, value)| !matches!(value.0, Static::Nil))
+    {
+        let text = value.text().to_string();
+        let named = |words: &[(&str, &str)]| {
+            let found = words.iter().find(|(_, word)| *word == text);
+            found.map(|(label, _)| (*label).to_owned()).unwrap_or_default()
+        };
+        let (label, text) = match &**field {
+            "resource.service.name" if is_call => ("server", text),
+            "resource.service.name" => ("service", text),
+            "resource.service.namespace" => ("service_namespace", text),
+            "name" => ("span_name", text),
+            "kind" => ("span_kind", named(&KINDS)),
+            "status" => ("status_code", named(&CODES)),
+            _ => continue,
+        };
+        labels.insert(label, text);
+    }
+    labels
+}
+
+/// The value of a label of an exemplar, or an empty string.
+pub fn label(exemplar: &Exemplar, name: &str) -> String {
+    let found = exemplar.labels.iter().find(|(known, _)| &**known == name);
+    found.map(|(_, value)| value.text().to_string()).unwrap_or_default()
+}

@@ -1,0 +1,112 @@
+//! Evaluates PromQL over rollups and the series of SLOs.
+
+use async_trait::async_trait;
+use clew_model::TenantId;
+use clew_promql::{
+    EvalGrid, PromqlLimits, PromqlPlan, PromqlValue, QueryBudget, SeriesLoader, SloObjective,
+};
+use clew_rollup::RollupSelection;
+use clew_runtime::ServiceError;
+use clew_runtime::memory_budget::MemoryReservation;
+
+use super::budgeted::BudgetedState;
+use crate::config::QueryConfig;
+use crate::error::promql_error;
+use crate::{MissingSources, QueryCoordinator};
+
+/// A query that ends at most this long ago asks for the present.
+const PRESENT_MILLIS: i64 = 1_000;
+
+/// Gives PromQL queries the series of SLOs.
+#[async_trait]
+pub trait SloProvider: Sync {
+    /// The SLOs of a tenant. Several tenants together have none.
+    async fn objectives(&self, tenants: &[TenantId]) -> Vec<SloObjective>;
+
+    /// Adds the recorded counts of those SLOs that the query reads and rollups cannot answer.
+    ///
+    /// # Errors
+    /// If nothing can be read.
+    async fn add_records(
+        &self,
+        tenants: &[TenantId],
+        loader: SeriesLoader,
+        missing: &mut MissingSources,
+    ) -> Result<SeriesLoader, ServiceError>;
+}
+
+/// The result of a query, what is missing from it, and the memory reserved for it.
+pub struct PromqlResult {
+    pub value: PromqlValue,
+    pub missing: MissingSources,
+    pub reservation: MemoryReservation,
+}
+
+impl QueryCoordinator {
+    /// Evaluates a query at the times of `grid`. `check` may reject it before anything is read.
+    ///
+    /// # Errors
+    /// If the query is invalid or exceeds `limits`, or nothing can be read.
+    pub async fn evaluate_promql<E: From<ServiceError>>(
+        &self,
+        slos: &dyn SloProvider,
+        tenants: &[TenantId],
+        limits: &QueryConfig,
+        query: String,
+        grid: EvalGrid,
+        check: impl Fn(&[RollupSelection]) -> Result<(), E>,
+    ) -> Result<PromqlResult, E> {
+        let limits = PromqlLimits {
+            series_max: usize::try_from(limits.series_max).unwrap_or(usize::MAX),
+            values_max: limits.samples_max,
+        };
+        // A query for the present has to count all of the current minute, although some time has passed.
+        let now = self.now_millis();
+        let now =
+            if (now - PRESENT_MILLIS..now).contains(&grid.last()) { grid.last() } else { now };
+        let objectives = slos.objectives(tenants).await;
+        let plan = self.compile_promql(query, grid).await?;
+        let start = move |(): &mut (), budget: &mut QueryBudget| {
+            let reading = SeriesLoader::new(&plan, &objectives, now, limits, budget)?;
+            Ok((reading.wanted(), reading))
+        };
+        let (budgeted, (wanted, reading)) = BudgetedState::new(()).run(self, start).await?;
+        check(&wanted)?;
+        let mut missing = MissingSources::default();
+        let mut reading =
+            budgeted.with_state(slos.add_records(tenants, reading, &mut missing).await?);
+        for wanted in wanted {
+            let part = self.rollups(tenants, &wanted).await?;
+            missing.merge(part.missing);
+            let read = part.value;
+            let add = move |reading: &mut SeriesLoader, budget: &mut QueryBudget| {
+                // The closure owns the reservation of the rollup, too.
+                let read = &read;
+                reading.add(&read.rollup, wanted.step, budget)
+            };
+            (reading, ()) = reading.run(self, add).await?;
+        }
+        let (reading, value) = reading.run(self, |reading, budget| reading.finish(budget)).await?;
+        let (reading, mut reservation) = reading.into_parts();
+        drop(reading);
+        reservation.shrink(value.bytes() as u64);
+        Ok(PromqlResult { value, missing, reservation })
+    }
+
+    /// Compiles a query on the compute threads.
+    ///
+    /// # Errors
+    /// If it is invalid.
+    pub async fn compile_promql(
+        &self,
+        query: String,
+        grid: EvalGrid,
+    ) -> Result<PromqlPlan, ServiceError> {
+        self.compute(move || PromqlPlan::new(&query, grid)).await?.map_err(promql_error)
+    }
+
+    /// Milliseconds since 1970.
+    pub fn now_millis(&self) -> i64 {
+        i64::try_from(self.clock.now_unix().0 / 1_000_000).unwrap_or(i64::MAX)
+    }
+}

@@ -1,0 +1,270 @@
+//! Runs searches. Leaves evaluate traces that are in one place, and the root evaluates split
+//! traces. The response has the newest matches of both.
+
+use crate::config::QueryConfig;
+use async_trait::async_trait;
+use clew_model::TenantId;
+use clew_proto::query::v1 as query;
+use clew_proto::query::v1::Inspected;
+use clew_proto::tempopb;
+use clew_query::{SearchPlan, SplitSet, decode_ids, encode_ids, merge_search, response_bytes};
+use clew_runtime::ServiceError;
+use clew_runtime::memory_budget::{self, MemoryReservation};
+
+use crate::fanout::heads::collect_head_responses;
+use crate::fanout::leaf_query::{SearchLeafQuery, SplitIdsLeafQuery};
+use crate::fanout::local_blocks::to_service_error;
+use crate::fanout::run::{ReadStep, SnapshotRead, bounds};
+use crate::partial::missing::MissingSources;
+use crate::request::{RequestRange, SearchRequest};
+use crate::snapshot::tenant::{BlockRef, TenantSnapshot};
+use crate::split::search::{LargeSplitTrace, SplitSearch};
+use crate::{PartialResult, QueryCoordinator, SearchProgress, StepCost};
+
+/// The result of a search for one tenant.
+struct TenantSearchResult {
+    response: query::SearchResponse,
+    reservation: MemoryReservation,
+    reach: SearchExtent,
+    costs: Vec<StepCost>,
+    large: Vec<LargeSplitTrace>,
+}
+
+/// A compiled search.
+struct SearchRead<'a> {
+    plan: &'a SearchPlan,
+    ask: &'a SearchRequest,
+    progress: &'a SearchProgress,
+}
+
+#[async_trait]
+impl SnapshotRead for SearchRead<'_> {
+    type Value = TenantSearchResult;
+
+    async fn read(
+        &self,
+        root: &QueryCoordinator,
+        snapshot: &TenantSnapshot,
+        last: bool,
+        missing: &mut MissingSources,
+    ) -> Result<ReadStep<Self::Value>, ServiceError> {
+        let SearchRead { plan, ask, progress } = self;
+        let range = ask.range.unwrap_or(RequestRange::ALL);
+        snapshot.report_known_missing(range, missing);
+        let mut costs = Vec::new();
+        let (split, nanos) = root.timed(root.split_set(snapshot, range, missing)).await;
+        let split = split?;
+        let named = split.ids().len() as u64;
+        costs.push(StepCost { kept: named, nanos, ..StepCost::new("list split traces", 0) });
+        let plan = plan.with_split(split.ids().iter().copied());
+        let wide = !split.is_empty() && !ask.examples_only;
+        let blocks = snapshot.remaining_blocks(range, root.horizon(), wide, missing);
+        let request = query::SearchRequest {
+            tenant: snapshot.tenant.to_string(),
+            split_ids: encode_ids(split.ids()).into(),
+            ..to_leaf_request(ask, &root.config.query)
+        };
+        let leaves = blocks.len() + snapshot.cuts.len();
+        progress.add_steps(leaves);
+        let work = SearchLeafQuery { request: &request, plan: &plan };
+        let ((of_blocks, blocks_nanos), (heads, heads_nanos)) = futures::join!(
+            root.timed(root.query_blocks(snapshot, &blocks, &work, missing)),
+            root.timed(root.query_heads(snapshot, &work))
+        );
+        let mut responses = of_blocks?;
+        let mut cost = StepCost::new("search blocks", blocks.len());
+        cost.nanos = blocks_nanos;
+        responses.iter().for_each(|part| cost.add(part.traces.len(), part.inspected.as_ref()));
+        root.check_cost(&cost.inspected)?;
+        costs.push(cost);
+        let ReadStep::Done(heads) = collect_head_responses(heads, last, missing)? else {
+            return Ok(ReadStep::Moved);
+        };
+        let heads: Vec<_> = heads.into_iter().map(|(_, response)| response).collect();
+        let mut cost = StepCost::new("search heads", heads.len());
+        cost.nanos = heads_nanos;
+        heads.iter().for_each(|part| cost.add(part.traces.len(), part.inspected.as_ref()));
+        costs.push(cost);
+        responses.extend(heads);
+        let mut reservation = memory_budget::new_reservation();
+        reservation.grow(responses.iter().map(response_bytes).sum()).await?;
+        let mut merged = merge_search(responses, &plan);
+        reservation.shrink(response_bytes(&merged));
+        let candidates = std::mem::take(&mut merged.split_candidates);
+        let mut candidates = decode_ids(&candidates).map_err(to_service_error)?;
+        candidates.retain(|id| !ask.skipped_split_traces.contains(id));
+        progress.report(leaves, &merged);
+        let plan = &plan;
+        let mut split = SplitSearch {
+            root,
+            snapshot,
+            range,
+            last,
+            plan,
+            progress,
+            merged,
+            reservation,
+            large: Vec::new(),
+        };
+        let rest =
+            match split.evaluate_partial_matches(candidates, ask, missing, &mut costs).await? {
+                ReadStep::Done(rest) => rest,
+                ReadStep::Moved => return Ok(ReadStep::Moved),
+            };
+        match split.evaluate_gathered(&rest, missing, &mut costs).await? {
+            ReadStep::Done(()) => {}
+            ReadStep::Moved => return Ok(ReadStep::Moved),
+        }
+        let SplitSearch { merged: response, reservation, large, .. } = split;
+        Ok(ReadStep::Done(TenantSearchResult {
+            response,
+            reservation,
+            reach: SearchExtent::from_blocks(&blocks),
+            costs,
+            large,
+        }))
+    }
+}
+
+impl QueryCoordinator {
+    /// The newest matching traces of `tenants`.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if the query is invalid, or if nothing can be read.
+    pub async fn search(
+        &self,
+        tenants: &[TenantId],
+        ask: &SearchRequest,
+        progress: &SearchProgress,
+    ) -> Result<PartialResult<SearchResult>, ServiceError> {
+        let request = to_leaf_request(ask, &self.config.query);
+        let plan = &SearchPlan::from_request(&request).map_err(to_service_error)?;
+        if plan.is_empty() {
+            let response = tempopb::SearchResponse {
+                metrics: Some(tempopb::SearchMetrics::default()),
+                ..tempopb::SearchResponse::default()
+            };
+            let explanation = QueryExplanation { plan: plan.explain(), steps: Vec::new() };
+            let value = SearchResult { response, explanation, ..SearchResult::default() };
+            return Ok(PartialResult { value, missing: MissingSources::default() });
+        }
+        let (found, missing) = self.run(tenants, &SearchRead { plan, ask, progress }).await?;
+        let mut blocks = SearchExtent::default();
+        let mut explanation = QueryExplanation { plan: plan.explain(), steps: Vec::new() };
+        let mut large_split_traces = Vec::new();
+        let (mut responses, mut reservations) = (Vec::new(), Vec::new());
+        for TenantSearchResult { response, reservation, reach, costs, large } in found {
+            large_split_traces.extend(large);
+            blocks.add(reach);
+            responses.push(response);
+            reservations.push(reservation);
+            explanation.steps.extend(costs);
+        }
+        let response = to_tempo_response(merge_search(responses, plan), blocks);
+        Ok(PartialResult {
+            value: SearchResult { response, explanation, reservations, large_split_traces },
+            missing,
+        })
+    }
+
+    /// F: the traces that may have spans in several places, and may overlap `range`.
+    pub(crate) async fn split_set(
+        &self,
+        snapshot: &TenantSnapshot,
+        range: RequestRange,
+        missing: &mut MissingSources,
+    ) -> Result<SplitSet, ServiceError> {
+        let blocks: Vec<_> = snapshot
+            .blocks_in(range, self.horizon(), true)
+            .into_iter()
+            .filter(|block| block.block.splits > 0)
+            .collect();
+        let lists = self.query_blocks(snapshot, &blocks, &SplitIdsLeafQuery, missing).await?;
+        let ids = lists.into_iter().flatten().chain(snapshot.head_split_ids.iter().copied());
+        Ok(ids.collect())
+    }
+}
+
+pub(crate) fn to_leaf_request(ask: &SearchRequest, config: &QueryConfig) -> query::SearchRequest {
+    let (start_unix_nanos, end_unix_nanos) = bounds(ask.range);
+    query::SearchRequest {
+        tenant: String::new(),
+        query: ask.query.clone(),
+        tags: ask.tags.clone(),
+        min_duration_nanos: ask.min_duration_nanos,
+        max_duration_nanos: ask.max_duration_nanos,
+        start_unix_nanos,
+        end_unix_nanos,
+        limit: ask.limit,
+        spans_per_spanset: ask.spans_per_spanset,
+        split_ids: bytes::Bytes::new(),
+        weight_attribute: config.weight_attribute.clone(),
+    }
+}
+
+/// The result of a search.
+#[derive(Debug, Default)]
+pub struct SearchResult {
+    pub response: tempopb::SearchResponse,
+    pub explanation: QueryExplanation,
+    /// The memory reserved for it.
+    pub reservations: Vec<MemoryReservation>,
+    /// The large split traces that were evaluated, whether they matched or not.
+    pub large_split_traces: Vec<LargeSplitTrace>,
+}
+
+/// How a search ran.
+#[derive(Debug, Clone, Default)]
+pub struct QueryExplanation {
+    /// The plan, one line per step.
+    pub plan: Vec<String>,
+    /// The cost of each step, for one tenant after the other.
+    pub steps: Vec<StepCost>,
+}
+
+/// How much data a search could have read, for the metrics in its response.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct SearchExtent {
+    pub blocks: u64,
+    pub bytes: u64,
+}
+
+impl SearchExtent {
+    pub(crate) fn from_blocks(blocks: &[BlockRef]) -> SearchExtent {
+        let bytes = blocks.iter().map(|block| block.block.length).sum();
+        SearchExtent { blocks: blocks.len() as u64, bytes }
+    }
+
+    pub(crate) fn add(&mut self, other: SearchExtent) {
+        self.blocks += other.blocks;
+        self.bytes += other.bytes;
+    }
+}
+
+/// How much data a query read, as a message.
+pub fn search_metrics(inspected: Inspected, reach: SearchExtent) -> tempopb::SearchMetrics {
+    let Inspected { traces, spans, bytes, reads, read_bytes, .. } = inspected;
+    let small = |number: u64| u32::try_from(number).unwrap_or(u32::MAX);
+    tempopb::SearchMetrics {
+        inspected_traces: small(traces),
+        inspected_bytes: bytes,
+        inspected_spans: spans,
+        total_blocks: small(reach.blocks),
+        total_block_bytes: reach.bytes,
+        backend_reads: reads,
+        backend_bytes: read_bytes,
+        // Grafana shows the share of completed jobs, so a finished query reports one of one.
+        completed_jobs: 1,
+        total_jobs: 1,
+        ..tempopb::SearchMetrics::default()
+    }
+}
+
+fn to_tempo_response(
+    response: query::SearchResponse,
+    reach: SearchExtent,
+) -> tempopb::SearchResponse {
+    let metrics = search_metrics(response.inspected.unwrap_or_default(), reach);
+    let traces = response.traces.into_iter().filter_map(|found| found.metadata).collect();
+    tempopb::SearchResponse { traces, metrics: Some(metrics), ..Default::default() }
+}

@@ -1,0 +1,151 @@
+//! Looks up a trace by ID: all of its fragments, wherever they are stored and however far apart in
+//! time.
+
+use async_trait::async_trait;
+use clew_model::{TenantId, Trace, TraceId};
+use clew_query::{SampleWeightSource, SpanPruner};
+use clew_runtime::ServiceError;
+use clew_runtime::memory_budget::MemoryReservation;
+
+use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery};
+use crate::fanout::local_blocks::to_service_error;
+use crate::fanout::run::{ReadStep, SnapshotRead};
+use crate::partial::missing::MissingSources;
+use crate::request::RequestRange;
+use crate::snapshot::tenant::TenantSnapshot;
+use crate::split::fetch::{FetchedFragments, is_too_much};
+use crate::{PartialResult, QueryCoordinator};
+
+/// The result of a look-up.
+#[derive(Debug, Default)]
+pub struct TraceLookupResult {
+    /// `None` if no place has any of its spans.
+    pub trace: Option<Trace>,
+    /// The number of traces that it stands for, if others were removed or never sent.
+    pub weight: u64,
+    /// Whether the trace is too large, so that `trace` only has some of its spans.
+    pub too_large: bool,
+    /// Size of the spans that were read.
+    pub inspected_bytes: u64,
+    /// Number of spans that a filter removed.
+    pub left_out: usize,
+    /// The memory reserved for the trace.
+    pub reservations: Vec<MemoryReservation>,
+}
+
+/// A look-up by ID.
+struct TraceLookup {
+    id: TraceId,
+    range: RequestRange,
+}
+
+#[async_trait]
+impl SnapshotRead for TraceLookup {
+    type Value = FetchedFragments;
+
+    fn trace(&self) -> Option<TraceId> {
+        Some(self.id)
+    }
+
+    async fn read(
+        &self,
+        root: &QueryCoordinator,
+        snapshot: &TenantSnapshot,
+        last: bool,
+        missing: &mut MissingSources,
+    ) -> Result<ReadStep<FetchedFragments>, ServiceError> {
+        snapshot.report_known_missing(self.range, missing);
+        let blocks = snapshot.blocks_in(self.range, 0, false);
+        let wanted = FetchLeafQuery { ids: &[self.id], detail: FetchDetail::Spans };
+        let mut of_heads = MissingSources::default();
+        let (heads, of_blocks) = futures::join!(
+            root.fragments_from_heads(snapshot, wanted, last, &mut of_heads),
+            root.fragments_from_blocks(snapshot, &blocks, wanted, missing),
+        );
+        missing.merge(of_heads);
+        let heads = match heads {
+            Ok(ReadStep::Moved) => return Ok(ReadStep::Moved),
+            Ok(ReadStep::Done(heads)) => Ok(heads),
+            Err(problem) => Err(problem),
+        };
+        let mut fragments = or_too_large(heads)?;
+        fragments.add(or_too_large(of_blocks)?);
+        Ok(ReadStep::Done(fragments))
+    }
+}
+
+impl QueryCoordinator {
+    /// Looks up a trace of `tenants`. If `prune` is set, only some of its spans are kept. `range`
+    /// limits the blocks to search.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if nothing can be read.
+    pub async fn trace(
+        &self,
+        tenants: &[TenantId],
+        id: TraceId,
+        range: Option<RequestRange>,
+        prune: Option<SpanPruner>,
+    ) -> Result<PartialResult<TraceLookupResult>, ServiceError> {
+        let range = range.unwrap_or(RequestRange::ALL);
+        let (found, missing) = self.run(tenants, &TraceLookup { id, range }).await?;
+        let mut fragments = FetchedFragments::default();
+        for found in found {
+            fragments.add(found);
+        }
+        let limit = self.config.query.trace_bytes_max.0;
+        let senders = SampleWeightSource::with_attribute(&self.config.query.weight_attribute);
+        let inspected_bytes = fragments.inspected.bytes;
+        let finish = move || {
+            let mut trace = Trace::merge(fragments.traces.into_iter().filter(|t| t.id == id))
+                .filter(|trace| !trace.spans.is_empty());
+            let (mut too_large, mut left_out) = (fragments.too_large, 0);
+            let mut weight = fragments.weights.get(&id).copied().unwrap_or(1);
+            if let Some(trace) = &mut trace {
+                weight = weight.saturating_mul(senders.weight_from_spans(trace));
+                trace.unshare_span_ids();
+                if let Some(prune) = prune {
+                    left_out = prune.apply(trace)?;
+                }
+                too_large |= limit > 0 && truncate_trace(trace, limit);
+            }
+            let reservations = fragments.reservations;
+            Ok(TraceLookupResult {
+                trace,
+                weight,
+                too_large,
+                inspected_bytes,
+                left_out,
+                reservations,
+            })
+        };
+        let value = self.blocks.compute(finish).await?.map_err(to_service_error)?;
+        Ok(PartialResult { value, missing })
+    }
+}
+
+/// A trace that is too large for a response is not an error. The response tells the client.
+fn or_too_large(
+    fetched: Result<FetchedFragments, ServiceError>,
+) -> Result<FetchedFragments, ServiceError> {
+    match fetched {
+        Err(problem) if is_too_much(&problem) => {
+            Ok(FetchedFragments { too_large: true, ..FetchedFragments::default() })
+        }
+        other => other,
+    }
+}
+
+/// Removes spans from the end until at most `limit` bytes are left. Returns whether any were
+/// removed.
+fn truncate_trace(trace: &mut Trace, limit: u64) -> bool {
+    let mut bytes = 0u64;
+    let fitting = trace.spans.iter().take_while(|span| {
+        bytes = bytes.saturating_add(span.bytes.len() as u64);
+        bytes <= limit
+    });
+    let fitting = fitting.count();
+    let too_large = fitting < trace.spans.len();
+    trace.spans.truncate(fitting);
+    too_large
+}

@@ -1,0 +1,140 @@
+//! Validated requests: the interface between the APIs and the coordinator.
+
+pub mod metrics;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clew_block::StepGrid;
+use clew_model::{TraceId, UnixNanos};
+
+/// A time range, including both ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RequestRange {
+    pub start: UnixNanos,
+    pub end: UnixNanos,
+}
+
+impl RequestRange {
+    pub const ALL: RequestRange = RequestRange { start: UnixNanos(0), end: UnixNanos(u64::MAX) };
+
+    /// The time that the steps of a grid cover.
+    pub fn from_grid(grid: StepGrid) -> RequestRange {
+        RequestRange {
+            start: UnixNanos(grid.after().saturating_add(1)),
+            end: UnixNanos(grid.until()),
+        }
+    }
+
+    /// Whether the range overlaps the period from `min` to `max`, including both ends.
+    pub fn overlaps(&self, min: UnixNanos, max: UnixNanos) -> bool {
+        min <= self.end && self.start <= max
+    }
+
+    /// Extends the range by `margin` nanoseconds at both ends.
+    pub fn widened(&self, margin: u64) -> RequestRange {
+        RequestRange {
+            start: UnixNanos(self.start.0.saturating_sub(margin)),
+            end: UnixNanos(self.end.0.saturating_add(margin)),
+        }
+    }
+}
+
+/// A search by query or by tags. With neither, it finds all traces.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct SearchRequest {
+    pub query: String,
+    pub tags: BTreeMap<String, String>,
+    pub min_duration_nanos: u64,
+    /// 0 for none.
+    pub max_duration_nanos: u64,
+    pub range: Option<RequestRange>,
+    pub limit: u32,
+    pub spans_per_spanset: u32,
+    /// Whether split traces may be left out if they only match in blocks outside of the range. Then
+    /// these blocks need not be searched.
+    pub examples_only: bool,
+    /// Split traces that the caller does not want, and that are therefore not evaluated.
+    pub skipped_split_traces: BTreeSet<TraceId>,
+}
+
+/// Deletes the given traces, or all that a search finds.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DeletionRequest {
+    pub ids: Vec<TraceId>,
+    pub search: Option<SearchRequest>,
+    /// Only report what would be deleted.
+    pub dry_run: bool,
+}
+
+/// The scopes for which a client can request tag names.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TagScope {
+    All,
+    /// This scope has no attributes.
+    Trace,
+    Resource,
+    Span,
+    /// The fixed list of intrinsics.
+    Intrinsic,
+    Event,
+    Link,
+    Instrumentation,
+}
+
+impl TagScope {
+    pub fn parse(name: &str) -> Option<TagScope> {
+        Some(match name {
+            "" | "none" => TagScope::All,
+            "trace" => TagScope::Trace,
+            "resource" => TagScope::Resource,
+            "span" => TagScope::Span,
+            "intrinsic" => TagScope::Intrinsic,
+            "event" => TagScope::Event,
+            "link" => TagScope::Link,
+            "instrumentation" => TagScope::Instrumentation,
+            _ => return None,
+        })
+    }
+
+    /// The scope for the request to leaves, or an empty string for all. `None` if leaves have none
+    /// of these names.
+    pub fn leaf_scope(self) -> Option<&'static str> {
+        match self {
+            TagScope::All => Some(""),
+            TagScope::Resource => Some("resource"),
+            TagScope::Span => Some("span"),
+            TagScope::Event => Some("event"),
+            TagScope::Link => Some("link"),
+            TagScope::Instrumentation => Some("instrumentation"),
+            TagScope::Trace | TagScope::Intrinsic => None,
+        }
+    }
+
+    /// Whether the response includes intrinsics.
+    pub fn has_intrinsics(self) -> bool {
+        matches!(self, TagScope::All | TagScope::Intrinsic)
+    }
+}
+
+/// A request for attribute names.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TagNamesQuery {
+    pub scope: TagScope,
+    pub query: String,
+    pub range: Option<RequestRange>,
+    /// Maximum number of names per scope, or 0 for all.
+    pub limit: u32,
+}
+
+/// A request for the values of an attribute.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TagValuesQuery {
+    /// A TraceQL attribute or intrinsic.
+    pub tag: String,
+    /// The intended name if the client encoded it twice, like Grafana.
+    pub decoded_again: Option<String>,
+    pub query: String,
+    pub range: Option<RequestRange>,
+    /// 0 for all.
+    pub limit: u32,
+}

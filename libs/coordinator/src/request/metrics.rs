@@ -1,0 +1,237 @@
+//! Validates metrics queries, and chooses their steps as Tempo does.
+
+use std::time::Duration;
+
+use clew_block::StepGrid;
+use clew_model::{ErrorKind, UnixNanos};
+use clew_runtime::ServiceError;
+use clew_runtime::units::HumanDuration;
+use clew_traceql::Static;
+use clew_traceql::ast::{MetricsExpr, MetricsFunction, Query, QueryBody};
+
+use super::RequestRange;
+use crate::config::QueryConfig;
+use crate::error::{TenantLimit, invalid_request};
+
+const SECOND: u64 = 1_000_000_000;
+
+const MILLI: u64 = 1_000_000;
+
+/// The default time range of a query.
+pub const DEFAULT_RANGE: u64 = 3_600 * SECOND;
+
+/// Maximum number of steps between `start` and `end`.
+const STEPS_MAX: u64 = 10_000;
+
+/// Approximate number of steps by default.
+const STEPS_WANTED: u64 = 240;
+
+/// A default step is a multiple of the longest of these units that is not longer than the step.
+const STEP_UNITS: [u64; 6] =
+    [3_600 * SECOND, 300 * SECOND, 60 * SECOND, 15 * SECOND, 5 * SECOND, SECOND];
+
+/// A default step of less than a second is a multiple of this.
+const SHORT_STEP_UNIT: u64 = 50 * MILLI;
+
+/// Maximum and default number of exemplars in a response.
+const EXEMPLARS_MAX: u32 = 100;
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct MetricsRequest {
+    pub expr: MetricsExpr,
+    /// The steps of the series. An instant query has one.
+    pub grid: StepGrid,
+    /// The length of time that rates are computed over, in nanoseconds.
+    pub window: u64,
+    /// 0 for none.
+    pub exemplars: u32,
+    /// Maximum number of series in the response, or 0 for all.
+    pub series: u32,
+    /// Queries with more series are rejected.
+    pub series_max: u32,
+    /// Traces count once, even if they stand for others that were thinned out.
+    pub as_stored: bool,
+}
+
+impl MetricsRequest {
+    /// The time range in which spans must start to count.
+    pub fn range(&self) -> RequestRange {
+        RequestRange::from_grid(self.grid)
+    }
+
+    /// Whether series and values that were computed from some of the spans still exist when all
+    /// have been counted. Clients merge what they receive while a query runs, and never remove
+    /// anything.
+    pub fn is_monotonic(&self) -> bool {
+        match &self.expr {
+            MetricsExpr::Query(query) => !matches!(query.function, MetricsFunction::Compare { .. }),
+            _ => false,
+        }
+    }
+}
+
+/// A metrics query that has not been checked yet.
+#[derive(Debug, Default)]
+pub struct MetricsParams {
+    pub query: String,
+    /// In nanoseconds since 1970, like `end`. The default is an hour before `end`.
+    pub start: Option<u64>,
+    /// The default is now.
+    pub end: Option<u64>,
+    /// In nanoseconds.
+    pub step: Option<u64>,
+    /// 0 for the default.
+    pub exemplars: u32,
+    /// Maximum number of series in the response, or 0 for all.
+    pub series: u32,
+    /// Whether to return one value over the whole range.
+    pub instant: bool,
+}
+
+impl MetricsParams {
+    /// Validates the query, and chooses its steps.
+    ///
+    /// # Errors
+    /// If the query is invalid, or exceeds `limits`.
+    pub fn check(
+        self,
+        limits: &QueryConfig,
+        now: UnixNanos,
+    ) -> Result<MetricsRequest, ServiceError> {
+        let query = parse_query(&self.query, limits)?;
+        let end = self.end.unwrap_or(now.0);
+        let start = self.start.unwrap_or(end.saturating_sub(DEFAULT_RANGE));
+        check_range(start, end, limits)?;
+        let range = end - start;
+        let step = match self.step {
+            _ if self.instant => range,
+            None => default_step(range),
+            Some(step) => {
+                check_step(step, range)?;
+                step
+            }
+        };
+        let step = if covers(step, range) { range } else { step };
+        let grid = match step == range {
+            // A single step from `start` to `end`, including both.
+            true => StepGrid::new(start.saturating_sub(1), end - start.saturating_sub(1), 1),
+            false => steps(start, end, step),
+        };
+        let grid = grid.ok_or_else(|| invalid_request("invalid end: out of range"))?;
+        let exemplars = match (self.instant, query.hint("exemplars")) {
+            (true, _) | (_, Some(Static::Bool(false))) => 0,
+            (false, Some(Static::Int(count))) => u32::try_from(*count).unwrap_or(0),
+            _ if self.exemplars == 0 => EXEMPLARS_MAX,
+            _ => self.exemplars,
+        };
+        let as_stored = query.hint("extrapolate") == Some(&Static::Bool(false));
+        let QueryBody::Metrics(expr) = query.body else {
+            return Err(invalid_request(
+                "invalid q: expected a metrics query, with a function such as rate()",
+            ));
+        };
+        Ok(MetricsRequest {
+            expr,
+            grid,
+            window: step,
+            exemplars: exemplars.min(EXEMPLARS_MAX),
+            series: self.series,
+            series_max: limits.series_max,
+            as_stored,
+        })
+    }
+}
+
+fn parse_query(text: &str, limits: &QueryConfig) -> Result<Query, ServiceError> {
+    check_length(text, limits)?;
+    if text.trim().is_empty() {
+        return Err(invalid_request("invalid q: expected a metrics query such as {} | rate()"));
+    }
+    clew_traceql::parse(text)
+        .map_err(|error| invalid_request(format!("invalid TraceQL query: {error}")))
+}
+
+/// Checks that a range is not empty, and not longer than `limits` allow.
+///
+/// # Errors
+/// If it is.
+pub fn check_range(start: u64, end: u64, limits: &QueryConfig) -> Result<(), ServiceError> {
+    if end <= start {
+        return Err(invalid_request(format!(
+            "end must be greater than start. received start={start} end={end} (nanoseconds)"
+        )));
+    }
+    let longest = limits.metrics_range_max;
+    if !longest.0.is_zero() && u128::from(end - start) > longest.0.as_nanos() {
+        let (limit, asked) =
+            (TenantLimit::MetricsRange, HumanDuration(Duration::from_nanos(end - start)));
+        let message = format!(
+            "range specified by start and end exceeds {longest} ({limit}): it is {asked}; ask for a \
+             shorter one"
+        );
+        return Err(ServiceError::new(ErrorKind::Invalid, limit.as_str(), message));
+    }
+    Ok(())
+}
+
+/// Checks the length of a TraceQL query.
+///
+/// # Errors
+/// If it is longer than `limits` allow.
+pub fn check_length(query: &str, limits: &QueryConfig) -> Result<(), ServiceError> {
+    let (bytes, longest) = (query.len(), limits.expression_bytes_max);
+    if bytes > longest.as_usize() {
+        let message = format!("TraceQL query is too long: {bytes} bytes, at most {longest}");
+        return Err(invalid_request(message));
+    }
+    Ok(())
+}
+
+fn check_step(step: u64, range: u64) -> Result<(), ServiceError> {
+    if range / step > STEPS_MAX {
+        let least = range.div_ceil(STEPS_MAX).div_ceil(MILLI);
+        return Err(invalid_request(format!(
+            "invalid step: there are more than {STEPS_MAX} steps between start and end; use at least \
+             {least}ms"
+        )));
+    }
+    Ok(())
+}
+
+/// Whether a step is meant to be the whole range. Grafana sends it in whole seconds, while the
+/// range may be in milliseconds.
+const fn covers(step: u64, range: u64) -> bool {
+    let rest = range.saturating_sub(step);
+    rest < SECOND && rest < step / 10
+}
+
+fn default_step(range: u64) -> u64 {
+    let wanted = range / STEPS_WANTED;
+    let unit = STEP_UNITS.into_iter().find(|unit| *unit <= wanted).unwrap_or(SHORT_STEP_UNIT);
+    (wanted / unit * unit).max(SHORT_STEP_UNIT)
+}
+
+/// Steps end at multiples of their length, so that a response does not depend on when exactly the
+/// query ran. The first one ends at or before `start`, the last one at or after `end`.
+fn steps(start: u64, end: u64, step: u64) -> Option<StepGrid> {
+    let first = start - start % step;
+    let last = end.checked_next_multiple_of(step)?;
+    let after = first.saturating_sub(step);
+    StepGrid::new(after, step, u32::try_from((last - after) / step).ok()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn default_steps_are_round() {
+        for (range, step) in
+            [(30, 0.1), (300, 1.0), (3_600, 15.0), (86_400, 360.0), (604_800, 2_700.0)]
+        {
+            let expected = if step < 60.0 { step } else { (step / 60.0f64).floor() * 60.0 };
+            let found = default_step(range * SECOND) as f64 / 1e9;
+            assert!(found <= expected + 1e-9 && found * 300.0 >= range as f64, "{range}: {found}");
+        }
+    }
+}

@@ -1,0 +1,275 @@
+//! Views of the catalog. The metastore confirms them for every query, and they are only decoded
+//! when they change.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clew_catalog::CatalogView;
+use clew_metastore_client::MetastoreClient;
+use clew_model::{ErrorKind, TenantId};
+use clew_proto::metastore::v1::{ViewRequest, ViewResponse};
+use clew_runtime::{Clock, ServiceError};
+use parking_lot::Mutex;
+
+use crate::partial::missing::MissingSources;
+use crate::timeout::with_timeout;
+
+/// Delay between two attempts to reach the metastore.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// Minimum timeout of an attempt, however short the wait for a leader is. Sending a large view also
+/// takes time.
+const ATTEMPT_MIN: Duration = Duration::from_secs(1);
+
+/// Caches the views of recently queried tenants.
+pub(crate) struct CatalogViewCache {
+    client: MetastoreClient,
+    clock: Clock,
+    wait: Duration,
+    age_max: Duration,
+    objects_max: usize,
+    held: Mutex<CachedViews>,
+}
+
+#[derive(Default)]
+struct CachedViews {
+    views: BTreeMap<TenantId, CachedView>,
+    objects: usize,
+    /// Since when all attempts to reach the metastore have failed.
+    away_since: Option<Duration>,
+}
+
+#[derive(Clone)]
+struct CachedView {
+    view: Arc<CatalogView>,
+    /// The metastore's revision for this state. It may be later than the view's own.
+    revision: u64,
+    confirmed_at: Duration,
+    used_at: Duration,
+    objects: usize,
+}
+
+impl CatalogViewCache {
+    pub(crate) fn new(
+        client: MetastoreClient,
+        clock: Clock,
+        wait: Duration,
+        age_max: Duration,
+        objects_max: usize,
+    ) -> CatalogViewCache {
+        CatalogViewCache { client, clock, wait, age_max, objects_max, held: Mutex::default() }
+    }
+
+    /// The catalog for `tenant`, as of some time after the start of this call. If the metastore is
+    /// unavailable, this returns the last known view, unless it is too old, and adds the metastore
+    /// to `missing`.
+    pub(crate) async fn fresh_view(
+        &self,
+        tenant: &TenantId,
+        missing: &mut MissingSources,
+    ) -> Result<Arc<CatalogView>, ServiceError> {
+        let known = self.held.lock().views.get(tenant).cloned();
+        let known_revision = known.as_ref().map_or(0, |held| held.revision);
+        let failure = match self.fetch(tenant, known_revision).await {
+            Ok(answer) => match self.accept(tenant, known.as_ref(), answer) {
+                Ok(view) => return Ok(view),
+                Err(problem) => problem,
+            },
+            Err(problem) => problem,
+        };
+        let now = self.clock.monotonic();
+        let usable = known.filter(|held| now.saturating_sub(held.confirmed_at) <= self.age_max);
+        let Some(held) = usable else { return Err(failure) };
+        missing.add("metastore", "metastore".to_owned(), failure.message);
+        Ok(held.view)
+    }
+
+    fn accept(
+        &self,
+        tenant: &TenantId,
+        known: Option<&CachedView>,
+        answer: ViewResponse,
+    ) -> Result<Arc<CatalogView>, ServiceError> {
+        let now = self.clock.monotonic();
+        let view = match (answer.unchanged, known) {
+            (true, Some(held)) => Arc::clone(&held.view),
+            (true, None) => {
+                return Err(decode_error("no change since a view that was never requested"));
+            }
+            (false, _) => {
+                let view = CatalogView::decode(&answer.view).map_err(decode_error)?;
+                if !view.covers(tenant) {
+                    return Err(decode_error("the view does not cover the tenant"));
+                }
+                Arc::new(view)
+            }
+        };
+        let objects = view.blocks(tenant).count() + 1;
+        let held = CachedView {
+            view: Arc::clone(&view),
+            revision: answer.revision,
+            confirmed_at: now,
+            used_at: now,
+            objects,
+        };
+        self.insert(tenant, held);
+        Ok(view)
+    }
+
+    fn insert(&self, tenant: &TenantId, view: CachedView) {
+        let mut held = self.held.lock();
+        held.away_since = None;
+        // A slower query may return with an older response.
+        if held.views.get(tenant).is_some_and(|newer| newer.revision > view.revision) {
+            return;
+        }
+        held.objects += view.objects;
+        if let Some(old) = held.views.insert(tenant.clone(), view) {
+            held.objects -= old.objects;
+        }
+        while held.objects > self.objects_max && held.views.len() > 1 {
+            let oldest = held.views.iter().filter(|(other, _)| *other != tenant);
+            let oldest = oldest.min_by_key(|(_, view)| view.used_at).map(|(t, _)| t.clone());
+            let Some(gone) = oldest.and_then(|oldest| held.views.remove(&oldest)) else { break };
+            held.objects -= gone.objects;
+        }
+    }
+
+    /// Asks until there is a response or the wait for a leader is over. If the metastore has been
+    /// unavailable for longer than that, there is only one attempt, because a refused connection
+    /// fails quickly.
+    async fn fetch(
+        &self,
+        tenant: &TenantId,
+        known_revision: u64,
+    ) -> Result<ViewResponse, ServiceError> {
+        let began = self.clock.monotonic();
+        let since = self.held.lock().away_since.unwrap_or(began);
+        let deadline = since.saturating_add(self.wait);
+        loop {
+            let request = ViewRequest {
+                tenants: vec![tenant.to_string()],
+                known_revision,
+                ..ViewRequest::default()
+            };
+            let answer = self.client.read(request);
+            let problem = match with_timeout(&self.clock, self.wait.max(ATTEMPT_MIN), answer).await
+            {
+                Some(Ok(answer)) => return Ok(answer),
+                Some(Err(problem)) => problem,
+                None => metastore_unavailable("the metastore does not respond"),
+            };
+            let retryable = problem.kind.is_retryable()
+                || matches!(problem.kind, ErrorKind::Fenced | ErrorKind::Cancelled);
+            let over = self.clock.monotonic().saturating_add(RETRY_DELAY) >= deadline;
+            if !retryable || over {
+                self.held.lock().away_since.get_or_insert(began);
+                return Err(problem);
+            }
+            self.clock.sleep(RETRY_DELAY).await;
+        }
+    }
+}
+
+fn metastore_unavailable(message: &str) -> ServiceError {
+    ServiceError::new(ErrorKind::Unavailable, "metastore_away", message)
+}
+
+fn decode_error(error: impl std::fmt::Display) -> ServiceError {
+    ServiceError::new(
+        ErrorKind::Unavailable,
+        "metastore_answer",
+        format!("invalid response from the metastore: {error}"),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use clew_catalog::CatalogState;
+    use clew_net::rpc::Channel;
+    use clew_proto::metastore::v1::metastore_service_server::MetastoreServiceServer;
+    use clew_runtime::clock::ManualTime;
+
+    use super::*;
+
+    /// Never responds. These tests only need what is cached.
+    #[derive(Clone)]
+    struct Nobody;
+
+    #[tonic::async_trait]
+    impl clew_proto::metastore::v1::metastore_service_server::MetastoreService for Nobody {
+        async fn apply(
+            &self,
+            _: tonic::Request<clew_proto::metastore::v1::ApplyRequest>,
+        ) -> Result<tonic::Response<clew_proto::metastore::v1::ApplyResponse>, tonic::Status>
+        {
+            Err(tonic::Status::unavailable("nobody"))
+        }
+
+        async fn view(
+            &self,
+            _: tonic::Request<ViewRequest>,
+        ) -> Result<tonic::Response<ViewResponse>, tonic::Status> {
+            Err(tonic::Status::unavailable("nobody"))
+        }
+    }
+
+    fn tenant(name: &str) -> TenantId {
+        TenantId::parse(name).unwrap()
+    }
+
+    fn views(objects_max: usize) -> (CatalogViewCache, ManualTime) {
+        let time = ManualTime::default();
+        let channel = Channel::local(MetastoreServiceServer::new(Nobody));
+        let client = MetastoreClient::new(channel, time.clock());
+        (
+            CatalogViewCache::new(
+                client,
+                time.clock(),
+                Duration::from_secs(3),
+                Duration::from_secs(1_800),
+                objects_max,
+            ),
+            time,
+        )
+    }
+
+    fn answer(tenant: &TenantId, revision: u64) -> ViewResponse {
+        let view = CatalogState::new().view(std::slice::from_ref(tenant)).encode().into();
+        ViewResponse { revision, view, ..ViewResponse::default() }
+    }
+
+    #[test]
+    fn views_used_longest_ago_make_room() {
+        let (views, time) = views(2);
+        for name in ["a", "b", "c"] {
+            time.advance(Duration::from_secs(1));
+            views.accept(&tenant(name), None, answer(&tenant(name), 1)).unwrap();
+        }
+        let held = views.held.lock();
+        let kept: Vec<&str> = held.views.keys().map(TenantId::as_str).collect();
+        assert_eq!((kept, held.objects), (vec!["b", "c"], 2));
+    }
+
+    #[test]
+    fn a_slower_answer_does_not_replace_a_newer_one() {
+        let (views, _time) = views(10);
+        let a = tenant("a");
+        views.accept(&a, None, answer(&a, 7)).unwrap();
+        views.accept(&a, None, answer(&a, 5)).unwrap();
+        assert_eq!(views.held.lock().views[&a].revision, 7);
+    }
+
+    #[test]
+    fn hostile_answers_are_refused() {
+        let (views, _time) = views(10);
+        let a = tenant("a");
+        let unchanged = ViewResponse { revision: 1, unchanged: true, ..ViewResponse::default() };
+        assert!(views.accept(&a, None, unchanged).is_err());
+        let garbage = ViewResponse { view: vec![0xff; 9].into(), ..answer(&a, 1) };
+        assert!(views.accept(&a, None, garbage).is_err());
+        assert!(views.accept(&a, None, answer(&tenant("b"), 1)).is_err());
+        assert!(views.held.lock().views.is_empty());
+    }
+}

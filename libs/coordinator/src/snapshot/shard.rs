@@ -1,0 +1,176 @@
+//! The cut through the log of a shard: which entries are read from its head, and which objects
+//! contain the earlier ones.
+
+use std::sync::Arc;
+
+use clew_catalog::{Incarnation, ObjectMeta, ShardId, ShardView};
+use clew_model::{ErrorKind, TenantId, TraceId};
+use clew_proto::query::v1::Cut;
+use clew_proto::shard::v1::{Behind, CutRequest, cut_response};
+use clew_query::decode_ids;
+use clew_runtime::ServiceError;
+
+use crate::fanout::shard_clients::ShardClients;
+
+/// How many times a shard may report another flush before the query takes a new view.
+const BEHIND_MAX: usize = 8;
+
+/// The state of a shard as seen by one query.
+#[derive(Debug, Clone)]
+pub(crate) struct ShardSnapshot {
+    /// The entries to read from the head.
+    pub(crate) cut: Cut,
+    /// Objects that are not in the view yet, oldest first.
+    pub(crate) objects: Vec<Arc<ObjectMeta>>,
+    /// Split traces in the head's part.
+    pub(crate) split_ids: Vec<TraceId>,
+}
+
+/// Why there is no cut for a shard.
+#[derive(Debug)]
+pub(crate) enum ShardSnapshotError {
+    /// The leader no longer knows all objects since the view's watermark.
+    TooOld,
+    /// The shard does not respond.
+    Away(ServiceError),
+}
+
+impl ShardClients {
+    /// Determines which entries of a shard's log a query of `tenant` reads.
+    pub(crate) async fn cut(
+        &self,
+        tenant: &TenantId,
+        view: &ShardView,
+    ) -> Result<ShardSnapshot, ShardSnapshotError> {
+        let mut objects = Vec::new();
+        let mut request = CutRequest {
+            tenant: tenant.to_string(),
+            shard: view.shard.0,
+            incarnation: view.incarnation.0,
+            watermark: view.watermark.index,
+        };
+        for _ in 0..BEHIND_MAX {
+            let ask = |client: crate::fanout::shard_clients::ShardClient| {
+                let request = request.clone();
+                async move { client.cut(request).await }
+            };
+            let answer = match self.call_soon(view.shard, ask).await {
+                Ok(answer) => answer,
+                // The log of the shard was recreated since the view was taken.
+                Err(problem) if problem.kind == ErrorKind::Conflict => {
+                    return Err(ShardSnapshotError::TooOld);
+                }
+                Err(problem) => return Err(ShardSnapshotError::Away(problem)),
+            };
+            match answer.answer {
+                Some(cut_response::Answer::Taken(taken)) => {
+                    let split_ids = decode_ids(&taken.split_ids).map_err(|error| {
+                        ShardSnapshotError::Away(decode_error(&error.to_string()))
+                    })?;
+                    if taken.upto < request.watermark {
+                        return Err(ShardSnapshotError::Away(decode_error(
+                            "a cut that ends before it begins",
+                        )));
+                    }
+                    let CutRequest { shard, incarnation, watermark, .. } = request;
+                    let taken_by = taken.stretch;
+                    let cut =
+                        Cut { shard, incarnation, watermark, upto: taken.upto, stretch: taken_by };
+                    return Ok(ShardSnapshot { cut, objects, split_ids });
+                }
+                Some(cut_response::Answer::Behind(behind)) => {
+                    let from = request.watermark;
+                    let Some(more) = covering(view.shard, view.incarnation, from, &behind) else {
+                        return Err(ShardSnapshotError::TooOld);
+                    };
+                    objects.extend(more);
+                    request.watermark = behind.watermark;
+                }
+                Some(cut_response::Answer::TooOld(_)) => return Err(ShardSnapshotError::TooOld),
+                None => return Err(ShardSnapshotError::Away(decode_error("an empty response"))),
+            }
+        }
+        Err(ShardSnapshotError::TooOld)
+    }
+}
+
+/// The objects of `behind` if they cover the log from `from` to its watermark, without gaps or
+/// overlaps. Otherwise, it is safer to take a new view.
+fn covering(
+    shard: ShardId,
+    incarnation: Incarnation,
+    from: u64,
+    behind: &Behind,
+) -> Option<Vec<Arc<ObjectMeta>>> {
+    let mut objects = Vec::with_capacity(behind.objects.len());
+    let mut border = from;
+    for encoded in &behind.objects {
+        let object = ObjectMeta::decode(encoded).ok()?;
+        let belongs = object.shard() == shard && object.incarnation() == Some(incarnation);
+        if !belongs || object.from != border || object.validate().is_err() {
+            return None;
+        }
+        border = object.through.index;
+        objects.push(Arc::new(object));
+    }
+    (border == behind.watermark && border > from).then_some(objects)
+}
+
+fn decode_error(what: &str) -> ServiceError {
+    ServiceError::new(
+        ErrorKind::Internal,
+        "shard_answer",
+        format!("invalid response from the shard: {what}"),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use clew_catalog::{LogPosition, ObjectKey};
+    use clew_model::UnixNanos;
+
+    use super::*;
+
+    fn object(shard: u32, incarnation: u64, from: u64, through: u64) -> bytes::Bytes {
+        let object = ObjectMeta {
+            key: ObjectKey::flush(ShardId(shard), Incarnation(incarnation), through, 1),
+            size: 10,
+            from,
+            through: LogPosition { term: 1, leader: 1, index: through },
+            level: 0,
+            created_at: UnixNanos(0),
+            data_at: UnixNanos(0),
+            revision: 0,
+            tenants: Vec::new(),
+        };
+        object.encode().into()
+    }
+
+    fn covered(watermark: u64, objects: Vec<bytes::Bytes>) -> Option<usize> {
+        let behind = Behind { watermark, objects };
+        covering(ShardId(1), Incarnation(2), 10, &behind).map(|objects| objects.len())
+    }
+
+    #[test]
+    fn objects_that_cover_the_difference_are_taken() {
+        assert_eq!(covered(30, vec![object(1, 2, 10, 20), object(1, 2, 20, 30)]), Some(2));
+    }
+
+    #[test]
+    fn anything_else_makes_the_view_too_old() {
+        let good = || object(1, 2, 10, 20);
+        for (watermark, objects) in [
+            (20, vec![]),
+            (10, vec![]),
+            (30, vec![good()]),
+            (30, vec![good(), object(1, 2, 21, 30)]),
+            (30, vec![good(), object(1, 2, 19, 30)]),
+            (30, vec![object(1, 2, 20, 30), good()]),
+            (20, vec![object(0, 2, 10, 20)]),
+            (20, vec![object(1, 3, 10, 20)]),
+            (20, vec![good(), bytes::Bytes::from_static(b"\xff")]),
+        ] {
+            assert_eq!(covered(watermark, objects), None);
+        }
+    }
+}

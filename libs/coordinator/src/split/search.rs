@@ -1,0 +1,251 @@
+//! Evaluates the traces in F for a search: from the indexes of all places or, if these are not
+//! sufficient, from their spans.
+
+use std::collections::BTreeSet;
+
+use clew_model::otlp::SpanView;
+use clew_model::{ErrorKind, Trace, TraceId, UnixNanos};
+use clew_proto::query::v1 as query;
+use clew_proto::query::v1::{Inspected, Piece};
+use clew_query::{
+    QueryError, SearchPlan, merge_search, merge_traces, multiply_weights, response_bytes,
+};
+use clew_runtime::ServiceError;
+use clew_runtime::memory_budget::MemoryReservation;
+
+use super::batches::PendingSplitTraces;
+use super::fetch::{FetchedFragments, is_too_much};
+use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery, SearchLeafQuery};
+use crate::fanout::local_blocks::to_service_error;
+use crate::fanout::run::ReadStep;
+use crate::partial::missing::MissingSources;
+use crate::queries::search::to_leaf_request;
+use crate::request::{RequestRange, SearchRequest};
+use crate::snapshot::tenant::TenantSnapshot;
+use crate::{QueryCoordinator, SearchProgress, StepCost};
+
+/// Number of traces for which pieces are requested in one step. This is large, because each step
+/// looks up the filters in every place again.
+const PIECES_IDS: usize = 8192;
+
+/// Split traces with at least this many spans are reported as [`LargeSplitTrace`]s.
+const LARGE_TRACE_SPANS: usize = 1_000;
+
+/// A split trace that is expensive to evaluate. Every search within the trace horizon does that, so
+/// callers that search many adjacent ranges skip it where they can.
+#[derive(Debug, Clone, Copy)]
+pub struct LargeSplitTrace {
+    pub id: TraceId,
+    /// From the start of its first span to the start of its last one.
+    pub starts: RequestRange,
+}
+
+impl LargeSplitTrace {
+    /// `None` if the trace is not large.
+    fn new(id: TraceId, starts: impl Iterator<Item = u64>) -> Option<LargeSplitTrace> {
+        let (mut spans, mut first, mut last) = (0, u64::MAX, 0);
+        for start in starts {
+            (spans, first, last) = (spans + 1, first.min(start), last.max(start));
+        }
+        let starts = RequestRange { start: UnixNanos(first), end: UnixNanos(last) };
+        (spans >= LARGE_TRACE_SPANS).then_some(LargeSplitTrace { id, starts })
+    }
+}
+
+/// A search that has reached its split traces.
+pub(crate) struct SplitSearch<'a> {
+    pub(crate) root: &'a QueryCoordinator,
+    pub(crate) snapshot: &'a TenantSnapshot,
+    pub(crate) range: RequestRange,
+    pub(crate) last: bool,
+    pub(crate) plan: &'a SearchPlan,
+    pub(crate) progress: &'a SearchProgress,
+    /// The result so far.
+    pub(crate) merged: query::SearchResponse,
+    /// The memory reserved for it.
+    pub(crate) reservation: MemoryReservation,
+    pub(crate) large: Vec<LargeSplitTrace>,
+}
+
+impl SplitSearch<'_> {
+    /// Evaluates traces by their pieces, and returns those for which these are not sufficient.
+    pub(crate) async fn evaluate_partial_matches(
+        &mut self,
+        ids: Vec<TraceId>,
+        ask: &SearchRequest,
+        missing: &mut MissingSources,
+        costs: &mut Vec<StepCost>,
+    ) -> Result<ReadStep<Vec<TraceId>>, ServiceError> {
+        if !self.plan.supports_partial_matches() || ids.is_empty() {
+            return Ok(ReadStep::Done(ids));
+        }
+        let tenant = self.snapshot.tenant.to_string();
+        let request =
+            query::SearchRequest { tenant, ..to_leaf_request(ask, &self.root.config.query) };
+        let mut cost = StepCost::new("judge split traces by index", ids.len());
+        let mut rest = Vec::new();
+        for ids in ids.chunks(PIECES_IDS) {
+            let wanted = FetchLeafQuery {
+                ids,
+                detail: FetchDetail::Pieces(SearchLeafQuery { request: &request, plan: self.plan }),
+            };
+            let mut lacks = MissingSources::default();
+            let told = self.root.gather_fragments(
+                self.snapshot,
+                wanted,
+                self.range,
+                self.last,
+                &mut lacks,
+            );
+            let (told, nanos) = self.root.timed(told).await;
+            cost.nanos = cost.nanos.saturating_add(nanos);
+            match told {
+                Ok(ReadStep::Done(mut told)) => {
+                    missing.merge(lacks);
+                    told.pieces.sort_by(|a, b| a.trace_id.cmp(&b.trace_id));
+                    let by_trace = told.pieces.chunk_by(|a, b| a.trace_id == b.trace_id);
+                    self.large.extend(by_trace.filter_map(|parts| {
+                        let id = TraceId::from_wire(&parts.first()?.trace_id)?;
+                        LargeSplitTrace::new(
+                            id,
+                            parts.iter().flat_map(|part| part.starts.iter().copied()),
+                        )
+                    }));
+                    let (judged, unjudged) =
+                        self.root.evaluate_from_responses(told, self.plan).await?;
+                    cost.add(judged.traces.len(), judged.inspected.as_ref());
+                    rest.extend(unjudged);
+                    self.add(judged);
+                    self.reservation.set(response_bytes(&self.merged)).await?;
+                }
+                Ok(ReadStep::Moved) => return Ok(ReadStep::Moved),
+                // The traces are gathered instead, in smaller steps.
+                Err(problem) if is_too_much(&problem) => rest.extend_from_slice(ids),
+                Err(problem) => return Err(problem),
+            }
+        }
+        costs.push(cost);
+        Ok(ReadStep::Done(rest))
+    }
+
+    /// Evaluates traces by their spans.
+    pub(crate) async fn evaluate_gathered(
+        &mut self,
+        ids: &[TraceId],
+        missing: &mut MissingSources,
+        costs: &mut Vec<StepCost>,
+    ) -> Result<ReadStep<()>, ServiceError> {
+        let (root, plan) = (self.root, self.plan);
+        let mut waiting = PendingSplitTraces::new(ids);
+        self.progress.add_steps(waiting.steps());
+        let mut cost = StepCost::new("gather split traces", ids.len());
+        loop {
+            let next =
+                root.next_fragments(self.snapshot, &mut waiting, self.range, self.last, missing);
+            let (next, nanos) = root.timed(next).await;
+            cost.nanos = cost.nanos.saturating_add(nanos);
+            let fragments = match next? {
+                ReadStep::Done(Some(fragments)) => fragments,
+                ReadStep::Done(None) => break,
+                ReadStep::Moved => return Ok(ReadStep::Moved),
+            };
+            let FetchedFragments { traces, inspected, weights, .. } = fragments;
+            let traces = merge_traces(traces);
+            self.large.extend(traces.iter().filter_map(|trace| {
+                LargeSplitTrace::new(
+                    trace.id,
+                    trace
+                        .spans
+                        .iter()
+                        .filter_map(|span| SpanView::parse(&span.bytes).ok())
+                        .map(|span| span.start_unix_nanos),
+                )
+            }));
+            let mut judged = root.evaluate_traces(traces, plan, missing).await?;
+            judged.iter_mut().for_each(|part| multiply_weights(part, &weights));
+            let Inspected { reads, read_bytes, .. } = inspected;
+            let inspected = Some(Inspected { reads, read_bytes, ..Inspected::default() });
+            self.add(query::SearchResponse { inspected, ..Default::default() });
+            judged.iter().for_each(|part| cost.add(part.traces.len(), part.inspected.as_ref()));
+            root.check_cost(&cost.inspected)?;
+            judged.into_iter().for_each(|part| self.add(part));
+            self.reservation.set(response_bytes(&self.merged)).await?;
+            self.progress.report(1, &self.merged);
+        }
+        costs.push(cost);
+        Ok(ReadStep::Done(()))
+    }
+
+    fn add(&mut self, more: query::SearchResponse) {
+        self.merged = merge_search([more, std::mem::take(&mut self.merged)], self.plan);
+    }
+}
+
+impl QueryCoordinator {
+    /// Evaluates traces by the responses of all places, and returns those for which these are not
+    /// sufficient.
+    async fn evaluate_from_responses(
+        &self,
+        told: FetchedFragments,
+        plan: &SearchPlan,
+    ) -> Result<(query::SearchResponse, Vec<TraceId>), ServiceError> {
+        let FetchedFragments { traces, mut pieces, unjudged, inspected, .. } = told;
+        // Places that run an earlier release respond with spans.
+        let mut rest: BTreeSet<TraceId> = unjudged.into_iter().collect();
+        rest.extend(traces.iter().map(|trace| trace.id));
+        if !rest.is_empty() {
+            let is_told = |piece: &Piece| {
+                TraceId::from_wire(&piece.trace_id).is_some_and(|id| !rest.contains(&id))
+            };
+            pieces.retain(is_told);
+        }
+        let plan = plan.clone();
+        let judge = move || clew_query::evaluate_split_traces(pieces, &plan);
+        let (mut judged, untold) = self.blocks.compute(judge).await?;
+        judged.inspected = Some(inspected);
+        rest.extend(untold);
+        Ok((judged, rest.into_iter().collect()))
+    }
+
+    /// Gathered traces count towards the limits of the whole query.
+    pub(crate) fn check_cost(&self, inspected: &Inspected) -> Result<(), ServiceError> {
+        let limits = &self.config.query;
+        let too_much = |what, limit| Err(to_service_error(QueryError::TooMuch { what, limit }));
+        if inspected.bytes > limits.inspected_bytes_max.0 {
+            return too_much("bytes of spans", limits.inspected_bytes_max.0);
+        }
+        if inspected.spans > limits.inspected_spans_max {
+            return too_much("spans", limits.inspected_spans_max);
+        }
+        Ok(())
+    }
+
+    /// Evaluates whole traces. Damaged ones are reported as missing, and do not affect the others.
+    async fn evaluate_traces(
+        &self,
+        traces: Vec<Trace>,
+        plan: &SearchPlan,
+        missing: &mut MissingSources,
+    ) -> Result<Vec<query::SearchResponse>, ServiceError> {
+        let engine = self.blocks.engine();
+        match engine.search_traces(traces.clone(), plan).await {
+            Ok(response) => return Ok(vec![response]),
+            Err(error) if error.kind() != ErrorKind::Corrupt => {
+                return Err(to_service_error(error));
+            }
+            Err(_) => {}
+        }
+        let mut responses = Vec::new();
+        for trace in traces {
+            let id = trace.id;
+            match engine.search_traces(vec![trace], plan).await {
+                Ok(response) => responses.push(response),
+                Err(error) if error.kind() == ErrorKind::Corrupt => {
+                    missing.add("trace", format!("trace {id}"), error.to_string());
+                }
+                Err(error) => return Err(to_service_error(error)),
+            }
+        }
+        Ok(responses)
+    }
+}

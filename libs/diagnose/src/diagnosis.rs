@@ -1,0 +1,195 @@
+//! The result of a diagnosis.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use clew_rollup::Minute;
+
+use crate::failures::{self, failure_increases};
+use crate::growth::float;
+use crate::table::{DiagnosisTable, PeriodStats};
+use crate::votes::VoteSubject;
+
+/// Maximum number of causes of failures in a result.
+const CAUSES_MAX: usize = 5;
+
+const NANOS_PER_MS: f64 = 1e6;
+
+/// What can be wrong with requests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Symptom {
+    /// They are slow.
+    Latency,
+    /// They fail.
+    Errors,
+}
+
+/// How a cause made requests slower, or fail.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CauseKind {
+    /// The service itself is slower.
+    OwnTime,
+    /// Calls take longer outside of the called service: in the network, in queues, or for
+    /// connections.
+    Call,
+    /// The service is called more often per visit of its caller.
+    MoreCalls,
+    /// A larger share of the requests is of an expensive kind.
+    Mix,
+    /// Failures start here.
+    Error,
+}
+
+/// The unit of [`Cause::each`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CauseUnit {
+    /// Milliseconds per visit or call.
+    Ms,
+    /// Calls per visit of the caller.
+    Calls,
+    /// Share of the requests.
+    Share,
+    /// Share of the visits or calls that fail.
+    Rate,
+}
+
+/// How requests changed.
+#[derive(Debug, Clone, PartialEq)]
+pub struct RequestChange {
+    pub about: Symptom,
+    /// The minutes in which the fault lasted.
+    pub minutes: Range<Minute>,
+    /// Durations are given as this quantile.
+    pub quantile: f64,
+    /// Milliseconds, or the share of failures, before the fault. `None` if there were no requests.
+    pub before: Option<f64>,
+    /// The same during the fault.
+    pub now: Option<f64>,
+    /// Number of requests during the fault.
+    pub requests: u64,
+}
+
+impl RequestChange {
+    pub(crate) fn new(
+        table: &DiagnosisTable<'_>,
+        about: Symptom,
+        quantile: f64,
+        (from, to): (Minute, Minute),
+        before: &PeriodStats,
+        now: &PeriodStats,
+    ) -> RequestChange {
+        let value = |period: &PeriodStats| match (about, period.all_requests()) {
+            (Symptom::Latency, _) => {
+                let nanos = period.durations(table.requests()).quantile(quantile)?;
+                Some(float(nanos) / NANOS_PER_MS)
+            }
+            (Symptom::Errors, all) => (all.count > 0).then(|| float(all.errors) / float(all.count)),
+        };
+        RequestChange {
+            about,
+            minutes: from..to,
+            quantile,
+            before: value(before),
+            now: value(now),
+            requests: now.all_requests().count,
+        }
+    }
+}
+
+/// An attribute value that is on slow or failed traces, but not on others.
+#[derive(Debug, Clone, PartialEq)]
+pub struct DistinguishingAttribute {
+    /// The attribute in TraceQL syntax.
+    pub attribute: String,
+    pub value: String,
+    /// The share of affected spans with this value, minus its share of the other spans.
+    pub lift: f64,
+}
+
+/// What spans say about a cause. Rollups do not have this, so the caller fills it in.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct SpanEvidence {
+    /// Values that stand out, the clearest first.
+    pub only: Vec<DistinguishingAttribute>,
+    /// The type of the exception on most of the failed spans.
+    pub exception: String,
+    /// The message or code of their status.
+    pub status: String,
+}
+
+/// Something that made requests slower, or fail.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Cause {
+    /// The service that is slow, is called, or fails.
+    pub service: Arc<str>,
+    /// Whether the service sends spans itself. Databases do not.
+    pub is_traced: bool,
+    pub kind: CauseKind,
+    /// The operation of the service that is affected most.
+    pub operation: Arc<str>,
+    /// The caller, if the calls are the problem. Otherwise empty.
+    pub caller: Arc<str>,
+    /// Mean time that this adds to a request, or 0 for failures.
+    pub ms_per_request: f64,
+    /// Share of the total change. Both ends of a slow call may include it.
+    pub share: f64,
+    /// The value before and during the fault, where it is worst.
+    pub each: (f64, f64),
+    /// The unit of `each`.
+    pub unit: CauseUnit,
+    /// The strength of the evidence. Causes below a threshold are not reported.
+    pub evidence: f64,
+    /// What spans say about it.
+    pub found: SpanEvidence,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct Diagnosis {
+    /// What changed.
+    pub changed: RequestChange,
+    /// Why, with the clearest cause first. There may be none.
+    pub causes: Vec<Cause>,
+    /// Share of the change that the causes explain.
+    pub explained: f64,
+}
+
+/// The evidence that more requests fail.
+pub(crate) fn failure_evidence(before: &PeriodStats, now: &PeriodStats) -> f64 {
+    let (evidence, _) = failures::compare(&before.all_requests(), &now.all_requests());
+    let has_risen = || now.poll.risen_since(&before.poll).contains(&VoteSubject::Failures);
+    if evidence > 0.0 && has_risen() { evidence } else { 0.0 }
+}
+
+/// The places where most of the new failures start, and the share of failures that they explain.
+pub(crate) fn failure_causes(
+    table: &DiagnosisTable<'_>,
+    before: &PeriodStats,
+    now: &PeriodStats,
+    needed: f64,
+) -> (Vec<Cause>, f64) {
+    let found = failure_increases(table, before, now);
+    let all: f64 = found.iter().map(|failing| failing.per_request).sum();
+    let clear = found.iter().filter(|failing| failing.evidence >= needed);
+    let causes: Vec<Cause> = clear
+        .take(CAUSES_MAX)
+        .map(|failing| {
+            let place = &table.places[failing.place as usize];
+            let caller = place.caller.as_ref().map(|caller| caller.name.clone());
+            Cause {
+                service: place.service.name.clone(),
+                is_traced: table.is_traced(&place.service),
+                kind: CauseKind::Error,
+                operation: place.operation.clone(),
+                caller: caller.unwrap_or_default(),
+                ms_per_request: 0.0,
+                share: (failing.per_request / all).clamp(0.0, 1.0),
+                each: failing.rates,
+                unit: CauseUnit::Rate,
+                evidence: failing.evidence,
+                found: SpanEvidence::default(),
+            }
+        })
+        .collect();
+    let explained = causes.iter().map(|cause| cause.share).sum::<f64>();
+    (causes, explained.clamp(0.0, 1.0))
+}

@@ -1,0 +1,164 @@
+//! Summarizes the result in one sentence, for somebody who was just woken up by an alert.
+
+use crate::diagnosis::{Cause, CauseKind, CauseUnit, Diagnosis, RequestChange, Symptom};
+
+/// A quantile that rose by less than this factor, or by fewer milliseconds, did not get worse.
+const UNCHANGED: (f64, f64) = (1.25, 1.0);
+
+/// Other causes with at least this share are mentioned as well.
+const MENTIONED: f64 = 0.25;
+
+/// Attributes with a short name for the summary.
+const THINGS: [(&str, &str); 7] = [
+    ("service.version", "version"),
+    ("k8s.pod.name", "pod"),
+    ("service.instance.id", "instance"),
+    ("host.name", "host"),
+    ("k8s.node.name", "node"),
+    ("cloud.region", "region"),
+    ("cloud.availability_zone", "zone"),
+];
+
+fn format_ms(ms: f64) -> String {
+    match ms {
+        ms if ms >= 10_000.0 => format!("{:.0} s", ms / 1000.0),
+        ms if ms >= 1_000.0 => format!("{:.1} s", ms / 1000.0),
+        ms if ms >= 10.0 => format!("{ms:.0} ms"),
+        ms => format!("{ms:.1} ms"),
+    }
+}
+
+fn format_percent(share: f64) -> String {
+    let percent = share * 100.0;
+    if percent >= 10.0 || percent == 0.0 {
+        format!("{percent:.0} %")
+    } else {
+        format!("{percent:.1} %")
+    }
+}
+
+fn quantile_name(quantile: f64) -> String {
+    let percent = (quantile * 1e6).round() / 1e4;
+    format!("p{percent}")
+}
+
+impl Cause {
+    /// The value before and now, such as `12 ms -> 140 ms`.
+    pub fn change(&self) -> String {
+        let (before, now) = self.each;
+        match self.unit {
+            CauseUnit::Ms => format!("{} -> {}", format_ms(before), format_ms(now)),
+            CauseUnit::Calls => format!("{before:.1} -> {now:.1} calls"),
+            CauseUnit::Share | CauseUnit::Rate => {
+                format!("{} -> {}", format_percent(before), format_percent(now))
+            }
+        }
+    }
+
+    /// What happened, without a full stop.
+    fn sentence(&self) -> String {
+        let Cause { service, operation, caller, .. } = self;
+        let what = match (self.kind, &**caller) {
+            (CauseKind::OwnTime, _) => format!("{service} itself got slower"),
+            (CauseKind::Call, caller) if !self.is_traced && !caller.is_empty() => {
+                format!("{service}, which sends no spans itself, answers {caller} more slowly")
+            }
+            (CauseKind::Call, "") => format!(
+                "calls to and from {service} take longer on the way: look at its network and connections"
+            ),
+            (CauseKind::Call, caller) => format!(
+                "calls from {caller} to {service} take longer on the way: look at the network, queues and \
+                 connections between them"
+            ),
+            (CauseKind::MoreCalls, caller) => {
+                format!("{caller} calls {service} more often for each request ({})", self.change())
+            }
+            (CauseKind::Mix, _) => {
+                format!("{operation} makes up a larger share of the requests ({})", self.change())
+            }
+            (CauseKind::Error, "") => format!("{service} fails in {operation}"),
+            (CauseKind::Error, caller) => format!(
+                "calls from {caller} to {service} fail, but {service} does not report failures: look at \
+                 timeouts and connections"
+            ),
+        };
+        let exception = match (&*self.found.exception, &*self.found.status) {
+            ("", "") => String::new(),
+            ("", status) => format!(" with \"{status}\""),
+            (exception, _) => format!(" with {exception}"),
+        };
+        format!("{what}{exception}{}", self.only())
+    }
+
+    /// Where it happens, if that stands out.
+    fn only(&self) -> String {
+        let Some(only) = self.found.only.first() else { return String::new() };
+        let name = only.attribute.split_once('.').map_or("", |(_, name)| name);
+        let thing = THINGS.iter().find(|(known, _)| *known == name);
+        match thing {
+            Some((_, thing)) => format!(", on one {thing} ({})", only.value),
+            None => format!(", mostly where {} is {}", only.attribute, only.value),
+        }
+    }
+}
+
+impl RequestChange {
+    /// How requests changed, without a full stop.
+    fn sentence(&self) -> String {
+        let (Some(before), Some(now)) = (self.before, self.now) else { return String::new() };
+        match self.about {
+            Symptom::Latency => {
+                format!(
+                    "{} went from {} to {}",
+                    quantile_name(self.quantile),
+                    format_ms(before),
+                    format_ms(now)
+                )
+            }
+            Symptom::Errors => {
+                format!(
+                    "the share of failed requests went from {} to {}",
+                    format_percent(before),
+                    format_percent(now)
+                )
+            }
+        }
+    }
+
+    fn is_worse(&self) -> bool {
+        let (Some(before), Some(now)) = (self.before, self.now) else { return false };
+        match self.about {
+            Symptom::Latency => now > before * UNCHANGED.0 && now > before + UNCHANGED.1,
+            Symptom::Errors => now > before * UNCHANGED.0,
+        }
+    }
+}
+
+impl Diagnosis {
+    /// The result as a sentence, without a full stop.
+    pub fn verdict(&self) -> String {
+        let Some(first) = self.causes.first() else { return self.without_cause() };
+        let others = self.causes[1..].iter().filter(|cause| cause.share >= MENTIONED);
+        let others: Vec<&str> = others
+            .map(|cause| &*cause.service)
+            .filter(|service| *service != &*first.service && *service != &*first.caller)
+            .collect();
+        let mut verdict = first.sentence();
+        if !others.is_empty() {
+            verdict.push_str(&format!("; see also {}", others.join(" and ")));
+        }
+        verdict
+    }
+
+    fn without_cause(&self) -> String {
+        let changed = &self.changed;
+        match (changed.before, changed.now) {
+            (_, None) => "there were no requests in this time".to_owned(),
+            (None, _) => "there were no earlier requests to compare with".to_owned(),
+            _ if changed.is_worse() => {
+                format!("no single cause: {}, but no service stands out", changed.sentence())
+            }
+            _ => format!("nothing got worse: {}", changed.sentence()),
+        }
+    }
+}

@@ -1,0 +1,226 @@
+//! Layered configuration: defaults, then a YAML file, then `CLEW_…` variables, then `--set`.
+//!
+//! Keys form one tree (`ingester.flush.age_max`). Unknown keys and invalid values are errors that
+//! name the key, where it was set, and what is allowed. Secrets are wrapped in [`Secret`] and never
+//! shown.
+
+mod layers;
+mod maps;
+mod secret;
+pub mod watched_file;
+pub mod yaml;
+
+use std::io::Read as _;
+use std::path::Path;
+
+use serde::de::{DeserializeOwned, IntoDeserializer as _};
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
+
+use self::layers::{ConfigLayers, closest_key};
+pub use self::secret::{Secret, hide_password, redact_tree};
+use clew_runtime::units::ByteSize;
+
+use crate::yaml::{YamlDocument, YamlError, YamlValue};
+
+/// The prefix of environment variables that set a key: `CLEW_INGESTER_FLUSH_AGE_MAX` sets
+/// `ingester.flush.age_max`. Because keys contain underscores themselves, a variable is matched
+/// against the known keys, not split.
+pub const ENV_PREFIX: &str = "CLEW_";
+
+/// The largest file that is read, in bytes: more is not a configuration.
+const FILE_BYTES_MAX: u64 = 16 << 20;
+
+/// What is wrong with the configuration.
+#[derive(Debug, thiserror::Error)]
+pub enum ConfigError {
+    /// The file could not be read.
+    #[error("cannot read the config file {path}: {source}")]
+    Read {
+        /// The file.
+        path: String,
+        /// Why.
+        source: std::io::Error,
+    },
+    /// The file is not YAML.
+    #[error("config file {path}, {source}")]
+    Yaml {
+        /// The file.
+        path: String,
+        /// Where and why.
+        source: YamlError,
+    },
+    /// A key is unknown or its value is invalid.
+    #[error("config key {key}: {message}")]
+    Key {
+        /// The key's full path.
+        key: String,
+        /// What was given and what is allowed.
+        message: String,
+    },
+    /// A `--set` that is not `key=value`.
+    #[error("--set takes key=value, not {0:?}")]
+    Set(String),
+}
+
+/// Settings, and what their author should know about them.
+#[derive(Debug)]
+pub struct LoadedConfig<T> {
+    /// The settings in effect.
+    pub config: T,
+    /// What works but is probably not what was meant.
+    pub warnings: Vec<String>,
+}
+
+/// Loads a configuration: `T::default()`, overlaid by the file, the variables and the settings.
+///
+/// # Errors
+/// [`ConfigError`] naming the file or key.
+pub fn load<T>(
+    file: Option<&Path>,
+    variables: impl IntoIterator<Item = (String, String)>,
+    settings: &[String],
+) -> Result<LoadedConfig<T>, ConfigError>
+where
+    T: Default + Serialize + DeserializeOwned,
+{
+    let mut layers = ConfigLayers::new(to_tree(&T::default())?);
+    let mut warnings = Vec::new();
+    if let Some(path) = file {
+        let YamlDocument { root, repeated } = read_file(path)?;
+        let told = repeated.iter().map(|repeated| format!("{}: {repeated}", path.display()));
+        warnings.extend(told);
+        layers.add_file(&root)?;
+    }
+    add_variables(&mut layers, variables, &mut warnings)?;
+    for setting in settings {
+        let parts = setting.split_once('=').filter(|(key, _)| !key.trim().is_empty());
+        let (key, text) = parts.ok_or_else(|| ConfigError::Set(setting.clone()))?;
+        layers.add_text(key, text, "from --set")?;
+    }
+    let config = serde_path_to_error::deserialize(layers.tree.clone());
+    let config = config.map_err(|error| {
+        layers.error(&error.path().to_string(), &explain_serde_error(&error.inner().to_string()))
+    })?;
+    Ok(LoadedConfig { config, warnings })
+}
+
+/// The settings in a file.
+///
+/// # Errors
+/// [`ConfigError`] naming the file and the line.
+fn read_file(path: &Path) -> Result<YamlDocument, ConfigError> {
+    let name = path.display().to_string();
+    let unreadable = |source| ConfigError::Read { path: name.clone(), source };
+    let file = std::fs::File::open(path).map_err(unreadable)?;
+    let mut bytes = Vec::new();
+    file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(unreadable)?;
+    if bytes.len() as u64 > FILE_BYTES_MAX {
+        let message = format!("larger than {}", ByteSize(FILE_BYTES_MAX));
+        return Err(unreadable(std::io::Error::new(std::io::ErrorKind::FileTooLarge, message)));
+    }
+    let read = yaml::read(&bytes).and_then(|document| match document.root.content {
+        YamlValue::Map(_) | YamlValue::Null => Ok(document),
+        _ => Err(YamlError::new(document.root.line, "write settings as `key: value`")),
+    });
+    read.map_err(|source| ConfigError::Yaml { path: name, source })
+}
+
+/// Reads a word of a fixed list in any letter case; for `#[serde(deserialize_with = …)]`.
+///
+/// # Errors
+/// Lists the words.
+pub fn deserialize_keyword<'de, D, T>(deserializer: D) -> Result<T, D::Error>
+where
+    D: Deserializer<'de>,
+    T: Deserialize<'de>,
+{
+    let text = String::deserialize(deserializer)?.trim().to_ascii_lowercase();
+    T::deserialize(text.into_deserializer())
+}
+
+/// Reads a list of such words.
+///
+/// # Errors
+/// Lists the words.
+pub fn deserialize_keywords<'de, D, T>(deserializer: D) -> Result<Vec<T>, D::Error>
+where
+    D: Deserializer<'de>,
+    T: Deserialize<'de>,
+{
+    let texts = Vec::<String>::deserialize(deserializer)?;
+    let words = texts.into_iter().map(|text| deserialize_keyword(text.into_deserializer()));
+    words.collect()
+}
+
+fn add_variables(
+    layers: &mut ConfigLayers,
+    variables: impl IntoIterator<Item = (String, String)>,
+    warnings: &mut Vec<String>,
+) -> Result<(), ConfigError> {
+    let known: Vec<(String, String)> =
+        layers.keys().into_iter().map(|key| (variable_name(&key), key)).collect();
+    let ours =
+        |name: &str| name.get(..ENV_PREFIX.len())?.eq_ignore_ascii_case(ENV_PREFIX).then_some(());
+    let mut variables: Vec<(String, String)> =
+        variables.into_iter().filter(|(name, _)| ours(name).is_some()).collect();
+    // One in capitals wins over the same one in another letter case.
+    variables.sort_by_key(|(name, _)| *name == name.to_ascii_uppercase());
+    for (name, text) in variables {
+        let wanted = name.to_ascii_uppercase();
+        if let Some((_, key)) = known.iter().find(|(variable, _)| *variable == wanted) {
+            layers.add_text(key, &text, &format!("from {name}"))?;
+            continue;
+        }
+        if is_service_link(&wanted[ENV_PREFIX.len()..]) {
+            continue;
+        }
+        let meant = closest_key(&wanted, known.iter().map(|(variable, _)| variable.as_str()));
+        let meant = meant.map_or(String::new(), |meant| format!(", did you mean {meant}?"));
+        let message = format!("unknown setting{meant}");
+        // Only those in capitals are ours for certain.
+        if name.starts_with(ENV_PREFIX) {
+            return Err(ConfigError::Key { key: name, message });
+        }
+        warnings.push(format!("{name}: {message}"));
+    }
+    Ok(())
+}
+
+/// Whether Kubernetes made this variable for a service whose name begins with ours, such as
+/// `CLEW_SERVICE_HOST` or `CLEW_QUERIER_PORT_3200_TCP_ADDR`: they set nothing.
+fn is_service_link(name: &str) -> bool {
+    let name = format!("_{name}");
+    name.ends_with("_SERVICE_HOST")
+        || name.contains("_SERVICE_PORT")
+        || name.ends_with("_PORT")
+        || (name.contains("_PORT_") && (name.contains("_TCP") || name.contains("_UDP")))
+}
+
+/// The environment variable that sets `key`.
+fn variable_name(key: &str) -> String {
+    format!("{ENV_PREFIX}{}", key.replace('.', "_").to_ascii_uppercase())
+}
+
+fn to_tree<T: Serialize>(value: &T) -> Result<Value, ConfigError> {
+    serde_json::to_value(value)
+        .map_err(|error| ConfigError::Key { key: "default".to_owned(), message: error.to_string() })
+}
+
+/// Serde's complaint about a number that does not fit, in words for people.
+fn explain_serde_error(message: &str) -> String {
+    let parts = message.strip_prefix("invalid value: integer `");
+    let Some((given, expected)) = parts.and_then(|rest| rest.split_once("`, expected ")) else {
+        return message.to_owned();
+    };
+    let allowed = match expected {
+        "u32" => format!("0 to {}", u32::MAX),
+        "i32" => format!("{} to {}", i32::MIN, i32::MAX),
+        "u64" | "usize" => format!("0 to {}", u64::MAX),
+        other => other.to_owned(),
+    };
+    format!("invalid value {given}: use a whole number, {allowed}")
+}
+
+#[cfg(test)]
+mod tests;

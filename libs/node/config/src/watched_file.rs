@@ -1,0 +1,141 @@
+//! A file that is read again when it changes, so that what it says counts without a restart. While
+//! it is wrong, what it said before still counts.
+
+use std::io::Read as _;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clew_runtime::{Clock, StopToken};
+use parking_lot::{Mutex, RwLock};
+use prometheus::IntGauge;
+
+use crate::ConfigError;
+
+/// How often to look at the file.
+const LOOK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The largest file, in bytes.
+const BYTES_MAX: u64 = 16 << 20;
+
+/// Reads what a file says, or tells people what is wrong with it.
+type FileParser<T> = Box<dyn Fn(&str) -> Result<T, String> + Send + Sync>;
+
+/// What a file says, as it last made sense.
+pub struct WatchedFile<T> {
+    path: String,
+    parse: FileParser<T>,
+    value: RwLock<Arc<T>>,
+    /// What was read last, even if it was wrong.
+    seen: Mutex<Result<String, String>>,
+    failed: IntGauge,
+}
+
+impl<T> WatchedFile<T> {
+    /// Reads the file that the setting `key` names. `failed` is 1 while the file is wrong.
+    ///
+    /// # Errors
+    /// [`ConfigError`] if it cannot be read or is wrong.
+    pub fn open(
+        key: &str,
+        path: &str,
+        failed: IntGauge,
+        parse: impl Fn(&str) -> Result<T, String> + Send + Sync + 'static,
+    ) -> Result<WatchedFile<T>, ConfigError> {
+        let wrong = |message: String| ConfigError::Key {
+            key: key.to_owned(),
+            message: format!("{path}: {message}"),
+        };
+        let text = read_small(path).map_err(wrong)?;
+        let value = RwLock::new(Arc::new(parse(&text).map_err(wrong)?));
+        let (path, seen) = (path.to_owned(), Mutex::new(Ok(text)));
+        Ok(WatchedFile { path, parse: Box::new(parse), value, seen, failed })
+    }
+
+    /// What the file says.
+    pub fn current(&self) -> Arc<T> {
+        self.value.read().clone()
+    }
+
+    /// Looks at the file now and then until `stop`.
+    pub async fn watch(&self, clock: &Clock, stop: &StopToken) {
+        while stop.run_until_stopped(clock.sleep(LOOK_INTERVAL)).await.is_some() {
+            self.reload();
+        }
+    }
+
+    /// Uses what the file says now, if it makes sense.
+    pub fn reload(&self) {
+        let (found, mut seen) = (read_small(&self.path), self.seen.lock());
+        if *seen == found {
+            return;
+        }
+        let parsed = found.as_ref().map_err(Clone::clone).and_then(|text| (self.parse)(text));
+        let path = &self.path;
+        self.failed.set(i64::from(parsed.is_err()));
+        match parsed {
+            Ok(value) => {
+                tracing::info!(path, "using a changed file");
+                *self.value.write() = Arc::new(value);
+            }
+            Err(error) => {
+                tracing::warn!(
+                    path,
+                    error,
+                    "cannot use the changed file, what it said before still counts"
+                );
+            }
+        }
+        *seen = found;
+    }
+}
+
+/// Reads a text file that must not be large.
+///
+/// # Errors
+/// Why it cannot be read, for people.
+pub fn read_small(path: &str) -> Result<String, String> {
+    let unreadable = |error: std::io::Error| format!("cannot read it: {error}");
+    let file = std::fs::File::open(path).map_err(unreadable)?;
+    let mut text = String::new();
+    let length = file.take(BYTES_MAX + 1).read_to_string(&mut text).map_err(unreadable)?;
+    if length as u64 > BYTES_MAX {
+        return Err(format!("larger than {} MiB", BYTES_MAX >> 20));
+    }
+    Ok(text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn number(text: &str) -> Result<u32, String> {
+        text.trim().parse().map_err(|_| "no number".to_owned())
+    }
+
+    #[test]
+    fn a_wrong_change_does_not_count() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("number");
+        let shown = path.display().to_string();
+        let failed = IntGauge::new("failed", "x").unwrap();
+        let open = || WatchedFile::open("a.file", &shown, failed.clone(), number);
+        let error = open().err().unwrap().to_string();
+        assert!(error.starts_with("config key a.file: ") && error.contains(&shown), "{error}");
+        std::fs::write(&path, "1").unwrap();
+        let file = open().unwrap();
+        let after = |text: &str| {
+            std::fs::write(&path, text).unwrap();
+            file.reload();
+            (*file.current(), failed.get())
+        };
+        assert_eq!(
+            [after("1"), after("2"), after("x"), after("3")],
+            [(1, 0), (2, 0), (2, 1), (3, 0)]
+        );
+        std::fs::remove_file(&path).unwrap();
+        file.reload();
+        assert_eq!((*file.current(), failed.get()), (3, 1));
+        std::fs::write(&path, " ".repeat(17 << 20)).unwrap();
+        assert!(read_small(&shown).unwrap_err().contains("larger than 16 MiB"));
+    }
+}

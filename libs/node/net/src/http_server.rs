@@ -1,0 +1,474 @@
+//! Serving HTTP/1.1 and HTTP/2 (gRPC included) on one listener, in plain text or encrypted, with
+//! the limits that a public port needs: connections, header time, header size, streams; and a
+//! bounded drain.
+
+mod idle;
+mod open_files;
+mod stall_timeout;
+mod tracked_body;
+
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::Body;
+use clew_runtime::{Clock, StopToken, TaskSpawner};
+use http::header::CONNECTION;
+use http::{HeaderValue, Request, Response, Version};
+use hyper::body::Incoming;
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::server::conn::auto;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpListener;
+use tokio::sync::Semaphore;
+use tower::{Service, ServiceExt};
+
+use self::idle::{ConnectionSlot, IdleTracker};
+use self::stall_timeout::StallTimeoutStream;
+use crate::tls::{ClientNames, TlsCredentials};
+
+/// Limits of one listener.
+#[derive(Debug, Clone)]
+pub struct ListenerLimits {
+    /// Connections open at the same time; more wait in the listen queue. Fewer where the process
+    /// may not open many files.
+    pub connections_max: usize,
+    /// How long a client may take to encrypt its connection, and to send a request's head from its
+    /// first byte on.
+    pub header_timeout: Duration,
+    /// How long a connection of HTTP/1 may wait for a request. HTTP/2 has pings and `age_max`.
+    pub idle_timeout: Duration,
+    /// Connections that wait for a request; the one that does so for longest is closed for another.
+    /// At most half of all that may be open.
+    pub idle_max: usize,
+    /// How long a client may refuse to take any byte of an answer.
+    pub stall_timeout: Duration,
+    /// The largest request head, in bytes.
+    pub header_bytes_max: u32,
+    /// Requests in flight on one HTTP/2 connection.
+    pub streams_max: u32,
+    /// How long open requests may take to finish after the stop signal.
+    pub drain: Duration,
+    /// After about this time, a connection accepts no more requests, and the client opens another
+    /// one, possibly to a new server. Requests in progress are finished, and with HTTP/1, one more
+    /// request is answered. The actual time is up to a tenth longer, so that connections that were
+    /// opened together do not end together. `None`: the connection stays as long as the client
+    /// wants.
+    pub age_max: Option<Duration>,
+}
+
+impl Default for ListenerLimits {
+    fn default() -> Self {
+        ListenerLimits {
+            connections_max: 16_384,
+            header_timeout: Duration::from_secs(30),
+            idle_timeout: Duration::from_secs(620),
+            idle_max: 4_096,
+            stall_timeout: Duration::from_secs(60),
+            header_bytes_max: 64 << 10,
+            streams_max: 1_000,
+            drain: Duration::from_secs(20),
+            age_max: None,
+        }
+    }
+}
+
+/// A socket that takes connections, and what encrypts them.
+#[derive(Debug)]
+pub struct Listener {
+    socket: TcpListener,
+    credentials: Option<TlsCredentials>,
+}
+
+impl Listener {
+    /// A listener in plain text, unless there are credentials.
+    pub fn new(socket: TcpListener, credentials: Option<TlsCredentials>) -> Listener {
+        Listener { socket, credentials }
+    }
+}
+
+impl From<TcpListener> for Listener {
+    fn from(socket: TcpListener) -> Listener {
+        Listener::new(socket, None)
+    }
+}
+
+/// Serves `router` on `listener` until `stop`, then drains: requests that are open may finish
+/// within [`ListenerLimits::drain`], then their connections are cut.
+pub async fn serve(
+    listener: impl Into<Listener>,
+    router: Router,
+    limits: ListenerLimits,
+    clock: Clock,
+    tasks: TaskSpawner,
+    stop: StopToken,
+) {
+    let Listener { socket, credentials } = listener.into();
+    let connections_max = limits.connections_max.min(open_files::connections_max());
+    let open = Arc::new(Semaphore::new(connections_max));
+    let builder = connection_builder(&limits);
+    let idle_max = limits.idle_max.min(connections_max / 2).max(1);
+    let idle = IdleTracker::new(clock.clone(), idle_max, limits.idle_timeout);
+    let server =
+        ConnectionContext { builder, router, clock: clock.clone(), limits: limits.clone(), idle };
+    let server = Arc::new(server);
+    let cut = StopToken::new();
+    loop {
+        let Some(Ok(permit)) = stop.run_until_stopped(open.clone().acquire_owned()).await else {
+            break;
+        };
+        let Some(accepted) = stop.run_until_stopped(socket.accept()).await else { break };
+        let (stream, peer) = match accepted {
+            Ok(accepted) => accepted,
+            Err(error) => {
+                // Out of file handles or a connection that broke before we took it: both pass.
+                tracing::warn!(%error, "cannot accept a connection");
+                clock.sleep(Duration::from_millis(50)).await;
+                continue;
+            }
+        };
+        // Nagle's algorithm only delays small answers; failing to switch it off costs latency
+        // alone.
+        let _ = stream.set_nodelay(true);
+        // Here, so that connections are idle in the order in which they came.
+        let seat = server.idle.register_connection();
+        let (server, credentials) = (server.clone(), credentials.clone());
+        let (stop, cut) = (stop.clone(), cut.clone());
+        tasks.spawn(async move {
+            // Whoever waits for the tasks does not wait for a client that never finishes.
+            match credentials {
+                None => {
+                    cut.run_until_stopped(server.serve(
+                        stream,
+                        ConnectionPeer { addr: peer, names: None },
+                        seat,
+                        &stop,
+                    ))
+                    .await;
+                }
+                Some(credentials) => {
+                    let within = server.limits.header_timeout;
+                    let accepted =
+                        stop.run_until_stopped(Box::pin(credentials.accept(stream, peer, within)));
+                    if let Some(Some(stream)) = accepted.await {
+                        let certificates = stream.get_ref().1.peer_certificates();
+                        let own = certificates.and_then(<[_]>::first);
+                        let peer = ConnectionPeer {
+                            addr: peer,
+                            names: own.map(ClientNames::from_certificate),
+                        };
+                        cut.run_until_stopped(server.serve(stream, peer, seat, &stop)).await;
+                    }
+                }
+            }
+            drop(permit);
+        });
+    }
+    drop(socket);
+    // Each connection has one until it ends.
+    let all = open.acquire_many(u32::try_from(connections_max).unwrap_or(u32::MAX));
+    if clock.timeout(limits.drain, all).await.is_none() {
+        tracing::warn!("requests were still running when the shutdown timed out");
+        cut.stop();
+    }
+}
+
+/// The other end of a connection.
+struct ConnectionPeer {
+    addr: SocketAddr,
+    /// If it has shown a certificate.
+    names: Option<ClientNames>,
+}
+
+/// What every connection of a listener needs.
+struct ConnectionContext {
+    builder: auto::Builder<TokioExecutor>,
+    router: Router,
+    clock: Clock,
+    limits: ListenerLimits,
+    idle: Arc<IdleTracker>,
+}
+
+impl ConnectionContext {
+    /// Answers the requests of a connection until it ends, is old, or `stop`.
+    async fn serve<S>(
+        &self,
+        stream: S,
+        peer: ConnectionPeer,
+        seat: Arc<ConnectionSlot>,
+        stop: &StopToken,
+    ) where
+        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    {
+        let ListenerLimits { header_timeout, stall_timeout, .. } = self.limits;
+        let stream = StallTimeoutStream::new(
+            stream,
+            &self.clock,
+            seat.clone(),
+            header_timeout,
+            stall_timeout,
+        );
+        let addr = peer.addr;
+        let (router, life) = (self.router.clone(), Arc::new(ConnectionActivity::new(peer, seat)));
+        let lives = life.clone();
+        let service = hyper::service::service_fn(move |request: Request<Incoming>| {
+            let (router, life) = (router.clone(), lives.clone());
+            async move { life.handle_request(router, request).await }
+        });
+        let connection = self.builder.serve_connection(TokioIo::new(stream), service);
+        let mut connection = std::pin::pin!(connection);
+        let ended = tokio::select! {
+            biased;
+            ended = &mut connection => Some(ended),
+            () = stop.stopped() => None,
+            () = self.wait_for_max_age(addr, &life) => None,
+            () = life.seat.evicted() => None,
+            () = life.wait_in_vain() => None,
+        };
+        let ended = match ended {
+            Some(ended) => ended,
+            None => {
+                connection.as_mut().graceful_shutdown();
+                connection.await
+            }
+        };
+        if let Err(error) = ended {
+            tracing::debug!(%error, "connection closed early");
+        }
+    }
+
+    /// Waits until a connection is old, if it is one of HTTP/2, whose client can be told so at any
+    /// time. The port of the client stands in for chance.
+    async fn wait_for_max_age(&self, peer: SocketAddr, life: &ConnectionActivity) {
+        if let Some(age) = self.limits.age_max {
+            let more = (age / 10).mul_f64(f64::from(peer.port() % 64) / 64.0);
+            self.clock.sleep(age.saturating_add(more)).await;
+            life.is_old.store(true, Ordering::Relaxed);
+            if life.is_http2.load(Ordering::Relaxed) {
+                return;
+            }
+        }
+        std::future::pending().await
+    }
+}
+
+/// The connection that a request comes over, named by its other end: an extension of requests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct ConnectionId(pub SocketAddr);
+
+/// What is known of a connection.
+struct ConnectionActivity {
+    id: ConnectionId,
+    names: Option<ClientNames>,
+    seat: Arc<ConnectionSlot>,
+    is_http2: AtomicBool,
+    is_old: AtomicBool,
+}
+
+impl ConnectionActivity {
+    fn new(peer: ConnectionPeer, seat: Arc<ConnectionSlot>) -> ConnectionActivity {
+        let (is_http2, is_old) = (AtomicBool::default(), AtomicBool::default());
+        ConnectionActivity {
+            id: ConnectionId(peer.addr),
+            names: peer.names,
+            seat,
+            is_http2,
+            is_old,
+        }
+    }
+
+    /// Completes when a connection of HTTP/1 waits too long for a request.
+    async fn wait_in_vain(&self) {
+        self.seat.timed_out().await;
+        if self.is_http2.load(Ordering::Relaxed) {
+            std::future::pending().await
+        }
+    }
+
+    /// Answers a request. On an old HTTP/1 connection it is the last one, and the response says so.
+    /// If the connection were closed between two requests, the next one could already be on its
+    /// way, and its client could not know what happened to it.
+    async fn handle_request(
+        &self,
+        router: Router,
+        mut request: Request<Incoming>,
+    ) -> Result<Response<Body>, Infallible> {
+        let busy = self.seat.begin_request();
+        request.extensions_mut().insert(self.id);
+        if let Some(names) = &self.names {
+            request.extensions_mut().insert(names.clone());
+        }
+        let is_http2 = request.version() == Version::HTTP_2;
+        self.is_http2.store(is_http2, Ordering::Relaxed);
+        let mut response = call(router, request).await?;
+        if !is_http2 && self.is_old.load(Ordering::Relaxed) {
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        }
+        Ok(response.map(|body| tracked_body::track_body(body, busy)))
+    }
+}
+
+fn connection_builder(limits: &ListenerLimits) -> auto::Builder<TokioExecutor> {
+    let mut builder = auto::Builder::new(TokioExecutor::new());
+    builder
+        .http1()
+        .timer(TokioTimer::new())
+        // Heads are timed by what watches the connection.
+        .header_read_timeout(None::<Duration>)
+        .max_buf_size(usize::try_from(limits.header_bytes_max).unwrap_or(64 << 10).max(8192));
+    builder
+        .http2()
+        .timer(TokioTimer::new())
+        .max_header_list_size(limits.header_bytes_max)
+        .max_concurrent_streams(limits.streams_max)
+        .initial_stream_window_size(1 << 20)
+        .initial_connection_window_size(4 << 20)
+        .keep_alive_interval(Duration::from_secs(30))
+        .keep_alive_timeout(Duration::from_secs(20));
+    builder
+}
+
+async fn call(router: Router, request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
+    let mut service = router.into_service::<Incoming>();
+    let ready = match service.ready().await {
+        Ok(ready) => ready,
+        Err(never) => match never {},
+    };
+    ready.call(request).await
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::routing::{get, post};
+    use clew_model::UnixNanos;
+    use clew_runtime::clock::ManualTime;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpStream;
+
+    use super::*;
+
+    struct Rig {
+        time: ManualTime,
+        tasks: TaskSpawner,
+        stop: StopToken,
+        addr: std::net::SocketAddr,
+    }
+
+    async fn rig() -> Rig {
+        rig_with(ListenerLimits::default()).await
+    }
+
+    async fn rig_with(limits: ListenerLimits) -> Rig {
+        let time = ManualTime::at(UnixNanos(0));
+        let (tasks, stop) = (TaskSpawner::new(1), StopToken::new());
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let addr = listener.local_addr().unwrap();
+        let take = post(|body: axum::body::Bytes| async move { body.len().to_string() });
+        let router = Router::new().route("/", get(|| async { "hello" })).route("/take", take);
+        let (clock, spawner) = (time.clock(), tasks.clone());
+        tasks.spawn(serve(listener, router, limits, clock, spawner, stop.clone()));
+        Rig { time, tasks, stop, addr }
+    }
+
+    /// Moves time on until `future` completes; gives up after a long while.
+    async fn advancing<F: Future>(time: &ManualTime, future: F) -> F::Output {
+        tokio::pin!(future);
+        for _ in 0..100_000 {
+            if let std::task::Poll::Ready(output) = futures::poll!(&mut future) {
+                return output;
+            }
+            tokio::task::yield_now().await;
+            time.advance(Duration::from_secs(1));
+        }
+        panic!("it never ends");
+    }
+
+    #[tokio::test]
+    async fn a_connection_without_a_request_is_closed() {
+        let rig = rig().await;
+        for sent in [&b""[..], b"PRI * HT"] {
+            let mut client = TcpStream::connect(rig.addr).await.unwrap();
+            client.write_all(sent).await.unwrap();
+            // A reset is an end, too.
+            let read = advancing(&rig.time, client.read(&mut [0; 10])).await;
+            assert!(matches!(read, Ok(0) | Err(_)));
+        }
+    }
+
+    /// Reads an answer with this body.
+    async fn answer(client: &mut TcpStream, body: &str) -> String {
+        let mut answer = Vec::new();
+        while !answer.ends_with(body.as_bytes()) {
+            assert_ne!(client.read_buf(&mut answer).await.unwrap(), 0);
+        }
+        String::from_utf8(answer).unwrap()
+    }
+
+    #[tokio::test]
+    async fn an_old_connection_answers_once_more_and_ends() {
+        let limits = ListenerLimits {
+            age_max: Some(Duration::from_secs(20)),
+            header_timeout: Duration::from_secs(1_000),
+            ..ListenerLimits::default()
+        };
+        let rig = rig_with(limits).await;
+        let mut client = TcpStream::connect(rig.addr).await.unwrap();
+        let ask = b"GET / HTTP/1.1\r\nhost: x\r\n\r\n";
+        client.write_all(ask).await.unwrap();
+        assert!(!answer(&mut client, "hello").await.contains("connection: close"));
+        // Idle, it stays open: the next request may be on its way.
+        for _ in 0..60 {
+            tokio::task::yield_now().await;
+            rig.time.advance(Duration::from_secs(1));
+        }
+        client.write_all(ask).await.unwrap();
+        assert!(answer(&mut client, "hello").await.contains("connection: close"));
+        assert_eq!(client.read(&mut [0; 10]).await.unwrap(), 0);
+    }
+
+    #[tokio::test]
+    async fn requests_are_answered_and_the_connection_is_kept() {
+        let rig = rig().await;
+        let mut client = TcpStream::connect(rig.addr).await.unwrap();
+        for _ in 0..2 {
+            client.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n").await.unwrap();
+            let mut answer = Vec::new();
+            while !answer.ends_with(b"hello") {
+                assert_ne!(client.read_buf(&mut answer).await.unwrap(), 0);
+            }
+            // Longer than load balancers keep connections.
+            rig.time.advance(Duration::from_secs(600));
+        }
+    }
+
+    #[tokio::test]
+    async fn the_longest_idle_connection_makes_room_for_others() {
+        let rig = rig_with(ListenerLimits { idle_max: 2, ..ListenerLimits::default() }).await;
+        let ask = async || {
+            let mut client = TcpStream::connect(rig.addr).await.unwrap();
+            client.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n").await.unwrap();
+            answer(&mut client, "hello").await;
+            client
+        };
+        let (mut first, mut second, _third) = (ask().await, ask().await, ask().await);
+        assert_eq!(first.read(&mut [0; 10]).await.unwrap(), 0);
+        second.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n").await.unwrap();
+        answer(&mut second, "hello").await;
+    }
+
+    #[tokio::test]
+    async fn a_client_that_never_finishes_does_not_hold_up_the_end() {
+        let rig = rig().await;
+        let mut client = TcpStream::connect(rig.addr).await.unwrap();
+        let head = b"POST /take HTTP/1.1\r\nhost: x\r\nexpect: 100-continue\r\ncontent-length: 9";
+        client.write_all(head).await.unwrap();
+        client.write_all(b"\r\n\r\n").await.unwrap();
+        // Told to go on: the request is being worked on.
+        client.read_exact(&mut [0; 12]).await.unwrap();
+        rig.stop.stop();
+        advancing(&rig.time, rig.tasks.finish()).await;
+    }
+}

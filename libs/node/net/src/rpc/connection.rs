@@ -1,0 +1,187 @@
+//! One connection to another node. Many problems with certificates show late: a server refuses the
+//! certificate of a client after the client believes itself connected. So a link remembers what it
+//! received, for calls that fail later.
+
+use std::io::{Error, ErrorKind, IoSlice, Result};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use parking_lot::Mutex;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+use tokio_rustls::client::TlsStream;
+
+use crate::tls::{FailedHandshake, RateLimitedLog, TlsCredentials};
+
+/// How an alert of TLS begins (RFC 8446 section 5.1). HTTP/2 never begins so: it would be the
+/// length of a frame of more than a megabyte.
+const ALERT: [u8; 2] = [21, 3];
+
+/// Another node's address, and why it could not be talked to.
+#[derive(Debug)]
+pub(super) struct DialTarget {
+    addr: String,
+    complaints: Arc<RateLimitedLog>,
+    refusal: Mutex<Option<String>>,
+}
+
+impl DialTarget {
+    pub(super) fn new(addr: &str, complaints: Arc<RateLimitedLog>) -> DialTarget {
+        DialTarget { addr: addr.to_owned(), complaints, refusal: Mutex::default() }
+    }
+
+    /// Why there is no connection, if certificates are the cause.
+    pub(super) fn refusal(&self) -> Option<String> {
+        self.refusal.lock().clone()
+    }
+
+    /// Notes that the two sides do not fit, and logs it once.
+    fn record_refusal(&self, why: &str) -> String {
+        let text = format!("cannot connect to {}: {why}", self.addr);
+        if self.complaints.is_news(&text) {
+            tracing::warn!("{text}");
+        }
+        *self.refusal.lock() = Some(text.clone());
+        text
+    }
+}
+
+/// A connection to another node.
+pub(super) struct NodeConnection {
+    wire: NodeStream,
+    target: Arc<DialTarget>,
+    /// Whether the other side has said anything that it says only to those whom it accepts.
+    heard: bool,
+}
+
+enum NodeStream {
+    Plain(TcpStream),
+    Encrypted(Box<TlsStream<TcpStream>>),
+}
+
+impl NodeConnection {
+    /// A link over `socket`, encrypted if there are credentials.
+    pub(super) async fn establish(
+        socket: TcpStream,
+        credentials: Option<&TlsCredentials>,
+        target: Arc<DialTarget>,
+    ) -> Result<NodeConnection> {
+        let wire = match credentials {
+            None => NodeStream::Plain(socket),
+            Some(credentials) => match credentials.connect(socket).await {
+                Ok(stream) => NodeStream::Encrypted(Box::new(stream)),
+                Err(error) => return Err(explain_error(error, &target)),
+            },
+        };
+        Ok(NodeConnection { wire, target, heard: false })
+    }
+
+    /// Looks at what was read, until the other side is known to accept this one.
+    fn on_read(&mut self, bytes: &[u8]) -> Result<()> {
+        if self.heard || bytes.is_empty() {
+            return Ok(());
+        }
+        if matches!(self.wire, NodeStream::Plain(_)) && bytes.starts_with(&ALERT) {
+            let why =
+                "it uses TLS, but this process has no certificate (set rpc.tls, or --tls-cert)";
+            return Err(Error::new(ErrorKind::InvalidData, self.target.record_refusal(why)));
+        }
+        self.heard = true;
+        *self.target.refusal.lock() = None;
+        Ok(())
+    }
+}
+
+impl NodeConnection {
+    /// A server that refuses this side closes the connection after its reason, so writing may fail
+    /// before the reason was read. So this waits for the reason, which has arrived, or for the end
+    /// of the stream.
+    fn on_write<T>(&mut self, cx: &mut Context<'_>, result: Poll<Result<T>>) -> Poll<Result<T>> {
+        let Poll::Ready(Err(error)) = result else { return result };
+        if self.heard {
+            return Poll::Ready(Err(error));
+        }
+        let mut space = [0; 256];
+        let mut buf = ReadBuf::new(&mut space);
+        match Pin::new(self).poll_read(cx, &mut buf) {
+            Poll::Ready(Err(reason)) => Poll::Ready(Err(reason)),
+            Poll::Ready(Ok(())) => Poll::Ready(Err(error)),
+            Poll::Pending => Poll::Pending,
+        }
+    }
+}
+
+fn explain_error(error: Error, target: &DialTarget) -> Error {
+    match FailedHandshake::from_error(&error) {
+        Some(refusal) => Error::new(ErrorKind::InvalidData, target.record_refusal(&refusal.text)),
+        None => error,
+    }
+}
+
+impl AsyncRead for NodeConnection {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<Result<()>> {
+        let this = self.get_mut();
+        let before = buf.filled().len();
+        let result = match &mut this.wire {
+            NodeStream::Plain(stream) => Pin::new(stream).poll_read(cx, buf),
+            NodeStream::Encrypted(stream) => Pin::new(stream).poll_read(cx, buf),
+        };
+        match result {
+            Poll::Ready(Ok(())) => Poll::Ready(this.on_read(&buf.filled()[before..])),
+            Poll::Ready(Err(error)) => Poll::Ready(Err(explain_error(error, &this.target))),
+            Poll::Pending => Poll::Pending,
+        }
+    }
+}
+
+impl AsyncWrite for NodeConnection {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<Result<usize>> {
+        let this = self.get_mut();
+        let result = match &mut this.wire {
+            NodeStream::Plain(stream) => Pin::new(stream).poll_write(cx, buf),
+            NodeStream::Encrypted(stream) => Pin::new(stream).poll_write(cx, buf),
+        };
+        this.on_write(cx, result)
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bufs: &[IoSlice<'_>],
+    ) -> Poll<Result<usize>> {
+        let this = self.get_mut();
+        let result = match &mut this.wire {
+            NodeStream::Plain(stream) => Pin::new(stream).poll_write_vectored(cx, bufs),
+            NodeStream::Encrypted(stream) => Pin::new(stream).poll_write_vectored(cx, bufs),
+        };
+        this.on_write(cx, result)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        match &self.wire {
+            NodeStream::Plain(stream) => stream.is_write_vectored(),
+            NodeStream::Encrypted(stream) => stream.is_write_vectored(),
+        }
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<()>> {
+        let this = self.get_mut();
+        let result = match &mut this.wire {
+            NodeStream::Plain(stream) => Pin::new(stream).poll_flush(cx),
+            NodeStream::Encrypted(stream) => Pin::new(stream).poll_flush(cx),
+        };
+        this.on_write(cx, result)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<()>> {
+        match &mut self.get_mut().wire {
+            NodeStream::Plain(stream) => Pin::new(stream).poll_shutdown(cx),
+            NodeStream::Encrypted(stream) => Pin::new(stream).poll_shutdown(cx),
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! Connections to the other processes of a cluster: one for each address, shared by everyone who
+//! talks to it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use clew_runtime::ServiceError;
+use parking_lot::RwLock;
+
+use super::{Channel, Dialer};
+
+/// Addresses with a connection; past it all are forgotten and made again when next needed.
+const ADDRESSES_MAX: usize = 8_192;
+
+/// How a connection to a `host:port` is made.
+pub type Connector = Arc<dyn Fn(&str) -> Result<Channel, ServiceError> + Send + Sync>;
+
+/// The connections of a process, by `host:port`. Cheap to clone.
+#[derive(Clone)]
+pub struct ChannelPool {
+    channels: Arc<RwLock<PooledChannels>>,
+    connect: Connector,
+}
+
+#[derive(Debug, Default)]
+struct PooledChannels {
+    here: BTreeMap<String, Channel>,
+    elsewhere: BTreeMap<String, Channel>,
+}
+
+impl std::fmt::Debug for ChannelPool {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.channels.read().fmt(f)
+    }
+}
+
+impl ChannelPool {
+    /// A pool without connections, which are made by `dialer`.
+    pub fn new(dialer: Dialer) -> ChannelPool {
+        ChannelPool::with_connector(Arc::new(move |addr| dialer.connect(addr)))
+    }
+
+    /// A pool without connections, that makes them with `connect`.
+    pub fn with_connector(connect: Connector) -> ChannelPool {
+        ChannelPool { channels: Arc::default(), connect }
+    }
+
+    /// Keeps calls to this process's own address inside it.
+    pub fn set_here(&self, addr: &str, channel: Channel) {
+        self.channels.write().here.insert(addr.to_owned(), channel);
+    }
+
+    /// The connection to `addr`, made on first use.
+    ///
+    /// # Errors
+    /// [`clew_model::ErrorKind::Invalid`] if it is not an address.
+    pub fn get(&self, addr: &str) -> Result<Channel, ServiceError> {
+        {
+            let channels = self.channels.read();
+            let known = channels.here.get(addr).or_else(|| channels.elsewhere.get(addr));
+            if let Some(channel) = known {
+                return Ok(channel.clone());
+            }
+        }
+        let channel = (self.connect)(addr)?;
+        let mut channels = self.channels.write();
+        if channels.elsewhere.len() >= ADDRESSES_MAX {
+            channels.elsewhere.clear();
+        }
+        Ok(channels.elsewhere.entry(addr.to_owned()).or_insert(channel).clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_address_has_one_connection_and_nonsense_none() {
+        let pool = ChannelPool::new(Dialer::plain(&clew_runtime::Clock::system()));
+        assert!(pool.get("no address").is_err());
+        for port in 0..ADDRESSES_MAX + 2 {
+            pool.get(&format!("10.0.0.1:{port}")).unwrap();
+            pool.get("10.0.0.1:0").unwrap();
+        }
+        assert!(pool.channels.read().elsewhere.len() <= ADDRESSES_MAX);
+    }
+}

@@ -1,0 +1,72 @@
+//! Filters that an index can decide alone. For these, a search finds spans and values are listed
+//! without decoding a span.
+
+use clew_traceql::plan::{AttributeScope, Intrinsic, Prefilter};
+use clew_traceql::value::{CompareOp, Static};
+use clew_traceql::{FieldExpr, FieldRef};
+
+/// Whether a row passes `condition` if and only if its span matches `filter`, provided that every
+/// lookup is exact.
+pub(crate) fn is_exact_prefilter(condition: &Prefilter, filter: &FieldExpr) -> bool {
+    // The planner may leave out conditions if there are too many. Then the numbers differ.
+    count_tests(filter).is_some_and(|tests| tests > 0 && tests == count_lookups(condition))
+}
+
+/// Number of tests in the filter, or `None` if an index cannot decide one of them.
+fn count_tests(filter: &FieldExpr) -> Option<usize> {
+    match filter {
+        FieldExpr::And(parts) | FieldExpr::Or(parts) => {
+            parts.iter().map(count_tests).sum::<Option<usize>>()
+        }
+        FieldExpr::Compare { op, left, right } => match (left.as_ref(), right.as_ref()) {
+            (FieldExpr::Field(field), FieldExpr::Literal(literal))
+            | (FieldExpr::Literal(literal), FieldExpr::Field(field)) => {
+                // An index can look up that an attribute exists, but neither that it is absent nor
+                // that it differs from a value.
+                let looked_up = match literal {
+                    Static::Nil => *op == CompareOp::Ne,
+                    _ => *op != CompareOp::Ne,
+                };
+                if looked_up { count_field_lookups(field) } else { None }
+            }
+            _ => None,
+        },
+        FieldExpr::Match { negated: false, value, .. } => match value.as_ref() {
+            FieldExpr::Field(field) => count_field_lookups(field),
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
+/// Number of lookups that decide a test on the field, or `None` if a span may have several values.
+fn count_field_lookups(field: &FieldRef) -> Option<usize> {
+    match field {
+        FieldRef::Attribute { parent: false, scope: Some(scope), .. } => matches!(
+            scope,
+            AttributeScope::Span | AttributeScope::Resource | AttributeScope::Instrumentation
+        )
+        .then_some(1),
+        // The attribute of the span or, if it has none, that of its resource.
+        FieldRef::Attribute { parent: false, scope: None, .. } => Some(2),
+        FieldRef::Intrinsic { intrinsic, .. } => matches!(
+            intrinsic,
+            Intrinsic::Name
+                | Intrinsic::Status
+                | Intrinsic::Kind
+                | Intrinsic::Duration
+                // Only whether a span is a root. Other numbers are never looked up exactly.
+                | Intrinsic::NestedSetParent
+        )
+        .then_some(1),
+        FieldRef::Attribute { .. } | FieldRef::Parent => None,
+    }
+}
+
+fn count_lookups(condition: &Prefilter) -> usize {
+    match condition {
+        Prefilter::All | Prefilter::None => 0,
+        Prefilter::Condition(_) => 1,
+        Prefilter::And(parts) | Prefilter::Or(parts) => parts.iter().map(count_lookups).sum(),
+    }
+}

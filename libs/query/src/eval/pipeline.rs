@@ -1,0 +1,204 @@
+//! Searches that are more than one filter: pipelines of spanset expressions, groups and aggregates.
+//! A pipeline is compiled once, and then runs on one whole trace after the other.
+//!
+//! A trace is a list of spans in the order of the model, behind the trait [`TraceSpans`], so the same
+//! code evaluates decoded traces and rows of an index. Every stage maps spansets to spansets, and a
+//! trace is found if any are left.
+
+mod aggregate;
+mod compile;
+mod condition;
+mod decoded;
+mod result;
+mod run;
+mod structural;
+
+use std::sync::Arc;
+
+use clew_traceql::EvalError;
+use clew_traceql::ast::{ArithmeticOp, Relation};
+use clew_traceql::eval::{EventLinkCursor, SpanExpression, SpanFilter, SpanValues};
+use clew_traceql::plan::Prefilter;
+use clew_traceql::value::{CompareOp, Static};
+
+pub(crate) use self::condition::{TraceCondition, fragment_prefilter};
+pub(crate) use self::decoded::DecodedTraceSpans;
+pub(crate) use self::run::union_spans;
+use super::structure::{SpanParent, TraceStructure};
+
+/// Maximum number of spansets per trace.
+pub(crate) const SPANSETS_MAX: usize = 10_000;
+
+#[derive(Debug)]
+pub(crate) struct CompiledPipeline {
+    stages: Vec<CompiledStage>,
+    /// All filters, in the order of the text.
+    filters: Vec<PipelineFilter>,
+    /// All expressions that have a value for each span.
+    values: Vec<SpanExpression>,
+    /// What a trace must have to match, as far as an index can check it.
+    condition: TraceCondition,
+    /// Whether an index that looks up every filter exactly can run the pipeline.
+    indexed: bool,
+    /// Whether the result depends on relations between spans.
+    relates: bool,
+    result: ResultFilters,
+}
+
+/// The filters that the resulting spans have passed.
+#[derive(Debug, Default)]
+struct ResultFilters {
+    filters: Vec<usize>,
+    all: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct PipelineFilter {
+    pub(crate) filter: SpanFilter,
+    /// True for every span that the filter matches.
+    pub(crate) prefilter: Prefilter,
+    /// If the filter matches a span, each of these is true for some span of the trace.
+    elsewhere: Vec<Prefilter>,
+}
+
+#[derive(Debug)]
+enum CompiledStage {
+    Spansets(SpansetPlan),
+    Scalar(CompiledScalarFilter),
+    By { label: Arc<str>, value: usize },
+    Coalesce,
+}
+
+/// An expression over spansets. Numbers are indices into the pipeline's lists.
+#[derive(Debug)]
+enum SpansetPlan {
+    Filter(usize),
+    Both(Box<SpansetPlan>, Box<SpansetPlan>),
+    Either(Box<SpansetPlan>, Box<SpansetPlan>),
+    Related { how: StructuralOp, left: Box<SpansetPlan>, right: Box<SpansetPlan> },
+    Pipeline(Vec<CompiledStage>),
+}
+
+#[derive(Debug, Clone, Copy)]
+struct StructuralOp {
+    operator: &'static str,
+    relation: Relation,
+    form: clew_traceql::ast::StructuralForm,
+}
+
+#[derive(Debug)]
+struct CompiledScalarFilter {
+    op: CompareOp,
+    left: ScalarPlan,
+    right: ScalarPlan,
+}
+
+#[derive(Debug)]
+enum ScalarPlan {
+    Literal(Static),
+    /// An aggregate of the current spanset.
+    Aggregate(CompiledAggregate),
+    /// An aggregate of the spans that a pipeline finds in the current spanset.
+    Pipeline(Vec<CompiledStage>, CompiledAggregate),
+    Arithmetic {
+        op: ArithmeticOp,
+        left: Box<ScalarPlan>,
+        right: Box<ScalarPlan>,
+    },
+}
+
+#[derive(Debug)]
+struct CompiledAggregate {
+    /// The name in the response.
+    label: Arc<str>,
+    function: AggregateFunction,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum AggregateFunction {
+    Count,
+    Avg(usize),
+    Min(usize),
+    Max(usize),
+    Sum(usize),
+}
+
+/// Some spans of a trace, by their positions in ascending order, with the results of groups and
+/// aggregates.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Spanset {
+    pub(crate) spans: Vec<u32>,
+    pub(crate) attributes: Vec<(Arc<str>, Static)>,
+}
+
+/// The spans of one whole trace.
+pub(crate) trait TraceSpans {
+    fn count(&self) -> u32;
+
+    /// Those of `spans`, or of all spans, that pass the pipeline's filter with this number, in
+    /// ascending order.
+    fn passing(&self, filter: usize, spans: Option<&[u32]>) -> Result<Vec<u32>, EvalError>;
+
+    /// The value of the pipeline's expression with this number for a span.
+    fn value(&self, value: usize, span: u32) -> Result<Static, EvalError>;
+
+    fn structure(&self) -> &TraceStructure;
+
+    /// The parent of a span. `None` if that is no cheaper than the whole structure.
+    fn parent(&self, span: u32) -> Option<SpanParent>;
+}
+
+impl PipelineFilter {
+    /// If the filter matches a span, each of these is true for some span of the trace.
+    pub(crate) fn other_span_conditions(&self) -> &[Prefilter] {
+        &self.elsewhere
+    }
+}
+
+impl CompiledPipeline {
+    pub(crate) fn filters(&self) -> &[PipelineFilter] {
+        &self.filters
+    }
+
+    /// What a trace must have to match.
+    pub(crate) fn condition(&self) -> &TraceCondition {
+        &self.condition
+    }
+
+    /// Whether an index can run the pipeline, if it looks up every filter exactly.
+    pub(crate) fn is_indexed(&self) -> bool {
+        self.indexed
+    }
+
+    /// Whether the result depends on relations between spans.
+    pub(crate) fn is_structural(&self) -> bool {
+        self.relates
+    }
+
+    /// Filters such that every resulting span passes one of them (none if that is unknown), and
+    /// whether the result contains all spans of the trace that do.
+    pub(crate) fn result_filters(&self) -> (&[usize], bool) {
+        (&self.result.filters, self.result.all)
+    }
+
+    /// The event and the link that made the filters match a span, if they refer to any.
+    pub(crate) fn matched_cursor(&self, span: &dyn SpanValues) -> EventLinkCursor {
+        let choosing = self.filters.iter().filter(|leaf| leaf.filter.uses_events_or_links());
+        // Errors were already reported when the span was evaluated.
+        let matched = choosing.filter_map(|leaf| leaf.filter.matching_cursor(span).ok().flatten());
+        matched.fold(EventLinkCursor::default(), |first, next| EventLinkCursor {
+            event: first.event.or(next.event),
+            link: first.link.or(next.link),
+        })
+    }
+
+    /// The value of an expression for a decoded span that the pipeline selected.
+    pub(crate) fn evaluate(
+        &self,
+        expression: &SpanExpression,
+        span: &dyn SpanValues,
+    ) -> Result<Static, EvalError> {
+        let matched = expression.uses_events_or_links().then(|| self.matched_cursor(span));
+        expression.value(span, matched.unwrap_or_default())
+    }
+}

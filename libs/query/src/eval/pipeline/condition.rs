@@ -1,0 +1,244 @@
+//! What a trace must have to match, as far as an index can check it: a span for each filter that is
+//! not optional. Like all index lookups, this may find too many traces, but never too few.
+
+use clew_traceql::ast::StructuralForm;
+use clew_traceql::plan::{
+    FieldCondition, Intrinsic, Prefilter, ScopedField, ValuePredicate, prefilter,
+};
+use clew_traceql::value::Static;
+use clew_traceql::{FieldExpr, FieldRef};
+
+use super::{CompiledScalarFilter, CompiledStage, PipelineFilter, ScalarPlan, SpansetPlan};
+
+#[derive(Debug, Clone)]
+pub(crate) enum TraceCondition {
+    /// Nothing is known.
+    All,
+    /// No trace can match.
+    None,
+    /// Some span must be a candidate for the filter with this number.
+    Has(usize),
+    And(Vec<TraceCondition>),
+    Or(Vec<TraceCondition>),
+}
+
+impl TraceCondition {
+    fn and(parts: impl IntoIterator<Item = TraceCondition>) -> TraceCondition {
+        let mut kept = Vec::new();
+        for part in parts {
+            match part {
+                TraceCondition::All => {}
+                TraceCondition::None => return TraceCondition::None,
+                TraceCondition::And(inner) => kept.extend(inner),
+                part => kept.push(part),
+            }
+        }
+        match kept.len() {
+            0 => TraceCondition::All,
+            1 => kept.pop().unwrap_or(TraceCondition::All),
+            _ => TraceCondition::And(kept),
+        }
+    }
+
+    fn or(parts: impl IntoIterator<Item = TraceCondition>) -> TraceCondition {
+        let mut kept = Vec::new();
+        for part in parts {
+            match part {
+                TraceCondition::None => {}
+                TraceCondition::All => return TraceCondition::All,
+                TraceCondition::Or(inner) => kept.extend(inner),
+                part => kept.push(part),
+            }
+        }
+        match kept.len() {
+            0 => TraceCondition::None,
+            1 => kept.pop().unwrap_or(TraceCondition::None),
+            _ => TraceCondition::Or(kept),
+        }
+    }
+
+    /// A filter that some span of every matching trace passes, wherever it is stored. If there are
+    /// several, it is the one that probably matches the fewest spans. All places must be asked the
+    /// same.
+    pub(crate) fn fragment(&self, filters: &[PipelineFilter]) -> Prefilter {
+        match self {
+            TraceCondition::All => Prefilter::All,
+            TraceCondition::None => Prefilter::None,
+            TraceCondition::Has(filter) => filters
+                .get(*filter)
+                .map_or(Prefilter::All, |leaf| fragment_prefilter(&leaf.prefilter)),
+            TraceCondition::And(parts) => {
+                let parts = parts.iter().map(|part| part.fragment(filters));
+                parts.min_by_key(breadth).unwrap_or(Prefilter::All)
+            }
+            TraceCondition::Or(parts) => {
+                Prefilter::or(parts.iter().map(|part| part.fragment(filters)))
+            }
+        }
+    }
+}
+
+/// The part of a condition that can be checked on a fragment, where properties of the whole trace
+/// are unknown.
+pub(crate) fn fragment_prefilter(condition: &Prefilter) -> Prefilter {
+    match condition {
+        Prefilter::All => Prefilter::All,
+        Prefilter::None => Prefilter::None,
+        Prefilter::Condition(FieldCondition {
+            field:
+                ScopedField::Intrinsic(
+                    Intrinsic::TraceDuration | Intrinsic::RootName | Intrinsic::RootService,
+                ),
+            ..
+        }) => Prefilter::All,
+        Prefilter::Condition(condition) => Prefilter::Condition(condition.clone()),
+        Prefilter::And(parts) => {
+            let mut parts: Vec<_> = parts.iter().map(fragment_prefilter).collect();
+            parts.retain(|part| !matches!(part, Prefilter::All));
+            if parts.is_empty() { Prefilter::All } else { Prefilter::And(parts) }
+        }
+        Prefilter::Or(parts) => {
+            let parts: Vec<_> = parts.iter().map(fragment_prefilter).collect();
+            let all = parts.iter().any(|part| matches!(part, Prefilter::All));
+            if all { Prefilter::All } else { Prefilter::Or(parts) }
+        }
+    }
+}
+
+/// A rough estimate of the number of matching spans.
+fn breadth(prefilter: &Prefilter) -> u8 {
+    match prefilter {
+        Prefilter::None => 0,
+        Prefilter::Condition(FieldCondition { field, test }) => match (field, test) {
+            (_, ValuePredicate::Exists) => 5,
+            (_, ValuePredicate::Equals(Static::Status(_) | Static::Kind(_) | Static::Bool(_))) => 3,
+            (ScopedField::Attribute(..) | ScopedField::Intrinsic(_), ValuePredicate::Equals(_)) => {
+                1
+            }
+            (_, ValuePredicate::StringRange(..) | ValuePredicate::NumberRange(..)) => 4,
+            (_, ValuePredicate::Matches(_)) => 2,
+        },
+        Prefilter::And(parts) => parts.iter().map(breadth).min().unwrap_or(u8::MAX),
+        Prefilter::Or(parts) => parts.iter().map(breadth).max().unwrap_or(0),
+        Prefilter::All => u8::MAX,
+    }
+}
+
+pub(super) fn stages_condition(
+    stages: &[CompiledStage],
+    filters: &[PipelineFilter],
+) -> TraceCondition {
+    TraceCondition::and(stages.iter().map(|stage| match stage {
+        CompiledStage::Spansets(spansets) => spansets_condition(spansets, filters),
+        CompiledStage::Scalar(filter) => scalar_filter_condition(filter, filters),
+        CompiledStage::By { .. } | CompiledStage::Coalesce => TraceCondition::All,
+    }))
+}
+
+fn spansets_condition(spansets: &SpansetPlan, filters: &[PipelineFilter]) -> TraceCondition {
+    match spansets {
+        SpansetPlan::Filter(filter) => match filters.get(*filter) {
+            Some(leaf) if leaf.prefilter.is_none() => TraceCondition::None,
+            Some(leaf) if leaf.prefilter.is_all() && leaf.elsewhere.is_empty() => {
+                TraceCondition::All
+            }
+            _ => TraceCondition::Has(*filter),
+        },
+        SpansetPlan::Both(left, right) => TraceCondition::and([
+            spansets_condition(left, filters),
+            spansets_condition(right, filters),
+        ]),
+        SpansetPlan::Either(left, right) => TraceCondition::or([
+            spansets_condition(left, filters),
+            spansets_condition(right, filters),
+        ]),
+        SpansetPlan::Related { how, left, right } => match how.form {
+            StructuralForm::Plain | StructuralForm::Union => TraceCondition::and([
+                spansets_condition(left, filters),
+                spansets_condition(right, filters),
+            ]),
+            // The left side may match nothing.
+            StructuralForm::Negated => spansets_condition(right, filters),
+        },
+        SpansetPlan::Pipeline(stages) => stages_condition(stages, filters),
+    }
+}
+
+/// Comparisons of pipelines keep the spans that one of them found. If a side has an aggregate of
+/// the current spanset, all of its spans are kept.
+fn scalar_filter_condition(
+    filter: &CompiledScalarFilter,
+    filters: &[PipelineFilter],
+) -> TraceCondition {
+    let mut found = Vec::new();
+    for side in [&filter.left, &filter.right] {
+        if !collect_scalar_conditions(side, filters, &mut found) {
+            return TraceCondition::All;
+        }
+    }
+    TraceCondition::or(found)
+}
+
+/// Adds the conditions of the pipelines. Returns false if the current spanset is kept.
+fn collect_scalar_conditions(
+    scalar: &ScalarPlan,
+    filters: &[PipelineFilter],
+    found: &mut Vec<TraceCondition>,
+) -> bool {
+    match scalar {
+        ScalarPlan::Literal(_) => true,
+        ScalarPlan::Aggregate(_) => false,
+        ScalarPlan::Pipeline(stages, _) => {
+            found.push(stages_condition(stages, filters));
+            true
+        }
+        ScalarPlan::Arithmetic { left, right, .. } => {
+            collect_scalar_conditions(left, filters, found)
+                && collect_scalar_conditions(right, filters, found)
+        }
+    }
+}
+
+/// Conditions on the parent of a matching span, which some other span of the trace must therefore
+/// meet. They are rewritten as conditions on that span itself.
+pub(super) fn parent_conditions(filter: &FieldExpr) -> Vec<Prefilter> {
+    let terms = match filter {
+        FieldExpr::And(terms) => terms.as_slice(),
+        other => std::slice::from_ref(other),
+    };
+    let of_parent = |term: &&FieldExpr| {
+        let fields = term.fields();
+        !fields.is_empty() && fields.iter().all(FieldRef::is_parent)
+    };
+    let known = terms.iter().filter(of_parent).map(|term| prefilter(&as_own(term)));
+    known.filter(|known| !known.is_all()).collect()
+}
+
+/// Replaces all fields of the parent with those of the span itself.
+fn as_own(expr: &FieldExpr) -> FieldExpr {
+    let boxed = |expr: &FieldExpr| Box::new(as_own(expr));
+    match expr {
+        FieldExpr::Literal(value) => FieldExpr::Literal(value.clone()),
+        FieldExpr::Field(FieldRef::Attribute { scope, name, .. }) => {
+            FieldExpr::Field(FieldRef::Attribute {
+                parent: false,
+                scope: *scope,
+                name: name.clone(),
+            })
+        }
+        FieldExpr::Field(field) => FieldExpr::Field(field.clone()),
+        FieldExpr::Not(inner) => FieldExpr::Not(boxed(inner)),
+        FieldExpr::Negate(inner) => FieldExpr::Negate(boxed(inner)),
+        FieldExpr::Arithmetic { op, left, right } => {
+            FieldExpr::Arithmetic { op: *op, left: boxed(left), right: boxed(right) }
+        }
+        FieldExpr::Compare { op, left, right } => {
+            FieldExpr::Compare { op: *op, left: boxed(left), right: boxed(right) }
+        }
+        FieldExpr::Match { negated, value, pattern } => {
+            FieldExpr::Match { negated: *negated, value: boxed(value), pattern: pattern.clone() }
+        }
+        FieldExpr::And(terms) => FieldExpr::And(terms.iter().map(as_own).collect()),
+        FieldExpr::Or(terms) => FieldExpr::Or(terms.iter().map(as_own).collect()),
+    }
+}

@@ -1,0 +1,57 @@
+//! Runs pipelines on a decoded trace.
+
+use clew_traceql::EvalError;
+use clew_traceql::value::Static;
+
+use super::{CompiledPipeline, TraceSpans};
+use crate::eval::structure::{SpanParent, TraceStructure};
+use crate::eval::trace_view::{TraceView, span_values};
+
+pub(crate) struct DecodedTraceSpans<'p, 'v, 'a> {
+    pub(crate) pipeline: &'p CompiledPipeline,
+    pub(crate) view: &'v TraceView<'a>,
+}
+
+impl TraceSpans for DecodedTraceSpans<'_, '_, '_> {
+    fn count(&self) -> u32 {
+        u32::try_from(self.view.spans().len()).unwrap_or(u32::MAX)
+    }
+
+    fn passing(&self, filter: usize, spans: Option<&[u32]>) -> Result<Vec<u32>, EvalError> {
+        let all: Vec<u32>;
+        let spans = match spans {
+            Some(spans) => spans,
+            None => {
+                all = (0..self.count()).collect();
+                &all
+            }
+        };
+        let Some(leaf) = self.pipeline.filters().get(filter) else { return Ok(Vec::new()) };
+        if leaf.filter.is_always() {
+            return Ok(spans.to_vec());
+        }
+        let mut passing = Vec::new();
+        for span in spans {
+            let Some(values) = span_values(self.view, *span as usize) else { continue };
+            if leaf.filter.matches(&values)? {
+                passing.push(*span);
+            }
+        }
+        Ok(passing)
+    }
+
+    fn value(&self, value: usize, span: u32) -> Result<Static, EvalError> {
+        match (self.pipeline.values.get(value), span_values(self.view, span as usize)) {
+            (Some(expression), Some(values)) => self.pipeline.evaluate(expression, &values),
+            _ => Ok(Static::Nil),
+        }
+    }
+
+    fn structure(&self) -> &TraceStructure {
+        self.view.structure()
+    }
+
+    fn parent(&self, _: u32) -> Option<SpanParent> {
+        None
+    }
+}

@@ -1,0 +1,201 @@
+//! Structural operators on two lists of spans. They use nested sets, so the work depends on the
+//! length of the lists, not on the size of the trace.
+//!
+//! Spans that no root leads to have no position in the tree, and no relations. A negated operator
+//! keeps the spans on its right that are not related to any on its left, which includes these.
+
+use std::collections::HashMap;
+
+use clew_traceql::ast::{Relation, StructuralForm};
+
+use super::{StructuralOp, TraceSpans};
+use crate::eval::structure::{SpanParent, TraceStructure};
+
+/// If less than one span in this many is on the right, it is cheaper to walk up from each than to
+/// compute the whole structure.
+const CLIMBED_SHARE: usize = 3;
+
+/// The result of `left op right`, in ascending order.
+pub(super) fn apply_structural_op(
+    how: StructuralOp,
+    left: &[u32],
+    mut right: Vec<u32>,
+    trace: &dyn TraceSpans,
+) -> Vec<u32> {
+    let upwards = matches!(how.relation, Relation::Descendant | Relation::Child);
+    let few = right.len() < trace.count() as usize / CLIMBED_SHARE;
+    if upwards
+        && few
+        && how.form != StructuralForm::Union
+        && walk_ancestors(how, left, &mut right, trace)
+    {
+        return right;
+    }
+    let structure = trace.structure();
+    match how.form {
+        StructuralForm::Plain => {
+            let among = RelativeLookup::new(left, how.relation, structure);
+            right.retain(|span| among.has_relative_of(*span));
+            right
+        }
+        StructuralForm::Negated => {
+            let among = RelativeLookup::new(left, how.relation, structure);
+            right.retain(|span| !among.has_relative_of(*span));
+            right
+        }
+        StructuralForm::Union => {
+            let of_left = RelativeLookup::new(left, how.relation, structure);
+            let of_right = RelativeLookup::new(&right, inverse(how.relation), structure);
+            let mut both: Vec<u32> =
+                left.iter().copied().filter(|span| of_right.has_relative_of(*span)).collect();
+            right.retain(|span| of_left.has_relative_of(*span));
+            both.append(&mut right);
+            both.sort_unstable();
+            both.dedup();
+            both
+        }
+    }
+}
+
+/// Evaluates the operator by walking up from each span in `right`. Returns false if parents cannot
+/// be looked up one by one.
+fn walk_ancestors(
+    how: StructuralOp,
+    left: &[u32],
+    right: &mut Vec<u32>,
+    trace: &dyn TraceSpans,
+) -> bool {
+    let mut known: HashMap<u32, AncestorState> = HashMap::new();
+    let mut path = Vec::new();
+    let is_left = |span: u32| left.binary_search(&span).is_ok();
+    if right.first().is_some_and(|span| trace.parent(*span).is_none()) {
+        return false;
+    }
+    let mut is_related = |span: u32| {
+        let Some(SpanParent::Span(parent)) = trace.parent(span) else { return false };
+        let mut at = parent;
+        // Stop at a root, a missing parent, or a span that was visited before. Spans in a cycle
+        // have no root.
+        let mut above = loop {
+            if let Some(above) = known.get(&at) {
+                break *above;
+            }
+            known.insert(at, AncestorState::default());
+            path.push(at);
+            match trace.parent(at) {
+                Some(SpanParent::Span(next)) => at = next,
+                Some(SpanParent::Root) => break AncestorState { connected: true, left: false },
+                Some(SpanParent::Missing) | None => break AncestorState::default(),
+            }
+        };
+        while let Some(span) = path.pop() {
+            above.left |= is_left(span);
+            known.insert(span, above);
+        }
+        above.connected
+            && match how.relation {
+                Relation::Child => is_left(parent),
+                _ => above.left,
+            }
+    };
+    let negated = how.form == StructuralForm::Negated;
+    right.retain(|span| is_related(*span) != negated);
+    true
+}
+
+/// What is known about a span and its ancestors.
+#[derive(Clone, Copy, Default)]
+struct AncestorState {
+    /// Whether they lead to a root.
+    connected: bool,
+    /// Whether any of them is on the left.
+    left: bool,
+}
+
+/// The relation with both sides swapped.
+const fn inverse(relation: Relation) -> Relation {
+    match relation {
+        Relation::Descendant => Relation::Ancestor,
+        Relation::Ancestor => Relation::Descendant,
+        Relation::Child => Relation::Parent,
+        Relation::Parent => Relation::Child,
+        Relation::Sibling => Relation::Sibling,
+    }
+}
+
+/// Spans to look up relatives in.
+struct RelativeLookup<'a> {
+    structure: &'a TraceStructure,
+    relation: Relation,
+    /// The sorted keys: the left numbers of the spans, or of their parents.
+    keys: Vec<i64>,
+    /// For each left number, the largest right number up to it.
+    ends: Vec<i64>,
+    /// The spans, in ascending order.
+    spans: &'a [u32],
+}
+
+impl<'a> RelativeLookup<'a> {
+    fn new(
+        spans: &'a [u32],
+        relation: Relation,
+        structure: &'a TraceStructure,
+    ) -> RelativeLookup<'a> {
+        let connected =
+            spans.iter().map(|span| *span as usize).filter(|at| structure.left(*at) > 0);
+        let mut ends = Vec::new();
+        let mut keys: Vec<i64> = match relation {
+            Relation::Descendant => {
+                let mut sets: Vec<(i64, i64)> =
+                    connected.map(|at| (structure.left(at), structure.right(at))).collect();
+                sets.sort_unstable();
+                let mut largest = 0;
+                for (_, right) in &sets {
+                    largest = largest.max(*right);
+                    ends.push(largest);
+                }
+                sets.into_iter().map(|(left, _)| left).collect()
+            }
+            Relation::Ancestor | Relation::Child => {
+                connected.map(|at| structure.left(at)).collect()
+            }
+            Relation::Parent | Relation::Sibling => {
+                connected.map(|at| structure.parent_left(at)).collect()
+            }
+        };
+        keys.sort_unstable();
+        RelativeLookup { structure, relation, keys, ends, spans }
+    }
+
+    /// Whether `span` is related to any of the spans.
+    fn has_relative_of(&self, span: u32) -> bool {
+        let at = span as usize;
+        let (left, right) = (self.structure.left(at), self.structure.right(at));
+        if left <= 0 {
+            return false;
+        }
+        let parent = self.structure.parent_left(at);
+        match self.relation {
+            // Sets are either nested or disjoint. A set that begins before this one and ends after
+            // it contains it.
+            Relation::Descendant => {
+                let before = self.keys.partition_point(|key| *key < left);
+                before
+                    .checked_sub(1)
+                    .and_then(|last| self.ends.get(last))
+                    .is_some_and(|end| *end > right)
+            }
+            Relation::Ancestor => {
+                let after = self.keys.partition_point(|key| *key <= left);
+                self.keys.get(after).is_some_and(|key| *key < right)
+            }
+            Relation::Child => self.keys.binary_search(&parent).is_ok(),
+            Relation::Parent => self.keys.binary_search(&left).is_ok(),
+            Relation::Sibling => {
+                let from = self.keys.partition_point(|key| *key < parent);
+                let itself = usize::from(self.spans.binary_search(&span).is_ok());
+                self.keys.get(from + itself).is_some_and(|key| *key == parent)
+            }
+        }
+    }
+}

@@ -1,0 +1,316 @@
+//! A trace as filters see it. Spans are parsed once, attributes are read from the bytes on demand,
+//! and properties of the whole trace are computed when first needed.
+
+mod value;
+
+use std::cell::{Cell, OnceCell};
+
+use clew_model::otlp::view::{ScopeView, resource_attributes};
+use clew_model::otlp::{EventView, KeyValueView, LinkView, SpanView};
+use clew_model::wire::WireError;
+use clew_model::{TimeInterval, Trace, TraceSummary, id};
+use clew_traceql::eval::{EventLinkCursor, SpanValues};
+use clew_traceql::plan::{AttributeScope, Intrinsic};
+use clew_traceql::value::Static;
+
+pub(crate) use self::value::{any_value_message, kind_from_code, status_from_code, to_static};
+use super::structure::{ParentLink, TraceStructure, parents};
+
+/// A parsed trace. Filters treat damaged values as absent, so call [`TraceView::check`] afterwards.
+pub struct TraceView<'a> {
+    trace: &'a Trace,
+    spans: Vec<SpanView<'a>>,
+    summary: OnceCell<TraceSummary>,
+    structure: OnceCell<TraceStructure>,
+    damage: Cell<Option<WireError>>,
+}
+
+impl<'a> TraceView<'a> {
+    /// Parses the scalar fields of every span.
+    ///
+    /// # Errors
+    /// [`WireError`] if the bytes of a span are damaged.
+    pub fn new(trace: &'a Trace) -> Result<TraceView<'a>, WireError> {
+        let spans = trace.spans.iter().map(|record| SpanView::parse(&record.bytes));
+        Ok(TraceView {
+            trace,
+            spans: spans.collect::<Result<_, _>>()?,
+            summary: OnceCell::new(),
+            structure: OnceCell::new(),
+            damage: Cell::new(None),
+        })
+    }
+
+    /// Reports damage that was found while values were read.
+    ///
+    /// # Errors
+    /// The first [`WireError`].
+    pub fn check(&self) -> Result<(), WireError> {
+        self.damage.get().map_or(Ok(()), Err)
+    }
+
+    pub fn trace(&self) -> &'a Trace {
+        self.trace
+    }
+
+    pub fn spans(&self) -> &[SpanView<'a>] {
+        &self.spans
+    }
+
+    pub fn summary(&self) -> &TraceSummary {
+        self.summary.get_or_init(|| self.trace.summary())
+    }
+
+    pub(crate) fn structure(&self) -> &TraceStructure {
+        self.structure.get_or_init(|| {
+            let links: Vec<ParentLink> = self.spans.iter().map(link).collect();
+            let resource = |at: usize| &self.trace.spans[at].resource;
+            TraceStructure::from_parents(&parents(&links, |a, b| resource(a) == resource(b)))
+        })
+    }
+
+    /// Records damage, and continues as if the value were absent.
+    fn record_damage<T>(&self, read: Result<T, WireError>) -> Option<T> {
+        match read {
+            Ok(value) => Some(value),
+            Err(error) => {
+                if self.damage.get().is_none() {
+                    self.damage.set(Some(error));
+                }
+                None
+            }
+        }
+    }
+
+    /// The first attribute with this name. If a key is repeated, its first value counts.
+    fn first<'b>(
+        &self,
+        mut attributes: impl Iterator<Item = Result<KeyValueView<'b>, WireError>>,
+        name: &str,
+    ) -> Option<KeyValueView<'b>> {
+        attributes.find_map(|pair| self.record_damage(pair).filter(|pair| pair.key == name))
+    }
+}
+
+fn link(span: &SpanView<'_>) -> ParentLink {
+    ParentLink {
+        id: span.span().map_or([0; 8], |id| id.0),
+        parent: span.parent().map_or([0; 8], |id| id.0),
+        kind: span.kind,
+    }
+}
+
+/// One span of a [`TraceView`].
+pub struct SpanRef<'v, 'a> {
+    view: &'v TraceView<'a>,
+    at: usize,
+    events: OnceCell<Vec<EventView<'a>>>,
+    links: OnceCell<Vec<LinkView<'a>>>,
+}
+
+/// The span at a position, if it exists.
+pub fn span_values<'v, 'a>(view: &'v TraceView<'a>, at: usize) -> Option<SpanRef<'v, 'a>> {
+    (at < view.spans.len()).then(|| SpanRef {
+        view,
+        at,
+        events: OnceCell::new(),
+        links: OnceCell::new(),
+    })
+}
+
+impl<'a> SpanRef<'_, 'a> {
+    /// The scalar fields of the span.
+    pub fn span(&self) -> &SpanView<'a> {
+        &self.view.spans[self.at]
+    }
+
+    /// The period of the span or, if it has no start, the start of its trace.
+    pub(crate) fn period(&self) -> TimeInterval {
+        let period = self.span().period();
+        if period.is_known() {
+            return period;
+        }
+        let TraceSummary { start, end, .. } = self.view.summary();
+        period.within(TimeInterval { start: start.0, end: end.0 })
+    }
+
+    /// The attribute as it was sent. For events and links, it is that of the one at `place` or, if
+    /// that is not set, the first one with the attribute.
+    pub(crate) fn raw_attribute(
+        &self,
+        scope: AttributeScope,
+        name: &str,
+        place: EventLinkCursor,
+    ) -> Option<KeyValueView<'a>> {
+        let record = &self.view.trace.spans[self.at];
+        match scope {
+            AttributeScope::Span => self.view.first(self.span().attributes(), name),
+            AttributeScope::Resource => {
+                self.view.first(resource_attributes(&record.resource.bytes), name)
+            }
+            AttributeScope::Instrumentation => self.view.first(self.scope()?.attributes(), name),
+            AttributeScope::Event => {
+                let of = |event: &EventView<'a>| self.view.first(event.attributes(), name);
+                let meant = place.event.and_then(|at| self.events().get(at)).and_then(of);
+                meant.or_else(|| self.events().iter().find_map(of))
+            }
+            AttributeScope::Link => {
+                let of = |link: &LinkView<'a>| self.view.first(link.attributes(), name);
+                let meant = place.link.and_then(|at| self.links().get(at)).and_then(of);
+                meant.or_else(|| self.links().iter().find_map(of))
+            }
+        }
+    }
+
+    /// Visits every attribute of a scope, which may be that of all events or links.
+    pub(crate) fn each_attribute(
+        &self,
+        scope: AttributeScope,
+        visit: &mut dyn FnMut(KeyValueView<'a>),
+    ) {
+        let record = &self.view.trace.spans[self.at];
+        let mut visit = |pair| {
+            if let Some(pair) = self.view.record_damage(pair) {
+                visit(pair);
+            }
+        };
+        match scope {
+            AttributeScope::Span => self.span().attributes().for_each(visit),
+            AttributeScope::Resource => resource_attributes(&record.resource.bytes).for_each(visit),
+            AttributeScope::Instrumentation => {
+                if let Some(scope) = self.scope() {
+                    scope.attributes().for_each(visit);
+                }
+            }
+            AttributeScope::Event => {
+                self.events().iter().for_each(|event| event.attributes().for_each(&mut visit));
+            }
+            AttributeScope::Link => {
+                self.links().iter().for_each(|link| link.attributes().for_each(&mut visit));
+            }
+        }
+    }
+
+    fn scope(&self) -> Option<ScopeView<'a>> {
+        self.view.record_damage(ScopeView::parse(&self.view.trace.spans[self.at].scope.bytes))
+    }
+
+    pub(crate) fn events(&self) -> &[EventView<'a>] {
+        self.events.get_or_init(|| {
+            self.span().events().filter_map(|event| self.view.record_damage(event)).collect()
+        })
+    }
+
+    pub(crate) fn links(&self) -> &[LinkView<'a>] {
+        self.links.get_or_init(|| {
+            self.span().links().filter_map(|link| self.view.record_damage(link)).collect()
+        })
+    }
+
+    fn value(&self, pair: KeyValueView<'a>) -> Option<Static> {
+        self.view.record_damage(to_static(&pair.value)).flatten()
+    }
+
+    /// The parent, if it is in the trace.
+    pub(crate) fn parent(&self) -> Option<SpanRef<'_, 'a>> {
+        span_values(self.view, self.view.structure().parent(self.at)?)
+    }
+
+    fn nested(&self, of: impl Fn(&TraceStructure, usize) -> i64) -> Option<Static> {
+        Some(Static::Int(of(self.view.structure(), self.at)))
+    }
+}
+
+impl SpanValues for SpanRef<'_, '_> {
+    fn attribute(&self, scope: AttributeScope, name: &str) -> Option<Static> {
+        self.raw_attribute(scope, name, EventLinkCursor::default())
+            .and_then(|pair| self.value(pair))
+    }
+
+    fn intrinsic(&self, intrinsic: Intrinsic) -> Option<Static> {
+        let span = self.span();
+        match intrinsic {
+            Intrinsic::Duration => Some(Static::Duration(clamp(span.duration_nanos()))),
+            Intrinsic::Name => Some(Static::string(span.name)),
+            Intrinsic::Status => Some(Static::Status(status_from_code(span.status_code))),
+            Intrinsic::StatusMessage => Some(Static::string(span.status_message)),
+            Intrinsic::Kind => Some(Static::Kind(kind_from_code(span.kind))),
+            Intrinsic::SpanId => Some(Static::string(&id::to_hex(span.span_id))),
+            Intrinsic::ParentId => {
+                let parent = span.parent().map(|id| id.to_string()).unwrap_or_default();
+                Some(Static::string(&parent))
+            }
+            Intrinsic::ChildCount => self.nested(TraceStructure::child_count),
+            Intrinsic::NestedSetLeft => self.nested(TraceStructure::left),
+            Intrinsic::NestedSetRight => self.nested(TraceStructure::right),
+            Intrinsic::NestedSetParent => self.nested(TraceStructure::parent_left),
+            Intrinsic::TraceDuration => {
+                Some(Static::Duration(clamp(self.view.summary().duration_nanos())))
+            }
+            Intrinsic::RootName => self.view.summary().root_name.clone().map(Static::String),
+            Intrinsic::RootService => self.view.summary().root_service.clone().map(Static::String),
+            Intrinsic::TraceId => Some(Static::string(&self.view.trace.id.to_string())),
+            Intrinsic::InstrumentationName => self.scope().map(|scope| Static::string(scope.name)),
+            Intrinsic::InstrumentationVersion => {
+                self.scope().map(|scope| Static::string(scope.version))
+            }
+            Intrinsic::EventName
+            | Intrinsic::EventTimeSinceStart
+            | Intrinsic::LinkTraceId
+            | Intrinsic::LinkSpanId => None,
+        }
+    }
+
+    fn event_count(&self) -> usize {
+        self.events().len()
+    }
+
+    fn event_attribute(&self, event: usize, name: &str) -> Option<Static> {
+        let event = self.events().get(event)?;
+        self.view.first(event.attributes(), name).and_then(|pair| self.value(pair))
+    }
+
+    fn event_intrinsic(&self, event: usize, intrinsic: Intrinsic) -> Option<Static> {
+        let event = self.events().get(event)?;
+        match intrinsic {
+            Intrinsic::EventName => Some(Static::string(event.name)),
+            // Unknown if the span has no start.
+            Intrinsic::EventTimeSinceStart if self.span().start_unix_nanos == 0 => None,
+            Intrinsic::EventTimeSinceStart => {
+                let start = i128::from(self.span().start_unix_nanos);
+                let since = i128::from(event.time_unix_nanos) - start;
+                // If clocks differ, an event may seem to be earlier than its span. Then the
+                // difference is negative.
+                let bound = if since < 0 { i64::MIN } else { i64::MAX };
+                Some(Static::Duration(i64::try_from(since).unwrap_or(bound)))
+            }
+            _ => None,
+        }
+    }
+
+    fn link_count(&self) -> usize {
+        self.links().len()
+    }
+
+    fn link_attribute(&self, link: usize, name: &str) -> Option<Static> {
+        let link = self.links().get(link)?;
+        self.view.first(link.attributes(), name).and_then(|pair| self.value(pair))
+    }
+
+    fn link_intrinsic(&self, link: usize, intrinsic: Intrinsic) -> Option<Static> {
+        let link = self.links().get(link)?;
+        match intrinsic {
+            Intrinsic::LinkTraceId => Some(Static::string(&id::to_hex(link.trace_id))),
+            Intrinsic::LinkSpanId => Some(Static::string(&id::to_hex(link.span_id))),
+            _ => None,
+        }
+    }
+
+    fn parent_attribute(&self, scope: AttributeScope, name: &str) -> Option<Static> {
+        self.parent()?.attribute(scope, name)
+    }
+}
+
+fn clamp(nanos: u64) -> i64 {
+    i64::try_from(nanos).unwrap_or(i64::MAX)
+}

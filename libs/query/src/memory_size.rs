@@ -1,0 +1,97 @@
+//! Estimates how much memory traces and responses need: structures, strings, and the overhead of
+//! the allocator.
+
+use clew_model::Trace;
+use clew_model::trace::SpanRecord;
+use clew_proto::common::v1::any_value::Value;
+use clew_proto::common::v1::{AnyValue, KeyValue};
+use clew_proto::query::v1::{FoundTrace, Piece, SearchResponse};
+use clew_proto::tempopb::{ServiceStats, Span, SpanSet};
+use prost::Message;
+
+use crate::plan::SearchPlan;
+
+/// Average overhead of an allocation.
+const ALLOCATION: usize = 16;
+
+/// A node in the map of a trace's services.
+const MAP_NODE: usize = 11 * (size_of::<String>() + size_of::<ServiceStats>());
+
+/// A shown attribute whose value is not known yet.
+const ATTRIBUTE: usize = size_of::<KeyValue>() + 3 * ALLOCATION + 16;
+
+/// Approximate size of a span that is decoded for evaluation.
+const DECODED_SPAN: u64 = 1_000;
+
+/// Approximate size of this many decoded spans.
+pub(crate) fn decoded_bytes(spans: u64) -> u64 {
+    spans.saturating_mul(DECODED_SPAN)
+}
+
+/// Size of the traces in a search response.
+pub fn response_bytes(answer: &SearchResponse) -> u64 {
+    let ids = answer.split_candidates.len() as u64;
+    answer.traces.iter().map(found_bytes).sum::<u64>().saturating_add(ids)
+}
+
+pub fn traces_bytes(traces: &[Trace]) -> u64 {
+    let spans = traces.iter().flat_map(|trace| &trace.spans);
+    spans.map(|span| (span.bytes.len() + size_of::<SpanRecord>()) as u64).sum()
+}
+
+/// A piece consists mostly of lists of numbers, which take up more space in memory than in a
+/// message.
+pub(crate) fn piece_bytes(piece: &Piece) -> u64 {
+    2 * piece.encoded_len() as u64 + size_of::<Piece>() as u64
+}
+
+/// Size of an entry in a search response.
+pub(crate) fn found_bytes(found: &FoundTrace) -> u64 {
+    let mut bytes = size_of::<FoundTrace>() + ALLOCATION;
+    if let Some(known) = &found.metadata {
+        let texts = [&known.trace_id, &known.root_service_name, &known.root_trace_name];
+        bytes += texts.into_iter().map(string_bytes).sum::<usize>();
+        let services = known.service_stats.keys().map(string_bytes).sum::<usize>();
+        bytes += services + MAP_NODE * (1 + known.service_stats.len() / 11);
+        bytes += known.span_sets.iter().map(set_bytes).sum::<usize>();
+    }
+    bytes as u64
+}
+
+/// Expected size of the entry for a trace with this many spans.
+pub(crate) fn expected_bytes(plan: &SearchPlan, spans: u32) -> u64 {
+    let fixed = size_of::<FoundTrace>() + size_of::<SpanSet>() + MAP_NODE + 8 * ALLOCATION;
+    let shown = plan.spans_per_spanset().min(spans as usize);
+    let span = size_of::<Span>() + 4 * ALLOCATION + plan.shown().len() * ATTRIBUTE;
+    (fixed + shown.saturating_mul(span)) as u64
+}
+
+fn set_bytes(set: &SpanSet) -> usize {
+    let span = |span: &Span| {
+        size_of::<Span>()
+            + string_bytes(&span.span_id)
+            + string_bytes(&span.name)
+            + attributes_bytes(&span.attributes)
+    };
+    size_of::<SpanSet>()
+        + set.spans.iter().map(span).sum::<usize>()
+        + attributes_bytes(&set.attributes)
+}
+
+fn attributes_bytes(pairs: &[KeyValue]) -> usize {
+    let value = |value: &AnyValue| match &value.value {
+        Some(Value::StringValue(value)) => string_bytes(value),
+        Some(Value::ArrayValue(_) | Value::KvlistValue(_) | Value::BytesValue(_)) => {
+            2 * value.encoded_len()
+        }
+        _ => 0,
+    };
+    let pair = |pair: &KeyValue| {
+        size_of::<KeyValue>() + string_bytes(&pair.key) + pair.value.as_ref().map_or(0, value)
+    };
+    pairs.iter().map(pair).sum()
+}
+
+fn string_bytes(text: &String) -> usize {
+    if text.is_empty() { 0 } else { text.capacity() + ALLOCATION }
+}

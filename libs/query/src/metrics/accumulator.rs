@@ -1,0 +1,383 @@
+//! Aggregates by group and step. Partial results can be merged in any order, with the same result.
+
+use std::hash::BuildHasher;
+use std::ops::Range;
+use std::sync::{Arc, LazyLock};
+
+use clew_traceql::series::LabelValue;
+use clew_traceql::value::Static;
+use hashbrown::{DefaultHashBuilder, HashTable};
+
+use super::sketch::{Distribution, QuantileSketch, SketchBucket};
+use crate::QueryError;
+
+/// The values of the fields that a query groups by.
+pub(super) type GroupKey = Arc<[LabelValue]>;
+
+/// How values of the same step are combined.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum FoldOp {
+    /// Only their number matters.
+    Count,
+    Min,
+    Max,
+    Sum,
+    /// A distribution, for quantiles.
+    Sketch,
+}
+
+impl FoldOp {
+    /// The neutral element of the operation.
+    pub(super) const fn identity(self) -> f64 {
+        match self {
+            FoldOp::Min => f64::INFINITY,
+            FoldOp::Max => f64::NEG_INFINITY,
+            FoldOp::Count | FoldOp::Sum | FoldOp::Sketch => 0.0,
+        }
+    }
+
+    #[inline]
+    pub(super) fn join(self, left: f64, right: f64) -> f64 {
+        match self {
+            FoldOp::Min => left.min(right),
+            FoldOp::Max => left.max(right),
+            FoldOp::Sum => left + right,
+            FoldOp::Count | FoldOp::Sketch => 0.0,
+        }
+    }
+
+    /// The result of joining a value this many times.
+    #[inline]
+    #[allow(clippy::cast_precision_loss, reason = "series are doubles")]
+    pub(super) fn repeat(self, value: f64, times: u64) -> f64 {
+        if self == FoldOp::Sum { value * times as f64 } else { value }
+    }
+
+    const fn has_values(self) -> bool {
+        matches!(self, FoldOp::Min | FoldOp::Max | FoldOp::Sum)
+    }
+}
+
+/// One group: a count for each step from the first one on, and for some functions a value.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(super) struct GroupSeries {
+    pub(super) first: u32,
+    pub(super) counts: Vec<u64>,
+    pub(super) values: Vec<f64>,
+    pub(super) sketch: QuantileSketch,
+}
+
+impl GroupSeries {
+    /// The index of a step in the lists, which grow if necessary.
+    fn step_index(&mut self, step: u32, fold: FoldOp) -> usize {
+        if self.counts.is_empty() {
+            self.first = step;
+        }
+        if step < self.first {
+            let more = (self.first - step) as usize;
+            self.counts.splice(0..0, std::iter::repeat_n(0, more));
+            if fold.has_values() {
+                self.values.splice(0..0, std::iter::repeat_n(fold.identity(), more));
+            }
+            self.first = step;
+        }
+        let at = (step - self.first) as usize;
+        if at >= self.counts.len() {
+            self.counts.resize(at + 1, 0);
+            if fold.has_values() {
+                self.values.resize(at + 1, fold.identity());
+            }
+        }
+        at
+    }
+
+    fn add(&mut self, step: u32, count: u64, value: f64, fold: FoldOp) {
+        let at = self.step_index(step, fold);
+        self.counts[at] = self.counts[at].saturating_add(count);
+        if fold.has_values() {
+            self.values[at] = fold.join(self.values[at], value);
+        }
+    }
+
+    /// Adds the `used` entries of lists that begin with the step `first`.
+    fn add_steps(
+        &mut self,
+        first: u32,
+        used: Range<usize>,
+        counts: &[u64],
+        values: &[f64],
+        fold: FoldOp,
+    ) {
+        if used.is_empty() {
+            return;
+        }
+        let step = |at: usize| first.saturating_add(u32::try_from(at).unwrap_or(u32::MAX));
+        if self.counts.is_empty() {
+            self.counts.reserve_exact(used.len());
+        }
+        let begin = self.step_index(step(used.start), fold);
+        self.step_index(step(used.end - 1), fold);
+        for (known, count) in self.counts[begin..].iter_mut().zip(&counts[used.start..]) {
+            *known = known.saturating_add(*count);
+        }
+        for (known, value) in self.values.iter_mut().skip(begin).zip(values.iter().skip(used.start))
+        {
+            *known = fold.join(*known, *value);
+        }
+    }
+
+    fn merge(&mut self, other: GroupSeries, fold: FoldOp) {
+        if self.cells() == 0 {
+            *self = other;
+            return;
+        }
+        self.add_steps(other.first, 0..other.counts.len(), &other.counts, &other.values, fold);
+        other.sketch.into_steps().for_each(|(step, more)| self.sketch.add(step, more));
+    }
+
+    /// Adds spans to a line without values.
+    #[inline]
+    fn count(&mut self, step: u32, count: u64) {
+        match self.counts.get_mut(step.wrapping_sub(self.first) as usize) {
+            Some(known) => *known = known.saturating_add(count),
+            None => self.add(step, count, 0.0, FoldOp::Count),
+        }
+    }
+
+    fn cells(&self) -> usize {
+        self.counts.len() + self.values.len() + self.sketch.cells()
+    }
+}
+
+/// Limits on the size of a result.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct SeriesLimits {
+    pub(super) series: usize,
+    pub(super) cells: usize,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct SeriesAccumulator {
+    fold: FoldOp,
+    bounds: SeriesLimits,
+    /// Each with the hash of its group.
+    lines: Vec<(u64, GroupKey, GroupSeries)>,
+    /// Hashes, and positions in `lines`.
+    places: HashTable<(u64, usize)>,
+    cells: usize,
+    /// Size of the groups' values in memory.
+    names: usize,
+}
+
+/// Maximum size of a cell in memory.
+const CELL_BYTES: usize = size_of::<(SketchBucket, u64)>();
+
+/// Size of a group's values in memory.
+fn group_bytes(group: &[LabelValue]) -> usize {
+    let more = |value: &LabelValue| match &value.0 {
+        Static::String(text) => text.len(),
+        Static::Array(elements) => size_of_val::<[Static]>(elements),
+        _ => 0,
+    };
+    group.iter().map(|value| size_of::<LabelValue>() + more(value)).sum()
+}
+
+impl SeriesAccumulator {
+    pub(super) fn new(fold: FoldOp, bounds: SeriesLimits) -> SeriesAccumulator {
+        SeriesAccumulator {
+            fold,
+            bounds,
+            lines: Vec::new(),
+            places: HashTable::new(),
+            cells: 0,
+            names: 0,
+        }
+    }
+
+    /// An empty tally with the same function and limits.
+    pub(super) fn empty_clone(&self) -> SeriesAccumulator {
+        SeriesAccumulator::new(self.fold, self.bounds)
+    }
+
+    pub(super) const fn fold(&self) -> FoldOp {
+        self.fold
+    }
+
+    pub(super) const fn bounds(&self) -> SeriesLimits {
+        self.bounds
+    }
+
+    /// Makes room for this many more groups.
+    pub(super) fn reserve(&mut self, groups: usize) {
+        self.lines.reserve(groups);
+        self.places.reserve(groups, |(hash, _)| *hash);
+    }
+
+    /// Changes the line of a group, which is added if necessary, and checks the limits.
+    fn update_group(
+        &mut self,
+        group: &[LabelValue],
+        change: impl FnOnce(&mut GroupSeries),
+    ) -> Result<(), QueryError> {
+        self.update_hashed_group(hash_group(group), group, || Arc::from(group), change)
+    }
+
+    fn update_hashed_group(
+        &mut self,
+        hash: u64,
+        group: &[LabelValue],
+        owned: impl FnOnce() -> GroupKey,
+        change: impl FnOnce(&mut GroupSeries),
+    ) -> Result<(), QueryError> {
+        let is_it = |(known, at): &(u64, usize)| *known == hash && *self.lines[*at].1 == *group;
+        let at = match self.places.find(hash, is_it) {
+            Some((_, at)) => *at,
+            None if self.lines.len() >= self.bounds.series => {
+                return Err(QueryError::TooManySeries { limit: self.bounds.series as u64 });
+            }
+            None => self.push(hash, owned(), GroupSeries::default()),
+        };
+        let line = &mut self.lines[at].2;
+        let before = line.cells();
+        change(line);
+        self.cells = (self.cells + line.cells()).saturating_sub(before);
+        if self.cells > self.bounds.cells { self.make_room() } else { Ok(()) }
+    }
+
+    /// Fails unless this frees a tenth of the room: with less, it would soon be needed again.
+    fn make_room(&mut self) -> Result<(), QueryError> {
+        self.lines.iter_mut().for_each(|(.., line)| line.sketch.shrink());
+        self.cells = self.lines.iter().map(|(.., line)| line.cells()).sum();
+        if self.cells > self.bounds.cells - self.bounds.cells / 10 {
+            return Err(QueryError::TooManySamples { limit: self.bounds.cells as u64 });
+        }
+        Ok(())
+    }
+
+    /// Counts one span, which stands for `weight` spans.
+    pub(super) fn add(
+        &mut self,
+        group: &[LabelValue],
+        step: u32,
+        value: f64,
+        weight: u64,
+    ) -> Result<(), QueryError> {
+        let fold = self.fold;
+        self.update_group(group, |line| match fold {
+            FoldOp::Sketch => {
+                let mut one = Distribution::default();
+                one.add(value, weight);
+                line.sketch.add(step, one);
+            }
+            _ => line.add(step, weight, fold.repeat(value, weight), fold),
+        })
+    }
+
+    pub(super) fn add_counts(
+        &mut self,
+        group: &[LabelValue],
+        counts: &[(u32, u64)],
+    ) -> Result<(), QueryError> {
+        let steps = || counts.iter().map(|(step, _)| *step);
+        self.update_group(group, |line| {
+            // A new line grows once, not with every step.
+            if let (true, Some(first), Some(last)) =
+                (line.counts.is_empty(), steps().min(), steps().max())
+            {
+                (line.first, line.counts) = (first, vec![0; (last - first) as usize + 1]);
+            }
+            counts.iter().for_each(|(step, count)| line.count(*step, *count));
+        })
+    }
+
+    /// Adds counts and values for the steps from `first` on. Steps without a span are skipped.
+    pub(super) fn add_steps(
+        &mut self,
+        group: &[LabelValue],
+        first: u32,
+        counts: &[u64],
+        values: &[f64],
+    ) -> Result<(), QueryError> {
+        let fold = self.fold;
+        let seen = |count: &u64| *count > 0;
+        let (Some(from), Some(to)) = (counts.iter().position(seen), counts.iter().rposition(seen))
+        else {
+            return Ok(());
+        };
+        self.update_group(group, |line| {
+            line.add_steps(first, from..to + 1, counts, values, fold);
+        })
+    }
+
+    /// Adds the distributions of some steps.
+    pub(super) fn add_distributions(
+        &mut self,
+        group: &[LabelValue],
+        steps: impl IntoIterator<Item = (u32, Distribution)>,
+    ) -> Result<(), QueryError> {
+        let mut steps = steps.into_iter().peekable();
+        if steps.peek().is_none() {
+            return Ok(());
+        }
+        self.update_group(group, |line| steps.for_each(|(step, more)| line.sketch.add(step, more)))
+    }
+
+    pub(super) fn merge(&mut self, other: SeriesAccumulator) -> Result<(), QueryError> {
+        if self.lines.is_empty() {
+            *self = SeriesAccumulator { bounds: self.bounds, ..other };
+            return Ok(());
+        }
+        let fold = self.fold;
+        for (hash, group, more) in other.lines {
+            self.update_hashed_group(
+                hash,
+                &group,
+                || Arc::clone(&group),
+                |line| line.merge(more, fold),
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Approximate size in memory.
+    pub(super) fn bytes(&self) -> usize {
+        let lines = self.lines.len() * size_of::<(GroupKey, GroupSeries)>();
+        lines + self.cells * CELL_BYTES + self.names
+    }
+
+    /// Number of groups.
+    pub(super) fn len(&self) -> usize {
+        self.lines.len()
+    }
+
+    /// Puts back the line of a group that was taken out, unless the group exists.
+    pub(super) fn restore_group(&mut self, group: GroupKey, line: GroupSeries) {
+        let hash = hash_group(&group);
+        if self.places.find(hash, |(_, at)| self.lines[*at].1 == group).is_none() {
+            self.push(hash, group, line);
+        }
+    }
+
+    /// Adds a new group, and returns its position.
+    fn push(&mut self, hash: u64, group: GroupKey, line: GroupSeries) -> usize {
+        self.cells += line.cells();
+        self.names += group_bytes(&group);
+        self.places.insert_unique(hash, (hash, self.lines.len()), |(hash, _)| *hash);
+        self.lines.push((hash, group, line));
+        self.lines.len() - 1
+    }
+
+    pub(super) fn lines(&self) -> impl Iterator<Item = (&GroupKey, &GroupSeries)> {
+        self.lines.iter().map(|(_, group, line)| (group, line))
+    }
+
+    pub(super) fn into_lines(self) -> impl Iterator<Item = (GroupKey, GroupSeries)> {
+        self.lines.into_iter().map(|(_, group, line)| (group, line))
+    }
+}
+
+/// The same in all tallies of a process, so that merging them hashes nothing again.
+fn hash_group(group: &[LabelValue]) -> u64 {
+    static HASHER: LazyLock<DefaultHashBuilder> = LazyLock::new(DefaultHashBuilder::default);
+    HASHER.hash_one(group)
+}

@@ -1,0 +1,130 @@
+//! Turns the counts of a comparison into series.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use clew_traceql::series::{LabelValue, SeriesLabels, StepSeries};
+use clew_traceql::value::Static;
+use hashbrown::HashMap;
+
+use super::{CompareSelection, VALUES_MAX};
+use crate::metrics::accumulator::{GroupKey, GroupSeries, SeriesAccumulator};
+
+const TYPE_LABEL: &str = "__meta_type";
+const ERROR_LABEL: &str = "__meta_error";
+const TOO_MANY: &str = "__too_many_values__";
+
+/// A comparison with more groups than this is pruned while partial results are merged.
+const GROUPS_MAX: usize = 100_000;
+
+/// Lines by attribute and side (selected or not).
+type CompareSeriesMap = BTreeMap<(LabelValue, LabelValue), Vec<(GroupKey, GroupSeries)>>;
+
+pub(super) fn span_count(line: &GroupSeries) -> u64 {
+    line.counts.iter().sum()
+}
+
+/// Separates lines of values from totals and markers, which are returned second.
+fn partition_values(
+    lines: impl Iterator<Item = (GroupKey, GroupSeries)>,
+) -> (CompareSeriesMap, Vec<(GroupKey, GroupSeries)>) {
+    let (mut values, mut others) = (HashMap::<_, Vec<_>>::new(), Vec::new());
+    for (group, line) in lines {
+        match &*group {
+            [attribute, value, side] if !value.0.is_nil() => {
+                let key = (attribute.clone(), side.clone());
+                values.entry(key).or_default().push((group, line));
+            }
+            _ => others.push((group, line)),
+        }
+    }
+    (values.into_iter().collect(), others)
+}
+
+/// Keeps the most frequent values; ties go to the smaller value. Returns whether any were dropped.
+fn keep_top(values: &mut Vec<(GroupKey, GroupSeries)>, count: usize) -> bool {
+    let mut ranked: Vec<_> =
+        values.drain(..).map(|(group, line)| (span_count(&line), group, line)).collect();
+    let order = |a: &(u64, GroupKey, GroupSeries), b: &(u64, GroupKey, GroupSeries)| {
+        (Reverse(a.0), &a.1[1]).cmp(&(Reverse(b.0), &b.1[1]))
+    };
+    let left_out = ranked.len() > count;
+    if left_out {
+        ranked.select_nth_unstable_by(count, order);
+        ranked.truncate(count);
+    }
+    ranked.sort_unstable_by(order);
+    values.extend(ranked.into_iter().map(|(_, group, line)| (group, line)));
+    left_out
+}
+
+/// Drops rare values if there are too many groups.
+pub(in crate::metrics) fn prune(tally: SeriesAccumulator) -> SeriesAccumulator {
+    if tally.len() <= GROUPS_MAX {
+        return tally;
+    }
+    let mut pruned = tally.empty_clone();
+    let (values, mut kept) = partition_values(tally.into_lines());
+    for ((attribute, _), mut values) in values {
+        if keep_top(&mut values, VALUES_MAX) {
+            let group = super::overflow_group(&attribute.0);
+            let line = GroupSeries { counts: vec![1], ..GroupSeries::default() };
+            kept.push((Arc::from(group), line));
+        }
+        kept.append(&mut values);
+    }
+    kept.into_iter().for_each(|(group, line)| pruned.restore_group(group, line));
+    pruned
+}
+
+pub(in crate::metrics) fn finish(
+    tally: SeriesAccumulator,
+    selected: &CompareSelection,
+    steps: u32,
+) -> Vec<StepSeries> {
+    let (values, others) = partition_values(tally.into_lines());
+    let mut too_many: BTreeSet<LabelValue> = BTreeSet::new();
+    let mut series = Vec::new();
+    let mut show = |kind: &str, attribute: &LabelValue, value: &LabelValue, line: &GroupSeries| {
+        let label = |name: &str, value: &LabelValue| (Arc::from(name), value.clone());
+        let name = attribute.text();
+        let kind = LabelValue(Static::string(kind));
+        let labels: SeriesLabels = vec![label(TYPE_LABEL, &kind), label(&name, value)];
+        series.push(StepSeries { labels, values: counts(line, steps), exemplars: Vec::new() });
+    };
+    for ((attribute, side), mut values) in values {
+        if keep_top(&mut values, selected.top) {
+            too_many.insert(attribute.clone());
+        }
+        let kind = if side.0 == Static::Bool(true) { "selection" } else { "baseline" };
+        for (group, line) in values {
+            show(kind, &attribute, &group[1], &line);
+        }
+    }
+    for (group, line) in others {
+        let [attribute, value, side] = &*group else { continue };
+        match side.0 {
+            Static::Bool(true) => show("selection_total", attribute, value, &line),
+            Static::Bool(false) => show("baseline_total", attribute, value, &line),
+            _ => {
+                too_many.insert(attribute.clone());
+            }
+        }
+    }
+    for attribute in too_many {
+        let error = (Arc::from(ERROR_LABEL), LabelValue(Static::string(TOO_MANY)));
+        let labels = vec![error, (attribute.text(), LabelValue(Static::Nil))];
+        let values = vec![0.0; steps as usize];
+        series.push(StepSeries { labels, values, exemplars: Vec::new() });
+    }
+    series
+}
+
+#[allow(clippy::cast_precision_loss, reason = "series are doubles")]
+fn counts(line: &GroupSeries, steps: u32) -> Vec<f64> {
+    let mut values = vec![0.0; steps as usize];
+    let places = values.iter_mut().skip(line.first as usize);
+    places.zip(&line.counts).for_each(|(place, count)| *place = *count as f64);
+    values
+}

@@ -1,0 +1,123 @@
+//! Reports which spans of split traces were counted, for queries that count each span on its own.
+//!
+//! All places count the spans that they have, and report their IDs. Only a span that is stored in
+//! two places was counted twice, which is rare. Then the query is repeated without the traces of
+//! such spans.
+
+use std::sync::Arc;
+
+use clew_block::RowSet;
+use clew_model::TraceId;
+use clew_proto::query::v1::SplitSpans;
+use hashbrown::HashSet;
+
+use crate::QueryError;
+use crate::select::RowIndex;
+use crate::split::split_set::{decode_ids, encode_ids};
+
+/// The last bytes of a span ID. Within a trace, they are nearly always unique.
+type SpanIdSuffix = [u8; 4];
+
+/// Comparing this many spans with all others is quicker than hashing them.
+const COMPARED_MAX: usize = 32;
+
+/// The spans that each place has of some traces. Cheap to clone.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct CountedSpanIds(Vec<Arc<CountedFragments>>);
+
+/// Fragments of traces, each with the number of its spans, which follow each other in `spans`.
+#[derive(Debug, Default)]
+struct CountedFragments {
+    ids: Vec<TraceId>,
+    counts: Vec<u32>,
+    spans: Vec<SpanIdSuffix>,
+}
+
+impl CountedSpanIds {
+    /// The spans that a source has of these traces.
+    pub(crate) fn from_source(index: &impl RowIndex, ids: &[TraceId]) -> CountedSpanIds {
+        let mut found = CountedFragments::default();
+        for (id, ordinal) in ids.iter().filter_map(|id| Some((id, index.find(id)?))) {
+            let mut rows = RowSet::new();
+            index.add_rows(ordinal, &mut rows);
+            let short = |row: u32| index.span_id(row)?.last_chunk::<4>().copied();
+            let before = found.spans.len();
+            found.spans.extend(rows.iter().filter_map(short));
+            found.ids.push(*id);
+            found.counts.push(u32::try_from(found.spans.len() - before).unwrap_or(u32::MAX));
+        }
+        CountedSpanIds(vec![Arc::new(found)])
+    }
+
+    fn ids(&self) -> impl Iterator<Item = &TraceId> {
+        self.0.iter().flat_map(|fragments| &fragments.ids)
+    }
+
+    pub(super) fn merge(&mut self, other: CountedSpanIds) {
+        self.0.extend(other.0.into_iter().filter(|fragments| !fragments.ids.is_empty()));
+    }
+
+    /// Size in memory.
+    pub(crate) fn bytes(&self) -> usize {
+        let size = |of: &Arc<CountedFragments>| {
+            size_of_val(&*of.ids) + size_of_val(&*of.counts) + size_of_val(&*of.spans)
+        };
+        self.0.iter().map(size).sum()
+    }
+
+    /// The traces with a span that is stored in several places.
+    pub(super) fn double_counted_traces(&self) -> Vec<TraceId> {
+        let count = self.0.iter().map(|fragments| fragments.ids.len()).sum();
+        let mut all: Vec<(TraceId, &[SpanIdSuffix])> = Vec::with_capacity(count);
+        for fragments in &self.0 {
+            let mut rest = &*fragments.spans;
+            let spans =
+                fragments.counts.iter().map_while(|count| rest.split_off(..*count as usize));
+            all.extend(fragments.ids.iter().copied().zip(spans));
+        }
+        all.sort_by_key(|(id, _)| u128::from_be_bytes(id.0));
+        let traces = all.chunk_by_mut(|a, b| a.0 == b.0);
+        let mut seen = HashSet::new();
+        traces.filter_map(|places| share_a_span(places, &mut seen).then_some(places[0].0)).collect()
+    }
+
+    pub(super) fn encode(&self) -> Option<SplitSpans> {
+        let spans: Vec<SpanIdSuffix> = self.0.iter().flat_map(|of| &of.spans).copied().collect();
+        (!self.0.is_empty()).then(|| SplitSpans {
+            trace_ids: encode_ids(self.ids()).into(),
+            counts: self.0.iter().flat_map(|of| &of.counts).copied().collect(),
+            spans: spans.into_flattened().into(),
+        })
+    }
+
+    pub(super) fn decode(message: Option<SplitSpans>) -> Result<CountedSpanIds, QueryError> {
+        let SplitSpans { trace_ids, counts, spans } = message.unwrap_or_default();
+        let (ids, (spans, rest)) = (decode_ids(&trace_ids)?, spans.as_chunks());
+        let total: u64 = counts.iter().copied().map(u64::from).sum();
+        if ids.len() != counts.len() || total != spans.len() as u64 || !rest.is_empty() {
+            let reason = "its spans do not match its traces";
+            return Err(QueryError::bad_request("the response of a leaf", reason));
+        }
+        Ok(CountedSpanIds(vec![Arc::new(CountedFragments { ids, counts, spans: spans.to_vec() })]))
+    }
+}
+
+/// Whether two places have the same span. Within one place, both sides of a call may share an ID.
+fn share_a_span(places: &mut [(TraceId, &[SpanIdSuffix])], seen: &mut HashSet<u32>) -> bool {
+    if let [(_, one), (_, other)] = places
+        && one.len().min(other.len()) <= COMPARED_MAX
+    {
+        let (few, many) = if one.len() < other.len() { (one, other) } else { (other, one) };
+        // There is no early exit, so the loop is vectorised.
+        return few.iter().any(|span| many.iter().fold(false, |is, other| is | (span == other)));
+    }
+    // The spans of the last place need not be remembered.
+    places.sort_unstable_by_key(|(_, spans)| spans.len());
+    seen.clear();
+    // After a huge trace, clearing would be slow for all the others.
+    seen.shrink_to(1024);
+    places.windows(2).any(|pair| {
+        seen.extend(pair[0].1.iter().copied().map(u32::from_ne_bytes));
+        pair[1].1.iter().any(|span| seen.contains(&u32::from_ne_bytes(*span)))
+    })
+}

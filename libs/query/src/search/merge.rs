@@ -1,0 +1,63 @@
+//! Merges the responses of several leaves.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, HashSet};
+
+use clew_model::{Trace, TraceId};
+use clew_proto::query::v1::{FoundTrace, Inspected, SearchResponse};
+
+use crate::engine::add_inspected;
+use crate::plan::SearchPlan;
+use crate::split::split_set::{SplitSet, decode_ids, encode_ids};
+
+/// The newest traces of all responses, up to the limit of the plan, sorted by start (newest first)
+/// and then by ID. If two leaves found a trace, the newer entry is kept. This only happens for
+/// traces of two tenants, because traces in two places are in F and evaluated once.
+pub fn merge_search(
+    responses: impl IntoIterator<Item = SearchResponse>,
+    plan: &SearchPlan,
+) -> SearchResponse {
+    let mut found: Vec<FoundTrace> = Vec::new();
+    let mut split = Vec::new();
+    let mut inspected = Inspected::default();
+    for mut response in responses {
+        found.append(&mut response.traces);
+        // A leaf that sends an incomplete ID runs another release. The complete ones still count.
+        let whole = response.split_candidates.len() / 16 * 16;
+        split.extend(decode_ids(&response.split_candidates[..whole]).unwrap_or_default());
+        if let Some(part) = &response.inspected {
+            add_inspected(&mut inspected, part);
+        }
+    }
+    // Entries are large, so only their positions are sorted.
+    let rank = |at: usize| {
+        let id = TraceId::from_wire(&found[at].trace_id)?;
+        Some(((Reverse(found[at].start_unix_nanos), id), at))
+    };
+    let mut ranks: Vec<_> = (0..found.len()).filter_map(rank).collect();
+    ranks.sort_unstable();
+    let mut known = HashSet::with_capacity(ranks.len());
+    let newest: Vec<usize> = ranks
+        .into_iter()
+        .filter(|((_, id), _)| known.insert(*id))
+        .map(|(_, at)| at)
+        .take(plan.limit())
+        .collect();
+    let mut found: Vec<Option<FoundTrace>> = found.into_iter().map(Some).collect();
+    let traces = newest.into_iter().filter_map(|at| found[at].take()).collect();
+    let split: SplitSet = split.into_iter().collect();
+    SearchResponse {
+        traces,
+        split_candidates: encode_ids(split.ids()).into(),
+        inspected: Some(inspected),
+    }
+}
+
+/// Merges fragments from several places into whole traces, in ascending order of their IDs.
+pub fn merge_traces(fragments: impl IntoIterator<Item = Trace>) -> Vec<Trace> {
+    let mut by_id: BTreeMap<TraceId, Vec<Trace>> = BTreeMap::new();
+    for fragment in fragments {
+        by_id.entry(fragment.id).or_default().push(fragment);
+    }
+    by_id.into_values().filter_map(Trace::merge).collect()
+}

@@ -1,0 +1,96 @@
+//! Which traces to find in a source, and which ones may match.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use clew_block::{RowSet, TraceExtent};
+use clew_model::{TraceId, UnixNanos};
+use clew_proto::common::v1::KeyValue;
+use clew_traceql::plan::Prefilter;
+
+use crate::eval::pipeline::CompiledPipeline;
+use crate::split::split_set::SplitSet;
+
+/// A time range, including both ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TimeRange {
+    pub start: UnixNanos,
+    pub end: UnixNanos,
+}
+
+impl TimeRange {
+    pub const ALL: TimeRange = TimeRange { start: UnixNanos(0), end: UnixNanos(u64::MAX) };
+
+    /// The range of a request, where an end of zero means no limit.
+    pub const fn from_request(start: u64, end: u64) -> TimeRange {
+        let end = if end == 0 { u64::MAX } else { end };
+        TimeRange { start: UnixNanos(start), end: UnixNanos(end) }
+    }
+
+    /// Whether the period from `start` to `end` overlaps the range.
+    pub fn overlaps(&self, start: UnixNanos, end: UnixNanos) -> bool {
+        start <= self.end && end >= self.start
+    }
+}
+
+/// A trace of a source, or the fragment that is stored there.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CandidateTrace {
+    /// Its number in this source.
+    pub ordinal: u32,
+    pub id: TraceId,
+    /// The earliest start of its spans here.
+    pub start: UnixNanos,
+    /// The latest end of its spans here.
+    pub end: UnixNanos,
+    /// Number of its spans here, including duplicates.
+    pub spans: u32,
+}
+
+impl CandidateTrace {
+    pub(crate) fn new(ordinal: u32, extent: &TraceExtent) -> CandidateTrace {
+        let TraceExtent { id, start, end, spans } = *extent;
+        CandidateTrace { ordinal, id, start: UnixNanos(start), end: UnixNanos(end), spans }
+    }
+}
+
+/// Sorts traces in a response: newest start first, then by ID.
+pub(crate) type TraceRank = (Reverse<UnixNanos>, TraceId);
+
+/// Which traces to find in a source.
+#[derive(Debug, Clone)]
+pub struct TraceSelection {
+    /// For traces that are not split, each of these must match some span.
+    pub conditions: Vec<Prefilter>,
+    /// For split traces, this must match some span in at least one of the places.
+    pub fragment: Prefilter,
+    /// Traces that are not split must overlap this range.
+    pub range: TimeRange,
+    /// Minimum duration of traces that are not split, in nanoseconds.
+    pub min_duration: u64,
+    /// Traces that may have spans elsewhere.
+    pub split: SplitSet,
+    /// Whether a span matches if and only if it meets the conditions. Then exact lookups avoid
+    /// decoding spans.
+    pub decisive: bool,
+    /// Maximum number of traces to return, newest first, if they definitely match.
+    pub limit: usize,
+    /// The pipeline, if the search is more than the conditions.
+    pub(crate) pipeline: Option<Arc<CompiledPipeline>>,
+}
+
+/// The traces of a source that may match.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct SelectedTraces {
+    /// Traces that are only in this source.
+    pub whole: Vec<CandidateTrace>,
+    /// Fragments of split traces.
+    pub split: Vec<CandidateTrace>,
+    /// The matching rows, if the index could decide.
+    pub matches: Option<Arc<RowSet>>,
+    /// The results of groups and aggregates for the spansets of these traces.
+    pub attributes: BTreeMap<TraceId, Vec<KeyValue>>,
+    /// Whether traces were left out because of [`TraceSelection::limit`].
+    pub cut: bool,
+}

@@ -1,0 +1,287 @@
+//! A block in the bucket as a source. Nothing is read before it is needed. What was read and
+//! verified once is shared through the cache in memory and, if there is one, the cache on disk.
+
+mod cache;
+mod counted_spans;
+mod disk_cache;
+mod fetch;
+mod index;
+mod open;
+mod pages;
+mod reader;
+mod reads;
+mod rollup;
+mod rows;
+mod search_results;
+mod span_trees;
+mod verified;
+
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use async_trait::async_trait;
+use clew_block::{Block, BlockError, BlockSearcher, RowSet, SpanPage};
+use clew_model::{Trace, TraceId};
+use clew_proto::query::v1::FoundTrace;
+use clew_traceql::plan::{AttributeScope, ScopedField};
+use clew_traceql::value::Static;
+
+pub use self::cache::BlockCache;
+pub use self::disk_cache::{DiskCache, DiskCacheOptions};
+pub use self::reader::{BlockLocation, BlockReader, BlockSource};
+use self::verified::{VerifiedIndex, VerifiedRowsCache};
+use crate::metrics::{MetricsPlan, SourceMetrics, aggregate_source};
+use crate::plan::SearchPlan;
+use crate::rollup::{IndexRollup, RollupPlan, RollupSum, SourceSpanTrees, roll_up};
+use crate::select::candidates::{SelectedTraces, TraceSelection};
+use crate::select::{exact_rows, select};
+use crate::source::{PartialMatches, SourceInfo, SpanSource};
+use crate::tags::{TagField, long_value};
+use crate::{QueryError, SplitSet};
+
+/// Maximum number of values of one field that are read from the pages of a block.
+const VALUES_MAX: usize = 100_000;
+
+/// Removes the rows of deleted traces from `rows`, or from all rows if there are none given. `None`
+/// if all rows remain.
+fn without_deleted(
+    index: &BlockSearcher,
+    deleted: &[TraceId],
+    rows: Option<RowSet>,
+) -> Option<RowSet> {
+    if deleted.is_empty() {
+        return rows;
+    }
+    let traces = index.traces();
+    let mut gone = RowSet::new();
+    for id in deleted {
+        if let Some(trace) = traces.find(id).and_then(|ordinal| traces.get(ordinal)) {
+            gone.insert_range(trace.rows());
+        }
+    }
+    if gone.is_empty() {
+        return rows;
+    }
+    let mut rows = rows.unwrap_or_else(|| RowSet::from_range(0..traces.row_count()));
+    rows.subtract(&gone);
+    Some(rows)
+}
+
+#[async_trait]
+impl SpanSource for BlockSource {
+    fn info(&self) -> &SourceInfo {
+        &self.info
+    }
+
+    fn reads(&self) -> u64 {
+        self.reads.load(Ordering::Relaxed)
+    }
+
+    fn read_bytes(&self) -> u64 {
+        self.read_bytes.load(Ordering::Relaxed)
+    }
+
+    async fn select(&self, selection: &Arc<TraceSelection>) -> Result<SelectedTraces, QueryError> {
+        let index = self.borrow_index().await?;
+        let verified = self.verify_texts(&index, selection).await?;
+        let (selection, deleted) = (Arc::clone(selection), Arc::clone(&self.block.deleted));
+        let chosen = move |index: &BlockSearcher| {
+            select(&VerifiedIndex::new(index, &verified, &deleted), &selection)
+        };
+        self.look_up(&index, chosen).await
+    }
+
+    async fn describe(
+        &self,
+        plan: &SearchPlan,
+        matches: &Arc<RowSet>,
+        ordinals: &[u32],
+    ) -> Result<Vec<FoundTrace>, QueryError> {
+        self.describe_traces(plan, matches, ordinals).await
+    }
+
+    async fn pieces(
+        &self,
+        plan: &SearchPlan,
+        ids: &[TraceId],
+    ) -> Result<PartialMatches, QueryError> {
+        self.partial_matches(plan, ids).await
+    }
+
+    async fn measure(&self, plan: &MetricsPlan) -> Result<SourceMetrics, QueryError> {
+        if let Some(stored) = self.metrics_from_rollup(plan).await? {
+            return Ok(stored);
+        }
+        let index = self.borrow_index().await?;
+        let verified = self.verify_texts(&index, plan.selection()).await?;
+        let (plan, deleted) = (plan.clone(), Arc::clone(&self.block.deleted));
+        let told = self.counted_span_ids(&index, &plan).await?;
+        let measured = move |index: &BlockSearcher| {
+            aggregate_source(&VerifiedIndex::new(index, &verified, &deleted), &plan, told.clone())
+        };
+        self.look_up(&index, measured).await?
+    }
+
+    async fn roll_up(&self, plan: &RollupPlan, sum: &RollupSum) -> Result<IndexRollup, QueryError> {
+        if let Some(stored) = self.add_stored_rollup(plan, sum).await? {
+            return Ok(stored);
+        }
+        let index = self.borrow_index().await?;
+        let (plan, deleted) = (plan.clone(), Arc::clone(&self.block.deleted));
+        let counted = move |index: &BlockSearcher| {
+            roll_up(&VerifiedIndex::new(index, &VerifiedRowsCache::default(), &deleted), &plan)
+        };
+        self.look_up(&index, counted).await
+    }
+
+    async fn skeletons(&self, ids: &SplitSet) -> Result<SourceSpanTrees, QueryError> {
+        let block = self.open_block().await?;
+        let ids = Vec::from_iter(ids.ids().iter().filter(|id| !self.is_deleted(id)));
+        self.read_span_trees(&self.find_fragments(&block, ids, None).await?).await
+    }
+
+    async fn fetch(&self, ordinals: &[u32]) -> Result<Vec<Trace>, QueryError> {
+        self.fetch_traces(ordinals).await
+    }
+
+    async fn weights(&self, ids: &[TraceId]) -> Result<Vec<u64>, QueryError> {
+        if ids.is_empty() || !self.open_block().await?.footer().compaction_meta.thinned {
+            return Ok(Vec::new());
+        }
+        let (index, ids) = (self.borrow_index().await?, ids.to_vec());
+        let weights = move |index: &BlockSearcher| {
+            let table = index.traces();
+            let weight = |id| table.find(id).map_or(1, |ordinal| table.weight(ordinal));
+            Ok(ids.iter().map(weight).collect())
+        };
+        self.look_up(&index, weights).await
+    }
+
+    async fn find(&self, ids: &[TraceId]) -> Result<Vec<Option<u32>>, QueryError> {
+        self.find_traces(ids).await
+    }
+
+    async fn split_ids(&self) -> Result<Vec<TraceId>, QueryError> {
+        if self.block.place.splits == 0 {
+            return Ok(Vec::new());
+        }
+        let opened = self.open_block().await?;
+        let marked = opened.split_ids().ids().iter().copied();
+        Ok(marked.filter(|id| !self.is_deleted(id)).collect())
+    }
+
+    async fn tag_names(
+        &self,
+        scope: Option<AttributeScope>,
+    ) -> Result<Vec<(AttributeScope, Arc<str>)>, QueryError> {
+        let index = self.borrow_index().await?;
+        let names = move |index: &BlockSearcher| {
+            let names = index.tag_names(scope)?.into_iter();
+            Ok(names.map(|name| (name.scope, name.name)).collect())
+        };
+        self.look_up(&index, names).await
+    }
+
+    async fn tag_values(
+        &self,
+        field: &TagField,
+        within: Option<&Arc<TraceSelection>>,
+    ) -> Result<Option<Vec<Static>>, QueryError> {
+        let index = self.borrow_index().await?;
+        let (fields, within) = (field.fields(), within.cloned());
+        let deleted = Arc::clone(&self.block.deleted);
+        let values = move |index: &BlockSearcher| {
+            let rows = match &within {
+                None => None,
+                Some(selection) => match exact_rows(index, selection)? {
+                    None => return Ok(None),
+                    rows => rows,
+                },
+            };
+            let rows = without_deleted(index, &deleted, rows);
+            let mut values = Vec::new();
+            let mut long = Vec::new();
+            for field in &fields {
+                let end = index.tag_values(field, rows.as_ref(), &mut |found| {
+                    values.push(found.value);
+                    ControlFlow::Continue(())
+                })?;
+                long.push((field.clone(), end.long_values));
+            }
+            Ok(Some((values, long)))
+        };
+        let found = self.look_up(&index, values).await?;
+        let Some((mut values, long)) = found else { return Ok(None) };
+        for (field, rows) in long {
+            self.long_values(&field, &rows, &mut values).await?;
+        }
+        Ok(Some(values))
+    }
+}
+
+impl BlockSource {
+    /// Values that are too long or too rare to be in the index.
+    async fn long_values(
+        &self,
+        field: &ScopedField,
+        rows: &RowSet,
+        values: &mut Vec<Static>,
+    ) -> Result<(), QueryError> {
+        let block = self.open_block().await?;
+        let mut wanted = BTreeSet::new();
+        let mut next = rows.first_at_or_after(0);
+        while let Some(row) = next {
+            let Some(page) = block.pages().page_of_row(row) else { break };
+            wanted.insert(page);
+            let entry = &block.pages().entries()[page];
+            next = rows.first_at_or_after(entry.first_row.saturating_add(entry.rows.max(1)));
+        }
+        for page in wanted {
+            // A response has room for fewer values, so the caller truncates the list.
+            if values.len() >= VALUES_MAX {
+                return Ok(());
+            }
+            let pages = self.pages(&block, BTreeSet::from([page])).await?;
+            let (block, rows, field) = (Arc::clone(&block), rows.clone(), field.clone());
+            let of_pages = move || {
+                let mut values = Vec::new();
+                for page in pages.values() {
+                    values_in_page(&block, page, &rows, &field, &mut values)?;
+                }
+                Ok(values)
+            };
+            values.append(&mut self.compute(of_pages).await?);
+        }
+        Ok(())
+    }
+}
+
+/// The distinct values of a field on some rows of a page.
+fn values_in_page(
+    block: &Block,
+    page: &SpanPage,
+    rows: &RowSet,
+    field: &ScopedField,
+    values: &mut Vec<Static>,
+) -> Result<(), BlockError> {
+    if let ScopedField::Attribute(AttributeScope::Span, name) = field {
+        let mut texts = BTreeSet::new();
+        page.visit_texts(name, rows, block.records(), |text| {
+            if !texts.contains(text) {
+                texts.insert(Arc::<str>::from(text));
+            }
+        });
+        values.extend(texts.into_iter().map(Static::String));
+        return Ok(());
+    }
+    for row in rows.range(page.rows()) {
+        if let Some(span) = page.span(row, block.records())? {
+            // Only the span matters: its values do not depend on the trace ID.
+            let trace = Trace { id: TraceId([0; 16]), spans: vec![span] };
+            long_value(&trace, field, values);
+        }
+    }
+    Ok(())
+}

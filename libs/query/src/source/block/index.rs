@@ -1,0 +1,253 @@
+//! The index of a block. A small one is read as a whole, a larger one in parts as queries need
+//! them. Each part is cached separately: dictionaries, which many queries need, stay in the cache
+//! while other parts come and go.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use clew_block::{
+    Block, BlockError, BlockSearcher, IndexPart, OpenIndexPart, PartCache, SearchSections,
+    SectionKind, TraceTable,
+};
+use futures::future::try_join_all;
+
+use super::cache::{BlockCache, BlockCacheEntry, BlockCacheKey, CachedPart, CachedPartKind};
+use super::reader::BlockSource;
+use super::reads::{ReadPath, UnverifiedBytes};
+use crate::QueryError;
+
+/// An index for one operation. The parts that it loaded are released with it.
+pub(super) struct BorrowedIndex {
+    pub(super) search: Arc<BlockSearcher>,
+    pub(super) block: Arc<Block>,
+}
+
+/// The cached parts of a block's index.
+struct CachedParts {
+    cache: BlockCache,
+    object: Arc<str>,
+    offset: u64,
+}
+
+impl PartCache for CachedParts {
+    fn find(&self, part: IndexPart) -> Option<OpenIndexPart> {
+        let (object, offset) = (Arc::clone(&self.object), self.offset);
+        match self.cache.get(&BlockCacheKey {
+            object,
+            offset,
+            part: CachedPartKind::Index(part),
+        })? {
+            CachedPart::Index(opened) => Some(opened),
+            _ => None,
+        }
+    }
+}
+
+impl BlockSource {
+    pub(super) async fn borrow_index(&self) -> Result<BorrowedIndex, QueryError> {
+        let block = self.open_block().await?;
+        let shelf = || CachedParts {
+            cache: self.reader.cache.clone(),
+            object: Arc::clone(&self.block.object),
+            offset: self.block.place.offset,
+        };
+        let is_large = index_length(&block) > self.reader.whole_max;
+        let search = match is_large.then(|| block.search_in_parts(Arc::new(shelf()))).flatten() {
+            Some(search) => Arc::new(search),
+            None => self.whole_index(&block).await?,
+        };
+        Ok(BorrowedIndex { search, block })
+    }
+
+    /// Runs `work` on the index. If parts were missing, they are read, and `work` runs again.
+    pub(super) async fn look_up<R: Send + 'static>(
+        &self,
+        index: &BorrowedIndex,
+        work: impl Fn(&BlockSearcher) -> Result<R, BlockError> + Send + Sync + 'static,
+    ) -> Result<R, QueryError> {
+        let work = Arc::new(work);
+        loop {
+            let (search, job) = (Arc::clone(&index.search), Arc::clone(&work));
+            let done = move || {
+                let output = job(&search);
+                (output, search.take_absent())
+            };
+            let (output, absent) = self.reader.tasks.compute(done).await?;
+            if absent.is_empty() {
+                return output.map_err(QueryError::block(&self.info.name));
+            }
+            self.load_parts(index, absent).await?;
+        }
+    }
+
+    /// Reads parts of the index and adds them to it.
+    pub(super) async fn load_parts(
+        &self,
+        index: &BorrowedIndex,
+        absent: BTreeSet<IndexPart>,
+    ) -> Result<(), QueryError> {
+        // These are quick to open, and adjacent ones are read together.
+        let is_small = |part: &IndexPart| {
+            use IndexPart::{Columns, Postings, RoughDurations, RowResources, Seconds, Slots};
+            matches!(
+                part,
+                Slots(_) | Postings(_) | Columns(_) | Seconds | RowResources | RoughDurations
+            )
+        };
+        let (small, large): (Vec<_>, Vec<_>) = absent.into_iter().partition(is_small);
+        let block = &index.block;
+        let large = try_join_all(large.into_iter().map(|part| async move {
+            let make = self.retry_if_corrupt(|via| self.read_part(block, part, via));
+            match Box::pin(self.get_or_load_part(CachedPartKind::Index(part), make)).await? {
+                CachedPart::Index(opened) => Ok((part, opened)),
+                _ => Err(self.wrong_part_error()),
+            }
+        }))
+        .await?;
+        let small = self.retry_if_corrupt(|via| self.read_parts(block, &small, via)).await?;
+        for (part, opened) in large.into_iter().chain(small) {
+            index.search.supply(part, opened);
+        }
+        Ok(())
+    }
+
+    async fn read_part(
+        &self,
+        block: &Arc<Block>,
+        part: IndexPart,
+        via: ReadPath,
+    ) -> Result<BlockCacheEntry, QueryError> {
+        let range = block.part_range(part).map_err(QueryError::block(&self.info.name))?;
+        let section = self.read(range, via).await?;
+        let (block, bytes) = (Arc::clone(block), section.bytes.clone());
+        let opened = self.compute(move || block.open_part(part, &bytes)).await?;
+        self.write_disk_cache([section]);
+        Ok(BlockCacheEntry { bytes: opened.memory_bytes(), cached: CachedPart::Index(opened) })
+    }
+
+    /// Reads and verifies small parts, and caches as many as the query may.
+    async fn read_parts(
+        &self,
+        block: &Arc<Block>,
+        parts: &[IndexPart],
+        via: ReadPath,
+    ) -> Result<Vec<(IndexPart, OpenIndexPart)>, QueryError> {
+        if parts.is_empty() {
+            return Ok(Vec::new());
+        }
+        let ranges: Result<Vec<_>, _> = parts.iter().map(|part| block.part_range(*part)).collect();
+        let sections =
+            self.read_all(&ranges.map_err(QueryError::block(&self.info.name))?, via).await?;
+        if sections.len() != parts.len() {
+            return Err(self.wrong_part_error());
+        }
+        let stays = |(part, section): (&IndexPart, &UnverifiedBytes)| {
+            let stays = matches!(part, IndexPart::Slots(_)) || self.admits(section.bytes.len());
+            (*part, section.bytes.clone(), stays)
+        };
+        let (read, block) =
+            (Vec::from_iter(parts.iter().zip(&sections).map(stays)), Arc::clone(block));
+        let open = move |(part, bytes, stays): (IndexPart, Bytes, bool)| {
+            // Parts that were read together share a buffer. Without a copy, a small cached part
+            // would keep all of it in memory.
+            let bytes = if stays { Bytes::copy_from_slice(&bytes) } else { bytes };
+            Ok((part, block.open_part(part, &bytes)?, stays))
+        };
+        let opened: Vec<_> = self.compute(move || read.into_iter().map(open).collect()).await?;
+        self.write_disk_cache(sections);
+        for (part, opened, _) in opened.iter().filter(|(.., stays)| *stays) {
+            let bytes = opened.memory_bytes();
+            self.cache_part(
+                CachedPartKind::Index(*part),
+                BlockCacheEntry { cached: CachedPart::Index(opened.clone()), bytes },
+            );
+        }
+        Ok(opened.into_iter().map(|(part, opened, _)| (part, opened)).collect())
+    }
+
+    async fn traces(&self, block: &Arc<Block>) -> Result<Arc<TraceTable>, QueryError> {
+        let make = self.retry_if_corrupt(|via| self.read_traces(block, via));
+        match Box::pin(self.get_or_load_part(CachedPartKind::Traces, make)).await? {
+            CachedPart::Traces(traces) => Ok(traces),
+            _ => Err(self.wrong_part_error()),
+        }
+    }
+
+    async fn read_traces(
+        &self,
+        block: &Arc<Block>,
+        via: ReadPath,
+    ) -> Result<BlockCacheEntry, QueryError> {
+        let ranges = block.search_ranges().map_err(QueryError::block(&self.info.name))?;
+        let section = self.read(ranges.traces, via).await?;
+        let (block, bytes) = (Arc::clone(block), section.bytes.clone());
+        let table = self.compute(move || block.trace_table(&bytes)).await?;
+        self.write_disk_cache([section]);
+        let bytes = table.memory_bytes();
+        Ok(BlockCacheEntry { cached: CachedPart::Traces(Arc::new(table)), bytes })
+    }
+
+    /// Reads the whole index at once.
+    async fn whole_index(&self, block: &Arc<Block>) -> Result<Arc<BlockSearcher>, QueryError> {
+        let traces = self.traces(block).await?;
+        let make = self.retry_if_corrupt(|via| self.read_index(block, &traces, via));
+        match Box::pin(self.get_or_load_part(CachedPartKind::Search, make)).await? {
+            CachedPart::Search(search) => Ok(search),
+            _ => Err(self.wrong_part_error()),
+        }
+    }
+
+    async fn read_index(
+        &self,
+        block: &Arc<Block>,
+        traces: &Arc<TraceTable>,
+        via: ReadPath,
+    ) -> Result<BlockCacheEntry, QueryError> {
+        let ranges = block.search_ranges().map_err(QueryError::block(&self.info.name))?;
+        let wanted = [
+            ranges.dictionary,
+            ranges.postings,
+            ranges.locator,
+            ranges.numbers,
+            ranges.columns,
+            ranges.links,
+        ];
+        let sections = self.read_all(&wanted, via).await?;
+        let Ok([dictionary, postings, locator, numbers, columns, links]) =
+            <[UnverifiedBytes; 6]>::try_from(sections)
+        else {
+            return Err(self.wrong_part_error());
+        };
+        let bytes = usize::try_from(index_length(block)).unwrap_or(usize::MAX);
+        let (block, traces) = (Arc::clone(block), Arc::clone(traces));
+        let sections = SearchSections {
+            // Traces are looked up only in the table that was parsed before.
+            traces: Bytes::new(),
+            dictionary: dictionary.bytes.clone(),
+            postings: postings.bytes.clone(),
+            locator: locator.bytes.clone(),
+            numbers: numbers.bytes.clone(),
+            columns: columns.bytes.clone(),
+            links: links.bytes.clone(),
+        };
+        let search = self.compute(move || block.search_with(traces, &sections)).await?;
+        self.write_disk_cache([dictionary, postings, locator, numbers, columns, links]);
+        let bytes = bytes.saturating_add(search.postings_bytes());
+        Ok(BlockCacheEntry { cached: CachedPart::Search(Arc::new(search)), bytes })
+    }
+}
+
+/// Size of a block's index in bytes, without the trace table.
+fn index_length(block: &Block) -> u64 {
+    let kinds = [
+        SectionKind::Dictionary,
+        SectionKind::Postings,
+        SectionKind::Locator,
+        SectionKind::Numbers,
+        SectionKind::Links,
+        SectionKind::Columns,
+    ];
+    let lengths = kinds.iter().filter_map(|kind| block.footer().section(*kind).ok());
+    lengths.fold(0, |sum, section| sum.saturating_add(section.raw_length))
+}

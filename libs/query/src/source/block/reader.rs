@@ -1,0 +1,163 @@
+//! Where a block is stored, and what is needed to read it.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use clew_block::{BlockError, BlockIdentity};
+use clew_model::{TenantBlock, TraceId};
+use clew_runtime::TaskSpawner;
+use clew_storage::Bucket;
+
+use super::cache::{BlockCache, BlockCacheEntry, BlockCacheKey, CachedPart, CachedPartKind};
+use super::disk_cache::DiskCache;
+use crate::QueryError;
+use crate::source::{SourceInfo, SourceKind};
+
+/// Where the block of a tenant is stored, as listed in the catalog.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BlockLocation {
+    pub object: Arc<str>,
+    pub place: TenantBlock,
+    /// The shard in the object's key.
+    pub shard: u64,
+    /// The incarnation and the last log index in the key of a flushed object.
+    pub flush: Option<(u64, u64)>,
+    /// Deleted traces that are still in the block, in ascending order. They are hidden from
+    /// queries.
+    pub deleted: Arc<[TraceId]>,
+    /// Deleted names that may still be in its rollup. They are hidden as well.
+    pub deleted_names: crate::DeletedNames,
+}
+
+impl BlockLocation {
+    pub(super) fn identity(&self) -> BlockIdentity<'_> {
+        BlockIdentity { place: &self.place, shard: self.shard, flush: self.flush }
+    }
+}
+
+/// Opens the blocks of a bucket. All readers share its cache. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct BlockReader {
+    pub(super) bucket: Bucket,
+    pub(super) cache: BlockCache,
+    pub(super) disk: Option<DiskCache>,
+    pub(super) tasks: TaskSpawner,
+    /// Indexes of up to this many bytes are read as a whole.
+    pub(super) whole_max: u64,
+}
+
+/// It takes longer to read a small index in parts than as a whole.
+const WHOLE_MAX: u64 = 1 << 20;
+
+impl BlockReader {
+    /// A reader that runs CPU-heavy work on `tasks`.
+    pub fn new(bucket: Bucket, cache: BlockCache, tasks: TaskSpawner) -> BlockReader {
+        BlockReader { bucket, cache, disk: None, tasks, whole_max: WHOLE_MAX }
+    }
+
+    /// Sets the size above which indexes are read in parts.
+    #[must_use]
+    pub fn with_parts_above(self, whole_max: u64) -> BlockReader {
+        BlockReader { whole_max, ..self }
+    }
+
+    /// Adds a cache on disk below the one in memory.
+    #[must_use]
+    pub fn with_disk_cache(self, disk: Option<DiskCache>) -> BlockReader {
+        BlockReader { disk, ..self }
+    }
+
+    /// The blocks of one step of a query, which share its part of the cache.
+    pub fn sources(
+        &self,
+        blocks: impl Iterator<Item = BlockLocation>,
+    ) -> impl Iterator<Item = BlockSource> {
+        let added = Arc::default();
+        blocks.map(move |block| BlockSource { added: Arc::clone(&added), ..self.source(block) })
+    }
+
+    /// The block as a source. This does not read anything yet.
+    pub fn source(&self, block: BlockLocation) -> BlockSource {
+        let info = SourceInfo {
+            name: Arc::from(format!("{}@{}", block.object, block.place.offset)),
+            kind: SourceKind::Block,
+            spans: block.place.spans,
+            traces: block.place.traces,
+            bytes: block.place.length,
+            min_time: block.place.min_time,
+            max_time: block.place.max_time,
+        };
+        BlockSource {
+            reader: self.clone(),
+            info,
+            block,
+            added: Arc::default(),
+            reads: AtomicU64::new(0),
+            read_bytes: AtomicU64::new(0),
+        }
+    }
+}
+
+#[derive(Debug)]
+pub struct BlockSource {
+    pub(super) reader: BlockReader,
+    pub(super) info: SourceInfo,
+    pub(super) block: BlockLocation,
+    /// Bytes that the query has added to a full cache.
+    added: Arc<AtomicU64>,
+    pub(super) reads: AtomicU64,
+    pub(super) read_bytes: AtomicU64,
+}
+
+impl BlockSource {
+    /// Runs work on bytes of this block that takes longer than half a millisecond.
+    pub(super) async fn compute<R: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> Result<R, BlockError> + Send + 'static,
+    ) -> Result<R, QueryError> {
+        self.reader.tasks.compute(work).await?.map_err(QueryError::block(&self.info.name))
+    }
+
+    pub(super) fn key(&self, part: CachedPartKind) -> BlockCacheKey {
+        BlockCacheKey {
+            object: Arc::clone(&self.block.object),
+            offset: self.block.place.offset,
+            part,
+        }
+    }
+
+    pub(super) fn cached(&self, part: CachedPartKind) -> Option<CachedPart> {
+        self.reader.cache.get(&self.key(part))
+    }
+
+    pub(super) fn admits(&self, bytes: usize) -> bool {
+        self.reader.cache.admits(bytes, &self.added)
+    }
+
+    pub(super) fn cache_part(&self, part: CachedPartKind, entry: BlockCacheEntry) {
+        self.reader.cache.insert(self.key(part), entry);
+    }
+
+    /// Returns a part from the cache, or creates it. Queries that need it in the meantime wait for
+    /// the result.
+    pub(super) async fn get_or_load_part(
+        &self,
+        part: CachedPartKind,
+        make: impl Future<Output = Result<BlockCacheEntry, QueryError>> + Send,
+    ) -> Result<CachedPart, QueryError> {
+        self.reader.cache.get_or_make(self.key(part), make).await
+    }
+
+    pub(super) fn is_deleted(&self, id: &TraceId) -> bool {
+        self.block.deleted.binary_search(id).is_ok()
+    }
+
+    /// Cannot happen: each part is cached under its own key.
+    pub(super) fn wrong_part_error(&self) -> QueryError {
+        self.corrupt("cache", "the wrong part was cached under this key")
+    }
+
+    pub(super) fn corrupt(&self, section: &'static str, reason: &'static str) -> QueryError {
+        QueryError::block(&self.info.name)(BlockError::Corrupt { section, reason })
+    }
+}

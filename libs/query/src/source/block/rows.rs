@@ -1,0 +1,121 @@
+//! The rows of a block's index, for the evaluation of queries.
+
+use std::ops::Range;
+
+use clew_block::{BlockError, BlockSearcher, LookupResult, RowColumns, RowSet};
+use clew_model::TraceId;
+use clew_traceql::plan::FieldCondition;
+
+use crate::eval::structure::SpanParent;
+use crate::select::candidates::CandidateTrace;
+use crate::select::{FilterRows, RowIndex, TraceRows};
+
+impl RowIndex for BlockSearcher {
+    fn lookup(&self, condition: &FieldCondition) -> Result<LookupResult, BlockError> {
+        BlockSearcher::lookup(self, condition)
+    }
+
+    fn filter(&self, condition: &FieldCondition, rows: &mut RowSet) -> Option<bool> {
+        BlockSearcher::filter(self, condition, rows)
+    }
+
+    fn trace_count(&self) -> u32 {
+        u32::try_from(self.traces().entries().len()).unwrap_or(u32::MAX)
+    }
+
+    fn traces_of(&self, rows: &RowSet) -> RowSet {
+        // Without a match, the trace table need not be read.
+        if rows.is_empty() {
+            return RowSet::new();
+        }
+        RowSet::from_ascending(&self.traces().traces_of_rows(rows.iter()))
+    }
+
+    fn candidate(&self, ordinal: u32) -> Option<CandidateTrace> {
+        Some(CandidateTrace::new(ordinal, &self.traces().get(ordinal)?.extent()))
+    }
+
+    fn add_rows(&self, ordinal: u32, rows: &mut RowSet) {
+        if let Some(trace) = self.traces().get(ordinal) {
+            rows.insert_range(trace.rows());
+        }
+    }
+
+    fn has_row(&self, ordinal: u32, rows: &RowSet) -> bool {
+        let trace = self.traces().get(ordinal);
+        trace.is_some_and(|trace| rows.range(trace.rows()).next().is_some())
+    }
+
+    fn find(&self, id: &TraceId) -> Option<u32> {
+        self.traces().find(id)
+    }
+
+    fn columns(&self) -> Box<dyn RowColumns + '_> {
+        Box::new(self)
+    }
+
+    /// A block contains every span once, in the order of the model.
+    fn trace_rows(&self, ordinal: u32) -> Option<Box<dyn TraceRows + '_>> {
+        let rows = self.traces().get(ordinal)?.rows();
+        Some(Box::new(BlockTrace { index: self, rows }))
+    }
+
+    fn require(&self, rows: &[u32]) {
+        BlockSearcher::columns(self).require(rows);
+    }
+
+    fn lacks_parts(&self) -> bool {
+        BlockSearcher::is_missing_parts(self)
+    }
+
+    fn duration(&self, row: u32) -> Option<u64> {
+        BlockSearcher::columns(self).duration(row)
+    }
+
+    fn span_id(&self, row: u32) -> Option<[u8; 8]> {
+        BlockSearcher::columns(self).span_id(row)
+    }
+
+    fn start_end(&self, row: u32) -> Option<(u64, u64)> {
+        self.row_start_end(row)
+    }
+}
+
+/// A trace of a block, whose rows are contiguous.
+struct BlockTrace<'a> {
+    index: &'a BlockSearcher,
+    rows: Range<u32>,
+}
+
+impl TraceRows for BlockTrace<'_> {
+    fn count(&self) -> u32 {
+        self.rows.end.saturating_sub(self.rows.start)
+    }
+
+    fn row(&self, place: u32) -> u32 {
+        self.rows.start.saturating_add(place)
+    }
+
+    fn places(&self, rows: &FilterRows) -> Vec<u32> {
+        rows.range(self.rows.clone()).map(|row| row - self.rows.start).collect()
+    }
+
+    fn parent(&self, place: u32) -> SpanParent {
+        match BlockSearcher::columns(self.index).parent(self.row(place)) {
+            Some(clew_block::ParentLocation::Root) => SpanParent::Root,
+            // A damaged column must not lead to rows of another trace.
+            Some(clew_block::ParentLocation::Row(row)) if self.rows.contains(&row) => {
+                SpanParent::Span(row - self.rows.start)
+            }
+            _ => SpanParent::Missing,
+        }
+    }
+
+    fn span_id(&self, place: u32) -> Option<[u8; 8]> {
+        BlockSearcher::columns(self.index).span_id(self.row(place))
+    }
+
+    fn absent_parent(&self, place: u32) -> Option<[u8; 8]> {
+        BlockSearcher::columns(self.index).absent_parent(self.row(place))
+    }
+}

@@ -1,0 +1,147 @@
+//! The skeletons that a block has of split traces. A flush stores those of its open traces, and all
+//! others are read from the index. A query needs them twice: to subtract them from the block's
+//! rollup, and to count the whole traces. So they are cached.
+
+use std::hash::BuildHasher;
+use std::sync::Arc;
+
+use clew_block::{Block, BlockError, BlockSearcher};
+use clew_model::{TraceId, UnixNanos};
+use clew_rollup::SpanTrees;
+use rustc_hash::FxBuildHasher;
+
+use super::cache::{BlockCacheEntry, CachedPart, CachedPartKind};
+use super::reader::BlockSource;
+use super::reads::ReadPath;
+use crate::rollup::{SourceSpanTrees, find_skeletons};
+use crate::select::RowIndex;
+use crate::{CandidateTrace, QueryError, SplitSet, TimeRange};
+
+/// Some traces of a block.
+#[derive(Default)]
+pub(super) struct BlockSpanTrees {
+    /// Those whose skeletons are stored.
+    stored: Option<Arc<SpanTrees>>,
+    /// The others, ordered by ID.
+    pub(super) indexed: Vec<CandidateTrace>,
+}
+
+impl BlockSpanTrees {
+    pub(super) fn ids(&self) -> impl Iterator<Item = &TraceId> {
+        let stored = self.stored.iter().flat_map(|stored| stored.ids());
+        stored.chain(self.indexed.iter().map(|trace| &trace.id))
+    }
+}
+
+impl BlockSource {
+    /// Those of the traces that are in the block, even if they were deleted. With a `range`, only
+    /// those with spans that may start in it.
+    pub(super) async fn find_fragments(
+        &self,
+        block: &Arc<Block>,
+        ids: impl IntoIterator<Item = &TraceId>,
+        range: Option<TimeRange>,
+    ) -> Result<BlockSpanTrees, QueryError> {
+        let mut ids: Vec<TraceId> =
+            ids.into_iter().filter(|id| block.filter().contains(id)).copied().collect();
+        ids.sort_unstable();
+        ids.dedup();
+        let is_near = move |start, end| range.is_none_or(|range| range.overlaps(start, end));
+        let mut found = BlockSpanTrees::default();
+        if !ids.is_empty() && block.span_trees_range().is_some() {
+            let open = self.open_skeletons(block, &ids).await?;
+            let is_wanted = |id: &TraceId, (start, end)| {
+                ids.binary_search(id).is_ok() && is_near(UnixNanos(start), UnixNanos(end))
+            };
+            found.stored = open.filter_traces(is_wanted).map(Arc::new);
+            let open: SplitSet = open.ids().copied().collect();
+            ids.retain(|id| !open.contains(id));
+        }
+        if !ids.is_empty() {
+            let find = move |index: &BlockSearcher| {
+                let here = ids.iter().filter_map(|id| index.candidate(index.find(id)?));
+                Ok(here.filter(|trace| is_near(trace.start, trace.end)).collect())
+            };
+            found.indexed = self.look_up(&self.borrow_index().await?, find).await?;
+        }
+        Ok(found)
+    }
+
+    pub(super) async fn read_span_trees(
+        &self,
+        fragments: &BlockSpanTrees,
+    ) -> Result<SourceSpanTrees, QueryError> {
+        let mut found = self.span_trees_from_index(&fragments.indexed).await?;
+        found.skeletons.extend(fragments.stored.clone());
+        Ok(found)
+    }
+
+    /// Returns the stored skeletons of these traces, plus any that earlier queries asked for. Most
+    /// open traces are not split, so the cache keeps only the requested skeletons.
+    async fn open_skeletons(
+        &self,
+        block: &Arc<Block>,
+        ids: &[TraceId],
+    ) -> Result<Arc<SpanTrees>, QueryError> {
+        let earlier = match self.cached(CachedPartKind::OpenSkeletons) {
+            Some(CachedPart::OpenSkeletons(of, known)) if ids.iter().all(|id| of.contains(id)) => {
+                return Ok(known);
+            }
+            Some(CachedPart::OpenSkeletons(of, _)) => of,
+            _ => SplitSet::default(),
+        };
+        let wanted: SplitSet = ids.iter().chain(earlier.ids()).copied().collect();
+        let skeletons =
+            self.retry_if_corrupt(|via| self.read_skeletons(block, &wanted, via)).await?;
+        let bytes = skeletons.bytes() + size_of_val(wanted.ids());
+        let cached = CachedPart::OpenSkeletons(wanted, Arc::clone(&skeletons));
+        self.reader
+            .cache
+            .replace(self.key(CachedPartKind::OpenSkeletons), BlockCacheEntry { cached, bytes });
+        Ok(skeletons)
+    }
+
+    async fn read_skeletons(
+        &self,
+        block: &Arc<Block>,
+        wanted: &SplitSet,
+        via: ReadPath,
+    ) -> Result<Arc<SpanTrees>, QueryError> {
+        let section = self.read(block.span_trees_range().unwrap_or_default(), via).await?;
+        let (block, bytes, wanted) = (Arc::clone(block), section.bytes.clone(), wanted.clone());
+        let decode = move || {
+            let decoded =
+                SpanTrees::decode_only(&block.read_span_trees(&bytes)?, |id| wanted.contains(id));
+            let reason = "they cannot be read";
+            decoded.map_err(|_| BlockError::Corrupt { section: "skeletons", reason })
+        };
+        let skeletons = self.compute(decode).await?;
+        self.write_disk_cache([section]);
+        Ok(Arc::new(skeletons))
+    }
+
+    async fn span_trees_from_index(
+        &self,
+        traces: &[CandidateTrace],
+    ) -> Result<SourceSpanTrees, QueryError> {
+        if traces.is_empty() {
+            return Ok(SourceSpanTrees::default());
+        }
+        let ids: Arc<[TraceId]> = traces.iter().map(|trace| trace.id).collect();
+        let part = CachedPartKind::Skeletons(FxBuildHasher.hash_one(&ids));
+        if let Some(CachedPart::Skeletons(of, found)) = self.cached(part)
+            && of == ids
+        {
+            return Ok(found);
+        }
+        let wanted = Arc::clone(&ids);
+        let find = move |index: &BlockSearcher| find_skeletons(index, &wanted);
+        let found = self.look_up(&self.borrow_index().await?, find).await?;
+        let bytes = found.bytes() + size_of_val(&*ids);
+        self.cache_part(
+            part,
+            BlockCacheEntry { cached: CachedPart::Skeletons(ids, found.clone()), bytes },
+        );
+        Ok(found)
+    }
+}

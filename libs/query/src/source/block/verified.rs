@@ -1,0 +1,262 @@
+//! Makes lookups of rare texts exact. For these, the index of a block only knows the pages that may
+//! contain them, so the pages are read. The result is cached, because several steps of a search
+//! need it, and it is much smaller than the pages.
+
+use std::collections::BTreeSet;
+use std::hash::BuildHasher;
+use std::sync::Arc;
+
+use clew_block::{BlockError, BlockSearcher, LookupResult, RowColumns, RowSet};
+use clew_model::TraceId;
+use clew_traceql::plan::{AttributeScope, FieldCondition, Prefilter, ScopedField, ValuePredicate};
+use clew_traceql::series::LabelValue;
+use clew_traceql::value::Static;
+use parking_lot::Mutex;
+use rustc_hash::FxBuildHasher;
+
+use super::cache::{BlockCacheEntry, CachedPart, CachedPartKind};
+use super::index::BorrowedIndex;
+use super::reader::BlockSource;
+use crate::QueryError;
+use crate::select::candidates::{CandidateTrace, TraceSelection};
+use crate::select::{RowIndex, TraceRows};
+
+/// Maximum number of pages that are read for one selection. If there are more, traces are judged
+/// one by one.
+const PAGES_MAX: usize = 32;
+
+/// Maximum number of lookups that one operation remembers.
+const VALUES_MAX: usize = 16;
+
+/// An index that finds the rows of some rare texts exactly.
+pub(super) struct VerifiedIndex<'a> {
+    index: &'a BlockSearcher,
+    known: &'a VerifiedRowsCache,
+    /// Deleted traces, which must stay hidden, in ascending order.
+    deleted: &'a [TraceId],
+}
+
+/// The rows with a certain text.
+#[derive(Debug, Clone)]
+pub(super) struct VerifiedRows {
+    pub(super) name: Arc<str>,
+    pub(super) text: Arc<str>,
+    pub(super) rows: Vec<u32>,
+}
+
+/// What one operation has found out about the rows of a block.
+#[derive(Default)]
+pub(super) struct VerifiedRowsCache {
+    pub(super) texts: Vec<VerifiedRows>,
+    /// Lookups of single values. Work that lacked a part of the index starts again, and need not
+    /// repeat them.
+    values: Mutex<Vec<(ScopedField, LabelValue, LookupResult)>>,
+}
+
+/// Texts, each with the pages that may contain it.
+type TextsToVerify = Vec<(VerifiedRows, Vec<usize>)>;
+
+impl BlockSource {
+    /// Finds the rows of the rare texts in a selection, by reading the pages that may contain them.
+    pub(super) async fn verify_texts(
+        &self,
+        index: &BorrowedIndex,
+        selection: &TraceSelection,
+    ) -> Result<VerifiedRowsCache, QueryError> {
+        let mut wanted = loop {
+            let wanted = wanted_texts(&index.search, selection);
+            let absent = index.search.take_absent();
+            if absent.is_empty() {
+                break wanted;
+            }
+            self.load_parts(index, absent).await?;
+        };
+        let mut known = VerifiedRowsCache::default();
+        wanted.retain(|(text, _)| match self.cached(text.part()) {
+            Some(CachedPart::Text(cached)) if cached.is_for(&text.name, &text.text) => {
+                known.texts.push(cached);
+                false
+            }
+            _ => true,
+        });
+        for text in self.read_texts(wanted).await? {
+            let bytes = text.name.len() + text.text.len() + size_of_val(&*text.rows);
+            self.cache_part(
+                text.part(),
+                BlockCacheEntry { cached: CachedPart::Text(text.clone()), bytes },
+            );
+            known.texts.push(text);
+        }
+        Ok(known)
+    }
+
+    async fn read_texts(&self, wanted: TextsToVerify) -> Result<Vec<VerifiedRows>, QueryError> {
+        let numbers: BTreeSet<usize> =
+            wanted.iter().flat_map(|(_, pages)| pages).copied().collect();
+        if numbers.is_empty() || numbers.len() > PAGES_MAX {
+            return Ok(Vec::new());
+        }
+        let block = self.open_block().await?;
+        let _room = self.reserve_for_pages(&block, &numbers).await?;
+        let pages = self.pages(&block, numbers).await?;
+        let verify = move || {
+            let verified = wanted.into_iter().map(|(mut verified, mut numbers)| {
+                numbers.sort_unstable();
+                for page in numbers.iter().filter_map(|number| pages.get(number)) {
+                    let (name, text) = (&verified.name, &verified.text);
+                    let mut rows = page.rows_with_text(name, text, block.records());
+                    verified.rows.append(&mut rows);
+                }
+                verified
+            });
+            Ok(verified.collect())
+        };
+        self.compute(verify).await
+    }
+}
+
+fn wanted_texts(index: &BlockSearcher, selection: &TraceSelection) -> TextsToVerify {
+    let mut wanted = TextsToVerify::new();
+    let filters = selection.pipeline.iter().flat_map(|pipeline| pipeline.filters());
+    let of_filters = filters.map(|leaf| &leaf.prefilter);
+    for condition in selection.conditions.iter().chain([&selection.fragment]).chain(of_filters) {
+        visit_conditions(condition, &mut |condition| {
+            let Some((name, text)) = attribute_and_text(condition) else { return };
+            let pages = index.pages_to_verify(condition);
+            let is_known = wanted.iter().any(|(known, _)| known.is_for(name, text));
+            if !pages.is_empty() && !is_known {
+                let (name, text) = (Arc::clone(name), Arc::clone(text));
+                wanted.push((VerifiedRows { name, text, rows: Vec::new() }, pages));
+            }
+        });
+    }
+    wanted
+}
+
+impl<'a> VerifiedIndex<'a> {
+    pub(super) const fn new(
+        index: &'a BlockSearcher,
+        known: &'a VerifiedRowsCache,
+        deleted: &'a [TraceId],
+    ) -> VerifiedIndex<'a> {
+        VerifiedIndex { index, known, deleted }
+    }
+}
+
+impl VerifiedRows {
+    fn part(&self) -> CachedPartKind {
+        CachedPartKind::Text(FxBuildHasher.hash_one((&self.name, &self.text)))
+    }
+
+    fn is_for(&self, name: &str, text: &str) -> bool {
+        *self.name == *name && *self.text == *text
+    }
+}
+
+/// The attribute and the text of a condition on a span attribute.
+fn attribute_and_text(condition: &FieldCondition) -> Option<(&Arc<str>, &Arc<str>)> {
+    match (&condition.field, &condition.test) {
+        (
+            ScopedField::Attribute(AttributeScope::Span, name),
+            ValuePredicate::Equals(Static::String(text)),
+        ) => Some((name, text)),
+        _ => None,
+    }
+}
+
+fn visit_conditions(prefilter: &Prefilter, found: &mut dyn FnMut(&FieldCondition)) {
+    match prefilter {
+        Prefilter::All | Prefilter::None => {}
+        Prefilter::Condition(condition) => found(condition),
+        Prefilter::And(parts) | Prefilter::Or(parts) => {
+            parts.iter().for_each(|part| visit_conditions(part, found));
+        }
+    }
+}
+
+impl RowIndex for VerifiedIndex<'_> {
+    fn lookup(&self, condition: &FieldCondition) -> Result<LookupResult, BlockError> {
+        let ValuePredicate::Equals(value) = &condition.test else {
+            return self.index.lookup(condition);
+        };
+        let (field, value, mut values) =
+            (&condition.field, LabelValue(value.clone()), self.known.values.lock());
+        if let Some((.., found)) = values.iter().find(|known| known.0 == *field && known.1 == value)
+        {
+            return Ok(found.clone());
+        }
+        let verified = attribute_and_text(condition).and_then(|(name, text)| {
+            self.known.texts.iter().find(|known| known.is_for(name, text))
+        });
+        let found = match verified {
+            Some(verified) => self.index.lookup_verified(condition, &verified.rows)?,
+            None => self.index.lookup(condition)?,
+        };
+        if values.len() < VALUES_MAX && !self.index.is_missing_parts() {
+            values.push((field.clone(), value, found.clone()));
+        }
+        Ok(found)
+    }
+
+    fn filter(&self, condition: &FieldCondition, rows: &mut RowSet) -> Option<bool> {
+        RowIndex::filter(self.index, condition, rows)
+    }
+
+    fn trace_count(&self) -> u32 {
+        RowIndex::trace_count(self.index)
+    }
+
+    fn traces_of(&self, rows: &RowSet) -> RowSet {
+        RowIndex::traces_of(self.index, rows)
+    }
+
+    fn candidate(&self, ordinal: u32) -> Option<CandidateTrace> {
+        let candidate = RowIndex::candidate(self.index, ordinal)?;
+        self.deleted.binary_search(&candidate.id).is_err().then_some(candidate)
+    }
+
+    fn add_rows(&self, ordinal: u32, rows: &mut RowSet) {
+        RowIndex::add_rows(self.index, ordinal, rows);
+    }
+
+    fn has_row(&self, ordinal: u32, rows: &RowSet) -> bool {
+        RowIndex::has_row(self.index, ordinal, rows)
+    }
+
+    fn find(&self, id: &TraceId) -> Option<u32> {
+        let is_deleted = self.deleted.binary_search(id).is_ok();
+        if is_deleted { None } else { RowIndex::find(self.index, id) }
+    }
+
+    fn columns(&self) -> Box<dyn RowColumns + '_> {
+        RowIndex::columns(self.index)
+    }
+
+    fn hidden(&self) -> Vec<u32> {
+        self.deleted.iter().filter_map(|id| RowIndex::find(self.index, id)).collect()
+    }
+
+    fn trace_rows(&self, ordinal: u32) -> Option<Box<dyn TraceRows + '_>> {
+        RowIndex::trace_rows(self.index, ordinal)
+    }
+
+    fn require(&self, rows: &[u32]) {
+        BlockSearcher::columns(self.index).require(rows);
+    }
+
+    fn lacks_parts(&self) -> bool {
+        BlockSearcher::is_missing_parts(self.index)
+    }
+
+    fn duration(&self, row: u32) -> Option<u64> {
+        RowIndex::duration(self.index, row)
+    }
+
+    fn span_id(&self, row: u32) -> Option<[u8; 8]> {
+        RowIndex::span_id(self.index, row)
+    }
+
+    fn start_end(&self, row: u32) -> Option<(u64, u64)> {
+        RowIndex::start_end(self.index, row)
+    }
+}

@@ -1,0 +1,430 @@
+//! A head as a source: a span table in memory, up to some row.
+
+mod search_results;
+
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use clew_block::{BlockError, LookupResult, RowColumns, RowSet, RowSummary, SpanTable};
+use clew_model::{Trace, TraceId, UnixNanos};
+use clew_proto::query::v1::FoundTrace;
+use clew_runtime::TaskSpawner;
+use clew_traceql::plan::{AttributeScope, FieldCondition};
+use clew_traceql::value::Static;
+use parking_lot::RwLock;
+
+use crate::eval::structure::{ParentLink, SpanParent, parents};
+use crate::metrics::{CountedSpanIds, MetricsPlan, SourceMetrics, aggregate_source};
+use crate::plan::SearchPlan;
+use crate::rollup::{IndexRollup, RollupPlan, RollupSum, SourceSpanTrees, find_skeletons, roll_up};
+use crate::search::evaluate_traces;
+use crate::select::candidates::{CandidateTrace, SelectedTraces, TraceSelection};
+use crate::select::{FilterRows, RowIndex, TraceRows, build_drafts, exact_rows, select};
+use crate::source::{PartialMatches, SourceInfo, SourceKind, SpanSource};
+use crate::tags::{TagField, long_value};
+use crate::{QueryError, SplitSet};
+
+/// The rows of a span table below a limit. A trace can be in several tables of a shard. Whoever
+/// fills them marks it as split in each.
+#[derive(Clone)]
+pub struct TableSource {
+    info: SourceInfo,
+    table: TableHandle,
+    rows_max: u32,
+    tasks: TaskSpawner,
+}
+
+#[derive(Clone)]
+enum TableHandle {
+    Sealed(Arc<SpanTable>),
+    Active(Arc<RwLock<SpanTable>>),
+}
+
+impl TableHandle {
+    fn read<R>(&self, read: impl FnOnce(&SpanTable) -> R) -> R {
+        match self {
+            TableHandle::Sealed(table) => read(table),
+            TableHandle::Active(table) => read(&table.read()),
+        }
+    }
+
+    /// For short reads on async threads. They pass a writer that is waiting for a long query.
+    fn peek<R>(&self, read: impl FnOnce(&SpanTable) -> R) -> R {
+        match self {
+            TableHandle::Sealed(table) => read(table),
+            TableHandle::Active(table) => read(&table.read_recursive()),
+        }
+    }
+}
+
+impl TableSource {
+    /// A table that no longer grows.
+    pub fn sealed(
+        name: &str,
+        table: Arc<SpanTable>,
+        rows_max: u32,
+        tasks: TaskSpawner,
+    ) -> TableSource {
+        TableSource::new(name, TableHandle::Sealed(table), rows_max, tasks)
+    }
+
+    /// A table that grows while it is read. Each step of a query blocks its writer.
+    pub fn active(
+        name: &str,
+        table: Arc<RwLock<SpanTable>>,
+        rows_max: u32,
+        tasks: TaskSpawner,
+    ) -> TableSource {
+        TableSource::new(name, TableHandle::Active(table), rows_max, tasks)
+    }
+
+    fn new(name: &str, table: TableHandle, rows_max: u32, tasks: TaskSpawner) -> TableSource {
+        let info = table.peek(|table| {
+            let (min_time, max_time) = table.start_end().unwrap_or((0, u64::MAX));
+            SourceInfo {
+                name: Arc::from(name),
+                kind: SourceKind::Head,
+                spans: u64::from(table.row_count().min(rows_max)),
+                traces: u64::from(table.trace_count()),
+                bytes: table.memory_bytes() as u64,
+                min_time: UnixNanos(min_time),
+                max_time: UnixNanos(max_time),
+            }
+        });
+        TableSource { info, table, rows_max, tasks }
+    }
+
+    async fn compute<R: Send + 'static>(
+        &self,
+        work: impl FnOnce(&SpanTable, u32) -> Result<R, BlockError> + Send + 'static,
+    ) -> Result<R, QueryError> {
+        let (table, rows_max) = (self.table.clone(), self.rows_max);
+        let done = self.tasks.compute(move || table.read(|table| work(table, rows_max))).await?;
+        done.map_err(QueryError::block(&self.info.name))
+    }
+}
+
+/// A table up to some row.
+struct TableSnapshot<'a> {
+    table: &'a SpanTable,
+    rows_max: u32,
+}
+
+impl RowIndex for TableSnapshot<'_> {
+    fn lookup(&self, condition: &FieldCondition) -> Result<LookupResult, BlockError> {
+        self.table.lookup(condition, self.rows_max)
+    }
+
+    fn filter(&self, condition: &FieldCondition, rows: &mut RowSet) -> Option<bool> {
+        self.table.filter(condition, rows)
+    }
+
+    fn trace_count(&self) -> u32 {
+        self.table.trace_count()
+    }
+
+    fn traces_of(&self, rows: &RowSet) -> RowSet {
+        RowSet::from_ascending(&self.table.traces_of_rows(rows.iter()))
+    }
+
+    fn candidate(&self, ordinal: u32) -> Option<CandidateTrace> {
+        Some(CandidateTrace::new(ordinal, &self.table.trace_extent(ordinal, self.rows_max)?))
+    }
+
+    fn add_rows(&self, ordinal: u32, rows: &mut RowSet) {
+        self.table.rows_of_trace(ordinal, self.rows_max).for_each(|row| rows.insert(row));
+    }
+
+    fn has_row(&self, ordinal: u32, rows: &RowSet) -> bool {
+        self.table.rows_of_trace(ordinal, self.rows_max).any(|row| rows.contains(row))
+    }
+
+    fn newest_starts(&self) -> &[u64] {
+        self.table.newest_starts()
+    }
+
+    fn find(&self, id: &TraceId) -> Option<u32> {
+        let ordinal = self.table.find(id)?;
+        self.table.trace_extent(ordinal, self.rows_max).map(|_| ordinal)
+    }
+
+    /// The spans of a trace arrive in several batches, with those of other traces in between.
+    fn is_scattered(&self) -> bool {
+        true
+    }
+
+    fn columns(&self) -> Box<dyn RowColumns + '_> {
+        Box::new(self.table.columns(self.rows_max))
+    }
+
+    fn repeated(&self) -> &[u32] {
+        self.table.repeated_traces()
+    }
+
+    fn trace_rows(&self, ordinal: u32) -> Option<Box<dyn TraceRows + '_>> {
+        let table = self.table;
+        let entry = |row| {
+            let RowSummary { span_id, kind, .. } = table.row_summary(row)?;
+            Some(RowSortKey { id: u64::from_be_bytes(span_id), kind, row })
+        };
+        let count = table.trace_extent(ordinal, u32::MAX).map_or(0, |trace| trace.spans);
+        let mut rows = Vec::with_capacity(count as usize);
+        rows.extend(table.rows_of_trace(ordinal, self.rows_max).filter_map(entry));
+        rows.sort_unstable_by_key(|row| (row.id, row.kind));
+        let same_id = |pair: &[RowSortKey]| pair[0].id == pair[1].id;
+        if !rows.windows(2).any(same_id) {
+            return Some(Box::new(TableTrace { table, rows, parents: None }));
+        }
+        if rows.windows(2).any(|pair| same_id(pair) && pair[0].kind == pair[1].kind) {
+            return None;
+        }
+        // If both sides of a call have the same ID, the order of the model decides which one is the
+        // parent.
+        let facts = |row: &RowSortKey| table.row_summary(row.row);
+        rows.sort_by_cached_key(|row| (facts(row).map(|facts| facts.start), row.id, row.kind));
+        let facts: Vec<RowSummary> = rows.iter().map(facts).collect::<Option<_>>()?;
+        let link = |facts: &RowSummary| ParentLink {
+            id: facts.span_id,
+            parent: facts.parent_id,
+            kind: facts.kind,
+        };
+        let links: Vec<ParentLink> = facts.iter().map(link).collect();
+        let parents = Some(parents(&links, |a, b| facts[a].resource == facts[b].resource));
+        Some(Box::new(TableTrace { table, rows, parents }))
+    }
+
+    fn duration(&self, row: u32) -> Option<u64> {
+        self.table.row_start_end(row).map(|(start, end)| end.saturating_sub(start))
+    }
+
+    fn span_id(&self, row: u32) -> Option<[u8; 8]> {
+        self.table.row_summary(row).map(|facts| facts.span_id)
+    }
+
+    fn start_end(&self, row: u32) -> Option<(u64, u64)> {
+        self.table.row_start_end(row)
+    }
+}
+
+/// What the rows of a trace are sorted by. Small, because sorting takes up most of the time of
+/// evaluating a trace.
+#[derive(Clone, Copy)]
+struct RowSortKey {
+    /// The span ID as a number.
+    id: u64,
+    kind: i32,
+    row: u32,
+}
+
+/// A trace of a table: sorted by span ID, or in the order of the model with parents.
+struct TableTrace<'a> {
+    table: &'a SpanTable,
+    rows: Vec<RowSortKey>,
+    parents: Option<Vec<SpanParent>>,
+}
+
+impl TableTrace<'_> {
+    fn facts(&self, place: u32) -> Option<RowSummary> {
+        self.table.row_summary(self.rows.get(place as usize)?.row)
+    }
+}
+
+impl TraceRows for TableTrace<'_> {
+    fn count(&self) -> u32 {
+        u32::try_from(self.rows.len()).unwrap_or(u32::MAX)
+    }
+
+    fn row(&self, place: u32) -> u32 {
+        self.rows.get(place as usize).map_or(u32::MAX, |row| row.row)
+    }
+
+    fn places(&self, rows: &FilterRows) -> Vec<u32> {
+        let passes = |(at, row): (u32, &RowSortKey)| rows.contains(row.row).then_some(at);
+        (0u32..).zip(&self.rows).filter_map(passes).collect()
+    }
+
+    fn parent(&self, place: u32) -> SpanParent {
+        if let Some(parents) = &self.parents {
+            return parents.get(place as usize).copied().unwrap_or(SpanParent::Missing);
+        }
+        let Some(facts) = self.facts(place) else { return SpanParent::Missing };
+        if facts.is_root {
+            return SpanParent::Root;
+        }
+        if facts.parent_id == facts.span_id {
+            return SpanParent::Missing;
+        }
+        let parent = u64::from_be_bytes(facts.parent_id);
+        let found = self.rows.binary_search_by_key(&parent, |row| row.id);
+        found
+            .ok()
+            .and_then(|at| u32::try_from(at).ok())
+            .map_or(SpanParent::Missing, SpanParent::Span)
+    }
+
+    fn span_id(&self, place: u32) -> Option<[u8; 8]> {
+        self.rows.get(place as usize).map(|row| row.id.to_be_bytes())
+    }
+
+    fn absent_parent(&self, place: u32) -> Option<[u8; 8]> {
+        self.facts(place).map(|facts| facts.parent_id)
+    }
+}
+
+#[async_trait]
+impl SpanSource for TableSource {
+    fn info(&self) -> &SourceInfo {
+        &self.info
+    }
+
+    async fn select(&self, selection: &Arc<TraceSelection>) -> Result<SelectedTraces, QueryError> {
+        let selection = Arc::clone(selection);
+        self.compute(move |table, rows_max| select(&TableSnapshot { table, rows_max }, &selection))
+            .await
+    }
+
+    async fn fetch(&self, ordinals: &[u32]) -> Result<Vec<Trace>, QueryError> {
+        let ordinals = ordinals.to_vec();
+        self.compute(move |table, rows_max| {
+            let fetched = ordinals.iter().filter_map(|ordinal| table.fetch(*ordinal, rows_max));
+            Ok(fetched.filter_map(|trace| Trace::merge([trace])).collect())
+        })
+        .await
+    }
+
+    async fn describe(
+        &self,
+        plan: &SearchPlan,
+        matches: &Arc<RowSet>,
+        ordinals: &[u32],
+    ) -> Result<Vec<FoundTrace>, QueryError> {
+        let (plan, matches, ordinals) = (plan.clone(), Arc::clone(matches), ordinals.to_vec());
+        let name = Arc::clone(&self.info.name);
+        let done = self
+            .compute(move |table, rows_max| {
+                let described =
+                    search_results::describe(table, rows_max, &plan, &matches, &ordinals)?;
+                let fetch = |ordinal: &u32| Trace::merge([table.fetch(*ordinal, rows_max)?]);
+                let traces: Vec<Trace> = described.versions.iter().filter_map(fetch).collect();
+                Ok((described.entries, evaluate_traces(&traces, &plan, &name)))
+            })
+            .await?;
+        let (mut entries, judged) = done;
+        entries.append(&mut judged?);
+        Ok(entries)
+    }
+
+    async fn pieces(
+        &self,
+        plan: &SearchPlan,
+        ids: &[TraceId],
+    ) -> Result<PartialMatches, QueryError> {
+        let (plan, ids) = (plan.clone(), ids.to_vec());
+        self.compute(move |table, rows_max| {
+            let cut = build_drafts(&TableSnapshot { table, rows_max }, &plan, &ids)?;
+            let pieces = search_results::build_partial_matches(table, rows_max, &plan, cut.pieces)?;
+            Ok(PartialMatches { pieces, unjudged: cut.unjudged })
+        })
+        .await
+    }
+
+    async fn measure(&self, plan: &MetricsPlan) -> Result<SourceMetrics, QueryError> {
+        let plan = plan.clone();
+        self.compute(move |table, rows_max| {
+            let cut = TableSnapshot { table, rows_max };
+            aggregate_source(
+                &cut,
+                &plan,
+                CountedSpanIds::from_source(&cut, plan.reported_traces().ids()),
+            )
+        })
+        .await?
+    }
+
+    async fn roll_up(&self, plan: &RollupPlan, _: &RollupSum) -> Result<IndexRollup, QueryError> {
+        let plan = plan.clone();
+        self.compute(move |table, rows_max| roll_up(&TableSnapshot { table, rows_max }, &plan))
+            .await
+    }
+
+    async fn skeletons(&self, ids: &SplitSet) -> Result<SourceSpanTrees, QueryError> {
+        let ids = ids.clone();
+        self.compute(move |table, rows_max| {
+            find_skeletons(&TableSnapshot { table, rows_max }, ids.ids())
+        })
+        .await
+    }
+
+    async fn find(&self, ids: &[TraceId]) -> Result<Vec<Option<u32>>, QueryError> {
+        let ids = ids.to_vec();
+        self.compute(move |table, rows_max| {
+            let cut = TableSnapshot { table, rows_max };
+            Ok(ids.iter().map(|id| cut.find(id)).collect())
+        })
+        .await
+    }
+
+    async fn split_ids(&self) -> Result<Vec<TraceId>, QueryError> {
+        // This is part of a cut, which the root only waits for briefly.
+        let urgent = TableSource { tasks: self.tasks.urgent(), ..self.clone() };
+        urgent
+            .compute(|table, rows_max| {
+                let cut = TableSnapshot { table, rows_max };
+                let mut ids: Vec<TraceId> = table
+                    .split_traces()
+                    .iter()
+                    .filter_map(|ordinal| cut.candidate(*ordinal))
+                    .map(|candidate| candidate.id)
+                    .collect();
+                ids.sort_unstable();
+                Ok(ids)
+            })
+            .await
+    }
+
+    async fn tag_names(
+        &self,
+        scope: Option<AttributeScope>,
+    ) -> Result<Vec<(AttributeScope, Arc<str>)>, QueryError> {
+        self.compute(move |table, rows_max| {
+            let names = table.tag_names(scope, rows_max)?.into_iter();
+            Ok(names.map(|name| (name.scope, name.name)).collect())
+        })
+        .await
+    }
+
+    async fn tag_values(
+        &self,
+        field: &TagField,
+        within: Option<&Arc<TraceSelection>>,
+    ) -> Result<Option<Vec<Static>>, QueryError> {
+        let (fields, within) = (field.fields(), within.cloned());
+        self.compute(move |table, rows_max| {
+            let rows = match within {
+                None => None,
+                Some(selection) => {
+                    match exact_rows(&TableSnapshot { table, rows_max }, &selection)? {
+                        None => return Ok(None),
+                        rows => rows,
+                    }
+                }
+            };
+            let mut values = Vec::new();
+            for field in &fields {
+                let end = table.tag_values(field, rows_max, rows.as_ref(), &mut |found| {
+                    values.push(found.value);
+                    ControlFlow::Continue(())
+                })?;
+                for row in end.long_values.iter() {
+                    let id = table.trace_of_row(row).and_then(|trace| table.trace_id(trace));
+                    if let (Some(span), Some(id)) = (table.span(row), id) {
+                        long_value(&Trace { id, spans: vec![span] }, field, &mut values);
+                    }
+                }
+            }
+            Ok(Some(values))
+        })
+        .await
+    }
+}

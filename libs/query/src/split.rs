@@ -1,0 +1,6 @@
+//! Traces with spans in several sources: the set of their IDs, their partial matches, and their
+//! fragments.
+
+pub(crate) mod fetch;
+pub(crate) mod partial_match;
+pub(crate) mod split_set;

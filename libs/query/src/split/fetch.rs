@@ -1,0 +1,189 @@
+//! Fetches the fragments of traces by ID, from every source that may have one.
+
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::sync::Arc;
+
+use clew_model::{Trace, TraceId};
+use clew_proto::query::v1::{FetchRequest, FetchResponse, Inspected, Piece, TraceWeight};
+use clew_rollup::SpanTrees;
+use futures::stream::{self, StreamExt};
+
+use super::split_set::{SplitSet, decode_ids, encode_ids, trace_ids};
+use crate::QueryError;
+use crate::engine::{LeafOutcome, QueryEngine, QueryMeter, failures, trace_bytes};
+use crate::memory_size::{piece_bytes, traces_bytes};
+use crate::plan::SearchPlan;
+use crate::search::merge::merge_traces;
+use crate::source::SpanSource;
+
+/// Traces that were looked up by ID, and what this read.
+#[derive(Debug, Clone, Default)]
+pub struct FetchedTraces {
+    /// The traces, merged from all sources, in ascending order of their IDs.
+    pub traces: Vec<Trace>,
+    /// Pieces of traces, if the request asked for them.
+    pub pieces: Vec<Piece>,
+    /// Skeletons, if the request asked for them.
+    pub skeletons: Vec<Arc<SpanTrees>>,
+    /// Traces of which a source has spans, but could not create a piece or skeleton.
+    pub unjudged: Vec<TraceId>,
+    /// The number of traces that each trace stands for, if others were removed with age.
+    pub weights: BTreeMap<TraceId, u64>,
+    pub inspected: Inspected,
+}
+
+impl FetchedTraces {
+    pub fn encode(self) -> FetchResponse {
+        let mut traces = Vec::new();
+        self.traces.iter().for_each(|trace| trace.encode_into(&mut traces));
+        FetchResponse {
+            traces: traces.into(),
+            inspected: Some(self.inspected),
+            pieces: self.pieces,
+            skeletons: self.skeletons.iter().map(|of_source| of_source.encode().into()).collect(),
+            unjudged: encode_ids(&self.unjudged).into(),
+            weights: self.weights.iter().map(weight_message).collect(),
+        }
+    }
+
+    /// Decodes a response.
+    ///
+    /// # Errors
+    /// [`QueryError`] if the response is malformed.
+    pub fn decode(response: FetchResponse) -> Result<FetchedTraces, QueryError> {
+        let unreadable = |error: &dyn Error| {
+            QueryError::bad_request("the response of a leaf", error.to_string())
+        };
+        let skeletons =
+            response.skeletons.iter().map(|bytes| SpanTrees::decode(bytes).map(Arc::new));
+        Ok(FetchedTraces {
+            traces: Trace::decode(&response.traces).map_err(|error| unreadable(&error))?,
+            skeletons: skeletons.collect::<Result<_, _>>().map_err(|error| unreadable(&error))?,
+            pieces: response.pieces,
+            unjudged: decode_ids(&response.unjudged)?,
+            weights: response.weights.iter().filter_map(parse_weight).collect(),
+            inspected: response.inspected.unwrap_or_default(),
+        })
+    }
+}
+
+fn weight_message((id, weight): (&TraceId, &u64)) -> TraceWeight {
+    TraceWeight { trace_id: id.0.to_vec().into(), weight: *weight }
+}
+
+fn parse_weight(message: &TraceWeight) -> Option<(TraceId, u64)> {
+    Some((TraceId::from_wire(&message.trace_id)?, message.weight))
+}
+
+/// Adds what another place says of traces. One that has only late spans of a trace does not know.
+pub fn add_weights(
+    weights: &mut BTreeMap<TraceId, u64>,
+    more: impl IntoIterator<Item = (TraceId, u64)>,
+) {
+    for (id, weight) in more {
+        let known = weights.entry(id).or_insert(weight);
+        *known = weight.max(*known);
+    }
+}
+
+/// Approximate size in memory.
+pub fn fetched_bytes(fetched: &FetchedTraces) -> u64 {
+    let pieces = fetched.pieces.iter().map(piece_bytes).sum::<u64>();
+    let skeletons = fetched.skeletons.iter().map(|of_source| of_source.bytes() as u64).sum();
+    traces_bytes(&fetched.traces).saturating_add(pieces).saturating_add(skeletons)
+}
+
+impl QueryEngine {
+    /// Fetches the traces with these IDs from the sources.
+    ///
+    /// # Errors
+    /// [`QueryError::TooMuch`] if the limit on fetched bytes is exceeded. Sources that cannot be
+    /// read are reported in the outcome.
+    pub async fn fetch_traces(
+        &self,
+        sources: &[Arc<dyn SpanSource>],
+        ids: &[TraceId],
+    ) -> Result<LeafOutcome<FetchedTraces>, QueryError> {
+        let ids: SplitSet = ids.iter().copied().collect();
+        let meter = QueryMeter::new(&self.limits, sources);
+        let mut failed = BTreeMap::new();
+        let (mut fragments, mut weights) = (Vec::new(), BTreeMap::new());
+        let mut bytes = 0u64;
+        let mut reservation = clew_runtime::memory_budget::new_reservation();
+        {
+            let wanted = ids.ids();
+            let mut fetched = stream::iter(0..sources.len())
+                .map(
+                    |at| async move { (at, fetch_from_source(sources[at].as_ref(), wanted).await) },
+                )
+                .buffer_unordered(self.limits.sources_at_once.max(1));
+            while let Some((at, traces)) = fetched.next().await {
+                match traces {
+                    Ok((traces, stored)) => {
+                        add_weights(&mut weights, stored);
+                        reservation.grow(traces_bytes(&traces)).await?;
+                        bytes += traces.iter().map(trace_bytes).sum::<u64>();
+                        fragments.extend(traces);
+                    }
+                    Err(error) => {
+                        failed.insert(at, error.into_source_error()?);
+                    }
+                }
+                let limit = self.limits.fetched_bytes_max;
+                if bytes > limit {
+                    return Err(QueryError::TooMuch { what: "bytes of traces", limit });
+                }
+            }
+        }
+        let mut meter = meter;
+        meter.record_decoded(&fragments)?;
+        let traces = self.tasks.compute(move || merge_traces(fragments)).await?;
+        Ok(LeafOutcome {
+            response: FetchedTraces {
+                traces,
+                weights,
+                inspected: meter.finish(),
+                ..FetchedTraces::default()
+            },
+            failed: failures(sources, failed),
+        })
+    }
+
+    /// Handles the same request from another process.
+    ///
+    /// # Errors
+    /// Those of [`QueryEngine::fetch_traces`], or an error if the request is malformed.
+    pub async fn fetch(
+        &self,
+        sources: &[Arc<dyn SpanSource>],
+        request: &FetchRequest,
+    ) -> Result<LeafOutcome<FetchResponse>, QueryError> {
+        let ids = decode_ids(&request.trace_ids)?;
+        let LeafOutcome { response, failed } = match &request.judge {
+            Some(search) => {
+                self.partial_matches(sources, &SearchPlan::from_request(search)?, &ids).await?
+            }
+            None if request.skeletons => self.span_trees(sources, &ids).await?,
+            None => self.fetch_traces(sources, &ids).await?,
+        };
+        let response = self.tasks.compute(move || response.encode()).await?;
+        Ok(LeafOutcome { response, failed })
+    }
+}
+
+/// The traces of a source, and how many those stand for that stand for others.
+async fn fetch_from_source(
+    source: &dyn SpanSource,
+    ids: &[TraceId],
+) -> Result<(Vec<Trace>, Vec<(TraceId, u64)>), QueryError> {
+    let ordinals: Vec<u32> = source.find(ids).await?.into_iter().flatten().collect();
+    if ordinals.is_empty() {
+        return Ok((Vec::new(), Vec::new()));
+    }
+    let traces = source.fetch(&ordinals).await?;
+    let ids = trace_ids(&traces);
+    let weights = source.weights(&ids).await?;
+    let weighted = ids.into_iter().zip(weights).filter(|(_, weight)| *weight > 1);
+    Ok((traces, weighted.collect()))
+}

@@ -1,0 +1,239 @@
+//! Selects the spans for a tag request: those in its time range that match its query.
+//!
+//! If the query is a single filter, the time range applies to each span. With other queries, it
+//! applies to the whole trace, and without a query to whole sources. So it does not matter how a
+//! trace is split.
+//!
+//! Parsing is lenient, because editors send queries that the user is still typing. A single filter
+//! is evaluated span by span, wherever the spans are stored. Everything else is evaluated on whole
+//! traces, so traces that may have spans in several places are left to the root. The same applies
+//! if the requested field is a property of the whole trace, such as the name of its root.
+
+use std::sync::Arc;
+
+use clew_model::{TimeInterval, UnixNanos};
+use clew_traceql::ast::{self, MetricsExpr, PipelineStage, QueryBody, SpansetExpr, SpansetOp};
+use clew_traceql::eval::SpanFilter;
+use clew_traceql::plan::prefilter;
+use clew_traceql::{EvalError, FieldExpr, FieldRef, parse, parse_unfinished, tag_filter};
+
+use crate::eval::index_filter::is_exact_prefilter;
+use crate::eval::pipeline::{CompiledPipeline, DecodedTraceSpans};
+use crate::eval::trace_view::{TraceView, span_values};
+use crate::plan::plain_filter;
+use crate::select::candidates::{TimeRange, TraceSelection};
+use crate::split::split_set::SplitSet;
+use crate::tags::TagField;
+
+/// Which spans to select.
+pub(super) struct TagRestriction {
+    pub(super) range: TimeRange,
+    pub(super) filter: Option<TagFilter>,
+}
+
+/// The query of a tag request.
+pub(super) struct TagFilter {
+    pub(super) judge: TagSpanSelector,
+    pub(super) selection: Arc<TraceSelection>,
+    /// Whether an index can decide it, if all its lookups are exact.
+    pub(super) indexed: bool,
+}
+
+/// How to select the spans of a trace.
+#[derive(Clone)]
+pub(super) enum TagSpanSelector {
+    /// Each span is judged on its own, including whether it is in the time range.
+    Filter(Arc<SpanFilter>, TimeRange),
+    Pipeline(Arc<CompiledPipeline>),
+}
+
+/// As much of a query as can be parsed.
+enum TagQuery {
+    Everything,
+    Spans(FieldExpr),
+    Traces(ast::Pipeline),
+}
+
+impl TagQuery {
+    /// `whole` says that the requested field is a property of the whole trace.
+    fn parse(query: &str, whole: bool) -> TagQuery {
+        let of_filter = |filter: Option<FieldExpr>| match filter {
+            None => TagQuery::Everything,
+            Some(filter) if whole => {
+                let spansets = SpansetExpr::Filter(filter);
+                TagQuery::Traces(ast::Pipeline { stages: vec![PipelineStage::Spanset(spansets)] })
+            }
+            Some(filter) => TagQuery::Spans(filter),
+        };
+        let read = parse(query).or_else(|_| parse_unfinished(query));
+        let pipeline = match read.map(|query| query.body) {
+            Ok(QueryBody::Search(pipeline)) => pipeline,
+            Ok(QueryBody::Metrics(MetricsExpr::Query(query))) => query.pipeline,
+            Ok(QueryBody::Metrics(_)) | Err(_) => return TagQuery::Everything,
+        };
+        if pipeline.stages.iter().all(takes_everything) {
+            return TagQuery::Everything;
+        }
+        match plain_filter(&pipeline) {
+            Some(filter) if !filter.fields().iter().any(needs_trace) => {
+                of_filter(tag_filter(query))
+            }
+            _ => TagQuery::Traces(pipeline),
+        }
+    }
+}
+
+/// Whether every span passes a stage, whatever its trace.
+fn takes_everything(stage: &PipelineStage) -> bool {
+    fn every_span(spansets: &SpansetExpr) -> bool {
+        match spansets {
+            SpansetExpr::Filter(filter) => *filter == FieldExpr::TRUE,
+            SpansetExpr::Binary { op: SpansetOp::And | SpansetOp::Or, left, right } => {
+                every_span(left) && every_span(right)
+            }
+            SpansetExpr::Binary { .. } => false,
+            SpansetExpr::Pipeline(pipeline) => pipeline.stages.iter().all(takes_everything),
+        }
+    }
+    match stage {
+        PipelineStage::Spanset(spansets) => every_span(spansets),
+        PipelineStage::Select(_) => true,
+        PipelineStage::By(_) | PipelineStage::Coalesce | PipelineStage::Scalar(_) => false,
+    }
+}
+
+/// Whether the value of the field depends on other spans of the trace.
+fn needs_trace(field: &FieldRef) -> bool {
+    match field {
+        FieldRef::Intrinsic { intrinsic, .. } => intrinsic.is_trace_level(),
+        FieldRef::Attribute { parent, .. } => *parent,
+        FieldRef::Parent => true,
+    }
+}
+
+/// Whether the query of a tag request is evaluated on whole traces, so that those with spans in
+/// several places have to be gathered. `field` is the one whose values are requested, if any.
+pub fn tag_query_needs_traces(query: &str, field: Option<&TagField>) -> bool {
+    matches!(TagQuery::parse(query, is_of_trace(field)), TagQuery::Traces(_))
+}
+
+fn is_of_trace(field: Option<&TagField>) -> bool {
+    field.is_some_and(TagField::is_of_trace)
+}
+
+impl TagRestriction {
+    /// Text that cannot be parsed does not restrict anything.
+    pub(super) fn new(
+        query: &str,
+        field: Option<&TagField>,
+        (start, end): (u64, u64),
+        split: SplitSet,
+    ) -> TagRestriction {
+        let range = TimeRange::from_request(start, end);
+        let selection = |conditions, fragment, split, pipeline| {
+            Arc::new(TraceSelection {
+                conditions,
+                fragment,
+                range,
+                min_duration: 0,
+                split,
+                decisive: false,
+                limit: usize::MAX,
+                pipeline,
+            })
+        };
+        let filter = match TagQuery::parse(query, is_of_trace(field)) {
+            TagQuery::Everything => None,
+            TagQuery::Spans(filter) => {
+                let condition = prefilter(&filter);
+                let none = SplitSet::default();
+                Some(TagFilter {
+                    indexed: is_exact_prefilter(&condition, &filter),
+                    judge: TagSpanSelector::Filter(Arc::new(SpanFilter::new(&filter)), range),
+                    selection: selection(vec![condition.clone()], condition, none, None),
+                })
+            }
+            TagQuery::Traces(pipeline) => {
+                let pipeline = Arc::new(CompiledPipeline::new(&pipeline));
+                let fragment = pipeline.condition().fragment(pipeline.filters());
+                Some(TagFilter {
+                    indexed: false,
+                    judge: TagSpanSelector::Pipeline(Arc::clone(&pipeline)),
+                    selection: selection(Vec::new(), fragment, split, Some(pipeline)),
+                })
+            }
+        };
+        TagRestriction { range, filter }
+    }
+}
+
+impl TagSpanSelector {
+    /// The positions of the selected spans.
+    pub(super) fn spans(&self, view: &TraceView<'_>) -> Result<Vec<usize>, EvalError> {
+        let mut found = Vec::new();
+        match self {
+            TagSpanSelector::Filter(filter, range) => {
+                for at in 0..view.spans().len() {
+                    let Some(values) = span_values(view, at) else { continue };
+                    let TimeInterval { start, end } = values.period();
+                    let inside = range.overlaps(UnixNanos(start), UnixNanos(end));
+                    if inside && filter.matches(&values)? {
+                        found.push(at);
+                    }
+                }
+            }
+            TagSpanSelector::Pipeline(pipeline) => {
+                let sets = pipeline.run(&DecodedTraceSpans { pipeline, view })?;
+                found.extend(sets.into_iter().flat_map(|set| set.spans).map(|at| at as usize));
+            }
+        }
+        Ok(found)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_depends_on_other_spans_needs_whole_traces() {
+        for query in [
+            "{} >> {}",
+            "{ .a } | count() > 1",
+            "{ rootName = `a` }",
+            "{ .a } && { .b }",
+            "{ parent.a = 1 }",
+            "{ nestedSetParent < 0 }",
+            "{ .a } >> { .b } | rate()",
+            "{ .a } && { .b = ",
+            "{ .a } >> {",
+        ] {
+            assert!(tag_query_needs_traces(query, None), "{query}");
+        }
+        for query in [
+            "",
+            "{}",
+            "{ .a = 1 }",
+            "{ .a = 1 && .b = }",
+            "{ .a } | select(.b)",
+            "{ .a",
+            "{ .a } | rate()",
+            "nonsense",
+            "({} | rate()) / 2",
+            "{} && {}",
+            "{ .a = } && {",
+        ] {
+            assert!(!tag_query_needs_traces(query, None), "{query}");
+        }
+    }
+
+    #[test]
+    fn what_is_said_of_whole_traces_needs_them_unless_nothing_is_left_out() {
+        let root_name = TagField::parse("rootName").unwrap();
+        for (query, needs) in [("{ .a = 1 }", true), ("{ .a = 1 && .b = }", true), ("{}", false)] {
+            assert_eq!(tag_query_needs_traces(query, Some(&root_name)), needs, "{query}");
+        }
+        let name = TagField::parse("name").unwrap();
+        assert!(!tag_query_needs_traces("{ .a = 1 }", Some(&name)));
+    }
+}

@@ -1,0 +1,5 @@
+//! Operations on a single trace that was fetched by ID.
+
+pub(crate) mod alignment;
+pub(crate) mod outline;
+pub(crate) mod prune;

@@ -1,0 +1,135 @@
+//! Matches the spans of two traces that do the same thing: those with the same service, name and
+//! kind, preferably in the same position.
+//!
+//! Spans with matching parents are matched first, in their order. The others are then matched
+//! wherever they are. So if a new span was inserted between two others, the spans below it do not
+//! all look new.
+
+use std::collections::{HashMap, VecDeque};
+
+use super::outline::TraceOutline;
+
+/// The matches between two traces, by positions in their outlines.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SpanAlignment {
+    /// For each span of the first trace, the matching one in the second.
+    pub of_base: Vec<Option<usize>>,
+    /// For each span of the second trace, the matching one in the first.
+    pub of_compare: Vec<Option<usize>>,
+}
+
+/// Numbers each combination of service, name and kind, across both traces.
+type OperationInterner = usize;
+
+/// Stands for the missing parent of a root.
+const TOP: usize = usize::MAX;
+
+impl SpanAlignment {
+    pub fn new(base: &TraceOutline, compare: &TraceOutline) -> SpanAlignment {
+        let mut known = HashMap::new();
+        let (of_base, of_compare) = (identities(base, &mut known), identities(compare, &mut known));
+        let mut below: HashMap<(usize, OperationInterner), VecDeque<usize>> = HashMap::new();
+        let mut anywhere: HashMap<OperationInterner, VecDeque<usize>> = HashMap::new();
+        for (at, identity) in of_base.iter().enumerate() {
+            below.entry((parent(base, at), *identity)).or_default().push_back(at);
+            anywhere.entry(*identity).or_default().push_back(at);
+        }
+        let mut matches = SpanAlignment {
+            of_base: vec![None; of_base.len()],
+            of_compare: vec![None; of_compare.len()],
+        };
+        for is_anywhere in [false, true] {
+            for (at, identity) in of_compare.iter().enumerate() {
+                if matches.of_compare[at].is_some() {
+                    continue;
+                }
+                let place = match parent(compare, at) {
+                    TOP => Some(TOP),
+                    parent => matches.of_compare[parent],
+                };
+                let near = place.and_then(|place| below.get_mut(&(place, *identity)));
+                let mut found = near.and_then(|found| matches.next(found));
+                if found.is_none() && is_anywhere {
+                    found = anywhere.get_mut(identity).and_then(|found| matches.next(found));
+                }
+                if let Some(found) = found {
+                    matches.of_compare[at] = Some(found);
+                    matches.of_base[found] = Some(at);
+                }
+            }
+        }
+        matches
+    }
+
+    /// The next candidate without a match.
+    fn next(&self, candidates: &mut VecDeque<usize>) -> Option<usize> {
+        while let Some(at) = candidates.pop_front() {
+            if self.of_base[at].is_none() {
+                return Some(at);
+            }
+        }
+        None
+    }
+}
+
+fn parent(outline: &TraceOutline, at: usize) -> usize {
+    usize::try_from(outline.parent[at]).unwrap_or(TOP)
+}
+
+fn identities<'a>(
+    outline: &'a TraceOutline,
+    known: &mut HashMap<(&'a str, &'a str, i32), OperationInterner>,
+) -> Vec<OperationInterner> {
+    let identity = |at| {
+        let service = outline.services[outline.service[at] as usize].as_str();
+        let name = outline.names[outline.name[at] as usize].as_str();
+        let next = known.len();
+        *known.entry((service, name, outline.kind[at])).or_insert(next)
+    };
+    (0..outline.id.len()).map(identity).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Creates an outline from names and parents.
+    fn outline(spans: &[(&str, i64)]) -> TraceOutline {
+        let count = spans.len();
+        TraceOutline {
+            services: vec!["shop".to_owned()],
+            names: spans.iter().map(|(name, _)| (*name).to_owned()).collect(),
+            id: vec![clew_model::SpanId([1; 8]); count],
+            parent: spans.iter().map(|(_, parent)| *parent).collect(),
+            service: vec![0; count],
+            name: (0..).take(count).collect(),
+            kind: vec![0; count],
+            ..TraceOutline::default()
+        }
+    }
+
+    fn matched(base: &[(&str, i64)], compare: &[(&str, i64)]) -> Vec<Option<usize>> {
+        let matches = SpanAlignment::new(&outline(base), &outline(compare));
+        for (at, found) in matches.of_base.iter().enumerate() {
+            assert!(found.is_none_or(|found| matches.of_compare[found] == Some(at)));
+        }
+        matches.of_compare
+    }
+
+    #[test]
+    fn spans_are_matched_below_the_same_parent() {
+        let base = [("root", -1), ("a", 0), ("db", 1), ("b", 0), ("db", 3)];
+        let without_a = [("root", -1), ("b", 0), ("db", 1)];
+        assert_eq!(matched(&base, &without_a), [Some(0), Some(3), Some(4)]);
+        let twice = [("root", -1), ("b", 0), ("b", 0), ("db", 2)];
+        assert_eq!(matched(&base, &twice), [Some(0), Some(3), None, Some(2)]);
+    }
+
+    #[test]
+    fn a_span_in_between_is_the_only_new_one() {
+        let base = [("root", -1), ("a", 0), ("b", 1)];
+        let with_proxy = [("root", -1), ("proxy", 0), ("a", 1), ("b", 2)];
+        assert_eq!(matched(&base, &with_proxy), [Some(0), None, Some(1), Some(2)]);
+        assert_eq!(matched(&[], &base), [None, None, None]);
+    }
+}

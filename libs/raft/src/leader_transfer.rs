@@ -1,0 +1,140 @@
+//! A planned change of leader, which openraft does not support. Followers refuse to vote as long as
+//! the lease of the leader runs, so the leader stays silent for that long, and then the other
+//! replica starts an election.
+//!
+//! Proposals wait meanwhile. Otherwise, the other replica would be behind when it starts the
+//! election, and each append would renew the lease. If anything fails in between, the group is in
+//! the same state as after a slow leader.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use openraft::error::{InitializeError, RaftError};
+
+use crate::error::RaftGroupError;
+use crate::ids::{NodeAddr, ReplicaId};
+use crate::replica::Replica;
+use crate::wire::{RaftCall, RaftRequest, RaftResponse};
+
+/// The times of a group that a hand-over goes by.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct LeaderTransferTimeouts {
+    /// Between two attempts of the other replica.
+    pub(crate) heartbeat: Duration,
+    /// How long followers refuse to vote after they heard from the leader.
+    pub(crate) lease: Duration,
+}
+
+/// Turns heartbeats on again when the attempt is over, also when it is abandoned.
+struct HeartbeatPauseGuard<'a>(&'a Replica);
+
+impl<'a> HeartbeatPauseGuard<'a> {
+    fn begin(member: &'a Replica) -> HeartbeatPauseGuard<'a> {
+        member.raft.runtime_config().heartbeat(false);
+        HeartbeatPauseGuard(member)
+    }
+}
+
+impl Drop for HeartbeatPauseGuard<'_> {
+    fn drop(&mut self) {
+        self.0.raft.runtime_config().heartbeat(true);
+    }
+}
+
+impl Replica {
+    /// See [`RaftGroup::transfer_leadership`](crate::RaftGroup::transfer_leadership).
+    pub(crate) async fn transfer_leadership(
+        &self,
+        to: ReplicaId,
+        timeout: Duration,
+    ) -> Result<(), RaftGroupError> {
+        let Some(addr) = self.members().voters.get(&to).cloned() else {
+            return Err(RaftGroupError::Members(format!("{to} has no vote")));
+        };
+        if !self.leadership().borrow().is_leader {
+            return Err(RaftGroupError::NotLeader { group: self.group, leader: None });
+        }
+        // Asked before anything waits: it may be away, or about to go.
+        if self.request_campaign(&addr, to, false).await != Some(true) {
+            return Err(RaftGroupError::Members(format!("{to} cannot take over now")));
+        }
+        let handed = self.clock.timeout(timeout, self.step_aside(to, &addr)).await;
+        handed.unwrap_or_else(|| {
+            Err(RaftGroupError::Members(format!("{to} did not take over in time")))
+        })
+    }
+
+    async fn step_aside(&self, to: ReplicaId, addr: &NodeAddr) -> Result<(), RaftGroupError> {
+        // Behind it new proposals wait; those before it are committed or given up.
+        let all = u32::try_from(self.proposals_max).unwrap_or(u32::MAX);
+        let paused = self.admission.acquire_many(all).await;
+        let _paused = paused.map_err(|_| self.stopped("the replica was closed"))?;
+        self.wait_level(to).await?;
+        let _reads = self.pause_reads().await;
+        let _silence = HeartbeatPauseGuard::begin(self);
+        self.clock.sleep(self.times.lease).await;
+        let mut leadership = self.leadership();
+        loop {
+            if self.request_campaign(addr, to, true).await == Some(false) {
+                return Err(RaftGroupError::Members(format!("{to} cannot take over now")));
+            }
+            let changed = leadership.wait_for(|now| !now.is_leader);
+            match self.clock.timeout(self.times.heartbeat, changed).await {
+                Some(Ok(_)) => return Ok(()),
+                Some(Err(_)) => return Err(self.stopped("the replica was closed")),
+                None => {}
+            }
+        }
+    }
+
+    /// Asks the other replica to run, or whether it would; nothing if it does not answer.
+    async fn request_campaign(&self, addr: &NodeAddr, to: ReplicaId, now: bool) -> Option<bool> {
+        let request = RaftRequest { to, call: RaftCall::Lead { now } }.encode();
+        let sent = self.transport.send(addr, self.group, request);
+        match self.clock.timeout(self.times.lease, sent).await?.and_then(RaftResponse::decode) {
+            Ok(RaftResponse::Willing(willing)) => Some(willing),
+            Ok(_) => None,
+            Err(error) => {
+                tracing::debug!(group = %self.group, %error, "no response to a hand-over");
+                None
+            }
+        }
+    }
+
+    /// Waits until the other replica has everything that is in the log here.
+    async fn wait_level(&self, to: ReplicaId) -> Result<(), RaftGroupError> {
+        let mut progress = self.raft.metrics();
+        loop {
+            {
+                let now = progress.borrow_and_update();
+                let there = now.replication.as_ref().and_then(|all| all.get(&to.0).copied());
+                let Some(there) = there else {
+                    return Err(RaftGroupError::NotLeader { group: self.group, leader: None });
+                };
+                if there.map(|id| id.index) >= now.last_log_index {
+                    return Ok(());
+                }
+            }
+            if progress.changed().await.is_err() {
+                return Err(self.stopped("the replica was closed"));
+            }
+        }
+    }
+
+    /// See [`RaftGroup::initialize`](crate::RaftGroup::initialize).
+    pub(crate) async fn initialize(
+        &self,
+        voters: BTreeMap<ReplicaId, NodeAddr>,
+    ) -> Result<(), RaftGroupError> {
+        let voters: BTreeMap<u64, NodeAddr> =
+            voters.into_iter().map(|(replica, addr)| (replica.0, addr)).collect();
+        match self.raft.initialize(voters).await {
+            Ok(()) => Ok(()),
+            Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {
+                Err(RaftGroupError::Members("the group already exists".to_owned()))
+            }
+            Err(RaftError::APIError(error)) => Err(RaftGroupError::Members(error.to_string())),
+            Err(RaftError::Fatal(fatal)) => Err(self.fatal(&fatal)),
+        }
+    }
+}

@@ -1,0 +1,540 @@
+//! One replica of one group as its process sees it, whatever it replicates into: proposing,
+//! confirming leadership, reading the committed log, changing members.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use bytes::Bytes;
+use clew_runtime::{Clock, Deps};
+use openraft::error::{
+    ChangeMembershipError, CheckIsLeaderError, ClientWriteError, Fatal, ForwardToLeader, RaftError,
+};
+use openraft::raft::ClientWriteResult;
+use openraft::{ChangeMembers, EntryPayload};
+use parking_lot::Mutex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
+
+use crate::error::RaftGroupError;
+use crate::exit::{ReplicaExit, log_end};
+use crate::ids::{GroupId, LogId, NodeAddr, ReplicaId};
+use crate::leader_transfer::LeaderTransferTimeouts;
+use crate::leadership::{Leadership, follow_leadership};
+use crate::log::GroupLog;
+use crate::runtime;
+use crate::store::RemovedReplica;
+use crate::transport::Transport;
+use crate::types::{ApplyResponse, EntryPayloadCommand, Raft, RaftEntry, RaftLogId, Types};
+use crate::wire::{RaftCall, RaftRequest, RaftResponse, snapshot_response};
+
+/// A leader that has not reached a majority for this long is reported as none. Three elections fit
+/// into this time.
+const UNHEARD_MAX: Duration = Duration::from_secs(3);
+
+/// The members of a group.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct GroupMembers {
+    /// Where in the log they were decided; later changes stand higher.
+    pub index: u64,
+    /// The term in which they were.
+    pub term: u64,
+    /// The replicas that vote.
+    pub voters: BTreeMap<ReplicaId, NodeAddr>,
+    /// The replicas that receive the log without a vote.
+    pub learners: BTreeMap<ReplicaId, NodeAddr>,
+}
+
+/// One entry of the committed log.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CommittedEntry {
+    pub log_id: LogId,
+    /// The payload that was proposed; `None` for entries the group makes for itself.
+    pub data: Option<Bytes>,
+}
+
+/// Where a replica stands, for `/status` and metrics.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GroupStatus {
+    pub group: GroupId,
+    pub replica: ReplicaId,
+    /// Who leads.
+    pub leadership: Leadership,
+    /// On the leader: whether a majority has heard of it lately. One that is cut off is not told
+    /// that it leads no more.
+    pub is_heard: bool,
+    /// The last entry in this replica's log.
+    pub last_index: Option<u64>,
+    /// The last entry that is committed and applied here.
+    pub applied_index: u64,
+    /// The last purged entry.
+    pub purged: Option<LogId>,
+    /// On the leader: the last entry each replica is known to have.
+    pub replicated: BTreeMap<ReplicaId, Option<u64>>,
+}
+
+/// What is shared by all handles of a replica.
+pub(crate) struct Replica {
+    pub(crate) group: GroupId,
+    pub(crate) replica: ReplicaId,
+    pub(crate) raft: Raft,
+    pub(crate) log: Arc<GroupLog>,
+    pub(crate) clock: Clock,
+    applied: watch::Receiver<u64>,
+    leadership: watch::Receiver<Leadership>,
+    pub(crate) admission: Arc<Semaphore>,
+    pub(crate) proposals_max: usize,
+    pub(crate) transport: Arc<dyn Transport>,
+    pub(crate) times: LeaderTransferTimeouts,
+    /// Whether this replica may run for leader. Locked while openraft is told.
+    elections: Mutex<bool>,
+    /// Set if it was removed from this disk once, and is back.
+    removed: Option<RemovedReplica>,
+    payload_bytes_max: usize,
+    snapshot_bytes_max: u64,
+    rounds: ReadRounds,
+}
+
+/// What a [`Replica`] is made of.
+pub(crate) struct ReplicaParts {
+    pub(crate) group: GroupId,
+    pub(crate) replica: ReplicaId,
+    pub(crate) raft: Raft,
+    pub(crate) log: Arc<GroupLog>,
+    pub(crate) removed: Option<RemovedReplica>,
+    pub(crate) applied: watch::Receiver<u64>,
+    pub(crate) proposals_max: usize,
+    pub(crate) transport: Arc<dyn Transport>,
+    pub(crate) times: LeaderTransferTimeouts,
+    pub(crate) payload_bytes_max: usize,
+    pub(crate) snapshot_bytes_max: u64,
+}
+
+/// Confirmations of leadership, numbered in the order they begin. A caller is served by any that
+/// began after it arrived, so that all who wait for one share the next.
+#[derive(Default)]
+struct ReadRounds {
+    begun: AtomicU64,
+    /// The last one that ended; its lock is held while one runs.
+    ended: tokio::sync::Mutex<Option<(u64, Result<u64, RaftGroupError>)>>,
+}
+
+impl Replica {
+    pub(crate) fn new(parts: ReplicaParts, deps: &Deps) -> Arc<Replica> {
+        let (sender, leadership) = watch::channel(Leadership::default());
+        let (group, raft) = (parts.group, parts.raft.clone());
+        deps.tasks.spawn(async move {
+            follow_leadership(raft.server_metrics(), sender).await;
+            log_end(group, &raft.metrics().borrow().running_state);
+        });
+        let member = Arc::new(Replica {
+            group: parts.group,
+            replica: parts.replica,
+            raft: parts.raft,
+            log: parts.log,
+            clock: deps.clock.clone(),
+            applied: parts.applied,
+            leadership,
+            admission: Arc::new(Semaphore::new(parts.proposals_max)),
+            proposals_max: parts.proposals_max,
+            transport: parts.transport,
+            elections: Mutex::new(true),
+            removed: parts.removed,
+            times: parts.times,
+            payload_bytes_max: parts.payload_bytes_max,
+            snapshot_bytes_max: parts.snapshot_bytes_max,
+            rounds: ReadRounds::default(),
+        });
+        if member.removed.is_some() {
+            deps.tasks.spawn(run_when_log_is_back(member.raft.clone(), Arc::downgrade(&member)));
+        }
+        member
+    }
+
+    /// Whether this replica was removed from this disk once.
+    pub(crate) fn was_removed(&self) -> bool {
+        self.removed.is_some()
+    }
+
+    /// Whether it has everything that it had when it was removed, and so may vote and lead.
+    /// Majorities were counted with its log. As long as the log is shorter, its vote could outvote
+    /// such a majority.
+    pub(crate) fn has_its_log(&self) -> bool {
+        self.removed.is_none_or(|removed| self.log.last() >= removed.last)
+    }
+
+    pub(crate) fn leadership(&self) -> watch::Receiver<Leadership> {
+        self.leadership.clone()
+    }
+
+    /// See [`RaftGroup::exit_reason`](crate::RaftGroup::exit_reason).
+    pub(crate) fn exit_reason(&self) -> Option<ReplicaExit> {
+        self.leadership
+            .has_changed()
+            .is_err()
+            .then(|| ReplicaExit::from_result(&self.raft.metrics().borrow().running_state))
+    }
+
+    pub(crate) fn applied(&self) -> watch::Receiver<u64> {
+        self.applied.clone()
+    }
+
+    /// Proposes a command and waits until it is committed and applied here.
+    pub(crate) async fn propose(
+        &self,
+        command: EntryPayloadCommand,
+        timeout: Duration,
+    ) -> Result<(LogId, ApplyResponse), RaftGroupError> {
+        if let EntryPayloadCommand::Data(data) = &command
+            && data.len() > self.payload_bytes_max
+        {
+            let (bytes, bytes_max) = (data.len(), self.payload_bytes_max);
+            return Err(RaftGroupError::TooLarge { bytes, bytes_max });
+        }
+        let mut handed_over = false;
+        let proposed = async {
+            let waiting = Arc::clone(&self.admission).acquire_owned().await;
+            let admission = waiting.map_err(|_| self.stopped("the replica was closed"))?;
+            handed_over = true;
+            let outcome = self.raft.client_write_ff(command).await;
+            let outcome = outcome.map_err(|fatal| self.fatal(&fatal))?;
+            let pending = PendingProposal { outcome: Some(outcome), admission: Some(admission) };
+            pending.outcome().await.ok_or_else(|| self.stopped(self.stop_reason()))
+        };
+        match self.clock.timeout(timeout, proposed).await {
+            Some(Ok(Ok(response))) => Ok((response.log_id.into(), response.data)),
+            Some(Ok(Err(error))) => Err(self.write_error(error)),
+            Some(Err(error)) => Err(error),
+            None if handed_over => Err(RaftGroupError::Unconfirmed { group: self.group }),
+            None => Err(RaftGroupError::Overloaded { group: self.group }),
+        }
+    }
+
+    /// Confirms that this replica leads and gives the index a read must wait for, which is applied
+    /// here when it returns.
+    pub(crate) async fn read_index(&self) -> Result<u64, RaftGroupError> {
+        let arrived = self.rounds.begun.load(Ordering::SeqCst);
+        let mut ended = self.rounds.ended.lock().await;
+        let result = match ended.as_ref() {
+            Some((round, result)) if *round > arrived => result.clone(),
+            _ => {
+                let round = self.rounds.begun.fetch_add(1, Ordering::SeqCst) + 1;
+                let result = self.confirm_leadership().await;
+                *ended = Some((round, result.clone()));
+                result
+            }
+        };
+        drop(ended);
+        let index = result?;
+        self.wait_applied(index).await?;
+        Ok(index)
+    }
+
+    /// Keeps reads waiting: confirming leadership renews the lease that a hand-over waits for.
+    pub(crate) async fn pause_reads(&self) -> impl Sized + '_ {
+        self.rounds.ended.lock().await
+    }
+
+    async fn confirm_leadership(&self) -> Result<u64, RaftGroupError> {
+        match self.raft.get_read_log_id().await {
+            Ok((read, _)) => Ok(read.map_or(0, |id| id.index)),
+            Err(RaftError::APIError(CheckIsLeaderError::ForwardToLeader(forward))) => {
+                Err(self.not_leader(forward))
+            }
+            Err(RaftError::APIError(CheckIsLeaderError::QuorumNotEnough(_))) => {
+                Err(RaftGroupError::NoQuorum { group: self.group })
+            }
+            Err(RaftError::Fatal(fatal)) => Err(self.fatal(&fatal)),
+        }
+    }
+
+    pub(crate) async fn wait_applied(&self, index: u64) -> Result<(), RaftGroupError> {
+        let mut applied = self.applied.clone();
+        let reached = applied.wait_for(|applied| *applied >= index).await;
+        reached.map(|_| ()).map_err(|_| self.stopped("the replica was closed"))
+    }
+
+    /// See [`RaftGroup::read_committed`](crate::RaftGroup::read_committed).
+    pub(crate) async fn read_committed(
+        &self,
+        from_exclusive: u64,
+        bytes_max: usize,
+    ) -> Result<Vec<CommittedEntry>, RaftGroupError> {
+        let upto = *self.applied.borrow();
+        if from_exclusive >= upto {
+            return Ok(Vec::new());
+        }
+        self.check_not_purged(from_exclusive)?;
+        // Entry 0 is the first membership, so nothing is missed by starting behind it.
+        let first = from_exclusive + 1;
+        let entries = self.log.entries(first, upto + 1, Some(bytes_max)).await?;
+        if entries.first().map(|entry| entry.log_id.index) != Some(first) {
+            // It was there when we looked: a purge came in between, or the log is damaged.
+            self.check_not_purged(from_exclusive)?;
+            return Err(RaftGroupError::corrupt("log", format!("entry {first} is missing")));
+        }
+        Ok(entries.into_iter().map(committed_entry).collect())
+    }
+
+    fn check_not_purged(&self, from_exclusive: u64) -> Result<(), RaftGroupError> {
+        match self.log.purged() {
+            Some(purged) if from_exclusive < purged.index => {
+                Err(RaftGroupError::Purged { up_to: purged.into() })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The id of the committed entry at `index`, if it is still in the log.
+    pub(crate) async fn committed_id(&self, index: u64) -> Result<Option<LogId>, RaftGroupError> {
+        if index > *self.applied.borrow() {
+            return Ok(None);
+        }
+        let entries = self.log.entries(index, index + 1, None).await?;
+        Ok(entries.first().map(|entry| entry.log_id.into()))
+    }
+
+    pub(crate) fn members(&self) -> GroupMembers {
+        let metrics = self.raft.server_metrics();
+        let metrics = metrics.borrow();
+        let voters: BTreeSet<u64> = metrics.membership_config.voter_ids().collect();
+        let decided = metrics.membership_config.log_id();
+        let (index, term) = decided.map_or((0, 0), |id| (id.index, id.leader_id.term));
+        let mut members = GroupMembers { index, term, ..GroupMembers::default() };
+        for (replica, addr) in metrics.membership_config.nodes() {
+            let side = match voters.contains(replica) {
+                true => &mut members.voters,
+                false => &mut members.learners,
+            };
+            side.insert(ReplicaId(*replica), addr.clone());
+        }
+        members
+    }
+
+    pub(crate) async fn add_learner(
+        &self,
+        id: ReplicaId,
+        addr: NodeAddr,
+    ) -> Result<(), RaftGroupError> {
+        self.map_membership_result(self.raft.add_learner(id.0, addr, true).await)?;
+        // openraft is content with one that is near. A replica that was removed once votes when it
+        // has what it had; that ends before the entry that adds it.
+        let added = self.members().index;
+        let mut metrics = self.raft.metrics();
+        let has_it = |all: &BTreeMap<u64, Option<RaftLogId>>| {
+            all.get(&id.0).is_some_and(|last| last.is_some_and(|last| last.index >= added))
+        };
+        let seen = metrics.wait_for(|now| now.replication.as_ref().is_none_or(has_it)).await;
+        match seen {
+            Ok(now) if now.replication.is_some() => Ok(()),
+            Ok(_) => Err(self.not_leader(ForwardToLeader::empty())),
+            Err(_) => Err(self.stopped(self.stop_reason())),
+        }
+    }
+
+    pub(crate) async fn remove_learner(&self, id: ReplicaId) -> Result<(), RaftGroupError> {
+        let change = ChangeMembers::RemoveNodes(BTreeSet::from([id.0]));
+        self.map_membership_result(self.raft.change_membership(change, false).await)
+    }
+
+    pub(crate) async fn set_voters(
+        &self,
+        voters: &BTreeSet<ReplicaId>,
+    ) -> Result<(), RaftGroupError> {
+        let voters: BTreeSet<u64> = voters.iter().map(|voter| voter.0).collect();
+        self.map_membership_result(self.raft.change_membership(voters, false).await)
+    }
+
+    fn map_membership_result<T>(
+        &self,
+        result: Result<T, RaftError<u64, ClientWriteError<u64, NodeAddr>>>,
+    ) -> Result<(), RaftGroupError> {
+        match result {
+            Ok(_) => Ok(()),
+            Err(RaftError::APIError(error)) => Err(self.write_error(error)),
+            Err(RaftError::Fatal(fatal)) => Err(self.fatal(&fatal)),
+        }
+    }
+
+    pub(crate) fn set_elections(&self, on: bool) {
+        let mut elections = self.elections.lock();
+        *elections = on;
+        self.raft.runtime_config().elect(on && self.has_its_log());
+    }
+
+    pub(crate) async fn elect(&self) -> Result<(), RaftGroupError> {
+        if !self.has_its_log() {
+            return Err(RaftGroupError::LogMissing(self.group));
+        }
+        self.raft.trigger().elect().await.map_err(|fatal| self.fatal(&fatal))
+    }
+
+    pub(crate) fn status(&self) -> GroupStatus {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow();
+        let replicated = metrics.replication.iter().flatten();
+        GroupStatus {
+            group: self.group,
+            replica: self.replica,
+            leadership: *self.leadership.borrow(),
+            is_heard: metrics
+                .millis_since_quorum_ack
+                .is_some_and(|millis| u128::from(millis) <= UNHEARD_MAX.as_millis()),
+            last_index: metrics.last_log_index,
+            applied_index: *self.applied.borrow(),
+            purged: self.log.purged().map(LogId::from),
+            replicated: replicated
+                .map(|(replica, last)| (ReplicaId(*replica), last.map(|id| id.index)))
+                .collect(),
+        }
+    }
+
+    /// Answers a request of another replica of the group.
+    pub(crate) async fn handle(&self, request: Bytes) -> Result<Bytes, RaftGroupError> {
+        let RaftRequest { to, call } = RaftRequest::decode(request)?;
+        if to != self.replica {
+            let (group, found) = (self.group, self.replica);
+            return Err(RaftGroupError::WrongReplica { group, wanted: to, found });
+        }
+        let answer = match call {
+            RaftCall::Append(append) => {
+                self.raft.append_entries(append).await.map(RaftResponse::Append).map_err(into_fatal)
+            }
+            RaftCall::Vote(_) if !self.has_its_log() => {
+                return Err(RaftGroupError::LogMissing(self.group));
+            }
+            RaftCall::Vote(vote) => {
+                self.raft.vote(vote).await.map(RaftResponse::Vote).map_err(into_fatal)
+            }
+            RaftCall::Lead { now } => {
+                let willing = *self.elections.lock() && self.has_its_log();
+                match now && willing {
+                    true => self.raft.trigger().elect().await,
+                    false => Ok(()),
+                }
+                .map(|()| RaftResponse::Willing(willing))
+            }
+            RaftCall::Snapshot(chunk) => {
+                let end = chunk.offset.saturating_add(chunk.data.len() as u64);
+                if end > self.snapshot_bytes_max {
+                    return Err(RaftGroupError::Invalid(format!(
+                        "the snapshot is too large: {end} bytes"
+                    )));
+                }
+                snapshot_response(self.raft.install_snapshot(chunk).await)
+            }
+        };
+        answer.map(|answer| answer.encode()).map_err(|fatal| self.fatal(&fatal))
+    }
+
+    pub(crate) async fn shutdown(&self) {
+        self.admission.close();
+        if let Err(error) = self.raft.shutdown().await {
+            tracing::error!(group = %self.group, %error, "a replica did not stop cleanly");
+        }
+    }
+
+    pub(crate) fn stopped(&self, reason: impl ToString) -> RaftGroupError {
+        RaftGroupError::Stopped { group: self.group, reason: reason.to_string() }
+    }
+
+    fn stop_reason(&self) -> String {
+        match &self.raft.metrics().borrow().running_state {
+            Ok(()) => "the replica is stopping".to_owned(),
+            Err(fatal) => fatal.to_string(),
+        }
+    }
+
+    pub(crate) fn fatal(&self, fatal: &Fatal<u64>) -> RaftGroupError {
+        self.stopped(fatal)
+    }
+
+    fn not_leader(&self, forward: ForwardToLeader<u64, NodeAddr>) -> RaftGroupError {
+        let leader = forward.leader_id.map(ReplicaId).zip(forward.leader_node);
+        RaftGroupError::NotLeader { group: self.group, leader }
+    }
+
+    fn write_error(&self, error: ClientWriteError<u64, NodeAddr>) -> RaftGroupError {
+        match error {
+            ClientWriteError::ForwardToLeader(forward) => self.not_leader(forward),
+            ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_)) => {
+                RaftGroupError::Members("another change is in progress".to_owned())
+            }
+            ClientWriteError::ChangeMembershipError(error) => {
+                RaftGroupError::Members(error.to_string())
+            }
+        }
+    }
+}
+
+fn into_fatal(error: RaftError<u64>) -> Fatal<u64> {
+    match error {
+        RaftError::Fatal(fatal) => fatal,
+        RaftError::APIError(never) => match never {},
+    }
+}
+
+fn committed_entry(entry: RaftEntry) -> CommittedEntry {
+    let data = match entry.payload {
+        EntryPayload::Normal(command) => match command {
+            EntryPayloadCommand::Data(data) => Some(data),
+            EntryPayloadCommand::Flushed(_) => None,
+        },
+        EntryPayload::Blank | EntryPayload::Membership(_) => None,
+    };
+    CommittedEntry { log_id: entry.log_id.into(), data }
+}
+
+/// A proposal that openraft has taken. Its place stays taken until the outcome is known, also when
+/// the proposer leaves before, so that abandoned proposals can not pile up.
+struct PendingProposal {
+    outcome: Option<oneshot::Receiver<ClientWriteResult<Types>>>,
+    admission: Option<OwnedSemaphorePermit>,
+}
+
+impl PendingProposal {
+    /// Nothing if the replica stops before.
+    async fn outcome(mut self) -> Option<ClientWriteResult<Types>> {
+        let result = self.outcome.as_mut()?.await;
+        self.outcome = None;
+        result.ok()
+    }
+}
+
+impl Drop for PendingProposal {
+    fn drop(&mut self) {
+        if let (Some(outcome), Some(admission)) = (self.outcome.take(), self.admission.take()) {
+            runtime::detach(async move {
+                let _ = outcome.await;
+                drop(admission);
+            });
+        }
+    }
+}
+
+/// Lets a replica that was removed and is back run for leader, once it has its log.
+async fn run_when_log_is_back(raft: Raft, member: Weak<Replica>) {
+    let mut log = raft.data_metrics();
+    loop {
+        // Seen before the log is looked at: what comes later wakes this again.
+        log.mark_unchanged();
+        let Some(member) = member.upgrade() else { return };
+        if member.has_its_log() {
+            let elections = member.elections.lock();
+            member.raft.runtime_config().elect(*elections);
+            return;
+        }
+        drop(member);
+        if log.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+#[cfg(test)]
+impl Replica {
+    /// How many confirmations of leadership have begun.
+    pub(crate) fn rounds_begun(&self) -> u64 {
+        self.rounds.begun.load(Ordering::SeqCst)
+    }
+}

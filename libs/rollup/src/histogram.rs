@@ -1,0 +1,303 @@
+//! A histogram of durations. Quantiles have an error of less than 1 %, however many histograms are
+//! added.
+//!
+//! Most series have only a few durations per minute, and nearly each has a bucket of its own. These
+//! are kept as a plain list, which is a quarter of the size and is added by appending it.
+
+use std::borrow::Cow;
+
+use smallvec::SmallVec;
+
+use crate::buckets::{
+    PackedBucket, bounds, bucket_midpoint, duration_bucket, merge_bins, run_length_encode,
+};
+
+/// Above this many, durations are counted by bucket.
+const LOOSE_MAX: usize = 1024;
+
+/// Up to this many durations are subtracted by searching for each.
+const SEARCHED_MAX: usize = 32;
+
+/// This many durations need no allocation.
+const INLINE: usize = 11;
+
+/// The buckets of single durations, in any order.
+type UnsortedBuckets = SmallVec<[u16; INLINE]>;
+
+/// The sum of both lists.
+#[derive(Debug, Clone, Default)]
+pub struct DurationHistogram {
+    loose: UnsortedBuckets,
+    /// Buckets that are not empty, in ascending order.
+    counted: Box<[PackedBucket]>,
+}
+
+impl PartialEq for DurationHistogram {
+    fn eq(&self, other: &DurationHistogram) -> bool {
+        self.bins() == other.bins()
+    }
+}
+
+impl Eq for DurationHistogram {}
+
+/// A stable counting sort by small keys.
+fn counting_sort<T: Copy + Default>(items: &[T], key: impl Fn(&T) -> usize) -> Vec<T> {
+    let mut next = vec![0; items.iter().map(&key).max().map_or(0, |last| last + 1)];
+    items.iter().for_each(|item| next[key(item)] += 1);
+    let mut before = 0;
+    next.iter_mut().for_each(|count| before += std::mem::replace(count, before));
+    let mut sorted = vec![T::default(); items.len()];
+    for item in items {
+        let place = &mut next[key(item)];
+        sorted[*place] = *item;
+        *place += 1;
+    }
+    sorted
+}
+
+impl DurationHistogram {
+    /// Builds `count` histograms at once, from pairs of the number of a histogram and a bucket.
+    pub(crate) fn build_many(count: usize, durations: &[(u32, u16)]) -> Vec<DurationHistogram> {
+        // Encoding needs them in order, and this is quicker than sorting each histogram.
+        let by_bucket = counting_sort(durations, |(_, bucket)| usize::from(*bucket));
+        let by_number = counting_sort(&by_bucket, |(number, _)| *number as usize);
+        let mut all = vec![DurationHistogram::default(); count];
+        for of_one in by_number.chunk_by(|a, b| a.0 == b.0) {
+            let one = &mut all[of_one[0].0 as usize];
+            one.loose.extend(of_one.iter().map(|(_, bucket)| *bucket));
+            one.count_if_crowded();
+        }
+        all
+    }
+
+    /// Makes room for this many durations in an empty histogram. The caller fills in their buckets,
+    /// which must be [valid](crate::buckets::bucket_numbered).
+    #[inline]
+    pub(crate) fn make_loose(&mut self, count: usize) -> &mut [u16] {
+        match count <= INLINE {
+            true => self.loose = UnsortedBuckets::from_buf_and_len([0; INLINE], count),
+            false => self.loose = UnsortedBuckets::from_vec(vec![0; count]),
+        }
+        &mut self.loose
+    }
+
+    /// The buckets must be valid and in ascending order, and none may be empty.
+    #[inline]
+    pub(crate) fn from_bins(bins: impl Into<Box<[PackedBucket]>>) -> DurationHistogram {
+        DurationHistogram { loose: UnsortedBuckets::new(), counted: bins.into() }
+    }
+
+    /// This many durations in the lowest bucket, for a histogram that is not wanted.
+    pub(crate) fn count_only(count: u64) -> DurationHistogram {
+        DurationHistogram::from_bins(Vec::from_iter(
+            (count > 0).then_some(PackedBucket::new(0, count)),
+        ))
+    }
+
+    /// Adds a duration.
+    pub fn count(&mut self, nanos: u64) {
+        self.loose.push(duration_bucket(nanos));
+        self.count_if_crowded();
+    }
+
+    pub fn merge(&mut self, other: &DurationHistogram) {
+        self.loose.extend_from_slice(&other.loose);
+        match (&mut *self.counted, &*other.counted) {
+            (_, []) => {}
+            ([own], [more]) if own.bucket() == more.bucket() => {
+                *own = PackedBucket::new(own.bucket(), own.count() + more.count());
+            }
+            (own, more) => self.counted = merge_bins(own, more).into(),
+        }
+        self.count_if_crowded();
+    }
+
+    #[inline]
+    fn count_if_crowded(&mut self) {
+        if self.loose.len() > LOOSE_MAX {
+            *self = DurationHistogram::sum(std::iter::once(&*self));
+        }
+    }
+
+    /// The sum of many histograms.
+    pub fn sum<'a>(
+        parts: impl Iterator<Item = &'a DurationHistogram> + Clone,
+    ) -> DurationHistogram {
+        let Some((first, last)) = DurationHistogram::bucket_extent(parts.clone()) else {
+            return DurationHistogram::default();
+        };
+        let entries: usize = parts.clone().map(|part| part.loose.len() + part.counted.len()).sum();
+        if entries * 8 < usize::from(last - first) {
+            let mut sum = DurationHistogram::default();
+            parts.for_each(|part| sum.merge(part));
+            return sum;
+        }
+        let mut counts = vec![0u64; usize::from(last - first) + 1];
+        for part in parts {
+            part.for_each(|bucket, count| {
+                let sum = &mut counts[usize::from(bucket.wrapping_sub(first))];
+                *sum = sum.saturating_add(count);
+            });
+        }
+        let (mut bins, mut used) = (vec![PackedBucket::default(); counts.len().min(entries)], 0);
+        // The last count is not zero, so there is always room.
+        for (bucket, count) in (first..).zip(counts) {
+            bins[used] = PackedBucket::new(bucket, count);
+            used += usize::from(count > 0);
+        }
+        DurationHistogram::from_bins(&bins[..used])
+    }
+
+    /// Subtracts another histogram that is part of this one.
+    pub(crate) fn subtract(&mut self, other: &DurationHistogram) {
+        let are_loose = self.counted.is_empty() && other.counted.is_empty();
+        if are_loose && other.loose.len() <= SEARCHED_MAX {
+            for bucket in &other.loose {
+                if let Some(at) = self.loose.iter().position(|own| own == bucket) {
+                    self.loose.remove(at);
+                }
+            }
+            return;
+        }
+        let mut bins = self.bins().into_owned();
+        other.for_each(|bucket, count| {
+            if let Ok(at) = bins.binary_search_by_key(&bucket, |bin| bin.bucket()) {
+                bins[at] = PackedBucket::new(bucket, bins[at].count().saturating_sub(count));
+            }
+        });
+        bins.retain(|bin| bin.count() > 0);
+        *self = DurationHistogram::from_bins(bins);
+    }
+
+    /// Visits numbers of buckets with counts, in any order. A bucket may occur repeatedly.
+    #[inline]
+    pub fn for_each(&self, mut visit: impl FnMut(u16, u64)) {
+        self.loose.iter().for_each(|bucket| visit(*bucket, 1));
+        self.counted.iter().for_each(|bin| visit(bin.bucket(), bin.count()));
+    }
+
+    /// The numbers of the first and the last bucket that are not empty in any of the histograms.
+    pub fn bucket_extent<'a>(
+        all: impl Iterator<Item = &'a DurationHistogram>,
+    ) -> Option<(u16, u16)> {
+        let (mut first, mut last) = (i16::MAX, -1);
+        // There are fewer than 4,096 buckets, and signed numbers are quicker to compare in bulk.
+        let mut include = |bucket: u16| {
+            (first, last) = (first.min(bucket.cast_signed()), last.max(bucket.cast_signed()));
+        };
+        for DurationHistogram { loose, counted } in all {
+            loose.iter().copied().for_each(&mut include);
+            counted.first().into_iter().chain(counted.last()).for_each(|bin| include(bin.bucket()));
+        }
+        (first <= last).then_some((first.cast_unsigned(), last.cast_unsigned()))
+    }
+
+    /// The buckets that are not empty, in ascending order.
+    pub(crate) fn bins(&self) -> Cow<'_, [PackedBucket]> {
+        if self.loose.is_empty() {
+            return Cow::Borrowed(&self.counted);
+        }
+        let mut loose = Cow::Borrowed(&*self.loose);
+        if !loose.is_sorted() {
+            // A stable sort merges runs that are already sorted.
+            loose.to_mut().sort();
+        }
+        let bins = run_length_encode(&loose);
+        Cow::Owned(if self.counted.is_empty() { bins } else { merge_bins(&self.counted, &bins) })
+    }
+
+    /// Size in memory, without the struct itself.
+    #[inline]
+    pub(crate) fn bytes(&self) -> usize {
+        let loose = if self.loose.spilled() { self.loose.capacity() } else { 0 };
+        loose * size_of::<u16>() + size_of_val(&*self.counted)
+    }
+
+    /// The lowest and highest duration and the count of each bucket that is not empty, in ascending
+    /// order.
+    pub fn buckets(&self) -> impl Iterator<Item = (u64, u64, u64)> {
+        let bins = self.bins();
+        (0..bins.len()).map(move |at| {
+            let (low, high) = bounds(bins[at].bucket());
+            (low, high, bins[at].count())
+        })
+    }
+
+    /// Total number of durations.
+    pub fn total(&self) -> u64 {
+        self.counted
+            .iter()
+            .fold(self.loose.len() as u64, |sum, bin| sum.saturating_add(bin.count()))
+    }
+
+    /// The quantile in nanoseconds, or `None` if there are no durations.
+    pub fn quantile(&self, quantile: f64) -> Option<u64> {
+        #[allow(clippy::cast_precision_loss, reason = "a rank among billions may be one off")]
+        let rank = quantile.clamp(0.0, 1.0) * self.total() as f64;
+        let (mut seen, mut found) = (0.0, None);
+        for bin in self.bins().iter() {
+            #[allow(clippy::cast_precision_loss, reason = "see above")]
+            let here = bin.count() as f64;
+            found = Some(bucket_midpoint(bin.bucket()));
+            seen += here;
+            if seen >= rank {
+                break;
+            }
+        }
+        found
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// Around the limits for searching and for counting.
+    fn parts() -> impl Strategy<Value = Vec<Vec<u64>>> {
+        let nanos = || prop_oneof![0u64..40, 0u64..1 << 30];
+        vec(prop_oneof![3 => vec(nanos(), 0..40), 1 => vec(nanos(), 500..1200)], 1..5)
+    }
+
+    fn histogram(nanos: &[u64]) -> DurationHistogram {
+        let mut durations = DurationHistogram::default();
+        nanos.iter().for_each(|nanos| durations.count(*nanos));
+        durations
+    }
+
+    fn expected(nanos: &[u64]) -> Vec<PackedBucket> {
+        let mut counts = BTreeMap::new();
+        nanos.iter().for_each(|nanos| *counts.entry(duration_bucket(*nanos)).or_default() += 1);
+        counts.into_iter().map(|(bucket, count)| PackedBucket::new(bucket, count)).collect()
+    }
+
+    proptest! {
+        #[test]
+        fn sums_and_differences_do_not_depend_on_the_form(parts in parts()) {
+            let each = Vec::from_iter(parts.iter().map(|part| histogram(part)));
+            let mut sum = DurationHistogram::default();
+            each.iter().for_each(|part| sum.merge(part));
+            prop_assert_eq!(sum.bins(), expected(&parts.concat()));
+            prop_assert_eq!(sum.total(), parts.concat().len() as u64);
+            prop_assert_eq!(&DurationHistogram::sum(each.iter()), &sum);
+            prop_assert!(sum.loose.len() <= LOOSE_MAX);
+            sum.subtract(&each[0]);
+            prop_assert_eq!(sum.bins(), expected(&parts[1..].concat()));
+        }
+    }
+
+    #[test]
+    fn quantiles_are_less_than_one_percent_off() {
+        let mut durations = DurationHistogram::default();
+        (1..=100_000u64).for_each(|at| durations.count(at * 997));
+        for percent in [1u64, 10, 50, 90, 99, 100] {
+            let exact = percent * 1000 * 997;
+            let found = durations.quantile(percent as f64 / 100.0).unwrap();
+            assert!(found.abs_diff(exact) * 100 < exact, "{percent} %: {found}, not {exact}");
+        }
+    }
+}

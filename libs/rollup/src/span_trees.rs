@@ -1,0 +1,250 @@
+//! Counts traces that are stored in several places, without decoding their spans.
+//!
+//! A **skeleton** is what rollups need of the spans that one place has of a trace. It comes from
+//! the index, or is stored with the block. Parents in other places are found by their IDs.
+
+mod wire;
+
+use std::sync::Arc;
+
+use clew_model::{TraceId, inject_bug};
+use hashbrown::HashMap;
+use hashbrown::hash_map::Entry;
+
+use crate::{RollupBuilder, RollupParent, RollupSpan, ServiceId, StringId, UninstrumentedPeer};
+
+/// A span with the IDs that connect it to spans elsewhere.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LinkedSpan {
+    pub span: RollupSpan,
+    pub id: u64,
+    /// Only used if the parent is [missing](RollupParent::Missing).
+    pub parent_id: u64,
+}
+
+/// The skeletons of some traces in one place.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct SpanTrees {
+    /// What the numbers in the spans stand for.
+    texts: Vec<Arc<str>>,
+    services: Vec<(StringId, StringId)>,
+    traces: Vec<SpanTreeFragment>,
+}
+
+/// The skeleton of one trace. Cheap to clone.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct SpanTreeFragment {
+    id: TraceId,
+    /// The earliest start and the latest end of the spans.
+    period: (u64, u64),
+    spans: Arc<[LinkedSpan]>,
+}
+
+impl SpanTreeFragment {
+    fn new(id: TraceId, spans: &[LinkedSpan]) -> SpanTreeFragment {
+        let periods = spans.iter().map(|linked| (linked.span.start, linked.span.end()));
+        SpanTreeFragment {
+            id,
+            period: periods.reduce(covering).unwrap_or_default(),
+            spans: spans.into(),
+        }
+    }
+}
+
+fn covering(one: (u64, u64), other: (u64, u64)) -> (u64, u64) {
+    (one.0.min(other.0), one.1.max(other.1))
+}
+
+impl SpanTrees {
+    /// `names` has numbered the names in the spans.
+    pub fn new(names: RollupBuilder, traces: Vec<(TraceId, Vec<LinkedSpan>)>) -> SpanTrees {
+        let traces =
+            traces.into_iter().map(|(id, spans)| SpanTreeFragment::new(id, &spans)).collect();
+        SpanTrees { texts: names.texts.into_all(), services: names.services.into_all(), traces }
+    }
+
+    /// The IDs of the traces, in the order in which they were given.
+    pub fn ids(&self) -> impl Iterator<Item = &TraceId> {
+        self.traces.iter().map(|trace| &trace.id)
+    }
+
+    /// The traces that `is_wanted`, given their IDs, starts and ends. `None` if there are none.
+    pub fn filter_traces(
+        &self,
+        is_wanted: impl Fn(&TraceId, (u64, u64)) -> bool,
+    ) -> Option<SpanTrees> {
+        let wanted = self.traces.iter().filter(|trace| is_wanted(&trace.id, trace.period));
+        let traces: Vec<SpanTreeFragment> = wanted.cloned().collect();
+        let SpanTrees { texts, services, .. } = (!traces.is_empty()).then_some(self)?;
+        Some(SpanTrees { texts: texts.clone(), services: services.clone(), traces })
+    }
+
+    /// The earliest start and the latest end of all traces that have a time.
+    pub fn extent(&self) -> Option<(u64, u64)> {
+        self.traces
+            .iter()
+            .map(|trace| trace.period)
+            .filter(|(start, _)| *start > 0)
+            .reduce(covering)
+    }
+
+    /// Approximate size in memory.
+    pub fn bytes(&self) -> usize {
+        let texts = self.texts.iter().map(|text| 2 * size_of::<Arc<str>>() + text.len());
+        let spans = self.traces.iter().map(|trace| size_of_val(&*trace.spans));
+        size_of_val(&*self.services)
+            + size_of_val(&*self.traces)
+            + texts.chain(spans).sum::<usize>()
+    }
+}
+
+impl RollupBuilder {
+    /// Joins the skeletons of each trace that `is_wanted`, and counts it. Returns the traces whose
+    /// skeletons are not sufficient. These are not counted.
+    pub fn add_span_trees(
+        &mut self,
+        places: &[Arc<SpanTrees>],
+        is_wanted: impl Fn(&TraceId) -> bool,
+    ) -> Vec<TraceId> {
+        let names: Vec<NameRemapping> =
+            places.iter().map(|place| NameRemapping::from_span_trees(place, self)).collect();
+        let mut all = Vec::new();
+        for (place, names) in places.iter().zip(&names) {
+            let wanted = place.traces.iter().filter(|trace| is_wanted(&trace.id));
+            all.extend(wanted.map(|SpanTreeFragment { id, spans, .. }| SpanTree {
+                id: *id,
+                names,
+                spans,
+            }));
+        }
+        all.sort_by_key(|skeleton| skeleton.id);
+        let (mut joined, mut unjoined) = (JoinedSpanTree::default(), Vec::new());
+        for of_trace in all.chunk_by(|a, b| a.id == b.id) {
+            match joined.join(of_trace) {
+                Some(spans) => self.add_trace(spans),
+                None => unjoined.push(of_trace[0].id),
+            }
+        }
+        unjoined
+    }
+}
+
+struct SpanTree<'a> {
+    id: TraceId,
+    names: &'a NameRemapping,
+    spans: &'a [LinkedSpan],
+}
+
+/// The numbers that a counter has for the names of one place.
+struct NameRemapping {
+    texts: Vec<StringId>,
+    operations: Vec<StringId>,
+    services: Vec<ServiceId>,
+}
+
+impl NameRemapping {
+    fn from_span_trees(place: &SpanTrees, counter: &mut RollupBuilder) -> NameRemapping {
+        let text = |number: &StringId| &*place.texts[number.0 as usize];
+        let texts: Vec<_> = place.texts.iter().map(|text| counter.intern_text(text)).collect();
+        let operations = match counter.replaces_ids {
+            true => place.texts.iter().map(|text| counter.operation(text)).collect(),
+            false => texts.clone(),
+        };
+        let services = place.services.iter();
+        let services = services.map(|(name, of)| counter.service(text(name), text(of))).collect();
+        NameRemapping { texts, operations, services }
+    }
+
+    /// The span in a trace in which its skeleton begins at the position `first`.
+    fn translate(&self, span: &RollupSpan, first: u32) -> RollupSpan {
+        RollupSpan {
+            service: self.services[span.service.0 as usize],
+            name: self.operations[span.name.0 as usize],
+            peer: span
+                .peer
+                .map(|peer| UninstrumentedPeer { name: self.texts[peer.name.0 as usize], ..peer }),
+            parent: match span.parent {
+                RollupParent::Span(at) => RollupParent::Span(at.saturating_add(first)),
+                other => other,
+            },
+            ..*span
+        }
+    }
+}
+
+/// Working memory for one trace.
+#[derive(Default)]
+struct JoinedSpanTree {
+    spans: Vec<RollupSpan>,
+    /// The position of each span ID, and whether both sides of a call share it.
+    positions: HashMap<u64, (u32, bool)>,
+}
+
+impl JoinedSpanTree {
+    fn join(&mut self, skeletons: &[SpanTree<'_>]) -> Option<&[RollupSpan]> {
+        self.spans.clear();
+        for SpanTree { names, spans, .. } in skeletons {
+            let first = u32::try_from(self.spans.len()).ok()?;
+            self.spans.extend(spans.iter().map(|linked| names.translate(&linked.span, first)));
+        }
+        if skeletons.len() > 1 {
+            if has_uncertain_times(skeletons) {
+                return None;
+            }
+            self.find_positions(skeletons)?;
+            self.find_parents(skeletons)?;
+        }
+        Some(&self.spans)
+    }
+
+    /// `None` if two places have the same ID: a span that was sent twice, or both sides of a call.
+    fn find_positions(&mut self, skeletons: &[SpanTree<'_>]) -> Option<()> {
+        self.positions.clear();
+        // After a huge trace, clearing would be slow for all the others.
+        self.positions.shrink_to(1024);
+        let mut next = 0..;
+        for skeleton in skeletons {
+            let first = next.start;
+            for (linked, at) in skeleton.spans.iter().zip(&mut next) {
+                match self.positions.entry(linked.id) {
+                    Entry::Vacant(place) => drop(place.insert((at, false))),
+                    Entry::Occupied(known) if known.get().0 >= first => known.into_mut().1 = true,
+                    Entry::Occupied(_) => {
+                        inject_bug!("bug::skeletons_overlap", continue);
+                        return None;
+                    }
+                }
+            }
+        }
+        Some(())
+    }
+
+    /// `None` if a parent has a shared ID: which side it is depends on who reported the child.
+    fn find_parents(&mut self, skeletons: &[SpanTree<'_>]) -> Option<()> {
+        let all = skeletons.iter().flat_map(|skeleton| skeleton.spans);
+        for (span, linked) in self.spans.iter_mut().zip(all) {
+            if span.parent == RollupParent::Missing && linked.parent_id != linked.id {
+                match self.positions.get(&linked.parent_id) {
+                    Some((_, true)) => return None,
+                    Some((at, false)) => span.parent = RollupParent::Span(*at),
+                    None => {}
+                }
+            }
+        }
+        Some(())
+    }
+}
+
+/// An index lets a span without timestamps start with the first span that it has of the trace. That
+/// is wrong if the trace starts elsewhere.
+fn has_uncertain_times(skeletons: &[SpanTree<'_>]) -> bool {
+    let first = |of: &SpanTree<'_>| {
+        of.spans.iter().map(|linked| (linked.span.start, linked.span.nanos)).min()
+    };
+    let firsts: Vec<(u64, u64)> = skeletons.iter().filter_map(first).collect();
+    let of_trace = firsts.iter().map(|(start, _)| *start).filter(|start| *start > 0).min();
+    firsts.iter().any(|(start, nanos)| *nanos == 0 && Some(*start) != of_trace)
+}
+
+#[cfg(test)]
+mod tests;

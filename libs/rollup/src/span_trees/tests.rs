@@ -1,0 +1,79 @@
+//! What can be joined, and what cannot. The query engine compares random traces with a model.
+
+use proptest::prelude::*;
+
+use super::*;
+use crate::{CallSide, ConnectionType, Rollup, RollupSelection, RollupSeries};
+
+const TRACE: TraceId = TraceId([7; 16]);
+const SERVER: u8 = 2;
+const CLIENT: u8 = 3;
+
+/// Spans of one service, given by ID, parent ID, kind and duration. Later IDs start later.
+fn place(service: &str, spans: &[(u64, u64, u8, u64)]) -> Arc<SpanTrees> {
+    let mut names = RollupBuilder::new(RollupSelection::ALL);
+    let linked = |&(id, parent_id, kind, nanos): &(u64, u64, u8, u64)| {
+        let span = RollupSpan {
+            service: names.service(service, ""),
+            name: names.operation("get"),
+            kind,
+            status: 0,
+            start: 100 + id,
+            nanos,
+            bytes: 1,
+            parent: if parent_id == 0 { RollupParent::Root } else { RollupParent::Missing },
+            peer: Some(UninstrumentedPeer {
+                connection: ConnectionType::Virtual,
+                name: names.intern_text("host"),
+            }),
+        };
+        LinkedSpan { span, id, parent_id }
+    };
+    let spans = spans.iter().map(linked).collect();
+    Arc::new(SpanTrees::new(names, vec![(TRACE, spans)]))
+}
+
+fn count(places: &[Arc<SpanTrees>]) -> (Vec<TraceId>, Rollup) {
+    let mut counter = RollupBuilder::new(RollupSelection::ALL);
+    (counter.add_span_trees(places, |_| true), counter.take())
+}
+
+#[test]
+fn a_call_between_two_places_is_found() {
+    let places = [place("cart", &[(2, 1, SERVER, 5)]), place("shop", &[(1, 0, CLIENT, 9)])];
+    let (unjoined, rollup) = count(&places);
+    assert_eq!(unjoined, []);
+    let calls = rollup.series().iter().filter_map(|series| match series {
+        RollupSeries::Call { client, server, side: CallSide::Client, .. } => {
+            Some((&*client.name, &*server.name))
+        }
+        _ => None,
+    });
+    assert_eq!(calls.collect::<Vec<_>>(), [("shop", "cart")]);
+}
+
+#[test]
+fn ambiguous_traces_are_returned_and_not_counted() {
+    let root = (1, 0, CLIENT, 9);
+    let sent_twice = [place("shop", &[root]), place("shop", &[root])];
+    let shared_parent =
+        [place("shop", &[root, (1, 0, SERVER, 8)]), place("cart", &[(2, 1, SERVER, 5)])];
+    let without_time = [place("shop", &[root]), place("cart", &[(2, 1, SERVER, 0)])];
+    for places in [sent_twice, shared_parent, without_time] {
+        assert_eq!(count(&places), (vec![TRACE], Rollup::default()));
+    }
+}
+
+proptest! {
+    #[test]
+    fn a_damaged_message_is_refused_or_can_be_counted(at: prop::sample::Index, byte: u8) {
+        let sound = place("shop", &[(1, 0, CLIENT, 9), (2, 1, SERVER, 5)]);
+        let mut bytes = sound.encode();
+        prop_assert_eq!(&SpanTrees::decode(&bytes).unwrap(), &*sound);
+        prop_assert!(SpanTrees::decode(&bytes[..at.index(bytes.len())]).is_err());
+        *at.get_mut(&mut bytes) = byte;
+        if let Ok(damaged) = SpanTrees::decode(&bytes) {
+            count(&[Arc::new(damaged), place("cart", &[(3, 2, SERVER, 1)])]);
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! Skeletons in messages and in blocks: the strings, the services, and the traces. Each list is
+//! preceded by its length. A trace has its ID, the number of its spans, their size in bytes, and
+//! the spans. IDs are plain bytes, all other numbers are varints, and the start of a span is the
+//! difference to the previous one of its trace.
+
+use clew_model::TraceId;
+use clew_model::wire::put_varint;
+
+use super::{LinkedSpan, SpanTreeFragment, SpanTrees};
+use crate::codec::{RollupDecodeError, RollupInput, unzigzag, zigzag};
+use crate::{ConnectionType, RollupParent, RollupSpan, ServiceId, StringId, UninstrumentedPeer};
+
+const OUT_OF_RANGE: RollupDecodeError = RollupDecodeError("a number is out of range");
+
+impl SpanTrees {
+    pub fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        put_varint(&mut out, self.texts.len() as u64);
+        for text in &self.texts {
+            put_varint(&mut out, text.len() as u64);
+            out.extend_from_slice(text.as_bytes());
+        }
+        put_varint(&mut out, self.services.len() as u64);
+        for text in self.services.iter().flat_map(|(name, namespace)| [name, namespace]) {
+            put_varint(&mut out, text.0.into());
+        }
+        put_varint(&mut out, self.traces.len() as u64);
+        let mut body = Vec::new();
+        for SpanTreeFragment { id, spans, .. } in &self.traces {
+            let mut before = 0;
+            for linked in spans.iter() {
+                put_span(&mut body, linked, std::mem::replace(&mut before, linked.span.start));
+            }
+            out.extend_from_slice(&id.0);
+            put_varint(&mut out, spans.len() as u64);
+            put_varint(&mut out, body.len() as u64);
+            out.append(&mut body);
+        }
+        out
+    }
+
+    /// # Errors
+    /// [`RollupDecodeError`].
+    pub fn decode(bytes: &[u8]) -> Result<SpanTrees, RollupDecodeError> {
+        SpanTrees::decode_only(bytes, |_| true)
+    }
+
+    /// Decodes the traces that `is_wanted`, and skips the others.
+    ///
+    /// # Errors
+    /// [`RollupDecodeError`].
+    pub fn decode_only(
+        bytes: &[u8],
+        is_wanted: impl Fn(&TraceId) -> bool,
+    ) -> Result<SpanTrees, RollupDecodeError> {
+        let (mut input, mut all) = (RollupInput(bytes), SpanTrees::default());
+        for _ in 0..input.count()? {
+            all.texts.push(input.text()?);
+        }
+        for _ in 0..input.count()? {
+            all.services.push((all.read_text(&mut input)?, all.read_text(&mut input)?));
+        }
+        let mut spans = Vec::new();
+        for _ in 0..input.count()? {
+            let (id, count, length) = (TraceId(input.array()?), input.count()?, input.varint()?);
+            let body = RollupInput(input.take(length)?);
+            if is_wanted(&id) {
+                all.read_spans(body, count, &mut spans)?;
+                all.traces.push(SpanTreeFragment::new(id, &spans));
+            }
+        }
+        Ok(all)
+    }
+
+    fn read_spans(
+        &self,
+        mut input: RollupInput<'_>,
+        count: usize,
+        spans: &mut Vec<LinkedSpan>,
+    ) -> Result<(), RollupDecodeError> {
+        spans.clear();
+        for _ in 0..count {
+            let before = spans.last().map_or(0, |linked| linked.span.start);
+            spans.push(self.read_span(&mut input, count, before)?);
+        }
+        Ok(())
+    }
+
+    #[inline(always)]
+    fn read_text(&self, input: &mut RollupInput<'_>) -> Result<StringId, RollupDecodeError> {
+        below(input.varint()?, self.texts.len()).map(StringId)
+    }
+
+    #[inline(always)]
+    fn read_span(
+        &self,
+        input: &mut RollupInput<'_>,
+        spans: usize,
+        before: u64,
+    ) -> Result<LinkedSpan, RollupDecodeError> {
+        let span = RollupSpan {
+            kind: input.byte()?,
+            status: input.byte()?,
+            service: ServiceId(below(input.varint()?, self.services.len())?),
+            name: self.read_text(input)?,
+            start: before.wrapping_add(unzigzag(input.varint()?)),
+            nanos: input.varint()?,
+            bytes: input.varint()?,
+            parent: match input.varint()? {
+                0 => RollupParent::Root,
+                1 => RollupParent::Missing,
+                coded => RollupParent::Span(below(coded - 2, spans)?),
+            },
+            peer: match input.varint()?.checked_sub(1).map(ConnectionType::from_number) {
+                None => None,
+                Some(None) => return Err(OUT_OF_RANGE),
+                Some(Some(connection)) => {
+                    Some(UninstrumentedPeer { connection, name: self.read_text(input)? })
+                }
+            },
+        };
+        let mut id = || input.array().map(u64::from_be_bytes);
+        Ok(LinkedSpan {
+            span,
+            id: id()?,
+            parent_id: if span.parent == RollupParent::Missing { id()? } else { 0 },
+        })
+    }
+}
+
+fn put_span(out: &mut Vec<u8>, LinkedSpan { span, id, parent_id }: &LinkedSpan, before: u64) {
+    let parent = match span.parent {
+        RollupParent::Root => 0,
+        RollupParent::Missing => 1,
+        RollupParent::Span(at) => u64::from(at) + 2,
+    };
+    out.extend([span.kind, span.status]);
+    let mut put = |numbers: &[u64]| numbers.iter().for_each(|number| put_varint(out, *number));
+    let later = zigzag(span.start.wrapping_sub(before));
+    put(&[span.service.0.into(), span.name.0.into(), later, span.nanos, span.bytes, parent]);
+    match span.peer {
+        None => put(&[0]),
+        Some(peer) => put(&[peer.connection.number() + 1, peer.name.0.into()]),
+    }
+    out.extend(id.to_be_bytes());
+    if span.parent == RollupParent::Missing {
+        out.extend(parent_id.to_be_bytes());
+    }
+}
+
+#[inline]
+fn below(number: u64, count: usize) -> Result<u32, RollupDecodeError> {
+    u32::try_from(number).ok().filter(|number| (*number as usize) < count).ok_or(OUT_OF_RANGE)
+}

@@ -1,0 +1,64 @@
+//! The settings of the ruler. Users set them in `querier.slo` and `querier.remote_write`.
+
+use std::collections::BTreeMap;
+
+use clew_config::Secret;
+use clew_runtime::units::AutoBytes;
+use serde::{Deserialize, Serialize};
+
+/// The settings of a querier that concern the ruler.
+#[derive(Debug, Clone)]
+pub struct RulerConfig {
+    pub multitenancy_enabled: bool,
+    pub slo: SloConfig,
+    pub remote_write: RemoteWriteConfig,
+    /// Clew's version, for the header `User-Agent`.
+    pub version: String,
+}
+
+/// Service level objectives (SLOs) of the services that send spans.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SloConfig {
+    /// A YAML file with SLOs, or a folder with such files. Changes apply within seconds. Empty:
+    /// none.
+    pub path: String,
+    /// URLs of Alertmanager, such as `http://alertmanager:9093`. List every member of a cluster.
+    /// Empty: no alerts.
+    pub alertmanagers: Vec<String>,
+    /// HTTP headers of requests to Alertmanager, such as `Authorization` and `X-Scope-OrgID`.
+    pub alertmanager_headers: BTreeMap<String, Secret>,
+    /// Labels that are added to every alert, such as `cluster: eu-1`.
+    pub external_labels: BTreeMap<String, String>,
+    /// The URL of Clew's web UI, for links in alerts.
+    pub ui_url: String,
+}
+
+/// Metrics from spans for a Prometheus, Mimir or VictoriaMetrics.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RemoteWriteConfig {
+    /// Where to send metrics from spans by Prometheus remote write, such as
+    /// `http://prometheus:9090/api/v1/write`. Empty: nowhere.
+    pub url: String,
+    /// The header `Authorization` of these requests, such as `Bearer ...`.
+    pub authorization: Secret,
+    /// Further HTTP headers of these requests, such as `X-Scope-OrgID` for Mimir.
+    pub headers: BTreeMap<String, Secret>,
+    /// Labels that are added to every series, such as `cluster: eu-1`. Clusters that write to the
+    /// same receiver need different ones.
+    pub external_labels: BTreeMap<String, String>,
+    /// The name of a label for the tenant, for receivers that ignore `X-Scope-OrgID`, such as
+    /// Prometheus. Empty: none.
+    pub tenant_label: String,
+    /// Memory for the series that are sent, in equal shares for the tenants. Further series are
+    /// added up with the label `metric_overflow`. `auto` is a quarter of `read_memory_max`, in
+    /// addition to it.
+    pub memory_max: AutoBytes,
+    /// With `multitenancy_enabled`: the tenants whose metrics are sent. The header `X-Scope-OrgID`
+    /// names the tenant.
+    pub tenants: Vec<String>,
+    /// Also send span metrics under the names of the span metrics connector of the OpenTelemetry
+    /// Collector, such as `traces_span_metrics_calls_total`.
+    pub connector_names: bool,
+}

@@ -1,0 +1,102 @@
+//! Servers outside of the cluster, which receive metrics and alerts.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use clew_config::Secret;
+use clew_model::TenantId;
+use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
+
+/// The header that names the tenant for Mimir and Cortex.
+pub const TENANT_HEADER: &str = "x-scope-orgid";
+
+/// Headers that belong to the protocols, and that settings must not replace.
+const RESERVED_HEADERS: [&str; 8] = [
+    "connection",
+    "content-encoding",
+    "content-length",
+    "content-type",
+    "host",
+    "transfer-encoding",
+    "user-agent",
+    "x-prometheus-remote-write-version",
+];
+
+#[async_trait]
+pub trait HttpClient: Send + Sync {
+    /// Posts `body` to a URL and waits for the response. Neither the response nor the error
+    /// contains the values of headers that are marked as sensitive.
+    ///
+    /// # Errors
+    /// A message that says why the request did not reach a server that understands it: there was no
+    /// response, or only one from a login page.
+    async fn post(
+        &self,
+        url: &str,
+        headers: HeaderMap,
+        body: Bytes,
+    ) -> Result<HttpResponse, String>;
+}
+
+/// A server's response.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HttpResponse {
+    pub status: StatusCode,
+    /// When to retry, if the server says so.
+    pub retry_after: Option<Duration>,
+    /// The beginning of the body.
+    pub text: String,
+}
+
+impl HttpResponse {
+    /// Whether the same request may succeed later.
+    pub fn is_temporary(&self) -> bool {
+        self.status.is_server_error() || self.status == StatusCode::TOO_MANY_REQUESTS
+    }
+}
+
+/// Converts the headers in a setting, and marks their values as sensitive.
+///
+/// # Errors
+/// Names the header that cannot be sent, without its value.
+pub fn parse_headers(configured: &BTreeMap<String, Secret>) -> Result<HeaderMap, String> {
+    let mut headers = HeaderMap::new();
+    for (text, value) in configured {
+        // What is not a name may be a misplaced secret.
+        let name = HeaderName::try_from(text).map_err(|_| "(a header with an invalid name)")?;
+        if RESERVED_HEADERS.contains(&name.as_str()) {
+            return Err(format!("{text} (Clew sets this header itself)"));
+        }
+        let value = sensitive_value(value).ok_or_else(|| format!("{text} (control characters)"))?;
+        if !value.is_empty() && headers.insert(name, value).is_some() {
+            return Err(format!("{text} (set twice, in different letter case)"));
+        }
+    }
+    Ok(headers)
+}
+
+/// A secret as the value of a header, if it can be one.
+pub fn sensitive_value(secret: &Secret) -> Option<HeaderValue> {
+    let mut value = HeaderValue::from_str(secret.reveal().trim()).ok()?;
+    value.set_sensitive(true);
+    Some(value)
+}
+
+/// The headers of a request: those of a validated setting, Clew's `User-Agent`, and the tenant,
+/// unless the setting names one.
+pub fn request_headers(
+    configured: &BTreeMap<String, Secret>,
+    version: &str,
+    tenant: Option<&TenantId>,
+) -> HeaderMap {
+    let mut headers = parse_headers(configured).unwrap_or_default();
+    if let Ok(agent) = HeaderValue::try_from(format!("Clew/{version}")) {
+        headers.insert(header::USER_AGENT, agent);
+    }
+    if let Some(tenant) = tenant.and_then(|tenant| HeaderValue::from_str(tenant.as_str()).ok()) {
+        headers.entry(TENANT_HEADER).or_insert(tenant);
+    }
+    headers
+}

@@ -1,0 +1,14 @@
+//! Evaluates SLOs, sends their alerts to Alertmanager, and sends span metrics by remote write. It
+//! runs inside of queriers, and one of them at a time holds the lease for each task.
+
+mod config;
+pub mod http_client;
+mod metrics;
+mod remote_write;
+mod ruler;
+mod slo;
+
+pub use config::{RemoteWriteConfig, RulerConfig, SloConfig};
+pub use ruler::Ruler;
+pub use slo::alert_rules::{SEVERITIES, alert_labels};
+pub use slo::{SloStatus, SloStatuses};

@@ -1,0 +1,294 @@
+//! Computes counters that never decrease from rollups that may still change, in bounded memory.
+//!
+//! For each minute, the rollups of the last hour are read again. A series remembers only their sum,
+//! so its size does not depend on its traffic. What that sum has gained since was counted late.
+
+use std::cmp::Reverse;
+use std::collections::HashMap;
+use std::ops::Range;
+
+use clew_promql::Labels;
+use clew_rollup::{CallSide, Minute, Rollup, RollupSeries, SeriesFamily, SeriesStats};
+
+/// Number of recent minutes for which spans may still arrive.
+const RECENT: Minute = 60;
+
+/// A series has this many lists of values at most: two in its [`CumulativeCounter`], and three in its
+/// [`SeriesObservation`], whose place is then taken by its [`CounterUpdate`].
+const LISTS: usize = 5;
+
+/// Sums that differ by less than this share were only added up in another order.
+const ROUNDING: f64 = 1e-13;
+
+/// Gives the Prometheus series that a series of a rollup is sent as, with their values for some
+/// figures. The series must not depend on the figures, and the values must add up as those do.
+pub(super) type SeriesExposition = fn(&RollupSeries, &SeriesStats) -> Vec<(Labels, f64)>;
+
+/// The values of the Prometheus series that a series of a rollup is exposed as.
+type ExposedValues = Box<[f64]>;
+
+/// The counters of a tenant.
+#[derive(Debug)]
+pub(super) struct CumulativeCounters {
+    expose: SeriesExposition,
+    series: HashMap<RollupSeries, CumulativeCounter>,
+    bytes: usize,
+    bytes_max: usize,
+    /// Whether the last hour was read completely once, so that late spans can be recognised.
+    has_baseline: bool,
+    /// The first minute in which no series was turned away for lack of memory.
+    overflow_end: Minute,
+}
+
+#[derive(Debug)]
+struct CumulativeCounter {
+    total: ExposedValues,
+    /// The sum of the minutes that will be read again.
+    recent: ExposedValues,
+    /// Earlier minutes of this series count as overflow.
+    since: Minute,
+    /// Whether the receiver has its initial zero.
+    is_started: bool,
+}
+
+/// What the rollups say about the hour that ends with a minute. Dropping it changes no counter.
+#[derive(Debug)]
+pub(super) struct HourlyCounts {
+    minute: Minute,
+    series: HashMap<RollupSeries, SeriesObservation>,
+    /// Memory for series that have no counter yet.
+    new_bytes: usize,
+    /// Whether series were turned away.
+    pub(super) has_overflow: bool,
+}
+
+#[derive(Debug)]
+struct SeriesObservation {
+    since: Minute,
+    /// The oldest minute, which will not be read again; those in between; and the newest one.
+    parts: [ExposedValues; 3],
+}
+
+/// What the receiver has to know about a series at the end of a minute.
+#[derive(Debug)]
+pub(super) struct CounterUpdate {
+    pub(super) series: RollupSeries,
+    /// `None` if the series has ended.
+    pub(super) total: Option<ExposedValues>,
+    /// Whether it starts from zero in this minute.
+    pub(super) is_new: bool,
+}
+
+impl HourlyCounts {
+    pub(super) fn new(minute: Minute) -> HourlyCounts {
+        HourlyCounts { minute, series: HashMap::new(), new_bytes: 0, has_overflow: false }
+    }
+
+    /// The minutes that have to be observed, each of them once.
+    pub(super) fn minutes(&self) -> Range<Minute> {
+        (self.minute + 1).saturating_sub(RECENT)..self.minute + 1
+    }
+
+    /// The index of a minute in [`SeriesObservation::parts`].
+    fn minute_index(&self, minute: Minute) -> usize {
+        match minute {
+            _ if minute == self.minute => 2,
+            _ if minute == self.minutes().start => 0,
+            _ => 1,
+        }
+    }
+
+    /// Adds figures to a series, by part.
+    fn add(
+        &mut self,
+        expose: SeriesExposition,
+        series: &RollupSeries,
+        since: Minute,
+        stats: &[SeriesStats; 3],
+    ) {
+        for (part, stats) in stats.iter().enumerate().filter(|(_, part)| part.count > 0) {
+            let values = expose(series, stats);
+            let parts = || std::array::from_fn(|_| zeros(values.len()));
+            let entry = self.series.entry(series.clone());
+            let sums =
+                &mut entry.or_insert_with(|| SeriesObservation { since, parts: parts() }).parts;
+            sums[part].iter_mut().zip(&values).for_each(|(sum, (_, value))| *sum += value);
+        }
+    }
+}
+
+impl CumulativeCounters {
+    pub(super) fn new(expose: SeriesExposition, bytes_max: usize) -> CumulativeCounters {
+        let series = HashMap::new();
+        CumulativeCounters {
+            expose,
+            series,
+            bytes: 0,
+            bytes_max,
+            has_baseline: false,
+            overflow_end: 0,
+        }
+    }
+
+    /// The most memory that the present series need while a minute is read and sent.
+    pub(super) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Lets all counters start from zero with the next minute.
+    pub(super) fn reset(&mut self) {
+        for counter in self.series.values_mut() {
+            counter.total.fill(0.0);
+            counter.is_started = false;
+        }
+    }
+
+    /// Adds a rollup with some of the [minutes](HourlyCounts::minutes). New series are admitted while
+    /// there is memory, the busiest first. The others count in the overflow series.
+    pub(super) fn observe(&self, tally: &mut HourlyCounts, rollup: &Rollup) {
+        let all = rollup.series();
+        let mut cells: Vec<Vec<(Minute, &SeriesStats)>> = vec![Vec::new(); all.len()];
+        for (minute, of_minute) in rollup.indexed() {
+            of_minute.for_each(|(at, stats)| cells[at].push((minute, stats)));
+        }
+        let mut by_traffic: Vec<_> = all.iter().zip(cells).collect();
+        by_traffic.sort_by_cached_key(|(_, cells)| {
+            Reverse(cells.iter().map(|(_, stats)| stats.count).fold(0, u64::saturating_add))
+        });
+        let mut overflow: HashMap<SeriesFamily, [SeriesStats; 3]> = HashMap::new();
+        for (series, cells) in by_traffic {
+            let last = cells.last().map_or(0, |(minute, _)| *minute);
+            let since = self.admit(tally, series, last);
+            let mut own: [SeriesStats; 3] = Default::default();
+            for (minute, stats) in cells {
+                let part = tally.minute_index(minute);
+                if since.is_some_and(|since| since <= minute) {
+                    own[part].merge(stats);
+                    continue;
+                }
+                // The overflow series of calls expects each call twice, and only one of its sides
+                // may have been admitted.
+                let (family, times) = match series {
+                    RollupSeries::Call { side: CallSide::Server, .. } => (SeriesFamily::Calls, 2),
+                    RollupSeries::Call { side: CallSide::Client, .. } => (SeriesFamily::Calls, 0),
+                    _ => (SeriesFamily::Operations, 1),
+                };
+                let sum = &mut overflow.entry(family).or_default()[part];
+                (0..times).for_each(|_| sum.merge(stats));
+            }
+            tally.add(self.expose, series, since.unwrap_or(0), &own);
+        }
+        for (family, stats) in overflow {
+            tally.add(self.expose, &RollupSeries::Other(family), 0, &stats);
+        }
+    }
+
+    /// The minute from which a series counts by itself, or `None` if it does not. `last` is its
+    /// last minute with spans.
+    fn admit(
+        &self,
+        tally: &mut HourlyCounts,
+        series: &RollupSeries,
+        last: Minute,
+    ) -> Option<Minute> {
+        let counted = self.series.get(series).map(|counter| counter.since);
+        if let Some(since) = counted.or_else(|| Some(tally.series.get(series)?.since)) {
+            return Some(since);
+        }
+        if matches!(series, RollupSeries::Other(_)) {
+            return Some(0);
+        }
+        if last < self.overflow_end {
+            return None;
+        }
+        let free = self.bytes_max.saturating_sub(self.bytes + tally.new_bytes);
+        // Once one series is turned away, all others are, without the cost of finding their size.
+        let bytes = (!tally.has_overflow)
+            .then(|| series_memory(series, exposed_labels(self.expose, series).len()));
+        let Some(bytes) = bytes.filter(|bytes| *bytes <= free) else {
+            tally.has_overflow = true;
+            return None;
+        };
+        tally.new_bytes += bytes;
+        Some(self.overflow_end)
+    }
+
+    /// Advances the counters to the end of the tally's minute, and returns them in an order that is
+    /// the same for all senders. `is_complete` says whether all spans could be read.
+    pub(super) fn advance(&mut self, tally: HourlyCounts, is_complete: bool) -> Vec<CounterUpdate> {
+        let HourlyCounts { minute, series: observed, has_overflow, .. } = tally;
+        let mut updates = Vec::new();
+        self.series.retain(|series, counter| {
+            if observed.contains_key(series) {
+                return true;
+            }
+            let total = (!is_complete).then(|| counter.total.clone());
+            let is_new = !is_complete && !std::mem::replace(&mut counter.is_started, true);
+            updates.push(CounterUpdate { series: series.clone(), total, is_new });
+            !is_complete
+        });
+        for (series, SeriesObservation { since, parts }) in observed {
+            let [oldest, middle, newest] = parts;
+            let counter = self.series.entry(series.clone()).or_insert_with(|| {
+                let (total, recent) = (zeros(newest.len()), zeros(newest.len()));
+                CumulativeCounter { total, recent, since, is_started: false }
+            });
+            let values = counter.total.iter_mut().zip(&mut counter.recent);
+            for (at, (total, recent)) in values.enumerate() {
+                let gained = oldest[at] + middle[at] - *recent;
+                // A loss means that traces were deleted. What was sent is not taken back.
+                let is_late = self.has_baseline && gained > *recent * ROUNDING;
+                *total += newest[at] + if is_late { gained } else { 0.0 };
+                // Spans that could not be read were counted before, and must not look late when
+                // they are back.
+                let unread = if is_complete { 0.0 } else { (-gained).max(0.0) };
+                *recent = middle[at] + newest[at] + unread;
+            }
+            let is_new = !std::mem::replace(&mut counter.is_started, true);
+            updates.push(CounterUpdate { series, total: Some(counter.total.clone()), is_new });
+        }
+        self.series.shrink_to_fit();
+        let sizes =
+            self.series.iter().map(|(series, known)| series_memory(series, known.total.len()));
+        self.bytes = sizes.sum();
+        self.has_baseline |= is_complete;
+        if has_overflow {
+            self.overflow_end = minute + 1;
+        }
+        updates.sort_unstable_by(|a, b| a.series.cmp(&b.series));
+        updates
+    }
+}
+
+fn zeros(count: usize) -> ExposedValues {
+    vec![0.0; count].into()
+}
+
+/// The Prometheus series that a series of a rollup is exposed as, in the order of their values.
+pub(super) fn exposed_labels(expose: SeriesExposition, series: &RollupSeries) -> Vec<Labels> {
+    expose(series, &SeriesStats::default()).into_iter().map(|(labels, _)| labels).collect()
+}
+
+/// The size of the names in a series.
+pub(super) fn name_bytes(series: &RollupSeries) -> usize {
+    match series {
+        RollupSeries::Operation { service, name, .. } => {
+            service.name.len() + service.namespace.len() + name.len()
+        }
+        RollupSeries::Call { client, server, .. } => {
+            [client, server].iter().map(|side| side.name.len() + side.namespace.len()).sum()
+        }
+        _ => 0,
+    }
+}
+
+/// The most memory that a series with this many values needs. Hash maps may be half empty, and a
+/// counter and its observation each keep their own names.
+fn series_memory(series: &RollupSeries, values: usize) -> usize {
+    let entries = size_of::<(RollupSeries, CumulativeCounter)>()
+        + size_of::<(RollupSeries, SeriesObservation)>();
+    2 * (entries + name_bytes(series)) + LISTS * values * size_of::<f64>()
+}
+
+#[cfg(test)]
+mod tests;

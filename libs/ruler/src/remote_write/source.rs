@@ -1,0 +1,181 @@
+//! Reads the metrics of a tenant minute by minute, within the memory budget of reads.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::Ruler;
+use clew_model::{ErrorKind, TenantId};
+use clew_promql::{EvalGrid, Labels, PromqlValue, SeriesRow};
+use clew_rollup::{FamilySet, Minute, RollupSelection, SeriesFamily};
+use clew_runtime::ServiceError;
+
+use super::batch::{WriteBatch, mark_stale, sample_timestamp};
+use super::counters::{CumulativeCounters, HourlyCounts, SeriesExposition};
+use super::exemplars::OperationExemplars;
+
+/// How many times an incomplete minute is read again before it is sent as it is.
+const INCOMPLETE_READS_MAX: u32 = 8;
+
+/// Selects all series of SLOs.
+const SLO_SERIES: &str = "{__name__=~\"slo:.+|sloth_slo_info\"}";
+
+/// The series of a tenant since this querier took the duty.
+pub(super) struct MetricsSource {
+    ruler: Arc<Ruler>,
+    tenant: TenantId,
+    expose: SeriesExposition,
+    /// Shared with the thread that counts a rollup.
+    counters: Arc<parking_lot::Mutex<CumulativeCounters>>,
+    /// The series of SLOs that had a value in the last minute.
+    gauges: BTreeSet<Labels>,
+    /// In a row. It keeps growing while minutes are sent as they are, so that a lasting gap does
+    /// not delay each of them.
+    incomplete_reads: u32,
+    /// How many minutes are read at once. It shrinks if they exceed a limit of queries.
+    minutes_per_read: Minute,
+    has_overflow: bool,
+}
+
+impl MetricsSource {
+    pub(super) fn new(ruler: &Arc<Ruler>, tenant: &TenantId, bytes_max: usize) -> MetricsSource {
+        let expose: SeriesExposition = match ruler.config.remote_write.connector_names {
+            true => clew_promql::exposed_with_connector_names,
+            false => clew_promql::exposed,
+        };
+        MetricsSource {
+            expose,
+            ruler: Arc::clone(ruler),
+            tenant: tenant.clone(),
+            counters: Arc::new(CumulativeCounters::new(expose, bytes_max).into()),
+            gauges: BTreeSet::new(),
+            incomplete_reads: 0,
+            minutes_per_read: Minute::MAX,
+            has_overflow: false,
+        }
+    }
+
+    /// The memory for its series.
+    pub(super) fn bytes(&self) -> usize {
+        self.counters.lock().bytes()
+    }
+
+    /// Lets all counters start from zero with the next minute.
+    pub(super) fn reset(&self) {
+        self.counters.lock().reset();
+    }
+
+    /// The samples at the end of `minute`, which follows the last one that was read.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if the same minute has to be read again later.
+    pub(super) async fn read(&mut self, minute: Minute) -> Result<WriteBatch, ServiceError> {
+        let (tally, missing) = Box::pin(self.tally(minute)).await?;
+        let (ruler, tenant) = (Arc::clone(&self.ruler), self.tenant.clone());
+        let gauges =
+            ruler.deps.reads.run_root(tenant.as_str(), Box::pin(self.read_slos(minute))).await;
+        let is_complete = missing.is_none();
+        match missing.or_else(|| gauges.as_ref().err().cloned()) {
+            None => self.incomplete_reads = 0,
+            Some(reason) => {
+                self.incomplete_reads = self.incomplete_reads.saturating_add(1);
+                if self.incomplete_reads <= INCOMPLETE_READS_MAX {
+                    return Err(ServiceError::new(ErrorKind::Unavailable, "partial", reason));
+                }
+                tracing::warn!(%tenant, reason, "sending incomplete metrics by remote write");
+            }
+        }
+        let spans =
+            Box::pin(ruler.coordinator.span_exemplars(std::slice::from_ref(&tenant), minute));
+        // Metrics without exemplars are better than none.
+        let spans = ruler.deps.reads.run_root(tenant.as_str(), spans).await.unwrap_or_default();
+        self.report_overflow(tally.has_overflow);
+        let counters = Arc::clone(&self.counters);
+        let updates =
+            ruler.coordinator.compute(move || counters.lock().advance(tally, is_complete)).await?;
+        // Nothing may fail from here on, because the first sample of a counter is only created
+        // once.
+        let mut gauges = gauges.unwrap_or_default();
+        mark_stale(&mut gauges, &mut self.gauges);
+        Ok(WriteBatch::new(minute, self.expose, updates, gauges, OperationExemplars::new(spans)))
+    }
+
+    /// Reads the rollups of the hour that ends with `minute`, and says what is missing from them.
+    /// The newest minutes come first, so that active series get the memory.
+    async fn tally(
+        &mut self,
+        minute: Minute,
+    ) -> Result<(HourlyCounts, Option<String>), ServiceError> {
+        let (mut tally, mut missing) = (HourlyCounts::new(minute), None);
+        let mut unread = tally.minutes();
+        while !unread.is_empty() {
+            let length = self.minutes_per_read.min(unread.end - unread.start);
+            let families = FamilySet::from_slice(&[SeriesFamily::Operations, SeriesFamily::Calls]);
+            let minutes = unread.end - length..unread.end;
+            let wanted = RollupSelection { minutes, families, ..RollupSelection::ALL };
+            let read = self.ruler.coordinator.rollups(std::slice::from_ref(&self.tenant), &wanted);
+            let read =
+                match self.ruler.deps.reads.run_root(self.tenant.as_str(), Box::pin(read)).await {
+                    Ok(read) => read,
+                    Err(problem) if problem.kind == ErrorKind::Invalid && length > 1 => {
+                        self.minutes_per_read = length / 2;
+                        continue;
+                    }
+                    // Not even one minute fits. Waiting for it would stop remote write for good.
+                    Err(problem) if problem.kind == ErrorKind::Invalid => {
+                        missing = Some(problem.message);
+                        unread.end -= length;
+                        continue;
+                    }
+                    Err(problem) => return Err(problem),
+                };
+            missing = missing.or_else(|| read.missing.message());
+            let (counters, rollups) = (Arc::clone(&self.counters), read.value);
+            let observe = move || {
+                counters.lock().observe(&mut tally, &rollups.rollup);
+                drop(rollups);
+                tally
+            };
+            tally = self.ruler.coordinator.compute(observe).await?;
+            unread.end -= length;
+        }
+        // Try longer reads again, because the cause may have passed.
+        self.minutes_per_read = self.minutes_per_read.saturating_add(1);
+        Ok((tally, missing))
+    }
+
+    /// The series of SLOs at the end of a minute.
+    async fn read_slos(&self, minute: Minute) -> Result<BTreeMap<Labels, f64>, String> {
+        let tenants = std::slice::from_ref(&self.tenant);
+        if self.ruler.slo_objectives(tenants).await.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        let (grid, query) = (EvalGrid::instant(sample_timestamp(minute)), SLO_SERIES.to_owned());
+        let result = self.ruler.coordinator.evaluate_promql(
+            &*self.ruler,
+            tenants,
+            self.ruler.coordinator.query_limits(),
+            query,
+            grid,
+            |_| Ok::<_, clew_runtime::ServiceError>(()),
+        );
+        let result = result.await.map_err(|error| format!("series of SLOs: {}", error.message))?;
+        let PromqlValue::Vector(rows) = result.value else { return Ok(BTreeMap::new()) };
+        let gauge = |row: SeriesRow| Some((row.labels, row.values.first().copied().flatten()?));
+        Ok(rows.into_iter().filter_map(gauge).collect())
+    }
+
+    fn report_overflow(&mut self, has_overflow: bool) {
+        if has_overflow {
+            let overflow = &self.ruler.metrics.remote_write_overflow;
+            overflow.with_label_values(&[self.tenant.as_str()]).inc();
+        }
+        if has_overflow && !self.has_overflow {
+            tracing::warn!(
+                tenant = %self.tenant,
+                "remote write has no memory for more series, and adds them up with the label \
+                 metric_overflow: raise querier.remote_write.memory_max, or set ingester.replace_ids"
+            );
+        }
+        self.has_overflow = has_overflow;
+    }
+}

@@ -1,0 +1,39 @@
+//! The burn rate rules of an SLO, as PromQL evaluates them for the series `ALERTS`.
+
+use clew_promql::{AlertRule, BurnRateCondition, Labels};
+use clew_slo::{PAGE, Slo, TICKET, WINDOWS};
+
+/// The severities of alerts, each with its rules.
+pub const SEVERITIES: [(&str, [clew_slo::BurnRateRule; 2]); 2] =
+    [("page", PAGE), ("ticket", TICKET)];
+
+/// The rules by which an SLO sends alerts to Alertmanager.
+pub(crate) fn alert_rules(slo: &Slo) -> Vec<AlertRule> {
+    let condition = |(long, short, factor): clew_slo::BurnRateRule| BurnRateCondition {
+        long_minutes: WINDOWS[long].minutes,
+        short_minutes: WINDOWS[short].minutes,
+        factor,
+        requests_min: slo.requests_min,
+    };
+    let rules = SEVERITIES.map(|(severity, rules)| AlertRule {
+        labels: alert_labels(slo, severity),
+        conditions: rules.map(condition).into(),
+    });
+    rules.into()
+}
+
+/// The labels that Alertmanager gets, and those that Sloth's dashboards select.
+pub fn alert_labels(slo: &Slo, severity: &str) -> Labels {
+    let id = format!("{}-{}", slo.service, slo.name);
+    let pairs = [
+        ("alertname", "SLOErrorBudgetBurn"),
+        ("severity", severity),
+        ("service", &slo.service),
+        ("slo", &slo.name),
+        ("sloth_id", &id),
+        ("sloth_service", &slo.service),
+        ("sloth_severity", severity),
+        ("sloth_slo", &slo.name),
+    ];
+    Labels::new(pairs.map(|(name, value)| (name.into(), value.into())))
+}

@@ -1,0 +1,211 @@
+//! Monitors the SLOs, and tells Alertmanager which ones need attention. Alertmanager groups,
+//! silences and forwards the alerts.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::Ruler;
+use bytes::Bytes;
+use clew_coordinator::SearchProgress;
+use clew_coordinator::request::{RequestRange, SearchRequest};
+use clew_model::{TenantId, UnixNanos};
+use clew_runtime::{ServiceError, StopToken};
+use clew_slo::{Slo, WINDOWS};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::{Value, json};
+
+use super::alert_states::{AlertLabels, AlertStates};
+use super::notifier::{AlertNotification, AlertmanagerClient};
+use super::{SloStatus, SloStatuses};
+use crate::http_client::HttpClient;
+
+/// The name of the duty. One querier at a time has it.
+const DUTY: &str = "slo";
+
+/// A querier that is silent for this long loses the duty.
+const HELD_FOR: Duration = Duration::from_secs(45);
+
+/// How often SLOs are evaluated.
+const WATCHED_EVERY: Duration = Duration::from_secs(20);
+
+/// Number of traces in an alert.
+const TRACES: usize = 5;
+
+/// They are the slowest among this many of the newest ones.
+const CANDIDATES: u32 = 200;
+
+/// How far back to search for traces, and the window of the diagnosis.
+const FAULT: Duration = Duration::from_secs(1_800);
+
+/// Evaluates the SLOs until `stop`, if there is an Alertmanager.
+pub(crate) async fn watch(
+    ruler: &Arc<Ruler>,
+    http_client: Option<Arc<dyn HttpClient>>,
+    stop: &StopToken,
+) {
+    let is_on = !ruler.config.slo.alertmanagers.is_empty();
+    let Some(http_client) = http_client.filter(|_| is_on) else { return };
+    let notifier = AlertmanagerClient::new(ruler, http_client);
+    let mut alerts = AlertNotifier { ruler: Arc::clone(ruler), notifier, states: BTreeMap::new() };
+    while !stop.is_stopped() {
+        match ruler.coordinator.acquire_lease(DUTY, HELD_FOR, 0).await {
+            Ok(Some(_)) => {
+                let result = if alerts.evaluate().await { "done" } else { "failed" };
+                ruler.metrics.slo_evaluations.with_label_values(&[result]).inc();
+            }
+            // Another querier has the duty. It repeats the alerts that still apply, and the others
+            // end by themselves.
+            Ok(None) => alerts.states.clear(),
+            Err(problem) => {
+                tracing::info!(reason = %problem.message, "cannot determine which querier evaluates the SLOs");
+            }
+        }
+        if stop.run_until_stopped(ruler.deps.clock.sleep(WATCHED_EVERY)).await.is_none() {
+            break;
+        }
+    }
+    // Release the duty, so that another querier can continue immediately.
+    let _ = ruler.coordinator.acquire_lease(DUTY, Duration::ZERO, 0).await;
+}
+
+struct AlertNotifier {
+    ruler: Arc<Ruler>,
+    notifier: AlertmanagerClient,
+    states: BTreeMap<TenantId, AlertStates>,
+}
+
+impl AlertNotifier {
+    /// Tells Alertmanager which alerts fire and which ones have ended, and returns whether all of
+    /// that worked. A tenant that cannot be evaluated keeps its alerts, and does not hold back
+    /// those of others.
+    async fn evaluate(&mut self) -> bool {
+        let mut is_complete = true;
+        let mut tenants = self.ruler.tenants_with_slos().await;
+        // The alerts of a tenant whose last SLO was removed have to be resolved.
+        tenants.extend(self.states.keys().cloned());
+        tenants.sort();
+        tenants.dedup();
+        for tenant in tenants {
+            match self.firing(&tenant).await {
+                Ok(firing) => {
+                    let now = self.ruler.deps.clock.now_unix();
+                    self.states.entry(tenant).or_default().update(firing, now);
+                }
+                Err(problem) => {
+                    tracing::warn!(%tenant, reason = %problem.message, "cannot evaluate the SLOs");
+                    is_complete = false;
+                }
+            }
+        }
+        self.states.retain(|_, states| !states.is_empty());
+        let now = self.ruler.deps.clock.now_unix();
+        let notification = |(tenant, states): (&TenantId, &AlertStates)| {
+            (tenant.clone(), Bytes::from(states.to_json(now).to_string()))
+        };
+        let notifications: Vec<AlertNotification> = self.states.iter().map(notification).collect();
+        self.notifier.send(&notifications).await && is_complete
+    }
+
+    /// The alerts of a tenant that fire, with their annotations.
+    async fn firing(
+        &self,
+        tenant: &TenantId,
+    ) -> Result<BTreeMap<AlertLabels, Value>, ServiceError> {
+        let standings = self.ruler.slo_statuses(std::slice::from_ref(tenant));
+        let SloStatuses { slos, missing, .. } =
+            Box::pin(self.ruler.deps.reads.run_root(tenant.as_str(), standings)).await?;
+        if let Some(missing) = missing.message() {
+            tracing::info!(%tenant, missing, "evaluated the SLOs without some of the spans");
+        }
+        let mut firing = BTreeMap::new();
+        for standing in &slos {
+            let burning = standing.state.burning;
+            if !burning.page && !burning.ticket {
+                continue;
+            }
+            let annotations = self.annotations(tenant, standing).await;
+            for (severity, fires) in [("page", burning.page), ("ticket", burning.ticket)] {
+                if fires {
+                    firing
+                        .insert(self.labels(tenant, &standing.slo, severity), annotations.clone());
+                }
+            }
+        }
+        Ok(firing)
+    }
+
+    /// As in Prometheus, an external label does not replace one that the alert has.
+    fn labels(&self, tenant: &TenantId, slo: &Slo, severity: &str) -> AlertLabels {
+        let own = [
+            ("alertname", "SLOErrorBudgetBurn"),
+            ("severity", severity),
+            ("service", slo.service.as_str()),
+            ("slo", slo.name.as_str()),
+        ];
+        let tenant = self.ruler.config.multitenancy_enabled.then_some(("tenant", tenant.as_str()));
+        let own = own.into_iter().chain(tenant);
+        let mut labels = self.ruler.config.slo.external_labels.clone();
+        labels.extend(own.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        labels
+    }
+
+    /// Information for humans.
+    async fn annotations(&self, tenant: &TenantId, standing: &SloStatus) -> Value {
+        let SloStatus { slo, state, .. } = standing;
+        let rates = state.rates.iter().zip(WINDOWS).filter(|((outcome, _), _)| outcome.total > 0);
+        let rates: Vec<String> =
+            rates.map(|((_, rate), window)| format!("{rate:.1} in {}", window.name)).collect();
+        let traces = self.worst_traces(tenant, slo).await;
+        let mut annotations = json!({
+            "summary": format!("{}: the error budget of {} is burning too fast", slo.service, slo.name),
+            "description": format!(
+                "{:.0} % of the error budget is left. Burn rates: {}.",
+                state.budget_left * 100.0,
+                rates.join(", ")
+            ),
+        });
+        let url = self.ruler.config.slo.ui_url.trim_end_matches('/');
+        if url.is_empty() {
+            annotations["traces"] = json!(traces.join(" "));
+            return annotations;
+        }
+        let tenant = match self.ruler.config.multitenancy_enabled {
+            true => format!("&tenant={}", percent_encode(tenant.as_str())),
+            false => String::new(),
+        };
+        let to = self.ruler.deps.clock.now_unix().as_seconds();
+        let times = format!("from={}&to={to}", to.saturating_sub(FAULT.as_secs()));
+        let service = percent_encode(&slo.service);
+        let links = traces.iter().map(|id| format!("{url}/#/trace/{id}?{times}{tenant}"));
+        annotations["traces"] = json!(links.collect::<Vec<_>>().join(" "));
+        annotations["diagnosis"] =
+            json!(format!("{url}/#/diagnose?service={service}&{times}{tenant}"));
+        annotations
+    }
+
+    /// The slowest recent traces with requests that did not meet the objective.
+    async fn worst_traces(&self, tenant: &TenantId, slo: &Slo) -> Vec<String> {
+        let now = self.ruler.deps.clock.now_unix();
+        let start = UnixNanos::from_seconds(now.as_seconds().saturating_sub(FAULT.as_secs()));
+        let ask = SearchRequest {
+            query: slo.bad(),
+            range: Some(RequestRange { start, end: now }),
+            limit: CANDIDATES,
+            spans_per_spanset: 1,
+            ..SearchRequest::default()
+        };
+        let progress = SearchProgress::default();
+        let search = self.ruler.coordinator.search(std::slice::from_ref(tenant), &ask, &progress);
+        let found = Box::pin(self.ruler.deps.reads.run_root(tenant.as_str(), search)).await;
+        // An alert without examples is better than none.
+        let Ok(found) = found else { return Vec::new() };
+        let mut traces = found.value.response.traces;
+        traces.sort_by_key(|trace| std::cmp::Reverse(trace.duration_ms));
+        traces.into_iter().take(TRACES).map(|trace| trace.trace_id).collect()
+    }
+}
+
+fn percent_encode(text: &str) -> String {
+    utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
+}

@@ -1,0 +1,94 @@
+//! Sends alerts to every member of an Alertmanager cluster, as it requires.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::Ruler;
+use bytes::Bytes;
+use clew_config::hide_password;
+use clew_model::TenantId;
+use futures::future::join_all;
+use http::{HeaderValue, header};
+
+use crate::http_client::{HttpClient, request_headers};
+
+const PATH: &str = "/api/v2/alerts";
+
+/// How long Alertmanager may take to respond.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// An Alertmanager that keeps failing is logged once in so many rounds.
+const ROUNDS_PER_WARNING: u32 = 15;
+
+/// The alerts of a tenant as JSON. Each tenant gets a request of its own, because Mimir has an
+/// Alertmanager for each.
+pub(super) type AlertNotification = (TenantId, Bytes);
+
+pub(super) struct AlertmanagerClient {
+    ruler: Arc<Ruler>,
+    http_client: Arc<dyn HttpClient>,
+    /// For each Alertmanager, the rounds in a row in which it failed.
+    failures: Vec<u32>,
+}
+
+impl AlertmanagerClient {
+    pub(super) fn new(ruler: &Arc<Ruler>, http_client: Arc<dyn HttpClient>) -> AlertmanagerClient {
+        let failures = vec![0; ruler.config.slo.alertmanagers.len()];
+        AlertmanagerClient { ruler: Arc::clone(ruler), http_client, failures }
+    }
+
+    /// Sends the notifications and logs failures. Returns whether some Alertmanager has all of
+    /// them.
+    pub(super) async fn send(&mut self, notifications: &[AlertNotification]) -> bool {
+        if notifications.is_empty() {
+            return true;
+        }
+        let addresses = &self.ruler.config.slo.alertmanagers;
+        let sends = addresses.iter().map(|address| self.send_to(address, notifications));
+        let results = join_all(sends).await;
+        for ((address, result), failures) in addresses.iter().zip(&results).zip(&mut self.failures)
+        {
+            let alertmanager = hide_password(address);
+            match result {
+                Err(reason) if *failures % ROUNDS_PER_WARNING == 0 => {
+                    tracing::warn!(alertmanager, reason, "cannot send alerts to Alertmanager");
+                }
+                Ok(()) if *failures > 0 => {
+                    tracing::info!(alertmanager, "Alertmanager accepts alerts again");
+                }
+                _ => {}
+            }
+            *failures = if result.is_ok() { 0 } else { failures.saturating_add(1) };
+        }
+        results.iter().any(Result::is_ok)
+    }
+
+    /// A refusal of one tenant does not hold back the others. Without a response, the rest waits
+    /// for the next round.
+    async fn send_to(
+        &self,
+        address: &str,
+        notifications: &[AlertNotification],
+    ) -> Result<(), String> {
+        let Ruler { config, deps, metrics, .. } = &*self.ruler;
+        let url = format!("{}{PATH}", address.trim_end_matches('/').trim_end_matches(PATH));
+        let mut result = Ok(());
+        for (tenant, body) in notifications {
+            let tenant = config.multitenancy_enabled.then_some(tenant);
+            let mut headers =
+                request_headers(&config.slo.alertmanager_headers, &config.version, tenant);
+            headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
+            let post = self.http_client.post(&url, headers, body.clone());
+            let response = deps.clock.timeout(TIMEOUT, post).await;
+            let response = response.unwrap_or_else(|| Err("no response".to_owned()));
+            let is_sent = response.as_ref().is_ok_and(|response| response.status.is_success());
+            let outcome = if is_sent { "sent" } else { "failed" };
+            metrics.alertmanager_requests.with_label_values(&[outcome]).inc();
+            let response = response?;
+            if !is_sent {
+                result = Err(format!("{}: {}", response.status, response.text));
+            }
+        }
+        result
+    }
+}

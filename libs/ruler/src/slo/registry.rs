@@ -1,0 +1,187 @@
+//! Collects all SLOs: those in files, and those that were set by API. If both have one with the
+//! same service and name, the one in the file counts.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::Ruler;
+use clew_model::TenantId;
+use clew_proto::metastore::v1::StoredSlo;
+use clew_runtime::ServiceError;
+use clew_slo::{Slo, SloFileDiagnostic};
+use serde_json::Value;
+
+use super::files::SloFiles;
+
+/// How often the SLOs are read.
+const READ_EVERY: Duration = Duration::from_secs(5);
+
+/// How long the metastore may take to respond. After that, the last known SLOs are used.
+pub(super) const ANSWERED_WITHIN: Duration = Duration::from_secs(2);
+
+/// Maximum number of errors, and of warnings, in a response and in the log at a time.
+const MESSAGES_MAX: usize = 50;
+
+/// The SLOs when they were last read.
+#[derive(Debug, Default, Clone)]
+pub(super) struct LoadedSlos {
+    pub(super) slos: Arc<[Slo]>,
+    /// Why some SLOs cannot be read.
+    pub(super) errors: Arc<BTreeSet<SloFileDiagnostic>>,
+    /// What was skipped, or not read as it is written.
+    pub(super) warnings: Arc<BTreeSet<SloFileDiagnostic>>,
+    in_files: Arc<SloFiles>,
+    stored: Arc<[Slo]>,
+    /// When they were read, on the monotonic clock.
+    read_at: Option<Duration>,
+    /// Number of times that this querier has set an SLO.
+    changes: u64,
+}
+
+impl Ruler {
+    /// All SLOs. If one can no longer be read, its last version counts.
+    pub(super) async fn known_slos(&self) -> LoadedSlos {
+        let now = self.deps.clock.monotonic();
+        let mut known = self.slos.known.lock().clone();
+        if known.read_at.is_some_and(|read_at| now.saturating_sub(read_at) < READ_EVERY) {
+            return known;
+        }
+        let in_files = self.slos_in_files(Arc::clone(&known.in_files));
+        let (in_files, stored) = futures::join!(in_files, self.slos_set_by_api());
+        let mut failures = Vec::new();
+        match in_files {
+            Ok(files) => known.in_files = Arc::new(files),
+            Err(failure) => failures.push(failure),
+        }
+        match stored {
+            Ok(slos) => known.stored = slos.into(),
+            Err(failure) => failures.push(format!("SLOs that were set by API: {failure}")),
+        }
+        let files = Arc::clone(&known.in_files);
+        let is_free = |slo: &&Slo| !files.slos().any(|other| self.is_same(other, slo));
+        known.slos = files.slos().chain(known.stored.iter().filter(is_free)).cloned().collect();
+        let failures =
+            failures.into_iter().map(|message| SloFileDiagnostic { tenant: None, message });
+        let errors = files.errors.iter().cloned().chain(failures).collect();
+        let notes = known.slos.iter().flat_map(collect_notes);
+        let warnings = files.warnings.iter().cloned().chain(notes).collect();
+        log_new(&known.errors, &errors, "cannot read an SLO, keeping its last version if any");
+        log_new(&known.warnings, &warnings, "an SLO is not used as it is written");
+        self.metrics.slo_errors.set(i64::try_from(files.errors.len()).unwrap_or(i64::MAX));
+        (known.errors, known.warnings) = (Arc::new(errors), Arc::new(warnings));
+        known.read_at = Some(now);
+        let mut last = self.slos.known.lock();
+        if last.changes != known.changes {
+            // An SLO was set since they were read.
+            (known.read_at, known.changes) = (None, last.changes);
+        }
+        *last = known.clone();
+        known
+    }
+
+    async fn slos_in_files(&self, last: Arc<SloFiles>) -> Result<SloFiles, String> {
+        let (path, multitenancy) = (self.config.slo.path.clone(), self.config.multitenancy_enabled);
+        if path.is_empty() {
+            return Ok(SloFiles::default());
+        }
+        let read = self.deps.tasks.compute(move || last.reload(path.as_ref(), multitenancy)).await;
+        read.map_err(|error| error.to_string())
+    }
+
+    /// The messages that `tenants` may see.
+    pub(super) fn messages_for(
+        &self,
+        tenants: &[TenantId],
+        diagnostics: &BTreeSet<SloFileDiagnostic>,
+    ) -> Vec<String> {
+        let is_own = |name: &String| tenants.iter().any(|tenant| tenant.as_str() == name);
+        let mut visible = diagnostics.iter().filter(|diagnostic| {
+            !self.config.multitenancy_enabled || diagnostic.tenant.as_ref().is_none_or(is_own)
+        });
+        let first = visible.by_ref().take(MESSAGES_MAX);
+        let mut messages: Vec<String> = first.map(|one| one.message.clone()).collect();
+        let more = visible.count();
+        messages.extend((more > 0).then(|| format!("and {more} more")));
+        messages
+    }
+
+    async fn slos_set_by_api(&self) -> Result<Vec<Slo>, String> {
+        let asked = self.deps.clock.timeout(ANSWERED_WITHIN, self.coordinator.stored_slos()).await;
+        let stored =
+            asked.ok_or("the metastore does not respond")?.map_err(|problem| problem.message)?;
+        let read = |stored: &StoredSlo| {
+            let (slo, _) = clew_slo::read_one(&stored.name, &stored_document(stored)).ok()?;
+            let tenant = self.config.multitenancy_enabled.then(|| stored.tenant.clone());
+            Some(Slo { tenant, ..slo })
+        };
+        // SLOs that cannot be parsed may come from a later release.
+        Ok(stored.iter().filter(|slo| self.is_served(&slo.tenant)).filter_map(read).collect())
+    }
+
+    /// Whether this tenant can have requests.
+    fn is_served(&self, tenant: &str) -> bool {
+        self.config.multitenancy_enabled || tenant == TenantId::single().as_str()
+    }
+
+    /// The document of an SLO that was set by API.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if the metastore is unavailable.
+    pub async fn stored_slo(
+        &self,
+        tenant: &TenantId,
+        name: &str,
+    ) -> Result<Option<Value>, ServiceError> {
+        let stored = self.coordinator.stored_slos().await?;
+        let found = stored.iter().find(|slo| slo.tenant == tenant.as_str() && slo.name == name);
+        Ok(found.map(stored_document))
+    }
+
+    /// Sets an SLO, or removes it if there is none. This querier uses it immediately, the others
+    /// after a few seconds.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if the metastore is unavailable, or there are too many SLOs.
+    pub async fn set_slo(
+        &self,
+        tenant: &TenantId,
+        name: &str,
+        document: Option<&Value>,
+    ) -> Result<(), ServiceError> {
+        let document = document.map(Value::to_string).unwrap_or_default();
+        self.coordinator.store_slo(tenant, name, document).await?;
+        let mut known = self.slos.known.lock();
+        (known.read_at, known.changes) = (None, known.changes + 1);
+        Ok(())
+    }
+
+    /// Whether a file has an SLO with this service and name.
+    pub async fn is_in_files(&self, tenant: &TenantId, slo: &Slo) -> bool {
+        let tenant = self.config.multitenancy_enabled.then(|| tenant.to_string());
+        let slo = Slo { tenant, ..slo.clone() };
+        self.known_slos().await.in_files.slos().any(|known| self.is_same(known, &slo))
+    }
+
+    fn is_same(&self, one: &Slo, other: &Slo) -> bool {
+        let is_of_same_tenant = !self.config.multitenancy_enabled || one.tenant == other.tenant;
+        is_of_same_tenant && (&one.service, &one.name) == (&other.service, &other.name)
+    }
+}
+
+fn collect_notes(slo: &Slo) -> impl Iterator<Item = SloFileDiagnostic> {
+    slo.notes.iter().map(|note| SloFileDiagnostic {
+        tenant: slo.tenant.clone(),
+        message: format!("SLO {:?} of the service {:?}: {note}", slo.name, slo.service),
+    })
+}
+
+fn log_new(before: &BTreeSet<SloFileDiagnostic>, now: &BTreeSet<SloFileDiagnostic>, summary: &str) {
+    for SloFileDiagnostic { tenant, message } in now.difference(before).take(MESSAGES_MAX) {
+        tracing::warn!(tenant, reason = message, "{summary}");
+    }
+}
+
+fn stored_document(stored: &StoredSlo) -> Value {
+    serde_json::from_str(&stored.document).unwrap_or_default()
+}

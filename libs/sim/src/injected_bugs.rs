@@ -1,0 +1,70 @@
+//! The defects that can be planted to see that a run notices them. Where possible, they sit below
+//! the production code: in the simulated disk, or in the settings.
+
+use std::path::Path;
+
+use clew_model::is_bug_injected;
+use clew_raft::SimulatedDisk;
+use clew_runtime::Rng;
+
+use crate::targeted_faults::TargetedFault;
+
+/// Seeds, from the first on, within which each of them is noticed, in a small cluster with
+/// [separate](crate::ClusterLayout::Separate) roles.
+pub const WITHIN: u64 = 12;
+
+/// Name and meaning of every planted defect.
+pub const PLANTED: [(&str, &str); 25] = [
+    ("bug::ack_before_commit", "a batch is acknowledged before it is committed"),
+    ("bug::log_not_synced", "an append to the log is not synced"),
+    ("bug::vote_not_saved", "a vote is not saved"),
+    ("bug::no_compare_and_set", "a flush is registered wherever it begins"),
+    ("bug::seal_too_far", "a flush is registered for more than it holds"),
+    ("bug::purge_first", "the log is told before the flush is registered"),
+    ("bug::members_of_now", "a shard's snapshot has the members of now"),
+    ("bug::disk_keeps_id", "an emptied disk keeps its replica id"),
+    ("bug::unknown_is_new", "a trace is not split while the filters are not loaded"),
+    ("bug::horizon_from_now", "a new leader only knows the flushes within the horizon from now"),
+    ("bug::late_is_new", "spans that arrive after the horizon are not looked for in older blocks"),
+    ("bug::read_without_index", "a read does not confirm leadership"),
+    ("bug::commit_without_lease", "a compaction is committed after its lease was given to another"),
+    ("bug::trust_own_clock", "retention goes by the clock of the metastore's leader"),
+    ("bug::restore_without_pause", "retention and sampling run at once after a restore"),
+    ("bug::any_bucket", "whatever is where the bucket should be is written to"),
+    ("bug::no_grace", "replaced objects are deleted at once"),
+    ("bug::rollup_of_deleted", "the rollup of a block counts traces that were deleted since"),
+    ("bug::skeletons_overlap", "rollups count a span in each place that has it"),
+    ("bug::slo_forgets", "an SLO only counts the spans that are still stored"),
+    ("bug::sample_parts", "a rule judges the parts of a trace one by one"),
+    ("bug::parts_within_horizon", "a rule only judges the parts within the trace horizon together"),
+    ("bug::forget_removed", "spans that come after the rest of their trace are judged alone"),
+    ("bug::uploads_in_queue", "bodies on their way keep others waiting"),
+    ("bug::turns_in_order", "queries have their turns in the order in which they came"),
+];
+
+/// The fault without which a planted defect hardly ever shows.
+pub(crate) fn shown_by(name: &str) -> Option<TargetedFault> {
+    match name {
+        "bug::vote_not_saved" => Some(TargetedFault::OldLeader),
+        "bug::no_compare_and_set" => Some(TargetedFault::AtUpload),
+        "bug::commit_without_lease" => Some(TargetedFault::InCompaction),
+        "bug::no_grace" => Some(TargetedFault::LeaderCutOff),
+        _ => None,
+    }
+}
+
+/// An empty disk, with the defects that are planted in it.
+pub(crate) fn disk(rng: Rng) -> SimulatedDisk {
+    let disk = SimulatedDisk::new(rng);
+    if is_bug_injected("bug::log_not_synced") {
+        disk.skip_syncs_of_entries();
+    }
+    if is_bug_injected("bug::vote_not_saved") {
+        disk.drop_votes();
+    }
+    disk
+}
+
+pub(crate) fn outlives_its_disk(file: &Path) -> bool {
+    is_bug_injected("bug::disk_keeps_id") && file.ends_with(clew_ingester::DISK_ID_FILE)
+}

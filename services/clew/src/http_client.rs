@@ -1,0 +1,43 @@
+//! Requests of a running node to servers outside of the cluster. Certificates are checked with the
+//! CAs of the operating system.
+
+mod post;
+
+use async_trait::async_trait;
+use clew_tools::http_client;
+use reqwest::redirect::Policy;
+use tokio::sync::OnceCell;
+
+pub(crate) use self::post::ReqwestClient;
+
+/// The largest file that is fetched, in bytes.
+const FILE_BYTES_MAX: usize = 1 << 20;
+
+/// Gets small files from servers outside of the cluster.
+#[async_trait]
+pub(crate) trait FileFetcher: Send + Sync {
+    /// What is at an address.
+    ///
+    /// # Errors
+    /// Why there is nothing, for people.
+    async fn get(&self, url: &reqwest::Url) -> Result<Vec<u8>, String>;
+}
+
+/// Gets them over HTTP and HTTPS, and only from where it is told to: redirects are errors.
+#[derive(Debug, Default)]
+pub(crate) struct HttpFileFetcher(OnceCell<reqwest::Client>);
+
+#[async_trait]
+impl FileFetcher for HttpFileFetcher {
+    async fn get(&self, url: &reqwest::Url) -> Result<Vec<u8>, String> {
+        let made = async || reqwest::Client::builder().redirect(Policy::none()).build();
+        let client =
+            self.0.get_or_try_init(made).await.map_err(|error| http_client::causes(&error))?;
+        let answer = http_client::send(client.get(url.clone()), FILE_BYTES_MAX).await?;
+        if answer.status == 200 {
+            Ok(answer.body)
+        } else {
+            Err(format!("it returned status {}", answer.status))
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! Posts metrics and alerts. A request only counts as delivered if it arrived with its body, and no
+//! login page answered in place of the receiver.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use clew_querier::{HttpClient, HttpResponse};
+use clew_runtime::Clock;
+use clew_tools::http_client;
+use http::{HeaderMap, HeaderName, StatusCode, header};
+use reqwest::redirect::Policy;
+use reqwest::{Client, Response, Url};
+use tokio::sync::OnceCell;
+
+/// The longest text of a response that is kept.
+const TEXT_BYTES_MAX: usize = 1_024;
+
+const REDIRECTS_MAX: usize = 10;
+
+/// Shorter words of a header are no secrets, and hiding them would garble messages.
+const SECRET_BYTES_MIN: usize = 4;
+
+const ADVICE: &str = "check the URL and the credentials";
+
+/// Posts over HTTP and HTTPS. The client is made when it is needed first: most nodes never do.
+pub(crate) struct ReqwestClient {
+    client: OnceCell<Client>,
+    clock: Clock,
+}
+
+#[async_trait]
+impl HttpClient for ReqwestClient {
+    async fn post(
+        &self,
+        url: &str,
+        headers: HeaderMap,
+        body: Bytes,
+    ) -> Result<HttpResponse, String> {
+        let url = Url::parse(url).map_err(|error| format!("invalid URL: {error}"))?;
+        let secrets = secrets_in(&url, &headers);
+        let hide = |text: String| {
+            secrets.iter().fold(text, |text, secret| text.replace(secret, "<secret>"))
+        };
+        let posted = self.deliver(url, headers, body).await.map_err(hide)?;
+        Ok(HttpResponse { text: hide(posted.text), ..posted })
+    }
+}
+
+impl ReqwestClient {
+    pub(crate) fn new(clock: &Clock) -> ReqwestClient {
+        ReqwestClient { client: OnceCell::new(), clock: clock.clone() }
+    }
+
+    async fn deliver(
+        &self,
+        mut url: Url,
+        mut headers: HeaderMap,
+        body: Bytes,
+    ) -> Result<HttpResponse, String> {
+        let build = async || Client::builder().redirect(Policy::none()).build();
+        let client = self.client.get_or_try_init(build).await;
+        let client = client.map_err(|error| http_client::causes(&error))?;
+        for redirects in 0..=REDIRECTS_MAX {
+            let request = client.post(url.clone()).headers(headers.clone()).body(body.clone());
+            let response = request.send().await.map_err(|error| {
+                format!("{}: {}", without_secrets(&url), http_client::causes(&error.without_url()))
+            })?;
+            if response.status().is_redirection() {
+                let target = redirect_target(&url, &response)?;
+                if !may_share_secrets(&url, &target) {
+                    remove_sensitive(&mut headers);
+                }
+                url = target;
+                continue;
+            }
+            let (status, retry_after) = (response.status(), self.retry_after(response.headers()));
+            let text = read_text(response).await;
+            if status.is_success() && is_web_page(&text, redirects > 0) {
+                let url = without_secrets(&url);
+                return Err(format!("{url} is a web page, such as a login page: {ADVICE}"));
+            }
+            return Ok(HttpResponse { status, retry_after, text });
+        }
+        Err(format!("more than {REDIRECTS_MAX} redirects: {ADVICE}"))
+    }
+
+    /// `Retry-After` is a number of seconds or a date.
+    fn retry_after(&self, headers: &HeaderMap) -> Option<Duration> {
+        let text = headers.get(header::RETRY_AFTER)?.to_str().ok()?.trim();
+        if let Ok(seconds) = text.parse() {
+            return Some(Duration::from_secs(seconds));
+        }
+        let now = UNIX_EPOCH + Duration::from_nanos(self.clock.now_unix().0);
+        httpdate::parse_http_date(text).ok()?.duration_since(now).ok()
+    }
+}
+
+/// Where to post instead. Only 307 and 308 ask for the same request; the others would turn it into
+/// a GET without its body.
+fn redirect_target(url: &Url, response: &Response) -> Result<Url, String> {
+    let status = response.status();
+    let location = response.headers().get(header::LOCATION);
+    let target = location.and_then(|location| url.join(location.to_str().ok()?).ok());
+    let target = target.ok_or_else(|| format!("{status} without a valid Location: {ADVICE}"))?;
+    match status {
+        StatusCode::TEMPORARY_REDIRECT | StatusCode::PERMANENT_REDIRECT => Ok(target),
+        _ => Err(format!("{status}, a redirect to {}: {ADVICE}", without_secrets(&target))),
+    }
+}
+
+/// Whether a redirect stays on the same server, or only switches to HTTPS.
+fn may_share_secrets(from: &Url, to: &Url) -> bool {
+    let is_upgrade = (from.scheme(), to.scheme()) == ("http", "https") && from.host() == to.host();
+    from.origin() == to.origin() || is_upgrade
+}
+
+fn remove_sensitive(headers: &mut HeaderMap) {
+    let sensitive = headers.iter().filter(|(_, value)| value.is_sensitive());
+    for name in sensitive.map(|(name, _)| name.clone()).collect::<Vec<HeaderName>>() {
+        headers.remove(name);
+    }
+}
+
+/// Receivers accept a request with an empty body or, rarely, a word or some JSON. A redirect is how
+/// proxies lead to their login, so any other text after one is taken for that.
+fn is_web_page(text: &str, is_redirected: bool) -> bool {
+    let is_plain_receipt =
+        text.is_empty() || text.starts_with('{') || text.eq_ignore_ascii_case("ok");
+    text.starts_with('<') || is_redirected && !is_plain_receipt
+}
+
+async fn read_text(mut response: Response) -> String {
+    let mut text = Vec::new();
+    while text.len() < TEXT_BYTES_MAX
+        && let Ok(Some(part)) = response.chunk().await
+    {
+        text.extend_from_slice(&part[..part.len().min(TEXT_BYTES_MAX - text.len())]);
+    }
+    String::from_utf8_lossy(&text).trim().to_owned()
+}
+
+/// A URL without the parts that may hold credentials.
+fn without_secrets(url: &Url) -> String {
+    format!("{}{}", url.origin().ascii_serialization(), url.path())
+}
+
+/// What must not be logged if a server repeats it in its response: the last word of each sensitive
+/// header, which leaves out schemes such as `Bearer`, and the password in the URL.
+fn secrets_in(url: &Url, headers: &HeaderMap) -> Vec<String> {
+    let sensitive = headers.values().filter(|value| value.is_sensitive());
+    let tokens = sensitive.filter_map(|value| value.to_str().ok()?.split_whitespace().next_back());
+    let secrets = tokens.chain(url.password()).filter(|secret| secret.len() >= SECRET_BYTES_MIN);
+    secrets.map(str::to_owned).collect()
+}

@@ -1,0 +1,273 @@
+//! Metrics that every process exports, whatever its roles: its identity, whether it is ready, and
+//! the limits of its gauges. The process that leads the metastore also reports the state of the
+//! cluster. The others do not, so that nothing is counted twice.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use clew_catalog::{NodeState, RoleSet, SharedTopology, Topology};
+use clew_net::rpc::Channel;
+use clew_proto::metastore::v1::StatusResponse;
+use clew_runtime::{Clock, MetricsRegistry, StopToken};
+use clew_tools::cluster;
+use clew_wiring::{Config, Role};
+use prometheus::{IntGauge, IntGaugeVec};
+use tokio::sync::watch;
+
+/// Time between two updates of the cluster's metrics.
+const LOOK_DELAY: Duration = Duration::from_secs(2);
+
+/// How long to wait for the metastore's response.
+const ANSWER_MAX: Duration = Duration::from_secs(5);
+
+/// The identity of this process, and whether it is ready.
+pub(crate) struct NodeGauges {
+    ready: IntGauge,
+}
+
+impl NodeGauges {
+    pub(crate) fn new(config: &Config, metrics: &MetricsRegistry) -> NodeGauges {
+        let roles: Vec<&str> = config.roles.iter().map(|role| role.as_str()).collect();
+        let info = metrics.gauges(
+            "clew_build_info",
+            "Always 1. The labels are the version and the roles of the process.",
+            &["version", "node", "zone", "roles"],
+        );
+        let (node, zone) = (config.node_name(), config.node.zone.as_str());
+        info.with_label_values(&[env!("CARGO_PKG_VERSION"), node, zone, &roles.join(",")]).set(1);
+        let limit = |name: &str, help: &str, value: u64| {
+            metrics.gauge(name, help).set(i64::try_from(value).unwrap_or(i64::MAX));
+        };
+        if config.runs(Role::Distributor) {
+            let most = config.distributor.bytes_in_flight_max.0;
+            let help = "Limit of clew_distributor_inflight_bytes.";
+            limit("clew_distributor_inflight_limit_bytes", help, most);
+        }
+        if config.runs(Role::Ingester) {
+            let help = "Limit of clew_ingester_head_bytes.";
+            limit("clew_ingester_head_limit_bytes", help, config.ingester.head_bytes_max.0);
+        }
+        if config.runs(Role::Querier) {
+            let help = "Limit of clew_querier_inflight_queries.";
+            limit("clew_querier_query_limit", help, config.querier.concurrent_queries_max as u64);
+        }
+        NodeGauges { ready: metrics.gauge("clew_ready", "1 if the process is ready for requests.") }
+    }
+
+    pub(crate) fn set_ready(&self, ready: bool) {
+        self.ready.set(i64::from(ready));
+    }
+}
+
+/// The state of the cluster as the leader of the metastore sees it.
+pub(crate) struct ClusterGauges {
+    leading: IntGauge,
+    members: IntGaugeVec,
+    nodes: IntGaugeVec,
+    shards: IntGaugeVec,
+}
+
+impl ClusterGauges {
+    pub(crate) fn new(metrics: &MetricsRegistry) -> ClusterGauges {
+        ClusterGauges {
+            leading: metrics.gauge(
+                "clew_metastore_leading",
+                "1 if this process leads the metastore and reports the metrics of the cluster.",
+            ),
+            members: metrics.gauges(
+                "clew_cluster_metastore_members",
+                "Members of the metastore, by whether they respond.",
+                &["state"],
+            ),
+            nodes: metrics.gauges(
+                "clew_cluster_ingesters",
+                "Ingesters that hold or may hold replicas, by whether they respond.",
+                &["state"],
+            ),
+            shards: metrics.gauges(
+                "clew_cluster_shards",
+                "Shards by health: ok, moving, at_risk (losing one more replica stops it), lost \
+                 (no majority).",
+                &["health"],
+            ),
+        }
+    }
+
+    fn set(&self, standing: Option<&ClusterGaugeValues>) {
+        self.leading.set(i64::from(standing.is_some()));
+        for gauges in [&self.members, &self.nodes, &self.shards] {
+            gauges.reset();
+        }
+        let Some(standing) = standing else { return };
+        let set = |gauges: &IntGaugeVec, label: &str, count: usize| {
+            gauges.with_label_values(&[label]).set(i64::try_from(count).unwrap_or(i64::MAX));
+        };
+        set(&self.members, "alive", standing.members_alive);
+        set(&self.members, "silent", standing.members_silent);
+        set(&self.nodes, "alive", standing.ingesters_alive);
+        set(&self.nodes, "silent", standing.ingesters_silent);
+        for (health, count) in ShardHealth::ALL.iter().zip(standing.shards) {
+            set(&self.shards, health.as_str(), count);
+        }
+    }
+}
+
+/// The sources of the cluster's state.
+pub(crate) struct ClusterView {
+    own_addr: String,
+    metastore: Channel,
+    topology: watch::Receiver<SharedTopology>,
+}
+
+impl ClusterView {
+    pub(crate) fn new(
+        own_addr: &str,
+        metastore: Channel,
+        topology: watch::Receiver<SharedTopology>,
+    ) -> ClusterView {
+        ClusterView { own_addr: own_addr.to_owned(), metastore, topology }
+    }
+
+    /// Keeps the gauges up to date until `stop`.
+    pub(crate) async fn publish(self, gauges: ClusterGauges, clock: Clock, stop: StopToken) {
+        loop {
+            let asked =
+                clock.timeout(ANSWER_MAX, cluster::fetch_status(self.metastore.clone())).await;
+            let account = asked.and_then(Result::ok).filter(|a| a.leader == self.own_addr);
+            let topology = self.topology.borrow().clone();
+            gauges.set(
+                account
+                    .map(|account| ClusterGaugeValues::from_status(&topology, &account))
+                    .as_ref(),
+            );
+            if stop.run_until_stopped(clock.sleep(LOOK_DELAY)).await.is_none() {
+                return;
+            }
+        }
+    }
+}
+
+/// The health of a shard.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum ShardHealth {
+    Ok,
+    Moving,
+    AtRisk,
+    Lost,
+}
+
+impl ShardHealth {
+    const ALL: [ShardHealth; 4] =
+        [ShardHealth::Ok, ShardHealth::Moving, ShardHealth::AtRisk, ShardHealth::Lost];
+
+    const fn as_str(self) -> &'static str {
+        match self {
+            ShardHealth::Ok => "ok",
+            ShardHealth::Moving => "moving",
+            ShardHealth::AtRisk => "at_risk",
+            ShardHealth::Lost => "lost",
+        }
+    }
+}
+
+/// The values of the gauges.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct ClusterGaugeValues {
+    members_alive: usize,
+    members_silent: usize,
+    ingesters_alive: usize,
+    ingesters_silent: usize,
+    /// In the order of [`ShardHealth::ALL`].
+    shards: [usize; ShardHealth::ALL.len()],
+}
+
+impl ClusterGaugeValues {
+    fn from_status(topology: &Topology, account: &StatusResponse) -> ClusterGaugeValues {
+        let alive: BTreeSet<&str> =
+            account.nodes.iter().filter(|node| node.alive).map(|node| node.node.as_str()).collect();
+        let mut standing = ClusterGaugeValues::default();
+        for voter in &account.voters {
+            let node = topology.nodes.iter().find(|info| info.addr == *voter);
+            // The leader has just responded, so it is alive.
+            let is_alive = *voter == account.leader
+                || node.is_some_and(|info| alive.contains(info.node.as_str()));
+            *(if is_alive { &mut standing.members_alive } else { &mut standing.members_silent }) +=
+                1;
+        }
+        for info in topology.nodes.iter().filter(|info| info.roles.contains(RoleSet::INGESTER)) {
+            if alive.contains(info.node.as_str()) {
+                standing.ingesters_alive += 1;
+            } else if info.state == NodeState::Active {
+                // Drained nodes were removed on purpose.
+                standing.ingesters_silent += 1;
+            }
+        }
+        for place in topology.shards.values() {
+            let copies = cluster::replica_rows(topology, account, place);
+            let voters = || copies.iter().filter(|copy| copy.role != "joining");
+            let (all, heard) =
+                (voters().count(), voters().filter(|copy| copy.report.is_some()).count());
+            let health = health(all, heard, place.is_settled());
+            standing.shards[health as usize] += 1;
+        }
+        standing
+    }
+}
+
+/// The health of a shard with `all` voters, of which `heard` respond.
+fn health(all: usize, heard: usize, is_settled: bool) -> ShardHealth {
+    let majority = all / 2 + 1;
+    if all == 0 || heard < majority {
+        ShardHealth::Lost
+    } else if all > 1 && heard - 1 < majority {
+        // Two voters cannot lose one, but nothing is missing.
+        if heard == all && is_settled { ShardHealth::Ok } else { ShardHealth::AtRisk }
+    } else if is_settled && heard == all {
+        ShardHealth::Ok
+    } else {
+        ShardHealth::Moving
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_health_of_a_shard_is_what_it_can_still_lose() {
+        for (all, heard, settled, expected) in [
+            (1, 1, true, ShardHealth::Ok),
+            (1, 0, true, ShardHealth::Lost),
+            (2, 2, true, ShardHealth::Ok),
+            (2, 1, true, ShardHealth::Lost),
+            (3, 3, true, ShardHealth::Ok),
+            (3, 3, false, ShardHealth::Moving),
+            (3, 2, true, ShardHealth::AtRisk),
+            (3, 1, true, ShardHealth::Lost),
+            (5, 4, true, ShardHealth::Moving),
+            (5, 3, true, ShardHealth::AtRisk),
+            (0, 0, false, ShardHealth::Lost),
+        ] {
+            assert_eq!(health(all, heard, settled), expected, "{heard} of {all}, {settled}");
+        }
+    }
+
+    #[test]
+    fn only_the_leader_tells_of_the_cluster() {
+        let metrics = MetricsRegistry::new();
+        let gauges = ClusterGauges::new(&metrics);
+        let standing = ClusterGaugeValues {
+            members_alive: 3,
+            shards: [4, 0, 1, 0],
+            ..ClusterGaugeValues::default()
+        };
+        gauges.set(Some(&standing));
+        let text = metrics.render().unwrap();
+        assert!(text.contains("clew_cluster_shards{health=\"at_risk\"} 1"), "{text}");
+        assert!(text.contains("clew_metastore_leading 1"), "{text}");
+        gauges.set(None);
+        let text = metrics.render().unwrap();
+        assert!(!text.contains("clew_cluster_shards{"), "{text}");
+        assert!(text.contains("clew_metastore_leading 0"), "{text}");
+    }
+}

@@ -1,0 +1,103 @@
+//! Finds the rule that applies to a trace: by the facts in the table of its block or, if these are
+//! not enough, by its spans.
+
+use std::time::Duration;
+
+use clew_model::Trace;
+use clew_query::{SearchPlan, search_traces};
+use clew_sampling::{TenantSamplingRules, TraceHash, WholeTraceFacts, evaluate};
+
+/// What the rules say of a trace.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum RuleVerdict {
+    /// This rule applies, or none.
+    Rule(Option<usize>),
+    /// Only its spans tell, or not even these.
+    Unknown,
+}
+
+/// The rules of a tenant for traces of one age.
+pub(super) struct AgeRules {
+    rules: TenantSamplingRules,
+    age: Duration,
+    /// The queries of the rules. One that cannot run has none.
+    plans: Vec<Option<SearchPlan>>,
+}
+
+impl AgeRules {
+    pub(super) fn new(rules: TenantSamplingRules, age: Duration) -> AgeRules {
+        let plans =
+            rules.iter().map(|rule| SearchPlan::for_single_traces(rule.when.as_ref()?).ok());
+        AgeRules { plans: plans.collect(), rules, age }
+    }
+
+    /// Judges a whole trace without its spans, if that is possible.
+    pub(super) fn judge_facts(&self, facts: &WholeTraceFacts<'_>) -> RuleVerdict {
+        let rule = self.rules.first_match(self.age, |_, query| evaluate(query, facts).ok_or(()));
+        rule.map_or(RuleVerdict::Unknown, RuleVerdict::Rule)
+    }
+
+    /// Judges a whole trace by its spans. If a query fails on them, nothing is known.
+    pub(super) fn judge_spans(&self, facts: &WholeTraceFacts<'_>, trace: &Trace) -> RuleVerdict {
+        let rule = self.rules.first_match(self.age, |at, query| match evaluate(query, facts) {
+            Some(matches) => Ok(matches),
+            None => self.matches(at, trace),
+        });
+        rule.map_or(RuleVerdict::Unknown, RuleVerdict::Rule)
+    }
+
+    fn matches(&self, rule: usize, trace: &Trace) -> Result<bool, ()> {
+        let plan = self.plans.get(rule).and_then(Option::as_ref).ok_or(())?;
+        let found = search_traces(std::slice::from_ref(trace), plan).map_err(drop)?;
+        Ok(!found.traces.is_empty())
+    }
+}
+
+/// What becomes of a trace.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SamplingDecision {
+    Stays,
+    Goes,
+    /// It goes if a budget needs that.
+    Depends,
+}
+
+/// Applies the rules of a tenant to single traces of one age.
+pub struct RuleEvaluator(AgeRules);
+
+impl RuleEvaluator {
+    /// The rules for traces of that age.
+    pub fn new(rules: &TenantSamplingRules, age: Duration) -> RuleEvaluator {
+        RuleEvaluator(AgeRules::new(rules.clone(), age))
+    }
+
+    /// The text of the rule that decides about a trace, if there is one, and what becomes of the
+    /// trace.
+    pub fn evaluate(&self, trace: &Trace) -> (Option<String>, SamplingDecision) {
+        let summary = trace.summary();
+        let facts = WholeTraceFacts {
+            start: summary.start.0,
+            duration: summary.duration_nanos(),
+            errors: summary.error_count > 0,
+            root: summary.root_service.as_deref().zip(summary.root_name.as_deref()),
+        };
+        let RuleVerdict::Rule(rule) = self.0.judge_spans(&facts, trace) else {
+            return (None, SamplingDecision::Stays);
+        };
+        let Some(rule) = rule.and_then(|at| self.0.rules.get(at)) else {
+            return (None, SamplingDecision::Stays);
+        };
+        let fate = match rule.share.keeps(TraceHash::from_trace_id(&trace.id)) {
+            _ if rule.is_budgeted => SamplingDecision::Depends,
+            true => SamplingDecision::Stays,
+            false => SamplingDecision::Goes,
+        };
+        (Some(rule.text().to_owned()), fate)
+    }
+}
+
+impl std::fmt::Debug for RuleEvaluator {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Trial").finish_non_exhaustive()
+    }
+}

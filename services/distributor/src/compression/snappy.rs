@@ -1,0 +1,40 @@
+//! Snappy in its two forms. In one the whole body is a block that says how long it will be; the
+//! other is a stream of such blocks. Older collectors send the second under the name of the first,
+//! so the body itself decides.
+
+use super::{ContentEncoding, too_large};
+use crate::admission::AdmissionPermit;
+use crate::error::PushError;
+
+/// What every framed stream begins with (google/snappy, `framing_format.txt`).
+const STREAM_BEGIN: &[u8] = b"\xff\x06\x00\x00sNaPpY";
+
+/// More output for a byte of input than any block has: three bytes give 64 at most.
+const RATIO_MAX: usize = 22;
+
+/// Whether a body is a stream of blocks. Without any, encoders leave out its beginning, too.
+pub(super) fn is_framed(raw: &[u8]) -> bool {
+    raw.is_empty() || raw.starts_with(STREAM_BEGIN)
+}
+
+/// The plain bytes of a body that is one block.
+pub(super) fn decode_block(
+    raw: &[u8],
+    bytes_max: usize,
+    hold: &mut AdmissionPermit,
+) -> Result<Vec<u8>, PushError> {
+    let damaged = |error: snap::Error| PushError::Coding {
+        coding: ContentEncoding::Snappy.as_str(),
+        message: error.to_string(),
+    };
+    let length = snap::raw::decompress_len(raw).map_err(damaged)?;
+    if length > raw.len().saturating_mul(RATIO_MAX) {
+        let message = "its length is invalid".to_owned();
+        return Err(PushError::Coding { coding: ContentEncoding::Snappy.as_str(), message });
+    }
+    if length > bytes_max {
+        return Err(too_large(bytes_max));
+    }
+    hold.grow(length)?;
+    snap::raw::Decoder::new().decompress_vec(raw).map_err(damaged)
+}

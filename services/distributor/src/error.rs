@@ -1,0 +1,359 @@
+//! Why a request was refused, and what each protocol answers. This is the only such table of the
+//! crate.
+//!
+//! OTLP clients drop data if an error is not retryable, and send it again if it is, so the code
+//! decides whether data is lost. Retryable over HTTP are 429, 502, 503 and 504; over gRPC
+//! `UNAVAILABLE`, `RESOURCE_EXHAUSTED` with `RetryInfo`, and also `OUT_OF_RANGE`, `DATA_LOSS`,
+//! `ABORTED`, `CANCELLED` and `DEADLINE_EXCEEDED`. So a body that is too large is
+//! `INVALID_ARGUMENT` here, not `OUT_OF_RANGE` or `RESOURCE_EXHAUSTED` as in other servers.
+
+use std::time::Duration;
+
+use clew_model::{ErrorKind, ModelError, TenantError};
+use clew_runtime::ServiceError;
+use clew_runtime::error::{grpc_code, http_status};
+use http::StatusCode;
+use tonic::Code;
+
+use crate::compression::ContentEncoding;
+use crate::rate::RateUnit;
+
+/// The longest message sent to a client, in bytes; parts of it may come from the client.
+const MESSAGE_BYTES_MAX: usize = 1_024;
+
+/// Why a request was not taken.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum PushError {
+    /// No tenant, or none that can be written to.
+    #[error(transparent)]
+    Tenant(#[from] TenantError),
+    /// The body is not an OTLP request.
+    #[error(transparent)]
+    Model(#[from] ModelError),
+    /// The body is larger than allowed.
+    #[error("the request body is too large {form}: more than {bytes_max} bytes")]
+    TooLarge {
+        /// `as sent` or `after decompression`.
+        form: &'static str,
+        /// The limit in bytes.
+        bytes_max: usize,
+    },
+    /// The body cannot be decompressed.
+    #[error("the request body is not valid {coding}: {message}")]
+    Coding {
+        /// Name of the content coding.
+        coding: &'static str,
+        /// What the decompressor says.
+        message: String,
+    },
+    /// The request has more spans than allowed.
+    #[error("the request has too many spans: {spans}, the limit is {spans_max}")]
+    TooManySpans {
+        /// How many it has.
+        spans: u64,
+        /// The limit.
+        spans_max: usize,
+    },
+    /// The connection failed within the body.
+    #[error("the request body is incomplete: {0}")]
+    BrokenBody(String),
+    /// Undoing the compression takes too much memory.
+    #[error(
+        "the zstd window of the request body is too large: {bytes} bytes, the limit is \
+         {bytes_max}. Use a lower compression level, without long mode"
+    )]
+    ZstdWindow {
+        /// Its size.
+        bytes: u64,
+        /// The limit.
+        bytes_max: u64,
+    },
+    /// The body took too long.
+    #[error("the request body arrives too slowly, try again later")]
+    SlowBody {
+        /// When to try again.
+        retry_after: Duration,
+    },
+    /// The body had to make room while it was on its way.
+    #[error("the request was dropped to make room for others, try again later")]
+    GivenUp {
+        /// When to try again.
+        retry_after: Duration,
+    },
+    /// The gRPC framing of the body is wrong.
+    #[error("the gRPC message is malformed: {0}")]
+    Framing(&'static str),
+    /// The client uses a compression that is not offered.
+    #[error("unsupported compression {0}: use one of {offered}", offered = ContentEncoding::OFFERED)]
+    UnknownCoding(String),
+    /// The body is of another content type.
+    #[error("unsupported content type {0}: use application/x-protobuf or application/json")]
+    UnknownType(String),
+    /// Not traces but another signal of OTLP.
+    #[error("this server only stores traces: send {0} elsewhere")]
+    OtherSignal(&'static str),
+    /// No request that an OTLP port answers.
+    #[error(
+        "this port only accepts OTLP traces, over gRPC or HTTP (POST /v1/traces): send queries to \
+         the API port, 3200 by default"
+    )]
+    NotOtlp,
+    /// Spans are sent with another method.
+    #[error("send spans with POST /v1/traces")]
+    NotPost,
+    /// This process has its hands full.
+    #[error("too many {what} in progress, try again later: the limit is {max}")]
+    Busy {
+        /// `requests` or `bytes`.
+        what: &'static str,
+        /// The limit.
+        max: u64,
+        /// When to try again.
+        retry_after: Duration,
+    },
+    /// The tenant sends more than it may.
+    #[error(
+        "RATE_LIMITED: ingestion rate limit exceeded, limit {rate} {unit}/s, burst {burst} {unit}, \
+         request {asked} {unit}"
+    )]
+    RateLimited {
+        /// What there is too much of.
+        unit: RateUnit,
+        /// The limit per second.
+        rate: u64,
+        /// The limit at once.
+        burst: u64,
+        /// What this request has.
+        asked: u64,
+        /// When the request will fit.
+        retry_after: Duration,
+    },
+    /// A shard refuses more for now.
+    #[error("a shard is overloaded, try again later: {message}")]
+    Overloaded {
+        /// What the shard says.
+        message: String,
+        /// When to try again.
+        retry_after: Duration,
+    },
+    /// Some spans could not be stored now. Others may have been; sending all again is safe.
+    #[error("the spans could not be stored, try again later: {message}")]
+    Unavailable {
+        /// Stable word for metrics.
+        reason: &'static str,
+        /// What went wrong.
+        message: String,
+        /// When to try again.
+        retry_after: Duration,
+    },
+    /// The client's own deadline passed; whether the spans were stored is unknown.
+    #[error("the deadline passed before the spans were acknowledged")]
+    Deadline,
+    /// A defect of this program.
+    #[error("internal error: {0}")]
+    Internal(String),
+}
+
+impl PushError {
+    /// What the client should do about it.
+    pub(crate) const fn kind(&self) -> ErrorKind {
+        match self {
+            PushError::Model(error) => error.kind(),
+            PushError::Tenant(_)
+            | PushError::TooLarge { .. }
+            | PushError::Coding { .. }
+            | PushError::ZstdWindow { .. }
+            | PushError::OtherSignal(_)
+            | PushError::NotOtlp
+            | PushError::NotPost
+            | PushError::TooManySpans { .. }
+            | PushError::BrokenBody(_)
+            | PushError::Framing(_)
+            | PushError::UnknownCoding(_)
+            | PushError::UnknownType(_) => ErrorKind::Invalid,
+            PushError::Busy { .. }
+            | PushError::GivenUp { .. }
+            | PushError::RateLimited { .. }
+            | PushError::Overloaded { .. } => ErrorKind::Overloaded,
+            PushError::Unavailable { .. } | PushError::SlowBody { .. } => ErrorKind::Unavailable,
+            PushError::Deadline => ErrorKind::Cancelled,
+            PushError::Internal(_) => ErrorKind::Internal,
+        }
+    }
+
+    /// A stable word for metrics and for programs.
+    pub(crate) const fn reason(&self) -> &'static str {
+        match self {
+            PushError::Tenant(TenantError::Missing) => "no_tenant",
+            PushError::Tenant(_) => "bad_tenant",
+            PushError::Model(ModelError::TooLarge { .. }) | PushError::TooLarge { .. } => {
+                "too_large"
+            }
+            PushError::Model(_) => "malformed_request",
+            PushError::Coding { .. } => "malformed_compression",
+            PushError::TooManySpans { .. } => "too_many_spans",
+            PushError::BrokenBody(_) => "broken_body",
+            PushError::ZstdWindow { .. } => "zstd_window",
+            PushError::SlowBody { .. } => "slow_body",
+            PushError::GivenUp { .. } => "body_given_up",
+            PushError::OtherSignal(_) => "other_signal",
+            PushError::NotOtlp | PushError::NotPost => "not_otlp",
+            PushError::Framing(_) => "malformed_frame",
+            PushError::UnknownCoding(_) => "unknown_compression",
+            PushError::UnknownType(_) => "unknown_content_type",
+            PushError::Busy { .. } => "busy",
+            PushError::RateLimited { unit: RateUnit::Bytes, .. } => "rate_limited",
+            PushError::RateLimited { unit: RateUnit::Spans, .. } => "span_rate_limited",
+            PushError::Overloaded { .. } => "shard_overloaded",
+            PushError::Unavailable { reason, .. } => reason,
+            PushError::Deadline => "deadline_exceeded",
+            PushError::Internal(_) => "internal",
+        }
+    }
+
+    /// When to try again, for what can succeed later unchanged.
+    pub(crate) const fn retry_after(&self) -> Option<Duration> {
+        match self {
+            PushError::Busy { retry_after, .. }
+            | PushError::SlowBody { retry_after }
+            | PushError::GivenUp { retry_after }
+            | PushError::RateLimited { retry_after, .. }
+            | PushError::Overloaded { retry_after, .. }
+            | PushError::Unavailable { retry_after, .. } => Some(*retry_after),
+            _ => None,
+        }
+    }
+
+    /// The status of an HTTP answer.
+    pub(crate) fn http_status(&self) -> StatusCode {
+        match self {
+            PushError::Tenant(TenantError::Missing) => StatusCode::UNAUTHORIZED,
+            PushError::Model(ModelError::TooLarge { .. }) | PushError::TooLarge { .. } => {
+                StatusCode::PAYLOAD_TOO_LARGE
+            }
+            PushError::UnknownCoding(_) | PushError::UnknownType(_) => {
+                StatusCode::UNSUPPORTED_MEDIA_TYPE
+            }
+            PushError::OtherSignal(_) | PushError::NotOtlp => StatusCode::NOT_FOUND,
+            PushError::NotPost => StatusCode::METHOD_NOT_ALLOWED,
+            PushError::Deadline => StatusCode::GATEWAY_TIMEOUT,
+            _ => http_status(self.kind()),
+        }
+    }
+
+    /// The code of a gRPC answer, also the one inside an HTTP answer's `Status`.
+    pub(crate) fn grpc_code(&self) -> Code {
+        match self {
+            PushError::Tenant(TenantError::Missing) => Code::Unauthenticated,
+            PushError::UnknownCoding(_) | PushError::OtherSignal(_) | PushError::NotOtlp => {
+                Code::Unimplemented
+            }
+            PushError::Deadline => Code::DeadlineExceeded,
+            _ => grpc_code(self.kind()),
+        }
+    }
+
+    /// The text for the client, cut to a length that fits a header.
+    pub(crate) fn message(&self) -> String {
+        shorten(self.to_string(), MESSAGE_BYTES_MAX)
+    }
+}
+
+impl From<PushError> for ServiceError {
+    fn from(refusal: PushError) -> ServiceError {
+        let problem = ServiceError::new(refusal.kind(), refusal.reason(), refusal.message());
+        match refusal.retry_after() {
+            Some(delay) => problem.retry_after(delay),
+            None => problem,
+        }
+    }
+}
+
+/// `text` cut to at most `bytes_max` bytes, with a mark that it was cut.
+pub(crate) fn shorten(mut text: String, bytes_max: usize) -> String {
+    const MARK: &str = "…";
+    if text.len() > bytes_max {
+        let room = bytes_max.saturating_sub(MARK.len());
+        let cut = (0..=room).rev().find(|at| text.is_char_boundary(*at));
+        text.truncate(cut.unwrap_or(0));
+        text.push_str(MARK);
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn samples() -> Vec<PushError> {
+        let retry_after = Duration::from_secs(2);
+        vec![
+            PushError::Tenant(TenantError::Missing),
+            PushError::Tenant(TenantError::Several),
+            PushError::Model(ModelError::TooLarge { bytes: 2, bytes_max: 1 }),
+            PushError::Model(ModelError::Json { message: "x".to_owned(), line: 1, column: 2 }),
+            PushError::TooLarge { form: "as sent", bytes_max: 1 },
+            PushError::Coding { coding: "gzip", message: "x".to_owned() },
+            PushError::TooManySpans { spans: 2, spans_max: 1 },
+            PushError::BrokenBody("x".to_owned()),
+            PushError::ZstdWindow { bytes: 2, bytes_max: 1 },
+            PushError::SlowBody { retry_after },
+            PushError::GivenUp { retry_after },
+            PushError::OtherSignal("metrics"),
+            PushError::NotOtlp,
+            PushError::NotPost,
+            PushError::Framing("x"),
+            PushError::UnknownCoding("x".to_owned()),
+            PushError::UnknownType("x".to_owned()),
+            PushError::Busy { what: "bytes", max: 1, retry_after },
+            PushError::RateLimited {
+                unit: RateUnit::Bytes,
+                rate: 1,
+                burst: 1,
+                asked: 1,
+                retry_after,
+            },
+            PushError::Overloaded { message: "x".to_owned(), retry_after },
+            PushError::Unavailable { reason: "x", message: "x".to_owned(), retry_after },
+            PushError::Deadline,
+            PushError::Internal("x".to_owned()),
+        ]
+    }
+
+    /// The retryable codes of the OTLP specification.
+    fn is_retried(refusal: &PushError) -> (bool, bool) {
+        let http = matches!(refusal.http_status().as_u16(), 429 | 502 | 503 | 504);
+        let grpc = match refusal.grpc_code() {
+            Code::ResourceExhausted => refusal.retry_after().is_some(),
+            code => matches!(
+                code,
+                Code::Cancelled
+                    | Code::DeadlineExceeded
+                    | Code::Aborted
+                    | Code::OutOfRange
+                    | Code::Unavailable
+                    | Code::DataLoss
+            ),
+        };
+        (http, grpc)
+    }
+
+    #[test]
+    fn what_can_never_succeed_is_never_retried_and_the_rest_always() {
+        for refusal in samples() {
+            let expected = match refusal {
+                PushError::Deadline => (true, true),
+                ref other => (other.kind().is_retryable(), other.kind().is_retryable()),
+            };
+            assert_eq!(is_retried(&refusal), expected, "{refusal:?}");
+            assert_eq!(refusal.retry_after().is_some(), refusal.kind().is_retryable());
+        }
+    }
+
+    #[test]
+    fn long_messages_are_cut_between_characters() {
+        let text = shorten("é".repeat(1_000), 1_024);
+        assert!(text.len() <= 1_024 && text.ends_with('…'));
+        assert_eq!(shorten("short".to_owned(), 1_024), "short");
+    }
+}

@@ -1,0 +1,198 @@
+//! How the members of a metastore find each other. A new group is created exactly once, and a
+//! member with an empty disk joins the existing group.
+//!
+//! A new group is created when every member of the list is up, none of them belongs to a group, and
+//! the first one by name writes the first membership. So a member that returns with an empty disk
+//! can never create a second group: the others already belong to one. Its ID was created together
+//! with its disk, so it does not pass for the old replica, whose promises it no longer knows. The
+//! leader lets it catch up, gives it a vote, and removes the vote of the old one.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use clew_model::ErrorKind;
+use clew_proto::metastore::v1::member_service_client::MemberServiceClient;
+use clew_proto::metastore::v1::{HelloRequest, HelloResponse, JoinRequest};
+use clew_raft::{NodeAddr, ReplicaId};
+use clew_runtime::ServiceError;
+use futures::future::join_all;
+
+use crate::MetastoreError;
+use crate::error::OTHER_RELEASE;
+use crate::levels::{decode_feature_range, encode_feature_range};
+use crate::service::Metastore;
+
+/// Between two looks at the others.
+const LOOK_DELAY: Duration = Duration::from_millis(300);
+
+/// How long another member may take to say that it is there.
+const HELLO_MAX: Duration = Duration::from_secs(2);
+
+/// How long a member may take to catch up and be given its vote, in one attempt.
+const JOIN_MAX: Duration = Duration::from_secs(60);
+
+/// Looks without success before it is said what is waited for; then every so many again.
+const QUIET_LOOKS: usize = 20;
+
+impl Metastore {
+    /// Completes once this member has a vote in its group, whose cluster exists.
+    ///
+    /// # Errors
+    /// [`MetastoreError`] when the replica fails.
+    pub async fn bootstrap(&self) -> Result<(), MetastoreError> {
+        let inner = &self.0;
+        self.check_not_passed_over().await?;
+        let mut looks = 0usize;
+        // One that is alone began when it was opened.
+        while inner.members.len() > 1
+            && !inner.group.members().voters.contains_key(&inner.group.replica())
+        {
+            let waits_for = self.try_bootstrap().await?;
+            looks += 1;
+            if looks.is_multiple_of(QUIET_LOOKS) {
+                tracing::warn!(waits_for, "waiting for the other members of the metastore");
+            }
+            inner.deps.clock.sleep(LOOK_DELAY).await;
+        }
+        loop {
+            match self.create_cluster().await {
+                Ok(()) => return self.0.check_level(),
+                Err(error) if error.is_final() => return Err(error),
+                Err(error) if error.kind() == ErrorKind::Unavailable => {
+                    tracing::warn!(%error, "waiting for a majority of the metastore");
+                    inner.deps.clock.sleep(LOOK_DELAY).await;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// Fails if the other members started again from a backup or from the disk of one member. The
+    /// group that this member remembers must not come to life next to theirs.
+    async fn check_not_passed_over(&self) -> Result<(), MetastoreError> {
+        let inner = &self.0;
+        if inner.group.members().voters.is_empty() {
+            return Ok(());
+        }
+        let own = inner.group.with_state(|machine| machine.state.incarnation()).max(1);
+        let others: Vec<&String> = inner.members.iter().filter(|m| **m != inner.addr).collect();
+        let hellos = join_all(others.iter().map(|addr| self.hello(addr))).await;
+        let is_later = |hello: &Result<HelloResponse, ServiceError>| {
+            hello.as_ref().is_ok_and(|hello| hello.belongs && hello.incarnation > own)
+        };
+        match others.iter().zip(hellos).find(|(_, hello)| is_later(hello)) {
+            Some((there, _)) => Err(MetastoreError::PassedOver { there: (*there).clone() }),
+            None => Ok(()),
+        }
+    }
+
+    /// The other members that say that they belong to a group.
+    pub(crate) async fn initialized_peers(&self) -> Vec<String> {
+        let inner = &self.0;
+        let others: Vec<&String> = inner.members.iter().filter(|m| **m != inner.addr).collect();
+        let hellos = join_all(others.iter().map(|addr| self.hello(addr))).await;
+        let belong = others.into_iter().zip(hellos);
+        let belong = belong.filter(|(_, hello)| hello.as_ref().is_ok_and(|hello| hello.belongs));
+        belong.map(|(addr, _)| addr.clone()).collect()
+    }
+
+    /// One attempt. Returns what is still missing.
+    async fn try_bootstrap(&self) -> Result<String, MetastoreError> {
+        let inner = &self.0;
+        let others: Vec<&String> = inner.members.iter().filter(|m| **m != inner.addr).collect();
+        let hellos = join_all(others.iter().map(|addr| self.hello(addr))).await;
+        let mut there = BTreeMap::from([(inner.group.replica(), NodeAddr(inner.addr.clone()))]);
+        let mut absent = Vec::new();
+        for (addr, hello) in others.iter().zip(hellos) {
+            match hello {
+                Ok(hello) if hello.belongs => {
+                    let joined = self.ask_to_join(addr).await;
+                    return Ok(match joined {
+                        Ok(()) => "its vote".to_owned(),
+                        // Waiting would not change it.
+                        Err(problem) if problem.reason == OTHER_RELEASE => {
+                            return Err(MetastoreError::Leader(problem));
+                        }
+                        Err(problem) => format!("{addr} to let it in: {problem}"),
+                    });
+                }
+                Ok(hello) => {
+                    there.insert(ReplicaId(hello.replica), NodeAddr((*addr).clone()));
+                }
+                Err(problem) => absent.push(format!("{addr} ({problem})")),
+            }
+        }
+        if !absent.is_empty() {
+            return Ok(absent.join(", "));
+        }
+        let is_first = inner.members.iter().min() == Some(&inner.addr);
+        if !is_first {
+            return Ok("the first member to create the metastore".to_owned());
+        }
+        tracing::info!(members = inner.members.join(","), "created the metastore");
+        match inner.group.initialize(there).await {
+            // It was begun by an attempt before this one.
+            Ok(()) | Err(clew_raft::RaftGroupError::Members(_)) => Ok("an election".to_owned()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    pub(crate) async fn hello(&self, addr: &str) -> Result<HelloResponse, ServiceError> {
+        let mut client = MemberServiceClient::new(self.0.pool.get(addr)?);
+        let hello = client.hello(HelloRequest {});
+        match self.0.deps.clock.timeout(HELLO_MAX, hello).await {
+            Some(answer) => Ok(answer?.into_inner()),
+            None => Err(timeout_error()),
+        }
+    }
+
+    async fn ask_to_join(&self, addr: &str) -> Result<(), ServiceError> {
+        let mut client = MemberServiceClient::new(self.0.pool.get(addr)?);
+        let (replica, addr) = (self.0.group.replica().0, self.0.addr.clone());
+        let join =
+            JoinRequest { replica, addr, features: Some(encode_feature_range(self.0.features)) };
+        match self.0.deps.clock.timeout(JOIN_MAX, client.join(join)).await {
+            Some(answer) => answer.map(|_| ()).map_err(ServiceError::from),
+            None => Err(timeout_error()),
+        }
+    }
+
+    /// Gives a member with an empty disk the vote of the one that had its address. On the leader.
+    pub(crate) async fn admit(&self, request: &JoinRequest) -> Result<(), MetastoreError> {
+        let group = &self.0.group;
+        let (replica, addr) = (ReplicaId(request.replica), NodeAddr(request.addr.clone()));
+        if !self.0.members.contains(&request.addr) {
+            let message = format!("{} is not in metastore.members", request.addr);
+            return Err(MetastoreError::BadRequest(message));
+        }
+        let supported = decode_feature_range(request.features.as_ref());
+        let level = self.0.group.with_state(|machine| machine.state.feature_level());
+        if !supported.contains(level) {
+            return Err(MetastoreError::Release { level, supported });
+        }
+        // A restored catalog may be at a level that admits releases which would ignore the pause.
+        let is_paused =
+            self.0.group.with_state(|machine| machine.state.retention_pause().is_some());
+        if is_paused && supported.newest < clew_catalog::FeatureLevel::RETENTION_PAUSE {
+            return Err(MetastoreError::RetentionPaused);
+        }
+        let members = group.members();
+        if members.voters.contains_key(&replica) {
+            return Ok(());
+        }
+        group.read_index().await?;
+        tracing::info!(%replica, %addr, "a member is joining the metastore");
+        if !members.learners.contains_key(&replica) {
+            group.add_learner(replica, addr.clone()).await?;
+        }
+        let kept = group.members().voters.into_iter().filter(|(_, other)| *other != addr);
+        let voters = kept.map(|(voter, _)| voter).chain([replica]).collect();
+        group.set_voters(&voters).await?;
+        tracing::info!(%replica, %addr, "the member can vote now");
+        Ok(())
+    }
+}
+
+fn timeout_error() -> ServiceError {
+    ServiceError::new(ErrorKind::Unavailable, "metastore_silent", "no answer")
+}

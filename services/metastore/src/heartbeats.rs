@@ -1,0 +1,84 @@
+//! Which nodes have sent heartbeats, in the memory of the leader. A new leader starts with an empty
+//! list, and gives every node that it knows time to report.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use clew_catalog::{FeatureRange, NodeId, Topology};
+use clew_model::UnixNanos;
+use clew_proto::metastore::v1::{DiskSpace, ReplicaReport};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+/// How long a node may be silent and still count as up, for leadership and status. Its replicas
+/// stay where they are for longer.
+pub(crate) const SILENT_MAX: Duration = Duration::from_secs(5);
+
+/// The signs of life that a leader has seen.
+#[derive(Debug, Default)]
+pub(crate) struct Heartbeats {
+    seen: Mutex<BTreeMap<NodeId, LastHeartbeat>>,
+    /// Told when a node shows up.
+    pub(crate) news: Notify,
+}
+
+/// The last sign of life of a node.
+#[derive(Debug, Clone)]
+pub(crate) struct LastHeartbeat {
+    pub(crate) at: Duration,
+    pub(crate) leaving: bool,
+    pub(crate) replicas: Vec<ReplicaReport>,
+    pub(crate) features: FeatureRange,
+    /// Whether it is the own process's.
+    pub(crate) is_own: bool,
+    /// What its clock said.
+    pub(crate) clock: Option<UnixNanos>,
+    pub(crate) disk: Option<DiskSpace>,
+}
+
+impl Heartbeats {
+    pub(crate) fn record(&self, node: NodeId, seen: LastHeartbeat) {
+        let is_new = self.seen.lock().insert(node, seen).is_none();
+        if is_new {
+            self.news.notify_one();
+        }
+    }
+
+    /// Forgets everything: another member may have led meanwhile.
+    pub(crate) fn clear(&self) {
+        self.seen.lock().clear();
+    }
+
+    pub(crate) fn all(&self) -> BTreeMap<NodeId, LastHeartbeat> {
+        self.seen.lock().clone()
+    }
+
+    /// The other nodes that were heard lately, with what their clocks say now.
+    pub(crate) fn others(&self, now: Duration) -> Vec<(NodeId, Option<UnixNanos>)> {
+        let since = |seen: &LastHeartbeat| now.saturating_sub(seen.at);
+        let seen = self.seen.lock();
+        let others = seen.iter().filter(|(_, s)| !s.is_own && since(s) <= SILENT_MAX);
+        let clock = |seen: &LastHeartbeat| {
+            let passed = u64::try_from(since(seen).as_nanos()).unwrap_or(u64::MAX);
+            Some(UnixNanos(seen.clock?.0.saturating_add(passed)))
+        };
+        others.map(|(node, seen)| (node.clone(), clock(seen))).collect()
+    }
+
+    /// The nodes that were heard within `silence`, and those that could not be heard yet since
+    /// `began`.
+    pub(crate) fn alive(
+        &self,
+        topology: &Topology,
+        now: Duration,
+        began: Duration,
+        silence: Duration,
+    ) -> BTreeSet<NodeId> {
+        let seen = self.seen.lock();
+        let is_alive = |node: &NodeId| {
+            let last = seen.get(node).map_or(began, |seen| seen.at);
+            now.saturating_sub(last) <= silence
+        };
+        topology.nodes.iter().map(|info| info.node.clone()).filter(is_alive).collect()
+    }
+}

@@ -1,0 +1,234 @@
+//! Endpoints that delete traces, series and tenants.
+
+use std::sync::Arc;
+
+use axum::extract::State;
+use axum::response::Response;
+use bytes::Bytes;
+use clew_catalog::DELETION_NAMES_MAX;
+use clew_coordinator::request::{DeletionRequest, SearchRequest};
+use clew_coordinator::{DeletionResult, SeriesDeletionRequest};
+use clew_model::TenantId;
+use clew_proto::metastore::v1::DeletionRecord;
+use clew_query::DELETED_NAME;
+use http::{HeaderMap, Method, StatusCode, Uri, header};
+use serde_json::{Value, json};
+
+use crate::http::error::ApiError;
+use crate::http::limiter::run_limited;
+use crate::http::query_string::QueryParams;
+use crate::http::response::json as json_body;
+use crate::http::tenant;
+use crate::state::QuerierState;
+use crate::tempo::params;
+
+/// Maximum number of traces in a request.
+const IDS_MAX: usize = 1_000;
+
+/// `POST /api/deletions` deletes traces or series, and `GET` lists past deletions.
+pub(crate) async fn deletions(
+    State(api): State<Arc<QuerierState>>,
+    method: Method,
+    uri: Uri,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Response {
+    run_limited(&api, "deletions", &headers, async {
+        let tenant = single_tenant(&api, &headers)?;
+        if method == Method::GET {
+            let records = api.coordinator.deletions(&tenant).await?;
+            let records: Vec<Value> = records.iter().map(record_json).collect();
+            return Ok(json_body(json!({ "deletions": records }).to_string()));
+        }
+        check_allowed(&api, &method, Method::POST)?;
+        let parameters = read_parameters(&uri, &headers, &body)?;
+        if parameters.iter().any(|(name, _)| name == "series") {
+            return delete_series(&api, &tenant, &parameters).await;
+        }
+        let ask = parse_request(&api, &parameters)?;
+        let deleted = api.coordinator.delete(&tenant, &ask).await?;
+        Ok(json_body(describe(&deleted, ask.dry_run).to_string()))
+    })
+    .await
+}
+
+async fn delete_series(
+    api: &QuerierState,
+    tenant: &TenantId,
+    parameters: &QueryParams,
+) -> Result<Response, ApiError> {
+    check_parameter_names(parameters, "series", &["withTraces", "dryRun"])?;
+    let names = parameters.iter().filter(|(name, _)| *name == "series");
+    let names: Vec<String> = names.map(|(_, value)| value.to_owned()).collect();
+    if names.len() > DELETION_NAMES_MAX {
+        return Err(ApiError::bad_request(format!(
+            "too many series: at most {DELETION_NAMES_MAX} names at a time"
+        )));
+    }
+    if names.iter().any(|name| name.is_empty() || name == DELETED_NAME) {
+        return Err(ApiError::bad_request(format!(
+            "invalid series: the name must not be empty or {DELETED_NAME}"
+        )));
+    }
+    let (with_traces, dry_run) =
+        (read_flag(parameters, "withTraces")?, read_flag(parameters, "dryRun")?);
+    let request = SeriesDeletionRequest { names, with_traces, dry_run };
+    let mut body = describe(&api.coordinator.delete_series(tenant, &request).await?, dry_run);
+    if dry_run {
+        let series = api.coordinator.count_series(tenant, &request.names).await?;
+        body["series"] = json!(series.count);
+        body["moreSeries"] = json!(series.is_lower_bound);
+    }
+    Ok(json_body(body.to_string()))
+}
+
+fn describe(deleted: &DeletionResult, dry_run: bool) -> Value {
+    let ids: Vec<String> = deleted.ids.iter().map(ToString::to_string).collect();
+    json!({
+        "dryRun": dry_run,
+        "traces": deleted.traces,
+        "more": deleted.more,
+        "traceIDs": ids,
+        "deletions": deleted.deletions,
+    })
+}
+
+/// The parameters of the URL and of a form. Proxies log URLs, so a form is the better place for what
+/// is to be forgotten.
+fn read_parameters(uri: &Uri, headers: &HeaderMap, body: &[u8]) -> Result<QueryParams, ApiError> {
+    let content_type = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
+    let media_type = content_type.and_then(|value| value.split(';').next()).unwrap_or("");
+    let form = match media_type.trim().eq_ignore_ascii_case("application/x-www-form-urlencoded") {
+        true => str::from_utf8(body)
+            .map_err(|_| ApiError::bad_request("the form is not valid UTF-8"))?,
+        false => "",
+    };
+    QueryParams::parse(&format!("{}&{form}", uri.query().unwrap_or("")))
+}
+
+fn read_flag(parameters: &QueryParams, flag: &str) -> Result<bool, ApiError> {
+    match parameters.iter().find(|(name, _)| *name == flag) {
+        None | Some((_, "false")) => Ok(false),
+        // A parameter without a value counts as well. Whoever mentions a dry run must not lose
+        // data.
+        Some((_, "true" | "")) => Ok(true),
+        Some((_, other)) => Err(ApiError::bad_request(format!("invalid {flag}: {other}"))),
+    }
+}
+
+/// `DELETE /api/tenant` deletes all data of the request's tenant.
+pub(crate) async fn remove_tenant(
+    State(api): State<Arc<QuerierState>>,
+    method: Method,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Response {
+    run_limited(&api, "remove_tenant", &headers, async {
+        let tenant = single_tenant(&api, &headers)?;
+        check_allowed(&api, &method, Method::DELETE)?;
+        // Without multitenancy, the header is ignored, and a mistake would delete everything.
+        let parameters = QueryParams::parse(uri.query().unwrap_or(""))?;
+        if parameters.get("name") != Some(tenant.as_str()) {
+            let message = format!("confirm the deletion with the tenant's name: name={tenant}");
+            return Err(ApiError::bad_request(message));
+        }
+        let deletion = api.coordinator.remove_tenant(&tenant).await?;
+        let body = json!({ "tenant": tenant.as_str(), "deletions": [deletion] });
+        Ok(json_body(body.to_string()))
+    })
+    .await
+}
+
+fn check_allowed(api: &QuerierState, method: &Method, wanted: Method) -> Result<(), ApiError> {
+    if *method != wanted {
+        let message = format!("use {wanted}");
+        return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, message));
+    }
+    if !api.config.deletions_enabled {
+        let message = "deletions are disabled (querier.deletions_enabled)";
+        return Err(ApiError::new(StatusCode::FORBIDDEN, message));
+    }
+    Ok(())
+}
+
+fn single_tenant(api: &QuerierState, headers: &HeaderMap) -> Result<TenantId, ApiError> {
+    match <[TenantId; 1]>::try_from(tenant::request_tenants(headers, &api.config)?) {
+        Ok([tenant]) => Ok(tenant),
+        Err(_) => Err(ApiError::bad_request("a deletion must be for a single tenant")),
+    }
+}
+
+fn parse_request(
+    api: &QuerierState,
+    parameters: &QueryParams,
+) -> Result<DeletionRequest, ApiError> {
+    check_parameter_names(parameters, "traceID", &["q", "start", "end", "dryRun"])?;
+    let dry_run = read_flag(parameters, "dryRun")?;
+    let ids = parameters.iter().filter(|(name, _)| *name == "traceID").map(|(_, value)| value);
+    let ids = ids.map(params::trace_id).collect::<Result<Vec<_>, _>>()?;
+    if ids.iter().any(|id| id.0 == [0; 16]) {
+        return Err(ApiError::bad_request("invalid traceID: must not be all zeros"));
+    }
+    let query = parameters.get("q").map(str::to_owned);
+    match (query, ids.is_empty()) {
+        (None, true) => Err(ApiError::bad_request(
+            "use a query (q), trace IDs (traceID) or names of series (series)",
+        )),
+        (Some(_), false) => {
+            Err(ApiError::bad_request("use either a query (q) or trace IDs (traceID), not both"))
+        }
+        (None, false) if ids.len() > IDS_MAX => {
+            Err(ApiError::bad_request(format!("too many trace IDs: at most {IDS_MAX} at a time")))
+        }
+        (None, false) => {
+            if parameters.get("start").or(parameters.get("end")).is_some() {
+                return Err(ApiError::bad_request(
+                    "start and end can only be used with a query (q)",
+                ));
+            }
+            Ok(DeletionRequest { ids, search: None, dry_run })
+        }
+        (Some(query), true) => {
+            if query.len() as u64 > api.config.query.expression_bytes_max.0 {
+                return Err(ApiError::bad_request("the query is too long"));
+            }
+            let range = params::trace_range(parameters)?;
+            let search = SearchRequest { query, range, ..SearchRequest::default() };
+            Ok(DeletionRequest { ids: Vec::new(), search: Some(search), dry_run })
+        }
+    }
+}
+
+/// An unknown or repeated parameter may be a typo of one that limits the deletion.
+fn check_parameter_names(
+    parameters: &QueryParams,
+    repeatable: &str,
+    known: &[&str],
+) -> Result<(), ApiError> {
+    let mut given = Vec::new();
+    for (name, _) in parameters.iter().filter(|(name, _)| *name != repeatable) {
+        if !known.contains(&name) {
+            return Err(ApiError::bad_request(format!("unknown parameter: {name}")));
+        }
+        if given.contains(&name) {
+            return Err(ApiError::bad_request(format!("duplicate parameter: {name}")));
+        }
+        given.push(name);
+    }
+    Ok(())
+}
+
+fn record_json(record: &DeletionRecord) -> Value {
+    json!({
+        "id": record.id,
+        "query": record.query,
+        "wholeTenant": record.whole_tenant,
+        "tracesNamed": if record.series { 0 } else { record.named },
+        "seriesNames": if record.series { record.named } else { 0 },
+        "requestedUnixNano": record.at_unix_nanos.to_string(),
+        "done": record.done_unix_nanos > 0,
+        "doneUnixNano": record.done_unix_nanos.to_string(),
+        "tracesRemoved": record.traces,
+        "spansRemoved": record.spans,
+    })
+}

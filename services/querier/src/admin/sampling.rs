@@ -1,0 +1,153 @@
+//! `/api/sampling`: the rules by which traces of a tenant are removed with age, if they are set by
+//! API.
+
+use std::sync::Arc;
+
+use axum::Extension;
+use axum::body::Bytes as Body;
+use axum::extract::State;
+use axum::response::Response;
+use clew_catalog::TenantSampling;
+use clew_model::TenantId;
+use clew_net::http_server::ConnectionId;
+use clew_query::SearchPlan;
+use clew_runtime::units::{ByteSize, HumanDuration};
+use clew_sampling::SamplingRuleSet;
+use http::{HeaderMap, Method, StatusCode};
+use serde::{Deserialize, Serialize};
+
+use crate::http::body::parse_document;
+use crate::http::error::ApiError;
+use crate::http::limiter::run_limited;
+use crate::http::response::serialize_json;
+use crate::http::tenant::request_tenants;
+use crate::state::QuerierState;
+
+/// The rules of a tenant, with the keys that settings have.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct SamplingDocument {
+    rules: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    bytes_per_day: Option<ByteSize>,
+    /// Ignored in requests, so that a response can be edited and sent back.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
+}
+
+impl SamplingDocument {
+    /// The response that shows these rules.
+    fn new(rules: Vec<String>, bytes_per_day: Option<ByteSize>) -> SamplingDocument {
+        let parsed = SamplingRuleSet::parse(&rules).unwrap_or_default();
+        let warnings = parsed.warnings().iter().map(ToString::to_string).collect();
+        SamplingDocument { rules, bytes_per_day, warnings }
+    }
+}
+
+/// `PUT` sets the rules of a tenant, `GET` answers them, `DELETE` removes them.
+pub(crate) async fn sampling(
+    State(api): State<Arc<QuerierState>>,
+    connection: Option<Extension<ConnectionId>>,
+    method: Method,
+    headers: HeaderMap,
+    body: Body,
+) -> Response {
+    let peer = connection.map(|Extension(id)| id.0.to_string()).unwrap_or_default();
+    run_limited(&api, "sampling", &headers, async {
+        let Ok([tenant]) = <[TenantId; 1]>::try_from(request_tenants(&headers, &api.config)?) else {
+            return Err(ApiError::bad_request("sampling rules are for one tenant"));
+        };
+        if method == Method::PUT {
+            let document = serde_json::from_value(parse_document(&body, "the rules are")?);
+            let SamplingDocument { rules, bytes_per_day, .. } =
+                document.map_err(|error| ApiError::bad_request(format!("invalid body: {error}")))?;
+            let document = SamplingDocument::new(rules, bytes_per_day);
+            let sampling = read(&document, api.config.trace_horizon)?;
+            if !sampling.ages.is_empty() {
+                check_deletions_enabled(&api, "these rules remove traces")?;
+            }
+            api.coordinator.set_sampling(&tenant, Some(sampling)).await?;
+            tracing::info!(%tenant, peer, rules = document.rules.len(), "sampling rules were set by API");
+            return serialize_json(&document);
+        }
+        if method != Method::GET && method != Method::DELETE {
+            return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "use GET, PUT or DELETE"));
+        }
+        let known = api.coordinator.sampling(&tenant).await?.ok_or_else(|| {
+            let message = "no sampling rules were set by API: those in compactor.sampling apply";
+            ApiError::new(StatusCode::NOT_FOUND, message)
+        })?;
+        if method == Method::DELETE {
+            // Only the compactors know what their settings would remove.
+            check_deletions_enabled(&api, "the rules in compactor.sampling would apply again")?;
+            api.coordinator.set_sampling(&tenant, None).await?;
+            tracing::info!(%tenant, peer, "sampling rules were removed by API");
+        }
+        serialize_json(&SamplingDocument::new(known.rules, known.bytes_per_day.map(ByteSize)))
+    })
+    .await
+}
+
+/// Refuses a change that can remove traces, unless this querier allows deletions.
+fn check_deletions_enabled(api: &QuerierState, consequence: &str) -> Result<(), ApiError> {
+    if api.config.deletions_enabled {
+        return Ok(());
+    }
+    let message = format!(
+        "deletions are disabled (querier.deletions_enabled), and {consequence}. To keep all traces, \
+         PUT {{\"rules\": []}}"
+    );
+    Err(ApiError::new(StatusCode::FORBIDDEN, message))
+}
+
+/// What the catalog keeps of a document, if its rules can work.
+fn read(document: &SamplingDocument, horizon: HumanDuration) -> Result<TenantSampling, ApiError> {
+    let bad = |error: &dyn std::error::Error| ApiError::bad_request(format!("rules: {error}"));
+    let rules = SamplingRuleSet::parse(&document.rules).map_err(|error| bad(&error))?;
+    if let Some(rule) = rules.iter().find(|rule| rule.tenant.is_some()) {
+        let message =
+            format!("rules: leave out `for` in {:?}: all are for one tenant", rule.text());
+        return Err(ApiError::bad_request(message));
+    }
+    let bytes_per_day = document.bytes_per_day.map(|bytes| bytes.0).filter(|bytes| *bytes > 0);
+    rules.check(horizon.0, bytes_per_day.is_some()).map_err(|error| bad(&error))?;
+    for rule in rules.iter() {
+        let Some(query) = &rule.when else { continue };
+        SearchPlan::for_single_traces(query)
+            .map_err(|error| ApiError::bad_request(format!("rules: {:?}: {error}", rule.text())))?;
+    }
+    let ages = rules.naming(None).ages();
+    Ok(TenantSampling { rules: document.rules.clone(), ages, bytes_per_day })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn rules_are_checked_before_they_are_kept() {
+        let read = |document| {
+            let document: SamplingDocument =
+                serde_json::from_value(document).map_err(|e| e.to_string())?;
+            read(&document, HumanDuration::seconds(3_600)).map_err(|fault| fault.message)
+        };
+        let rules = ["keep all when { status = error }", "keep 1% after 3d", "keep some after 6h"];
+        let known = read(json!({"rules": rules, "bytes_per_day": "50GiB"})).unwrap();
+        assert_eq!((known.ages.len(), known.bytes_per_day), (2, Some(50 << 30)));
+        assert_eq!(read(json!({"rules": []})), Ok(TenantSampling::default()));
+        for (document, expected) in [
+            (json!({}), "missing field `rules`"),
+            (json!({"rules": [], "x": 1}), "unknown field `x`"),
+            (json!({"rules": ["keep"]}), "begin with `keep all`"),
+            (json!({"rules": ["keep 1% after 1h"]}), "wait at least 2h"),
+            (json!({"rules": ["keep 1% after 9h for shop"]}), "leave out `for`"),
+            (json!({"rules": ["keep some after 9h"]}), "set bytes_per_day"),
+            (json!({"rules": ["keep all when { parent = nil }"]}), "rules: "),
+        ] {
+            let error = read(document.clone()).unwrap_err();
+            assert!(error.contains(expected), "{document}: {error}");
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! A diagnosis as JSON.
+
+use clew_coordinator::diagnose::IllustratedDiagnosis;
+use clew_diagnose::{Cause, CauseKind, CauseUnit, DistinguishingAttribute, Symptom};
+use clew_rollup::Minute;
+use serde_json::{Map, Value, json};
+
+use crate::tempo::encode::PARTIAL;
+
+/// Rounds a number for humans. More digits would not be significant.
+fn rounded(number: f64, digits: i32) -> f64 {
+    let factor = 10f64.powi(digits);
+    (number * factor).round() / factor
+}
+
+fn time(minute: Minute) -> String {
+    prost_types::Timestamp { seconds: i64::from(minute) * 60, nanos: 0 }.to_string()
+}
+
+/// The diagnosis, and what is missing from it.
+pub(crate) fn diagnosis_json(shown: &IllustratedDiagnosis, missing: Option<&str>) -> Value {
+    let IllustratedDiagnosis { diagnosis, slow_traces, normal_traces } = shown;
+    let changed = &diagnosis.changed;
+    let (about, from, to, digits) = match changed.about {
+        Symptom::Latency => ("latency", "from_ms", "to_ms", 2),
+        Symptom::Errors => ("errors", "from_rate", "to_rate", 4),
+    };
+    let value = |value: Option<f64>| value.map(|value| rounded(value, digits));
+    let mut causes: Vec<Value> = diagnosis.causes.iter().map(cause).collect();
+    if let Some(Value::Object(first)) = causes.first_mut() {
+        first.insert("slow_traces".to_owned(), json!(slow_traces));
+        first.insert("normal_traces".to_owned(), json!(normal_traces));
+    }
+    let mut answer = json!({
+        "changed": {
+            "about": about,
+            "since": time(changed.minutes.start),
+            "until": time(changed.minutes.end),
+            from: value(changed.before),
+            to: value(changed.now),
+            "quantile": changed.quantile,
+            "requests": changed.requests,
+        },
+        "causes": causes,
+        "explained": rounded(diagnosis.explained, 2),
+        "verdict": diagnosis.verdict(),
+    });
+    if let (Some(message), Value::Object(answer)) = (missing, &mut answer) {
+        answer.insert("status".to_owned(), json!(PARTIAL));
+        answer.insert("message".to_owned(), json!(message));
+    }
+    answer
+}
+
+fn cause(cause: &Cause) -> Value {
+    let kind = match cause.kind {
+        CauseKind::OwnTime => "own_time",
+        CauseKind::Call => "call",
+        CauseKind::MoreCalls => "more_calls",
+        CauseKind::Mix => "mix",
+        CauseKind::Error => "error",
+    };
+    let (from, to, digits) = match cause.unit {
+        CauseUnit::Ms => ("from_ms", "to_ms", 2),
+        CauseUnit::Calls => ("from_calls", "to_calls", 2),
+        CauseUnit::Share => ("from_share", "to_share", 4),
+        CauseUnit::Rate => ("from_rate", "to_rate", 4),
+    };
+    let only = |only: &DistinguishingAttribute| json!({ "attribute": only.attribute, "value": only.value, "lift": rounded(only.lift, 2) });
+    let mut shown = Map::new();
+    let mut add = |name: &str, value: Value| shown.insert(name.to_owned(), value);
+    add("service", json!(&*cause.service));
+    add("kind", json!(kind));
+    add("operation", json!(&*cause.operation));
+    add("caller", json!(&*cause.caller));
+    if cause.kind == CauseKind::Error {
+        add("exception", json!(cause.found.exception));
+        add("status", json!(cause.found.status));
+    } else {
+        add("ms_per_request", json!(rounded(cause.ms_per_request, 2)));
+    }
+    add("share", json!(rounded(cause.share, 2)));
+    add(from, json!(rounded(cause.each.0, digits)));
+    add(to, json!(rounded(cause.each.1, digits)));
+    add("change", json!(cause.change()));
+    add("only", cause.found.only.iter().map(only).collect());
+    add("slow_traces", json!([]));
+    add("normal_traces", json!([]));
+    Value::Object(shown)
+}

@@ -1,0 +1,245 @@
+//! The HTTP API of Prometheus over rollups, for Grafana's data source. Requests use GET, or POST
+//! with a form. Errors are JSON, and partial responses have warnings.
+
+mod alerts;
+mod exemplars;
+mod request;
+mod response;
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{Path, Request, State};
+use axum::response::Response;
+use axum::routing::any;
+use clew_coordinator::queries::budgeted::{BudgetedState, reserve};
+use clew_coordinator::queries::promql::{PromqlResult, SloProvider as _};
+use clew_coordinator::{MissingSources, promql_error};
+use clew_promql::{
+    EvalGrid, LabelListing, ListingKind, METADATA, QueryBudget, SeriesSelector, format_query,
+};
+use clew_rollup::RollupSelection;
+use clew_runtime::memory_budget::{self, MemoryReservation};
+use serde::Serialize;
+use serde_json::json;
+
+use self::request::PrometheusRequest;
+use self::response::{PrometheusResponse, ResponseData, error_response};
+use crate::http::error::ApiError;
+use crate::http::limiter::run_admitted;
+use crate::state::QuerierState;
+
+/// The version of Prometheus whose API this implements. Grafana uses it to decide how to request
+/// label values.
+const PROMETHEUS_API_VERSION: &str = "2.24.0";
+
+/// Maximum number of series, names or values in a list.
+const LISTED_MAX: usize = 100_000;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum PrometheusEndpoint {
+    Query,
+    QueryRange,
+    Exemplars,
+    Series,
+    Labels,
+    Values(String),
+    Metadata,
+    Rules,
+    Alerts,
+    FormatQuery,
+    BuildInfo,
+}
+
+impl PrometheusEndpoint {
+    const fn route(&self) -> &'static str {
+        match self {
+            PrometheusEndpoint::Query => "prometheus_query",
+            PrometheusEndpoint::QueryRange => "prometheus_query_range",
+            PrometheusEndpoint::Exemplars => "prometheus_query_exemplars",
+            PrometheusEndpoint::Series => "prometheus_series",
+            PrometheusEndpoint::Labels => "prometheus_labels",
+            PrometheusEndpoint::Values(_) => "prometheus_label_values",
+            PrometheusEndpoint::Metadata => "prometheus_metadata",
+            PrometheusEndpoint::Rules => "prometheus_rules",
+            PrometheusEndpoint::Alerts => "prometheus_alerts",
+            PrometheusEndpoint::FormatQuery => "prometheus_format_query",
+            PrometheusEndpoint::BuildInfo => "prometheus_buildinfo",
+        }
+    }
+}
+
+/// The routes below the prefix of Tempo's API.
+pub(crate) fn routes() -> Router<Arc<QuerierState>> {
+    let calls = [
+        ("query", PrometheusEndpoint::Query),
+        ("query_range", PrometheusEndpoint::QueryRange),
+        ("query_exemplars", PrometheusEndpoint::Exemplars),
+        ("series", PrometheusEndpoint::Series),
+        ("labels", PrometheusEndpoint::Labels),
+        ("metadata", PrometheusEndpoint::Metadata),
+        ("rules", PrometheusEndpoint::Rules),
+        ("alerts", PrometheusEndpoint::Alerts),
+        ("format_query", PrometheusEndpoint::FormatQuery),
+        ("status/buildinfo", PrometheusEndpoint::BuildInfo),
+    ];
+    let values = |State(api): State<Arc<QuerierState>>,
+                  Path(name): Path<String>,
+                  request: Request| async move {
+        respond(&api, PrometheusEndpoint::Values(name), request).await
+    };
+    let router = Router::new().route("/prometheus/api/v1/label/{name}/values", any(values));
+    calls.into_iter().fold(router, |router, (path, call)| {
+        let handler = |State(api): State<Arc<QuerierState>>, request: Request| async move {
+            respond(&api, call, request).await
+        };
+        router.route(&format!("/prometheus/api/v1/{path}"), any(handler))
+    })
+}
+
+async fn respond(api: &Arc<QuerierState>, call: PrometheusEndpoint, request: Request) -> Response {
+    // If the tenants are invalid, the request fails later with the reason.
+    let tenants =
+        crate::http::tenant::request_tenants(request.headers(), &api.config).unwrap_or_default();
+    let code_of = |response: &Response| response.status().as_u16();
+    let answer = Box::pin(async {
+        let mut asked = PrometheusRequest::read(request, &api.config).await?;
+        asked.limits = api.limits.for_tenants(&asked.tenants);
+        let said = execute(api, &call, &asked).await?;
+        api.count_missing(&said.missing);
+        said.response(api).await
+    });
+    let answered = run_admitted(api, call.route(), &tenants, answer, code_of).await;
+    answered.unwrap_or_else(error_response)
+}
+
+async fn execute(
+    api: &QuerierState,
+    call: &PrometheusEndpoint,
+    asked: &PrometheusRequest,
+) -> Result<PrometheusResponse, ApiError> {
+    match call {
+        PrometheusEndpoint::Query => {
+            evaluate(api, asked, asked.instant(api.coordinator.now_millis())?).await
+        }
+        PrometheusEndpoint::QueryRange => evaluate(api, asked, asked.steps()?).await,
+        PrometheusEndpoint::Exemplars => exemplars::query_exemplars(api, asked).await,
+        PrometheusEndpoint::Series if asked.selectors()?.is_empty() => {
+            Err(ApiError::bad_request("invalid match[]: expected at least one selector"))
+        }
+        PrometheusEndpoint::Series => list(api, asked, ListingKind::Series).await,
+        PrometheusEndpoint::Labels => list(api, asked, ListingKind::Names).await,
+        PrometheusEndpoint::Values(name) => {
+            list(api, asked, ListingKind::Values(name.clone())).await
+        }
+        PrometheusEndpoint::Metadata => Ok(PrometheusResponse::complete(metadata(asked)?)),
+        PrometheusEndpoint::Rules => Ok(PrometheusResponse::complete(json!({"groups": []}))),
+        PrometheusEndpoint::Alerts => alerts::list_alerts(api, &asked.tenants).await,
+        PrometheusEndpoint::FormatQuery => {
+            let query = asked.query()?.to_owned();
+            let formatted = api.coordinator.compute(move || format_query(&query)).await?;
+            Ok(PrometheusResponse::complete(formatted.map_err(promql_error)?.into()))
+        }
+        PrometheusEndpoint::BuildInfo => Ok(PrometheusResponse::complete(json!({
+            "version": PROMETHEUS_API_VERSION,
+            "revision": api.version.revision,
+            "branch": format!("clew-{}", api.version.version),
+            "buildUser": "",
+            "buildDate": api.version.build_date,
+            "goVersion": "",
+        }))),
+    }
+}
+
+/// Evaluates a query at the times of `grid`.
+async fn evaluate(
+    api: &QuerierState,
+    asked: &PrometheusRequest,
+    grid: EvalGrid,
+) -> Result<PrometheusResponse, ApiError> {
+    let query = asked.query()?.to_owned();
+    let check = |wanted: &[RollupSelection]| asked.check_range(wanted);
+    let PromqlResult { value, missing, reservation } = api
+        .coordinator
+        .evaluate_promql(&*api.ruler, &asked.tenants, &asked.limits, query, grid, check)
+        .await?;
+    let data = ResponseData::Value { value, grid };
+    Ok(PrometheusResponse { data, missing, warnings: Vec::new(), reservation })
+}
+
+/// Lists the series in the requested range.
+async fn list(
+    api: &QuerierState,
+    asked: &PrometheusRequest,
+    listed: ListingKind,
+) -> Result<PrometheusResponse, ApiError> {
+    let max = asked.limit()?.unwrap_or(LISTED_MAX).min(LISTED_MAX);
+    let (selectors, _reservation) = compile_selectors(api, asked).await?;
+    // Ask for one more to know whether the list is complete.
+    let listing = BudgetedState::new(LabelListing::new(listed.clone(), selectors, max + 1));
+    let objectives = api.ruler.objectives(&asked.tenants).await;
+    let add_objectives = move |listing: &mut LabelListing, budget: &mut QueryBudget| {
+        objectives.iter().try_for_each(|objective| listing.add_objective(objective, budget))
+    };
+    let (mut listing, ()) = listing.run(&api.coordinator, add_objectives).await?;
+    let (start, end) = asked.range(api.coordinator.now_millis())?;
+    let wanted = listing.state.wanted(start, end, api.coordinator.now_millis());
+    asked.check_range(&wanted)?;
+    let mut missing = MissingSources::default();
+    for wanted in wanted {
+        let part = api.coordinator.rollups(&asked.tenants, &wanted).await?;
+        missing.merge(part.missing);
+        let read = part.value;
+        let add = move |listing: &mut LabelListing, budget: &mut QueryBudget| {
+            // The closure owns the reservation of the rollup, too.
+            let read = &read;
+            listing.add(&read.rollup, budget)
+        };
+        (listing, ()) = listing.run(&api.coordinator, add).await?;
+    }
+    let (listing, reservation) = listing.into_parts();
+    let is_cut = listing.is_full();
+    let warnings =
+        if is_cut { vec!["results truncated due to limit".to_owned()] } else { Vec::new() };
+    let data = match listed {
+        ListingKind::Series => ResponseData::Series(listing.into_series().take(max).collect()),
+        _ => ResponseData::Json(listing.texts().take(max).collect()),
+    };
+    Ok(PrometheusResponse { data, missing, warnings, reservation })
+}
+
+/// The selectors of a request for a list, and the memory reserved for them.
+async fn compile_selectors(
+    api: &QuerierState,
+    asked: &PrometheusRequest,
+) -> Result<(Vec<SeriesSelector>, MemoryReservation), ApiError> {
+    let (mut selectors, mut reservation) = (Vec::new(), memory_budget::new_reservation());
+    for text in asked.selectors()? {
+        let text = text.to_owned();
+        selectors.push(
+            api.coordinator
+                .compute(move || SeriesSelector::parse(&text))
+                .await?
+                .map_err(promql_error)?,
+        );
+        reserve(&mut reservation, selectors.iter().map(SeriesSelector::bytes).sum()).await?;
+    }
+    Ok((selectors, reservation))
+}
+
+/// Descriptions of all metrics.
+fn metadata(asked: &PrometheusRequest) -> Result<serde_json::Value, ApiError> {
+    #[derive(Serialize)]
+    struct MetadataEntry {
+        r#type: &'static str,
+        help: &'static str,
+        unit: &'static str,
+    }
+    let wanted = asked.parameters.get("metric");
+    let known = METADATA.iter().filter(|metric| wanted.is_none_or(|name| name == metric.name));
+    let entry = |metric: &clew_promql::MetricMetadata| {
+        let entry = MetadataEntry { r#type: metric.kind, help: metric.help, unit: "" };
+        (metric.name.to_owned(), json!([entry]))
+    };
+    Ok(known.take(asked.limit()?.unwrap_or(usize::MAX)).map(entry).collect())
+}

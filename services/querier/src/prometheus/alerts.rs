@@ -1,0 +1,111 @@
+//! The alerts of SLOs, as the series `ALERTS` and as `/api/v1/alerts`.
+
+use std::collections::BTreeMap;
+
+use clew_coordinator::MissingSources;
+use clew_model::TenantId;
+use clew_promql::{EvalGrid, Labels, PromqlValue, SeriesRow};
+use clew_ruler::{SEVERITIES, SloStatus, alert_labels};
+use clew_slo::Slo;
+use serde_json::json;
+
+use super::response::{LabelsJson, PrometheusResponse};
+use crate::http::error::ApiError;
+use crate::state::QuerierState;
+
+const MINUTE: i64 = 60_000;
+
+/// How far back the start of an alert is searched for.
+const ACTIVE_LOOKBACK: i64 = 6 * 60 * MINUTE;
+
+/// The alerts that fire now.
+pub(super) async fn list_alerts(
+    api: &QuerierState,
+    tenants: &[TenantId],
+) -> Result<PrometheusResponse, ApiError> {
+    let (mut alerts, mut missing, mut warnings) =
+        (Vec::new(), MissingSources::default(), Vec::new());
+    for tenant in tenants {
+        let standings = Box::pin(api.ruler.slo_statuses(std::slice::from_ref(tenant))).await?;
+        missing.merge(standings.missing);
+        let firing: Vec<_> = standings.slos.iter().flat_map(firing_alerts).collect();
+        if firing.is_empty() {
+            continue;
+        }
+        let now = api.coordinator.now_millis();
+        let starts = Box::pin(find_starts(api, tenant, now)).await.unwrap_or_else(|error| {
+            warnings.push(format!("activeAt is the current time: {}", error.message));
+            BTreeMap::new()
+        });
+        for FiringAlert { slo, labels, burn_rate } in firing {
+            let seconds = starts.get(&alert_key(&labels)).unwrap_or(&now) / 1_000;
+            let summary =
+                format!("{}: the error budget of {} is burning too fast", slo.service, slo.name);
+            let mut alert = json!({
+                "labels": LabelsJson(&labels),
+                "annotations": {"summary": summary},
+                "state": "firing",
+                "activeAt": prost_types::Timestamp { seconds, nanos: 0 }.to_string(),
+                "value": burn_rate.to_string(),
+            });
+            if api.config.multitenancy_enabled {
+                alert["labels"]["tenant"] = json!(tenant.as_str());
+            }
+            alerts.push(alert);
+        }
+    }
+    Ok(PrometheusResponse {
+        missing,
+        warnings,
+        ..PrometheusResponse::complete(json!({"alerts": alerts}))
+    })
+}
+
+struct FiringAlert<'a> {
+    slo: &'a Slo,
+    labels: Labels,
+    /// The highest in the long windows of its rules.
+    burn_rate: f64,
+}
+
+fn firing_alerts(
+    SloStatus { slo, state, .. }: &SloStatus,
+) -> impl Iterator<Item = FiringAlert<'_>> {
+    let all = SEVERITIES.into_iter().zip([state.burning.page, state.burning.ticket]);
+    all.filter(|(_, is_firing)| *is_firing).map(move |((severity, rules), _)| {
+        let burn_rates = rules.iter().map(|(long, ..)| state.rates[*long].1);
+        FiringAlert {
+            slo,
+            labels: alert_labels(slo, severity),
+            burn_rate: burn_rates.fold(0.0, f64::max),
+        }
+    })
+}
+
+/// What identifies an alert within a tenant.
+fn alert_key(labels: &Labels) -> [String; 3] {
+    ["service", "slo", "severity"].map(|name| labels.get(name).to_owned())
+}
+
+/// For each alert that fired at the last full minute, the minute since which it has.
+async fn find_starts(
+    api: &QuerierState,
+    tenant: &TenantId,
+    now: i64,
+) -> Result<BTreeMap<[String; 3], i64>, ApiError> {
+    let end = now - now % MINUTE;
+    let grid =
+        EvalGrid::range(end - ACTIVE_LOOKBACK, end, MINUTE).unwrap_or(EvalGrid::instant(end));
+    let tenants = std::slice::from_ref(tenant);
+    let (limits, query) = (api.limits.for_tenants(tenants), "ALERTS".to_owned());
+    let result = api
+        .coordinator
+        .evaluate_promql(&*api.ruler, tenants, &limits, query, grid, |_| Ok::<_, ApiError>(()))
+        .await?;
+    let PromqlValue::Vector(rows) = result.value else { return Ok(BTreeMap::new()) };
+    let start = |row: &SeriesRow| {
+        let first = row.values.iter().rposition(Option::is_none).map_or(0, |gap| gap + 1);
+        Some((alert_key(&row.labels), grid.times().nth(first)?))
+    };
+    Ok(rows.iter().filter_map(start).collect())
+}

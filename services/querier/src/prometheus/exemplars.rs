@@ -1,0 +1,210 @@
+//! Exemplars: spans behind series. Rollups do not have any, so this runs a metrics query that
+//! selects the spans which the series count.
+
+use std::collections::BTreeMap;
+
+use clew_coordinator::queries::budgeted::reserve;
+use clew_coordinator::queries::exemplars::{CODES, KINDS, OPERATION, label, to_prometheus_labels};
+use clew_coordinator::request::metrics::MetricsParams;
+use clew_coordinator::{MissingSources, SeriesProgress};
+use clew_promql::{CONNECTOR_PREFIX, EvalGrid, LabelMatcher, SeriesSelector};
+use clew_rollup::id_pattern;
+use clew_traceql::series::{Exemplar, StepSeries};
+use serde_json::{Value, json};
+
+use super::request::PrometheusRequest;
+use super::response::PrometheusResponse;
+use crate::http::error::ApiError;
+use crate::state::QuerierState;
+
+/// Only metrics with this prefix have exemplars.
+const OF_SPANS: &str = "traces_spanmetrics_";
+const OF_CALLS: &str = "traces_service_graph_request_";
+
+/// Approximate memory of an exemplar or of the labels of a series, as a JSON value and as text.
+const EXEMPLAR_BYTES: usize = 2 << 10;
+
+const SERVICE: &str = "resource.service.name";
+
+/// The exemplars of every series that a query reads.
+pub(super) async fn query_exemplars(
+    api: &QuerierState,
+    asked: &PrometheusRequest,
+) -> Result<PrometheusResponse, ApiError> {
+    let (start, end) = asked.range(api.coordinator.now_millis())?;
+    let plan =
+        api.coordinator.compile_promql(asked.query()?.to_owned(), EvalGrid::instant(0)).await?;
+    let (mut reservation, mut entries) = (clew_runtime::memory_budget::new_reservation(), 0);
+    let (mut found, mut missing) = (Vec::new(), MissingSources::default());
+    let mut queries: Vec<(String, BTreeMap<&str, String>)> =
+        plan.selectors().filter_map(traceql).collect();
+    queries.sort();
+    queries.dedup();
+    for (query, labels) in queries {
+        let request = MetricsParams {
+            query,
+            start: Some(nanos(start)),
+            end: Some(nanos(end)),
+            ..MetricsParams::default()
+        };
+        let ask = request.check(&asked.limits, api.deps.clock.now_unix())?;
+        let nobody = SeriesProgress::default();
+        let answer = api.coordinator.metrics(&asked.tenants, &ask, &nobody).await?;
+        missing.merge(answer.missing);
+        let with_exemplars = answer.value.series.iter().filter(|one| !one.exemplars.is_empty());
+        entries += with_exemplars.map(|series| 1 + series.exemplars.len()).sum::<usize>();
+        reserve(&mut reservation, entries * EXEMPLAR_BYTES).await?;
+        found.extend(answer.value.series.iter().filter_map(|series| series_json(series, &labels)));
+    }
+    let said = PrometheusResponse::complete(Value::Array(found));
+    Ok(PrometheusResponse { missing, reservation, ..said })
+}
+
+/// Converts milliseconds to nanoseconds.
+fn nanos(millis: i64) -> u64 {
+    u64::try_from(millis).unwrap_or(0).saturating_mul(1_000_000)
+}
+
+/// The metrics query for the spans that a selector counts, and the labels that are known from the
+/// selector. `None` if the selector cannot match any series.
+fn traceql(selector: &SeriesSelector) -> Option<(String, BTreeMap<&str, String>)> {
+    let conditions: Vec<LabelMatcher<'_>> = selector.conditions()?.collect();
+    let is_connector = selector.metric()?.starts_with(CONNECTOR_PREFIX);
+    let service_label = if is_connector { "service_name" } else { "service" };
+    let (is_of, by) = match selector.metric()? {
+        name if name.starts_with(OF_SPANS) || is_connector => (OF_SPANS, OPERATION),
+        name if name.starts_with(OF_CALLS) => (OF_CALLS, SERVICE),
+        _ => return None,
+    };
+    let mut labels = BTreeMap::from([("__name__", selector.metric()?.to_owned())]);
+    let (mut of_span, mut of_caller) = (Vec::new(), Vec::new());
+    for condition in conditions {
+        let label = condition.label();
+        match (is_of, label) {
+            (_, "le" | "__name__") => continue,
+            (OF_SPANS, _) if label == service_label => {
+                of_span.push(string_condition(SERVICE, condition))
+            }
+            (OF_CALLS, "server") => of_span.push(string_condition(SERVICE, condition)),
+            (OF_SPANS, "service_namespace") | (OF_CALLS, "server_service_namespace") => {
+                of_span.push(string_condition("resource.service.namespace", condition));
+            }
+            (OF_CALLS, "client") => of_caller.push(string_condition(SERVICE, condition)),
+            (OF_CALLS, "client_service_namespace") => {
+                of_caller.push(string_condition("resource.service.namespace", condition));
+            }
+            (OF_SPANS, "span_name") => of_span.push(string_condition("name", condition)),
+            (OF_SPANS, "span_kind") => of_span.push(enum_condition("kind", &KINDS, condition)?),
+            (OF_SPANS, "status_code") => of_span.push(enum_condition("status", &CODES, condition)?),
+            // All other labels are absent, or have no field of their own.
+            _ if condition.holds("") => continue,
+            _ => return None,
+        }
+        if condition.operator() == "=" {
+            labels.insert(label, condition.value().to_owned());
+        }
+    }
+    if is_of == OF_CALLS {
+        of_span.push("kind = server".to_owned());
+    }
+    if labels["__name__"].ends_with("_failed_total") {
+        of_span.push("status = error".to_owned());
+    }
+    let span = format!("{{ {} }}", of_span.join(" && "));
+    let spans = match is_of {
+        OF_CALLS => format!("{{ {} }} > {span}", of_caller.join(" && ")),
+        _ => span,
+    };
+    Some((format!("{spans} | max_over_time(duration) by ({by})"), labels))
+}
+
+/// A condition on a string.
+fn string_condition(field: &str, condition: LabelMatcher<'_>) -> String {
+    match condition.value() {
+        // An empty label means that there is none. Every span has a service.
+        "" if field != SERVICE && condition.operator() == "=" => format!("{field} = nil"),
+        "" if field != SERVICE && condition.operator() == "!=" => format!("{field} != nil"),
+        value => {
+            let (operator, value) = match (condition.operator(), id_pattern(value)) {
+                ("=", Some(pattern)) if field == "name" => ("=~", pattern),
+                (operator, _) => (operator, value.to_owned()),
+            };
+            let value = value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
+            format!("{field} {operator} \"{value}\"")
+        }
+    }
+}
+
+/// A condition on a field with a few fixed values, or `None` if none of them meets it.
+fn enum_condition(
+    field: &str,
+    words: &[(&str, &str)],
+    condition: LabelMatcher<'_>,
+) -> Option<String> {
+    let met = words.iter().filter(|(label, _)| condition.holds(label));
+    let met: Vec<String> = met.map(|(_, word)| format!("{field} = {word}")).collect();
+    (!met.is_empty()).then(|| format!("({})", met.join(" || ")))
+}
+
+/// A series with its exemplars, as in the Prometheus API.
+fn series_json(series: &StepSeries, known: &BTreeMap<&str, String>) -> Option<Value> {
+    if series.exemplars.is_empty() {
+        return None;
+    }
+    let mut labels = known.clone();
+    labels.extend(to_prometheus_labels(series, known["__name__"].starts_with(OF_CALLS)));
+    let is_connector = known["__name__"].starts_with(CONNECTOR_PREFIX);
+    if is_connector && let Some(service) = labels.remove("service") {
+        labels.insert("service_name", service);
+    }
+    // The connector measures durations in milliseconds.
+    let scale = if is_connector { 1_000.0 } else { 1.0 };
+    let exemplars: Vec<Value> = series.exemplars.iter().map(|one| exemplar(one, scale)).collect();
+    Some(json!({"seriesLabels": labels, "exemplars": exemplars}))
+}
+
+fn exemplar(exemplar: &Exemplar, scale: f64) -> Value {
+    let seconds = (exemplar.start / 1_000_000) as f64 / 1_000.0;
+    json!({
+        "labels": {"trace_id": label(exemplar, "trace:id"), "span_id": label(exemplar, "span:id")},
+        "value": (exemplar.value * scale).to_string(),
+        "timestamp": seconds,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn query(selector: &str) -> Option<String> {
+        traceql(&SeriesSelector::parse(selector).unwrap()).map(|(query, _)| query)
+    }
+
+    #[test]
+    fn selectors_become_traceql() {
+        for (selector, expected) in [
+            (
+                "traces_spanmetrics_latency_bucket{service=\"a\\\"b\",span_name=~\"GET .*\",le=\"0.1\"}",
+                "{ resource.service.name = \"a\\\"b\" && name =~ \"GET .*\" } | max_over_time(duration) by \
+                 (resource.service.name, resource.service.namespace, name, kind, status)",
+            ),
+            (
+                "traces_spanmetrics_calls_total{span_kind=~\".*(SERVER|CONSUMER)\",status_code=\"STATUS_CODE_ERROR\"}",
+                "{ (kind = server || kind = consumer) && (status = error) } | max_over_time(duration) by \
+                 (resource.service.name, resource.service.namespace, name, kind, status)",
+            ),
+            (
+                "traces_service_graph_request_failed_total{client=\"a\",server=\"b\"}",
+                "{ resource.service.name = \"a\" } > { resource.service.name = \"b\" && kind = server && \
+                 status = error } | max_over_time(duration) by (resource.service.name)",
+            ),
+        ] {
+            let made = query(selector).unwrap();
+            assert_eq!(made, expected);
+            clew_traceql::parse(&made).unwrap();
+        }
+        assert_eq!(query("test"), None);
+        assert_eq!(query("traces_spanmetrics_calls_total{cluster=\"x\"}"), None);
+        assert!(query("traces_spanmetrics_calls_total{cluster=\"\"}").is_some());
+    }
+}

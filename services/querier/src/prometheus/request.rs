@@ -1,0 +1,215 @@
+//! Parses requests, from both the URL and a form in the body.
+
+use axum::extract::Request;
+use clew_coordinator::{QueryConfig, TenantLimit};
+use clew_model::TenantId;
+use clew_promql::EvalGrid;
+use clew_rollup::RollupSelection;
+use clew_runtime::units::HumanDuration;
+use http::{Method, StatusCode, header};
+
+use crate::QuerierConfig;
+use crate::http::error::ApiError;
+use crate::http::query_string::QueryParams;
+use crate::http::tenant::request_tenants;
+use crate::http::time_params::{self, time};
+
+/// Maximum size of a form. Each byte of a query may be encoded as three.
+const FORM_BYTES_MAX: usize = 1 << 20;
+
+/// Maximum number of steps in a range, as in Prometheus.
+const STEPS_MAX: usize = 11_000;
+
+/// Maximum number of selectors in a request for a list.
+const SELECTORS_MAX: usize = 100;
+
+/// How far back a list goes by default, in milliseconds.
+const LISTED: i64 = 3_600_000;
+
+const MILLI: u64 = 1_000_000;
+
+pub(super) struct PrometheusRequest {
+    pub(super) tenants: Vec<TenantId>,
+    pub(super) parameters: QueryParams,
+    pub(super) limits: QueryConfig,
+}
+
+impl PrometheusRequest {
+    pub(super) async fn read(
+        request: Request,
+        config: &QuerierConfig,
+    ) -> Result<PrometheusRequest, ApiError> {
+        let (parts, body) = request.into_parts();
+        let tenants = request_tenants(&parts.headers, config)?;
+        let mut text = String::new();
+        let content_type = parts.headers.get(header::CONTENT_TYPE);
+        let is_form = content_type
+            .and_then(|value| value.to_str().ok())
+            .is_some_and(|value| value.starts_with("application/x-www-form-urlencoded"));
+        if parts.method == Method::POST && is_form {
+            let body = axum::body::to_bytes(body, FORM_BYTES_MAX).await.map_err(|_| {
+                let message =
+                    format!("the form is incomplete, or longer than {FORM_BYTES_MAX} bytes");
+                ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, message)
+            })?;
+            text.push_str(&String::from_utf8_lossy(&body));
+        }
+        // Parameters in the form take precedence.
+        text.push('&');
+        text.push_str(parts.uri.query().unwrap_or(""));
+        let parameters = QueryParams::parse(&text)?;
+        Ok(PrometheusRequest { tenants, parameters, limits: config.query.clone() })
+    }
+
+    pub(super) fn query(&self) -> Result<&str, ApiError> {
+        let query = self.parameters.get("query");
+        let query =
+            query.ok_or_else(|| ApiError::bad_request("invalid query: expected a PromQL query"))?;
+        self.check_length(query)?;
+        Ok(query)
+    }
+
+    fn check_length(&self, text: &str) -> Result<(), ApiError> {
+        let longest = self.limits.expression_bytes_max;
+        if text.len() <= longest.as_usize() {
+            return Ok(());
+        }
+        let bytes = text.len();
+        Err(ApiError::bad_request(format!(
+            "PromQL query is too long: {bytes} bytes, at most {longest}"
+        )))
+    }
+
+    /// The time of an instant query.
+    pub(super) fn instant(&self, now: i64) -> Result<EvalGrid, ApiError> {
+        Ok(EvalGrid::instant(self.time("time")?.unwrap_or(now)))
+    }
+
+    /// The times of a range query.
+    pub(super) fn steps(&self) -> Result<EvalGrid, ApiError> {
+        let needed = |name: &'static str| {
+            self.time(name)?
+                .ok_or_else(|| ApiError::bad_request(format!("missing parameter: {name}")))
+        };
+        let (start, end) = (needed("start")?, needed("end")?);
+        let step = time_params::step(&self.parameters)?;
+        let step =
+            step.and_then(|nanos| i64::try_from(nanos / MILLI).ok()).filter(|step| *step > 0);
+        let step = step.ok_or_else(|| {
+            ApiError::bad_request(
+                "invalid step: use seconds or a duration of at least 1ms, such as 1m",
+            )
+        })?;
+        let grid = EvalGrid::range(start, end, step)
+            .ok_or_else(|| ApiError::bad_request("invalid end: must not be before start"))?;
+        if grid.count() > STEPS_MAX {
+            let least = (end - start) / (STEPS_MAX as i64 - 1) / 1_000 + 1;
+            return Err(ApiError::bad_request(format!(
+                "invalid step: there are more than {STEPS_MAX} steps between start and end; use at least \
+                 {least}s"
+            )));
+        }
+        Ok(grid)
+    }
+
+    /// The time range of a list or of exemplars.
+    pub(super) fn range(&self, now: i64) -> Result<(i64, i64), ApiError> {
+        let end = self.time("end")?.unwrap_or(now);
+        let start = self.time("start")?.unwrap_or(end.saturating_sub(LISTED));
+        match start <= end {
+            true => Ok((start, end)),
+            false => Err(ApiError::bad_request("invalid end: must not be before start")),
+        }
+    }
+
+    /// Rejects queries that read more minutes than the settings allow.
+    pub(super) fn check_range(&self, wanted: &[RollupSelection]) -> Result<(), ApiError> {
+        let longest = self.limits.metrics_range_max;
+        let minutes = wanted.iter().map(|part| part.minutes.len() as u64).sum::<u64>();
+        // A range that does not start at a full minute overlaps one more.
+        if longest.0.is_zero() || minutes * 60 <= longest.0.as_secs() + 60 {
+            return Ok(());
+        }
+        let (limit, asked) = (TenantLimit::MetricsRange, HumanDuration::seconds(minutes * 60));
+        let message = format!(
+            "the query reads {asked}, but the limit is {longest} ({limit}); use a shorter range"
+        );
+        Err(ApiError::bad_request(message).with_limit(limit))
+    }
+
+    /// The selectors of a request for a list.
+    pub(super) fn selectors(&self) -> Result<Vec<&str>, ApiError> {
+        let given =
+            self.parameters.iter().filter(|(name, text)| *name == "match[]" && !text.is_empty());
+        let texts: Vec<&str> = given.map(|(_, text)| text).collect();
+        if texts.len() > SELECTORS_MAX {
+            return Err(ApiError::bad_request(format!(
+                "invalid match[]: more than {SELECTORS_MAX} selectors"
+            )));
+        }
+        texts.iter().try_for_each(|text| self.check_length(text))?;
+        Ok(texts)
+    }
+
+    /// Maximum length of the list, or `None` for all.
+    pub(super) fn limit(&self) -> Result<Option<usize>, ApiError> {
+        let Some(text) = self.parameters.get("limit") else { return Ok(None) };
+        match text.parse() {
+            Ok(0) => Ok(None),
+            Ok(limit) => Ok(Some(limit)),
+            Err(_) => {
+                let text = text.escape_debug();
+                Err(ApiError::bad_request(format!(
+                    "invalid limit: \"{text}\"; use a number that is not negative"
+                )))
+            }
+        }
+    }
+
+    /// A time in milliseconds since 1970.
+    fn time(&self, name: &str) -> Result<Option<i64>, ApiError> {
+        let nanos = time(&self.parameters, name)?;
+        Ok(nanos.map(|nanos| i64::try_from(nanos / MILLI).unwrap_or(i64::MAX)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn ask(target: &str, form: &str) -> PrometheusRequest {
+        let request = http::Request::post(format!("/x?{target}"))
+            .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded")
+            .body(axum::body::Body::from(form.to_owned()))
+            .unwrap();
+        PrometheusRequest::read(request, &QuerierConfig::default()).await.unwrap()
+    }
+
+    #[tokio::test]
+    async fn forms_count_before_the_target() {
+        let asked = ask("query=b&time=5", "query=a%2Bb&match[]=x&match%5B%5D=y").await;
+        assert_eq!(asked.query().unwrap(), "a+b");
+        assert_eq!(asked.instant(0).unwrap(), EvalGrid::instant(5_000));
+        assert_eq!(asked.selectors().unwrap().len(), 2);
+        assert_eq!(asked.limit().unwrap(), None);
+    }
+
+    #[tokio::test]
+    async fn steps_are_bounded() {
+        let steps = async |text: &str| ask(text, "").await.steps().map(|grid| grid.count());
+        assert_eq!(steps("start=0.5&end=60.5&step=15").await.unwrap(), 5);
+        assert_eq!(steps("start=0&end=3600&step=1m").await.unwrap(), 61);
+        for (query, part) in [
+            ("end=5&step=1", "missing parameter: start"),
+            ("start=0&end=5", "invalid step"),
+            ("start=0&end=5&step=0", "invalid step"),
+            ("start=0&end=5&step=-1", "invalid step"),
+            ("start=6&end=5&step=1", "invalid end"),
+            ("start=0&end=11000&step=1", "use at least 2s"),
+            ("start=0&end=9999999999&step=0.001", "invalid step"),
+        ] {
+            let fault = steps(query).await.unwrap_err();
+            assert!(fault.message.contains(part), "{query}: {}", fault.message);
+        }
+    }
+}

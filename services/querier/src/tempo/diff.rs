@@ -1,0 +1,123 @@
+//! `POST /api/v2/traces/diff`: what changed from one trace to another.
+
+use std::sync::Arc;
+
+use axum::body::Bytes;
+use axum::extract::State;
+use axum::response::Response;
+use clew_coordinator::request::RequestRange;
+use clew_coordinator::{PartialResult, TraceLookupResult};
+use clew_model::TraceId;
+use http::{HeaderMap, Method, StatusCode};
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::encode::{DiffSide, diff_json};
+use super::params;
+use crate::http::error::ApiError;
+use crate::http::limiter::run_limited;
+use crate::http::query_string::QueryParams;
+use crate::http::response::json;
+use crate::http::tenant;
+use crate::state::QuerierState;
+
+/// The only supported format.
+const FORMAT: &str = "trace-patch-v0";
+
+/// A comparison needs this many times more memory than the traces.
+const GROWTH: u64 = 4;
+
+#[derive(Deserialize)]
+struct DiffRequest {
+    base: DiffTarget,
+    compare: DiffTarget,
+    format: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct DiffTarget {
+    trace_id: String,
+    start: Option<Value>,
+    end: Option<Value>,
+}
+
+impl DiffTarget {
+    /// The ID and the time range. `side` is the key in the request, for errors.
+    fn parse(&self, side: &str) -> Result<(TraceId, Option<RequestRange>), ApiError> {
+        let text = |time: &Option<Value>| match time {
+            None => String::new(),
+            Some(Value::String(text)) => text.clone(),
+            Some(other) => other.to_string(),
+        };
+        let range =
+            QueryParams::from_pairs([("start", text(&self.start)), ("end", text(&self.end))]);
+        let parsed =
+            params::trace_id(&self.trace_id).and_then(|id| Ok((id, params::trace_range(&range)?)));
+        parsed.map_err(|error| ApiError::bad_request(format!("{side}: {}", error.message)))
+    }
+}
+
+/// `POST /api/v2/traces/diff`
+pub(crate) async fn diff(
+    State(api): State<Arc<QuerierState>>,
+    method: Method,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Response {
+    run_limited(&api, "diff", &headers, async {
+        if method != Method::POST {
+            let text = "use POST with a body such as {\"base\": {\"traceId\": \"…\"}, \"compare\": {\"traceId\": \"…\"}}";
+            return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, text));
+        }
+        let tenants = tenant::request_tenants(&headers, &api.config)?;
+        let request: DiffRequest = serde_json::from_slice(&body)
+            .map_err(|error| ApiError::bad_request(format!("invalid body: {error}")))?;
+        if let Some(format) = request.format.filter(|format| format != FORMAT) {
+            return Err(ApiError::bad_request(format!("unsupported format {format:?}: use {FORMAT:?}")));
+        }
+        // Both sides are checked first, so that a 404 for one does not hide a mistake in the other.
+        let (base, compare) = (request.base.parse("base")?, request.compare.parse("compare")?);
+        let whole = async |named: &DiffTarget, (id, range): (TraceId, Option<RequestRange>)| {
+            require_complete(&named.trace_id, api.coordinator.trace(&tenants, id, range, None).await?)
+        };
+        let base = whole(&request.base, base).await?;
+        let compare = whole(&request.compare, compare).await?;
+        let bytes = clew_query::traces_bytes(base.trace.as_slice())
+            + clew_query::traces_bytes(compare.trace.as_slice());
+        let (traces, reservations) = ((base.trace, compare.trace), (base.reservations, compare.reservations));
+        let write = move || -> Result<Vec<u8>, std::io::Error> {
+            let side = |trace: Option<_>| {
+                let trace = trace.ok_or_else(|| std::io::Error::other("no spans"))?;
+                DiffSide::new(trace).map_err(std::io::Error::other)
+            };
+            let (base, compare) = (side(traces.0)?, side(traces.1)?);
+            let json = diff_json(&base, &compare).map_err(std::io::Error::other)?;
+            Ok(serde_json::to_vec(&json)?)
+        };
+        let response = json(api.encode_reserved(GROWTH * bytes, write).await?);
+        drop(reservations);
+        Ok(response)
+    })
+    .await
+}
+
+/// If part of a trace is missing, the comparison would list its spans as removed.
+fn require_complete(
+    id: &str,
+    found: PartialResult<TraceLookupResult>,
+) -> Result<TraceLookupResult, ApiError> {
+    let PartialResult { value, missing } = found;
+    let lacks = match value.too_large {
+        true => Some("it is too large".to_owned()),
+        false => missing.message(),
+    };
+    if let Some(lacks) = lacks {
+        let text = format!("trace {id} is incomplete: {lacks}");
+        return Err(ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, text));
+    }
+    if value.trace.is_none() {
+        return Err(ApiError::new(StatusCode::NOT_FOUND, format!("trace {id} not found")));
+    }
+    Ok(value)
+}

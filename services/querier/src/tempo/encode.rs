@@ -1,0 +1,28 @@
+//! Encodes responses for Tempo's clients: as JSON in the form that Grafana reads, and as protobuf
+//! (`tempopb`).
+//!
+//! The JSON is protobuf-JSON, so 64-bit integers are strings, and zero values are left out. Zeros
+//! are only kept in fields that Grafana's decoders require, which is also valid protobuf-JSON.
+
+mod diff;
+mod explain;
+mod metrics;
+mod outline;
+mod search;
+mod tags;
+mod trace;
+mod value;
+
+pub(crate) use crate::diagnose::encode::diagnosis_json;
+pub(crate) use diff::{DiffSide, diff_json};
+pub(crate) use explain::explanation_json;
+pub(crate) use metrics::{instant_json, range_json};
+pub(crate) use outline::outline_json;
+pub(crate) use search::{SearchJson, write_found_trace};
+pub(crate) use tags::{
+    INTRINSIC_NAMES, TagNamesJson, TagNamesV2Json, TagValuesJson, TagValuesV2Json,
+};
+pub(crate) use trace::{trace_v1_json, trace_v2_json};
+
+/// The status of a partial response.
+pub(crate) const PARTIAL: &str = "PARTIAL";

@@ -1,0 +1,475 @@
+//! The streaming form of the Tempo API, `tempopb.StreamingQuerier`. Responses are the same as over
+//! HTTP, but clients receive results while the query still runs.
+//!
+//! New results are sent at most every half second. The last messages contain the complete response,
+//! divided into packets. An invalid query fails with the first message.
+
+use std::collections::HashMap;
+use std::iter;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clew_coordinator::request::SearchRequest;
+use clew_coordinator::{PartialResult, SearchProgress, SearchResult, SeriesProgress};
+use clew_model::TenantId;
+use clew_proto::tempopb::streaming_querier_server::{StreamingQuerier, StreamingQuerierServer};
+use clew_proto::tempopb::{
+    QueryInstantRequest, QueryInstantResponse, QueryRangeRequest, QueryRangeResponse,
+    SearchResponse, SearchTagValuesRequest, SearchTagValuesResponse, SearchTagValuesV2Response,
+    SearchTagsRequest, SearchTagsResponse, SearchTagsV2Response, TraceSearchMetadata,
+};
+use clew_runtime::error::retry_info_details;
+use futures::StreamExt;
+use futures::stream::{self, BoxStream};
+use http::StatusCode;
+use prost::Message;
+use tokio::sync::mpsc;
+use tonic::codec::CompressionEncoding;
+use tonic::{Code, Request, Response, Status};
+
+use super::client_options::PartialSearchPolicy;
+use super::metrics_params::{from_instant, from_range};
+use super::params::{from_search, from_tag_names, from_tag_values};
+use super::responses::{self, MetricsResult};
+use crate::http::error::ApiError;
+use crate::http::limiter::run_admitted;
+use crate::http::tenant::request_tenants;
+use crate::state::QuerierState;
+
+/// Time between two messages of a running query.
+const PROGRESS_EVERY: Duration = Duration::from_millis(500);
+
+/// Maximum size of a message in bytes, unless a single trace or value is larger.
+const PACKET_BYTES_MAX: usize = 1 << 20;
+
+/// Number of messages that are buffered for a slow client.
+const WAITING_MAX: usize = 4;
+
+/// Maximum size of a request in bytes. A query has at most 128 KiB.
+const REQUEST_BYTES_MAX: usize = 1 << 20;
+
+type ResponseStream<T> = BoxStream<'static, Result<T, Status>>;
+
+/// The messages of a query.
+pub(crate) type MessageReceiver<T> = mpsc::Receiver<Result<T, ApiError>>;
+
+#[derive(Clone)]
+pub struct StreamingService(Arc<QuerierState>);
+
+impl StreamingService {
+    pub(crate) fn new(api: Arc<QuerierState>) -> StreamingService {
+        StreamingService(api)
+    }
+
+    pub(crate) fn server(self) -> StreamingQuerierServer<StreamingService> {
+        StreamingQuerierServer::new(self)
+            .accept_compressed(CompressionEncoding::Gzip)
+            .send_compressed(CompressionEncoding::Gzip)
+            .max_decoding_message_size(REQUEST_BYTES_MAX)
+    }
+
+    fn tenants<T>(&self, request: &Request<T>) -> Result<Vec<TenantId>, Status> {
+        request_tenants(request.metadata().as_ref(), &self.0.config).map_err(to_grpc_status)
+    }
+
+    /// Rejects a request before it runs.
+    fn refuse(&self, tenants: &[TenantId], fault: ApiError) -> Status {
+        self.0.limits.count(tenants, &fault);
+        to_grpc_status(fault)
+    }
+
+    /// Runs a request whose response is only sent at the end.
+    fn run_unary<T, I>(
+        &self,
+        route: &'static str,
+        tenants: Vec<TenantId>,
+        answer: impl Future<Output = Result<PartialResult<T>, ApiError>> + Send + 'static,
+        packets: impl FnOnce(T) -> I + Send + 'static,
+    ) -> Response<ResponseStream<T>>
+    where
+        T: Message + Send + 'static,
+        I: Iterator<Item = T> + Send + 'static,
+    {
+        respond(self.run_streaming(
+            route,
+            tenants,
+            answer,
+            || None,
+            move |whole| (packets(whole), ()),
+        ))
+    }
+
+    /// Runs a request. While it runs, the client receives the messages from `news`, and then the
+    /// packets of the response. These are encoded as the client reads them. The memory of the
+    /// response stays reserved until then.
+    fn run_streaming<T, W, I, H>(
+        &self,
+        route: &'static str,
+        tenants: Vec<TenantId>,
+        answer: impl Future<Output = Result<PartialResult<W>, ApiError>> + Send + 'static,
+        mut news: impl FnMut() -> Option<T> + Send + 'static,
+        packets: impl FnOnce(W) -> (I, H) + Send + 'static,
+    ) -> MessageReceiver<T>
+    where
+        T: Send + 'static,
+        W: Send + 'static,
+        I: Iterator<Item = T> + Send + 'static,
+        H: Send + 'static,
+    {
+        let (api, (sender, receiver)) = (Arc::clone(&self.0), mpsc::channel(WAITING_MAX));
+        self.0.deps.tasks.spawn(async move {
+            // Boxed, because the futures of some queries are large.
+            let mut query = Box::pin(run_admitted(&api, route, &tenants, answer, |_| 200));
+            let answered = loop {
+                tokio::select! {
+                    answered = &mut query => break answered,
+                    // A client that went away needs no response.
+                    () = sender.closed() => return,
+                    () = api.deps.clock.sleep(PROGRESS_EVERY) => {
+                        if let Some(news) = news() {
+                            let _ = sender.try_send(Ok(news));
+                        }
+                    }
+                }
+            };
+            match answered {
+                Ok(PartialResult { value, missing }) => {
+                    api.count_missing(&missing);
+                    let (packets, reservation) = packets(value);
+                    for packet in packets {
+                        if sender.send(Ok(packet)).await.is_err() {
+                            break;
+                        }
+                    }
+                    drop(reservation);
+                }
+                Err(fault) => {
+                    let _ = sender.send(Err(fault)).await;
+                }
+            }
+        });
+        receiver
+    }
+
+    /// Runs a search, for any protocol.
+    pub(crate) fn stream_search(
+        &self,
+        route: &'static str,
+        tenants: Vec<TenantId>,
+        ask: SearchRequest,
+        partial: PartialSearchPolicy,
+    ) -> MessageReceiver<SearchResponse> {
+        let (api, of, progress) =
+            (Arc::clone(&self.0), tenants.clone(), SearchProgress::with_listener());
+        let (heard, mut sent) = (progress.clone(), SentTraces::default());
+        let answer =
+            async move { responses::search(&api, &tenants, &ask, partial, &progress).await };
+        let news = move || Some(sent.next_update(&heard));
+        self.run_streaming(route, of, answer, news, |found| {
+            let SearchResult { response, reservations, .. } = found;
+            (search_packets(response), reservations)
+        })
+    }
+}
+
+#[tonic::async_trait]
+impl StreamingQuerier for StreamingService {
+    type SearchStream = ResponseStream<SearchResponse>;
+    type SearchTagsStream = ResponseStream<SearchTagsResponse>;
+    type SearchTagsV2Stream = ResponseStream<SearchTagsV2Response>;
+    type SearchTagValuesStream = ResponseStream<SearchTagValuesResponse>;
+    type SearchTagValuesV2Stream = ResponseStream<SearchTagValuesV2Response>;
+    type MetricsQueryRangeStream = ResponseStream<QueryRangeResponse>;
+    type MetricsQueryInstantStream = ResponseStream<QueryInstantResponse>;
+
+    async fn search(
+        &self,
+        request: Request<clew_proto::tempopb::SearchRequest>,
+    ) -> Result<Response<Self::SearchStream>, Status> {
+        let tenants = self.tenants(&request)?;
+        let partial =
+            PartialSearchPolicy::from_headers(request.metadata().as_ref(), &self.0.config);
+        let partial = partial.map_err(to_grpc_status)?;
+        let ask = from_search(request.into_inner(), &self.0.limits.for_tenants(&tenants));
+        let ask = ask.and_then(|ask| self.0.limits.check_search(&tenants, ask));
+        let ask = ask.map_err(|fault| self.refuse(&tenants, fault))?;
+        Ok(respond(self.stream_search("stream_search", tenants, ask, partial)))
+    }
+
+    async fn search_tags(
+        &self,
+        request: Request<SearchTagsRequest>,
+    ) -> Result<Response<Self::SearchTagsStream>, Status> {
+        let tenants = self.tenants(&request)?;
+        let ask =
+            from_tag_names(request.into_inner(), &self.0.config.query).map_err(to_grpc_status)?;
+        let (api, of) = (Arc::clone(&self.0), tenants.clone());
+        let answer = async move { responses::tag_names_v1(&api, &tenants, &ask).await };
+        Ok(self.run_unary("stream_tag_names_v1", of, answer, |whole| {
+            let SearchTagsResponse { tag_names, metrics } = whole;
+            let packet =
+                move |tag_names| SearchTagsResponse { tag_names, metrics: metrics.clone() };
+            chunks(tag_names, String::len).map(packet)
+        }))
+    }
+
+    async fn search_tags_v2(
+        &self,
+        request: Request<SearchTagsRequest>,
+    ) -> Result<Response<Self::SearchTagsV2Stream>, Status> {
+        let tenants = self.tenants(&request)?;
+        let ask =
+            from_tag_names(request.into_inner(), &self.0.config.query).map_err(to_grpc_status)?;
+        let (api, of) = (Arc::clone(&self.0), tenants.clone());
+        let answer = async move { responses::tag_names_v2(&api, &tenants, &ask).await };
+        // The size of tags is limited, so the response fits into one packet.
+        Ok(self.run_unary("stream_tag_names_v2", of, answer, iter::once))
+    }
+
+    async fn search_tag_values(
+        &self,
+        request: Request<SearchTagValuesRequest>,
+    ) -> Result<Response<Self::SearchTagValuesStream>, Status> {
+        let tenants = self.tenants(&request)?;
+        let ask =
+            from_tag_values(request.into_inner(), &self.0.config.query).map_err(to_grpc_status)?;
+        let (api, of) = (Arc::clone(&self.0), tenants.clone());
+        let answer = async move { responses::tag_values_v1(&api, &tenants, &ask).await };
+        Ok(self.run_unary("stream_tag_values_v1", of, answer, |whole| {
+            let SearchTagValuesResponse { tag_values, metrics } = whole;
+            let packet =
+                move |tag_values| SearchTagValuesResponse { tag_values, metrics: metrics.clone() };
+            chunks(tag_values, String::len).map(packet)
+        }))
+    }
+
+    async fn search_tag_values_v2(
+        &self,
+        request: Request<SearchTagValuesRequest>,
+    ) -> Result<Response<Self::SearchTagValuesV2Stream>, Status> {
+        let tenants = self.tenants(&request)?;
+        let ask =
+            from_tag_values(request.into_inner(), &self.0.config.query).map_err(to_grpc_status)?;
+        let (api, of) = (Arc::clone(&self.0), tenants.clone());
+        let answer = async move { responses::tag_values_v2(&api, &tenants, &ask).await };
+        Ok(self.run_unary("stream_tag_values_v2", of, answer, |whole| {
+            let SearchTagValuesV2Response { tag_values, metrics } = whole;
+            let packet = move |tag_values| SearchTagValuesV2Response {
+                tag_values,
+                metrics: metrics.clone(),
+            };
+            chunks(tag_values, Message::encoded_len).map(packet)
+        }))
+    }
+
+    async fn metrics_query_range(
+        &self,
+        request: Request<QueryRangeRequest>,
+    ) -> Result<Response<Self::MetricsQueryRangeStream>, Status> {
+        let tenants = self.tenants(&request)?;
+        let now = self.0.deps.clock.now_unix();
+        let ask = from_range(request.into_inner(), &self.0.limits.for_tenants(&tenants), now);
+        let ask = ask.map_err(|fault| self.refuse(&tenants, fault))?;
+        let (api, of, progress) =
+            (Arc::clone(&self.0), tenants.clone(), SeriesProgress::with_listener());
+        let (heard, asked) = (progress.clone(), ask.clone());
+        let answer = async move { responses::metrics_range(&api, &tenants, &ask, &progress).await };
+        let news = move || Some(responses::range_so_far(&heard, &asked));
+        Ok(respond(self.run_streaming("stream_metrics_range", of, answer, news, |counted| {
+            let MetricsResult { response, reservation, .. } = counted;
+            let QueryRangeResponse { series, metrics, status, message } = response;
+            let packet = move |series| QueryRangeResponse {
+                series,
+                metrics: metrics.clone(),
+                status,
+                message: message.clone(),
+            };
+            (chunks(series, Message::encoded_len).map(packet), reservation)
+        })))
+    }
+
+    async fn metrics_query_instant(
+        &self,
+        request: Request<QueryInstantRequest>,
+    ) -> Result<Response<Self::MetricsQueryInstantStream>, Status> {
+        let tenants = self.tenants(&request)?;
+        let now = self.0.deps.clock.now_unix();
+        let ask = from_instant(request.into_inner(), &self.0.limits.for_tenants(&tenants), now);
+        let ask = ask.map_err(|fault| self.refuse(&tenants, fault))?;
+        let (api, of, progress) =
+            (Arc::clone(&self.0), tenants.clone(), SeriesProgress::with_listener());
+        let (heard, mut last) = (progress.clone(), Vec::new());
+        let answer =
+            async move { responses::metrics_instant(&api, &tenants, &ask, &progress).await };
+        let news = move || Some(responses::instant_so_far(&heard, &mut last));
+        // In one packet, because clients only show the last message of such a query.
+        Ok(respond(self.run_streaming("stream_metrics_instant", of, answer, news, |counted| {
+            (iter::once(counted.response), counted.reservation)
+        })))
+    }
+}
+
+/// The traces that were already sent.
+#[derive(Default)]
+struct SentTraces(HashMap<String, TraceSearchMetadata>);
+
+impl SentTraces {
+    /// New and changed traces, up to the size of a packet, and the progress of the search.
+    fn next_update(&mut self, progress: &SearchProgress) -> SearchResponse {
+        let found = progress.take();
+        let mut traces = Vec::new();
+        let mut bytes = 0;
+        let metrics = Some(responses::progress_metrics(&found));
+        for mut trace in found.news.unwrap_or_default() {
+            responses::show_first_spanset(&mut trace);
+            bytes += trace.encoded_len();
+            if self.0.get(&trace.trace_id) == Some(&trace) {
+                continue;
+            }
+            if bytes > PACKET_BYTES_MAX {
+                break;
+            }
+            self.0.insert(trace.trace_id.clone(), trace.clone());
+            traces.push(trace);
+        }
+        SearchResponse { traces, metrics, ..SearchResponse::default() }
+    }
+}
+
+/// The complete response. Each packet says that all steps are done.
+fn search_packets(whole: SearchResponse) -> impl Iterator<Item = SearchResponse> {
+    let SearchResponse { traces, metrics, status, message } = whole;
+    let traces = traces.into_iter().map(|mut trace| {
+        responses::show_first_spanset(&mut trace);
+        trace
+    });
+    chunks(traces, Message::encoded_len).map(move |traces| SearchResponse {
+        traces,
+        metrics: metrics.clone(),
+        status,
+        message: message.clone(),
+    })
+}
+
+/// Divides a list into parts that fit into a packet. An empty list becomes one empty part.
+fn chunks<T>(
+    all: impl IntoIterator<Item = T>,
+    bytes_of: impl Fn(&T) -> usize,
+) -> impl Iterator<Item = Vec<T>> {
+    // Maximum overhead of an entry: a tag and a length.
+    const FRAMING: usize = 8;
+    let (mut all, mut is_first) = (all.into_iter().peekable(), true);
+    std::iter::from_fn(move || {
+        let (mut chunk, mut bytes) = (Vec::new(), 0);
+        while let Some(next) = all.peek() {
+            bytes += bytes_of(next) + FRAMING;
+            if !chunk.is_empty() && bytes > PACKET_BYTES_MAX - 4096 {
+                break;
+            }
+            chunk.extend(all.next());
+        }
+        let is_any = !chunk.is_empty() || is_first;
+        is_first = false;
+        is_any.then_some(chunk)
+    })
+}
+
+fn respond<T: Send + 'static>(parts: MessageReceiver<T>) -> Response<ResponseStream<T>> {
+    let answers = stream::unfold(parts, |mut parts| async move {
+        let part = parts.recv().await?;
+        Some((part.map_err(to_grpc_status), parts))
+    });
+    Response::new(answers.boxed())
+}
+
+/// Converts status codes like Tempo.
+fn to_grpc_status(fault: ApiError) -> Status {
+    let code = match fault.status {
+        StatusCode::BAD_REQUEST | StatusCode::UNPROCESSABLE_ENTITY => Code::InvalidArgument,
+        StatusCode::UNAUTHORIZED => Code::Unauthenticated,
+        StatusCode::NOT_FOUND => Code::NotFound,
+        StatusCode::TOO_MANY_REQUESTS => Code::ResourceExhausted,
+        StatusCode::SERVICE_UNAVAILABLE => Code::Unavailable,
+        StatusCode::GATEWAY_TIMEOUT => Code::DeadlineExceeded,
+        status if status.is_server_error() => Code::Internal,
+        _ => Code::Unknown,
+    };
+    match fault.retry_after {
+        None => Status::new(code, fault.message),
+        Some(delay) => {
+            let details = retry_info_details(code, &fault.message, delay);
+            Status::with_details(code, fault.message, details.into())
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn answers_are_cut_into_packets_and_none_is_lost() {
+        let trace = |at: usize| TraceSearchMetadata {
+            trace_id: format!("{at:x}"),
+            root_trace_name: "x".repeat(100_000),
+            ..TraceSearchMetadata::default()
+        };
+        let traces: Vec<_> = (1..=35).map(trace).collect();
+        let whole = SearchResponse { traces: traces.clone(), ..SearchResponse::default() };
+        let packets: Vec<_> = search_packets(whole).collect();
+        assert_eq!(packets.len(), 4);
+        assert!(packets.iter().all(|packet| packet.encoded_len() <= PACKET_BYTES_MAX));
+        let joined: Vec<_> = packets.into_iter().flat_map(|packet| packet.traces).collect();
+        assert_eq!(joined, traces);
+        assert_eq!(search_packets(SearchResponse::default()).count(), 1);
+        let lists: Vec<_> = chunks([5 << 20, 1, 1], |bytes| *bytes).collect();
+        assert_eq!(lists, [vec![5 << 20], vec![1, 1]]);
+    }
+
+    #[test]
+    fn progress_names_what_is_new_or_changed() {
+        use clew_proto::query::v1 as query;
+
+        let found = |names: &[(&str, u32)]| {
+            let found = |(id, duration_ms): &(&str, u32)| query::FoundTrace {
+                metadata: Some(TraceSearchMetadata {
+                    trace_id: (*id).to_owned(),
+                    duration_ms: *duration_ms,
+                    ..TraceSearchMetadata::default()
+                }),
+                ..query::FoundTrace::default()
+            };
+            query::SearchResponse {
+                traces: names.iter().map(found).collect(),
+                ..query::SearchResponse::default()
+            }
+        };
+        let (progress, mut sent) = (SearchProgress::with_listener(), SentTraces::default());
+        let mut news = || {
+            let news = sent.next_update(&progress);
+            let metrics = news.metrics.unwrap();
+            let names = news.traces.into_iter().map(|trace| trace.trace_id).collect::<Vec<_>>();
+            (names.join(" "), metrics.completed_jobs, metrics.total_jobs)
+        };
+        progress.add_steps(2);
+        assert_eq!(news(), (String::new(), 0, 2));
+        progress.report(2, &found(&[("a", 1), ("b", 1)]));
+        assert_eq!(news(), ("a b".to_owned(), 2, 2));
+        assert_eq!(news(), (String::new(), 2, 2));
+        progress.add_steps(1);
+        progress.report(1, &found(&[("a", 1), ("b", 2), ("c", 1)]));
+        assert_eq!(news(), ("b c".to_owned(), 3, 3));
+    }
+
+    #[test]
+    fn faults_have_the_code_that_tempo_gives_them() {
+        for (status, code) in [
+            (StatusCode::BAD_REQUEST, Code::InvalidArgument),
+            (StatusCode::TOO_MANY_REQUESTS, Code::ResourceExhausted),
+            (StatusCode::NOT_FOUND, Code::NotFound),
+            (StatusCode::INTERNAL_SERVER_ERROR, Code::Internal),
+        ] {
+            assert_eq!(to_grpc_status(ApiError::new(status, "x")).code(), code);
+        }
+    }
+}

@@ -1,0 +1,38 @@
+//! Endpoints that do not read data.
+
+use std::sync::Arc;
+
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+
+use crate::http::error::ApiError;
+use crate::http::response::serialize_json;
+use crate::state::QuerierState;
+
+/// The version of Tempo whose API this implements. It tells Grafana which features to use: search
+/// streaming from 2.2.0, and metrics streaming from 2.7.0.
+pub(crate) const TEMPO_API_VERSION: &str = "2.7.0";
+
+/// The health check of Grafana's data source.
+pub(crate) async fn echo() -> &'static str {
+    "echo\n"
+}
+
+/// `GET /api/openapi.yaml`
+pub(crate) async fn openapi() -> impl IntoResponse {
+    let description = include_str!("../../../../docs/reference/openapi.yaml");
+    ([(http::header::CONTENT_TYPE, "application/yaml")], description)
+}
+
+/// `GET /api/status/buildinfo`
+pub(crate) async fn build_info(State(api): State<Arc<QuerierState>>) -> Result<Response, ApiError> {
+    let version = &api.version;
+    serialize_json(&serde_json::json!({
+        "version": TEMPO_API_VERSION,
+        "revision": version.revision,
+        "branch": format!("clew-{}", version.version),
+        "buildDate": version.build_date,
+        "buildUser": "",
+        "goVersion": "",
+    }))
+}

@@ -1,0 +1,207 @@
+//! Parses the parameters of a metrics query.
+
+use clew_coordinator::QueryConfig;
+use clew_coordinator::request::metrics::{
+    DEFAULT_RANGE, MetricsParams, MetricsRequest, check_range,
+};
+use clew_model::UnixNanos;
+use clew_proto::tempopb;
+
+use super::params::expression;
+use crate::http::error::ApiError;
+use crate::http::query_string::QueryParams;
+use crate::http::time_params::{self, time};
+
+/// Parses a request for series or, with `instant`, for one value over the whole range.
+pub(crate) fn metrics(
+    parameters: &QueryParams,
+    limits: &QueryConfig,
+    now: UnixNanos,
+    instant: bool,
+) -> Result<MetricsRequest, ApiError> {
+    let (start, end) = parse_bounds(parameters, now)?;
+    let request = MetricsParams {
+        query: expression(parameters, &["q", "query"], limits)?.unwrap_or_default(),
+        start: Some(start),
+        end: Some(end),
+        step: if instant { None } else { time_params::step(parameters)? },
+        exemplars: if instant { 0 } else { number(parameters, "exemplars")? },
+        series: number(parameters, "maxSeries")?,
+        instant,
+    };
+    Ok(request.check(limits, now)?)
+}
+
+/// Converts a request for series from gRPC.
+pub(crate) fn from_range(
+    request: tempopb::QueryRangeRequest,
+    limits: &QueryConfig,
+    now: UnixNanos,
+) -> Result<MetricsRequest, ApiError> {
+    let request = MetricsParams {
+        query: request.query,
+        start: unless_zero(request.start),
+        end: unless_zero(request.end),
+        step: unless_zero(request.step),
+        exemplars: request.exemplars,
+        series: request.max_series,
+        instant: request.instant.unwrap_or(false),
+    };
+    Ok(request.check(limits, now)?)
+}
+
+/// Converts a request for values from gRPC.
+pub(crate) fn from_instant(
+    request: tempopb::QueryInstantRequest,
+    limits: &QueryConfig,
+    now: UnixNanos,
+) -> Result<MetricsRequest, ApiError> {
+    let request = MetricsParams {
+        query: request.query,
+        start: unless_zero(request.start),
+        end: unless_zero(request.end),
+        instant: true,
+        ..MetricsParams::default()
+    };
+    Ok(request.check(limits, now)?)
+}
+
+/// In a message, zero means "not set".
+fn unless_zero(number: u64) -> Option<u64> {
+    (number != 0).then_some(number)
+}
+
+/// The time range of a query. The default is the last hour.
+pub(crate) fn range(
+    parameters: &QueryParams,
+    limits: &QueryConfig,
+    now: UnixNanos,
+) -> Result<(u64, u64), ApiError> {
+    let (start, end) = parse_bounds(parameters, now)?;
+    check_range(start, end, limits)?;
+    Ok((start, end))
+}
+
+fn parse_bounds(parameters: &QueryParams, now: UnixNanos) -> Result<(u64, u64), ApiError> {
+    let end = time(parameters, "end")?.unwrap_or(now.0);
+    let start = match time(parameters, "start")? {
+        Some(start) => start,
+        None => {
+            end.saturating_sub(time_params::duration(parameters, "since")?.unwrap_or(DEFAULT_RANGE))
+        }
+    };
+    Ok((start, end))
+}
+
+fn number(parameters: &QueryParams, name: &str) -> Result<u32, ApiError> {
+    let Some(text) = parameters.get(name) else { return Ok(0) };
+    text.parse().map_err(|_| {
+        ApiError::bad_request(format!(
+            "invalid {name}: \"{}\"; use a number that is not negative",
+            text.escape_debug()
+        ))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: u64 = 1_000_000_000;
+    const MILLI: u64 = 1_000_000;
+    const NOW: UnixNanos = UnixNanos::from_seconds(10_000);
+
+    fn ask(query: &str) -> Result<MetricsRequest, ApiError> {
+        metrics(&QueryParams::parse(query).unwrap(), &QueryConfig::default(), NOW, false)
+    }
+
+    #[test]
+    fn steps_end_at_multiples_and_cover_the_range() {
+        let ask = ask("q={}|rate()&start=1003&end=1062&step=15").unwrap();
+        let ends: Vec<u64> =
+            (0..ask.grid.count()).map(|step| ask.grid.step_end(step) / SECOND).collect();
+        assert_eq!(ends, [990, 1005, 1020, 1035, 1050, 1065]);
+        assert_eq!((ask.window, ask.exemplars, ask.series), (15 * SECOND, 100, 0));
+    }
+
+    #[test]
+    fn a_step_as_long_as_the_range_is_the_range() {
+        for (query, count) in [
+            ("start=100&end=160&step=60", 1),
+            ("start=100.2&end=160.9&step=60s", 1),
+            ("start=100.9&end=160.2&step=60", 1),
+            ("start=100&end=160&step=1h", 1),
+            ("start=100&end=162&step=60", 3),
+            ("start=100&end=101.5&step=1", 3),
+        ] {
+            let ask = ask(&format!("q={{}}|rate()&{query}")).unwrap();
+            assert_eq!(ask.grid.count(), count, "{query}");
+            if count == 1 {
+                assert_eq!(ask.window, ask.grid.until() - ask.grid.after() - 1, "{query}");
+            }
+        }
+    }
+
+    #[test]
+    fn an_instant_query_has_one_step_with_both_ends() {
+        let parameters = QueryParams::parse("query={}|rate()&start=100&end=160").unwrap();
+        let ask = metrics(&parameters, &QueryConfig::default(), NOW, true).unwrap();
+        assert_eq!((ask.grid.count(), ask.window, ask.exemplars), (1, 60 * SECOND, 0));
+        let at = [100 * SECOND - 1, 100 * SECOND, 160 * SECOND, 160 * SECOND + 1];
+        assert_eq!(at.map(|time| ask.grid.step_at(time) == 0), [false, true, true, false]);
+    }
+
+    #[test]
+    fn messages_mean_the_same_as_parameters() {
+        let limits = QueryConfig::default();
+        let request = tempopb::QueryRangeRequest {
+            query: "{}|rate()".to_owned(),
+            start: 1_003 * SECOND,
+            end: 1_062 * SECOND,
+            step: 15 * SECOND,
+            ..tempopb::QueryRangeRequest::default()
+        };
+        let found = from_range(request.clone(), &limits, NOW);
+        assert_eq!(found, ask("q={}|rate()&start=1003&end=1062&step=15"));
+        let request = tempopb::QueryRangeRequest { query: request.query, ..Default::default() };
+        assert_eq!(from_range(request, &limits, NOW), ask("q={}|rate()"));
+    }
+
+    #[test]
+    fn times_come_in_many_forms() {
+        for (text, nanos) in [
+            ("100", 100 * SECOND),
+            ("100.5", 100 * SECOND + SECOND / 2),
+            ("100000000001", 100_000_000_001),
+            ("1970-01-01T00:01:40Z", 100 * SECOND),
+        ] {
+            let found = time(&QueryParams::from_pairs([("t", text.to_owned())]), "t").unwrap();
+            assert_eq!(found, Some(nanos), "{text}");
+        }
+        let default = ask("q={}|rate()").unwrap();
+        assert_eq!(default.grid.until(), NOW.0.next_multiple_of(15 * SECOND));
+        assert_eq!(default.grid.step(), 15 * SECOND);
+        let since = ask("q={}|rate()&since=60s").unwrap();
+        assert_eq!(since.grid.step(), 250 * MILLI);
+    }
+
+    #[test]
+    fn what_is_wrong_is_named_with_what_would_be_right() {
+        for (query, part) in [
+            ("", "expected a metrics query"),
+            ("q={}", "with a function such as rate()"),
+            ("q={}|rate(", "parse error"),
+            ("q={}|rate()&start=5&end=5", "end must be greater than start"),
+            ("q={}|rate()&start=x", "invalid start"),
+            ("q={}|rate()&step=0", "invalid step"),
+            ("q={}|rate()&step=-5s", "invalid step"),
+            ("q={}|rate()&start=1&end=100000&step=1", "use at least 10000ms"),
+            ("q={}|rate()&exemplars=many", "invalid exemplars"),
+            ("q={}|rate()&end=18446744073709551615&start=1", "out of range"),
+        ] {
+            let fault = ask(query).unwrap_err();
+            assert!(fault.message.contains(part), "{query}: {}", fault.message);
+            assert_eq!(fault.status, http::StatusCode::BAD_REQUEST);
+        }
+    }
+}

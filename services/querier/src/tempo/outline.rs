@@ -1,0 +1,81 @@
+//! `GET /api/v2/traces/{id}/outline`: what a waterfall chart needs of a trace of any size.
+
+use std::sync::Arc;
+
+use axum::extract::{Path, State};
+use axum::response::Response;
+use clew_coordinator::PartialResult;
+use clew_model::SpanId;
+use clew_model::id::from_hex;
+use clew_query::TraceOutline;
+use http::{HeaderMap, StatusCode, Uri};
+
+use super::encode::outline_json;
+use super::handlers::{RequestContext, find_trace};
+use crate::http::error::ApiError;
+use crate::http::limiter::run_limited;
+use crate::http::query_string::QueryParams;
+use crate::http::response::{json, with_weight_header};
+use crate::state::QuerierState;
+
+/// Maximum and default number of spans in an outline.
+const SPANS_MAX: usize = 1_000_000;
+const SPANS_DEFAULT: usize = 200_000;
+
+/// Approximate size of a span in an outline, including its events.
+const SPAN_BYTES: u64 = 160;
+
+/// `GET /api/v2/traces/{id}/outline`
+pub(crate) async fn outline(
+    State(api): State<Arc<QuerierState>>,
+    Path(id): Path<String>,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Response {
+    run_limited(&api, "outline", &headers, async {
+        let asked = RequestContext::from_request(&api, &uri, &headers)?;
+        let (limit, below) = (limit(&asked.parameters)?, parse_subtree_root(&asked.parameters)?);
+        let PartialResult { value, mut missing } = find_trace(&api, &asked, &id, None).await?;
+        if value.too_large {
+            let max = api.config.query.trace_bytes_max;
+            let why = format!("trace exceeds max size (max bytes: {})", max.0);
+            missing.add("trace_too_large", "trace".to_owned(), why);
+        }
+        let Some(trace) = value.trace else {
+            let why = missing.message();
+            let status = match why {
+                Some(_) => StatusCode::SERVICE_UNAVAILABLE,
+                None => StatusCode::NOT_FOUND,
+            };
+            return Err(ApiError::new(status, why.unwrap_or_else(|| "trace not found".to_owned())));
+        };
+        let (message, weight) = (missing.message(), value.weight);
+        let expected = SPAN_BYTES * trace.spans.len().min(limit) as u64;
+        let write = move || {
+            let outline = TraceOutline::new(&trace, below, limit).map_err(std::io::Error::other)?;
+            let written = outline_json(trace.id, &outline, weight, message.as_deref());
+            written.map_err(std::io::Error::other)
+        };
+        let response = json(api.encode_reserved(expected, write).await?);
+        drop(value.reservations);
+        Ok(api.finish(with_weight_header(response, weight), &missing))
+    })
+    .await
+}
+
+fn limit(parameters: &QueryParams) -> Result<usize, ApiError> {
+    let Some(given) = parameters.get("limit") else { return Ok(SPANS_DEFAULT) };
+    let limit = given.parse().ok().filter(|limit| (1..=SPANS_MAX).contains(limit));
+    limit.ok_or_else(|| {
+        ApiError::bad_request(format!("invalid limit {given:?}: use 1 to {SPANS_MAX}"))
+    })
+}
+
+fn parse_subtree_root(parameters: &QueryParams) -> Result<Option<SpanId>, ApiError> {
+    let Some(given) = parameters.get("below") else { return Ok(None) };
+    let id = from_hex(given).and_then(|bytes| SpanId::from_wire(&bytes));
+    let wrong = || {
+        ApiError::bad_request(format!("invalid below {given:?}: use a span ID of 16 hex digits"))
+    };
+    id.map(Some).ok_or_else(wrong)
+}

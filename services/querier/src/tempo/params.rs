@@ -1,0 +1,542 @@
+//! Parses and validates the parameters of requests by the rules of the Tempo API. Every error is a
+//! 400 that names the parameter.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clew_coordinator::request::metrics::check_length;
+use clew_coordinator::request::{
+    RequestRange, SearchRequest, TagNamesQuery, TagScope, TagValuesQuery,
+};
+use clew_coordinator::{QueryConfig, TenantLimit};
+use clew_model::{TraceId, UnixNanos};
+use clew_proto::tempopb;
+use clew_query::SpanPruner;
+use clew_runtime::units::HumanDuration;
+
+use super::logfmt;
+use super::tag_path::TagInPath;
+use crate::http::error::ApiError;
+use crate::http::query_string::QueryParams;
+use crate::http::time_params::{duration, plausible_time};
+
+/// Parameters of a search that are never interpreted as tags.
+const RESERVED: [&str; 10] = [
+    "q",
+    "explain",
+    "tags",
+    "minDuration",
+    "maxDuration",
+    "limit",
+    "spss",
+    "start",
+    "end",
+    "since",
+];
+
+const SECOND: u64 = 1_000_000_000;
+const MILLI: u64 = 1_000_000;
+
+/// Parses the trace ID in a path.
+pub(crate) fn trace_id(segment: &str) -> Result<TraceId, ApiError> {
+    TraceId::parse_padded(segment).map_err(|error| ApiError::bad_request(error.to_string()))
+}
+
+/// The time range of a look-up by ID. It is only a hint, so either end may be missing.
+pub(crate) fn trace_range(parameters: &QueryParams) -> Result<Option<RequestRange>, ApiError> {
+    let (start, end) = (plausible_time(parameters, "start")?, plausible_time(parameters, "end")?);
+    if let (Some(start), Some(end)) = (start, end)
+        && end <= start
+    {
+        return Err(reversed_range(start, end));
+    }
+    Ok(match (start, end) {
+        (None, None) => None,
+        (start, end) => Some(RequestRange {
+            start: UnixNanos(start.unwrap_or(0)),
+            end: inclusive_end(end.unwrap_or(u64::from(u32::MAX) * SECOND)),
+        }),
+    })
+}
+
+/// Which spans of a trace to keep, or `None` if there is no filter.
+pub(crate) fn prune(
+    parameters: &QueryParams,
+    limits: &QueryConfig,
+) -> Result<Option<SpanPruner>, ApiError> {
+    let Some(query) = expression(parameters, &["q"], limits)? else { return Ok(None) };
+    if query.trim().is_empty() {
+        return Ok(None);
+    }
+    // Without the hierarchy, the number of ancestors is not even parsed.
+    let up = match parse_bool(parameters, "keep_hierarchy")? {
+        true => depth(parameters, "ancestor_depth", None)?,
+        false => Some(0),
+    };
+    let down = depth(parameters, "match_depth", Some(0))?;
+    Ok(Some(
+        SpanPruner::new(&query, up, down)
+            .map_err(|error| ApiError::bad_request(error.to_string()))?,
+    ))
+}
+
+/// Whether the response should explain how the search ran.
+pub(crate) fn explain(parameters: &QueryParams) -> Result<bool, ApiError> {
+    parse_bool(parameters, "explain")
+}
+
+/// A boolean in any spelling that Go's parser accepts.
+fn parse_bool(parameters: &QueryParams, name: &str) -> Result<bool, ApiError> {
+    match parameters.get(name) {
+        None | Some("0" | "f" | "F" | "false" | "FALSE" | "False") => Ok(false),
+        Some("1" | "t" | "T" | "true" | "TRUE" | "True") => Ok(true),
+        Some(text) => {
+            let text = text.escape_debug();
+            Err(ApiError::bad_request(format!(
+                "invalid {name}: \"{text}\" is neither true nor false"
+            )))
+        }
+    }
+}
+
+/// A number of generations, where -1 means all.
+fn depth(
+    parameters: &QueryParams,
+    name: &str,
+    default: Option<u32>,
+) -> Result<Option<u32>, ApiError> {
+    match integer(parameters, name)? {
+        None => Ok(default),
+        Some(-1) => Ok(None),
+        Some(hops) if hops < -1 => {
+            Err(ApiError::bad_request(format!("invalid {name}: must be at least -1, found {hops}")))
+        }
+        Some(hops) => Ok(Some(u32::try_from(hops).unwrap_or(u32::MAX))),
+    }
+}
+
+pub(crate) fn search(
+    parameters: &QueryParams,
+    limits: &QueryConfig,
+    now: UnixNanos,
+) -> Result<SearchRequest, ApiError> {
+    let query = expression(parameters, &["q", "query"], limits)?;
+    let ask = SearchRequest {
+        tags: search_tags(parameters, query.is_some())?,
+        query: query.unwrap_or_default(),
+        min_duration_nanos: duration(parameters, "minDuration")?.unwrap_or(0),
+        max_duration_nanos: duration(parameters, "maxDuration")?.unwrap_or(0),
+        range: match duration(parameters, "since")? {
+            Some(since) => {
+                Some(RequestRange { start: UnixNanos(now.0.saturating_sub(since)), end: now })
+            }
+            None => time_range(parameters)?,
+        },
+        limit: match integer(parameters, "limit")? {
+            None => limits.default_limit,
+            Some(limit) if limit <= 0 => {
+                return Err(ApiError::bad_request("invalid limit: must be a positive number"));
+            }
+            Some(limit) => u32::try_from(limit).unwrap_or(u32::MAX),
+        },
+        spans_per_spanset: match integer(parameters, "spss")? {
+            // Tempo's command line sends zero for "not set".
+            None | Some(0) => limits.default_spans_per_spanset,
+            Some(spss) => u32::try_from(spss).map_err(|_| {
+                ApiError::bad_request("invalid spss: must be a non-negative number")
+            })?,
+        },
+        examples_only: false,
+        skipped_split_traces: BTreeSet::new(),
+    };
+    check_search(&ask, limits)?;
+    Ok(ask)
+}
+
+fn check_search(ask: &SearchRequest, limits: &QueryConfig) -> Result<(), ApiError> {
+    let SearchRequest { min_duration_nanos, max_duration_nanos, limit, spans_per_spanset, .. } =
+        *ask;
+    if max_duration_nanos != 0 && max_duration_nanos < min_duration_nanos {
+        return Err(ApiError::bad_request("invalid maxDuration: must be greater than minDuration"));
+    }
+    if limits.limit_max != 0 && limit > limits.limit_max {
+        let max = limits.limit_max;
+        return Err(ApiError::bad_request(format!("limit {limit} exceeds max limit {max}")));
+    }
+    if limits.spans_per_spanset_max != 0 && spans_per_spanset > limits.spans_per_spanset_max {
+        let max = limits.spans_per_spanset_max;
+        return Err(ApiError::bad_request(format!(
+            "spss {spans_per_spanset} exceeds max spss {max}"
+        )));
+    }
+    check_range(ask.range, limits)
+}
+
+fn check_range(range: Option<RequestRange>, limits: &QueryConfig) -> Result<(), ApiError> {
+    let Some(range) = range else { return Ok(()) };
+    let longest = limits.search_range_max;
+    let (start, end) = (range.start.as_seconds(), range.end.as_seconds());
+    if !longest.0.is_zero() && end.saturating_sub(start) > longest.0.as_secs() {
+        let (limit, asked) = (TenantLimit::SearchRange, HumanDuration::seconds(end - start));
+        let message = format!(
+            "range specified by start and end exceeds {longest} ({limit}). received start={start} \
+             end={end}, which is {asked}"
+        );
+        return Err(ApiError::bad_request(message).with_limit(limit));
+    }
+    Ok(())
+}
+
+fn search_tags(
+    parameters: &QueryParams,
+    has_query: bool,
+) -> Result<BTreeMap<String, String>, ApiError> {
+    if let Some(text) = parameters.get("tags") {
+        if has_query {
+            return Err(ApiError::bad_request(
+                "invalid request: can't specify tags and q in the same query",
+            ));
+        }
+        return logfmt::parse(text)
+            .map_err(|error| ApiError::bad_request(format!("invalid tags: {error}")));
+    }
+    // Clients from before `tags` and `q` send every tag as a separate parameter.
+    if has_query || ["start", "end"].iter().any(|name| parameters.get(name).is_some()) {
+        return Ok(BTreeMap::new());
+    }
+    let mut tags = BTreeMap::new();
+    for (name, value) in parameters.iter() {
+        if !RESERVED.contains(&name) && name != "query" && !name.is_empty() && !value.is_empty() {
+            tags.entry(name.to_owned()).or_insert_with(|| value.to_owned());
+        }
+    }
+    Ok(tags)
+}
+
+/// Converts a search from gRPC.
+pub(crate) fn from_search(
+    request: tempopb::SearchRequest,
+    limits: &QueryConfig,
+) -> Result<SearchRequest, ApiError> {
+    if !request.tags.is_empty() && !request.query.is_empty() {
+        return Err(ApiError::bad_request(
+            "invalid request: can't specify tags and q in the same query",
+        ));
+    }
+    check_length(&request.query, limits)?;
+    let ask = SearchRequest {
+        query: request.query,
+        tags: request.tags,
+        min_duration_nanos: u64::from(request.min_duration_ms) * MILLI,
+        max_duration_nanos: u64::from(request.max_duration_ms) * MILLI,
+        range: range_in_seconds(request.start, request.end)?,
+        limit: unless_zero(request.limit, limits.default_limit),
+        spans_per_spanset: unless_zero(
+            request.spans_per_span_set,
+            limits.default_spans_per_spanset,
+        ),
+        examples_only: false,
+        skipped_split_traces: BTreeSet::new(),
+    };
+    check_search(&ask, limits)?;
+    Ok(ask)
+}
+
+/// Converts a request for names from gRPC.
+pub(crate) fn from_tag_names(
+    request: tempopb::SearchTagsRequest,
+    limits: &QueryConfig,
+) -> Result<TagNamesQuery, ApiError> {
+    check_length(&request.query, limits)?;
+    Ok(TagNamesQuery {
+        scope: scope(&request.scope)?,
+        query: request.query,
+        range: range_in_seconds(request.start, request.end)?,
+        limit: request.max_tags_per_scope,
+    })
+}
+
+/// Converts a request for values from gRPC.
+pub(crate) fn from_tag_values(
+    request: tempopb::SearchTagValuesRequest,
+    limits: &QueryConfig,
+) -> Result<TagValuesQuery, ApiError> {
+    check_length(&request.query, limits)?;
+    Ok(TagValuesQuery {
+        tag: request.tag_name,
+        decoded_again: None,
+        query: request.query,
+        range: range_in_seconds(request.start, request.end)?,
+        limit: request.max_tag_values,
+    })
+}
+
+/// In a message, zero means "not set".
+const fn unless_zero(number: u32, default: u32) -> u32 {
+    if number == 0 { default } else { number }
+}
+
+fn scope(name: &str) -> Result<TagScope, ApiError> {
+    TagScope::parse(name)
+        .ok_or_else(|| ApiError::bad_request(format!("invalid scope: {}", name.escape_debug())))
+}
+
+pub(crate) fn tag_names(
+    parameters: &QueryParams,
+    limits: &QueryConfig,
+) -> Result<TagNamesQuery, ApiError> {
+    Ok(TagNamesQuery {
+        scope: scope(parameters.get("scope").unwrap_or_default())?,
+        query: expression(parameters, &["q"], limits)?.unwrap_or_default(),
+        range: time_range(parameters)?,
+        limit: parse_lenient_limit(parameters, "limit"),
+    })
+}
+
+pub(crate) fn tag_values(
+    parameters: &QueryParams,
+    TagInPath { tag, decoded_again }: TagInPath,
+    limits: &QueryConfig,
+) -> Result<TagValuesQuery, ApiError> {
+    Ok(TagValuesQuery {
+        tag,
+        decoded_again,
+        query: expression(parameters, &["q"], limits)?.unwrap_or_default(),
+        range: time_range(parameters)?,
+        limit: parse_lenient_limit(parameters, "limit"),
+    })
+}
+
+/// The first of these parameters that is set, as TraceQL.
+pub(crate) fn expression(
+    parameters: &QueryParams,
+    names: &[&str],
+    limits: &QueryConfig,
+) -> Result<Option<String>, ApiError> {
+    let Some(text) = names.iter().find_map(|name| parameters.get(name)) else { return Ok(None) };
+    check_length(text, limits)?;
+    Ok(Some(text.to_owned()))
+}
+
+fn time_range(parameters: &QueryParams) -> Result<Option<RequestRange>, ApiError> {
+    let start = plausible_time(parameters, "start")?.unwrap_or(0);
+    range_in_nanos(start, plausible_time(parameters, "end")?.unwrap_or(0))
+}
+
+fn range_in_seconds(start: u32, end: u32) -> Result<Option<RequestRange>, ApiError> {
+    range_in_nanos(u64::from(start) * SECOND, u64::from(end) * SECOND)
+}
+
+/// Either both ends are set or none, where 0 for both means none.
+fn range_in_nanos(start: u64, end: u64) -> Result<Option<RequestRange>, ApiError> {
+    if start == 0 && end == 0 {
+        return Ok(None);
+    }
+    if start == 0 || end == 0 {
+        return Err(ApiError::bad_request(
+            "please provide non-zero values for http parameters start and end",
+        ));
+    }
+    if end < start {
+        return Err(reversed_range(start, end));
+    }
+    Ok(Some(RequestRange { start: UnixNanos(start), end: inclusive_end(end) }))
+}
+
+fn reversed_range(start: u64, end: u64) -> ApiError {
+    let (start, end) = (start / SECOND, end / SECOND);
+    ApiError::bad_request(format!(
+        "http parameter start must be before end. received start={start} end={end}"
+    ))
+}
+
+/// A range that ends at a whole second includes that second.
+fn inclusive_end(end: u64) -> UnixNanos {
+    UnixNanos(if end.is_multiple_of(SECOND) { end.saturating_add(SECOND - 1) } else { end })
+}
+
+fn integer(parameters: &QueryParams, name: &str) -> Result<Option<i64>, ApiError> {
+    let Some(text) = parameters.get(name) else { return Ok(None) };
+    let number = text.parse().map_err(|_| {
+        ApiError::bad_request(format!(
+            "invalid {name}: \"{}\" is not an integer",
+            text.escape_debug()
+        ))
+    })?;
+    Ok(Some(number))
+}
+
+/// Numbers in tag requests are parsed leniently: invalid text means no limit.
+fn parse_lenient_limit(parameters: &QueryParams, name: &str) -> u32 {
+    parameters.get(name).and_then(|text| text.parse().ok()).unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW: UnixNanos = UnixNanos::from_seconds(1_000_000);
+
+    fn ask(query: &str) -> Result<SearchRequest, ApiError> {
+        search(&QueryParams::parse(query).unwrap(), &QueryConfig::default(), NOW)
+    }
+
+    #[test]
+    fn searches_are_read() {
+        let found = ask("q=%7B%7D&limit=7&spss=0&start=10&end=20&minDuration=1ms").unwrap();
+        assert_eq!(found.query, "{}");
+        assert_eq!((found.limit, found.spans_per_spanset), (7, 3));
+        assert_eq!(found.min_duration_nanos, 1_000_000);
+        let range = found.range.unwrap();
+        assert_eq!((range.start.0, range.end.0), (10 * SECOND, 21 * SECOND - 1));
+        let found = ask("").unwrap();
+        assert_eq!((found.limit, found.spans_per_spanset, found.range), (20, 3, None));
+        assert!(found.query.is_empty() && found.tags.is_empty());
+        assert_eq!(ask("start=0&end=0").unwrap().range, None);
+        assert!(ask("start=1&end=604801").is_ok());
+        let in_seconds = ask("q={}&start=1735689600&end=1735693200&minDuration=90s");
+        assert_eq!(
+            ask("q={}&start=2025-01-01T00:00:00Z&end=1735693200000&minDuration=1.5+minutes"),
+            in_seconds
+        );
+        let range = ask("start=1.5&end=2.25").unwrap().range.unwrap();
+        assert_eq!((range.start.0, range.end.0), (1_500 * MILLI, 2_250 * MILLI));
+        let since = ask("since=1h").unwrap().range.unwrap();
+        assert_eq!((since.start.as_seconds(), since.end), (1_000_000 - 3_600, NOW));
+    }
+
+    #[test]
+    fn messages_mean_the_same_as_parameters() {
+        let limits = QueryConfig::default();
+        let request = tempopb::SearchRequest {
+            query: "{}".to_owned(),
+            limit: 7,
+            start: 10,
+            end: 20,
+            min_duration_ms: 1,
+            ..tempopb::SearchRequest::default()
+        };
+        let found = from_search(request.clone(), &limits);
+        assert_eq!(found, ask("q={}&limit=7&start=10&end=20&minDuration=1ms"));
+        assert_eq!(from_search(tempopb::SearchRequest::default(), &limits), ask(""));
+        for (request, part) in [
+            (tempopb::SearchRequest { end: 5, ..request.clone() }, "start=10 end=5"),
+            (tempopb::SearchRequest { limit: u32::MAX, ..request.clone() }, "exceeds max limit"),
+            (tempopb::SearchRequest { query: "a".repeat((128 << 10) + 1), ..request }, "too long"),
+        ] {
+            let fault = from_search(request, &limits).unwrap_err();
+            assert!(fault.message.contains(part), "{}", fault.message);
+        }
+    }
+
+    #[test]
+    fn tags_come_in_two_forms() {
+        let tags = |query: &str| ask(query).unwrap().tags.into_iter().collect::<Vec<_>>();
+        let pair = |k: &str, v: &str| (k.to_owned(), v.to_owned());
+        assert_eq!(tags("tags=a%3Db+c%3D%22d+e%22"), [pair("a", "b"), pair("c", "d e")]);
+        assert_eq!(
+            tags("service.name=api&limit=5&x=&minDuration=1s&y=1"),
+            [pair("service.name", "api"), pair("y", "1")]
+        );
+        assert_eq!(tags("service.name=api&start=1&end=2"), []);
+        assert_eq!(tags("service.name=api&q={}"), []);
+    }
+
+    #[test]
+    fn every_broken_rule_of_a_search_is_a_400_that_names_it() {
+        for (query, part) in [
+            ("q={}&tags=a%3Db", "tags and q"),
+            ("tags=a%3D1+a%3D2", "a has been set twice"),
+            ("tags=%3D", "invalid tags"),
+            ("minDuration=abc", "invalid minDuration"),
+            ("minDuration=-1s", "invalid minDuration"),
+            ("maxDuration=5", "invalid maxDuration"),
+            ("minDuration=2s&maxDuration=1s", "invalid maxDuration"),
+            ("limit=0", "invalid limit"),
+            ("limit=-1", "invalid limit"),
+            ("limit=many", "invalid limit"),
+            ("limit=1.5", "invalid limit"),
+            ("limit=262145", "limit 262145 exceeds max limit 262144"),
+            ("limit=99999999999999999999", "invalid limit"),
+            ("limit=9999999999", "exceeds max limit"),
+            ("spss=-1", "invalid spss"),
+            ("spss=x", "invalid spss"),
+            ("spss=101", "spss 101 exceeds max spss 100"),
+            ("start=1", "start and end"),
+            ("end=1", "start and end"),
+            ("start=2&end=1", "start=2 end=1"),
+            ("start=-1&end=1", "invalid start"),
+            ("start=17356896000&end=1735693200", "invalid start"),
+            ("start=1&end=2025-13-01T00:00:00Z", "invalid end"),
+            ("start=2025-01-01T00:00:00Z&end=3", "start=1735689600 end=3"),
+            ("start=1&end=604802", "exceeds 7d"),
+            ("since=8d", "exceeds 7d"),
+            ("since=soon", "invalid since"),
+        ] {
+            let fault = ask(query).expect_err(query);
+            assert_eq!(fault.status, 400, "{query}");
+            assert!(fault.message.contains(part), "{query}: {}", fault.message);
+        }
+        let long = format!("q={}", "a".repeat((128 << 10) + 1));
+        assert!(ask(&long).unwrap_err().message.contains("too long"));
+    }
+
+    #[test]
+    fn a_filter_on_a_trace_is_read_with_its_hops() {
+        let ask = |query: &str| {
+            prune(&QueryParams::parse(query).unwrap(), &QueryConfig::default()).map(|p| p.is_some())
+        };
+        assert_eq!(ask(""), Ok(false));
+        assert_eq!(ask("q=+&keep_hierarchy=perhaps"), Ok(false));
+        assert_eq!(ask("q={.a}&keep_hierarchy=T&ancestor_depth=-1&match_depth=2"), Ok(true));
+        // This is only parsed if the hierarchy is kept.
+        assert_eq!(ask("q={.a}&ancestor_depth=-7"), Ok(true));
+        for (query, part) in [
+            ("q={.a}&keep_hierarchy=perhaps", "invalid keep_hierarchy"),
+            ("q={.a}&keep_hierarchy=true&ancestor_depth=-2", "invalid ancestor_depth"),
+            ("q={.a}&match_depth=-2", "invalid match_depth"),
+            ("q={.a}&match_depth=x", "invalid match_depth"),
+            ("q={.a=}", "parse error at line 1"),
+            ("q={}|count()>1", "invalid q"),
+            ("q={rootName=`a`}", "invalid q"),
+        ] {
+            let fault = ask(query).expect_err(query);
+            assert_eq!(fault.status, 400, "{query}");
+            assert!(fault.message.contains(part), "{query}: {}", fault.message);
+        }
+    }
+
+    #[test]
+    fn tag_requests_are_read() {
+        let limits = QueryConfig::default();
+        let ask = |query: &str| tag_names(&QueryParams::parse(query).unwrap(), &limits);
+        let found = ask("scope=span&limit=x&q=%7B&start=1&end=2").unwrap();
+        assert_eq!((found.scope, found.limit, found.query.as_str()), (TagScope::Span, 0, "{"));
+        assert_eq!(ask("scope=none").unwrap().scope, TagScope::All);
+        for (query, part) in [
+            ("scope=spam", "invalid scope: spam"),
+            ("start=1", "start and end"),
+            ("start=3&end=2", "start=3 end=2"),
+            ("start=x&end=2", "invalid start"),
+        ] {
+            let fault = ask(query).expect_err(query);
+            assert!(fault.message.contains(part), "{query}: {}", fault.message);
+        }
+        let tag = TagInPath { tag: ".a".to_owned(), decoded_again: None };
+        let values = tag_values(&QueryParams::parse("limit=5").unwrap(), tag, &limits);
+        assert_eq!(values.unwrap().limit, 5);
+    }
+
+    #[test]
+    fn a_trace_range_is_a_hint_that_must_not_be_empty() {
+        let ask = |query: &str| trace_range(&QueryParams::parse(query).unwrap());
+        assert_eq!(ask("").unwrap(), None);
+        assert_eq!(ask("start=5").unwrap().unwrap().start.as_seconds(), 5);
+        assert_eq!(ask("end=5").unwrap().unwrap().start.as_seconds(), 0);
+        assert!(ask("start=5&end=5").is_err());
+        assert!(ask("start=5&end=4").is_err());
+        assert!(ask("start=a").is_err());
+        assert!(trace_id("xyz").unwrap_err().message.contains("position 1"));
+        assert!(trace_id(&"1".repeat(33)).is_err());
+        assert!(trace_id("ABC").is_ok());
+    }
+}

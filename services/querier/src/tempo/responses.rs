@@ -1,0 +1,381 @@
+//! Responses as messages of the Tempo API. HTTP and gRPC share this code.
+
+use std::sync::Arc;
+
+use clew_coordinator::request::metrics::MetricsRequest;
+use clew_coordinator::request::{SearchRequest, TagNamesQuery, TagScope, TagValuesQuery};
+use clew_coordinator::{
+    MetricsOutput, MissingSources, PartialResult, ProgressUpdate, QueryExplanation, SearchProgress,
+    SearchResult, SeriesProgress, TagNamesResult, TagValuesResult, search_metrics,
+};
+use clew_model::TenantId;
+use clew_proto::common::v1::KeyValue;
+use clew_proto::tempopb;
+use clew_query::to_any_value;
+use clew_runtime::ServiceError;
+use clew_runtime::memory_budget::MemoryReservation;
+use clew_traceql::series::{Exemplar, LabelValue, SeriesLabels, StepSeries};
+use clew_traceql::{FieldRef, Intrinsic, SpanKind, SpanStatus};
+use prost::Message;
+
+use super::client_options::PartialSearchPolicy;
+use super::encode::INTRINSIC_NAMES;
+use crate::http::error::ApiError;
+use crate::state::QuerierState;
+
+/// Series take up this many times more space in memory than as a message.
+const MESSAGE_GROWTH: u64 = 2;
+
+/// The newest matching traces. For older clients, the first spanset has to be
+/// [repeated](show_first_spanset).
+pub(crate) async fn search(
+    api: &QuerierState,
+    tenants: &[TenantId],
+    ask: &SearchRequest,
+    partial: PartialSearchPolicy,
+    progress: &SearchProgress,
+) -> Result<PartialResult<SearchResult>, ApiError> {
+    let mut answer = api.coordinator.search(tenants, ask, progress).await?;
+    partial.check(&answer.missing).inspect_err(|_| api.count_missing(&answer.missing))?;
+    let response = &mut answer.value.response;
+    if let Some(message) = answer.missing.message() {
+        response.status = tempopb::PartialStatus::Partial.into();
+        response.message = message;
+    }
+    Ok(answer)
+}
+
+/// Older clients only look at this field.
+pub(crate) fn show_first_spanset(trace: &mut tempopb::TraceSearchMetadata) {
+    trace.span_set = trace.span_sets.first().cloned();
+}
+
+/// The response to a metrics query.
+pub(crate) struct MetricsResult<T> {
+    pub(crate) response: T,
+    pub(crate) explanation: QueryExplanation,
+    pub(crate) reservation: MemoryReservation,
+}
+
+impl<T: Message> MetricsResult<T> {
+    async fn new(
+        response: T,
+        explanation: QueryExplanation,
+        mut reservation: MemoryReservation,
+    ) -> Result<Self, ApiError> {
+        reservation
+            .set(MESSAGE_GROWTH * response.encoded_len() as u64)
+            .await
+            .map_err(ServiceError::from)?;
+        Ok(MetricsResult { response, explanation, reservation })
+    }
+}
+
+/// The series of a metrics query.
+pub(crate) async fn metrics_range(
+    api: &QuerierState,
+    tenants: &[TenantId],
+    ask: &MetricsRequest,
+    progress: &SeriesProgress,
+) -> Result<PartialResult<MetricsResult<tempopb::QueryRangeResponse>>, ApiError> {
+    let counted = api.coordinator.metrics(tenants, ask, progress).await;
+    let counted = counted.map_err(|problem| api.limits.to_api_error(tenants, problem));
+    let PartialResult { value, mut missing } = counted?;
+    let MetricsOutput { mut series, inspected, reach, explanation, reservation } = value;
+    api.limits.check_series(tenants, series.len())?;
+    truncate_series(&mut series, ask, &mut missing);
+    let (status, message) = partial_status(&missing);
+    let value = tempopb::QueryRangeResponse {
+        series: all_time_series(series, ask),
+        metrics: Some(search_metrics(inspected, reach)),
+        status,
+        message,
+    };
+    Ok(PartialResult { value: MetricsResult::new(value, explanation, reservation).await?, missing })
+}
+
+/// The values of a metrics query over its whole range.
+pub(crate) async fn metrics_instant(
+    api: &QuerierState,
+    tenants: &[TenantId],
+    ask: &MetricsRequest,
+    progress: &SeriesProgress,
+) -> Result<PartialResult<MetricsResult<tempopb::QueryInstantResponse>>, ApiError> {
+    let counted = api.coordinator.metrics(tenants, ask, progress).await;
+    let counted = counted.map_err(|problem| api.limits.to_api_error(tenants, problem));
+    let PartialResult { value, mut missing } = counted?;
+    let MetricsOutput { mut series, inspected, reach, explanation, reservation } = value;
+    api.limits.check_series(tenants, series.len())?;
+    truncate_series(&mut series, ask, &mut missing);
+    let (status, message) = partial_status(&missing);
+    let value = tempopb::QueryInstantResponse {
+        series: series.into_iter().map(instant_series).collect(),
+        metrics: Some(search_metrics(inspected, reach)),
+        status,
+        message,
+    };
+    Ok(PartialResult { value: MetricsResult::new(value, explanation, reservation).await?, missing })
+}
+
+/// The series of a running metrics query that changed since the last call.
+pub(crate) fn range_so_far(
+    progress: &SeriesProgress,
+    ask: &MetricsRequest,
+) -> tempopb::QueryRangeResponse {
+    let found = progress.take();
+    let metrics = Some(progress_metrics(&found));
+    let series = all_time_series(found.news.unwrap_or_default(), ask);
+    tempopb::QueryRangeResponse { series, metrics, ..tempopb::QueryRangeResponse::default() }
+}
+
+/// The values of a running metrics query. If nothing changed, those in `last` are repeated, because
+/// clients only show the latest message.
+pub(crate) fn instant_so_far(
+    progress: &SeriesProgress,
+    last: &mut Vec<tempopb::InstantSeries>,
+) -> tempopb::QueryInstantResponse {
+    let found = progress.take();
+    let metrics = Some(progress_metrics(&found));
+    if let Some(news) = found.news {
+        *last = news.into_iter().map(instant_series).collect();
+    }
+    let series = last.clone();
+    tempopb::QueryInstantResponse { series, metrics, ..tempopb::QueryInstantResponse::default() }
+}
+
+/// The progress of a query, in the form that clients show.
+pub(crate) fn progress_metrics<T>(found: &ProgressUpdate<T>) -> tempopb::SearchMetrics {
+    tempopb::SearchMetrics {
+        completed_jobs: found.done,
+        total_jobs: found.steps,
+        ..tempopb::SearchMetrics::default()
+    }
+}
+
+/// Truncates the series to the requested number, and reports that some are missing.
+fn truncate_series(
+    series: &mut Vec<StepSeries>,
+    ask: &MetricsRequest,
+    missing: &mut MissingSources,
+) {
+    let (found, wanted) = (series.len(), usize::try_from(ask.series).unwrap_or(usize::MAX));
+    if wanted > 0 && found > wanted {
+        series.truncate(wanted);
+        let why = format!("only {wanted} of {found} are shown (maxSeries)");
+        missing.add("series", "series".to_owned(), why);
+    }
+}
+
+fn partial_status(missing: &MissingSources) -> (i32, String) {
+    match missing.message() {
+        Some(message) => (tempopb::PartialStatus::Partial.into(), message),
+        None => (tempopb::PartialStatus::Complete.into(), String::new()),
+    }
+}
+
+fn encode_labels(labels: SeriesLabels) -> Vec<KeyValue> {
+    let label = |(name, value): (Arc<str>, LabelValue)| KeyValue {
+        key: name.to_string(),
+        value: Some(to_any_value(&value.0)),
+    };
+    labels.into_iter().map(label).collect()
+}
+
+fn instant_series(series: StepSeries) -> tempopb::InstantSeries {
+    tempopb::InstantSeries {
+        value: series.values.first().copied().unwrap_or(f64::NAN),
+        labels: encode_labels(series.labels),
+    }
+}
+
+fn millis(nanos: u64) -> i64 {
+    i64::try_from(nanos / 1_000_000).unwrap_or(i64::MAX)
+}
+
+fn all_time_series(series: Vec<StepSeries>, ask: &MetricsRequest) -> Vec<tempopb::TimeSeries> {
+    let times = Vec::from_iter((0..ask.grid.count()).map(|step| millis(ask.grid.step_end(step))));
+    series.into_iter().map(|series| time_series(series, &times)).collect()
+}
+
+/// `times` has the end of each step in milliseconds.
+fn time_series(series: StepSeries, times: &[i64]) -> tempopb::TimeSeries {
+    let StepSeries { labels, values, exemplars } = series;
+    let sample =
+        |(value, time): (&f64, &i64)| tempopb::Sample { value: *value, timestamp_ms: *time };
+    let exemplar = |exemplar: Exemplar| tempopb::Exemplar {
+        labels: encode_labels(exemplar.labels),
+        value: exemplar.value,
+        timestamp_ms: millis(exemplar.start),
+    };
+    let samples = values.iter().zip(times);
+    // Counts have no gaps, and are copied much faster without a filter.
+    let samples = match values.iter().fold(true, |all, value| all & value.is_finite()) {
+        true => samples.map(sample).collect(),
+        false => samples.filter(|(value, _)| value.is_finite()).map(sample).collect(),
+    };
+    tempopb::TimeSeries {
+        labels: encode_labels(labels),
+        samples,
+        exemplars: exemplars.into_iter().map(exemplar).collect(),
+    }
+}
+
+/// Attribute names in one sorted list.
+pub(crate) async fn tag_names_v1(
+    api: &QuerierState,
+    tenants: &[TenantId],
+    ask: &TagNamesQuery,
+) -> Result<PartialResult<tempopb::SearchTagsResponse>, ApiError> {
+    let PartialResult { value, missing } = names(api, tenants, ask).await?;
+    let mut tag_names: Vec<String> =
+        value.scopes.into_iter().flat_map(|scope| scope.tags).collect();
+    if ask.scope == TagScope::Intrinsic {
+        tag_names.extend(INTRINSIC_NAMES.map(str::to_owned));
+    }
+    tag_names.sort();
+    tag_names.dedup();
+    let value = tempopb::SearchTagsResponse { tag_names, metrics: Some(value.metrics) };
+    Ok(PartialResult { value, missing })
+}
+
+/// Attribute names by scope, including intrinsics.
+pub(crate) async fn tag_names_v2(
+    api: &QuerierState,
+    tenants: &[TenantId],
+    ask: &TagNamesQuery,
+) -> Result<PartialResult<tempopb::SearchTagsV2Response>, ApiError> {
+    let PartialResult { value, missing } = names(api, tenants, ask).await?;
+    let mut scopes = value.scopes;
+    if ask.scope.has_intrinsics() {
+        let tags = INTRINSIC_NAMES.map(str::to_owned).to_vec();
+        scopes.push(tempopb::SearchTagsV2Scope { name: "intrinsic".to_owned(), tags });
+    }
+    let value = tempopb::SearchTagsV2Response { scopes, metrics: Some(value.metrics) };
+    Ok(PartialResult { value, missing })
+}
+
+async fn names(
+    api: &QuerierState,
+    tenants: &[TenantId],
+    ask: &TagNamesQuery,
+) -> Result<PartialResult<TagNamesResult>, ApiError> {
+    if ask.scope.leaf_scope().is_none() {
+        return Ok(PartialResult {
+            value: TagNamesResult::default(),
+            missing: MissingSources::default(),
+        });
+    }
+    Ok(api.coordinator.tag_names(tenants, ask).await?)
+}
+
+/// The values of a tag named as in version 1 of the API, as text.
+pub(crate) async fn tag_values_v1(
+    api: &QuerierState,
+    tenants: &[TenantId],
+    ask: &TagValuesQuery,
+) -> Result<PartialResult<tempopb::SearchTagValuesResponse>, ApiError> {
+    let readings = tag_interpretations(ask).map(tag_v1).collect();
+    let PartialResult { value, missing } = values(api, tenants, ask, readings).await?;
+    let mut tag_values: Vec<String> = value.values.into_iter().map(|value| value.value).collect();
+    tag_values.sort();
+    tag_values.dedup();
+    let value = tempopb::SearchTagValuesResponse { tag_values, metrics: Some(value.metrics) };
+    Ok(PartialResult { value, missing })
+}
+
+/// The values of a TraceQL attribute, with their types.
+pub(crate) async fn tag_values_v2(
+    api: &QuerierState,
+    tenants: &[TenantId],
+    ask: &TagValuesQuery,
+) -> Result<PartialResult<tempopb::SearchTagValuesV2Response>, ApiError> {
+    let read =
+        tag_interpretations(ask).map(|tag| clew_traceql::parse_field(tag).map(|_| tag.to_owned()));
+    let (valid, wrong): (Vec<_>, Vec<_>) = read.partition(Result::is_ok);
+    let valid: Vec<String> = valid.into_iter().flatten().collect();
+    if let (true, Some(Err(error))) = (valid.is_empty(), wrong.last()) {
+        return Err(ApiError::bad_request(format!("please provide a valid tagName: {error}")));
+    }
+    let PartialResult { value, missing } = values(api, tenants, ask, valid).await?;
+    let value = tempopb::SearchTagValuesV2Response {
+        tag_values: value.values,
+        metrics: Some(value.metrics),
+    };
+    Ok(PartialResult { value, missing })
+}
+
+/// The possible interpretations of the tag's name.
+fn tag_interpretations(ask: &TagValuesQuery) -> impl Iterator<Item = &str> {
+    [Some(&ask.tag), ask.decoded_again.as_ref()].into_iter().flatten().map(String::as_str)
+}
+
+/// The values of the first interpretation that has any.
+async fn values(
+    api: &QuerierState,
+    tenants: &[TenantId],
+    ask: &TagValuesQuery,
+    readings: Vec<String>,
+) -> Result<PartialResult<TagValuesResult>, ApiError> {
+    let mut answer =
+        PartialResult { value: TagValuesResult::default(), missing: MissingSources::default() };
+    for tag in readings {
+        answer = match enum_values(&tag, ask.limit) {
+            Some(value) => PartialResult { value, missing: MissingSources::default() },
+            None => {
+                api.coordinator.tag_values(tenants, &TagValuesQuery { tag, ..ask.clone() }).await?
+            }
+        };
+        if !answer.value.values.is_empty() {
+            break;
+        }
+    }
+    Ok(answer)
+}
+
+/// All possible values of a status or a kind, whether a span has them or not.
+fn enum_values(tag: &str, limit: u32) -> Option<TagValuesResult> {
+    let mut words = match clew_traceql::parse_field(tag) {
+        Ok(FieldRef::Intrinsic { intrinsic: Intrinsic::Status, .. }) => {
+            SpanStatus::ALL.map(SpanStatus::as_str).to_vec()
+        }
+        Ok(FieldRef::Intrinsic { intrinsic: Intrinsic::Kind, .. }) => {
+            SpanKind::ALL.map(SpanKind::as_str).to_vec()
+        }
+        _ => return None,
+    };
+    words.sort_unstable();
+    words.truncate(if limit == 0 { usize::MAX } else { limit as usize });
+    let value =
+        |word: &str| tempopb::TagValue { r#type: "keyword".to_owned(), value: word.to_owned() };
+    let metrics =
+        tempopb::MetadataMetrics { completed_jobs: 1, total_jobs: 1, ..Default::default() };
+    Some(TagValuesResult { values: words.into_iter().map(value).collect(), metrics })
+}
+
+/// The TraceQL name for a tag of version 1 of the API, which has no scope.
+fn tag_v1(name: &str) -> String {
+    match name {
+        "name" | "status" | "kind" | "duration" | "statusMessage" | "rootName"
+        | "rootServiceName" | "traceDuration" => name.to_owned(),
+        "root.name" => "rootName".to_owned(),
+        "root.service.name" => "rootServiceName".to_owned(),
+        "status.code" => "status".to_owned(),
+        _ => {
+            let quoted = name.replace('\\', "\\\\").replace('"', "\\\"");
+            format!(".\"{quoted}\"")
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bare_names_become_traceql() {
+        assert_eq!(tag_v1("service.name"), ".\"service.name\"");
+        assert_eq!(tag_v1("a\"b\\c d"), ".\"a\\\"b\\\\c d\"");
+        assert_eq!(tag_v1("status.code"), "status");
+        assert_eq!(tag_v1("root.service.name"), "rootServiceName");
+    }
+}

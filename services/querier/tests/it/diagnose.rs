@@ -1,0 +1,32 @@
+//! The cost of a diagnosis with a filter, which samples traces from each part of its range.
+
+use crate::cluster::{Cluster, NOW};
+use crate::spans::{SECOND, Span, root, trace_id};
+
+const LARGE: u64 = 1_000_000;
+
+#[tokio::test]
+async fn a_large_split_trace_is_not_read_again_for_each_part_of_the_range() {
+    let now = NOW.as_seconds();
+    // The spans of the large trace start within a second, or over the whole hour.
+    for distance in [SECOND / 2_000, SECOND * 3 / 2] {
+        let cluster = Cluster::new(1);
+        let first = root(LARGE, now - 3_300);
+        let child = |number: u64| {
+            let start = first.start + number * distance;
+            Span { id: first.id + number, parent: first.id, start, end: start + 1, ..first.clone() }
+        };
+        cluster.append(0, &Vec::from_iter((1..2_000).map(child)));
+        cluster.shards[0].flush().await;
+        cluster.append(0, std::slice::from_ref(&first));
+        // More traces than one search samples.
+        cluster.append(0, &Vec::from_iter((1..=1_200).map(|trace| root(trace, now - 3 * trace))));
+
+        let path = format!("/api/diagnose?q=%7B%7D&start={}&end={now}", now - 1_200);
+        let reply = cluster.get(&path).await;
+        assert!(reply.status.is_success(), "{}", reply.text());
+        // Once to learn that it is large, once for the part that it starts in, and once to count it.
+        let fetches = cluster.shards[0].fetches.lock()[&trace_id(LARGE)];
+        assert!(fetches <= 3, "{fetches} fetches");
+    }
+}

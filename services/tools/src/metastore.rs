@@ -1,0 +1,95 @@
+//! Connects the command line to the metastore.
+
+use clap::Args;
+use clew_net::rpc::{Channel, Dialer};
+use clew_net::tls::{MutualTlsConfig, TlsMetrics};
+use clew_runtime::{Clock, MetricsRegistry};
+
+/// The port that nodes use among themselves, unless `rpc_addr` says otherwise.
+const INTERNAL_PORT: u16 = 9095;
+
+/// How to reach the metastore.
+#[derive(Debug, Args)]
+pub(crate) struct MetastoreArgs {
+    /// Internal address (rpc_addr) of a node that runs the metastore
+    #[arg(
+        long = "url",
+        visible_alias = "addr",
+        value_name = "HOST:PORT",
+        default_value = "127.0.0.1:9095",
+        global = true
+    )]
+    pub(crate) addr: String,
+    /// If the internal port uses TLS (rpc.tls): file with the CA certificates of the cluster
+    #[arg(long = "tls-ca", value_name = "FILE", env = "CLEW_RPC_TLS_CA_FILE", global = true)]
+    ca_file: Option<String>,
+    /// File with a client certificate signed by such a CA
+    #[arg(long = "tls-cert", value_name = "FILE", env = "CLEW_RPC_TLS_CERT_FILE", global = true)]
+    cert_file: Option<String>,
+    /// File with the private key of that certificate
+    #[arg(long = "tls-key", value_name = "FILE", env = "CLEW_RPC_TLS_KEY_FILE", global = true)]
+    key_file: Option<String>,
+    /// Name in the certificates of the nodes
+    #[arg(
+        long = "tls-server-name",
+        value_name = "NAME",
+        env = "CLEW_RPC_TLS_SERVER_NAME",
+        global = true
+    )]
+    server_name: Option<String>,
+}
+
+/// A connection to a member of the metastore.
+pub(crate) struct MetastoreConnection {
+    /// Its address, for messages.
+    pub(crate) addr: String,
+    pub(crate) channel: Channel,
+}
+
+impl MetastoreArgs {
+    /// Connects. `settings` apply where the command line sets nothing.
+    ///
+    /// # Errors
+    /// A message for users.
+    pub(crate) fn connect(self, settings: MutualTlsConfig) -> Result<MetastoreConnection, String> {
+        let MetastoreArgs { addr, ca_file, cert_file, key_file, server_name } = self;
+        let tls = MutualTlsConfig {
+            ca_file: ca_file.unwrap_or(settings.ca_file),
+            cert_file: cert_file.unwrap_or(settings.cert_file),
+            key_file: key_file.unwrap_or(settings.key_file),
+            server_name: server_name.unwrap_or(settings.server_name),
+        };
+        let clock = Clock::system();
+        let credentials = tls.load(&clock, &TlsMetrics::new(&MetricsRegistry::new()));
+        let credentials = credentials.map_err(|error| error.to_string())?;
+        let addr = host_and_port(&addr);
+        let channel = Dialer::new(&clock, credentials).connect(&addr);
+        let channel = channel.map_err(|problem| problem.to_string())?;
+        Ok(MetastoreConnection { addr, channel })
+    }
+}
+
+/// The `host:port` in a text that may also be a URL or a host alone.
+fn host_and_port(text: &str) -> String {
+    let rest = text.split_once("://").map_or(text, |(_, rest)| rest).trim_end_matches('/');
+    let has_port = rest.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
+    if has_port { rest.to_owned() } else { format!("{rest}:{INTERNAL_PORT}") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_may_be_a_url_or_a_host() {
+        for (given, meant) in [
+            ("127.0.0.1:9095", "127.0.0.1:9095"),
+            ("http://clew-0:9000/", "clew-0:9000"),
+            ("clew-0.clew", "clew-0.clew:9095"),
+            ("[::1]:9", "[::1]:9"),
+            ("[::1]", "[::1]:9095"),
+        ] {
+            assert_eq!(host_and_port(given), meant);
+        }
+    }
+}

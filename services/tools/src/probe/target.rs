@@ -1,0 +1,109 @@
+//! The public ports of a cluster, OTLP over HTTP and the query API, as a client sees them.
+
+use std::time::Duration;
+
+use clew_runtime::Clock;
+use reqwest::{Client, Url};
+use serde_json::Value;
+
+use crate::cli::{CallerArgs, LoginArgs};
+use crate::http_client::{self, causes, join_path, url};
+
+/// Maximum size of a response. The traces are small, so anything larger is wrong.
+const ANSWER_BYTES_MAX: usize = 4 << 20;
+
+/// How long to wait for the answer of a readiness check.
+const READY_MAX: Duration = Duration::from_secs(5);
+
+/// The addresses of a cluster, and who calls it.
+pub(super) struct ProbeTarget {
+    client: Client,
+    otlp: Url,
+    query: Url,
+    caller: CallerArgs,
+}
+
+/// A response. The body is null if it is not JSON.
+pub(super) struct ProbeResponse {
+    pub(super) status: u16,
+    pub(super) body: Value,
+    /// The beginning of the body, for messages.
+    pub(super) text: String,
+}
+
+impl ProbeTarget {
+    /// # Errors
+    /// An address or the tenant is invalid.
+    pub(super) fn new(otlp: &str, query: &str, caller: &CallerArgs) -> Result<ProbeTarget, String> {
+        if let Some(tenant) = &caller.tenant {
+            clew_model::TenantId::parse(tenant).map_err(|error| format!("--tenant: {error}"))?;
+        }
+        Ok(ProbeTarget {
+            client: http_client::client(&caller.login)?,
+            otlp: url("--otlp-url", otlp)?,
+            query: url("--url", query)?,
+            caller: caller.clone(),
+        })
+    }
+
+    /// Sends an export request.
+    pub(super) async fn export(&self, request: &Value) -> Result<ProbeResponse, String> {
+        let body = request.to_string();
+        let request = self.client.post(join_path(&self.otlp, "/v1/traces", &[]));
+        self.send(request.header("content-type", "application/json").body(body)).await
+    }
+
+    /// Sends a request to the query API.
+    pub(super) async fn query(
+        &self,
+        path: &str,
+        parameters: &[(&str, &str)],
+    ) -> Result<ProbeResponse, String> {
+        let request = self.client.get(join_path(&self.query, path, parameters));
+        self.send(request.header("accept", "application/json")).await
+    }
+
+    async fn send(&self, request: reqwest::RequestBuilder) -> Result<ProbeResponse, String> {
+        let request = http_client::with_credentials(request, &self.caller);
+        let answer = http_client::send(request, ANSWER_BYTES_MAX).await?;
+        let text: String = answer.text().chars().take(200).collect();
+        let body = serde_json::from_slice(&answer.body).unwrap_or_default();
+        Ok(ProbeResponse { status: answer.status, body, text })
+    }
+}
+
+/// Checks that the address returns status 200.
+pub(super) async fn get_ready(
+    address: &str,
+    login: &LoginArgs,
+    clock: &Clock,
+) -> Result<(), String> {
+    let address = url("--url", address)?;
+    let client = http_client::client(login)?;
+    let asked = clock.timeout(READY_MAX, client.get(address.clone()).send()).await;
+    let answer = asked.ok_or_else(|| format!("no response from {address}"))?;
+    let answer = answer.map_err(|error| causes(&error))?;
+    match answer.status().as_u16() {
+        200 => Ok(()),
+        status => Err(format!("{address} returned {status}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_no_address_is_refused() {
+        for wrong in ["", "localhost:4318", "ftp://a", "/v1/traces"] {
+            assert!(
+                ProbeTarget::new(wrong, "http://a", &CallerArgs::default()).is_err(),
+                "{wrong}"
+            );
+        }
+        let of =
+            |tenant: &str| CallerArgs { tenant: Some(tenant.to_owned()), ..CallerArgs::default() };
+        assert!(ProbeTarget::new("http://a", "http://b", &of("a/b")).is_err());
+        assert!(ProbeTarget::new("http://a", "https://b", &of("team-a")).is_ok());
+    }
+}

@@ -1,0 +1,89 @@
+//! Heartbeats: every process reports itself and the state of its replicas to the metastore.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clew_catalog::{FeatureRange, RegisterNode};
+use clew_ingester::IngesterHandle;
+use clew_metastore_client::MetastoreClient;
+use clew_model::ErrorKind;
+use clew_net::rpc::Channel;
+use clew_proto::metastore::v1 as proto;
+use clew_proto::metastore::v1::HeartbeatRequest;
+use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
+use clew_runtime::disk::DiskSpace;
+use clew_runtime::{Clock, ServiceError, StopToken};
+
+const LOG: &str = "clew::beat";
+
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long to wait for the response to a heartbeat.
+const ANSWER_MAX: Duration = Duration::from_secs(3);
+
+/// What this process says of itself.
+pub(crate) struct HeartbeatSender {
+    pub(crate) node: RegisterNode,
+    pub(crate) ingester: Option<IngesterHandle>,
+    pub(crate) disk: Option<PathBuf>,
+    pub(crate) clock: Clock,
+    /// Given when the process begins to shut down.
+    pub(crate) leaving: StopToken,
+}
+
+impl HeartbeatSender {
+    fn next(&self) -> HeartbeatRequest {
+        let FeatureRange { oldest, newest } = self.node.features;
+        let disk = self.disk.as_deref().and_then(DiskSpace::for_directory);
+        HeartbeatRequest {
+            node: self.node.node.to_string(),
+            addr: self.node.addr.clone(),
+            features: Some(proto::FeatureRange { oldest: oldest.0, newest: newest.0 }),
+            leaving: self.leaving.is_stopped(),
+            replicas: self.ingester.as_ref().map(IngesterHandle::reports).unwrap_or_default(),
+            clock_unix_nanos: Some(self.clock.now_unix().0),
+            disk: disk.map(|disk| proto::DiskSpace {
+                size_bytes: disk.size,
+                available_bytes: disk.available,
+            }),
+        }
+    }
+
+    /// Sends them until `stop`.
+    pub(crate) async fn run(self, metastore: Channel, stop: StopToken) {
+        let clock = &self.clock;
+        let catalog = MetastoreClient::new(metastore.clone(), clock.clone());
+        let mut client = ClusterServiceClient::new(metastore);
+        loop {
+            match stop
+                .run_until_stopped(clock.timeout(ANSWER_MAX, client.heartbeat(self.next())))
+                .await
+            {
+                None => return,
+                Some(Some(Ok(_))) => {}
+                Some(Some(Err(status))) => match ServiceError::from(status) {
+                    problem if problem.kind == ErrorKind::Conflict => {
+                        tracing::error!(
+                            target: LOG, %problem, "another node uses the same name: set node.name"
+                        );
+                    }
+                    problem if problem.kind == ErrorKind::NotFound => {
+                        // The catalog was restored from a backup that is older than this node.
+                        let registered =
+                            stop.run_until_stopped(catalog.apply(self.node.clone())).await;
+                        tracing::warn!(
+                            target: LOG,
+                            ok = matches!(registered, Some(Ok(()))),
+                            "the metastore did not know this node, registered again"
+                        );
+                    }
+                    problem => tracing::debug!(target: LOG, %problem, "heartbeat failed"),
+                },
+                Some(None) => tracing::debug!(target: LOG, "heartbeat timed out"),
+            }
+            if stop.run_until_stopped(clock.sleep(INTERVAL)).await.is_none() {
+                return;
+            }
+        }
+    }
+}

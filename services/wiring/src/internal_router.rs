@@ -1,0 +1,90 @@
+//! The internal port, for the other nodes of the cluster. It opens before the roles are built,
+//! because the members of the metastore need it to find each other. Until a service exists, callers
+//! are told to retry.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderMap, Response, StatusCode};
+use axum::response::IntoResponse;
+use clew_model::ErrorKind;
+use clew_runtime::ServiceError;
+use parking_lot::RwLock;
+use tonic::service::Routes;
+use tower::ServiceExt;
+
+/// What people and programs that came to the wrong port are told.
+const WRONG_PORT: &str = "this port is for nodes of the cluster: by default, send OTLP to 4317 or \
+                          4318, and queries to 3200\n";
+
+/// The services that exist so far. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct InternalRouter(Arc<RwLock<Router>>);
+
+impl InternalRouter {
+    /// A port without services.
+    pub(crate) fn new() -> InternalRouter {
+        InternalRouter(Arc::new(RwLock::new(Router::new().fallback(not_ready_response))))
+    }
+
+    /// Replaces the services.
+    pub(crate) fn set_services(&self, routes: Routes) {
+        *self.0.write() = routes.into_axum_router().fallback(not_ready_response);
+    }
+
+    /// The routes of the listener.
+    pub(crate) fn router(&self) -> Router {
+        Router::new().fallback(forward).with_state(self.clone())
+    }
+}
+
+/// Whether these are the headers of a gRPC request or answer.
+pub fn is_grpc(headers: &HeaderMap) -> bool {
+    let content_type = headers.get(CONTENT_TYPE).map(|value| value.as_bytes().to_ascii_lowercase());
+    content_type.is_some_and(|content_type| content_type.starts_with(b"application/grpc"))
+}
+
+async fn forward(State(inside): State<InternalRouter>, request: Request) -> Response<Body> {
+    if !is_grpc(request.headers()) {
+        return (StatusCode::NOT_FOUND, WRONG_PORT).into_response();
+    }
+    let router = inside.0.read().clone();
+    match router.oneshot(request).await {
+        Ok(response) => response,
+        Err(never) => match never {},
+    }
+}
+
+async fn not_ready_response() -> impl IntoResponse {
+    let problem =
+        ServiceError::new(ErrorKind::Unavailable, "not_here", "this service has not started yet");
+    tonic::Status::from(problem).into_http::<Body>()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn what_is_not_there_yet_can_be_tried_again() {
+        let request = Request::post("/clew.raft.v1.RaftService/Call")
+            .header("content-type", "application/grpc")
+            .body(Body::empty())
+            .unwrap();
+        let answer = InternalRouter::new().router().oneshot(request).await.unwrap();
+        assert_eq!(answer.headers()["grpc-status"], "14");
+    }
+
+    #[tokio::test]
+    async fn what_is_no_call_of_the_cluster_is_refused() {
+        for path in ["/", "/v1/traces", "/clew.raft.v1.RaftService/Call"] {
+            let request = Request::post(path).header("content-type", "application/json");
+            let request = request.body(Body::empty()).unwrap();
+            let answer = InternalRouter::new().router().oneshot(request).await.unwrap();
+            assert_eq!(answer.status(), StatusCode::NOT_FOUND, "{path}");
+        }
+    }
+}
