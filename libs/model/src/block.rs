@@ -1,5 +1,5 @@
-//! Where a block lies and what is known of it without reading it. Writers of blocks tell this to
-//! the catalog, and the catalog tells it to readers.
+//! The location and summary of a block. Writers register it in the catalog, and readers get it from
+//! there.
 
 use crate::{TenantId, TraceId, UnixNanos};
 
@@ -22,7 +22,7 @@ pub struct TenantBlock {
     pub spans: u64,
     /// How many traces it holds spans of.
     pub traces: u64,
-    /// How many of those traces may have spans elsewhere.
+    /// The number of split traces, which may have spans in other sources.
     pub splits: u64,
     /// The lowest and the highest trace ID, if a compaction divided the traces of the tenant into
     /// several blocks. Flushed blocks can have any trace ID, so they have no range.
@@ -30,7 +30,7 @@ pub struct TenantBlock {
 }
 
 impl TenantBlock {
-    /// Whether the block can hold a trace of that id, as far as the catalog knows.
+    /// Whether the ID is within the block's range of trace IDs, if it has one.
     pub fn may_hold(&self, id: &TraceId) -> bool {
         self.ids.is_none_or(|(lowest, highest)| lowest <= *id && *id <= highest)
     }

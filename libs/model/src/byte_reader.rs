@@ -154,8 +154,8 @@ impl<'a, C: DecodeContext> ByteReader<'a, C> {
         u32::try_from(self.short_varint()?).map_err(|_| self.corrupt("a number is too large"))
     }
 
-    /// Reads a number of items that take at least `bytes_each` of the remaining bytes, so that it can
-    /// be trusted for an allocation.
+    /// Reads a number of items that take at least `bytes_each` of the remaining bytes, so that it
+    /// can be trusted for an allocation.
     #[inline]
     pub fn count(&mut self, bytes_each: usize) -> Result<usize, C::Error> {
         let count = usize::try_from(self.short_varint()?).unwrap_or(usize::MAX);
@@ -205,9 +205,9 @@ mod tests {
     use super::*;
 
     #[derive(Clone, Copy)]
-    struct Reasons;
+    struct PlainErrorContext;
 
-    impl DecodeContext for Reasons {
+    impl DecodeContext for PlainErrorContext {
         type Error = &'static str;
 
         fn truncated(self) -> &'static str {
@@ -226,7 +226,7 @@ mod tests {
         ) {
             let methods = [ByteReader::varint, ByteReader::short_varint, ByteReader::long_varint];
             for read in methods {
-                let mut reader = ByteReader::<Reasons>::new(Reasons, &bytes);
+                let mut reader = ByteReader::<PlainErrorContext>::new(PlainErrorContext, &bytes);
                 let found = read(&mut reader).ok().map(|value| (value, reader.rest()));
                 prop_assert_eq!(found, decode_varint(&bytes));
             }

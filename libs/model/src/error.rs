@@ -1,26 +1,25 @@
-//! What a caller should do about an error: the classification that the errors of all crates map to,
-//! and the errors of this crate.
+//! The error classification that all crates share, and the errors of this crate.
 
 use crate::wire::WireError;
 
-/// The caller's next step. A kind exists only where callers act differently.
+/// How a caller should react to an error. A kind exists only where callers act differently.
 ///
 /// The mapping to HTTP and gRPC status codes lives in `clew_runtime::error`, nowhere else.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum ErrorKind {
     /// The request can never succeed as it is: fix it.
     Invalid,
-    /// What was asked for does not exist.
+    /// The requested item does not exist.
     NotFound,
-    /// The state moved on: read it again, then decide.
+    /// The state has changed: read it again, then decide.
     Conflict,
-    /// Retry with backoff, possibly elsewhere. A failed mutation is unknown, not undone.
+    /// Retry with backoff, possibly elsewhere. A failed mutation may still have been applied.
     Unavailable,
     /// Retry later, after the given delay.
     Overloaded,
     /// The caller was superseded: stop, do not retry.
     Fenced,
-    /// Stored data failed verification: alarm, do not overwrite.
+    /// Stored data failed verification: alert, and do not overwrite.
     Corrupt,
     /// The caller went away or its deadline passed.
     Cancelled,
@@ -74,7 +73,7 @@ impl std::fmt::Display for ErrorKind {
     }
 }
 
-/// Why bytes from outside, or from storage, could not be used.
+/// An invalid request, or damaged stored spans.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ModelError {
     /// The outer messages of a request do not parse, so that its spans cannot even be counted.
@@ -90,7 +89,7 @@ pub enum ModelError {
         /// Column in that line, counted from 1; 0 when unknown.
         column: usize,
     },
-    /// The request parses, but is something else than OTLP traces.
+    /// The request parses, but is not OTLP traces.
     #[error("the request has no OTLP spans: {0}")]
     OtherFormat(String),
     /// The request has more bytes than allowed.
@@ -110,7 +109,7 @@ pub enum ModelError {
 }
 
 impl ModelError {
-    /// What the caller should do about it.
+    /// Classifies the error for retries and status codes.
     pub const fn kind(&self) -> ErrorKind {
         match self {
             ModelError::Request(_)

@@ -100,7 +100,7 @@ pub fn to_hex(bytes: &[u8]) -> String {
     text
 }
 
-/// The bytes that `text` spells in hexadecimal, or nothing if it is not an even number of digits.
+/// Decodes hexadecimal text. Returns `None` unless it is an even number of hex digits.
 pub fn from_hex(text: &str) -> Option<Vec<u8>> {
     if !text.len().is_multiple_of(2) || !text.bytes().all(|b| b.is_ascii_hexdigit()) {
         return None;

@@ -1,5 +1,5 @@
-//! Bugs that a test switches on, to see that its checks notice them. They only exist in builds with
-//! the feature `failpoints`.
+//! Injected bugs, which a test enables to verify that its checks detect them. They only exist in
+//! builds with the feature `failpoints`.
 
 /// Marks code that is **not part of Clew's behaviour**: it runs only if a test has switched on the
 /// named bug. Readers of the surrounding code can skip it.

@@ -1,13 +1,13 @@
-//! The vocabulary of Clew: identifiers, tenants, error kinds, spans as OTLP bytes, and the laws by
-//! which pieces of a trace become one trace.
+//! The core data types of Clew: identifiers, tenants, error kinds, spans as OTLP bytes, and the
+//! rules for merging the fragments of a trace.
 //!
 //! This crate is pure: no clock, no I/O, no async runtime. A span stays in the bytes in which it
 //! arrived (an encoded `opentelemetry.proto.trace.v1.Span`) and is read through borrowed views, so
-//! the write path never builds an owned span tree.
+//! the write path never builds owned span structs.
 //!
 //! Invariants:
 //! - [`TraceId`] and [`SpanId`] of a stored span are never all zero.
-//! - A span's identity is (tenant, trace id, span id, kind); [`trace::Trace::merge`] keeps one span
+//! - A span's identity is (tenant, trace ID, span ID, kind); [`trace::Trace::merge`] keeps one span
 //!   per identity, chosen by a fixed total order, so merging is associative, commutative and
 //!   idempotent.
 

@@ -5,10 +5,10 @@ use std::sync::Arc;
 /// The tenant everything belongs to when multitenancy is off.
 pub const SINGLE_TENANT: &str = "single-tenant";
 
-/// The longest tenant id, in bytes.
+/// The longest tenant ID, in bytes.
 pub const TENANT_ID_BYTES_MAX: usize = 150;
 
-/// Why a tenant id was refused.
+/// Why a tenant ID was refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TenantError {
     /// The header was missing or empty.
@@ -17,7 +17,7 @@ pub enum TenantError {
     /// A character outside letters, digits and `! - _ . * ' ( )`.
     #[error("tenant ID '{id}' contains unsupported character '{character}'")]
     UnsupportedCharacter {
-        /// The refused id.
+        /// The refused ID.
         id: String,
         /// Its first unsupported character.
         character: char,
@@ -25,7 +25,7 @@ pub enum TenantError {
     /// More than [`TENANT_ID_BYTES_MAX`] bytes.
     #[error("tenant ID is too long: max 150 characters")]
     TooLong,
-    /// `.` or `..`, which would name a folder's parent.
+    /// `.` or `..`, which have a special meaning in paths.
     #[error("tenant ID is '.' or '..'")]
     Unsafe,
     /// More than one tenant where only one makes sense.
@@ -33,12 +33,12 @@ pub enum TenantError {
     Several,
 }
 
-/// A checked tenant id, cheap to clone.
+/// A checked tenant ID, cheap to clone.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct TenantId(Arc<str>);
 
 impl TenantId {
-    /// Checks and wraps one tenant id.
+    /// Checks and wraps one tenant ID.
     ///
     /// # Errors
     /// [`TenantError`] with the same reason as the Tempo API.
@@ -74,7 +74,6 @@ impl TenantId {
         TenantId(Arc::from(SINGLE_TENANT))
     }
 
-    /// The id as text.
     pub fn as_str(&self) -> &str {
         &self.0
     }

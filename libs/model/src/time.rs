@@ -1,4 +1,4 @@
-//! Wall-clock time as OTLP and the Tempo API count it, and durations and times as people write them.
+//! Wall-clock time, and parsers for human-readable durations and timestamps.
 
 mod duration;
 mod timestamp;
@@ -27,8 +27,8 @@ impl UnixNanos {
     }
 }
 
-/// The start and end of something, in nanoseconds since the epoch. Senders leave times out: a start
-/// of zero is unknown, and in [`TimeInterval::default`] both are.
+/// A time range in nanoseconds since the epoch. Senders may omit times: a start of zero means
+/// unknown, as in [`TimeInterval::default`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct TimeInterval {
     /// Its first nanosecond; 0 if it is not known.
@@ -38,8 +38,8 @@ pub struct TimeInterval {
 }
 
 impl TimeInterval {
-    /// The period of a span that was sent with these times. Without a start it happened at its end;
-    /// one whose clock ran backwards ends when it starts.
+    /// Normalises the times of a span. A missing start becomes the end, and an end before the start
+    /// becomes the start.
     pub const fn from_span_times(start: u64, end: u64) -> TimeInterval {
         match start {
             0 => TimeInterval { start: end, end },
@@ -47,19 +47,19 @@ impl TimeInterval {
         }
     }
 
-    /// Whether it is known when that was.
+    /// Whether the interval has a start time.
     #[inline]
     pub const fn is_known(self) -> bool {
         self.start != 0
     }
 
-    /// How long it was, in nanoseconds.
+    /// The length in nanoseconds.
     #[inline]
     pub const fn nanos(self) -> u64 {
         self.end - self.start
     }
 
-    /// The shortest period that contains both, as far as they are known.
+    /// The shortest interval that contains both. Unknown intervals are ignored.
     #[must_use]
     pub fn covering(self, other: TimeInterval) -> TimeInterval {
         match (self.is_known(), other.is_known()) {
@@ -69,8 +69,7 @@ impl TimeInterval {
         }
     }
 
-    /// The period of a span of something that lasted as `whole`: a span without times is taken to
-    /// have happened when that began.
+    /// Returns this interval if it is known, and otherwise an empty one at the start of `whole`.
     #[must_use]
     pub const fn within(self, whole: TimeInterval) -> TimeInterval {
         if self.is_known() { self } else { TimeInterval { start: whole.start, end: whole.start } }
@@ -82,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_known_does_not_count() {
+    fn unknown_times_are_ignored() {
         let all = [(0, 0), (20, 90), (0, 100), (30, 10), (0, 0)]
             .map(|(s, e)| TimeInterval::from_span_times(s, e));
         let whole = all.into_iter().fold(TimeInterval::default(), TimeInterval::covering);

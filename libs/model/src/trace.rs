@@ -1,6 +1,6 @@
 //! A trace as a set of spans, each with the resource and scope it was reported under.
 //!
-//! Merge laws: the identity of a span is its span ID and kind. Of several spans with the same
+//! Merge rules: the identity of a span is its span ID and kind. Of several spans with the same
 //! identity, the one that ends last stays, which is the finished one if a span was also sent before
 //! it ended. After that, the one with the most content stays, and then the greatest by encoded
 //! bytes, resource and scope. This is a total order, so [`Trace::merge`] gives the same trace for
@@ -39,7 +39,7 @@ pub struct ScopeRecord {
     pub schema_url: Arc<str>,
 }
 
-/// One span with where it came from.
+/// An encoded span with its resource and scope.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SpanRecord {
     /// The resource that reported it.
@@ -50,10 +50,9 @@ pub struct SpanRecord {
     pub bytes: Bytes,
 }
 
-/// A trace, or the fragment of it that one place holds.
+/// A trace, or the fragment of it that one source holds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Trace {
-    /// The trace's id.
     pub id: TraceId,
     pub spans: Vec<SpanRecord>,
 }

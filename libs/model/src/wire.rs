@@ -17,7 +17,7 @@ pub enum WireError {
     /// A field number of zero or a wire type that does not exist.
     #[error("a field has an invalid tag")]
     BadTag,
-    /// A known field came with another wire type than its own.
+    /// A known field has the wrong wire type.
     #[error("field {0} has the wrong wire type")]
     WrongType(u32),
     /// A string field that is not UTF-8.
@@ -119,7 +119,7 @@ impl DecodeContext for ProtobufContext {
         WireError::Truncated
     }
 
-    /// Varints are all that a protobuf reader can find corrupt.
+    /// An overlong varint is the only corruption that this reader detects.
     #[inline]
     fn corrupt(self, _: &'static str) -> WireError {
         WireError::VarintTooLong
@@ -127,13 +127,12 @@ impl DecodeContext for ProtobufContext {
 }
 
 impl<'a> ProtobufReader<'a> {
-    /// A reader of the message in `bytes`.
     #[inline]
     pub fn new(bytes: &'a [u8]) -> ProtobufReader<'a> {
         ProtobufReader { bytes: ByteReader::new(ProtobufContext, bytes) }
     }
 
-    /// The bytes not read yet. What a field took is the difference of two calls.
+    /// The unread bytes. Comparing them before and after a field gives its raw bytes.
     pub const fn rest(&self) -> &'a [u8] {
         self.bytes.rest()
     }
@@ -141,7 +140,7 @@ impl<'a> ProtobufReader<'a> {
     /// The next field, or `None` at the end of the message.
     ///
     /// # Errors
-    /// [`WireError`] when the bytes are no field; the reader is then at an unspecified place.
+    /// [`WireError`] when the bytes are not a valid field; the position is then unspecified.
     #[inline]
     pub fn next_field(&mut self) -> Result<Option<ProtobufField<'a>>, WireError> {
         if self.bytes.rest().is_empty() {

@@ -1,4 +1,4 @@
-//! `ResourceSpans` and `ScopeSpans` have the same shape: a describing message (field 1), repeated
+//! `ResourceSpans` and `ScopeSpans` have the same shape: a resource or scope (field 1), repeated
 //! children (field 2) and a schema URL (field 3). Scan, decode and encode share that shape here.
 
 use bytes::Bytes;
@@ -6,29 +6,28 @@ use bytes::Bytes;
 use super::schema::INSTRUMENTATION_LIBRARY_SPANS;
 use crate::wire::{self, ProtobufReader, WireError};
 
-/// The describing message.
+/// The field of the resource or scope.
 const MESSAGE: u32 = 1;
 /// `scope_spans` of a resource, `spans` of a scope.
 pub(crate) const CHILDREN: u32 = 2;
 const SCHEMA_URL: u32 = 3;
 
-/// What describes the children of a `ResourceSpans` or `ScopeSpans`.
+/// The fields of a `ResourceSpans` or `ScopeSpans` other than its children.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Envelope {
     /// The encoded `Resource` or `InstrumentationScope`; empty when none was sent.
     pub(crate) message: Bytes,
     /// The schema URL as it was sent, not checked for UTF-8.
     pub(crate) schema_url: Bytes,
-    /// Whether there are children in the field that old senders have for them.
+    /// Whether it has the deprecated field `instrumentation_library_spans`.
     pub(crate) has_old_children: bool,
 }
 
 impl Envelope {
     /// Reads the envelope of `raw`, which is a part of `body`. Fields may come in any order, so
-    /// this is a pass of its own before the children are visited.
+    /// this is a separate pass before the children are visited.
     ///
-    /// A describing message sent in several pieces is one message whose pieces are joined, as
-    /// protobuf has it.
+    /// Repeated occurrences of the resource or scope are concatenated, as protobuf requires.
     pub(crate) fn read(body: &Bytes, raw: &[u8]) -> Result<Envelope, WireError> {
         let mut first: &[u8] = &[];
         let mut joined = Vec::new();
@@ -57,7 +56,7 @@ impl Envelope {
 
 /// `part` as a slice that shares the memory of `body`.
 pub(crate) fn shared_slice(body: &Bytes, part: &[u8]) -> Bytes {
-    // An empty part may point anywhere; `slice_ref` wants it inside the body.
+    // An empty slice may point anywhere, but `slice_ref` requires it to be inside the body.
     if part.is_empty() { Bytes::new() } else { body.slice_ref(part) }
 }
 
@@ -70,7 +69,7 @@ pub(crate) fn envelope_len(message: &[u8], schema_url: &[u8]) -> usize {
     field(MESSAGE, message) + field(SCHEMA_URL, schema_url)
 }
 
-/// Appends the describing message. Empty means that none was sent.
+/// Appends the resource or scope, unless it is empty.
 pub(crate) fn put_message(out: &mut Vec<u8>, message: &[u8]) {
     if !message.is_empty() {
         wire::put_bytes_field(out, MESSAGE, message);

@@ -1,11 +1,11 @@
-//! Unknown fields that stand where spans were expected.
+//! Unknown fields in messages that were expected to have spans.
 //!
 //! OTLP asks receivers to ignore unknown fields. If a message has such fields and no spans, the
 //! sender most likely put its spans into them, and has to learn that they are not stored.
 
 use std::fmt::Display;
 
-/// The most fields that a warning names.
+/// The maximum number of fields in a warning.
 const FIELDS_MAX: usize = 4;
 
 /// The first unknown fields of messages without spans.

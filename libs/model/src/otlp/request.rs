@@ -1,23 +1,25 @@
-//! The scan of an `ExportTraceServiceRequest`: what a distributor must know about a request (which
-//! spans can be kept, and where they are), without building a single owned span.
+//! The scan of an `ExportTraceServiceRequest`: finds the valid spans and their byte ranges for a
+//! distributor, without building a single owned span.
 //!
 //! Spans that can never be stored are counted with their reason and left out. The request as a
 //! whole is an error only if the structure around the spans is broken, so that they cannot be told
 //! apart.
 //!
-//! Text that is not UTF-8 is a reason, too; [`repair_utf8`] makes it readable, for another scan.
+//! Text that is not UTF-8 is rejected too; [`repair_utf8()`] fixes it for a second scan.
 //!
 //! Every view in [`crate::otlp::view`] can read what passes here, and so can the strict decoders of
 //! other clients. Grafana refuses a whole trace because of one link ID with the wrong length.
 
 mod check;
+mod limits;
 pub(crate) mod regroup;
 mod rejection;
 pub(crate) mod repair_utf8;
 
 use bytes::Bytes;
 
-use self::check::{SpanDefect, check_description, check_span};
+use self::check::{SpanDefect, check_resource_or_scope, check_span};
+pub use self::limits::{ScanLimits, VALUE_DEPTH_MAX};
 pub use self::regroup::regroup;
 pub use self::rejection::{RejectReason, Rejections};
 pub use self::repair_utf8::repair_utf8;
@@ -28,43 +30,8 @@ use super::view::messages;
 use crate::wire::{ProtobufReader, WireError};
 use crate::{ModelError, TraceId};
 
-/// The deepest nesting of attribute values that any limit may allow. Readers of stored spans
-/// recurse at most this deep.
-pub const VALUE_DEPTH_MAX: u32 = 64;
-
 /// The number of the field that holds the `ResourceSpans` of a request.
 const RESOURCE_SPANS: u32 = 1;
-
-/// What a request may hold. Past a limit a span is rejected, not cut.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ScanLimits {
-    /// Bytes of a whole request, decompressed.
-    pub request_bytes_max: usize,
-    /// Bytes of one encoded span.
-    pub span_bytes_max: usize,
-    /// Attributes of a span, of a resource and of a scope.
-    pub attributes_max: usize,
-    /// Events of a span.
-    pub events_max: usize,
-    /// Links of a span.
-    pub links_max: usize,
-    /// Attribute values inside attribute values; a plain value has depth 1. Held to
-    /// [`VALUE_DEPTH_MAX`].
-    pub depth_max: u32,
-}
-
-impl Default for ScanLimits {
-    fn default() -> ScanLimits {
-        ScanLimits {
-            request_bytes_max: 64 << 20,
-            span_bytes_max: 16 << 20,
-            attributes_max: 10_000,
-            events_max: 10_000,
-            links_max: 10_000,
-            depth_max: 32,
-        }
-    }
-}
 
 /// A resource of the request, of which at least one span was accepted.
 #[derive(Debug, Clone)]
@@ -106,18 +73,17 @@ impl ScannedSpan {
     }
 }
 
-/// What a request holds.
+/// The accepted and rejected spans of a request.
 #[derive(Debug, Clone)]
 pub struct ScannedRequest {
-    /// The request itself.
     pub body: Bytes,
     /// Its resources, in the order sent.
     pub resources: Vec<ScannedResource>,
     /// Its scopes, in the order sent. A scope lies under one resource.
     pub scopes: Vec<ScannedScope>,
-    /// The accepted spans, in the order sent, so spans of a scope are neighbours.
+    /// The accepted spans, in the order sent, so spans of a scope are adjacent.
     pub spans: Vec<ScannedSpan>,
-    /// What was not accepted.
+    /// The rejected spans, counted by reason.
     pub rejected: Rejections,
     /// Unknown fields that may have had spans.
     pub ignored: IgnoredFields,
@@ -135,14 +101,14 @@ impl ScannedRequest {
 /// # Errors
 /// [`ModelError::TooLarge`], or [`ModelError::Request`] when the messages around the spans do not
 /// parse; [`ModelError::OtherFormat`] when there are no spans and the rest is not OTLP either. Bad
-/// spans are no error; see [`ScannedRequest::rejected`].
+/// spans are not an error; see [`ScannedRequest::rejected`].
 pub fn scan(body: &Bytes, limits: &ScanLimits) -> Result<ScannedRequest, ModelError> {
     // Positions are kept as 32 bits.
     let bytes_max = limits.request_bytes_max.min(u32::MAX as usize);
     if body.len() > bytes_max {
         return Err(ModelError::TooLarge { bytes: body.len(), bytes_max });
     }
-    let mut walk = RequestScanner {
+    let mut scanner = RequestScanner {
         limits,
         scan: ScannedRequest {
             body: body.clone(),
@@ -157,22 +123,22 @@ pub fn scan(body: &Bytes, limits: &ScanLimits) -> Result<ScannedRequest, ModelEr
     };
     for resource_spans in messages(body, RESOURCE_SPANS) {
         resource_spans
-            .and_then(|raw| walk.scan_resource_spans(raw))
+            .and_then(|raw| scanner.scan_resource_spans(raw))
             .map_err(ModelError::Request)?;
     }
-    if walk.spans_seen == 0 {
-        if let Some(defect) = walk.malformed {
+    if scanner.spans_seen == 0 {
+        if let Some(defect) = scanner.malformed {
             return Err(ModelError::OtherFormat(defect.to_string()));
         }
-        walk.note_unknown_fields(body, &schema::TRACES_DATA);
+        scanner.note_unknown_fields(body, &schema::TRACES_DATA);
     }
-    Ok(walk.scan)
+    Ok(scanner.scan)
 }
 
-/// The request inside a `TraceByIDResponse` of the Tempo API, which has it as its first field.
-/// Any other body is returned as it is.
+/// The request inside a `TraceByIDResponse` of the Tempo API, which has it as its first field. Any
+/// other body is returned as it is.
 ///
-/// The two cannot be confused: in the place of a response's spans, a request has a number.
+/// The two cannot be confused: where a response has its spans, a request has a number.
 pub fn unwrap_trace_response(body: Bytes) -> Bytes {
     fn first(raw: &[u8], number: u32) -> Option<&[u8]> {
         messages(raw, number).next()?.ok()
@@ -191,12 +157,12 @@ pub fn unwrap_trace_response(body: Bytes) -> Bytes {
     }
 }
 
-/// An envelope with what is wrong about it and where it was filed. It is filed with its first
-/// accepted span, so that empty envelopes cost no memory.
+/// A validated resource or scope. It gets its ordinal with its first accepted span, so that empty
+/// envelopes cost no memory.
 struct CheckedEnvelope {
     envelope: Envelope,
     defect: Option<SpanDefect>,
-    filed: Option<u32>,
+    ordinal: Option<u32>,
 }
 
 struct RequestScanner<'l> {
@@ -204,7 +170,7 @@ struct RequestScanner<'l> {
     scan: ScannedRequest,
     /// Accepted and rejected spans.
     spans_seen: u64,
-    /// Why the first resource or scope that does not parse is none.
+    /// The defect of the first resource or scope that does not parse.
     malformed: Option<SpanDefect>,
 }
 
@@ -224,10 +190,11 @@ impl RequestScanner<'_> {
     ) -> Result<CheckedEnvelope, WireError> {
         let envelope = Envelope::read(&self.scan.body, raw)?;
         let defect =
-            check_description(&envelope.message, &envelope.schema_url, def, self.limits).err();
+            check_resource_or_scope(&envelope.message, &envelope.schema_url, def, self.limits)
+                .err();
         let malformed = defect.filter(|defect| defect.reason() == RejectReason::Malformed);
         self.malformed = self.malformed.or(malformed);
-        Ok(CheckedEnvelope { envelope, defect, filed: None })
+        Ok(CheckedEnvelope { envelope, defect, ordinal: None })
     }
 
     fn scan_resource_spans(&mut self, raw: &[u8]) -> Result<(), WireError> {
@@ -236,7 +203,7 @@ impl RequestScanner<'_> {
         for scope_spans in messages(raw, CHILDREN) {
             self.scan_scope_spans(scope_spans?, &mut resource)?;
         }
-        // Some senders of the time between write both, with the same spans.
+        // During the deprecation period, some senders wrote the same spans to both fields.
         if resource.envelope.has_old_children && self.spans_seen == seen_before {
             for scope_spans in messages(raw, schema::INSTRUMENTATION_LIBRARY_SPANS) {
                 self.scan_scope_spans(scope_spans?, &mut resource)?;
@@ -281,31 +248,31 @@ impl RequestScanner<'_> {
         scope: &mut CheckedEnvelope,
     ) {
         let scan = &mut self.scan;
-        let resource = *resource.filed.get_or_insert_with(|| {
+        let resource = *resource.ordinal.get_or_insert_with(|| {
             let Envelope { message, schema_url, .. } = resource.envelope.clone();
             scan.resources.push(ScannedResource { message, schema_url });
             ordinal(scan.resources.len())
         });
-        let scope = *scope.filed.get_or_insert_with(|| {
+        let scope = *scope.ordinal.get_or_insert_with(|| {
             let Envelope { message, schema_url, .. } = scope.envelope.clone();
             scan.scopes.push(ScannedScope { message, schema_url });
             ordinal(scan.scopes.len())
         });
         let start = (span.as_ptr() as usize) - (scan.body.as_ptr() as usize);
-        let (start, end) = (position(start), position(start + span.len()));
+        let (start, end) = (offset_to_u32(start), offset_to_u32(start + span.len()));
         scan.spans.push(ScannedSpan { trace_id, resource, scope, start, end });
     }
 }
 
-/// The index of the last of `length` elements. There are fewer elements than bytes, and those were
-/// held to 32 bits.
+/// The index of the last of `length` elements. There are fewer elements than bytes in the body,
+/// whose size fits in 32 bits.
 #[allow(clippy::cast_possible_truncation, reason = "the body was held to 32 bits")]
 fn ordinal(length: usize) -> u32 {
     (length - 1) as u32
 }
 
 #[allow(clippy::cast_possible_truncation, reason = "the body was held to 32 bits")]
-fn position(at: usize) -> u32 {
+fn offset_to_u32(at: usize) -> u32 {
     at as u32
 }
 

@@ -1,20 +1,19 @@
-//! How many spans stand behind one that its sender has sampled.
+//! Sampling weights from senders: how many spans one sampled span represents.
 //!
 //! Senders with [consistent probability
 //! sampling](https://opentelemetry.io/docs/specs/otel/trace/tracestate-probability-sampling/) write
 //! a threshold into the trace state: `ot=th:c` says that one in four was kept.
 
-/// The highest weight: what a sender says must not drown everything else.
+/// The maximum weight, so that one span cannot dominate all others.
 pub const SENDER_WEIGHT_MAX: f64 = 1_000_000.0;
 
 /// The hexadecimal digits of a full threshold.
 const DIGITS: usize = 14;
 
-/// As many thresholds as there are.
+/// The number of possible thresholds.
 const THRESHOLDS: u64 = 1 << (4 * DIGITS);
 
-/// How many spans one with this trace state stands for; nothing if it stands for itself alone, or
-/// its state does not say so.
+/// The sampling weight in a trace state. `None` if it has none, or the weight is 1.
 pub fn weight_from_trace_state(state: &str) -> Option<f64> {
     let members = state.split(',').filter_map(|member| member.trim().strip_prefix("ot="));
     let threshold = members.flat_map(|member| member.split(';')).find_map(|pair| {
@@ -28,13 +27,12 @@ pub fn weight_from_trace_state(state: &str) -> Option<f64> {
     sender_weight(weight)
 }
 
-/// A weight as a sender gives it, within its limits; nothing if a span stands for itself alone.
+/// Caps a weight from a sender. `None` unless it is above 1.
 pub fn sender_weight(weight: f64) -> Option<f64> {
     (weight > 1.0).then(|| weight.min(SENDER_WEIGHT_MAX))
 }
 
-/// A weight as a whole number: rounded up for some spans and down for others, so that sums are
-/// right on average. `salt` is something in which spans differ.
+/// Rounds a weight stochastically, so that sums are unbiased. `salt` should differ between spans.
 pub fn round_weight(weight: f64, salt: u64) -> u64 {
     let is_whole = (weight - weight.round()).abs() < 1e-6;
     #[allow(clippy::cast_precision_loss, reason = "a chance")]
@@ -48,7 +46,7 @@ pub fn round_weight(weight: f64, salt: u64) -> u64 {
     whole
 }
 
-/// The end of SplitMix64: every bit of the result depends on every bit of the number.
+/// The finaliser of SplitMix64: every output bit depends on every input bit.
 pub const fn splitmix64(number: u64) -> u64 {
     let number = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let number = (number ^ (number >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

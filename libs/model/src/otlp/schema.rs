@@ -9,11 +9,11 @@ pub(crate) struct MessageDef {
     /// Its name in the .proto file, for error messages.
     pub(crate) name: &'static str,
     /// Whether this is `AnyValue`: the only message with a `oneof` (members are printed also when
-    /// zero, the last one sent wins) and the only one that nests without end.
+    /// zero, the last one sent wins) and the only one that can nest recursively.
     pub(crate) any_value: bool,
     /// The number of the member message that Tempo writes even if it is empty, or 0. Clients
     /// written in Go read it through a pointer without checking.
-    pub(crate) always: u32,
+    pub(crate) always_written: u32,
     /// Its fields by ascending number.
     pub(crate) fields: &'static [FieldDef],
 }
@@ -30,28 +30,28 @@ impl MessageDef {
         }
     }
 
-    /// The field called `name` in JSON: the lowerCamelCase or the original name, if need be in
-    /// another case, or a name that it once had.
+    /// Finds a field by its JSON name: lowerCamelCase or the original name, in any case, or a
+    /// former name.
     pub(crate) fn field_by_name(&self, name: &str) -> Option<&'static FieldDef> {
         let exact = self.fields.iter().find(|field| field.json == name || field.name == name);
         exact.or_else(|| {
-            let today = OLD_NAMES.iter().find(|(old, _)| is_same_name(old, name));
-            let name = today.map_or(name, |(_, today)| today);
+            let current = OLD_NAMES.iter().find(|(old, _)| is_same_name(old, name));
+            let name = current.map_or(name, |(_, current)| current);
             self.fields.iter().find(|field| is_same_name(field.json, name))
         })
     }
 }
 
-/// Names in JSON that were others once: before OTLP 0.15, and in Tempo's answers.
+/// Former JSON names, from before OTLP 0.15 and from Tempo's responses, with the current ones.
 const OLD_NAMES: [(&str, &str); 2] =
     [("instrumentationLibrary", "scope"), ("batches", "resourceSpans")];
 
-/// Whether two names differ in case and underscores at most.
+/// Whether two names are equal, ignoring case and underscores.
 fn is_same_name(one: &str, other: &str) -> bool {
-    letters(one).eq(letters(other))
+    normalized_name_bytes(one).eq(normalized_name_bytes(other))
 }
 
-fn letters(name: &str) -> impl Iterator<Item = u8> {
+fn normalized_name_bytes(name: &str) -> impl Iterator<Item = u8> {
     name.bytes().filter(|byte| *byte != b'_').map(|byte| byte.to_ascii_lowercase())
 }
 
@@ -106,12 +106,16 @@ const fn repeated_field(
 }
 
 const fn message(name: &'static str, fields: &'static [FieldDef]) -> MessageDef {
-    MessageDef { name, any_value: false, always: 0, fields }
+    MessageDef { name, any_value: false, always_written: 0, fields }
 }
 
-/// A message that Tempo writes with one member in any case.
-const fn message_with(name: &'static str, always: u32, fields: &'static [FieldDef]) -> MessageDef {
-    MessageDef { name, any_value: false, always, fields }
+/// A message with a field that Tempo writes even if it is empty.
+const fn message_with_required_field(
+    name: &'static str,
+    always_written: u32,
+    fields: &'static [FieldDef],
+) -> MessageDef {
+    MessageDef { name, any_value: false, always_written, fields }
 }
 
 use FieldKind::{
@@ -130,7 +134,7 @@ pub(crate) static RESOURCE_SPANS: MessageDef = message(
         singular_field(1, "resource", "resource", Message(&RESOURCE)),
         repeated_field(2, "scope_spans", "scopeSpans", Message(&SCOPE_SPANS)),
         singular_field(3, "schema_url", "schemaUrl", Text),
-        // What scopes were until OTLP 0.15; its messages have the same fields.
+        // The name of scopes until OTLP 0.15. Its messages have the same fields.
         repeated_field(
             INSTRUMENTATION_LIBRARY_SPANS,
             "instrumentation_library_spans",
@@ -140,7 +144,7 @@ pub(crate) static RESOURCE_SPANS: MessageDef = message(
     ],
 );
 
-/// The retired field of `ResourceSpans`, in the number it had at last.
+/// The last field number of this deprecated field of `ResourceSpans`.
 pub(crate) const INSTRUMENTATION_LIBRARY_SPANS: u32 = 1000;
 
 pub(crate) static SCOPE_SPANS: MessageDef = message(
@@ -181,7 +185,7 @@ pub(crate) static SCOPE: MessageDef = message(
     ],
 );
 
-/// Field numbers of [`SPAN`] that the checker treats on their own.
+/// Field numbers of [`SPAN`] that the checker handles specially.
 pub(crate) mod span_field {
     pub(crate) const TRACE_ID: u32 = 1;
     pub(crate) const SPAN_ID: u32 = 2;
@@ -191,7 +195,7 @@ pub(crate) mod span_field {
     pub(crate) const LINKS: u32 = 13;
 }
 
-pub(crate) static SPAN: MessageDef = message_with(
+pub(crate) static SPAN: MessageDef = message_with_required_field(
     "Span",
     15,
     &[
@@ -244,7 +248,7 @@ static STATUS: MessageDef = message(
     ],
 );
 
-pub(crate) static KEY_VALUE: MessageDef = message_with(
+pub(crate) static KEY_VALUE: MessageDef = message_with_required_field(
     "KeyValue",
     2,
     &[
@@ -256,7 +260,7 @@ pub(crate) static KEY_VALUE: MessageDef = message_with(
 pub(crate) static ANY_VALUE: MessageDef = MessageDef {
     name: "AnyValue",
     any_value: true,
-    always: 0,
+    always_written: 0,
     fields: &[
         singular_field(1, "string_value", "stringValue", Text),
         singular_field(2, "bool_value", "boolValue", Bool),
@@ -291,7 +295,7 @@ mod tests {
     use super::*;
 
     /// lowerCamelCase of a snake_case name.
-    fn camel(name: &str) -> String {
+    fn to_camel_case(name: &str) -> String {
         let mut out = String::new();
         let mut upper = false;
         for c in name.chars() {
@@ -328,7 +332,7 @@ mod tests {
         for message in all {
             assert!(message.fields.is_sorted_by(|a, b| a.number < b.number), "{}", message.name);
             for (at, field) in message.fields.iter().enumerate() {
-                assert_eq!(field.json, camel(field.name));
+                assert_eq!(field.json, to_camel_case(field.name));
                 assert_eq!(message.field(field.number).unwrap().0, at);
                 assert_eq!(message.field_by_name(field.json).unwrap().number, field.number);
                 assert_eq!(message.field_by_name(field.name).unwrap().number, field.number);

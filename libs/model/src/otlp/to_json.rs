@@ -15,19 +15,19 @@ use crate::id::to_hex;
 use crate::trace::{ResourceGroup, ScopeGroup, Trace, group_spans};
 use crate::wire::{ProtobufField, ProtobufReader, WireError, WireValue};
 
-/// How trace and span ids are printed, and for whom.
+/// The JSON dialect, which decides how trace and span IDs are printed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum IdStyle {
-    /// As all bytes in protobuf-JSON: what the Tempo API answers. As there, each `ResourceSpans`
-    /// has one scope, and a span's status and an attribute's value are there even if they are
-    /// empty.
+    /// Base64, like all bytes in protobuf JSON and as in the Tempo API. As in Tempo, each
+    /// `ResourceSpans` has one scope, and span statuses and attribute values are present even if
+    /// they are empty.
     #[default]
     Base64,
-    /// Lower-case hexadecimal: OTLP/JSON, with what was sent.
+    /// Lower-case hexadecimal, as in OTLP/JSON. Only fields that were sent are printed.
     Hex,
 }
 
-/// Appends the trace's `ResourceSpans` as a JSON array with base64 ids.
+/// Appends the trace's `ResourceSpans` as a JSON array with base64 IDs.
 ///
 /// # Errors
 /// As [`write_resource_spans_json_as`].
@@ -37,10 +37,10 @@ pub fn write_resource_spans_json(trace: &Trace, out: &mut String) -> Result<(), 
 
 /// Appends the trace's `ResourceSpans` as a JSON array, grouped as [`Trace::encode`] does.
 ///
-/// `resource` and `scope` are always there, since readers of Tempo's answers rely on it.
+/// `resource` and `scope` are always present, since Tempo clients rely on that.
 ///
 /// # Errors
-/// [`ModelError::Damaged`] when stored bytes do not parse; `out` then ends anywhere.
+/// [`ModelError::Damaged`] when stored bytes do not parse; `out` is then incomplete.
 pub fn write_resource_spans_json_as(
     trace: &Trace,
     ids: IdStyle,
@@ -162,7 +162,7 @@ impl OtlpJsonWriter<'_> {
         };
         let mut fields = known_fields(raw, def)?;
         if self.ids == IdStyle::Base64 {
-            add_always(&mut fields, def);
+            add_always_written_field(&mut fields, def);
         }
         self.out.push('{');
         let mut first = true;
@@ -290,7 +290,7 @@ impl OtlpJsonWriter<'_> {
     }
 }
 
-/// The fields that the schema knows, in its order; of an `AnyValue` only the last one sent.
+/// The known fields in schema order. For an `AnyValue`, only the last one that was sent.
 fn known_fields<'a>(raw: &'a [u8], def: &'static MessageDef) -> Result<KnownFields<'a>, WireError> {
     let mut fields = KnownFields::new();
     let mut reader = ProtobufReader::new(raw);
@@ -308,29 +308,29 @@ fn known_fields<'a>(raw: &'a [u8], def: &'static MessageDef) -> Result<KnownFiel
     Ok(fields)
 }
 
-/// Adds the member that is always there, if it was not sent.
-fn add_always(fields: &mut KnownFields<'_>, def: &'static MessageDef) {
-    if let Some((at, _)) = def.field(def.always)
+/// Adds the field that Tempo always writes, if it was not sent.
+fn add_always_written_field(fields: &mut KnownFields<'_>, def: &'static MessageDef) {
+    if let Some((at, _)) = def.field(def.always_written)
         && !fields.iter().any(|(known, _)| *known == at)
     {
-        let place = fields.partition_point(|(known, _)| *known < at);
+        let position = fields.partition_point(|(known, _)| *known < at);
         fields.insert(
-            place,
-            (at, ProtobufField { number: def.always, value: WireValue::Bytes(&[]) }),
+            position,
+            (at, ProtobufField { number: def.always_written, value: WireValue::Bytes(&[]) }),
         );
     }
 }
 
-/// The pieces of a message that was sent in several.
+/// Concatenates the occurrences of a singular message field, which protobuf merges.
 fn concat_occurrences(run: &[(usize, ProtobufField<'_>)]) -> Result<Vec<u8>, WireError> {
     let mut bytes = Vec::new();
-    for (_, piece) in run {
-        bytes.extend_from_slice(piece.bytes()?);
+    for (_, occurrence) in run {
+        bytes.extend_from_slice(occurrence.bytes()?);
     }
     Ok(bytes)
 }
 
-/// Whether the value is the one an absent field has. Messages are never: their presence counts.
+/// Whether a field has its default value. Messages never do, since their presence matters.
 pub(super) fn is_zero(value: &ProtobufField<'_>, field: &FieldDef) -> bool {
     match value.value {
         WireValue::Bytes(bytes) => bytes.is_empty() && !matches!(field.kind, FieldKind::Message(_)),

@@ -56,14 +56,15 @@ fn scope_spans(group: &ScopeGroup<'_>) -> Result<Vec<u8>, WireError> {
     Ok(out)
 }
 
-/// What becomes of a field.
+/// How normalisation changes a field.
 enum FieldRewrite {
-    AsItIs,
-    Left,
-    Changed(Vec<u8>),
+    Keep,
+    Drop,
+    Replace(Vec<u8>),
 }
 
-/// The message with what is always written and without what never is; most need no change.
+/// Adds the fields that Tempo always writes, and drops those that it never writes. Most messages
+/// need no change.
 fn normalize_message<'a>(
     raw: &'a [u8],
     def: &'static MessageDef,
@@ -79,33 +80,33 @@ fn normalize_message<'a>(
         (true, Some(left)) => left,
         (false, _) => depth_left,
     };
-    // Everything up to the first change is copied when that is met.
+    // The message is only copied at the first change.
     let mut changed: Option<Vec<u8>> = None;
-    let mut complete = def.always == 0;
+    let mut complete = def.always_written == 0;
     let mut reader = ProtobufReader::new(raw);
     loop {
         let start = raw.len() - reader.rest().len();
         let Some(field) = reader.next_field()? else { break };
         let end = raw.len() - reader.rest().len();
-        complete |= field.number == def.always;
-        let tidied = normalize_field(&field, def, depth_left)?;
-        match tidied {
-            FieldRewrite::AsItIs => {
+        complete |= field.number == def.always_written;
+        let rewrite = normalize_field(&field, def, depth_left)?;
+        match rewrite {
+            FieldRewrite::Keep => {
                 if let Some(out) = &mut changed {
                     out.extend_from_slice(&raw[start..end]);
                 }
             }
-            FieldRewrite::Left => {
+            FieldRewrite::Drop => {
                 changed.get_or_insert_with(|| raw[..start].to_vec());
             }
-            FieldRewrite::Changed(message) => {
+            FieldRewrite::Replace(message) => {
                 let out = changed.get_or_insert_with(|| raw[..start].to_vec());
                 put_bytes_field(out, field.number, &message);
             }
         }
     }
     if !complete {
-        put_bytes_field(changed.get_or_insert_with(|| raw.to_vec()), def.always, &[]);
+        put_bytes_field(changed.get_or_insert_with(|| raw.to_vec()), def.always_written, &[]);
     }
     Ok(changed.map_or(Cow::Borrowed(raw), Cow::Owned))
 }
@@ -115,17 +116,17 @@ fn normalize_field(
     def: &'static MessageDef,
     depth_left: u32,
 ) -> Result<FieldRewrite, WireError> {
-    let Some((_, known)) = def.field(field.number) else { return Ok(FieldRewrite::AsItIs) };
+    let Some((_, known)) = def.field(field.number) else { return Ok(FieldRewrite::Keep) };
     Ok(match (known.kind, field.value) {
         (FieldKind::Message(inner), WireValue::Bytes(bytes)) => {
             match normalize_message(bytes, inner, depth_left)? {
-                Cow::Borrowed(_) => FieldRewrite::AsItIs,
-                Cow::Owned(message) => FieldRewrite::Changed(message),
+                Cow::Borrowed(_) => FieldRewrite::Keep,
+                Cow::Owned(message) => FieldRewrite::Replace(message),
             }
         }
-        // Members of a choice say something also when they are zero.
-        _ if !known.repeated && !def.any_value && is_zero(field, known) => FieldRewrite::Left,
-        _ => FieldRewrite::AsItIs,
+        // Members of a `oneof` are significant even if they are zero.
+        _ if !known.repeated && !def.any_value && is_zero(field, known) => FieldRewrite::Drop,
+        _ => FieldRewrite::Keep,
     })
 }
 
@@ -154,13 +155,13 @@ mod tests {
 
     #[test]
     fn what_go_clients_dereference_is_there() {
-        // Resource, scope and status, none of which was sent; the empty parent id goes.
+        // Resource, scope and status, none of which was sent; the empty parent ID goes.
         let root = span(b"", b"\x12\x01i\x22\x00\x2a\x01n");
         assert_eq!(
             encoded(vec![root]),
             b"\x0a\x10\x0a\x00\x12\x0c\x0a\x00\x12\x08\x12\x01i\x2a\x01n\x7a\x00"
         );
-        // A value that was not sent, of the span and in a list; a zero that is a value stays.
+        // Missing attribute values are added, also in a list. An explicit zero stays.
         let pairs = span(
             b"",
             b"\x4a\x03\x0a\x01k\x4a\x0b\x12\x09\x32\x07\x0a\x05\x0a\x01l\x10\x00\x7a\x00",

@@ -8,14 +8,13 @@ use crate::time::TimeInterval;
 use crate::wire::{ProtobufField, ProtobufReader, WireError, WireValue};
 use crate::{SpanId, TraceId};
 
-/// The attribute of a link in which bridges from OpenTracing say what it is.
+/// The link attribute in which OpenTracing bridges store the reference type.
 pub const LINK_TYPE: &str = "opentracing.ref_type";
 /// Its value for a link from a child to its parent.
 pub const LINK_TO_PARENT: &str = "child_of";
 
 /// Span kinds as OTLP numbers them.
 pub mod kind {
-    /// Not stated.
     pub const UNSPECIFIED: i32 = 0;
     /// Internal operation.
     pub const INTERNAL: i32 = 1;
@@ -80,8 +79,7 @@ impl<'a> SpanView<'a> {
         SpanView::parse_with(raw, |_| Ok(()))
     }
 
-    /// The same in one pass with whatever else is read of the span: `visit` gets every field that
-    /// is none of the scalars.
+    /// Like [`SpanView::parse`], and passes every other field to `visit` in the same pass.
     ///
     /// # Errors
     /// [`WireError`] if the bytes are not a span, or the error of `visit`.
@@ -133,22 +131,22 @@ impl<'a> SpanView<'a> {
         Ok(())
     }
 
-    /// The checked trace id.
+    /// The checked trace ID.
     pub fn trace(&self) -> Option<TraceId> {
         TraceId::from_wire(self.trace_id)
     }
 
-    /// The checked span id.
+    /// The checked span ID.
     pub fn span(&self) -> Option<SpanId> {
         SpanId::from_wire(self.span_id)
     }
 
-    /// The parent's id; `None` for a root span (empty or all zero).
+    /// The parent's ID; `None` for a root span (empty or all zero).
     pub fn parent(&self) -> Option<SpanId> {
         SpanId::from_wire(self.parent_span_id)
     }
 
-    /// When it happened, as far as the span says.
+    /// The time range of the span, normalised by [`TimeInterval::from_span_times`].
     pub const fn period(&self) -> TimeInterval {
         TimeInterval::from_span_times(self.start_unix_nanos, self.end_unix_nanos)
     }
@@ -158,7 +156,7 @@ impl<'a> SpanView<'a> {
         self.period().nanos()
     }
 
-    /// Whether a link says that its span is the parent, as bridges from OpenTracing write it.
+    /// Whether the span has an OpenTracing `child_of` link.
     pub fn is_linked_child(&self) -> bool {
         let says_parent = |pair: &KeyValueView<'_>| {
             pair.key == LINK_TYPE && pair.value == AnyValueView::String(LINK_TO_PARENT)
@@ -213,7 +211,7 @@ impl<'a> KeyValueView<'a> {
     /// Reads an encoded `KeyValue`.
     ///
     /// # Errors
-    /// [`WireError`] when the bytes are none.
+    /// [`WireError`] when the bytes are not such a message.
     #[inline]
     pub fn parse(raw: &'a [u8]) -> Result<KeyValueView<'a>, WireError> {
         if let Some((key, value)) = plain_pair(raw)
@@ -244,11 +242,8 @@ impl<'a> KeyValueView<'a> {
 pub enum AnyValueView<'a> {
     /// Nothing was sent.
     Empty,
-    /// Text.
     String(&'a str),
-    /// True or false.
     Bool(bool),
-    /// A 64-bit integer.
     Int(i64),
     Double(f64),
     /// An encoded `ArrayValue`; see [`array_elements`].
@@ -260,8 +255,8 @@ pub enum AnyValueView<'a> {
 }
 
 /// The key and the encoded value of a `KeyValue` in its usual form: first the key, then the value,
-/// both shorter than 128 bytes and in their shortest encoding. Most of what is read of spans are
-/// attributes, so this form has a fast path. `None` leaves the decision to the general one.
+/// both shorter than 128 bytes and in their shortest encoding. Attributes make up most of a span,
+/// so this form has a fast path. `None` means that the general parser is needed.
 #[inline]
 pub fn plain_pair(raw: &[u8]) -> Option<(&[u8], &[u8])> {
     let [0x0a, key_length @ ..0x80, rest @ ..] = raw else { return None };
@@ -270,14 +265,12 @@ pub fn plain_pair(raw: &[u8]) -> Option<(&[u8], &[u8])> {
     (value.len() == usize::from(*value_length)).then_some((key, value))
 }
 
-/// A scalar as it stands in an encoded `AnyValue`.
+/// A scalar in an encoded `AnyValue`.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum ScalarValueView<'a> {
     /// Text, not checked for UTF-8.
     Text(&'a [u8]),
-    /// True or false.
     Bool(bool),
-    /// A 64-bit integer.
     Int(i64),
     /// The bits of a double.
     Double(u64),
@@ -310,14 +303,14 @@ pub fn plain_value(raw: &[u8]) -> Option<ScalarValueView<'_>> {
     }
 }
 
-/// Whether the bytes are UTF-8. Most text is ASCII, which is quicker to see.
+/// Whether the bytes are UTF-8. Most text is ASCII, which is quicker to check.
 #[inline]
 pub fn is_utf8(bytes: &[u8]) -> bool {
     bytes.is_ascii() || std::str::from_utf8(bytes).is_ok()
 }
 
 impl<'a> AnyValueView<'a> {
-    /// The value, if it is one scalar in the form in which nearly all come.
+    /// The fast path for a short scalar in its canonical encoding.
     #[inline]
     fn plain(raw: &'a [u8]) -> Option<AnyValueView<'a>> {
         Some(match plain_value(raw)? {
@@ -331,7 +324,7 @@ impl<'a> AnyValueView<'a> {
     /// Reads an encoded `AnyValue`. Nested values are not visited.
     ///
     /// # Errors
-    /// [`WireError`] when the bytes are none.
+    /// [`WireError`] when the bytes are not such a message.
     pub fn parse(raw: &'a [u8]) -> Result<AnyValueView<'a>, WireError> {
         let mut value = AnyValueView::Empty;
         let mut reader = ProtobufReader::new(raw);
@@ -385,7 +378,7 @@ impl<'a> EventView<'a> {
     /// Reads an encoded `Span.Event`.
     ///
     /// # Errors
-    /// [`WireError`] when the bytes are none.
+    /// [`WireError`] when the bytes are not such a message.
     pub fn parse(raw: &'a [u8]) -> Result<EventView<'a>, WireError> {
         let mut event = EventView { raw, time_unix_nanos: 0, name: "" };
         let mut reader = ProtobufReader::new(raw);
@@ -422,7 +415,7 @@ impl<'a> LinkView<'a> {
     /// Reads an encoded `Span.Link`.
     ///
     /// # Errors
-    /// [`WireError`] when the bytes are none.
+    /// [`WireError`] when the bytes are not such a message.
     pub fn parse(raw: &'a [u8]) -> Result<LinkView<'a>, WireError> {
         let mut link = LinkView { raw, trace_id: &[], span_id: &[] };
         let mut reader = ProtobufReader::new(raw);
@@ -459,7 +452,7 @@ impl<'a> ScopeView<'a> {
     /// Reads an encoded `InstrumentationScope`.
     ///
     /// # Errors
-    /// [`WireError`] when the bytes are none.
+    /// [`WireError`] when the bytes are not such a message.
     pub fn parse(raw: &'a [u8]) -> Result<ScopeView<'a>, WireError> {
         let mut scope = ScopeView { raw, name: "", version: "" };
         let mut reader = ProtobufReader::new(raw);

@@ -33,7 +33,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, DurationError> {
     if unsigned == "0" {
         return Ok(Duration::ZERO);
     }
-    if scale(unsigned, 1).is_some() {
+    if scale_decimal(unsigned, 1).is_some() {
         return Err(DurationError::MissingUnit(text.to_owned()));
     }
     let duration = sum_parts(unsigned).and_then(|nanos| {
@@ -51,7 +51,7 @@ fn sum_parts(mut rest: &str) -> Option<u128> {
         let after = after.trim_start();
         let letters = after.find(|c: char| !c.is_alphabetic()).unwrap_or(after.len());
         let (unit, after) = after.split_at(letters);
-        total = Some(scale(number, unit_nanos(unit)?)?.checked_add(total.unwrap_or(0))?);
+        total = Some(scale_decimal(number, unit_nanos(unit)?)?.checked_add(total.unwrap_or(0))?);
         rest = after.trim_start();
     }
     total
@@ -78,7 +78,7 @@ fn unit_nanos(unit: &str) -> Option<u128> {
 }
 
 /// Multiplies a decimal number such as `2`, `2.5`, `2.` or `.5` by `unit`, and rounds down.
-pub(super) fn scale(number: &str, unit: u128) -> Option<u128> {
+pub(super) fn scale_decimal(number: &str, unit: u128) -> Option<u128> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     let mut digits = whole.bytes().chain(fraction.bytes()).peekable();
     if digits.peek().is_none() || !digits.all(|byte| byte.is_ascii_digit()) {

@@ -3,7 +3,7 @@
 use chrono::{DateTime, Datelike, Timelike};
 
 use super::UnixNanos;
-use super::duration::scale;
+use super::duration::scale_decimal;
 
 /// A text that is not a timestamp between 1970 and 2554.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -17,8 +17,9 @@ impl TimestampError {
 
 /// Parses a time in the form of RFC 3339, a date (its midnight in UTC), or a Unix time.
 ///
-/// A Unix time is in seconds if it has a fraction or at most ten digits. As for any time since 2001,
-/// 13 digits are milliseconds and 16 are microseconds. Other numbers are nanoseconds, as in Tempo.
+/// A Unix time is in seconds if it has a fraction or at most ten digits. As for any time since
+/// 2001, 13 digits are milliseconds and 16 are microseconds. Other numbers are nanoseconds, as in
+/// Tempo.
 ///
 /// # Errors
 /// If the text is none of these, or is out of range.
@@ -37,7 +38,7 @@ fn parse_unix_time(text: &str) -> Option<u128> {
         16 => 1_000,
         _ => 1,
     };
-    scale(text, unit)
+    scale_decimal(text, unit)
 }
 
 fn parse_rfc3339(text: &str) -> Option<u128> {

@@ -16,14 +16,17 @@ impl Trace {
     /// the order in which traces and spans first occur.
     ///
     /// Nothing is copied: spans are slices of `traces_data` and keep it alive. The spans were
-    /// checked when they were accepted; what is needed to read them later (ids, UTF-8 of scalar
+    /// checked when they were accepted; what is needed to read them later (IDs, UTF-8 of scalar
     /// fields) is checked again here, because stored bytes may be damaged.
     ///
     /// # Errors
     /// [`ModelError::Damaged`] or [`ModelError::DamagedId`].
     pub fn decode(traces_data: &Bytes) -> Result<Vec<Trace>, ModelError> {
-        let mut decoder =
-            TraceDecoder { body: traces_data, traces: Vec::new(), known: BTreeMap::new() };
+        let mut decoder = TraceDecoder {
+            body: traces_data,
+            traces: Vec::new(),
+            trace_positions: BTreeMap::new(),
+        };
         for resource_spans in messages(traces_data, 1) {
             decoder.decode_resource_spans(resource_spans.map_err(ModelError::Damaged)?)?;
         }
@@ -34,9 +37,9 @@ impl Trace {
 struct TraceDecoder<'b> {
     body: &'b Bytes,
     traces: Vec<Trace>,
-    /// Where each trace is in `traces`. An ordered map: trace ids are chosen by senders, who must
+    /// Where each trace is in `traces`. An ordered map: trace IDs are chosen by senders, who must
     /// not be able to choose collisions.
-    known: BTreeMap<TraceId, usize>,
+    trace_positions: BTreeMap<TraceId, usize>,
 }
 
 impl TraceDecoder<'_> {
@@ -71,7 +74,7 @@ impl TraceDecoder<'_> {
         let (Some(id), Some(_)) = (view.trace(), view.span()) else {
             return Err(ModelError::DamagedId);
         };
-        let at = *self.known.entry(id).or_insert_with(|| {
+        let at = *self.trace_positions.entry(id).or_insert_with(|| {
             self.traces.push(Trace { id, spans: Vec::new() });
             self.traces.len() - 1
         });
@@ -130,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_no_trace() {
+    fn empty_input_has_no_traces() {
         assert_eq!(Trace::decode(&Bytes::new()), Ok(Vec::new()));
     }
 }

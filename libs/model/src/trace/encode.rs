@@ -93,7 +93,8 @@ pub(crate) fn group_spans(spans: &[SpanRecord]) -> Vec<ResourceGroup<'_>> {
     groups
 }
 
-/// Numbers records by content. Spans share their records, so most lookups end at the address.
+/// Assigns ordinals to records by content. Spans share their records, so most lookups hit by
+/// address.
 struct RecordNumbering<'a, R> {
     by_address: FxHashMap<*const R, usize>,
     by_content: BTreeMap<&'a R, usize>,
@@ -156,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn the_encoding_is_as_protobuf_has_it() {
+    fn the_encoding_is_canonical_protobuf() {
         let trace = Trace { id: crate::TraceId([1; 16]), spans: vec![span(b"r", b"", b"1")] };
         assert_eq!(trace.encode(), b"\x0a\x0b\x0a\x01r\x12\x03\x12\x011\x1a\x01u");
     }

@@ -1,4 +1,4 @@
-//! Many fragments, one trace: the merge laws stated in [`crate::trace`].
+//! Merges fragments into one trace, by the rules in [`crate::trace`].
 
 use super::{ResourceRecord, ScopeRecord, SpanRecord, Trace};
 use crate::otlp::view::SpanView;
@@ -7,7 +7,7 @@ use crate::time::TimeInterval;
 impl Trace {
     /// Joins fragments of one trace; `None` if there are none.
     ///
-    /// The result holds one span per identity (span id, kind), sorted by (start, span id, kind); a
+    /// The result holds one span per identity (span ID, kind), sorted by (start, span ID, kind); a
     /// span without times comes as if it started with the trace. Merging is associative,
     /// commutative and idempotent. A span that does not parse has no identity but its bytes: it is
     /// kept once, after the others of that start.
@@ -32,8 +32,7 @@ impl Trace {
         });
         let periods = keyed.iter().map(|(key, _)| key.period);
         let whole = periods.fold(TimeInterval::default(), TimeInterval::covering);
-        // Identities are unique now, except of damaged spans, which the stable sort leaves in
-        // order.
+        // Identities are now unique, except for damaged spans, whose order the stable sort keeps.
         keyed.sort_by_key(|(key, _)| (key.period.within(whole).start, key.identity));
         merged.spans = keyed.into_iter().map(|(_, span)| span).collect();
         Some(merged)
@@ -49,7 +48,7 @@ struct SpanSortKey {
     identity: SpanIdentity,
 }
 
-/// What makes a span the same span.
+/// The key by which spans are deduplicated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum SpanIdentity {
     Span { id: [u8; 8], kind: i32 },
@@ -74,7 +73,7 @@ impl SpanSortKey {
     }
 }
 
-/// Whether the model keeps `a` when `b` is another version of the same span.
+/// Whether a merge keeps `a` when `b` is another version of the same span.
 pub fn is_preferred(a: &SpanVersion<'_>, b: &SpanVersion<'_>) -> bool {
     let end = |version: &SpanVersion<'_>| {
         SpanView::parse(version.bytes).map_or(0, |view| view.end_unix_nanos)
@@ -82,8 +81,8 @@ pub fn is_preferred(a: &SpanVersion<'_>, b: &SpanVersion<'_>) -> bool {
     (end(a), a) > (end(b), b)
 }
 
-/// One of several versions of a span. Of those that end at the same time the greatest is kept: the
-/// one with the most content, counted in bytes; past that any fixed order will do.
+/// One of several versions of a span. Among those with the same end time, the greatest is kept: the
+/// largest in bytes, with ties broken by an arbitrary but fixed order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SpanVersion<'a> {
     content: usize,
@@ -223,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_merges_to_nothing() {
+    fn merging_empty_inputs_gives_no_spans() {
         assert_eq!(Trace::merge([]), None);
         let empty = Trace { id: ID, spans: Vec::new() };
         assert_eq!(Trace::merge([empty.clone(), empty.clone()]), Some(empty));

@@ -1,4 +1,4 @@
-//! What search and the trace table say about a trace without reading its spans again.
+//! Trace summaries, as searches return them and the trace table stores them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,10 +24,9 @@ pub struct ServiceStats {
     pub errors: u32,
 }
 
-/// Facts about a whole trace.
+/// The time range, root and span counts of a trace.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TraceSummary {
-    /// The trace's id.
     pub id: TraceId,
     /// The earliest start of spans that have one; zero if none has.
     pub start: UnixNanos,
@@ -85,8 +84,8 @@ struct RootCandidate<'a> {
 }
 
 impl Trace {
-    /// Sums the trace up. The root is the span without a parent; of several, the one that
-    /// [`RootRank`] puts first. Spans that do not parse are only counted.
+    /// Summarises the trace. The root is the parentless span with the lowest [`RootRank`]. Spans
+    /// that do not parse are only counted.
     pub fn summary(&self) -> TraceSummary {
         let mut names = ServiceNameCache::default();
         let mut services: BTreeMap<Arc<str>, (u32, u32)> = BTreeMap::new();
@@ -143,7 +142,7 @@ impl ResourceRecord {
 }
 
 /// Reads the name of a resource once for all spans that share it. The spans of several resources
-/// may take turns, and a resource may have thousands of attributes.
+/// may be interleaved, and a resource may have thousands of attributes.
 #[derive(Default)]
 struct ServiceNameCache(FxHashMap<*const ResourceRecord, Arc<str>>);
 
@@ -173,14 +172,14 @@ mod tests {
         Arc::new(ResourceRecord { bytes: Bytes::from(bytes), ..Default::default() })
     }
 
-    struct Part {
+    struct SpanSpec {
         id: u8,
         parent: u8,
         times: (u64, u64),
         error: bool,
     }
 
-    fn span(part: Part, resource: &Arc<ResourceRecord>) -> SpanRecord {
+    fn span(part: SpanSpec, resource: &Arc<ResourceRecord>) -> SpanRecord {
         let mut bytes = Vec::new();
         put_bytes_field(&mut bytes, 2, &[part.id; 8]);
         put_bytes_field(&mut bytes, 4, &[part.parent; 8]);
@@ -207,10 +206,10 @@ mod tests {
     fn counts_times_and_root() {
         let (a, b) = (resource("a"), resource("b"));
         let summary = trace(vec![
-            span(Part { id: 2, parent: 1, times: (20, 90), error: true }, &b),
-            span(Part { id: 1, parent: 0, times: (10, 50), error: false }, &a),
-            span(Part { id: 3, parent: 0, times: (11, 12), error: false }, &b),
-            span(Part { id: 4, parent: 9, times: (99, 3), error: true }, &Arc::default()),
+            span(SpanSpec { id: 2, parent: 1, times: (20, 90), error: true }, &b),
+            span(SpanSpec { id: 1, parent: 0, times: (10, 50), error: false }, &a),
+            span(SpanSpec { id: 3, parent: 0, times: (11, 12), error: false }, &b),
+            span(SpanSpec { id: 4, parent: 9, times: (99, 3), error: true }, &Arc::default()),
         ])
         .summary();
         assert_eq!((summary.start, summary.end), (UnixNanos(10), UnixNanos(99)));
@@ -224,9 +223,10 @@ mod tests {
     }
 
     #[test]
-    fn of_several_roots_the_first_then_the_smallest() {
+    fn the_root_is_the_earliest_then_the_smallest_id() {
         let a = resource("a");
-        let root = |id, start| span(Part { id, parent: 0, times: (start, 9), error: false }, &a);
+        let root =
+            |id, start| span(SpanSpec { id, parent: 0, times: (start, 9), error: false }, &a);
         let name = |spans| trace(spans).summary().root_name;
         assert_eq!(name(vec![root(1, 5), root(2, 4)]).as_deref(), Some("op2"));
         assert_eq!(name(vec![root(2, 5), root(1, 5)]).as_deref(), Some("op1"));
@@ -235,7 +235,7 @@ mod tests {
     #[test]
     fn spans_without_times_do_not_move_the_trace() {
         let a = resource("a");
-        let part = |id, parent, times| span(Part { id, parent, times, error: false }, &a);
+        let part = |id, parent, times| span(SpanSpec { id, parent, times, error: false }, &a);
         let summary = trace(vec![
             part(1, 0, (0, 0)),
             part(2, 0, (100, 300)),
@@ -253,7 +253,8 @@ mod tests {
     #[test]
     fn a_link_to_the_parent_is_no_root_if_there_is_another() {
         let a = resource("a");
-        let root = |id, start| span(Part { id, parent: 0, times: (start, 9), error: false }, &a);
+        let root =
+            |id, start| span(SpanSpec { id, parent: 0, times: (start, 9), error: false }, &a);
         let linked = |id, start, kind: &str| {
             let mut pair = Vec::new();
             put_bytes_field(&mut pair, 1, b"opentracing.ref_type");
@@ -276,7 +277,8 @@ mod tests {
 
     #[test]
     fn no_root_and_no_span() {
-        let child = span(Part { id: 1, parent: 2, times: (7, 7), error: false }, &resource("a"));
+        let child =
+            span(SpanSpec { id: 1, parent: 2, times: (7, 7), error: false }, &resource("a"));
         let summary = trace(vec![child]).summary();
         assert_eq!((summary.root_service, summary.root_name), (None, None));
         let empty = trace(Vec::new()).summary();

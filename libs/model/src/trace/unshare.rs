@@ -14,7 +14,7 @@ use crate::wire::{ProtobufReader, put_bytes_field};
 const SPAN_ID: u32 = 2;
 const PARENT_SPAN_ID: u32 = 4;
 
-/// An id that a client span and a server span share.
+/// An ID that a client span and a server span share.
 struct SharedSpanId {
     server: usize,
     server_id: SpanId,
@@ -23,7 +23,7 @@ struct SharedSpanId {
 }
 
 impl Trace {
-    /// Gives a server span that shares its id with a client span a new id, derived from the old
+    /// Gives a server span that shares its ID with a client span a new ID, derived from the old
     /// one, and makes the client span its parent.
     ///
     /// Children of the shared ID become children of the server span, where the work is done, unless
@@ -84,17 +84,17 @@ impl Trace {
 }
 
 impl SharedSpanId {
-    /// Whether a child of the shared id that `resource` reported belongs to the server span.
+    /// Whether a child of the shared ID that `resource` reported belongs to the server span.
     fn is_parent_of(&self, resource: &Arc<ResourceRecord>) -> bool {
         *resource == self.server_resource || *resource != self.client_resource
     }
 }
 
-/// An id derived from `id` and the server's kind that no span of the trace has.
+/// An ID derived from `id` and the server's kind that no span of the trace has.
 fn unused_id(id: SpanId, used: &BTreeSet<SpanId>) -> SpanId {
     let mut state = u64::from_be_bytes(id.0) ^ kind::SERVER.unsigned_abs() as u64;
     loop {
-        // SplitMix64: a bijection, so it reaches every id before it repeats one.
+        // SplitMix64: a bijection, so it reaches every ID before it repeats one.
         state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = state;
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -107,7 +107,7 @@ fn unused_id(id: SpanId, used: &BTreeSet<SpanId>) -> SpanId {
     }
 }
 
-/// The encoded span with other ids; every other field as it was.
+/// The encoded span with other IDs; every other field as it was.
 fn with_ids(raw: &[u8], id: SpanId, parent: SpanId) -> Bytes {
     let mut out = Vec::with_capacity(raw.len() + 10);
     let mut reader = ProtobufReader::new(raw);

@@ -1,4 +1,4 @@
-//! Generated requests with writers of their own, so that the code under test is not its own judge.
+//! Generated requests, with independent encoders so that the code under test is not its own oracle.
 
 use clew_model::id::to_hex;
 use clew_model::wire::{put_bytes_field, put_fixed32_field, put_fixed64_field, put_varint_field};
@@ -8,36 +8,36 @@ use proptest::prelude::*;
 use serde_json::{Map, Value as Json, json};
 
 #[derive(Debug, Clone)]
-pub(crate) enum Value {
+pub(crate) enum TestValue {
     Empty,
     Text(String),
     Bool(bool),
     Int(i64),
     Double(f64),
     Bytes(Vec<u8>),
-    Array(Vec<Value>),
-    List(Vec<Pair>),
+    Array(Vec<TestValue>),
+    List(Vec<KeyValue>),
 }
 
 #[derive(Debug, Clone)]
-pub(crate) struct Pair {
+pub(crate) struct KeyValue {
     pub(crate) key: String,
-    pub(crate) value: Value,
+    pub(crate) value: TestValue,
 }
 
 #[derive(Debug, Clone)]
 pub(crate) struct Event {
     pub(crate) time: u64,
     pub(crate) name: String,
-    pub(crate) attributes: Vec<Pair>,
+    pub(crate) attributes: Vec<KeyValue>,
     pub(crate) dropped: u32,
 }
 
 #[derive(Debug, Clone)]
-pub(crate) struct Link {
+pub(crate) struct TestLink {
     pub(crate) trace: u8,
     pub(crate) span: u8,
-    pub(crate) attributes: Vec<Pair>,
+    pub(crate) attributes: Vec<KeyValue>,
     pub(crate) flags: u32,
 }
 
@@ -50,9 +50,9 @@ pub(crate) struct Span {
     pub(crate) kind: u8,
     pub(crate) start: u64,
     pub(crate) end: u64,
-    pub(crate) attributes: Vec<Pair>,
+    pub(crate) attributes: Vec<KeyValue>,
     pub(crate) events: Vec<Event>,
-    pub(crate) links: Vec<Link>,
+    pub(crate) links: Vec<TestLink>,
     pub(crate) status: Option<(String, u8)>,
     pub(crate) flags: u32,
 }
@@ -60,14 +60,14 @@ pub(crate) struct Span {
 #[derive(Debug, Clone)]
 pub(crate) struct Scope {
     pub(crate) name: String,
-    pub(crate) attributes: Vec<Pair>,
+    pub(crate) attributes: Vec<KeyValue>,
     pub(crate) schema_url: String,
     pub(crate) spans: Vec<Span>,
 }
 
 #[derive(Debug, Clone)]
 pub(crate) struct Resource {
-    pub(crate) attributes: Vec<Pair>,
+    pub(crate) attributes: Vec<KeyValue>,
     pub(crate) dropped: u32,
     pub(crate) schema_url: String,
     pub(crate) scopes: Vec<Scope>,
@@ -77,7 +77,7 @@ fn text() -> impl Strategy<Value = String> {
     prop_oneof!["[a-z.]{0,8}", "\\PC{0,6}", Just("\u{1}\"\\\n\u{7f}😀".to_owned())]
 }
 
-fn value() -> impl Strategy<Value = Value> {
+fn value() -> impl Strategy<Value = TestValue> {
     let double = prop_oneof![
         any::<f64>().prop_map(|d| if d.is_nan() { f64::NAN } else { d }),
         Just(f64::NAN),
@@ -86,27 +86,27 @@ fn value() -> impl Strategy<Value = Value> {
         (-5i32..5).prop_map(f64::from),
     ];
     let leaf = prop_oneof![
-        Just(Value::Empty),
-        text().prop_map(Value::Text),
-        any::<bool>().prop_map(Value::Bool),
-        prop_oneof![any::<i64>(), -2i64..3].prop_map(Value::Int),
-        double.prop_map(Value::Double),
-        vec(any::<u8>(), 0..6).prop_map(Value::Bytes),
+        Just(TestValue::Empty),
+        text().prop_map(TestValue::Text),
+        any::<bool>().prop_map(TestValue::Bool),
+        prop_oneof![any::<i64>(), -2i64..3].prop_map(TestValue::Int),
+        double.prop_map(TestValue::Double),
+        vec(any::<u8>(), 0..6).prop_map(TestValue::Bytes),
     ];
     leaf.prop_recursive(4, 12, 3, |inner| {
         prop_oneof![
-            vec(inner.clone(), 0..4).prop_map(Value::Array),
-            vec((text(), inner).prop_map(|(key, value)| Pair { key, value }), 0..4)
-                .prop_map(Value::List),
+            vec(inner.clone(), 0..4).prop_map(TestValue::Array),
+            vec((text(), inner).prop_map(|(key, value)| KeyValue { key, value }), 0..4)
+                .prop_map(TestValue::List),
         ]
     })
 }
 
-fn attributes() -> impl Strategy<Value = Vec<Pair>> {
-    vec((text(), value()).prop_map(|(key, value)| Pair { key, value }), 0..4)
+fn attributes() -> impl Strategy<Value = Vec<KeyValue>> {
+    vec((text(), value()).prop_map(|(key, value)| KeyValue { key, value }), 0..4)
 }
 
-/// Small ranges, so that ids and times collide often.
+/// Small ranges, so that IDs and times collide often.
 fn time() -> impl Strategy<Value = u64> {
     prop_oneof![0u64..4, Just(u64::MAX), any::<u64>()]
 }
@@ -120,8 +120,8 @@ fn event() -> impl Strategy<Value = Event> {
     })
 }
 
-fn link() -> impl Strategy<Value = Link> {
-    (1u8..4, 1u8..4, attributes(), 0u32..3).prop_map(|(trace, span, attributes, flags)| Link {
+fn link() -> impl Strategy<Value = TestLink> {
+    (1u8..4, 1u8..4, attributes(), 0u32..3).prop_map(|(trace, span, attributes, flags)| TestLink {
         trace,
         span,
         attributes,
@@ -178,7 +178,7 @@ pub(crate) fn request() -> impl Strategy<Value = Vec<Resource>> {
 // ---- protobuf ----
 
 /// Appends `content` as a field, also when empty.
-fn nest(out: &mut Vec<u8>, number: u32, content: impl FnOnce(&mut Vec<u8>)) {
+fn put_message(out: &mut Vec<u8>, number: u32, content: impl FnOnce(&mut Vec<u8>)) {
     let mut inner = Vec::new();
     content(&mut inner);
     put_bytes_field(out, number, &inner);
@@ -208,26 +208,26 @@ fn put_flags(out: &mut Vec<u8>, number: u32, value: u32) {
     }
 }
 
-fn put_value(out: &mut Vec<u8>, value: &Value) {
+fn put_value(out: &mut Vec<u8>, value: &TestValue) {
     match value {
-        Value::Empty => {}
-        Value::Text(text) => put_bytes_field(out, 1, text.as_bytes()),
-        Value::Bool(value) => put_varint_field(out, 2, u64::from(*value)),
-        Value::Int(value) => put_varint_field(out, 3, value.cast_unsigned()),
-        Value::Double(value) => put_fixed64_field(out, 4, value.to_bits()),
-        Value::Bytes(bytes) => put_bytes_field(out, 7, bytes),
-        Value::Array(values) => nest(out, 5, |out| {
-            values.iter().for_each(|value| nest(out, 1, |out| put_value(out, value)));
+        TestValue::Empty => {}
+        TestValue::Text(text) => put_bytes_field(out, 1, text.as_bytes()),
+        TestValue::Bool(value) => put_varint_field(out, 2, u64::from(*value)),
+        TestValue::Int(value) => put_varint_field(out, 3, value.cast_unsigned()),
+        TestValue::Double(value) => put_fixed64_field(out, 4, value.to_bits()),
+        TestValue::Bytes(bytes) => put_bytes_field(out, 7, bytes),
+        TestValue::Array(values) => put_message(out, 5, |out| {
+            values.iter().for_each(|value| put_message(out, 1, |out| put_value(out, value)));
         }),
-        Value::List(pairs) => nest(out, 6, |out| put_pairs(out, 1, pairs)),
+        TestValue::List(pairs) => put_message(out, 6, |out| put_pairs(out, 1, pairs)),
     }
 }
 
-fn put_pairs(out: &mut Vec<u8>, number: u32, pairs: &[Pair]) {
+fn put_pairs(out: &mut Vec<u8>, number: u32, pairs: &[KeyValue]) {
     for pair in pairs {
-        nest(out, number, |out| {
+        put_message(out, number, |out| {
             put_text(out, 1, &pair.key);
-            nest(out, 2, |out| put_value(out, &pair.value));
+            put_message(out, 2, |out| put_value(out, &pair.value));
         });
     }
 }
@@ -246,7 +246,7 @@ impl Span {
         put_time(&mut out, 8, self.end);
         put_pairs(&mut out, 9, &self.attributes);
         for event in &self.events {
-            nest(&mut out, 11, |out| {
+            put_message(&mut out, 11, |out| {
                 put_time(out, 1, event.time);
                 put_text(out, 2, &event.name);
                 put_pairs(out, 3, &event.attributes);
@@ -254,7 +254,7 @@ impl Span {
             });
         }
         for link in &self.links {
-            nest(&mut out, 13, |out| {
+            put_message(&mut out, 13, |out| {
                 put_bytes_field(out, 1, &[link.trace; 16]);
                 put_bytes_field(out, 2, &[link.span; 8]);
                 put_pairs(out, 4, &link.attributes);
@@ -262,7 +262,7 @@ impl Span {
             });
         }
         if let Some((message, code)) = &self.status {
-            nest(&mut out, 15, |out| {
+            put_message(&mut out, 15, |out| {
                 put_text(out, 2, message);
                 put_number(out, 3, u64::from(*code));
             });
@@ -281,14 +281,14 @@ pub(crate) fn protobuf(request: &[Resource]) -> Vec<u8> {
 pub(crate) fn protobuf_with(request: &[Resource], extra: &[Vec<u8>]) -> Vec<u8> {
     let mut out = Vec::new();
     for resource in request {
-        nest(&mut out, 1, |out| {
-            nest(out, 1, |out| {
+        put_message(&mut out, 1, |out| {
+            put_message(out, 1, |out| {
                 put_pairs(out, 1, &resource.attributes);
                 put_number(out, 2, u64::from(resource.dropped));
             });
             for scope in &resource.scopes {
-                nest(out, 2, |out| {
-                    nest(out, 1, |out| {
+                put_message(out, 2, |out| {
+                    put_message(out, 1, |out| {
                         put_text(out, 1, &scope.name);
                         put_pairs(out, 3, &scope.attributes);
                     });
@@ -323,7 +323,7 @@ fn time_json(time: u64) -> Option<String> {
     unless_zero(time).map(|time| time.to_string())
 }
 
-fn each<T>(items: &[T], json: impl Fn(&T) -> Json) -> Option<Vec<Json>> {
+fn json_array<T>(items: &[T], json: impl Fn(&T) -> Json) -> Option<Vec<Json>> {
     (!items.is_empty()).then(|| items.iter().map(json).collect())
 }
 
@@ -344,24 +344,24 @@ fn base64(bytes: &[u8]) -> String {
     base64::engine::general_purpose::STANDARD.encode(bytes)
 }
 
-pub(crate) fn value_json(value: &Value) -> Json {
+pub(crate) fn value_json(value: &TestValue) -> Json {
     match value {
-        Value::Empty => json!({}),
-        Value::Text(text) => json!({ "stringValue": text }),
-        Value::Bool(value) => json!({ "boolValue": value }),
-        Value::Int(value) => json!({ "intValue": value.to_string() }),
-        Value::Double(value) => json!({ "doubleValue": double_json(*value) }),
-        Value::Bytes(bytes) => json!({ "bytesValue": base64(bytes) }),
-        Value::Array(values) => {
-            json!({ "arrayValue": object(json!({ "values": each(values, value_json) })) })
+        TestValue::Empty => json!({}),
+        TestValue::Text(text) => json!({ "stringValue": text }),
+        TestValue::Bool(value) => json!({ "boolValue": value }),
+        TestValue::Int(value) => json!({ "intValue": value.to_string() }),
+        TestValue::Double(value) => json!({ "doubleValue": double_json(*value) }),
+        TestValue::Bytes(bytes) => json!({ "bytesValue": base64(bytes) }),
+        TestValue::Array(values) => {
+            json!({ "arrayValue": object(json!({ "values": json_array(values, value_json) })) })
         }
-        Value::List(pairs) => {
-            json!({ "kvlistValue": object(json!({ "values": each(pairs, pair_json) })) })
+        TestValue::List(pairs) => {
+            json!({ "kvlistValue": object(json!({ "values": json_array(pairs, pair_json) })) })
         }
     }
 }
 
-fn pair_json(pair: &Pair) -> Json {
+fn pair_json(pair: &KeyValue) -> Json {
     object(json!({ "key": unless_empty(&pair.key), "value": value_json(&pair.value) }))
 }
 
@@ -369,21 +369,21 @@ fn event_json(event: &Event) -> Json {
     object(json!({
         "timeUnixNano": time_json(event.time),
         "name": unless_empty(&event.name),
-        "attributes": each(&event.attributes, pair_json),
+        "attributes": json_array(&event.attributes, pair_json),
         "droppedAttributesCount": unless_zero(u64::from(event.dropped)),
     }))
 }
 
-fn link_json(link: &Link) -> Json {
+fn link_json(link: &TestLink) -> Json {
     object(json!({
         "traceId": to_hex(&[link.trace; 16]),
         "spanId": to_hex(&[link.span; 8]),
-        "attributes": each(&link.attributes, pair_json),
+        "attributes": json_array(&link.attributes, pair_json),
         "flags": unless_zero(u64::from(link.flags)),
     }))
 }
 
-fn named(names: &[&str], number: u8) -> Json {
+fn enum_json(names: &[&str], number: u8) -> Json {
     match names.get(usize::from(number)) {
         _ if number == 0 => Json::Null,
         Some(name) => json!(name),
@@ -391,7 +391,7 @@ fn named(names: &[&str], number: u8) -> Json {
     }
 }
 
-/// The span as protobuf-JSON with hexadecimal ids.
+/// The span as protobuf-JSON with hexadecimal IDs.
 pub(crate) fn span_json(span: &Span) -> Json {
     const KINDS: [&str; 6] = [
         "SPAN_KIND_UNSPECIFIED",
@@ -403,19 +403,19 @@ pub(crate) fn span_json(span: &Span) -> Json {
     ];
     const CODES: [&str; 3] = ["STATUS_CODE_UNSET", "STATUS_CODE_OK", "STATUS_CODE_ERROR"];
     let status = |(message, code): &(String, u8)| {
-        object(json!({ "message": unless_empty(message), "code": named(&CODES, *code) }))
+        object(json!({ "message": unless_empty(message), "code": enum_json(&CODES, *code) }))
     };
     object(json!({
         "traceId": to_hex(&[span.trace; 16]),
         "spanId": to_hex(&[span.id; 8]),
         "parentSpanId": (span.parent != 0).then(|| to_hex(&[span.parent; 8])),
         "name": unless_empty(&span.name),
-        "kind": named(&KINDS, span.kind),
+        "kind": enum_json(&KINDS, span.kind),
         "startTimeUnixNano": time_json(span.start),
         "endTimeUnixNano": time_json(span.end),
-        "attributes": each(&span.attributes, pair_json),
-        "events": each(&span.events, event_json),
-        "links": each(&span.links, link_json),
+        "attributes": json_array(&span.attributes, pair_json),
+        "events": json_array(&span.events, event_json),
+        "links": json_array(&span.links, link_json),
         "status": span.status.as_ref().map(status),
         "flags": unless_zero(u64::from(span.flags)),
     }))
@@ -425,9 +425,9 @@ fn scope_json(scope: &Scope) -> Json {
     object(json!({
         "scope": object(json!({
             "name": unless_empty(&scope.name),
-            "attributes": each(&scope.attributes, pair_json),
+            "attributes": json_array(&scope.attributes, pair_json),
         })),
-        "spans": each(&scope.spans, span_json),
+        "spans": json_array(&scope.spans, span_json),
         "schemaUrl": unless_empty(&scope.schema_url),
     }))
 }
@@ -435,15 +435,15 @@ fn scope_json(scope: &Scope) -> Json {
 fn resource_json(resource: &Resource) -> Json {
     object(json!({
         "resource": object(json!({
-            "attributes": each(&resource.attributes, pair_json),
+            "attributes": json_array(&resource.attributes, pair_json),
             "droppedAttributesCount": unless_zero(u64::from(resource.dropped)),
         })),
-        "scopeSpans": each(&resource.scopes, scope_json),
+        "scopeSpans": json_array(&resource.scopes, scope_json),
         "schemaUrl": unless_empty(&resource.schema_url),
     }))
 }
 
 /// The request as OTLP/JSON, with fields in the order of their numbers.
 pub(crate) fn otlp_json(request: &[Resource]) -> Json {
-    object(json!({ "resourceSpans": each(request, resource_json) }))
+    object(json!({ "resourceSpans": json_array(request, resource_json) }))
 }

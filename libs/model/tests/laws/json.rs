@@ -11,7 +11,7 @@ use serde_json::Value as Json;
 
 use crate::generate::{Span, otlp_json, protobuf, request, span, span_json, value_json};
 
-fn printed(trace: &Trace, ids: IdStyle) -> String {
+fn print_json(trace: &Trace, ids: IdStyle) -> String {
     let mut out = String::new();
     write_resource_spans_json_as(trace, ids, &mut out).unwrap();
     out
@@ -77,11 +77,11 @@ fn one_span(span: &Span) -> Trace {
     Trace::decode(&Bytes::from(protobuf(&request))).unwrap().remove(0)
 }
 
-/// The same request as other senders write it: original names, numbers for numbers and enums, ids
-/// in upper case, fields nobody knows, nulls for what is absent.
-fn in_other_words(json: &Json) -> Json {
+/// The same request as other senders write it: original names, numbers for numbers and enums, IDs
+/// in upper case, unknown fields, and nulls for absent ones.
+fn with_alternative_spellings(json: &Json) -> Json {
     match json {
-        Json::Array(items) => items.iter().map(in_other_words).collect(),
+        Json::Array(items) => items.iter().map(with_alternative_spellings).collect(),
         Json::Object(members) => {
             let mut out = serde_json::Map::new();
             out.insert("nobodyKnows".to_owned(), serde_json::json!([{ "a": [null, 1.5, "x"] }]));
@@ -106,9 +106,9 @@ fn in_other_words(json: &Json) -> Json {
                     ("code", Json::String(name)) => {
                         Json::from(if name == "STATUS_CODE_OK" { 1 } else { 2 })
                     }
-                    (_, value) => in_other_words(value),
+                    (_, value) => with_alternative_spellings(value),
                 };
-                out.insert(snake(key), value);
+                out.insert(to_snake_case(key), value);
             }
             if !members.contains_key("traceState") && members.contains_key("traceId") {
                 out.insert("traceState".to_owned(), Json::Null);
@@ -119,7 +119,7 @@ fn in_other_words(json: &Json) -> Json {
     }
 }
 
-fn snake(key: &str) -> String {
+fn to_snake_case(key: &str) -> String {
     let mut out = String::new();
     for c in key.chars() {
         if c.is_ascii_uppercase() {
@@ -137,13 +137,13 @@ proptest! {
         let expected = protobuf(&request);
         let limits = ScanLimits::default();
         prop_assert_eq!(&json_to_protobuf(json.to_string().as_bytes(), &limits).unwrap(), &expected);
-        let other = in_other_words(&json).to_string();
+        let other = with_alternative_spellings(&json).to_string();
         prop_assert_eq!(json_to_protobuf(other.as_bytes(), &limits).unwrap(), expected);
     }
 
     #[test]
     fn a_span_is_printed_as_protobuf_json(span in span()) {
-        let text = printed(&one_span(&span), IdStyle::Hex);
+        let text = print_json(&one_span(&span), IdStyle::Hex);
         let json: Json = serde_json::from_str(&text).unwrap();
         let found = &json[0]["scopeSpans"][0]["spans"][0];
         prop_assert_eq!(with_doubles(found), with_doubles(&span_json(&span)));
@@ -152,7 +152,7 @@ proptest! {
     #[test]
     fn printing_and_reading_gives_the_same_trace(request in request()) {
         for trace in Trace::decode(&Bytes::from(protobuf(&request))).unwrap() {
-            let text = format!("{{\"resourceSpans\":{}}}", printed(&trace, IdStyle::Hex));
+            let text = format!("{{\"resourceSpans\":{}}}", print_json(&trace, IdStyle::Hex));
             let bytes = json_to_protobuf(text.as_bytes(), &ScanLimits::default()).unwrap();
             let read = Trace::decode(&Bytes::from(bytes)).unwrap();
             prop_assert_eq!(Trace::merge(read), Trace::merge([trace]));
@@ -164,7 +164,7 @@ proptest! {
         let trace = one_span(&span);
         let mut base64 = String::new();
         write_resource_spans_json(&trace, &mut base64).unwrap();
-        let mut hex: Json = serde_json::from_str(&printed(&trace, IdStyle::Hex)).unwrap();
+        let mut hex: Json = serde_json::from_str(&print_json(&trace, IdStyle::Hex)).unwrap();
         let mut base64: Json = serde_json::from_str(&base64).unwrap();
         for json in [&mut hex, &mut base64] {
             let span = &mut json[0]["scopeSpans"][0]["spans"][0];

@@ -9,11 +9,11 @@ use proptest::prelude::*;
 
 use crate::generate::{Resource, protobuf, protobuf_with, request};
 
-/// A span with everything that describes it.
-type Described = [Vec<u8>; 5];
+/// A span with its resource, scope and their schema URLs.
+type SpanWithContext = [Vec<u8>; 5];
 
-/// How often each described span occurs.
-fn count(scans: &[ScannedRequest]) -> BTreeMap<Described, usize> {
+/// How often each span occurs.
+fn span_histogram(scans: &[ScannedRequest]) -> BTreeMap<SpanWithContext, usize> {
     let mut counts = BTreeMap::new();
     for scan in scans {
         for span in &scan.spans {
@@ -32,18 +32,18 @@ fn count(scans: &[ScannedRequest]) -> BTreeMap<Described, usize> {
     counts
 }
 
-fn scanned(bytes: Vec<u8>) -> ScannedRequest {
+fn scan_bytes(bytes: Vec<u8>) -> ScannedRequest {
     scan(&Bytes::from(bytes), &ScanLimits::default()).unwrap()
 }
 
-fn spans_of(request: &[Resource]) -> usize {
+fn span_count(request: &[Resource]) -> usize {
     request.iter().flat_map(|r| &r.scopes).map(|s| s.spans.len()).sum()
 }
 
 proptest! {
     #[test]
     fn a_good_request_is_accepted_whole(request in request()) {
-        let scan = scanned(protobuf(&request));
+        let scan = scan_bytes(protobuf(&request));
         prop_assert_eq!(scan.rejected.message(), "");
         let sent = request.iter().flat_map(|r| &r.scopes).flat_map(|s| &s.spans);
         let sent: Vec<Vec<u8>> = sent.map(|span| span.protobuf()).collect();
@@ -57,22 +57,22 @@ proptest! {
     }
 
     #[test]
-    fn regrouping_loses_and_doubles_nothing(request in request(), places in 1usize..5) {
-        let whole = scanned(protobuf(&request));
-        let pick = |id: clew_model::TraceId| usize::from(id.0[3]) * 7 % places;
-        let parts: Vec<ScannedRequest> = regroup(&whole, pick, places).into_iter().map(scanned).collect();
-        prop_assert_eq!(parts.len(), places);
-        for (place, part) in parts.iter().enumerate() {
+    fn regrouping_loses_and_doubles_nothing(request in request(), destinations in 1usize..5) {
+        let whole = scan_bytes(protobuf(&request));
+        let pick = |id: clew_model::TraceId| usize::from(id.0[3]) * 7 % destinations;
+        let parts: Vec<ScannedRequest> = regroup(&whole, pick, destinations).into_iter().map(scan_bytes).collect();
+        prop_assert_eq!(parts.len(), destinations);
+        for (destination, part) in parts.iter().enumerate() {
             prop_assert!(part.rejected.is_empty());
-            prop_assert!(part.spans.iter().all(|span| pick(span.trace_id) == place));
+            prop_assert!(part.spans.iter().all(|span| pick(span.trace_id) == destination));
         }
-        prop_assert_eq!(count(&parts), count(&[whole]));
+        prop_assert_eq!(span_histogram(&parts), span_histogram(&[whole]));
     }
 
     #[test]
-    fn regrouping_to_one_place_keeps_the_order(request in request()) {
-        let whole = scanned(protobuf(&request));
-        let one = scanned(regroup(&whole, |_| 0, 1).remove(0));
+    fn regrouping_to_one_destination_keeps_the_order(request in request()) {
+        let whole = scan_bytes(protobuf(&request));
+        let one = scan_bytes(regroup(&whole, |_| 0, 1).remove(0));
         let bytes = |scan: &ScannedRequest| -> Vec<Vec<u8>> {
             scan.spans.iter().map(|span| scan.span_bytes(span).to_vec()).collect()
         };
@@ -89,8 +89,8 @@ proptest! {
         put_bytes_field(&mut not_text, 2, &[1; 8]);
         put_bytes_field(&mut not_text, 5, b"\xc0");
         let extra = [no_trace_id, no_span_id, not_text, vec![0x08]];
-        let scan = scanned(protobuf_with(&request, &extra));
-        prop_assert_eq!(scan.spans.len(), spans_of(&request));
+        let scan = scan_bytes(protobuf_with(&request, &extra));
+        prop_assert_eq!(scan.spans.len(), span_count(&request));
         let scopes = request.iter().map(|r| r.scopes.len() as u64).sum::<u64>();
         let counts: Vec<_> = scan.rejected.iter().map(|(reason, n, _)| (reason, n)).collect();
         let reasons = [

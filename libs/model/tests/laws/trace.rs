@@ -20,14 +20,15 @@ fn one_trace(request: &[Resource]) -> Trace {
     Trace { id: TraceId([1; 16]), spans }
 }
 
-/// Deals the spans of a trace out to `count` fragments; a span may go to several.
-fn deal(trace: &Trace, hands: &[u8], count: usize) -> Vec<Trace> {
+/// Distributes the spans of a trace over `count` fragments. A span may go to several.
+fn split_into_fragments(trace: &Trace, assignments: &[u8], count: usize) -> Vec<Trace> {
     let mut fragments = vec![Trace { id: trace.id, spans: Vec::new() }; count];
     for (at, span) in trace.spans.iter().enumerate() {
-        let hand = usize::from(hands.get(at % hands.len()).copied().unwrap_or_default());
-        fragments[hand % count].spans.push(span.clone());
-        if hand % 3 == 0 {
-            fragments[(hand + 1) % count].spans.insert(0, span.clone());
+        let assignment =
+            usize::from(assignments.get(at % assignments.len()).copied().unwrap_or_default());
+        fragments[assignment % count].spans.push(span.clone());
+        if assignment % 3 == 0 {
+            fragments[(assignment + 1) % count].spans.insert(0, span.clone());
         }
     }
     fragments
@@ -78,12 +79,12 @@ proptest! {
     #[test]
     fn merging_is_associative_commutative_and_idempotent(
         request in request(),
-        hands in proptest::collection::vec(any::<u8>(), 1..20),
+        assignments in proptest::collection::vec(any::<u8>(), 1..20),
         cut in 0usize..5,
     ) {
         let whole = one_trace(&request);
         let merged = Trace::merge([whole.clone()]).unwrap();
-        let mut fragments = deal(&whole, &hands, 5);
+        let mut fragments = split_into_fragments(&whole, &assignments, 5);
         prop_assert_eq!(Trace::merge(fragments.clone()), Some(merged.clone()));
 
         let (left, right) = fragments.split_at(cut);
@@ -101,10 +102,10 @@ proptest! {
     #[test]
     fn fragments_that_share_nothing_in_memory_encode_like_the_whole(
         request in request(),
-        hands in proptest::collection::vec(any::<u8>(), 1..20),
+        assignments in proptest::collection::vec(any::<u8>(), 1..20),
     ) {
         for trace in decode(&request) {
-            let fragments = deal(&trace, &hands, 3).into_iter().flat_map(|fragment| {
+            let fragments = split_into_fragments(&trace, &assignments, 3).into_iter().flat_map(|fragment| {
                 Trace::decode(&Bytes::from(fragment.encode())).unwrap()
             });
             let merged = Trace::merge(fragments).unwrap();
@@ -117,10 +118,10 @@ proptest! {
         let whole = one_trace(&request);
         let keys = |trace: &Trace| -> Vec<_> {
             let summary = trace.summary();
-            let of_trace = TimeInterval { start: summary.start.0, end: summary.end.0 };
+            let trace_interval = TimeInterval { start: summary.start.0, end: summary.end.0 };
             trace.spans.iter().map(|record| {
                 let span = SpanView::parse(&record.bytes).unwrap();
-                (span.period().within(of_trace).start, span.span().unwrap(), span.kind)
+                (span.period().within(trace_interval).start, span.span().unwrap(), span.kind)
             }).collect()
         };
         let before: BTreeSet<_> = keys(&whole).into_iter().map(|(_, id, kind)| (id, kind)).collect();
@@ -133,7 +134,7 @@ proptest! {
     }
 
     #[test]
-    fn of_several_versions_the_one_stays_that_ends_last_then_the_one_with_most_content(
+    fn the_version_with_the_latest_end_then_the_most_content_wins(
         request in request(),
     ) {
         let whole = one_trace(&request);
@@ -159,7 +160,7 @@ proptest! {
             let encoded = Bytes::from(encode_for_clients(&trace).unwrap());
             let read = Trace::decode(&encoded).unwrap().remove(0);
             prop_assert_eq!(read.spans.len(), trace.spans.len());
-            // Once tidied there is nothing left to do.
+            // Normalisation is idempotent.
             prop_assert_eq!(&encode_for_clients(&read).unwrap()[..], &encoded[..]);
             let json = |trace: &Trace| {
                 let mut out = String::new();

@@ -1,5 +1,6 @@
-//! The encoding of JSON text. It has to be UTF-8 (RFC 8259 section 8.1), and it mostly is: programs
-//! on Windows write a byte order mark or UTF-16, and others cut strings inside a character.
+//! The encoding of JSON text. It has to be UTF-8 (RFC 8259 section 8.1), but not all senders
+//! comply: programs on Windows write a byte order mark or UTF-16, and others cut strings inside a
+//! character.
 
 use std::borrow::Cow;
 
@@ -10,13 +11,13 @@ const REPLACEMENT: &str = "\u{fffd}";
 
 enum TextEncoding {
     Utf8,
-    /// UTF-8, but for some bytes.
+    /// UTF-8 with some invalid bytes.
     Damaged,
     Utf16(fn([u8; 2]) -> u16),
 }
 
-/// The encoding of `body`, and what follows its byte order mark. Without one the first character
-/// tells, which is of ASCII in JSON.
+/// Returns the encoding of `body` and the text after its byte order mark. Without a mark, the first
+/// character decides, since it is ASCII in JSON.
 fn detect_encoding(body: &[u8]) -> (TextEncoding, &[u8]) {
     let (little, big) =
         (TextEncoding::Utf16(u16::from_le_bytes), TextEncoding::Utf16(u16::from_be_bytes));
@@ -33,7 +34,8 @@ fn detect_encoding(body: &[u8]) -> (TextEncoding, &[u8]) {
     }
 }
 
-/// The most bytes of the copy that [`super::json_to_protobuf`] makes of a body that is not UTF-8.
+/// An upper bound for the size of the copy that [`super::json_to_protobuf`] makes of a body that is
+/// not UTF-8.
 pub fn json_copy_len(body: &[u8], limits: &ScanLimits) -> usize {
     match detect_encoding(body).0 {
         TextEncoding::Utf8 => 0,
@@ -88,7 +90,7 @@ pub(super) fn as_utf8<'b>(
 mod tests {
     use super::*;
 
-    fn text_of(body: &[u8]) -> String {
+    fn decode_text(body: &[u8]) -> String {
         let limits = ScanLimits::default();
         let text = as_utf8(body, &limits).unwrap();
         let copied = if matches!(text, Cow::Owned(_)) { text.len() } else { 0 };
@@ -110,16 +112,16 @@ mod tests {
             little,
             big,
         ] {
-            assert_eq!(text_of(&body), text, "{body:?}");
+            assert_eq!(decode_text(&body), text, "{body:?}");
         }
-        assert_eq!(text_of(b""), "");
+        assert_eq!(decode_text(b""), "");
     }
 
     #[test]
-    fn what_is_no_character_is_replaced() {
-        assert_eq!(text_of(b"\"caf\xc3\""), "\"caf\u{fffd}\"");
-        assert_eq!(text_of(b"\"\0\x00\xd8\"\0"), "\"\u{fffd}\"");
-        assert_eq!(text_of(b"{\0}"), "{\u{fffd}");
+    fn invalid_characters_are_replaced() {
+        assert_eq!(decode_text(b"\"caf\xc3\""), "\"caf\u{fffd}\"");
+        assert_eq!(decode_text(b"\"\0\x00\xd8\"\0"), "\"\u{fffd}\"");
+        assert_eq!(decode_text(b"{\0}"), "{\u{fffd}");
         let limits = ScanLimits { request_bytes_max: 8, ..ScanLimits::default() };
         let refused = as_utf8(b"\xff\xff\xff", &limits);
         assert!(matches!(refused, Err(ModelError::TooLarge { .. })));

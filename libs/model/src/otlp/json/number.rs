@@ -4,11 +4,11 @@ use std::fmt::{self, Formatter};
 
 use serde::de::{DeserializeSeed, Deserializer, Error, Unexpected, Visitor};
 
-use super::FieldPresence;
+use super::presence::FieldPresence;
 use crate::otlp::schema::{FieldDef, FieldKind};
 use crate::wire::{put_fixed32_field, put_fixed64_field, put_varint_field};
 
-/// 2^64 and 2^63 as doubles: the first ones past the integers.
+/// 2^64 and 2^63: the exclusive upper bounds of `u64` and `i64` as doubles.
 const U64_END: f64 = 18_446_744_073_709_551_616.0;
 const I64_END: f64 = 9_223_372_036_854_775_808.0;
 
@@ -80,7 +80,7 @@ impl Visitor<'_> for NumberSeed<'_> {
 
     fn visit_str<E: Error>(self, text: &str) -> Result<(), E> {
         if let FieldKind::Enum(names) = self.field.kind
-            && let Some((_, value)) = names.iter().find(|(name, _)| is_name(name, text))
+            && let Some((_, value)) = names.iter().find(|(name, _)| matches_enum_name(name, text))
         {
             return self.put(JsonNumber::Signed(i64::from(*value)));
         }
@@ -96,9 +96,9 @@ impl Visitor<'_> for NumberSeed<'_> {
     }
 }
 
-/// Whether `text` is an enum's `name` in any case, also without what the names of the enum have in
-/// common: `Server`.
-fn is_name(name: &str, text: &str) -> bool {
+/// Whether `text` matches the enum value `name`, ignoring case and with an optional prefix:
+/// `Server` matches `SPAN_KIND_SERVER`.
+fn matches_enum_name(name: &str, text: &str) -> bool {
     let Some(before) = name.len().checked_sub(text.len()) else { return false };
     let (before, rest) = name.as_bytes().split_at(before);
     rest.eq_ignore_ascii_case(text.as_bytes()) && before.last().is_none_or(|last| *last == b'_')
@@ -149,7 +149,7 @@ impl NumberSeed<'_> {
 fn parse_integer(text: &str) -> Option<JsonNumber> {
     let unsigned = text.parse().ok().map(JsonNumber::Unsigned);
     let signed = || text.parse().ok().map(JsonNumber::Signed);
-    // "1.0" and "1e3" are integers too, as the protobuf mapping has it.
+    // The protobuf JSON mapping also accepts "1.0" and "1e3" as integers.
     let double = || text.parse().ok().map(JsonNumber::Double);
     unsigned.or_else(signed).or_else(double)
 }
@@ -159,7 +159,7 @@ fn parse_double(text: &str) -> Option<JsonNumber> {
         "NaN" => f64::NAN,
         "Infinity" => f64::INFINITY,
         "-Infinity" => f64::NEG_INFINITY,
-        // The parser of the standard library knows more words than JSON does.
+        // The standard library also accepts words such as "inf", which JSON does not.
         _ if text.bytes().any(|b| b.is_ascii_alphabetic() && !matches!(b, b'e' | b'E')) => {
             return None;
         }

@@ -4,8 +4,8 @@ use std::fmt::{self, Formatter};
 
 use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
+use super::message::{RepeatedSeed, TranscodeOutput};
 use super::text::{JsonKey, KeySeed};
-use super::{RepeatedSeed, TranscodeOutput};
 use crate::otlp::schema::TRACES_DATA;
 
 /// The fields in which query APIs return OTLP: version 2 of Tempo's, and version 3 of Jaeger's.
@@ -20,7 +20,7 @@ const OTHER_FORMATS: [(&str, &str); 5] = [
     ("resourceProfiles", "it has profiles, and this server only stores traces"),
 ];
 
-/// What an object turned out to be.
+/// The detected format of a top-level object.
 #[derive(Clone, Copy)]
 pub(super) enum JsonEnvelope {
     /// It has `resourceSpans`, even if they are empty.

@@ -10,7 +10,7 @@ fn convert(body: &str) -> Result<Vec<u8>, ModelError> {
     json_to_protobuf(body.as_bytes(), &ScanLimits::default())
 }
 
-/// The only span of a request whose span has `fields` beside its ids.
+/// The only span of a request whose span has `fields` beside its IDs.
 fn span(fields: &str) -> Vec<u8> {
     let body =
         format!(r#"{{"resourceSpans":[{{"scopeSpans":[{{"spans":[{{{ID},{fields}}}]}}]}}]}}"#);
@@ -19,7 +19,7 @@ fn span(fields: &str) -> Vec<u8> {
     scanned.span_bytes(&scanned.spans[0]).to_vec()
 }
 
-fn fails(fields: &str) -> String {
+fn error_message(fields: &str) -> String {
     let body =
         format!("{{\"resourceSpans\":[{{\"scopeSpans\":[\n{{\"spans\":[{{{fields}}}]}}]}}]}}");
     match convert(&body) {
@@ -37,7 +37,7 @@ fn first_value(fields: &str) -> String {
 }
 
 #[test]
-fn the_forms_of_every_type() {
+fn every_scalar_type_is_transcoded() {
     let bytes = span(
         r#""parent_span_id":"EEE19B7EC3C1B173","name":"I am a span","kind":"SPAN_KIND_SERVER",
         "startTimeUnixNano":"1544712660000000000","end_time_unix_nano":1544712661000000000,
@@ -65,7 +65,7 @@ fn other_spellings_are_understood() {
     assert_eq!(view.span().unwrap().to_string(), "eee19b7ec3c1b174");
     assert_eq!(view.parent().unwrap().to_string(), "eee19b7ec3c1b173");
     assert_eq!((view.name, view.kind, view.status_code), ("a", 2, 2));
-    // Digits that are too few for an id are no base64.
+    // Hex digits that are too few for an ID are not read as base64.
     let short = body.replace("7uGbfsPBsXQ=", "eee19b7ec3c");
     let scanned = scan(&convert(&short).unwrap().into(), &ScanLimits::default()).unwrap();
     assert_eq!(scanned.rejected.count_for(RejectReason::InvalidSpanId), 1);
@@ -128,29 +128,34 @@ fn a_string_cut_inside_a_character_is_repaired() {
 }
 
 #[test]
-fn errors_name_the_field_and_the_place() {
+fn errors_name_the_field_and_the_line() {
     assert_eq!(
-        fails(r#""startTimeUnixNano":-1"#),
+        error_message(r#""startTimeUnixNano":-1"#),
         "invalid value: integer `-1`, expected an unsigned 64-bit integer (startTimeUnixNano)"
     );
-    assert!(fails(r#""name":5"#).ends_with("expected a string (name)"));
-    assert!(fails(r#""kind":"SPAN_KIND_SPAGHETTI""#).contains("(kind)"));
-    assert!(fails(r#""droppedLinksCount":4294967296"#).contains("(droppedLinksCount)"));
-    assert!(fails(r#""attributes":{}"#).ends_with("expected an array (attributes)"));
-    assert!(fails(r#""status":"ok""#).ends_with("expected an object (Status)"));
-    assert!(fails(r#""attributes":[{"value":{"intValue":1.5}}]"#).contains("(intValue)"));
+    assert!(error_message(r#""name":5"#).ends_with("expected a string (name)"));
+    assert!(error_message(r#""kind":"SPAN_KIND_SPAGHETTI""#).contains("(kind)"));
+    assert!(error_message(r#""droppedLinksCount":4294967296"#).contains("(droppedLinksCount)"));
+    assert!(error_message(r#""attributes":{}"#).ends_with("expected an array (attributes)"));
+    assert!(error_message(r#""status":"ok""#).ends_with("expected an object (Status)"));
+    assert!(error_message(r#""attributes":[{"value":{"intValue":1.5}}]"#).contains("(intValue)"));
     assert!(
-        fails(r#""attributes":[{"value":{"intValue":"9223372036854775808"}}]"#).contains("int")
+        error_message(r#""attributes":[{"value":{"intValue":"9223372036854775808"}}]"#)
+            .contains("int")
     );
-    assert!(fails(r#""attributes":[{"value":{"boolValue":1}}]"#).contains("true or false"));
-    assert!(fails(r#""attributes":[{"value":{"doubleValue":"inf"}}]"#).contains("a number"));
-    assert!(fails(r#""attributes":[{"value":{"bytesValue":"?"}}]"#).starts_with("bytesValue: "));
-    let long = fails(&format!(r#""kind":"{}""#, "é".repeat(4000)));
+    assert!(error_message(r#""attributes":[{"value":{"boolValue":1}}]"#).contains("true or false"));
+    assert!(
+        error_message(r#""attributes":[{"value":{"doubleValue":"inf"}}]"#).contains("a number")
+    );
+    assert!(
+        error_message(r#""attributes":[{"value":{"bytesValue":"?"}}]"#).starts_with("bytesValue: ")
+    );
+    let long = error_message(&format!(r#""kind":"{}""#, "é".repeat(4000)));
     assert!(long.len() <= MESSAGE_BYTES_MAX + 3);
 }
 
 #[test]
-fn what_is_no_request() {
+fn bodies_that_are_not_requests_are_refused() {
     for body in ["", "null", "[]", "1", "{", "{} x", "{\"resourceSpans\":1}"] {
         assert!(matches!(convert(body), Err(ModelError::Json { .. })), "{body}");
     }

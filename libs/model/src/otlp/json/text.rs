@@ -1,4 +1,4 @@
-//! JSON strings of OTLP/JSON: field names, text, hexadecimal ids and base64 bytes.
+//! JSON strings of OTLP/JSON: field names, text, hexadecimal IDs and base64 bytes.
 
 use std::fmt::{self, Formatter};
 
@@ -22,7 +22,7 @@ const NAME_BYTES_MAX: usize = 64;
 /// A key of a JSON object.
 pub(super) enum JsonKey {
     Known(&'static FieldDef),
-    /// The beginning of a name that the message does not have.
+    /// The truncated name of an unknown field.
     Unknown(String),
 }
 
@@ -57,18 +57,18 @@ impl Visitor<'_> for KeySeed {
     }
 }
 
-/// What the characters of a string stand for.
+/// How a JSON string is decoded.
 #[derive(Clone, Copy)]
 pub(super) enum StringFieldFormat {
     Text,
-    /// An id of so many bytes: hexadecimal in OTLP/JSON, base64 in other protobuf-JSON.
+    /// An ID of so many bytes: hexadecimal in OTLP/JSON, base64 in other protobuf-JSON.
     Id {
         bytes: usize,
     },
     Base64,
 }
 
-/// A string that becomes the content of a `string` or `bytes` field; nothing for null.
+/// Yields the content of a `string` or `bytes` field, or `None` for null.
 pub(super) struct BytesSeed {
     pub(super) field: &'static FieldDef,
     pub(super) form: StringFieldFormat,
@@ -98,8 +98,8 @@ impl<'de> Visitor<'de> for BytesSeed {
     }
 
     fn visit_some<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
-        // Asked for bytes, the parser also yields strings that are not Unicode, which JavaScript
-        // produces when it cuts a string in the middle of a character.
+        // With `deserialize_bytes`, the parser also yields strings that are not Unicode, which
+        // JavaScript produces when it cuts a string in the middle of a character.
         deserializer.deserialize_bytes(self)
     }
 
@@ -136,8 +136,8 @@ fn parse_id(text: &[u8], bytes: usize) -> Option<Vec<u8>> {
     from_base64(text).ok().filter(|id| id.len() == bytes)
 }
 
-/// `text` with each half of a surrogate pair, which has no UTF-8, replaced by U+FFFD. Anything else
-/// that is not UTF-8 stays for the scan to reject.
+/// Replaces lone surrogates, which are not valid in UTF-8, with U+FFFD. Other invalid bytes stay,
+/// for the scan to reject.
 fn without_lone_surrogates(text: &[u8]) -> Vec<u8> {
     if std::str::from_utf8(text).is_ok() {
         return text.to_vec();
@@ -146,13 +146,13 @@ fn without_lone_surrogates(text: &[u8]) -> Vec<u8> {
     let mut rest = text;
     loop {
         match rest {
-            [0xed, 0xa0..=0xbf, 0x80..=0xbf, behind @ ..] => {
+            [0xed, 0xa0..=0xbf, 0x80..=0xbf, remaining @ ..] => {
                 out.extend_from_slice("\u{fffd}".as_bytes());
-                rest = behind;
+                rest = remaining;
             }
-            [byte, behind @ ..] => {
+            [byte, remaining @ ..] => {
                 out.push(*byte);
-                rest = behind;
+                rest = remaining;
             }
             [] => return out,
         }

@@ -1,5 +1,6 @@
 //! The checks a span, resource or scope passes before it is stored: every field known to the schema
-//! has its own wire type, every string is UTF-8, ids have their lengths, parts have a bound.
+//! has the right wire type, every string is UTF-8, IDs have the right lengths, and counts are
+//! within their limits.
 
 use std::fmt::{Display, Formatter};
 
@@ -12,15 +13,15 @@ use crate::wire::{ProtobufField, ProtobufReader, WireError, WireValue};
 /// What is wrong with a span.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum SpanDefect {
-    /// Not the length and content a trace id has.
+    /// The trace ID has the wrong length or is all zero.
     TraceId { bytes: usize },
-    /// Not the length and content a span id has.
+    /// The span ID has the wrong length or is all zero.
     SpanId { bytes: usize },
-    /// A parent id that is neither absent nor 8 bytes.
+    /// A parent ID that is neither absent nor 8 bytes.
     ParentId { bytes: usize },
-    /// An id of a link that is neither absent nor of its length.
+    /// A link has an ID of the wrong length.
     LinkId { bytes: usize },
-    /// More parts than allowed.
+    /// Too many attributes, events or links.
     TooMany { message: &'static str, parts: &'static str, parts_max: usize },
     /// More bytes than allowed.
     TooLarge { bytes: usize, bytes_max: usize },
@@ -84,7 +85,7 @@ impl Display for SpanDefect {
     }
 }
 
-/// Checks an encoded span and returns its trace id.
+/// Checks an encoded span and returns its trace ID.
 pub(super) fn check_span(raw: &[u8], limits: &ScanLimits) -> Result<TraceId, SpanDefect> {
     if raw.len() > limits.span_bytes_max {
         return Err(SpanDefect::TooLarge { bytes: raw.len(), bytes_max: limits.span_bytes_max });
@@ -124,8 +125,8 @@ pub(super) fn check_span(raw: &[u8], limits: &ScanLimits) -> Result<TraceId, Spa
     Ok(id)
 }
 
-/// Whether the field is an attribute in its usual form, where everything that can be wrong is
-/// checked here.
+/// The fast path: whether the field is a valid scalar attribute in its usual encoding, which needs
+/// no further checks.
 #[inline]
 fn is_plain_attribute(field: &ProtobufField<'_>) -> bool {
     let WireValue::Bytes(raw) = field.value else { return false };
@@ -141,7 +142,7 @@ fn is_plain_attribute(field: &ProtobufField<'_>) -> bool {
 }
 
 /// Checks an encoded resource or scope (`def` says which) and its schema URL.
-pub(super) fn check_description(
+pub(super) fn check_resource_or_scope(
     raw: &[u8],
     schema_url: &[u8],
     def: &'static MessageDef,
@@ -227,7 +228,7 @@ impl SpanValidator<'_> {
         checked.map_err(|error| self.wire_defect(error))
     }
 
-    /// Ids of a span are checked by [`check_span`], so these are a link's.
+    /// [`check_span`] handles the IDs of the span itself, so these belong to a link.
     fn check_link_id(&self, field: &ProtobufField<'_>, length: usize) -> Result<(), SpanDefect> {
         let bytes = field.bytes().map_err(|error| self.wire_defect(error))?.len();
         if bytes != 0 && bytes != length {

@@ -5,8 +5,9 @@ use crate::TraceId;
 use crate::otlp::envelope::{CHILDREN, envelope_len, put_message, put_schema_url};
 use crate::wire::{bytes_field_len, put_bytes_field, put_len_header};
 
-/// Re-encodes the accepted spans of `scan` as one `TracesData` for each of `places` destinations.
-/// `pick` names the destination of a trace, counted from 0; numbers past the last mean the last.
+/// Re-encodes the accepted spans of `scan` as one `TracesData` for each of `destination_count`
+/// destinations. `pick` names the destination of a trace, counted from 0; larger numbers are
+/// clamped to the last one.
 ///
 /// Each destination gets its spans in the order sent, and a resource or scope once for each
 /// occurrence in the request that has spans for it. The message of a destination without spans is
@@ -14,33 +15,33 @@ use crate::wire::{bytes_field_len, put_bytes_field, put_len_header};
 pub fn regroup(
     scan: &ScannedRequest,
     pick: impl Fn(TraceId) -> usize,
-    places: usize,
+    destination_count: usize,
 ) -> Vec<Vec<u8>> {
-    let Some(last) = places.checked_sub(1) else { return Vec::new() };
-    let mut sizes = vec![0usize; places];
+    let Some(last) = destination_count.checked_sub(1) else { return Vec::new() };
+    let mut sizes = vec![0usize; destination_count];
     let destinations: Vec<usize> = scan
         .spans
         .iter()
         .map(|span| {
-            let place = pick(span.trace_id).min(last);
-            sizes[place] += 1;
-            place
+            let destination = pick(span.trace_id).min(last);
+            sizes[destination] += 1;
+            destination
         })
         .collect();
-    let sorted = sort_by_place(&scan.spans, &destinations, &sizes);
+    let sorted = sort_by_destination(&scan.spans, &destinations, &sizes);
     let mut rest = sorted.as_slice();
     sizes
         .into_iter()
         .map(|size| {
-            let (spans, behind) = rest.split_at(size);
-            rest = behind;
+            let (spans, remaining) = rest.split_at(size);
+            rest = remaining;
             encode(scan, spans)
         })
         .collect()
 }
 
-/// A stable counting sort: spans of one place become neighbours and keep their order.
-fn sort_by_place(
+/// A stable counting sort by destination.
+fn sort_by_destination(
     spans: &[ScannedSpan],
     destinations: &[usize],
     sizes: &[usize],
@@ -52,9 +53,9 @@ fn sort_by_place(
         sum += size;
     }
     let mut sorted = spans.to_vec();
-    for (span, place) in spans.iter().zip(destinations) {
-        sorted[next[*place]] = *span;
-        next[*place] += 1;
+    for (span, destination) in spans.iter().zip(destinations) {
+        sorted[next[*destination]] = *span;
+        next[*destination] += 1;
     }
     sorted
 }

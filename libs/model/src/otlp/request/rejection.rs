@@ -1,15 +1,15 @@
-//! The account of spans that were not accepted, for `partial_success` and for metrics.
+//! Counts rejected spans, for `partial_success` and for metrics.
 
 use std::fmt::{Display, Write as _};
 
 /// Why a span was not accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum RejectReason {
-    /// The trace id is not 16 bytes, or zero.
+    /// The trace ID is not 16 bytes, or zero.
     InvalidTraceId,
-    /// The span id is not 8 bytes, or zero; or the parent's id has another length.
+    /// The span ID is not 8 bytes, or zero; or the parent's ID has another length.
     InvalidSpanId,
-    /// An id of a link has a wrong length.
+    /// An ID of a link has a wrong length.
     InvalidLink,
     /// Attribute values are nested too deeply.
     TooDeep,

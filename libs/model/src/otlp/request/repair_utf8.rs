@@ -1,16 +1,17 @@
-//! Text that is not UTF-8, mostly because its sender cut it inside a character.
+//! Repairs invalid UTF-8, which mostly comes from senders that truncate a string inside a
+//! character.
 
 use super::VALUE_DEPTH_MAX;
 use crate::otlp::schema::{FieldKind, MessageDef, TRACES_DATA};
 use crate::otlp::view::is_utf8;
 use crate::wire::{ProtobufReader, WireValue, begin_message, end_message, put_bytes_field};
 
-/// Messages inside each other that are looked through: those around spans, and four for each value
-/// inside a value. What lies deeper is rejected anyway.
+/// The maximum nesting of messages to repair: those around spans, plus four per level of attribute
+/// values. Deeper ones are rejected anyway.
 const DEPTH_MAX: u32 = 8 + 4 * VALUE_DEPTH_MAX;
 
-/// The request in `body` with U+FFFD in its strings wherever they are not UTF-8: at most three
-/// times as long. All else stays as it is, also what is damaged.
+/// Returns the request with invalid UTF-8 in its strings replaced by U+FFFD, which makes it at most
+/// three times as long. Everything else is copied unchanged, even if it is damaged.
 pub fn repair_utf8(body: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(body.len() + body.len() / 16);
     repair_message(body, &TRACES_DATA, DEPTH_MAX, &mut out);

@@ -13,11 +13,11 @@ fn span(trace_id: &[u8], span_id: &[u8], rest: impl FnOnce(&mut Vec<u8>)) -> Vec
     out
 }
 
-fn good(n: u8) -> Vec<u8> {
+fn valid_span(n: u8) -> Vec<u8> {
     span(&TRACE, &[n; 8], |_| {})
 }
 
-fn wrap(resource: Option<&[u8]>, scope: Option<&[u8]>, spans: &[Vec<u8>]) -> Bytes {
+fn wrap_in_request(resource: Option<&[u8]>, scope: Option<&[u8]>, spans: &[Vec<u8>]) -> Bytes {
     let mut scope_spans = Vec::new();
     for span in spans {
         put_bytes_field(&mut scope_spans, 2, span);
@@ -40,8 +40,12 @@ fn reasons(body: &Bytes) -> Vec<(RejectReason, u64)> {
     scan.rejected.iter().map(|(reason, spans, _)| (reason, spans)).collect()
 }
 
-fn reason_of(bad: Vec<u8>) -> RejectReason {
-    let scan = scan(&wrap(None, None, &[good(1), bad, good(2)]), &ScanLimits::default()).unwrap();
+fn rejection_reason(bad: Vec<u8>) -> RejectReason {
+    let scan = scan(
+        &wrap_in_request(None, None, &[valid_span(1), bad, valid_span(2)]),
+        &ScanLimits::default(),
+    )
+    .unwrap();
     assert_eq!(scan.spans.len(), 2, "its neighbours stay");
     let all: Vec<_> = scan.rejected.iter().collect();
     assert_eq!(all.len(), 1);
@@ -68,17 +72,17 @@ fn nested_attribute(depth: usize) -> Vec<u8> {
 
 #[test]
 fn ids_are_checked() {
-    assert_eq!(reason_of(span(&[7; 15], &[1; 8], |_| {})), RejectReason::InvalidTraceId);
-    assert_eq!(reason_of(span(&[0; 16], &[1; 8], |_| {})), RejectReason::InvalidTraceId);
-    assert_eq!(reason_of(span(&[], &[1; 8], |_| {})), RejectReason::InvalidTraceId);
-    assert_eq!(reason_of(span(&TRACE, &[1; 7], |_| {})), RejectReason::InvalidSpanId);
-    assert_eq!(reason_of(span(&TRACE, &[0; 8], |_| {})), RejectReason::InvalidSpanId);
+    assert_eq!(rejection_reason(span(&[7; 15], &[1; 8], |_| {})), RejectReason::InvalidTraceId);
+    assert_eq!(rejection_reason(span(&[0; 16], &[1; 8], |_| {})), RejectReason::InvalidTraceId);
+    assert_eq!(rejection_reason(span(&[], &[1; 8], |_| {})), RejectReason::InvalidTraceId);
+    assert_eq!(rejection_reason(span(&TRACE, &[1; 7], |_| {})), RejectReason::InvalidSpanId);
+    assert_eq!(rejection_reason(span(&TRACE, &[0; 8], |_| {})), RejectReason::InvalidSpanId);
     let parent = span(&TRACE, &[1; 8], |out| put_bytes_field(out, 4, &[1; 3]));
-    assert_eq!(reason_of(parent), RejectReason::InvalidSpanId);
+    assert_eq!(rejection_reason(parent), RejectReason::InvalidSpanId);
     let mut link = Vec::new();
     put_bytes_field(&mut link, 1, &[1; 4]);
     let linked = span(&TRACE, &[1; 8], |out| put_bytes_field(out, 13, &link));
-    assert_eq!(reason_of(linked), RejectReason::InvalidLink);
+    assert_eq!(rejection_reason(linked), RejectReason::InvalidLink);
 }
 
 #[test]
@@ -90,7 +94,7 @@ fn strings_are_checked_all_the_way_down() {
     let mut event = Vec::new();
     put_bytes_field(&mut event, 3, &pair);
     assert_eq!(
-        reason_of(span(&TRACE, &[1; 8], |out| put_bytes_field(out, 11, &event))),
+        rejection_reason(span(&TRACE, &[1; 8], |out| put_bytes_field(out, 11, &event))),
         RejectReason::NotUtf8
     );
     // Bytes values need not be text.
@@ -98,28 +102,29 @@ fn strings_are_checked_all_the_way_down() {
     put_bytes_field(&mut bytes, 7, b"\xff");
     let mut pair = Vec::new();
     put_bytes_field(&mut pair, 2, &bytes);
-    let body = wrap(None, None, &[span(&TRACE, &[1; 8], |out| put_bytes_field(out, 9, &pair))]);
+    let body =
+        wrap_in_request(None, None, &[span(&TRACE, &[1; 8], |out| put_bytes_field(out, 9, &pair))]);
     assert_eq!(reasons(&body), []);
 }
 
 #[test]
 fn wrong_types_and_broken_framing_reject_one_span() {
     let wrong = span(&TRACE, &[1; 8], |out| put_varint_field(out, 7, 1));
-    assert_eq!(reason_of(wrong), RejectReason::Malformed);
+    assert_eq!(rejection_reason(wrong), RejectReason::Malformed);
     let wrong = span(&TRACE, &[1; 8], |out| put_fixed64_field(out, 9, 1));
-    assert_eq!(reason_of(wrong), RejectReason::Malformed);
-    assert_eq!(reason_of(vec![0x0a]), RejectReason::Malformed);
+    assert_eq!(rejection_reason(wrong), RejectReason::Malformed);
+    assert_eq!(rejection_reason(vec![0x0a]), RejectReason::Malformed);
 }
 
 #[test]
-fn nesting_is_bounded_without_recursion_into_the_abyss() {
+fn nesting_depth_is_limited() {
     let with =
         |depth| span(&TRACE, &[1; 8], |out| put_bytes_field(out, 9, &nested_attribute(depth)));
-    assert_eq!(reasons(&wrap(None, None, &[with(32)])), []);
-    assert_eq!(reasons(&wrap(None, None, &[with(33)])), [(RejectReason::TooDeep, 1)]);
-    assert_eq!(reason_of(with(200_000)), RejectReason::TooDeep);
+    assert_eq!(reasons(&wrap_in_request(None, None, &[with(32)])), []);
+    assert_eq!(reasons(&wrap_in_request(None, None, &[with(33)])), [(RejectReason::TooDeep, 1)]);
+    assert_eq!(rejection_reason(with(200_000)), RejectReason::TooDeep);
     let limits = ScanLimits { depth_max: u32::MAX, ..ScanLimits::default() };
-    let scan = scan(&wrap(None, None, &[with(64), with(65)]), &limits).unwrap();
+    let scan = scan(&wrap_in_request(None, None, &[with(64), with(65)]), &limits).unwrap();
     assert_eq!((scan.spans.len(), scan.rejected.total()), (1, 1));
 }
 
@@ -137,12 +142,12 @@ fn parts_and_bytes_are_bounded() {
     };
     let large = span(&TRACE, &[1; 8], |out| put_bytes_field(out, 5, &[b'a'; 80]));
     let spans = [with(9, 2), with(9, 3), with(11, 1), with(11, 2), with(13, 0), with(13, 1), large];
-    let scanned = scan(&wrap(None, None, &spans), &limits).unwrap();
+    let scanned = scan(&wrap_in_request(None, None, &spans), &limits).unwrap();
     assert_eq!(scanned.spans.len(), 3);
     let rejected: Vec<_> = scanned.rejected.iter().map(|(r, n, _)| (r, n)).collect();
     assert_eq!(rejected, [(RejectReason::TooMany, 3), (RejectReason::TooLarge, 1)]);
 
-    let body = wrap(None, None, &[good(1)]);
+    let body = wrap_in_request(None, None, &[valid_span(1)]);
     let limits = ScanLimits { request_bytes_max: body.len() - 1, ..ScanLimits::default() };
     assert!(matches!(scan(&body, &limits), Err(ModelError::TooLarge { .. })));
 }
@@ -153,11 +158,17 @@ fn a_bad_resource_or_scope_rejects_its_spans() {
     put_bytes_field(&mut attribute, 1, b"\xff");
     let mut bad = Vec::new();
     put_bytes_field(&mut bad, 1, &attribute);
-    let spans = [good(1), good(2)];
-    assert_eq!(reasons(&wrap(Some(&bad), None, &spans)), [(RejectReason::NotUtf8, 2)]);
-    assert_eq!(reasons(&wrap(None, Some(b"\x0a\x01\xff"), &spans)), [(RejectReason::NotUtf8, 2)]);
-    assert_eq!(reasons(&wrap(None, Some(b"\x0a"), &spans)), [(RejectReason::Malformed, 2)]);
-    assert_eq!(reasons(&wrap(Some(b"\x10\x07"), Some(b""), &spans)), []);
+    let spans = [valid_span(1), valid_span(2)];
+    assert_eq!(reasons(&wrap_in_request(Some(&bad), None, &spans)), [(RejectReason::NotUtf8, 2)]);
+    assert_eq!(
+        reasons(&wrap_in_request(None, Some(b"\x0a\x01\xff"), &spans)),
+        [(RejectReason::NotUtf8, 2)]
+    );
+    assert_eq!(
+        reasons(&wrap_in_request(None, Some(b"\x0a"), &spans)),
+        [(RejectReason::Malformed, 2)]
+    );
+    assert_eq!(reasons(&wrap_in_request(Some(b"\x10\x07"), Some(b""), &spans)), []);
 }
 
 #[test]
@@ -171,7 +182,7 @@ fn broken_framing_around_spans_is_an_error() {
 
 #[test]
 fn unknown_fields_are_ignored() {
-    let mut body = wrap(None, None, &[good(1)]).to_vec();
+    let mut body = wrap_in_request(None, None, &[valid_span(1)]).to_vec();
     let mut unknown = Vec::new();
     put_bytes_field(&mut unknown, 1001, b"\xff\xff");
     put_bytes_field(&mut body, 1, &unknown);
@@ -185,7 +196,7 @@ fn unknown_fields_are_ignored() {
 fn spans_of_instrumentation_libraries_are_found_where_there_are_no_scopes() {
     let mut library_spans = Vec::new();
     put_bytes_field(&mut library_spans, 1, b"\x0a\x03lib");
-    put_bytes_field(&mut library_spans, 2, &good(1));
+    put_bytes_field(&mut library_spans, 2, &valid_span(1));
     let mut resource_spans = Vec::new();
     put_bytes_field(&mut resource_spans, 1000, &library_spans);
     let body = |resource_spans: &[u8]| {
@@ -195,7 +206,7 @@ fn spans_of_instrumentation_libraries_are_found_where_there_are_no_scopes() {
     };
     let old = scan(&body(&resource_spans), &ScanLimits::default()).unwrap();
     assert_eq!((old.spans.len(), &old.scopes[0].message[..]), (1, &b"\x0a\x03lib"[..]));
-    assert_eq!(old.span_bytes(&old.spans[0]), good(1));
+    assert_eq!(old.span_bytes(&old.spans[0]), valid_span(1));
     // Both fields with the same spans.
     put_bytes_field(&mut resource_spans, 2, &library_spans);
     let both = scan(&body(&resource_spans), &ScanLimits::default()).unwrap();
@@ -203,7 +214,7 @@ fn spans_of_instrumentation_libraries_are_found_where_there_are_no_scopes() {
 }
 
 #[test]
-fn text_is_mended_wherever_it_stands() {
+fn invalid_utf8_is_repaired_in_every_string() {
     let field = |number, content: &[u8]| {
         let mut out = Vec::new();
         put_bytes_field(&mut out, number, content);
@@ -223,12 +234,12 @@ fn text_is_mended_wherever_it_stands() {
             put_bytes_field(out, 15, &field(2, bytes));
         });
         let scope = [field(1, bytes), field(3, &pair)].concat();
-        wrap(Some(&field(1, &pair)), Some(&scope), &[span])
+        wrap_in_request(Some(&field(1, &pair)), Some(&scope), &[span])
     };
     let bad = text(b"caf\xc3");
     assert_eq!(reasons(&bad), [(RejectReason::NotUtf8, 1)]);
     assert_eq!(repair_utf8(&bad), text("caf\u{fffd}".as_bytes()));
-    // Long enough for a length of another length.
+    // Long enough that the repair makes the length varint grow.
     let long = |end: &[u8]| text(&[&[b'a'; 125], end].concat());
     assert_eq!(repair_utf8(&long(b"\xff")), long("\u{fffd}".as_bytes()));
 }
@@ -236,7 +247,11 @@ fn text_is_mended_wherever_it_stands() {
 #[test]
 fn regrouping_splits_by_trace_and_keeps_descriptions() {
     let other = span(&[9; 16], &[3; 8], |_| {});
-    let body = wrap(Some(b"\x10\x07"), Some(b"\x0a\x01n"), &[good(1), other, good(2)]);
+    let body = wrap_in_request(
+        Some(b"\x10\x07"),
+        Some(b"\x0a\x01n"),
+        &[valid_span(1), other, valid_span(2)],
+    );
     let scanned = scan(&body, &ScanLimits::default()).unwrap();
     let parts = regroup(&scanned, |id| usize::from(id == TraceId([9; 16])) * 2, 3);
     assert_eq!(parts.len(), 3);
@@ -245,7 +260,7 @@ fn regrouping_splits_by_trace_and_keeps_descriptions() {
     assert_eq!(first.spans.len(), 2);
     assert_eq!(&first.resources[0].message[..], b"\x10\x07");
     assert_eq!(&first.scopes[0].message[..], b"\x0a\x01n");
-    assert_eq!(first.span_bytes(&first.spans[1]), good(2));
+    assert_eq!(first.span_bytes(&first.spans[1]), valid_span(2));
     assert!(regroup(&scanned, |_| 0, 0).is_empty());
     let all = regroup(&scanned, |_| usize::MAX, 2);
     assert!(all[0].is_empty() && !all[1].is_empty());

@@ -91,7 +91,7 @@ fn unusual_encodings() {
     put_varint_field(&mut bytes, 10, 0);
     put_fixed64_field(&mut bytes, 7, 0);
     put_bytes_field(&mut bytes, 99, b"unknown");
-    // Of a value sent twice the last counts.
+    // If a value is sent twice, the last one wins.
     put_bytes_field(&mut bytes, 9, b"\x12\x05\x18\x05\x0a\x01s");
     assert_eq!(
         print(bytes).unwrap(),
