@@ -2,7 +2,7 @@
 //! the parser and the printer, which are inverse to each other.
 //!
 //! Trees are in a normal form that the parser keeps: a conjunction holds no conjunction, a minus
-//! before a number literal is part of the literal, parentheses leave no trace.
+//! before a number literal is part of the literal, parentheses are not represented.
 
 use std::sync::Arc;
 
@@ -13,13 +13,12 @@ use crate::value::{CompareOp, Static};
 /// A whole query.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Query {
-    /// What is asked for.
     pub body: QueryBody,
     /// `with(name=value, ...)`; unknown ones are to be ignored.
     pub hints: Vec<QueryHint>,
 }
 
-/// What a query asks for.
+/// The kind of a query, with its expression.
 #[derive(Debug, Clone, PartialEq)]
 pub enum QueryBody {
     /// Traces with spansets.
@@ -61,14 +60,7 @@ pub enum SpansetExpr {
     /// `{ expr }`; `{}` is the literal true.
     Filter(FieldExpr),
     /// Two spansets combined.
-    Binary {
-        /// How.
-        op: SpansetOp,
-        /// The left side.
-        left: Box<SpansetExpr>,
-        /// The right side.
-        right: Box<SpansetExpr>,
-    },
+    Binary { op: SpansetOp, left: Box<SpansetExpr>, right: Box<SpansetExpr> },
     /// A pipeline in parentheses; never just one spanset stage.
     Pipeline(Box<Pipeline>),
 }
@@ -122,23 +114,9 @@ pub enum FieldExpr {
     /// `-e`; never of a number literal.
     Negate(Box<FieldExpr>),
     /// `e op e` with numbers.
-    Arithmetic {
-        /// The operator.
-        op: ArithmeticOp,
-        /// The left side.
-        left: Box<FieldExpr>,
-        /// The right side.
-        right: Box<FieldExpr>,
-    },
+    Arithmetic { op: ArithmeticOp, left: Box<FieldExpr>, right: Box<FieldExpr> },
     /// `e op e`
-    Compare {
-        /// The operator.
-        op: CompareOp,
-        /// The left side.
-        left: Box<FieldExpr>,
-        /// The right side.
-        right: Box<FieldExpr>,
-    },
+    Compare { op: CompareOp, left: Box<FieldExpr>, right: Box<FieldExpr> },
     /// `e =~ "pattern"` or `e !~ "pattern"`
     Match {
         /// Whether it is `!~`.
@@ -174,11 +152,8 @@ pub enum ArithmeticOp {
 /// A comparison of scalars of a spanset.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ScalarFilter {
-    /// The operator.
     pub op: CompareOp,
-    /// The left side.
     pub left: ScalarExpr,
-    /// The right side.
     pub right: ScalarExpr,
 }
 
@@ -187,19 +162,12 @@ pub struct ScalarFilter {
 pub enum ScalarExpr {
     /// A number or duration.
     Literal(Static),
-    /// An aggregate of the spanset at hand.
+    /// An aggregate of the current spanset.
     Aggregate(Aggregate),
     /// An aggregate at the end of a pipeline in parentheses.
     Pipeline(Box<Pipeline>, Aggregate),
     /// `e op e`
-    Arithmetic {
-        /// The operator.
-        op: ArithmeticOp,
-        /// The left side.
-        left: Box<ScalarExpr>,
-        /// The right side.
-        right: Box<ScalarExpr>,
-    },
+    Arithmetic { op: ArithmeticOp, left: Box<ScalarExpr>, right: Box<ScalarExpr> },
 }
 
 /// A function of the spans of a spanset.
@@ -228,9 +196,7 @@ pub enum MetricsExpr {
     Arithmetic {
         /// The operator; never `Rem` or `Pow`.
         op: ArithmeticOp,
-        /// The left side.
         left: Box<MetricsExpr>,
-        /// The right side.
         right: Box<MetricsExpr>,
     },
     /// `input | topk(n)` or `| bottomk(n)`
@@ -246,7 +212,6 @@ pub enum MetricsExpr {
     Threshold {
         /// What is compared.
         input: Box<MetricsExpr>,
-        /// The operator.
         op: CompareOp,
         /// A number or duration.
         value: Static,
@@ -259,7 +224,7 @@ pub struct MetricsQuery {
     /// What selects the spans.
     pub pipeline: Pipeline,
     pub function: MetricsFunction,
-    /// Fields that tell series apart.
+    /// The fields to group by.
     pub by: Vec<FieldRef>,
 }
 
@@ -334,7 +299,7 @@ impl FieldExpr {
                 other => flat.push(other),
             }
         }
-        single(&mut flat, true).unwrap_or(FieldExpr::And(flat))
+        collapse_terms(&mut flat, true).unwrap_or(FieldExpr::And(flat))
     }
 
     /// Any of the terms, in normal form.
@@ -346,7 +311,7 @@ impl FieldExpr {
                 other => flat.push(other),
             }
         }
-        single(&mut flat, false).unwrap_or(FieldExpr::Or(flat))
+        collapse_terms(&mut flat, false).unwrap_or(FieldExpr::Or(flat))
     }
 
     /// The negative, in normal form.
@@ -364,8 +329,8 @@ impl FieldExpr {
     }
 }
 
-/// The only term, or what no term at all stands for.
-fn single(terms: &mut Vec<FieldExpr>, empty: bool) -> Option<FieldExpr> {
+/// The only term, or the literal `empty` if there are none. `None` for several terms.
+fn collapse_terms(terms: &mut Vec<FieldExpr>, empty: bool) -> Option<FieldExpr> {
     match terms.len() {
         0 => Some(FieldExpr::Literal(Static::Bool(empty))),
         1 => terms.pop(),

@@ -1,5 +1,5 @@
-//! The rules that a well-formed query has to follow. Each rule looks at one node whose children
-//! have already passed. The parser adds the position to the message.
+//! Type checks of a query. Each rule looks at one node whose children have already passed. The
+//! parser adds the position to the message.
 
 use crate::ast::{
     ArithmeticOp, FieldExpr, MetricsExpr, MetricsFunction, MetricsQuery, ScalarExpr, ScalarFilter,
@@ -8,16 +8,16 @@ use crate::field::{FieldRef, ValueType};
 use crate::plan::AttributeScope;
 use crate::value::{CompareOp, Static};
 
-/// The most fields a metrics query may group by.
+/// The maximum number of fields a metrics query may group by.
 pub const GROUP_FIELDS_MAX: usize = 5;
 /// The same for functions whose series carry one more label of their own.
 pub const GROUP_FIELDS_BUCKETED_MAX: usize = 4;
-/// The most values per attribute `compare` may return.
+/// The maximum number of values per attribute `compare` may return.
 pub const COMPARE_TOP_MAX: i64 = 1000;
 
 type TypeCheckResult = Result<(), String>;
 
-/// What is known of an expression's values.
+/// The static type of an expression.
 pub(crate) fn value_type(expr: &FieldExpr) -> ValueType {
     match expr {
         FieldExpr::Literal(value) => match value {
@@ -39,16 +39,16 @@ pub(crate) fn value_type(expr: &FieldExpr) -> ValueType {
     }
 }
 
-fn expect_type(what: &str, wanted: ValueType, expr: &FieldExpr) -> TypeCheckResult {
+fn expect_type(what: &str, expected: ValueType, expr: &FieldExpr) -> TypeCheckResult {
     let found = value_type(expr);
-    if found == wanted || found == ValueType::Any {
+    if found == expected || found == ValueType::Any {
         return Ok(());
     }
-    Err(format!("{what} must be a {}, found {}", wanted.as_str(), found.as_str()))
+    Err(format!("{what} must be a {}, found {}", expected.as_str(), found.as_str()))
 }
 
 /// The parent span as a whole is not a value.
-pub(crate) fn field(field: &FieldRef) -> TypeCheckResult {
+pub(crate) fn check_field(field: &FieldRef) -> TypeCheckResult {
     match field {
         FieldRef::Parent => Err("`parent` alone is not supported; use an attribute of the parent \
                                  (parent.name), span:parentID, or nestedSetParent < 0 for a root"
@@ -58,42 +58,50 @@ pub(crate) fn field(field: &FieldRef) -> TypeCheckResult {
 }
 
 /// `{ expr }`
-pub(crate) fn filter(expr: &FieldExpr) -> TypeCheckResult {
+pub(crate) fn check_filter(expr: &FieldExpr) -> TypeCheckResult {
     expect_type("a filter", ValueType::Bool, expr)
 }
 
 /// A side of `&&` or `||`.
-pub(crate) fn term(expr: &FieldExpr) -> TypeCheckResult {
+pub(crate) fn check_term(expr: &FieldExpr) -> TypeCheckResult {
     expect_type("an operand of `&&` and `||`", ValueType::Bool, expr)
 }
 
 /// `!expr`
-pub(crate) fn not(expr: &FieldExpr) -> TypeCheckResult {
+pub(crate) fn check_not(expr: &FieldExpr) -> TypeCheckResult {
     expect_type("the operand of `!`", ValueType::Bool, expr)
 }
 
 /// `-expr`
-pub(crate) fn negate(expr: &FieldExpr) -> TypeCheckResult {
+pub(crate) fn check_negate(expr: &FieldExpr) -> TypeCheckResult {
     expect_type("the operand of `-`", ValueType::Number, expr)
 }
 
 /// `left op right` with numbers.
-pub(crate) fn arithmetic(op: ArithmeticOp, left: &FieldExpr, right: &FieldExpr) -> TypeCheckResult {
+pub(crate) fn check_arithmetic(
+    op: ArithmeticOp,
+    left: &FieldExpr,
+    right: &FieldExpr,
+) -> TypeCheckResult {
     let what = format!("an operand of `{}`", op.as_str());
     expect_type(&what, ValueType::Number, left)?;
     expect_type(&what, ValueType::Number, right)
 }
 
 /// `expr =~ "..."`
-pub(crate) fn matching(expr: &FieldExpr) -> TypeCheckResult {
+pub(crate) fn check_matching(expr: &FieldExpr) -> TypeCheckResult {
     expect_type("the value for a regular expression", ValueType::String, expr)
 }
 
 /// `left op right`
-pub(crate) fn comparison(op: CompareOp, left: &FieldExpr, right: &FieldExpr) -> TypeCheckResult {
+pub(crate) fn check_comparison(
+    op: CompareOp,
+    left: &FieldExpr,
+    right: &FieldExpr,
+) -> TypeCheckResult {
     let (left_type, right_type) = (value_type(left), value_type(right));
     if left_type == ValueType::Nil || right_type == ValueType::Nil {
-        return nil_comparison(op, left, right);
+        return check_nil_comparison(op, left, right);
     }
     let known = left_type != ValueType::Any && right_type != ValueType::Any;
     if known && left_type != right_type {
@@ -111,7 +119,7 @@ pub(crate) fn comparison(op: CompareOp, left: &FieldExpr, right: &FieldExpr) -> 
     Ok(())
 }
 
-fn nil_comparison(op: CompareOp, left: &FieldExpr, right: &FieldExpr) -> TypeCheckResult {
+fn check_nil_comparison(op: CompareOp, left: &FieldExpr, right: &FieldExpr) -> TypeCheckResult {
     if op.is_ordering() {
         return Err("nil can only be compared with `=` and `!=`".to_owned());
     }
@@ -153,15 +161,15 @@ fn uses_span(expr: &FieldExpr) -> bool {
 }
 
 /// `by(expr)`
-pub(crate) fn group(expr: &FieldExpr) -> TypeCheckResult {
+pub(crate) fn check_group(expr: &FieldExpr) -> TypeCheckResult {
     if uses_span(expr) {
         return Ok(());
     }
     Err(format!("by() needs a field of the span, found {expr}"))
 }
 
-/// `avg(expr)` and its like
-pub(crate) fn aggregate(expr: &FieldExpr) -> TypeCheckResult {
+/// `avg(expr)` and the other aggregates.
+pub(crate) fn check_aggregate(expr: &FieldExpr) -> TypeCheckResult {
     expect_type("the operand of an aggregate", ValueType::Number, expr)?;
     if uses_span(expr) {
         return Ok(());
@@ -170,24 +178,24 @@ pub(crate) fn aggregate(expr: &FieldExpr) -> TypeCheckResult {
 }
 
 /// `count() > 2`
-pub(crate) fn scalar_filter(filter: &ScalarFilter) -> TypeCheckResult {
-    if uses_spans(&filter.left) || uses_spans(&filter.right) {
+pub(crate) fn check_scalar_filter(filter: &ScalarFilter) -> TypeCheckResult {
+    if uses_aggregate(&filter.left) || uses_aggregate(&filter.right) {
         return Ok(());
     }
     Err("a scalar filter needs an aggregate, such as count()".to_owned())
 }
 
 /// Whether the value can differ between spansets.
-fn uses_spans(scalar: &ScalarExpr) -> bool {
+fn uses_aggregate(scalar: &ScalarExpr) -> bool {
     match scalar {
         ScalarExpr::Literal(_) => false,
         ScalarExpr::Aggregate(_) | ScalarExpr::Pipeline(..) => true,
-        ScalarExpr::Arithmetic { left, right, .. } => uses_spans(left) || uses_spans(right),
+        ScalarExpr::Arithmetic { left, right, .. } => uses_aggregate(left) || uses_aggregate(right),
     }
 }
 
 /// One metrics function with its arguments.
-pub(crate) fn metrics_function(function: &MetricsFunction) -> TypeCheckResult {
+pub(crate) fn check_metrics_function(function: &MetricsFunction) -> TypeCheckResult {
     if let Some(field) = function.field() {
         let found = field.value_type();
         if !matches!(found, ValueType::Number | ValueType::Any) {
@@ -213,7 +221,7 @@ pub(crate) fn metrics_function(function: &MetricsFunction) -> TypeCheckResult {
 }
 
 /// A function with its groups.
-pub(crate) fn metrics_query(query: &MetricsQuery) -> TypeCheckResult {
+pub(crate) fn check_metrics_query(query: &MetricsQuery) -> TypeCheckResult {
     let max = match query.function {
         MetricsFunction::Compare { .. } if !query.by.is_empty() => {
             return Err("compare() cannot be grouped".to_owned());
@@ -234,27 +242,27 @@ pub(crate) fn metrics_query(query: &MetricsQuery) -> TypeCheckResult {
 }
 
 /// `input | topk(limit)`
-pub(crate) fn rank(input: &MetricsExpr, limit: i64) -> TypeCheckResult {
+pub(crate) fn check_rank(input: &MetricsExpr, limit: i64) -> TypeCheckResult {
     if limit <= 0 {
         return Err(format!("topk and bottomk need a limit above 0: {limit}"));
     }
-    no_compare(input, "topk and bottomk cannot be used with compare()")
+    reject_compare(input, "topk and bottomk cannot be used with compare()")
 }
 
 /// `input > value`
-pub(crate) fn threshold(input: &MetricsExpr) -> TypeCheckResult {
-    no_compare(input, "comparisons cannot be used with compare()")
+pub(crate) fn check_threshold(input: &MetricsExpr) -> TypeCheckResult {
+    reject_compare(input, "comparisons cannot be used with compare()")
 }
 
 /// `left / right`
-pub(crate) fn metrics_arithmetic(left: &MetricsExpr, right: &MetricsExpr) -> TypeCheckResult {
+pub(crate) fn check_metrics_arithmetic(left: &MetricsExpr, right: &MetricsExpr) -> TypeCheckResult {
     let message = "arithmetic cannot be used with compare()";
-    no_compare(left, message)?;
-    no_compare(right, message)
+    reject_compare(left, message)?;
+    reject_compare(right, message)
 }
 
 /// Looks at the innermost input only: operands of arithmetic were checked when it was built.
-fn no_compare(expr: &MetricsExpr, message: &str) -> TypeCheckResult {
+fn reject_compare(expr: &MetricsExpr, message: &str) -> TypeCheckResult {
     match expr {
         MetricsExpr::Query(query) if matches!(query.function, MetricsFunction::Compare { .. }) => {
             Err(message.to_owned())

@@ -1,4 +1,4 @@
-//! What can be wrong with a query, and what can go wrong while one is evaluated.
+//! Errors of parsing and evaluating a query.
 
 use clew_model::ErrorKind;
 
@@ -73,12 +73,9 @@ pub enum EvalError {
         /// The operator as written.
         operator: &'static str,
     },
-    /// One trace fell into more spansets than an answer may hold.
+    /// One trace has more spansets than a response may hold.
     #[error("more than {limit} groups in one trace; group by a field with fewer values")]
-    TooManySpansets {
-        /// The bound.
-        limit: usize,
-    },
+    TooManySpansets { limit: usize },
 }
 
 impl EvalError {

@@ -1,13 +1,80 @@
-//! Names of fields: what the words of the language mean, and how they are written back.
+//! Fields of spans: attributes and intrinsics, and how they are spelled.
 
 use std::fmt::{self, Display, Write};
 use std::sync::Arc;
 
 use smallvec::{SmallVec, smallvec};
 
-use crate::plan::{AttributeScope, Intrinsic, ScopedField};
+/// The scope of an attribute; unscoped names are expanded into `Span` or `Resource`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub enum AttributeScope {
+    /// `span.`
+    Span,
+    /// `resource.`
+    Resource,
+    /// `event.`
+    Event,
+    /// `link.`
+    Link,
+    /// `instrumentation.`
+    Instrumentation,
+}
 
-/// What is known of a value before a span is seen.
+/// A field that is not an attribute.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub enum Intrinsic {
+    /// `span:duration`
+    Duration,
+    /// `span:name`
+    Name,
+    /// `span:status`
+    Status,
+    /// `span:statusMessage`
+    StatusMessage,
+    /// `span:kind`
+    Kind,
+    /// `span:id`
+    SpanId,
+    /// `span:parentID`
+    ParentId,
+    /// `span:childCount`
+    ChildCount,
+    /// `trace:duration`
+    TraceDuration,
+    /// `trace:rootName`
+    RootName,
+    /// `trace:rootService`
+    RootService,
+    /// `trace:id`
+    TraceId,
+    /// `event:name`
+    EventName,
+    /// `event:timeSinceStart`
+    EventTimeSinceStart,
+    /// `link:traceID`
+    LinkTraceId,
+    /// `link:spanID`
+    LinkSpanId,
+    /// `instrumentation:name`
+    InstrumentationName,
+    /// `instrumentation:version`
+    InstrumentationVersion,
+    /// `nestedSetLeft`
+    NestedSetLeft,
+    /// `nestedSetRight`
+    NestedSetRight,
+    /// `nestedSetParent`
+    NestedSetParent,
+}
+
+/// An intrinsic, or an attribute with a resolved scope.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub enum ScopedField {
+    Attribute(AttributeScope, Arc<str>),
+    Intrinsic(Intrinsic),
+}
+
+/// The static type of an expression.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ValueType {
     /// An attribute: any type.
@@ -16,9 +83,7 @@ pub enum ValueType {
     Nil,
     /// An integer, a float or a duration.
     Number,
-    /// Text.
     String,
-    /// True or false.
     Bool,
     /// A status word.
     Status,
@@ -27,7 +92,7 @@ pub enum ValueType {
 }
 
 impl ValueType {
-    /// How error messages call it.
+    /// The name in error messages.
     pub const fn as_str(self) -> &'static str {
         match self {
             ValueType::Any => "attribute",
@@ -140,7 +205,7 @@ impl Intrinsic {
         self.row().map_or(ValueType::Any, |row| row.value)
     }
 
-    /// Whether the value is that of the whole trace, so that one fragment of it cannot tell.
+    /// Whether the value depends on the whole trace, so that it cannot be computed from a fragment.
     pub const fn is_trace_level(self) -> bool {
         matches!(
             self,
@@ -200,7 +265,6 @@ pub enum FieldRef {
         name: Arc<str>,
     },
     Intrinsic {
-        /// Which one.
         intrinsic: Intrinsic,
         /// Written without its scope, as in `name`.
         short: bool,
@@ -220,8 +284,8 @@ impl FieldRef {
         FieldRef::Intrinsic { intrinsic, short: intrinsic.short_name().is_some() }
     }
 
-    /// The places the value can be in, first wins: span and resource for an unscoped attribute,
-    /// nothing for fields of the parent.
+    /// The scoped fields to try, in order: span and resource for an unscoped attribute, and none
+    /// for fields of the parent.
     pub fn fields(&self) -> SmallVec<[ScopedField; 2]> {
         match self {
             FieldRef::Attribute { parent: true, .. } | FieldRef::Parent => smallvec![],
@@ -236,7 +300,7 @@ impl FieldRef {
         }
     }
 
-    /// The key under which a search answer shows the value: an attribute's name without scope, an
+    /// The key under which a search response shows the value: an attribute's name without scope, an
     /// intrinsic's shortest spelling.
     pub fn key(&self) -> &str {
         match self {
@@ -248,7 +312,7 @@ impl FieldRef {
         }
     }
 
-    /// What is known of the values.
+    /// The static type of the field.
     pub fn value_type(&self) -> ValueType {
         match self {
             FieldRef::Intrinsic { intrinsic, .. } => intrinsic.value_type(),

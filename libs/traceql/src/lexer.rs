@@ -10,7 +10,7 @@ use crate::plan::AttributeScope;
 
 mod number;
 
-/// A token with the place it starts at, in bytes.
+/// A token with its byte offset.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct SpannedToken {
     pub(crate) token: Token,
@@ -28,13 +28,12 @@ pub(crate) enum Token {
         scope: Option<AttributeScope>,
         name: Arc<str>,
     },
-    /// A number that may be too large for its type unless a minus stands before it.
+    /// The magnitude of an integer. It may only fit an `i64` if a minus precedes it.
     Int(u64),
     /// A double; finite.
     Float(f64),
     /// Nanoseconds, without sign like integers.
     Duration(u64),
-    /// Text.
     String(Arc<str>),
     /// An operator or bracket.
     Symbol(&'static str),
@@ -60,7 +59,7 @@ pub(crate) fn tokenize(text: &str, lenient: bool) -> Result<Vec<SpannedToken>, E
     loop {
         let gap = lexer.skip_blank();
         let start = lexer.at;
-        let token = match gap.and_then(|()| lexer.token()) {
+        let token = match gap.and_then(|()| lexer.lex_token()) {
             Ok(token) => token,
             Err(_) if lenient => {
                 if lexer.at == start {
@@ -68,7 +67,7 @@ pub(crate) fn tokenize(text: &str, lenient: bool) -> Result<Vec<SpannedToken>, E
                 }
                 Token::Bad
             }
-            Err(fail) => return Err(fail),
+            Err(error) => return Err(error),
         };
         let ended = token == Token::End;
         tokens.push(SpannedToken { token, start });
@@ -132,7 +131,7 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    fn token(&mut self) -> Result<Token, ErrorAtOffset> {
+    fn lex_token(&mut self) -> Result<Token, ErrorAtOffset> {
         let mut ahead = self.rest().chars();
         let Some(first) = ahead.next() else {
             return Ok(Token::End);
@@ -140,14 +139,14 @@ impl<'a> Lexer<'a> {
         let second = ahead.next();
         let digit = |c: Option<char>| c.is_some_and(|c| c.is_ascii_digit());
         match first {
-            '"' => self.string(),
-            '`' => self.raw_string(),
+            '"' => self.lex_string(),
+            '`' => self.lex_raw_string(),
             '.' if !digit(second) => {
                 self.bump();
-                self.attribute(false, None)
+                self.lex_attribute(false, None)
             }
-            '.' | '0'..='9' => self.number(),
-            c if c.is_ascii_alphabetic() || c == '_' => self.word(),
+            '.' | '0'..='9' => self.lex_number(),
+            c if c.is_ascii_alphabetic() || c == '_' => self.lex_word(),
             other => match SYMBOLS.iter().find(|symbol| self.rest().starts_with(**symbol)) {
                 Some(symbol) => {
                     self.at += symbol.len();
@@ -158,7 +157,7 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    fn number(&mut self) -> Result<Token, ErrorAtOffset> {
+    fn lex_number(&mut self) -> Result<Token, ErrorAtOffset> {
         let start = self.at;
         let (number, length) =
             number::scan(self.rest()).map_err(|message| ErrorAtOffset::new(start, message))?;
@@ -175,7 +174,7 @@ impl<'a> Lexer<'a> {
         })
     }
 
-    fn word(&mut self) -> Result<Token, ErrorAtOffset> {
+    fn lex_word(&mut self) -> Result<Token, ErrorAtOffset> {
         let start = self.at;
         let in_word = |c: char| c.is_ascii_alphanumeric() || c == '_';
         let word = self.take_while(in_word);
@@ -190,11 +189,11 @@ impl<'a> Lexer<'a> {
                 if let Some(scope) = scope {
                     self.at += scope.as_str().len() + 1;
                 }
-                return self.attribute(true, scope);
+                return self.lex_attribute(true, scope);
             }
             if let Some(scope) = AttributeScope::from_word(word) {
                 self.bump();
-                return self.attribute(false, Some(scope));
+                return self.lex_attribute(false, Some(scope));
             }
         }
         if self.rest().starts_with(':') {
@@ -206,7 +205,7 @@ impl<'a> Lexer<'a> {
     }
 
     /// After the dot: the name, with parts of it in quotes or not.
-    fn attribute(
+    fn lex_attribute(
         &mut self,
         parent: bool,
         scope: Option<AttributeScope>,
@@ -219,7 +218,7 @@ impl<'a> Lexer<'a> {
             }
             self.bump();
             if character == '"' {
-                self.quoted_part(&mut name)?;
+                self.lex_quoted_part(&mut name)?;
             } else {
                 name.push(character);
             }
@@ -230,7 +229,7 @@ impl<'a> Lexer<'a> {
         Ok(Token::Attribute { parent, scope, name: Arc::from(name) })
     }
 
-    fn quoted_part(&mut self, name: &mut String) -> Result<(), ErrorAtOffset> {
+    fn lex_quoted_part(&mut self, name: &mut String) -> Result<(), ErrorAtOffset> {
         let start = self.at - 1;
         loop {
             match self.bump() {
@@ -251,7 +250,7 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    fn raw_string(&mut self) -> Result<Token, ErrorAtOffset> {
+    fn lex_raw_string(&mut self) -> Result<Token, ErrorAtOffset> {
         let start = self.at;
         self.bump();
         let text = self.take_while(|c| c != '`');
@@ -261,7 +260,7 @@ impl<'a> Lexer<'a> {
         Ok(Token::String(Arc::from(text)))
     }
 
-    fn string(&mut self) -> Result<Token, ErrorAtOffset> {
+    fn lex_string(&mut self) -> Result<Token, ErrorAtOffset> {
         let start = self.at;
         self.bump();
         // Bytes, because `\xHH` names one byte of possibly several of a character.
@@ -270,7 +269,7 @@ impl<'a> Lexer<'a> {
             let at = self.at;
             match self.bump() {
                 Some('"') => break,
-                Some('\\') => self.escape(at, &mut bytes)?,
+                Some('\\') => self.lex_escape(at, &mut bytes)?,
                 Some('\n') | None => {
                     return Err(ErrorAtOffset::new(start, "string is not closed"));
                 }
@@ -283,7 +282,7 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    fn escape(&mut self, at: usize, bytes: &mut Vec<u8>) -> Result<(), ErrorAtOffset> {
+    fn lex_escape(&mut self, at: usize, bytes: &mut Vec<u8>) -> Result<(), ErrorAtOffset> {
         let simple = match self.bump() {
             Some('a') => 0x07,
             Some('b') => 0x08,
@@ -294,10 +293,10 @@ impl<'a> Lexer<'a> {
             Some('v') => 0x0b,
             Some('\\') => b'\\',
             Some('"') => b'"',
-            Some('x') => self.byte(at, 16, 2, 0)?,
-            Some(digit @ '0'..='3') => self.byte(at, 8, 2, digit.to_digit(8).unwrap_or(0))?,
+            Some('x') => self.lex_byte(at, 16, 2, 0)?,
+            Some(digit @ '0'..='3') => self.lex_byte(at, 8, 2, digit.to_digit(8).unwrap_or(0))?,
             Some(letter @ ('u' | 'U')) => {
-                let code = self.digits(at, 16, if letter == 'u' { 4 } else { 8 }, 0)?;
+                let code = self.lex_digits(at, 16, if letter == 'u' { 4 } else { 8 }, 0)?;
                 let character = char::from_u32(code).ok_or_else(|| {
                     ErrorAtOffset::new(at, "escape sequence is not a valid character")
                 })?;
@@ -314,13 +313,19 @@ impl<'a> Lexer<'a> {
         Ok(())
     }
 
-    fn byte(&mut self, at: usize, radix: u32, count: u32, first: u32) -> Result<u8, ErrorAtOffset> {
-        let value = self.digits(at, radix, count, first)?;
+    fn lex_byte(
+        &mut self,
+        at: usize,
+        radix: u32,
+        count: u32,
+        first: u32,
+    ) -> Result<u8, ErrorAtOffset> {
+        let value = self.lex_digits(at, radix, count, first)?;
         u8::try_from(value)
             .map_err(|_| ErrorAtOffset::new(at, "escape sequence is larger than one byte"))
     }
 
-    fn digits(
+    fn lex_digits(
         &mut self,
         at: usize,
         radix: u32,
@@ -346,7 +351,7 @@ fn push_char(bytes: &mut Vec<u8>, character: char) {
 }
 
 impl Token {
-    /// How an error message calls the token.
+    /// Describes the token for an error message.
     pub(crate) fn describe(&self) -> String {
         match self {
             Token::Word(word) | Token::Scoped(word) => format!("`{word}`"),
@@ -419,25 +424,25 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_token_is_refused_where_it_stands() {
-        let fails = |text: &str| tokenize(text, false).unwrap_err().offset;
-        assert_eq!(fails("  #"), 2);
-        assert_eq!(fails("{ \"abc"), 2);
-        assert_eq!(fails("\"a\nb\""), 0);
-        assert_eq!(fails(r#""ab\d""#), 3);
-        assert_eq!(fails(r#""\xff""#), 0);
-        assert_eq!(fails("`ab"), 0);
-        assert_eq!(fails("span. "), 5);
-        assert_eq!(fails(".\"\""), 1);
-        assert_eq!(fails(".a\"b"), 2);
-        assert_eq!(fails(".\"a\\nb\""), 5);
-        assert_eq!(fails("/* a"), 0);
-        assert_eq!(fails(".1abc"), 0);
-        assert_eq!(fails("1x"), 0);
+    fn invalid_tokens_are_reported_at_their_offset() {
+        let error_offset = |text: &str| tokenize(text, false).unwrap_err().offset;
+        assert_eq!(error_offset("  #"), 2);
+        assert_eq!(error_offset("{ \"abc"), 2);
+        assert_eq!(error_offset("\"a\nb\""), 0);
+        assert_eq!(error_offset(r#""ab\d""#), 3);
+        assert_eq!(error_offset(r#""\xff""#), 0);
+        assert_eq!(error_offset("`ab"), 0);
+        assert_eq!(error_offset("span. "), 5);
+        assert_eq!(error_offset(".\"\""), 1);
+        assert_eq!(error_offset(".a\"b"), 2);
+        assert_eq!(error_offset(".\"a\\nb\""), 5);
+        assert_eq!(error_offset("/* a"), 0);
+        assert_eq!(error_offset(".1abc"), 0);
+        assert_eq!(error_offset("1x"), 0);
     }
 
     #[test]
-    fn lenient_reading_goes_on() {
+    fn lenient_mode_continues_after_errors() {
         let read: Vec<Token> = tokenize("# .a = \"x", true)
             .unwrap()
             .into_iter()

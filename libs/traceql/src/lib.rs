@@ -1,18 +1,19 @@
 //! TraceQL: text to AST to checked query to logical plan, and the evaluation of a filter on a span.
 //!
 //! Pure: no clock, no I/O, no async runtime. Semantics follow Grafana Tempo's TraceQL; where Tempo
-//! is merely wrong, `docs/reference/traceql.md` says what Clew does instead.
+//! has a bug, `docs/reference/traceql.md` says what Clew does instead.
 //!
 //! [`parse`] turns text into a checked [`Query`], which prints as text that parses to the same
 //! query. [`SpanFilter`] decides whether a span, seen through [`SpanValues`], matches; its
 //! [`Prefilter`] is what an index can do beforehand, always a superset.
 //!
 //! ```
+//! use clew_traceql::{FieldExpr, ParseError, SpanFilter, parse};
+//!
 //! let query = parse("{ span.http.status_code >= 500 && name =~ `GET .*` }")?;
-//! let filter =
-//! Filter::new(query.as_filter().unwrap_or(&FieldExpr::TRUE));
+//! let filter = SpanFilter::new(query.as_filter().unwrap_or(&FieldExpr::TRUE));
 //! assert!(!filter.is_never());
-//! # Ok::<(), QueryError>(())
+//! # Ok::<(), ParseError>(())
 //! ```
 
 pub mod ast;

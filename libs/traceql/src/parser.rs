@@ -1,15 +1,15 @@
 //! Text to tree: recursive descent with a bound on nesting, so that no query overflows the stack.
 //!
-//! Types are checked while the tree is built, because only here the place of an error is known.
+//! Types are checked while the tree is built, because only the parser knows the position of an
+//! error.
 
 use std::sync::Arc;
 
-use crate::ast::{Query, QueryBody, QueryHint};
+use crate::ast::Query;
 use crate::check;
 use crate::error::{ErrorAtOffset, ParseError};
 use crate::field::FieldRef;
 use crate::lexer::{SpannedToken, Token, tokenize};
-use crate::parser::pipeline::PipelineNode;
 use crate::pattern::RegexPattern;
 use crate::value::Static;
 
@@ -17,6 +17,7 @@ mod advice;
 mod field;
 mod metrics;
 mod pipeline;
+mod query;
 
 /// The longest query, in bytes.
 pub const QUERY_BYTES_MAX: usize = 128 * 1024;
@@ -31,15 +32,15 @@ pub const PATTERNS_MAX: usize = 64;
 /// The query is too long, malformed, has wrong types, or uses something that is not supported yet.
 /// The error says where and why.
 pub fn parse(text: &str) -> Result<Query, ParseError> {
-    run(text, ParseMode::Checked, Parser::query)
+    parse_with(text, ParseMode::Checked, Parser::parse_query)
 }
 
-/// Parses a query without checking types, so that it may mean nothing.
+/// Parses a query without checking types, so the result may be ill-typed.
 ///
 /// # Errors
 /// The query is too long or malformed, or holds an invalid regular expression.
 pub fn parse_unchecked(text: &str) -> Result<Query, ParseError> {
-    run(text, ParseMode::Unchecked, Parser::query)
+    parse_with(text, ParseMode::Unchecked, Parser::parse_query)
 }
 
 /// Parses a single field, such as `resource.service.name` or `span:kind`.
@@ -47,14 +48,14 @@ pub fn parse_unchecked(text: &str) -> Result<Query, ParseError> {
 /// # Errors
 /// The text is not exactly one field.
 pub fn parse_field(text: &str) -> Result<FieldRef, ParseError> {
-    run(text, ParseMode::Checked, |parser| {
-        let field = parser.field_ref()?;
+    parse_with(text, ParseMode::Checked, |parser| {
+        let field = parser.parse_field_ref()?;
         parser.expect_end()?;
         Ok(field)
     })
 }
 
-/// So many operators are taken off the end of an unfinished query until the rest can be read.
+/// The maximum number of trailing operators that are dropped to make an unfinished query parse.
 const CUTS_MAX: usize = 16;
 
 /// Parses a query while it is being typed. A condition that cannot be parsed or has wrong types
@@ -65,16 +66,16 @@ const CUTS_MAX: usize = 16;
 /// The text is too long, or nothing of it can be used.
 pub fn parse_unfinished(text: &str) -> Result<Query, ParseError> {
     check_length(text)?;
-    let mut tokens = tokenize(text, true).map_err(|fail| fail.in_text(text))?;
+    let mut tokens = tokenize(text, true).map_err(|error| error.in_text(text))?;
     let mut cuts = cut_points(&tokens);
     loop {
         let mut parser = Parser { tokens, at: 0, depth: 0, patterns: 0, mode: ParseMode::Lenient };
-        let fail = match parser.query() {
+        let error = match parser.parse_query() {
             Ok(query) => return Ok(query),
-            Err(fail) => fail,
+            Err(error) => error,
         };
         tokens = parser.tokens;
-        let Some(cut) = cuts.pop() else { return Err(fail.in_text(text)) };
+        let Some(cut) = cuts.pop() else { return Err(error.in_text(text)) };
         tokens.truncate(cut);
         tokens.push(SpannedToken { token: Token::End, start: text.len() });
     }
@@ -106,15 +107,15 @@ fn check_length(text: &str) -> Result<(), ParseError> {
     Ok(())
 }
 
-fn run<T>(
+fn parse_with<T>(
     text: &str,
     mode: ParseMode,
     read: impl FnOnce(&mut Parser) -> ParseResult<T>,
 ) -> Result<T, ParseError> {
     check_length(text)?;
-    let tokens = tokenize(text, false).map_err(|fail| fail.in_text(text))?;
+    let tokens = tokenize(text, false).map_err(|error| error.in_text(text))?;
     let mut parser = Parser { tokens, at: 0, depth: 0, patterns: 0, mode };
-    read(&mut parser).map_err(|fail| fail.in_text(text))
+    read(&mut parser).map_err(|error| error.in_text(text))
 }
 
 type ParseResult<T> = Result<T, ErrorAtOffset>;
@@ -184,53 +185,13 @@ impl Precedence {
 }
 
 impl Parser {
-    fn query(&mut self) -> ParseResult<Query> {
-        if *self.peek() == Token::End {
-            return Err(self.fail("query is empty"));
-        }
-        let start = self.offset();
-        let body = match self.pipeline()?.tree {
-            PipelineNode::Search(pipeline) => QueryBody::Search(pipeline),
-            PipelineNode::Spanset(spanset) => QueryBody::Search(spanset.into_pipeline()),
-            PipelineNode::ScalarFilter(filter) => QueryBody::Search(pipeline::scalar_stage(filter)),
-            PipelineNode::Metrics(metrics) => QueryBody::Metrics(metrics),
-            PipelineNode::Scalar(_) => {
-                let message = "a number or aggregate alone is not a query; compare it, as in \
-                               `count() > 2`";
-                return Err(ErrorAtOffset::new(start, message));
-            }
-        };
-        let mut hints = Vec::new();
-        while self.eat_word("with") {
-            self.hints(&mut hints)?;
-        }
-        self.expect_end()?;
-        Ok(Query { body, hints })
-    }
-
-    fn hints(&mut self, hints: &mut Vec<QueryHint>) -> ParseResult<()> {
-        self.expect("(")?;
-        loop {
-            let Token::Word(name) = self.peek().clone() else {
-                return Err(self.unexpected("a hint's name"));
-            };
-            self.advance();
-            self.expect("=")?;
-            let value = self.literal()?;
-            hints.push(QueryHint { name, value });
-            if !self.eat(",") {
-                return self.expect(")");
-            }
-        }
-    }
-
     /// A constant with its sign.
-    fn literal(&mut self) -> ParseResult<Static> {
+    fn parse_literal(&mut self) -> ParseResult<Static> {
         let negative = self.eat("-");
         let offset = self.offset();
         let value = match self.peek().clone() {
-            Token::Int(value) => Static::Int(signed(value, negative, offset)?),
-            Token::Duration(value) => Static::Duration(signed(value, negative, offset)?),
+            Token::Int(value) => Static::Int(apply_sign(value, negative, offset)?),
+            Token::Duration(value) => Static::Duration(apply_sign(value, negative, offset)?),
             Token::Float(value) => Static::Float(if negative { -value } else { value }),
             _ if negative => return Err(self.unexpected("a number after `-`")),
             Token::String(text) => Static::String(text),
@@ -245,21 +206,23 @@ impl Parser {
     }
 
     /// A field and nothing else.
-    fn field_ref(&mut self) -> ParseResult<FieldRef> {
+    fn parse_field_ref(&mut self) -> ParseResult<FieldRef> {
         let field = self.field_token()?;
         let Some(field) = field else {
             return Err(match self.peek() {
-                Token::Word(word) if word_literal(word).is_none() => self.unknown(word),
+                Token::Word(word) if word_literal(word).is_none() => {
+                    self.unknown_identifier_error(word)
+                }
                 _ => self.unexpected("an attribute or intrinsic"),
             });
         };
         let offset = self.offset();
         self.advance();
-        self.check(offset, || check::field(&field))?;
+        self.check(offset, || check::check_field(&field))?;
         Ok(field)
     }
 
-    /// The field the next token names, if it names one; the token stays.
+    /// The field that the next token names, if any. Does not consume the token.
     fn field_token(&self) -> ParseResult<Option<FieldRef>> {
         Ok(match self.peek() {
             Token::Attribute { parent, scope, name } => {
@@ -267,7 +230,7 @@ impl Parser {
             }
             Token::Scoped(text) => match crate::plan::Intrinsic::from_scoped(text) {
                 Some(intrinsic) => Some(FieldRef::Intrinsic { intrinsic, short: false }),
-                None => return Err(self.fail(format!("unknown intrinsic: {text}"))),
+                None => return Err(self.error_here(format!("unknown intrinsic: {text}"))),
             },
             Token::Word(word) if &**word == "parent" => Some(FieldRef::Parent),
             Token::Word(word) => crate::plan::Intrinsic::from_short(word)
@@ -332,12 +295,12 @@ impl Parser {
         }
     }
 
-    fn fail(&self, message: impl Into<String>) -> ErrorAtOffset {
+    fn error_here(&self, message: impl Into<String>) -> ErrorAtOffset {
         ErrorAtOffset::new(self.offset(), message)
     }
 
-    fn unexpected(&self, wanted: &str) -> ErrorAtOffset {
-        self.fail(format!("unexpected {}, expected {wanted}", self.peek().describe()))
+    fn unexpected(&self, expected: &str) -> ErrorAtOffset {
+        self.error_here(format!("unexpected {}, expected {expected}", self.peek().describe()))
     }
 
     /// Runs a check unless types are not to be checked.
@@ -351,7 +314,7 @@ impl Parser {
     /// Runs `read` one level deeper.
     fn nested<T>(&mut self, read: impl FnOnce(&mut Parser) -> ParseResult<T>) -> ParseResult<T> {
         if self.depth >= DEPTH_MAX {
-            return Err(self.fail(format!("query is nested deeper than {DEPTH_MAX} levels")));
+            return Err(self.error_here(format!("query is nested deeper than {DEPTH_MAX} levels")));
         }
         self.depth += 1;
         let result = read(self);
@@ -359,7 +322,7 @@ impl Parser {
         result
     }
 
-    /// A tree of these children; refused if it gets too high.
+    /// Wraps a tree whose highest child has the height `child`. Fails above [`DEPTH_MAX`].
     fn check_height<T>(
         &self,
         offset: usize,
@@ -374,22 +337,23 @@ impl Parser {
         Ok(TreeWithHeight { tree, height })
     }
 
-    fn pattern(&mut self) -> ParseResult<RegexPattern> {
+    fn parse_pattern(&mut self) -> ParseResult<RegexPattern> {
         let Token::String(source) = self.peek().clone() else {
             return Err(self.unexpected("a string with a regular expression"));
         };
         if self.patterns >= PATTERNS_MAX {
-            return Err(self.fail(format!("more than {PATTERNS_MAX} regular expressions")));
+            return Err(self.error_here(format!("more than {PATTERNS_MAX} regular expressions")));
         }
-        let pattern = RegexPattern::new(&source).map_err(|error| self.fail(error.to_string()))?;
+        let pattern =
+            RegexPattern::new(&source).map_err(|error| self.error_here(error.to_string()))?;
         self.patterns += 1;
         self.advance();
         Ok(pattern)
     }
 }
 
-/// An integer token with its sign: only under a minus it may be one larger than the largest.
-fn signed(value: u64, negative: bool, offset: usize) -> ParseResult<i64> {
+/// Applies the sign to an integer token. The magnitude 2^63 is only valid with a minus.
+fn apply_sign(value: u64, negative: bool, offset: usize) -> ParseResult<i64> {
     let wide = i128::from(value);
     i64::try_from(if negative { -wide } else { wide })
         .map_err(|_| ErrorAtOffset::new(offset, format!("integer is too large: {value}")))

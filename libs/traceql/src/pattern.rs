@@ -79,7 +79,7 @@ impl RegexPattern {
     }
 }
 
-/// The reason without the picture of the (translated) expression that the crate puts before it.
+/// The last line of a `regex` error. The lines before it quote the translated expression.
 fn last_line(message: &str) -> String {
     let line = message.lines().last().unwrap_or(message);
     line.strip_prefix("error: ").unwrap_or(line).to_owned()
@@ -103,11 +103,11 @@ impl<'a> Re2Translator<'a> {
         while let Some(character) = self.rest.next() {
             let mut repeats = false;
             match character {
-                '\\' => self.escape()?,
-                '[' => self.class()?,
-                '{' => repeats = self.brace()?,
-                '}' | ']' => self.literal(character),
-                '(' => self.group()?,
+                '\\' => self.translate_escape()?,
+                '[' => self.translate_class()?,
+                '{' => repeats = self.translate_brace()?,
+                '}' | ']' => self.push_literal(character),
+                '(' => self.translate_group()?,
                 '*' | '+' | '?' => {
                     repeats = true;
                     self.out.push(character);
@@ -118,7 +118,7 @@ impl<'a> Re2Translator<'a> {
                 let reason = format!("invalid nested repetition operator: {character}");
                 return Err(PatternError::new(reason));
             }
-            // A question mark right behind makes it lazy.
+            // A following question mark makes the repetition lazy.
             if repeats && self.rest.next_if_eq(&'?').is_some() {
                 self.out.push('?');
             }
@@ -127,13 +127,13 @@ impl<'a> Re2Translator<'a> {
         Ok(self.out)
     }
 
-    fn literal(&mut self, character: char) {
+    fn push_literal(&mut self, character: char) {
         let mut buffer = [0; 4];
         self.out.push_str(&regex_syntax::escape(character.encode_utf8(&mut buffer)));
     }
 
     /// After `(`: passes RE2's group openers, refuses look-around and unknown flags.
-    fn group(&mut self) -> Result<(), PatternError> {
+    fn translate_group(&mut self) -> Result<(), PatternError> {
         self.out.push('(');
         if self.rest.next_if_eq(&'?').is_none() {
             return Ok(());
@@ -166,14 +166,14 @@ impl<'a> Re2Translator<'a> {
         }
     }
 
-    /// After `{`: a repetition if it looks like one, which it tells, else the character itself.
-    fn brace(&mut self) -> Result<bool, PatternError> {
+    /// After `{`: translates a counted repetition and returns true, or emits a literal brace.
+    fn translate_brace(&mut self) -> Result<bool, PatternError> {
         let inside: String = self.rest.clone().take_while(|c| *c != '}').take(16).collect();
         let closed = self.rest.clone().nth(inside.chars().count()) == Some('}');
         let (low, high) = inside.split_once(',').unwrap_or((&inside, ""));
         let digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
         if !closed || low.is_empty() || !digits(low) || !digits(high) {
-            self.literal('{');
+            self.push_literal('{');
             return Ok(false);
         }
         let bounded = |text: &str| text.parse::<u32>().map_or(text.is_empty(), |n| n <= REPEAT_MAX);
@@ -190,11 +190,11 @@ impl<'a> Re2Translator<'a> {
     }
 
     /// After a backslash outside a class.
-    fn escape(&mut self) -> Result<(), PatternError> {
+    fn translate_escape(&mut self) -> Result<(), PatternError> {
         match self.rest.peek() {
             Some('Q') => {
                 self.rest.next();
-                self.quoted();
+                self.translate_quoted();
                 Ok(())
             }
             Some('A' | 'z') => {
@@ -209,12 +209,12 @@ impl<'a> Re2Translator<'a> {
                 Ok(())
             }
             Some('E') => {
-                // An end without a beginning is ignored.
+                // A `\E` without a `\Q` is ignored.
                 self.rest.next();
                 Ok(())
             }
             _ => {
-                let atom = self.escaped_atom()?;
+                let atom = self.translate_escaped_atom()?;
                 self.push_atom(&atom);
                 Ok(())
             }
@@ -222,24 +222,24 @@ impl<'a> Re2Translator<'a> {
     }
 
     /// After `\Q`: everything up to `\E` or the end stands for itself.
-    fn quoted(&mut self) {
+    fn translate_quoted(&mut self) {
         while let Some(character) = self.rest.next() {
             if character == '\\' && self.rest.next_if_eq(&'E').is_some() {
                 return;
             }
-            self.literal(character);
+            self.push_literal(character);
         }
     }
 
     fn push_atom(&mut self, atom: &RegexAtom) {
         match atom {
-            RegexAtom::Char(character) => self.literal(*character),
+            RegexAtom::Char(character) => self.push_literal(*character),
             RegexAtom::Set(text) => self.out.push_str(text),
         }
     }
 
-    /// After a backslash: what may stand in a class as well as outside.
-    fn escaped_atom(&mut self) -> Result<RegexAtom, PatternError> {
+    /// After a backslash: the escapes that are valid both inside and outside a class.
+    fn translate_escaped_atom(&mut self) -> Result<RegexAtom, PatternError> {
         let Some(character) = self.rest.next() else {
             return Err(PatternError::new("trailing backslash"));
         };
@@ -251,21 +251,21 @@ impl<'a> Re2Translator<'a> {
             'W' => set("[^0-9A-Za-z_]"),
             's' => set("[\\t\\n\\x0C\\r ]"),
             'S' => set("[^\\t\\n\\x0C\\r ]"),
-            'p' | 'P' => self.property(character == 'P'),
+            'p' | 'P' => self.translate_property(character == 'P'),
             'a' => Ok(RegexAtom::Char('\x07')),
             'f' => Ok(RegexAtom::Char('\x0C')),
             't' => Ok(RegexAtom::Char('\t')),
             'n' => Ok(RegexAtom::Char('\n')),
             'r' => Ok(RegexAtom::Char('\r')),
             'v' => Ok(RegexAtom::Char('\x0B')),
-            'x' => self.hex(),
-            '0'..='7' => self.octal(character),
+            'x' => self.translate_hex(),
+            '0'..='7' => self.translate_octal(character),
             other if other.is_ascii_punctuation() => Ok(RegexAtom::Char(other)),
             other => Err(PatternError::new(format!("unknown escape sequence: \\{other}"))),
         }
     }
 
-    fn property(&mut self, negated: bool) -> Result<RegexAtom, PatternError> {
+    fn translate_property(&mut self, negated: bool) -> Result<RegexAtom, PatternError> {
         let missing = || PatternError::new("a character property has no name");
         let first = self.rest.next().ok_or_else(missing)?;
         let mut negated = negated;
@@ -290,7 +290,7 @@ impl<'a> Re2Translator<'a> {
         Ok(RegexAtom::Set(format!("\\{letter}{{{name}}}")))
     }
 
-    fn hex(&mut self) -> Result<RegexAtom, PatternError> {
+    fn translate_hex(&mut self) -> Result<RegexAtom, PatternError> {
         let braced = self.rest.next_if_eq(&'{').is_some();
         let mut code = 0u32;
         let mut digits = 0;
@@ -309,7 +309,7 @@ impl<'a> Re2Translator<'a> {
         }
     }
 
-    fn octal(&mut self, first: char) -> Result<RegexAtom, PatternError> {
+    fn translate_octal(&mut self, first: char) -> Result<RegexAtom, PatternError> {
         let mut code = first.to_digit(8).unwrap_or(0);
         let mut digits = 1;
         while let Some(digit) = self.rest.peek().and_then(|c| c.to_digit(8)) {
@@ -329,7 +329,7 @@ impl<'a> Re2Translator<'a> {
     }
 
     /// After `[`: RE2's classes know ranges, escapes and `[:name:]`, nothing else.
-    fn class(&mut self) -> Result<(), PatternError> {
+    fn translate_class(&mut self) -> Result<(), PatternError> {
         self.out.push('[');
         if self.rest.next_if_eq(&'^').is_some() {
             self.out.push('^');
@@ -339,19 +339,19 @@ impl<'a> Re2Translator<'a> {
             let low = match self.rest.next() {
                 None => return Err(PatternError::new("missing closing ]")),
                 Some(']') if !first => break,
-                Some('[') if self.rest.peek() == Some(&':') => self.posix()?,
-                Some('\\') => self.escaped_atom()?,
+                Some('[') if self.rest.peek() == Some(&':') => self.translate_posix()?,
+                Some('\\') => self.translate_escaped_atom()?,
                 Some(other) => RegexAtom::Char(other),
             };
             first = false;
-            self.class_item(low)?;
+            self.translate_class_item(low)?;
         }
         self.out.push(']');
         Ok(())
     }
 
     /// A range if a dash and another end follow, else the item alone.
-    fn class_item(&mut self, low: RegexAtom) -> Result<(), PatternError> {
+    fn translate_class_item(&mut self, low: RegexAtom) -> Result<(), PatternError> {
         let mut ahead = self.rest.clone();
         let is_range = ahead.next() == Some('-') && !matches!(ahead.next(), Some(']') | None);
         let RegexAtom::Char(from) = low else {
@@ -359,32 +359,32 @@ impl<'a> Re2Translator<'a> {
             return Ok(());
         };
         if !is_range {
-            self.class_char(from);
+            self.push_class_char(from);
             return Ok(());
         }
         self.rest.next();
         let high = match self.rest.next() {
-            Some('\\') => self.escaped_atom()?,
+            Some('\\') => self.translate_escaped_atom()?,
             Some(other) => RegexAtom::Char(other),
             None => return Err(PatternError::new("missing closing ]")),
         };
         match high {
             RegexAtom::Char(to) if from <= to => {
-                self.class_char(from);
+                self.push_class_char(from);
                 self.out.push('-');
-                self.class_char(to);
+                self.push_class_char(to);
                 Ok(())
             }
             _ => Err(PatternError::new("invalid character class range")),
         }
     }
 
-    fn class_char(&mut self, character: char) {
+    fn push_class_char(&mut self, character: char) {
         let _infallible = write!(self.out, "\\x{{{:x}}}", u32::from(character));
     }
 
     /// After `[` before `:`, inside a class.
-    fn posix(&mut self) -> Result<RegexAtom, PatternError> {
+    fn translate_posix(&mut self) -> Result<RegexAtom, PatternError> {
         let name: String = self.rest.clone().skip(1).take_while(|c| *c != ']').take(12).collect();
         let valid = name.strip_suffix(':').is_some_and(|name| {
             let bare = name.strip_prefix('^').unwrap_or(name);

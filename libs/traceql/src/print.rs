@@ -1,6 +1,6 @@
 //! The printer: every tree in normal form prints as text that parses to the same tree.
 //!
-//! Anything that would need thought about precedence is put in parentheses.
+//! Parentheses are added wherever precedence is not obvious.
 
 use std::fmt::{self, Display, Formatter};
 
@@ -111,8 +111,8 @@ fn write_prefix(f: &mut Formatter<'_>, sign: &str, inner: &FieldExpr) -> fmt::Re
     write_wrapped(f, !plain, inner)
 }
 
-/// Whether the expression stands beside an arithmetic operator as it is. A negative number does
-/// not: `-1 ^ 2` is `-(1 ^ 2)`.
+/// Whether the expression needs no parentheses next to an arithmetic operator. A negative number
+/// needs them: `-1 ^ 2` is `-(1 ^ 2)`.
 fn is_operand(expr: &FieldExpr) -> bool {
     match expr {
         FieldExpr::Literal(value) => !is_negative(value),
@@ -121,7 +121,7 @@ fn is_operand(expr: &FieldExpr) -> bool {
     }
 }
 
-/// Whether the expression stands beside a comparison as it is.
+/// Whether the expression needs no parentheses next to a comparison.
 fn is_comparand(expr: &FieldExpr) -> bool {
     matches!(
         expr,

@@ -1,4 +1,4 @@
-//! Which fields a query mentions: a search answer shows them on every matched span.
+//! Collects the fields that a query refers to. A search response shows them on every matched span.
 
 use crate::ast::{
     Aggregate, FieldExpr, MetricsExpr, MetricsFunction, MetricsQuery, Pipeline, PipelineStage,
@@ -11,8 +11,8 @@ use crate::field::FieldRef;
 pub fn referenced_fields(query: &Query) -> Vec<FieldRef> {
     let mut found = ReferencedFields::default();
     match &query.body {
-        QueryBody::Search(pipeline) => found.pipeline(pipeline),
-        QueryBody::Metrics(metrics) => found.metrics(metrics),
+        QueryBody::Search(pipeline) => found.visit_pipeline(pipeline),
+        QueryBody::Metrics(metrics) => found.visit_metrics(metrics),
     }
     found.fields
 }
@@ -21,7 +21,7 @@ impl FieldExpr {
     /// The fields the expression mentions, each once, in the order of their first mention.
     pub fn fields(&self) -> Vec<FieldRef> {
         let mut found = ReferencedFields::default();
-        found.expr(self);
+        found.visit_expr(self);
         found.fields
     }
 }
@@ -33,7 +33,7 @@ struct ReferencedFields {
 }
 
 impl ReferencedFields {
-    fn field(&mut self, field: &FieldRef) {
+    fn visit_field(&mut self, field: &FieldRef) {
         let canonical = match field {
             FieldRef::Intrinsic { intrinsic, .. } => FieldRef::intrinsic(*intrinsic),
             other => other.clone(),
@@ -43,96 +43,98 @@ impl ReferencedFields {
         }
     }
 
-    fn expr(&mut self, expr: &FieldExpr) {
+    fn visit_expr(&mut self, expr: &FieldExpr) {
         match expr {
             FieldExpr::Literal(_) => {}
-            FieldExpr::Field(field) => self.field(field),
-            FieldExpr::Not(inner) | FieldExpr::Negate(inner) => self.expr(inner),
-            FieldExpr::Match { value, .. } => self.expr(value),
+            FieldExpr::Field(field) => self.visit_field(field),
+            FieldExpr::Not(inner) | FieldExpr::Negate(inner) => self.visit_expr(inner),
+            FieldExpr::Match { value, .. } => self.visit_expr(value),
             FieldExpr::Arithmetic { left, right, .. } | FieldExpr::Compare { left, right, .. } => {
-                self.expr(left);
-                self.expr(right);
+                self.visit_expr(left);
+                self.visit_expr(right);
             }
             FieldExpr::And(terms) | FieldExpr::Or(terms) => {
-                terms.iter().for_each(|term| self.expr(term));
+                terms.iter().for_each(|term| self.visit_expr(term));
             }
         }
     }
 
-    fn pipeline(&mut self, pipeline: &Pipeline) {
+    fn visit_pipeline(&mut self, pipeline: &Pipeline) {
         for stage in &pipeline.stages {
             match stage {
-                PipelineStage::Spanset(spanset) => self.spanset(spanset),
+                PipelineStage::Spanset(spanset) => self.visit_spanset(spanset),
                 PipelineStage::Scalar(filter) => {
-                    self.scalar(&filter.left);
-                    self.scalar(&filter.right);
+                    self.visit_scalar(&filter.left);
+                    self.visit_scalar(&filter.right);
                 }
-                PipelineStage::By(expr) => self.expr(expr),
+                PipelineStage::By(expr) => self.visit_expr(expr),
                 PipelineStage::Coalesce => {}
-                PipelineStage::Select(fields) => fields.iter().for_each(|field| self.field(field)),
+                PipelineStage::Select(fields) => {
+                    fields.iter().for_each(|field| self.visit_field(field))
+                }
             }
         }
     }
 
-    fn spanset(&mut self, spanset: &SpansetExpr) {
+    fn visit_spanset(&mut self, spanset: &SpansetExpr) {
         match spanset {
-            SpansetExpr::Filter(filter) => self.expr(filter),
-            SpansetExpr::Pipeline(pipeline) => self.pipeline(pipeline),
+            SpansetExpr::Filter(filter) => self.visit_expr(filter),
+            SpansetExpr::Pipeline(pipeline) => self.visit_pipeline(pipeline),
             SpansetExpr::Binary { left, right, .. } => {
-                self.spanset(left);
-                self.spanset(right);
+                self.visit_spanset(left);
+                self.visit_spanset(right);
             }
         }
     }
 
-    fn scalar(&mut self, scalar: &ScalarExpr) {
+    fn visit_scalar(&mut self, scalar: &ScalarExpr) {
         match scalar {
             ScalarExpr::Literal(_) => {}
-            ScalarExpr::Aggregate(aggregate) => self.aggregate(aggregate),
+            ScalarExpr::Aggregate(aggregate) => self.visit_aggregate(aggregate),
             ScalarExpr::Pipeline(pipeline, aggregate) => {
-                self.pipeline(pipeline);
-                self.aggregate(aggregate);
+                self.visit_pipeline(pipeline);
+                self.visit_aggregate(aggregate);
             }
             ScalarExpr::Arithmetic { left, right, .. } => {
-                self.scalar(left);
-                self.scalar(right);
+                self.visit_scalar(left);
+                self.visit_scalar(right);
             }
         }
     }
 
-    fn aggregate(&mut self, aggregate: &Aggregate) {
+    fn visit_aggregate(&mut self, aggregate: &Aggregate) {
         match aggregate {
             Aggregate::Count => {}
             Aggregate::Avg(expr)
             | Aggregate::Min(expr)
             | Aggregate::Max(expr)
-            | Aggregate::Sum(expr) => self.expr(expr),
+            | Aggregate::Sum(expr) => self.visit_expr(expr),
         }
     }
 
-    fn metrics(&mut self, metrics: &MetricsExpr) {
+    fn visit_metrics(&mut self, metrics: &MetricsExpr) {
         match metrics {
-            MetricsExpr::Query(query) => self.metrics_query(query),
+            MetricsExpr::Query(query) => self.visit_metrics_query(query),
             MetricsExpr::Number(_) => {}
             MetricsExpr::Arithmetic { left, right, .. } => {
-                self.metrics(left);
-                self.metrics(right);
+                self.visit_metrics(left);
+                self.visit_metrics(right);
             }
             MetricsExpr::Rank { input, .. } | MetricsExpr::Threshold { input, .. } => {
-                self.metrics(input);
+                self.visit_metrics(input);
             }
         }
     }
 
-    fn metrics_query(&mut self, query: &MetricsQuery) {
-        self.pipeline(&query.pipeline);
+    fn visit_metrics_query(&mut self, query: &MetricsQuery) {
+        self.visit_pipeline(&query.pipeline);
         if let Some(field) = query.function.field() {
-            self.field(field);
+            self.visit_field(field);
         }
         if let MetricsFunction::Compare { selection, .. } = &query.function {
-            self.expr(selection);
+            self.visit_expr(selection);
         }
-        query.by.iter().for_each(|field| self.field(field));
+        query.by.iter().for_each(|field| self.visit_field(field));
     }
 }
 
@@ -140,7 +142,7 @@ impl ReferencedFields {
 mod tests {
     use super::*;
 
-    fn of(text: &str) -> Vec<String> {
+    fn field_names(text: &str) -> Vec<String> {
         let query = crate::parse(text).unwrap();
         referenced_fields(&query).iter().map(ToString::to_string).collect()
     }
@@ -148,19 +150,21 @@ mod tests {
     #[test]
     fn fields_keep_their_spelling_and_order() {
         assert_eq!(
-            of("{ span.b = 1 && .a > duration && span:duration > 1s && .a } | select(name, .c)"),
+            field_names(
+                "{ span.b = 1 && .a > duration && span:duration > 1s && .a } | select(name, .c)"
+            ),
             ["span.b", ".a", "duration", "name", ".c"]
         );
-        assert_eq!(of("{} | avg(span.x) > 1 | by(resource.y)"), ["span.x", "resource.y"]);
+        assert_eq!(field_names("{} | avg(span.x) > 1 | by(resource.y)"), ["span.x", "resource.y"]);
         assert_eq!(
-            of("({ .a } | rate() by(.b)) / ({ .c } | max_over_time(.d))"),
+            field_names("({ .a } | rate() by(.b)) / ({ .c } | max_over_time(.d))"),
             [".a", ".b", ".c", ".d"]
         );
-        assert!(of("{}").is_empty());
+        assert!(field_names("{}").is_empty());
     }
 
     #[test]
-    fn answers_are_keyed_without_scope() {
+    fn fields_are_keyed_without_scope() {
         let keys: Vec<String> = referenced_fields(
             &crate::parse("{ resource.service.name != nil && span:id != nil && span:name != `` }")
                 .unwrap(),

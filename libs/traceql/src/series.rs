@@ -1,5 +1,5 @@
-//! Time series: what a metrics query comes to, and what comparisons, ranks and arithmetic make of
-//! them.
+//! The time series of a metrics query, and its second stages: comparisons, `topk`, `bottomk` and
+//! arithmetic.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -12,27 +12,26 @@ use crate::value::{CompareOp, Static};
 /// The label of a series that is not grouped: the name of its function.
 pub const NAME_LABEL: &str = "__name__";
 
-/// A value that is equal to another only if it has the same type. Not-a-number is equal to itself.
+/// A label value. Values of different types are never equal, and NaN equals itself.
 #[derive(Debug, Clone)]
 pub struct LabelValue(pub Static);
 
 /// Names with their values, in the order in which they are shown.
 pub type SeriesLabels = Vec<(Arc<str>, LabelValue)>;
 
-/// A value for each step of time; not-a-number where there is none.
+/// A time series with one value per step. Missing values are NaN.
 #[derive(Debug, Clone, PartialEq)]
 pub struct StepSeries {
-    /// What tells it from others.
     pub labels: SeriesLabels,
     pub values: Vec<f64>,
-    /// Spans that it is made of, as examples.
+    /// Sample spans that contributed to the series.
     pub exemplars: Vec<Exemplar>,
 }
 
-/// A span as an example of a series.
+/// A sample span of a series.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Exemplar {
-    /// What it is called by; `trace:id` among them.
+    /// Labels that identify the span, including `trace:id`.
     pub labels: SeriesLabels,
     pub value: f64,
     /// When it started, in nanoseconds since the epoch.
@@ -63,9 +62,8 @@ impl LabelValue {
     }
 }
 
-/// The bits of a double by which it is told from others: both zeros are one, as is every
-/// not-a-number.
-fn bits(value: f64) -> u64 {
+/// The bits of a double, with both zeros and all NaNs normalised.
+fn canonical_bits(value: f64) -> u64 {
     if value.is_nan() { f64::NAN.to_bits() } else { (value + 0.0).to_bits() }
 }
 
@@ -89,9 +87,8 @@ impl Ord for LabelValue {
             (Static::Bool(left), Static::Bool(right)) => left.cmp(right),
             (Static::Int(left), Static::Int(right))
             | (Static::Duration(left), Static::Duration(right)) => left.cmp(right),
-            (Static::Float(left), Static::Float(right)) => {
-                f64::from_bits(bits(*left)).total_cmp(&f64::from_bits(bits(*right)))
-            }
+            (Static::Float(left), Static::Float(right)) => f64::from_bits(canonical_bits(*left))
+                .total_cmp(&f64::from_bits(canonical_bits(*right))),
             (Static::String(left), Static::String(right)) => left.cmp(right),
             (Static::Status(left), Static::Status(right)) => left.cmp(right),
             (Static::Kind(left), Static::Kind(right)) => left.cmp(right),
@@ -115,7 +112,7 @@ impl Hash for LabelValue {
             Static::Nil => {}
             Static::Bool(value) => value.hash(state),
             Static::Int(value) | Static::Duration(value) => value.hash(state),
-            Static::Float(value) => bits(*value).hash(state),
+            Static::Float(value) => canonical_bits(*value).hash(state),
             Static::String(value) => value.hash(state),
             Static::Status(value) => value.hash(state),
             Static::Kind(value) => value.hash(state),
@@ -126,7 +123,7 @@ impl Hash for LabelValue {
     }
 }
 
-/// An operand: series, or a number that stands for one of any labels.
+/// An operand of arithmetic: series, or a scalar that matches any labels.
 enum SeriesOperand {
     Series(Vec<StepSeries>),
     Number(f64),
@@ -149,37 +146,37 @@ impl MetricsExpr {
         }
     }
 
-    /// What the expression makes of the series of its [queries](MetricsExpr::queries), given in
-    /// their order. Series without a value are left out; the others come by their labels, fewer
-    /// ones first.
-    pub fn combine(&self, answers: Vec<Vec<StepSeries>>) -> Vec<StepSeries> {
-        let mut series = match self.operand(&mut answers.into_iter()) {
+    /// Evaluates the expression on the results of its [queries](MetricsExpr::queries), given in the
+    /// same order. Series without values are dropped. The rest are sorted by number of labels, then
+    /// by labels.
+    pub fn combine(&self, results: Vec<Vec<StepSeries>>) -> Vec<StepSeries> {
+        let mut series = match self.operand(&mut results.into_iter()) {
             SeriesOperand::Series(series) => series,
-            // The checker lets no query be a number alone.
+            // The parser rejects a query that is only a number.
             SeriesOperand::Number(_) => Vec::new(),
         };
         series.retain(|series| series.values.iter().any(|value| value.is_finite()));
-        series.sort_by(|a, b| in_order(&a.labels, &b.labels));
+        series.sort_by(|a, b| compare_labels(&a.labels, &b.labels));
         series
     }
 
-    fn operand(&self, answers: &mut dyn Iterator<Item = Vec<StepSeries>>) -> SeriesOperand {
+    fn operand(&self, results: &mut dyn Iterator<Item = Vec<StepSeries>>) -> SeriesOperand {
         match self {
-            MetricsExpr::Query(_) => SeriesOperand::Series(answers.next().unwrap_or_default()),
-            MetricsExpr::Number(value) => SeriesOperand::Number(number(value)),
+            MetricsExpr::Query(_) => SeriesOperand::Series(results.next().unwrap_or_default()),
+            MetricsExpr::Number(value) => SeriesOperand::Number(literal_to_f64(value)),
             MetricsExpr::Arithmetic { op, left, right } => {
-                let left = left.operand(answers);
-                arithmetic(*op, left, right.operand(answers))
+                let left = left.operand(results);
+                apply_arithmetic(*op, left, right.operand(results))
             }
             MetricsExpr::Rank { input, top, limit } => {
                 let limit = usize::try_from(*limit).unwrap_or(usize::MAX);
-                on_series(input.operand(answers), |series| rank(series, *top, limit))
+                map_series(input.operand(results), |series| rank(series, *top, limit))
             }
             MetricsExpr::Threshold { input, op, value } => {
-                let bound = number(value);
-                on_series(input.operand(answers), |series| {
+                let bound = literal_to_f64(value);
+                map_series(input.operand(results), |series| {
                     for value in series.iter_mut().flat_map(|series| &mut series.values) {
-                        if !holds(*op, *value, bound) {
+                        if !comparison_holds(*op, *value, bound) {
                             *value = f64::NAN;
                         }
                     }
@@ -190,11 +187,11 @@ impl MetricsExpr {
 }
 
 /// Fewer labels first, then by their names and values.
-fn in_order(left: &SeriesLabels, right: &SeriesLabels) -> Ordering {
+fn compare_labels(left: &SeriesLabels, right: &SeriesLabels) -> Ordering {
     left.len().cmp(&right.len()).then_with(|| left.cmp(right))
 }
 
-fn on_series(operand: SeriesOperand, change: impl FnOnce(&mut Vec<StepSeries>)) -> SeriesOperand {
+fn map_series(operand: SeriesOperand, change: impl FnOnce(&mut Vec<StepSeries>)) -> SeriesOperand {
     match operand {
         SeriesOperand::Series(mut series) => {
             change(&mut series);
@@ -206,7 +203,7 @@ fn on_series(operand: SeriesOperand, change: impl FnOnce(&mut Vec<StepSeries>)) 
 
 /// The number of a literal; durations count in seconds, as series do.
 #[allow(clippy::cast_precision_loss, reason = "series are doubles")]
-pub(crate) fn number(value: &Static) -> f64 {
+pub(crate) fn literal_to_f64(value: &Static) -> f64 {
     match value {
         Static::Int(value) => *value as f64,
         Static::Float(value) => *value,
@@ -215,7 +212,7 @@ pub(crate) fn number(value: &Static) -> f64 {
     }
 }
 
-fn holds(op: CompareOp, left: f64, right: f64) -> bool {
+fn comparison_holds(op: CompareOp, left: f64, right: f64) -> bool {
     match left.partial_cmp(&right) {
         None => false,
         Some(order) => match op {
@@ -229,10 +226,10 @@ fn holds(op: CompareOp, left: f64, right: f64) -> bool {
     }
 }
 
-/// Keeps the greatest or smallest values of every step; of equal ones those whose labels come
+/// Keeps the largest or smallest values of each step. Ties go to the series whose labels sort
 /// first.
 fn rank(series: &mut [StepSeries], top: bool, limit: usize) {
-    series.sort_by(|a, b| in_order(&a.labels, &b.labels));
+    series.sort_by(|a, b| compare_labels(&a.labels, &b.labels));
     let steps = series.iter().map(|series| series.values.len()).max().unwrap_or(0);
     for step in 0..steps {
         let value = |at: usize| series[at].values.get(step).copied().unwrap_or(f64::NAN);
@@ -259,40 +256,41 @@ pub(crate) fn calculate(op: ArithmeticOp, left: f64, right: f64) -> f64 {
     }
 }
 
-fn arithmetic(op: ArithmeticOp, left: SeriesOperand, right: SeriesOperand) -> SeriesOperand {
+fn apply_arithmetic(op: ArithmeticOp, left: SeriesOperand, right: SeriesOperand) -> SeriesOperand {
     let (left, right) = match (left, right) {
         (SeriesOperand::Number(left), SeriesOperand::Number(right)) => {
             return SeriesOperand::Number(calculate(op, left, right));
         }
         (SeriesOperand::Series(left), SeriesOperand::Series(right)) => (left, right),
         (SeriesOperand::Series(series), SeriesOperand::Number(number)) => {
-            return on_values(series, |value| calculate(op, value, number));
+            return map_values(series, |value| calculate(op, value, number));
         }
         (SeriesOperand::Number(number), SeriesOperand::Series(series)) => {
-            return on_values(series, |value| calculate(op, number, value));
+            return map_values(series, |value| calculate(op, number, value));
         }
     };
     SeriesOperand::Series(join(op, left, right))
 }
 
-fn on_values(mut series: Vec<StepSeries>, change: impl Fn(f64) -> f64) -> SeriesOperand {
+fn map_values(mut series: Vec<StepSeries>, change: impl Fn(f64) -> f64) -> SeriesOperand {
     let values = series.iter_mut().flat_map(|series| &mut series.values);
     values.for_each(|value| *value = change(*value));
     SeriesOperand::Series(series)
 }
 
-/// What series are matched by: their labels but for the name, in no particular order.
-fn key(series: &StepSeries) -> SeriesLabels {
+/// The labels by which series are matched: all except the name, sorted.
+fn matching_labels(series: &StepSeries) -> SeriesLabels {
     let mut labels: SeriesLabels = series.labels.clone();
     labels.retain(|(name, _)| &**name != NAME_LABEL);
     labels.sort();
     labels
 }
 
-/// Series of equal labels; one without any goes with all of the other side.
+/// Applies the operator to series with equal labels. A series without labels matches all series of
+/// the other side.
 fn join(op: ArithmeticOp, left: Vec<StepSeries>, right: Vec<StepSeries>) -> Vec<StepSeries> {
     let by_key = |side: Vec<StepSeries>| -> BTreeMap<SeriesLabels, StepSeries> {
-        side.into_iter().map(|series| (key(&series), series)).collect()
+        side.into_iter().map(|series| (matching_labels(&series), series)).collect()
     };
     let (left, right) = (by_key(left), by_key(right));
     let alone = SeriesLabels::new();
@@ -319,8 +317,9 @@ fn joined_labels(op: ArithmeticOp, left: &SeriesLabels, right: &SeriesLabels) ->
     let unnamed = |labels: &SeriesLabels| -> SeriesLabels {
         labels.iter().filter(|(name, _)| &**name != NAME_LABEL).cloned().collect()
     };
-    let (of_left, of_right) = (unnamed(left), unnamed(right));
-    let mut labels = if of_left.len() >= of_right.len() { of_left } else { of_right };
+    let (left_labels, right_labels) = (unnamed(left), unnamed(right));
+    let mut labels =
+        if left_labels.len() >= right_labels.len() { left_labels } else { right_labels };
     if let (Some(left), Some(right)) = (name(left), name(right)) {
         let both = format!("({left} {} {right})", op.as_str());
         labels.insert(0, (Arc::from(NAME_LABEL), LabelValue(Static::string(&both))));
@@ -342,32 +341,38 @@ mod tests {
     }
 
     /// The series as text, values that are missing as a dash.
-    fn combined(query: &str, answers: Vec<Vec<StepSeries>>) -> Vec<String> {
+    fn combine_to_text(query: &str, results: Vec<Vec<StepSeries>>) -> Vec<String> {
         let QueryBody::Metrics(expr) = crate::parse(query).unwrap().body else { panic!("{query}") };
-        assert_eq!(expr.queries().len(), answers.len());
+        assert_eq!(expr.queries().len(), results.len());
         let value = |value: &f64| if value.is_nan() { "-".to_owned() } else { value.to_string() };
         let text = |series: StepSeries| {
             let values: Vec<String> = series.values.iter().map(value).collect();
             let labels = series.labels.iter().map(|(_, value)| value.text().to_string());
             format!("{}: {}", labels.collect::<Vec<_>>().join(" "), values.join(" "))
         };
-        expr.combine(answers).into_iter().map(text).collect()
+        expr.combine(results).into_iter().map(text).collect()
     }
 
     #[test]
     fn ranks_are_per_step_and_ties_go_by_labels() {
         let all = || vec![series(Some("y"), &[1., 5.]), series(Some("x"), &[1., 2.])];
-        assert_eq!(combined("{} | rate() by (.a) | topk(1)", vec![all()]), ["x: 1 -", "y: - 5"]);
-        assert_eq!(combined("{} | rate() by (.a) | bottomk(1)", vec![all()]), ["x: 1 2"]);
+        assert_eq!(
+            combine_to_text("{} | rate() by (.a) | topk(1)", vec![all()]),
+            ["x: 1 -", "y: - 5"]
+        );
+        assert_eq!(combine_to_text("{} | rate() by (.a) | bottomk(1)", vec![all()]), ["x: 1 2"]);
     }
 
     #[test]
     fn comparisons_leave_out_values_and_series() {
         let all = || vec![series(Some("x"), &[1., 0.2]), series(Some("y"), &[0.1, f64::NAN])];
-        assert_eq!(combined("{} | rate() by (.a) > 200ms", vec![all()]), ["x: 1 -"]);
-        assert_eq!(combined("{} | rate() by (.a) != 1", vec![all()]), ["x: - 0.2", "y: 0.1 -"]);
-        assert_eq!(combined("{} | rate() by (.a) > 1 / 2", vec![all()]), ["x: 1 -"]);
-        assert_eq!(combined("({} | rate() by (.a)) > 2 * 50ms", vec![all()]), ["x: 1 0.2"]);
+        assert_eq!(combine_to_text("{} | rate() by (.a) > 200ms", vec![all()]), ["x: 1 -"]);
+        assert_eq!(
+            combine_to_text("{} | rate() by (.a) != 1", vec![all()]),
+            ["x: - 0.2", "y: 0.1 -"]
+        );
+        assert_eq!(combine_to_text("{} | rate() by (.a) > 1 / 2", vec![all()]), ["x: 1 -"]);
+        assert_eq!(combine_to_text("({} | rate() by (.a)) > 2 * 50ms", vec![all()]), ["x: 1 0.2"]);
     }
 
     #[test]
@@ -375,13 +380,13 @@ mod tests {
         let grouped = || vec![series(Some("x"), &[1., 6.]), series(Some("y"), &[3., 4.])];
         let query = "({} | rate() by (.a)) / ({} | rate())";
         let all = vec![series(None, &[2., 0.])];
-        assert_eq!(combined(query, vec![grouped(), all.clone()]), ["x: 0.5 -", "y: 1.5 -"]);
+        assert_eq!(combine_to_text(query, vec![grouped(), all.clone()]), ["x: 0.5 -", "y: 1.5 -"]);
         let other = "({} | rate()) - ({} | rate() by (.a))";
-        assert_eq!(combined(other, vec![all.clone(), grouped()]), ["x: 1 -6", "y: -1 -4"]);
+        assert_eq!(combine_to_text(other, vec![all.clone(), grouped()]), ["x: 1 -6", "y: -1 -4"]);
         let query = "({} | rate() by (.a)) + ({} | rate() by (.a))";
         let one = vec![series(Some("y"), &[1., 1.])];
-        assert_eq!(combined(query, vec![grouped(), one]), ["y: 4 5"]);
+        assert_eq!(combine_to_text(query, vec![grouped(), one]), ["y: 4 5"]);
         let query = "(({} | rate()) + ({} | rate())) * 100";
-        assert_eq!(combined(query, vec![all.clone(), all]), ["(rate + rate): 400 0"]);
+        assert_eq!(combine_to_text(query, vec![all.clone(), all]), ["(rate + rate): 400 0"]);
     }
 }

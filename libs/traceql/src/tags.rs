@@ -12,7 +12,7 @@ use crate::value::Static;
 /// passes the filter.
 pub fn tag_filter(text: &str) -> Option<FieldExpr> {
     let query = parse(text).or_else(|_| parse_unfinished(text)).ok()?;
-    let filter = simplified(query_filter(&query)?);
+    let filter = drop_true_terms(query_filter(&query)?);
     (filter != FieldExpr::TRUE).then_some(filter)
 }
 
@@ -33,7 +33,7 @@ fn pipeline_filter(pipeline: &Pipeline) -> Option<FieldExpr> {
             filters.push(spanset_filter(spanset)?);
         }
     }
-    // Each stage may speak of another event or link, which a single filter cannot say.
+    // Each stage may refer to a different event or link, which a single filter cannot express.
     let chooses = |filter: &FieldExpr| {
         filter
             .fields()
@@ -50,7 +50,7 @@ fn pipeline_filter(pipeline: &Pipeline) -> Option<FieldExpr> {
     Some(FieldExpr::and(filters))
 }
 
-/// `{a} && {b}` and `{a} || {b}` both answer spans of either side.
+/// `{a} && {b}` and `{a} || {b}` both return spans of either side.
 fn spanset_filter(spanset: &SpansetExpr) -> Option<FieldExpr> {
     match spanset {
         SpansetExpr::Filter(filter) => Some(filter.clone()),
@@ -63,13 +63,13 @@ fn spanset_filter(spanset: &SpansetExpr) -> Option<FieldExpr> {
 }
 
 /// Leaves out terms that are literally true.
-pub(crate) fn simplified(filter: FieldExpr) -> FieldExpr {
+pub(crate) fn drop_true_terms(filter: FieldExpr) -> FieldExpr {
     match filter {
         FieldExpr::And(terms) => FieldExpr::and(
-            terms.into_iter().map(simplified).filter(|term| *term != FieldExpr::TRUE),
+            terms.into_iter().map(drop_true_terms).filter(|term| *term != FieldExpr::TRUE),
         ),
         FieldExpr::Or(terms) => {
-            let terms: Vec<FieldExpr> = terms.into_iter().map(simplified).collect();
+            let terms: Vec<FieldExpr> = terms.into_iter().map(drop_true_terms).collect();
             if terms.contains(&FieldExpr::Literal(Static::Bool(true))) {
                 return FieldExpr::TRUE;
             }
@@ -83,7 +83,7 @@ pub(crate) fn simplified(filter: FieldExpr) -> FieldExpr {
 mod tests {
     use super::*;
 
-    fn of(text: &str) -> Option<String> {
+    fn filter_text(text: &str) -> Option<String> {
         tag_filter(text).map(|filter| filter.to_string())
     }
 
@@ -93,33 +93,33 @@ mod tests {
 
     #[test]
     fn complete_filters_restrict() {
-        assert_eq!(of("{ .a = 1 }"), some(".a = 1"));
-        assert_eq!(of("{ .a = 1 } | select(.b)"), some(".a = 1"));
-        assert_eq!(of("{ .a = 1 } | { .b = 2 }"), some(".a = 1 && .b = 2"));
-        assert_eq!(of("{ event.a = 1 } | { event.b = 2 }"), some("event.a = 1"));
-        assert_eq!(of("{ .a = 1 } && { .b = 2 }"), some(".a = 1 || .b = 2"));
-        assert_eq!(of("{ .a = 1 } | rate()"), some(".a = 1"));
+        assert_eq!(filter_text("{ .a = 1 }"), some(".a = 1"));
+        assert_eq!(filter_text("{ .a = 1 } | select(.b)"), some(".a = 1"));
+        assert_eq!(filter_text("{ .a = 1 } | { .b = 2 }"), some(".a = 1 && .b = 2"));
+        assert_eq!(filter_text("{ event.a = 1 } | { event.b = 2 }"), some("event.a = 1"));
+        assert_eq!(filter_text("{ .a = 1 } && { .b = 2 }"), some(".a = 1 || .b = 2"));
+        assert_eq!(filter_text("{ .a = 1 } | rate()"), some(".a = 1"));
     }
 
     #[test]
     fn unfinished_matchers_count_as_true() {
-        assert_eq!(of("{ .a = 1 && .b = }"), some(".a = 1"));
-        assert_eq!(of("{ .b = && .a = 1 }"), some(".a = 1"));
-        assert_eq!(of("{ .b && }"), some(".b"));
-        assert_eq!(of("{ .a = 1 && resource.x }"), some(".a = 1 && resource.x"));
-        assert_eq!(of("{ .a = 1 && name }"), some(".a = 1"));
-        assert_eq!(of("{ .a = 1 && .b = \"unclosed }"), some(".a = 1"));
-        assert_eq!(of("{ .a = 1 && (.b = 2 || .c ="), some(".a = 1"));
-        assert_eq!(of("{ .a = 1 && (.b = 2 && .c = )"), some(".a = 1 && .b = 2"));
-        assert_eq!(of("{ .a = 1 && .b =~ \"(\" }"), some(".a = 1"));
-        assert_eq!(of("{ .a = 1 && duration > }"), some(".a = 1"));
-        assert_eq!(of("{ .a = 1 && .b = 1 .c }"), some(".a = 1"));
-        assert_eq!(of("{ .a = 1"), some(".a = 1"));
-        assert_eq!(of("{ 1 = `a` && .a = 1 }"), some(".a = 1"));
+        assert_eq!(filter_text("{ .a = 1 && .b = }"), some(".a = 1"));
+        assert_eq!(filter_text("{ .b = && .a = 1 }"), some(".a = 1"));
+        assert_eq!(filter_text("{ .b && }"), some(".b"));
+        assert_eq!(filter_text("{ .a = 1 && resource.x }"), some(".a = 1 && resource.x"));
+        assert_eq!(filter_text("{ .a = 1 && name }"), some(".a = 1"));
+        assert_eq!(filter_text("{ .a = 1 && .b = \"unclosed }"), some(".a = 1"));
+        assert_eq!(filter_text("{ .a = 1 && (.b = 2 || .c ="), some(".a = 1"));
+        assert_eq!(filter_text("{ .a = 1 && (.b = 2 && .c = )"), some(".a = 1 && .b = 2"));
+        assert_eq!(filter_text("{ .a = 1 && .b =~ \"(\" }"), some(".a = 1"));
+        assert_eq!(filter_text("{ .a = 1 && duration > }"), some(".a = 1"));
+        assert_eq!(filter_text("{ .a = 1 && .b = 1 .c }"), some(".a = 1"));
+        assert_eq!(filter_text("{ .a = 1"), some(".a = 1"));
+        assert_eq!(filter_text("{ 1 = `a` && .a = 1 }"), some(".a = 1"));
     }
 
     #[test]
-    fn what_is_finished_of_several_spansets_restricts() {
+    fn finished_spansets_of_an_unfinished_query_restrict() {
         let read = |text: &str| parse_unfinished(text).map(|query| query.to_string());
         for (text, finished) in [
             ("{ .a = 1 } && { .b = ", "{ .a = 1 } && { true }"),
@@ -143,11 +143,11 @@ mod tests {
         for text in ["", "nonsense", "{ .a = 1 } {", "{ .a = 1 ) && .b = 2 }", "&& &&", ")"] {
             assert!(read(text).is_err(), "{text}");
         }
-        assert_eq!(of("{ .a = 1 } && { .b = 2 && .c = "), some(".a = 1 || .b = 2"));
+        assert_eq!(filter_text("{ .a = 1 } && { .b = 2 && .c = "), some(".a = 1 || .b = 2"));
     }
 
     #[test]
-    fn what_cannot_be_used_does_not_restrict() {
+    fn unusable_queries_do_not_restrict() {
         for text in [
             "",
             " ",
@@ -165,7 +165,7 @@ mod tests {
             "({} | rate()) / 2",
             "{ .a = 1 ) && .b = 2 }",
         ] {
-            assert_eq!(of(text), None, "{text}");
+            assert_eq!(filter_text(text), None, "{text}");
         }
     }
 }

@@ -4,7 +4,6 @@ use std::cmp::Ordering;
 use std::fmt::{self, Display, Write};
 use std::sync::Arc;
 
-/// Span status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum SpanStatus {
     /// `unset`
@@ -15,7 +14,6 @@ pub enum SpanStatus {
     Error,
 }
 
-/// Span kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum SpanKind {
     /// `unspecified`
@@ -32,18 +30,15 @@ pub enum SpanKind {
     Consumer,
 }
 
-/// A value without a type error in it.
+/// A TraceQL value.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Static {
     /// Absent.
     Nil,
-    /// A 64-bit integer.
     Int(i64),
-    /// A double.
     Float(f64),
     /// Text, compared bytewise.
     String(Arc<str>),
-    /// True or false.
     Bool(bool),
     /// Nanoseconds.
     Duration(i64),
@@ -146,7 +141,7 @@ impl CompareOp {
         }
     }
 
-    /// Whether the operator asks for more than equality.
+    /// Whether the operator needs an order, not just equality.
     pub const fn is_ordering(self) -> bool {
         !matches!(self, CompareOp::Eq | CompareOp::Ne)
     }
@@ -347,8 +342,8 @@ fn write_quoted(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
     f.write_char('"')
 }
 
-/// As Go prints durations, which is what Tempo answers: `1h2m3.5s`, `2.345678ms`, `100µs`. Exact,
-/// so that it parses to the same duration.
+/// Prints a duration as Go, and therefore Tempo, does: `1h2m3.5s`, `2.345678ms`, `100µs`. Exact, so
+/// that it parses to the same duration.
 fn write_duration(f: &mut fmt::Formatter<'_>, nanos: i64) -> fmt::Result {
     const SECOND: u64 = 1_000_000_000;
     if nanos < 0 {
@@ -372,7 +367,7 @@ fn write_duration(f: &mut fmt::Formatter<'_>, nanos: i64) -> fmt::Result {
     write_decimal(f, nanos % (60 * SECOND), SECOND, "s")
 }
 
-/// A number of units, a power of ten of nanoseconds each, without zeros at the end.
+/// Prints `nanos` in units of `size` nanoseconds, a power of ten, without trailing zeros.
 fn write_decimal(f: &mut fmt::Formatter<'_>, nanos: u64, size: u64, unit: &str) -> fmt::Result {
     write!(f, "{}", nanos / size)?;
     let rest = nanos % size;
@@ -411,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn types_that_do_not_compare_give_no_answer() {
+    fn incomparable_types_give_none() {
         for op in CompareOp::ALL {
             assert_eq!(compare(op, &Static::Int(1), &Static::string("1")), None);
             assert_eq!(compare(op, &Static::Nil, &Static::Nil), None);

@@ -61,7 +61,7 @@ fn length_and_depth_are_bounded() {
 }
 
 #[test]
-fn a_long_list_is_no_deep_query() {
+fn long_operator_chains_do_not_count_as_nesting() {
     let any = vec![".a = 1"; 9000].join(" || ");
     let filter = SpanFilter::new(parse(&format!("{{ {any} }}")).unwrap().as_filter().unwrap());
     assert!(matches!(filter.prefilter(), Prefilter::All));
@@ -142,7 +142,7 @@ impl SpanValues for Span {
     }
 }
 
-fn known_span() -> Span {
+fn sample_span() -> Span {
     use Static::{Array, Bool, Duration, Float, Int};
     let text = Static::string;
     let mut span = Span::default();
@@ -196,20 +196,20 @@ fn matches(filter: &str, span: &Span) -> Result<bool, EvalError> {
 
 #[test]
 fn these_filters_match_the_known_span() {
-    let span = known_span();
-    for (wanted, text) in [
+    let span = sample_span();
+    for (expected, text) in [
         (true, include_str!("language/matching.traceql")),
         (false, include_str!("language/not_matching.traceql")),
     ] {
         for filter in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
-            assert_eq!(matches(filter, &span), Ok(wanted), "{filter}");
+            assert_eq!(matches(filter, &span), Ok(expected), "{filter}");
         }
     }
 }
 
 #[test]
 fn some_filters_cannot_be_evaluated() {
-    let span = known_span();
+    let span = sample_span();
     for (filter, error) in [
         ("{ 1 / 0 = 1 }", EvalError::DivisionByZero),
         ("{ .int / .zero = 1 }", EvalError::DivisionByZero),
@@ -225,7 +225,7 @@ fn some_filters_cannot_be_evaluated() {
 
 #[test]
 fn pairs_of_events_and_links_are_bounded() {
-    let mut span = known_span();
+    let mut span = sample_span();
     span.events = vec![("e", vec![]); 2000];
     span.links = vec![("1", vec![]); 2000];
     let together = "{ event:name = \"x\" || link.why = \"y\" }";
@@ -246,7 +246,7 @@ fn spans_without_events_have_no_event_fields() {
 }
 
 #[test]
-fn what_never_matches_is_known_beforehand() {
+fn constant_filters_are_folded() {
     for text in [
         "{ false }",
         "{ 1 = 2 }",
@@ -273,7 +273,7 @@ fn what_never_matches_is_known_beforehand() {
 
 #[test]
 fn prefilters_use_what_an_index_knows() {
-    for (text, wanted) in [
+    for (text, expected) in [
         ("{ span.a = 1 }", "span.a = 1"),
         ("{ 1 < span.a }", "span.a in (1, inf)"),
         ("{ span.a <= 1.5 }", "span.a in (-inf, 1.5]"),
@@ -298,24 +298,24 @@ fn prefilters_use_what_an_index_knows() {
         ("{ span.a >= \"m\" }", "span.a in [\"m\", inf)"),
     ] {
         let query = parse(text).unwrap();
-        assert_eq!(shown(&prefilter(query.as_filter().unwrap())), wanted, "{text}");
+        assert_eq!(format_prefilter(&prefilter(query.as_filter().unwrap())), expected, "{text}");
     }
 }
 
-fn shown(prefilter: &Prefilter) -> String {
+fn format_prefilter(prefilter: &Prefilter) -> String {
     let joined = |parts: &[Prefilter], word: &str| {
-        format!("({})", parts.iter().map(shown).collect::<Vec<_>>().join(word))
+        format!("({})", parts.iter().map(format_prefilter).collect::<Vec<_>>().join(word))
     };
     match prefilter {
         Prefilter::All => "all".to_owned(),
         Prefilter::None => "none".to_owned(),
         Prefilter::And(parts) => joined(parts, " and "),
         Prefilter::Or(parts) => joined(parts, " or "),
-        Prefilter::Condition(condition) => shown_condition(condition),
+        Prefilter::Condition(condition) => format_condition(condition),
     }
 }
 
-fn shown_condition(condition: &clew_traceql::FieldCondition) -> String {
+fn format_condition(condition: &clew_traceql::FieldCondition) -> String {
     use clew_traceql::{FieldRef, ScopedField, ValuePredicate};
     let field = match &condition.field {
         ScopedField::Attribute(scope, name) => FieldRef::attribute(Some(*scope), name).to_string(),
@@ -326,16 +326,19 @@ fn shown_condition(condition: &clew_traceql::FieldCondition) -> String {
         ValuePredicate::Equals(value) => format!("{field} = {value}"),
         ValuePredicate::Matches(regex) => format!("{field} =~ {regex}"),
         ValuePredicate::NumberRange(low, high) => {
-            format!("{field} in {}", shown_range(*low, *high))
+            format!("{field} in {}", format_range(*low, *high))
         }
         ValuePredicate::StringRange(low, high) => {
             let quoted = |text: std::sync::Arc<str>| Static::String(text);
-            format!("{field} in {}", shown_range(low.clone().map(quoted), high.clone().map(quoted)))
+            format!(
+                "{field} in {}",
+                format_range(low.clone().map(quoted), high.clone().map(quoted))
+            )
         }
     }
 }
 
-fn shown_range<T: std::fmt::Display>(low: std::ops::Bound<T>, high: std::ops::Bound<T>) -> String {
+fn format_range<T: std::fmt::Display>(low: std::ops::Bound<T>, high: std::ops::Bound<T>) -> String {
     use std::ops::Bound;
     let low = match low {
         Bound::Included(value) => format!("[{value}"),

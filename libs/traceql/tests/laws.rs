@@ -92,7 +92,7 @@ proptest! {
     }
 
     #[test]
-    fn a_checked_query_is_what_the_unchecked_one_is(query in tree::query()) {
+    fn type_checking_does_not_change_the_tree(query in tree::query()) {
         if let Ok(checked) = parse(&query.to_string()) {
             prop_assert_eq!(checked, query);
         }
@@ -114,8 +114,8 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 4096, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_filter_means_what_the_rules_say(
-        expr in tree::expr(&tree::small()),
+    fn filters_agree_with_the_naive_evaluator(
+        expr in tree::expr(&tree::small_leaves()),
         spans in prop::collection::vec(span::any_span(), 1..4),
     ) {
         let filter = SpanFilter::new(&expr);
@@ -137,7 +137,7 @@ proptest! {
 
     #[test]
     fn a_tag_filter_keeps_what_the_query_matches(
-        expr in tree::expr(&tree::small()),
+        expr in tree::expr(&tree::small_leaves()),
         span in span::any_span(),
         cut in 0usize..3,
     ) {

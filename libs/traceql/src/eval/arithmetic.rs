@@ -12,16 +12,16 @@ use crate::value::Static;
 pub(crate) fn apply(op: ArithmeticOp, left: &Static, right: &Static) -> Result<Static, EvalError> {
     match (left, right) {
         (Static::Array(_), _) | (_, Static::Array(_)) => Err(EvalError::ArrayArithmetic),
-        (Static::Int(left), Static::Int(right)) => integers(op, *left, *right),
+        (Static::Int(left), Static::Int(right)) => apply_to_integers(op, *left, *right),
         (Static::Duration(left), Static::Int(right))
-        | (Static::Int(left), Static::Duration(right)) => Ok(durations(op, *left, *right)),
+        | (Static::Int(left), Static::Duration(right)) => Ok(apply_to_durations(op, *left, *right)),
         (Static::Duration(left), Static::Duration(right)) => Ok(match op {
             // A square of nanoseconds would not fit.
-            ArithmeticOp::Mul => floats(op, float(*left), float(*right)),
-            _ => durations(op, *left, *right),
+            ArithmeticOp::Mul => apply_to_floats(op, int_to_float(*left), int_to_float(*right)),
+            _ => apply_to_durations(op, *left, *right),
         }),
         _ => Ok(match (as_float(left), as_float(right)) {
-            (Some(left), Some(right)) => floats(op, left, right),
+            (Some(left), Some(right)) => apply_to_floats(op, left, right),
             _ => Static::Nil,
         }),
     }
@@ -38,7 +38,7 @@ pub(crate) fn negate(value: &Static) -> Result<Static, EvalError> {
     }
 }
 
-fn integers(op: ArithmeticOp, left: i64, right: i64) -> Result<Static, EvalError> {
+fn apply_to_integers(op: ArithmeticOp, left: i64, right: i64) -> Result<Static, EvalError> {
     if right == 0 && matches!(op, ArithmeticOp::Div | ArithmeticOp::Rem) {
         return Err(EvalError::DivisionByZero);
     }
@@ -55,28 +55,30 @@ fn integers(op: ArithmeticOp, left: i64, right: i64) -> Result<Static, EvalError
 /// 2^3 is 8. A negative exponent gives a float.
 fn power(base: i64, exponent: i64) -> Static {
     if exponent < 0 {
-        return floats(ArithmeticOp::Pow, float(base), float(exponent));
+        return apply_to_floats(ArithmeticOp::Pow, int_to_float(base), int_to_float(exponent));
     }
     match u32::try_from(exponent) {
         Ok(exponent) => Static::Int(base.saturating_pow(exponent)),
-        // Only 0, 1 and -1 do not saturate, and of the exponent only its parity counts: any
-        // exponent of the same parity that is large enough gives the same.
+        // Only the bases 0, 1 and -1 do not saturate, so any large exponent of the same parity
+        // gives the same result.
         Err(_) => Static::Int(base.saturating_pow(if exponent % 2 == 0 { 64 } else { 65 })),
     }
 }
 
-fn durations(op: ArithmeticOp, left: i64, right: i64) -> Static {
+fn apply_to_durations(op: ArithmeticOp, left: i64, right: i64) -> Static {
     match op {
         ArithmeticOp::Add => Static::Duration(left.saturating_add(right)),
         ArithmeticOp::Sub => Static::Duration(left.saturating_sub(right)),
         ArithmeticOp::Mul => Static::Duration(left.saturating_mul(right)),
         ArithmeticOp::Rem if right != 0 => Static::Duration(left.wrapping_rem(right)),
         ArithmeticOp::Rem => Static::Nil,
-        ArithmeticOp::Div | ArithmeticOp::Pow => floats(op, float(left), float(right)),
+        ArithmeticOp::Div | ArithmeticOp::Pow => {
+            apply_to_floats(op, int_to_float(left), int_to_float(right))
+        }
     }
 }
 
-fn floats(op: ArithmeticOp, left: f64, right: f64) -> Static {
+fn apply_to_floats(op: ArithmeticOp, left: f64, right: f64) -> Static {
     let result = match op {
         ArithmeticOp::Add => left + right,
         ArithmeticOp::Sub => left - right,
@@ -92,14 +94,14 @@ fn floats(op: ArithmeticOp, left: f64, right: f64) -> Static {
 
 fn as_float(value: &Static) -> Option<f64> {
     match value {
-        Static::Int(value) | Static::Duration(value) => Some(float(*value)),
+        Static::Int(value) | Static::Duration(value) => Some(int_to_float(*value)),
         Static::Float(value) => Some(*value),
         _ => None,
     }
 }
 
 #[allow(clippy::cast_precision_loss, reason = "float arithmetic is inexact by nature")]
-fn float(value: i64) -> f64 {
+fn int_to_float(value: i64) -> f64 {
     value as f64
 }
 
@@ -157,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_number_gives_nil_and_arrays_are_errors() {
+    fn non_numbers_give_nil_and_arrays_are_errors() {
         assert_eq!(
             apply(ArithmeticOp::Add, &Static::string("1"), &Static::Int(1)),
             Ok(Static::Nil)

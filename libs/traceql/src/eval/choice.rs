@@ -1,29 +1,20 @@
-//! Which event and which link of a span a filter is about.
+//! Searches the events and links of a span for those that satisfy a filter.
 
-use super::{Predicate, SpanValues, all_hold};
+use super::predicate::{EventLinkCursor, Predicate, SpanValues, all_hold};
 use crate::error::EvalError;
 use crate::plan::ScopedField;
 
-/// The most pairs of an event and a link that are tried on one span.
+/// The maximum number of pairs of an event and a link that are tried on one span.
 pub const EVENT_LINK_PAIRS_MAX: usize = 1 << 20;
-
-/// The event and link under consideration, by their places on the span.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct EventLinkCursor {
-    /// None if no event is meant, or the span has none.
-    pub event: Option<usize>,
-    /// None if no link is meant, or the span has none.
-    pub link: Option<usize>,
-}
 
 /// How to look for the event and link of a filter.
 #[derive(Debug, Clone)]
 pub(super) enum EventLinkSearch {
     /// Neither is mentioned: the whole filter decides.
     Neither,
-    /// An event for these terms and, independently, a link for those.
-    Apart(Vec<Predicate>, Vec<Predicate>),
-    Together {
+    /// Event terms and link terms, which can be searched independently.
+    Independent(Vec<Predicate>, Vec<Predicate>),
+    Joint {
         terms: Vec<Predicate>,
         events: bool,
         links: bool,
@@ -42,7 +33,7 @@ impl EventLinkSearch {
                 let none = EventLinkCursor::default();
                 Ok(root.holds(span, none)?.then_some(none))
             }
-            EventLinkSearch::Apart(on_event, on_link) => {
+            EventLinkSearch::Independent(on_event, on_link) => {
                 let events = event_positions(span, !on_event.is_empty());
                 let events = events.map(|event| EventLinkCursor { event, link: None });
                 let Some(EventLinkCursor { event, .. }) = first(events, on_event, span)? else {
@@ -53,9 +44,9 @@ impl EventLinkSearch {
                 let found = first(links, on_link, span)?;
                 Ok(found.map(|EventLinkCursor { link, .. }| EventLinkCursor { event, link }))
             }
-            EventLinkSearch::Together { terms, events, links } => {
+            EventLinkSearch::Joint { terms, events, links } => {
                 if *events && *links {
-                    bound_pairs(span)?;
+                    check_pair_limit(span)?;
                 }
                 let pairs = event_positions(span, *events).flat_map(|event| {
                     link_positions(span, *links).map(move |link| EventLinkCursor { event, link })
@@ -66,15 +57,15 @@ impl EventLinkSearch {
     }
 }
 
-/// The first of the places at which all terms hold.
+/// The first position at which all terms hold.
 fn first(
-    places: impl Iterator<Item = EventLinkCursor>,
+    positions: impl Iterator<Item = EventLinkCursor>,
     terms: &[Predicate],
     span: &dyn SpanValues,
 ) -> Result<Option<EventLinkCursor>, EvalError> {
-    for place in places {
-        if all_hold(terms, span, place)? {
-            return Ok(Some(place));
+    for position in positions {
+        if all_hold(terms, span, position)? {
+            return Ok(Some(position));
         }
     }
     Ok(None)
@@ -84,22 +75,22 @@ pub(super) fn event_positions(
     span: &dyn SpanValues,
     needed: bool,
 ) -> impl Iterator<Item = Option<usize>> + use<> {
-    each_or_none(if needed { span.event_count() } else { 0 })
+    indexes_or_none(if needed { span.event_count() } else { 0 })
 }
 
 pub(super) fn link_positions(
     span: &dyn SpanValues,
     needed: bool,
 ) -> impl Iterator<Item = Option<usize>> + use<> {
-    each_or_none(if needed { span.link_count() } else { 0 })
+    indexes_or_none(if needed { span.link_count() } else { 0 })
 }
 
-/// Each index; with none, once none.
-fn each_or_none(count: usize) -> impl Iterator<Item = Option<usize>> {
+/// Yields each index, or a single `None` if `count` is zero.
+fn indexes_or_none(count: usize) -> impl Iterator<Item = Option<usize>> {
     (count == 0).then_some(None).into_iter().chain((0..count).map(Some))
 }
 
-pub(super) fn bound_pairs(span: &dyn SpanValues) -> Result<(), EvalError> {
+pub(super) fn check_pair_limit(span: &dyn SpanValues) -> Result<(), EvalError> {
     let (events, links) = (span.event_count(), span.link_count());
     if events.saturating_mul(links) > EVENT_LINK_PAIRS_MAX {
         return Err(EvalError::TooManyPairs { events, links });
@@ -107,10 +98,11 @@ pub(super) fn bound_pairs(span: &dyn SpanValues) -> Result<(), EvalError> {
     Ok(())
 }
 
-/// Terms that cannot fail may run in any order without an error appearing or vanishing; only those
-/// are moved.
-pub(super) fn plan_choice(root: &Predicate) -> (Vec<Predicate>, EventLinkSearch) {
-    let (events, links) = (root.needs(ScopedField::is_event), root.needs(ScopedField::is_link));
+/// Splits a filter into terms that are evaluated once, and a search over events and links. Only
+/// terms that cannot fail are reordered, so that no error appears or vanishes.
+pub(super) fn plan_event_link_search(root: &Predicate) -> (Vec<Predicate>, EventLinkSearch) {
+    let (events, links) =
+        (root.references(ScopedField::is_event), root.references(ScopedField::is_link));
     if !events && !links {
         return (Vec::new(), EventLinkSearch::Neither);
     }
@@ -119,16 +111,20 @@ pub(super) fn plan_choice(root: &Predicate) -> (Vec<Predicate>, EventLinkSearch)
         other => std::slice::from_ref(other),
     };
     let free = |term: &&Predicate| {
-        !term.can_fail() && !term.needs(ScopedField::is_event) && !term.needs(ScopedField::is_link)
+        !term.can_fail()
+            && !term.references(ScopedField::is_event)
+            && !term.references(ScopedField::is_link)
     };
     let before = terms.iter().filter(free).cloned().collect();
     let bound: Vec<Predicate> = terms.iter().filter(|term| !free(term)).cloned().collect();
     let apart = bound.iter().all(|term| {
-        !(term.can_fail() || term.needs(ScopedField::is_event) && term.needs(ScopedField::is_link))
+        !(term.can_fail()
+            || term.references(ScopedField::is_event) && term.references(ScopedField::is_link))
     });
     if apart {
-        let (events, links) = bound.into_iter().partition(|term| term.needs(ScopedField::is_event));
-        return (before, EventLinkSearch::Apart(events, links));
+        let (events, links) =
+            bound.into_iter().partition(|term| term.references(ScopedField::is_event));
+        return (before, EventLinkSearch::Independent(events, links));
     }
-    (before, EventLinkSearch::Together { terms: bound, events, links })
+    (before, EventLinkSearch::Joint { terms: bound, events, links })
 }

@@ -1,96 +1,102 @@
-//! From the syntax tree to what is evaluated: constants folded, literals on the right, tests on one
-//! field joined.
+//! Compiles a syntax tree to a predicate: folds constants, moves literals to the right, and joins
+//! tests on the same field.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use super::{FieldSlot, Predicate, ValueExpr, ValueTest, arithmetic, matches_regex};
+use super::arithmetic;
+use super::predicate::{FieldSlot, Predicate, ValueExpr, ValueTest, matches_regex};
 use crate::ast::FieldExpr;
 use crate::plan::ScopedField;
 use crate::value::{CompareOp, Static, compare_any};
 
 /// The expression as a condition: true where its value is the boolean true.
-pub(crate) fn node(expr: &FieldExpr) -> Predicate {
+pub(crate) fn compile_predicate(expr: &FieldExpr) -> Predicate {
     match expr {
         FieldExpr::Literal(value) => Predicate::Const(*value == Static::Bool(true)),
-        FieldExpr::Field(field) => test(FieldSlot::from_field(field), ValueTest::Is(true)),
+        FieldExpr::Field(field) => field_test(FieldSlot::from_field(field), ValueTest::Is(true)),
         FieldExpr::Negate(_) | FieldExpr::Arithmetic { .. } => Predicate::Const(false),
-        FieldExpr::Not(inner) => negated(inner),
-        FieldExpr::Compare { op, left, right } => comparison(*op, left, right),
+        FieldExpr::Not(inner) => compile_not(inner),
+        FieldExpr::Compare { op, left, right } => compile_comparison(*op, left, right),
         FieldExpr::Match { negated, value, pattern } => {
             let regex = Arc::clone(pattern.regex());
-            match self::value(value) {
+            match self::compile_value(value) {
                 ValueExpr::Literal(text) => {
                     Predicate::Const(matches_regex(*negated, &regex, &text))
                 }
-                ValueExpr::Field(slot) => test(slot, ValueTest::Match { negated: *negated, regex }),
+                ValueExpr::Field(slot) => {
+                    field_test(slot, ValueTest::Match { negated: *negated, regex })
+                }
                 value => Predicate::Match { negated: *negated, value, regex },
             }
         }
-        FieldExpr::And(terms) => joined(terms, true),
-        FieldExpr::Or(terms) => joined(terms, false),
+        FieldExpr::And(terms) => compile_junction(terms, true),
+        FieldExpr::Or(terms) => compile_junction(terms, false),
     }
 }
 
 /// `!inner`, true where the value of `inner` is the boolean false.
-fn negated(inner: &FieldExpr) -> Predicate {
+fn compile_not(inner: &FieldExpr) -> Predicate {
     match inner {
         FieldExpr::Literal(value) => Predicate::Const(*value == Static::Bool(false)),
-        FieldExpr::Field(field) => test(FieldSlot::from_field(field), ValueTest::Is(false)),
+        FieldExpr::Field(field) => field_test(FieldSlot::from_field(field), ValueTest::Is(false)),
         FieldExpr::Negate(_) | FieldExpr::Arithmetic { .. } => Predicate::Const(false),
         // `!!x` is true exactly where x is.
-        FieldExpr::Not(twice) => node(twice),
-        _ => match node(inner) {
+        FieldExpr::Not(twice) => compile_predicate(twice),
+        _ => match compile_predicate(inner) {
             Predicate::Const(value) => Predicate::Const(!value),
             other => Predicate::Not(Box::new(other)),
         },
     }
 }
 
-fn test(slot: FieldSlot, test: ValueTest) -> Predicate {
+fn field_test(slot: FieldSlot, test: ValueTest) -> Predicate {
     Predicate::Tests { slot, all: true, tests: vec![test] }
 }
 
 /// The expression as a value.
-pub(crate) fn value(expr: &FieldExpr) -> ValueExpr {
+pub(crate) fn compile_value(expr: &FieldExpr) -> ValueExpr {
     match expr {
         FieldExpr::Literal(value) => ValueExpr::Literal(value.clone()),
         FieldExpr::Field(field) => ValueExpr::Field(FieldSlot::from_field(field)),
-        FieldExpr::Not(inner) => match value(inner) {
+        FieldExpr::Not(inner) => match compile_value(inner) {
             ValueExpr::Literal(Static::Bool(value)) => ValueExpr::Literal(Static::Bool(!value)),
             other => ValueExpr::Not(Box::new(other)),
         },
-        FieldExpr::Negate(inner) => match value(inner) {
-            ValueExpr::Literal(literal) => folded(arithmetic::negate(&literal), || {
+        FieldExpr::Negate(inner) => match compile_value(inner) {
+            ValueExpr::Literal(literal) => fold_constant(arithmetic::negate(&literal), || {
                 ValueExpr::Negate(Box::new(ValueExpr::Literal(literal.clone())))
             }),
             other => ValueExpr::Negate(Box::new(other)),
         },
-        FieldExpr::Arithmetic { op, left, right } => match (value(left), value(right)) {
-            (ValueExpr::Literal(left), ValueExpr::Literal(right)) => {
-                folded(arithmetic::apply(*op, &left, &right), || ValueExpr::Arithmetic {
-                    op: *op,
-                    left: Box::new(ValueExpr::Literal(left.clone())),
-                    right: Box::new(ValueExpr::Literal(right.clone())),
-                })
+        FieldExpr::Arithmetic { op, left, right } => {
+            match (compile_value(left), compile_value(right)) {
+                (ValueExpr::Literal(left), ValueExpr::Literal(right)) => {
+                    fold_constant(arithmetic::apply(*op, &left, &right), || ValueExpr::Arithmetic {
+                        op: *op,
+                        left: Box::new(ValueExpr::Literal(left.clone())),
+                        right: Box::new(ValueExpr::Literal(right.clone())),
+                    })
+                }
+                (left, right) => {
+                    ValueExpr::Arithmetic { op: *op, left: Box::new(left), right: Box::new(right) }
+                }
             }
-            (left, right) => {
-                ValueExpr::Arithmetic { op: *op, left: Box::new(left), right: Box::new(right) }
-            }
-        },
-        _ => match node(expr) {
+        }
+        _ => match compile_predicate(expr) {
             Predicate::Const(value) => ValueExpr::Literal(Static::Bool(value)),
             other => ValueExpr::Bool(Box::new(other)),
         },
     }
 }
 
-/// A constant's value, or the expression itself if it is an error: then every span shows it.
-fn folded<E>(result: Result<Static, E>, unfolded: impl FnOnce() -> ValueExpr) -> ValueExpr {
+/// The value of a constant expression. If it fails, the expression stays unfolded, so that
+/// evaluation reports the error.
+fn fold_constant<E>(result: Result<Static, E>, unfolded: impl FnOnce() -> ValueExpr) -> ValueExpr {
     result.map_or_else(|_| unfolded(), ValueExpr::Literal)
 }
 
-fn comparison(op: CompareOp, left: &FieldExpr, right: &FieldExpr) -> Predicate {
+fn compile_comparison(op: CompareOp, left: &FieldExpr, right: &FieldExpr) -> Predicate {
     match (left, right) {
         (FieldExpr::Field(field), FieldExpr::Literal(Static::Nil))
         | (FieldExpr::Literal(Static::Nil), FieldExpr::Field(field)) => {
@@ -99,34 +105,36 @@ fn comparison(op: CompareOp, left: &FieldExpr, right: &FieldExpr) -> Predicate {
                 CompareOp::Ne => ValueTest::Present,
                 _ => return Predicate::Const(false),
             };
-            return test(FieldSlot::from_field(field), presence);
+            return field_test(FieldSlot::from_field(field), presence);
         }
         _ => {}
     }
-    match (value(left), value(right)) {
+    match (compile_value(left), compile_value(right)) {
         (ValueExpr::Literal(left), ValueExpr::Literal(right)) => {
             Predicate::Const(compare_any(op, &left, &right))
         }
-        (ValueExpr::Field(slot), ValueExpr::Literal(literal)) => against(slot, op, literal),
+        (ValueExpr::Field(slot), ValueExpr::Literal(literal)) => {
+            compare_with_literal(slot, op, literal)
+        }
         (ValueExpr::Literal(literal), ValueExpr::Field(slot)) => {
-            against(slot, op.flipped(), literal)
+            compare_with_literal(slot, op.flipped(), literal)
         }
         (left, right) => Predicate::Compare { op, left, right },
     }
 }
 
-fn against(slot: FieldSlot, op: CompareOp, literal: Static) -> Predicate {
+fn compare_with_literal(slot: FieldSlot, op: CompareOp, literal: Static) -> Predicate {
     if literal.is_nil() {
         // A constant expression without a value, such as 1.0 / 0.
         return Predicate::Const(false);
     }
-    let literal = padded(&slot, literal);
-    test(slot, ValueTest::Compare(op, literal))
+    let literal = pad_id_literal(&slot, literal);
+    field_test(slot, ValueTest::Compare(op, literal))
 }
 
 /// Identifiers compare as hex digits at full width, so a literal may leave out leading zeros or
 /// have too many, and may be in upper case. An empty one stays empty.
-fn padded(slot: &FieldSlot, literal: Static) -> Static {
+fn pad_id_literal(slot: &FieldSlot, literal: Static) -> Static {
     let (FieldSlot::At(ScopedField::Intrinsic(intrinsic)), Static::String(text)) = (slot, &literal)
     else {
         return literal;
@@ -140,21 +148,21 @@ fn padded(slot: &FieldSlot, literal: Static) -> Static {
     }
 }
 
-fn joined(terms: &[FieldExpr], all: bool) -> Predicate {
+fn compile_junction(terms: &[FieldExpr], all: bool) -> Predicate {
     let mut nodes: Vec<Predicate> = Vec::new();
-    let mut places: HashMap<FieldSlot, usize> = HashMap::new();
+    let mut positions: HashMap<FieldSlot, usize> = HashMap::new();
     for term in terms {
-        match node(term) {
+        match compile_predicate(term) {
             Predicate::Const(value) if value == all => {}
             Predicate::Const(_) => return Predicate::Const(!all),
             Predicate::Tests { slot, all: inner_all, tests }
                 if tests.len() == 1 || inner_all == all =>
             {
-                // Tests cannot fail, so an earlier place changes no outcome but an error's.
-                match places.get(&slot).and_then(|place| nodes.get_mut(*place)) {
+                // Tests cannot fail, so moving one earlier can only avoid an error of another term.
+                match positions.get(&slot).and_then(|position| nodes.get_mut(*position)) {
                     Some(Predicate::Tests { tests: earlier, .. }) => earlier.extend(tests),
                     _ => {
-                        places.insert(slot.clone(), nodes.len());
+                        positions.insert(slot.clone(), nodes.len());
                         nodes.push(Predicate::Tests { slot, all, tests });
                     }
                 }

@@ -1,4 +1,4 @@
-//! Numbers and durations, exact where an integer can be exact.
+//! Scans number and duration literals, with exact integer arithmetic where possible.
 
 /// A number as written, without sign.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -102,7 +102,7 @@ fn duration(text: &str) -> Result<(NumberLiteral, usize), String> {
         let Some((nanos, after)) = unit(text, decimal.end).filter(|_| !empty) else {
             break;
         };
-        let part = scaled(&decimal, nanos).and_then(|part| total.checked_add(part));
+        let part = to_nanos(&decimal, nanos).and_then(|part| total.checked_add(part));
         end = after;
         total = part.ok_or_else(|| {
             format!("duration is too long: {}", text.get(..end).unwrap_or_default())
@@ -111,7 +111,7 @@ fn duration(text: &str) -> Result<(NumberLiteral, usize), String> {
     Ok((NumberLiteral::Duration(total), end))
 }
 
-fn scaled(decimal: &Decimal<'_>, nanos: u64) -> Option<u64> {
+fn to_nanos(decimal: &Decimal<'_>, nanos: u64) -> Option<u64> {
     let whole = if decimal.whole.is_empty() { 0 } else { decimal.whole.parse::<u64>().ok()? };
     let mut total = u128::from(whole) * u128::from(nanos);
     // Past 18 digits a fraction of a year is far below a nanosecond.
@@ -127,7 +127,7 @@ fn scaled(decimal: &Decimal<'_>, nanos: u64) -> Option<u64> {
 mod tests {
     use super::*;
 
-    fn all(text: &str) -> NumberLiteral {
+    fn scan_whole(text: &str) -> NumberLiteral {
         let (number, length) = scan(text).unwrap();
         assert_eq!(length, text.len(), "{text}");
         number
@@ -135,12 +135,12 @@ mod tests {
 
     #[test]
     fn numbers() {
-        assert_eq!(all("0"), NumberLiteral::Int(0));
-        assert_eq!(all("18446744073709551615"), NumberLiteral::Int(u64::MAX));
-        assert_eq!(all("1."), NumberLiteral::Float(1.0));
-        assert_eq!(all(".5"), NumberLiteral::Float(0.5));
-        assert_eq!(all("1.5e3"), NumberLiteral::Float(1500.0));
-        assert_eq!(all("1e-7"), NumberLiteral::Float(1e-7));
+        assert_eq!(scan_whole("0"), NumberLiteral::Int(0));
+        assert_eq!(scan_whole("18446744073709551615"), NumberLiteral::Int(u64::MAX));
+        assert_eq!(scan_whole("1."), NumberLiteral::Float(1.0));
+        assert_eq!(scan_whole(".5"), NumberLiteral::Float(0.5));
+        assert_eq!(scan_whole("1.5e3"), NumberLiteral::Float(1500.0));
+        assert_eq!(scan_whole("1e-7"), NumberLiteral::Float(1e-7));
         assert_eq!(scan("1-2").unwrap(), (NumberLiteral::Int(1), 1));
         assert_eq!(scan("1e").unwrap(), (NumberLiteral::Int(1), 1));
         assert!(scan("18446744073709551616").is_err());
@@ -149,20 +149,20 @@ mod tests {
 
     #[test]
     fn durations() {
-        assert_eq!(all("1ns"), NumberLiteral::Duration(1));
-        assert_eq!(all("1us"), NumberLiteral::Duration(1_000));
-        assert_eq!(all("1µs"), all("1us"));
-        assert_eq!(all("1μs"), all("1us"));
-        assert_eq!(all("1ms"), NumberLiteral::Duration(1_000_000));
-        assert_eq!(all("1m"), all("60s"));
-        assert_eq!(all("1h15m30.9s"), NumberLiteral::Duration(4_530_900_000_000));
-        assert_eq!(all("1.5h"), all("90m"));
-        assert_eq!(all(".5s"), all("500ms"));
-        assert_eq!(all("123.456us"), NumberLiteral::Duration(123_456));
-        assert_eq!(all("1d"), all("24h"));
-        assert_eq!(all("1w"), all("7d"));
-        assert_eq!(all("1y"), all("365d"));
-        assert_eq!(all("0.3s"), NumberLiteral::Duration(300_000_000));
+        assert_eq!(scan_whole("1ns"), NumberLiteral::Duration(1));
+        assert_eq!(scan_whole("1us"), NumberLiteral::Duration(1_000));
+        assert_eq!(scan_whole("1µs"), scan_whole("1us"));
+        assert_eq!(scan_whole("1μs"), scan_whole("1us"));
+        assert_eq!(scan_whole("1ms"), NumberLiteral::Duration(1_000_000));
+        assert_eq!(scan_whole("1m"), scan_whole("60s"));
+        assert_eq!(scan_whole("1h15m30.9s"), NumberLiteral::Duration(4_530_900_000_000));
+        assert_eq!(scan_whole("1.5h"), scan_whole("90m"));
+        assert_eq!(scan_whole(".5s"), scan_whole("500ms"));
+        assert_eq!(scan_whole("123.456us"), NumberLiteral::Duration(123_456));
+        assert_eq!(scan_whole("1d"), scan_whole("24h"));
+        assert_eq!(scan_whole("1w"), scan_whole("7d"));
+        assert_eq!(scan_whole("1y"), scan_whole("365d"));
+        assert_eq!(scan_whole("0.3s"), NumberLiteral::Duration(300_000_000));
         assert!(scan("99999999999y").is_err());
     }
 }

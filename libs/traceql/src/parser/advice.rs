@@ -1,4 +1,4 @@
-//! What to write instead of a word that names nothing.
+//! Suggestions for unknown identifiers.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use crate::field::FieldRef;
 use crate::lexer::Token;
 use crate::plan::{AttributeScope, Intrinsic};
 
-/// How the names of attributes begin that semantic conventions put on resources.
+/// Prefixes of resource attributes in the OpenTelemetry semantic conventions.
 const RESOURCE_PREFIXES: [&str; 14] = [
     "cloud.",
     "container.",
@@ -27,13 +27,13 @@ const RESOURCE_PREFIXES: [&str; 14] = [
 ];
 
 impl Parser {
-    /// The error about the word at hand, which is neither a field nor a constant.
-    pub(super) fn unknown(&self, word: &str) -> ErrorAtOffset {
+    /// The error for the current word, which is neither a field nor a constant.
+    pub(super) fn unknown_identifier_error(&self, word: &str) -> ErrorAtOffset {
         let name = self.whole_name(word);
         let intrinsics = intrinsics_like(&name);
         if !intrinsics.is_empty() {
             let intrinsics = intrinsics.join(" or ");
-            return self.fail(format!("unknown identifier: {name}; write {intrinsics}"));
+            return self.error_here(format!("unknown identifier: {name}; write {intrinsics}"));
         }
         let written = |scope| {
             let name = Arc::from(name.as_str());
@@ -42,7 +42,7 @@ impl Parser {
         let anywhere = written(None);
         if self.is_compared() {
             let text = format!("unknown identifier: {name}; write text as `\"{name}\"`");
-            return self.fail(format!("{text}, and an attribute as `{anywhere}`"));
+            return self.error_here(format!("{text}, and an attribute as `{anywhere}`"));
         }
         let resource = written(Some(AttributeScope::Resource));
         let ways = if RESOURCE_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) {
@@ -50,18 +50,19 @@ impl Parser {
         } else {
             format!("`{anywhere}`, `{}` or `{resource}`", written(Some(AttributeScope::Span)))
         };
-        self.fail(format!("unknown identifier: {name}; write attributes as {ways}"))
+        self.error_here(format!("unknown identifier: {name}; write attributes as {ways}"))
     }
 
-    /// Whether the word stands right of a comparison, where text is expected more than a field.
+    /// Whether the word is on the right of a comparison, where a string is more likely than a
+    /// field.
     fn is_compared(&self) -> bool {
         let before = self.at.checked_sub(1).and_then(|at| self.tokens.get(at));
         let before = before.map(|before| &before.token);
         matches!(before, Some(Token::Symbol("=" | "!=" | "<" | "<=" | ">" | ">=")))
     }
 
-    /// The word with what follows a dot immediately after it: `service` in `service.name` is not a
-    /// name.
+    /// Joins the word with a dotted name that directly follows it, since `service.name` is lexed as
+    /// two tokens.
     fn whole_name(&self, word: &str) -> String {
         let end = self.offset() + word.len();
         match self.tokens.get(self.at + 1) {
@@ -74,7 +75,8 @@ impl Parser {
     }
 }
 
-/// Intrinsics of which only the scope is missing (`childCount`) or has a dot (`trace.id`).
+/// Intrinsics that match if a scope is added (`childCount`), or a dot is replaced by a colon
+/// (`trace.id`).
 fn intrinsics_like(name: &str) -> Vec<String> {
     let scoped = match name.split_once('.') {
         Some((scope, name)) => vec![format!("{scope}:{name}")],

@@ -1,42 +1,42 @@
-//! Expressions over one span: what stands between braces.
+//! Parses field expressions, which appear between braces.
 
-use super::{ParseMode, ParseResult, Parser, Precedence, TreeWithHeight, signed, word_literal};
+use super::{ParseMode, ParseResult, Parser, Precedence, TreeWithHeight, apply_sign, word_literal};
 use crate::ast::{ArithmeticOp, FieldExpr};
 use crate::check;
 use crate::error::ErrorAtOffset;
 use crate::field::FieldRef;
 use crate::lexer::Token;
-use crate::tags::simplified;
+use crate::tags::drop_true_terms;
 use crate::value::{CompareOp, Static};
 
 type FieldExprWithHeight = TreeWithHeight<FieldExpr>;
 
 impl Parser {
     /// `{ expr }` or `{}`.
-    pub(super) fn braced_filter(&mut self) -> ParseResult<FieldExpr> {
+    pub(super) fn parse_braced_filter(&mut self) -> ParseResult<FieldExpr> {
         self.expect("{")?;
         if self.eat("}") {
             return Ok(FieldExpr::TRUE);
         }
         let offset = self.offset();
-        let mut filter = self.field_expr()?.tree;
-        let verdict = self.check(offset, || check::filter(&filter));
+        let mut filter = self.parse_field_expr()?.tree;
+        let result = self.check(offset, || check::check_filter(&filter));
         if self.mode == ParseMode::Lenient {
-            filter = if verdict.is_ok() { simplified(filter) } else { FieldExpr::TRUE };
+            filter = if result.is_ok() { drop_true_terms(filter) } else { FieldExpr::TRUE };
             if *self.peek() == Token::End {
                 return Ok(filter);
             }
         } else {
-            verdict?;
+            result?;
         }
         self.expect("}")?;
         Ok(filter)
     }
 
     /// A whole expression: terms joined by `&&` and `||`.
-    pub(super) fn field_expr(&mut self) -> ParseResult<FieldExprWithHeight> {
+    pub(super) fn parse_field_expr(&mut self) -> ParseResult<FieldExprWithHeight> {
         let start = self.offset();
-        let mut left = self.term()?;
+        let mut left = self.parse_term()?;
         let mut joined = false;
         while let Some(symbol @ ("&&" | "||")) = self.peek_symbol() {
             let offset = self.offset();
@@ -46,7 +46,7 @@ impl Parser {
                 joined = true;
             }
             let right_start = self.offset();
-            let mut right = self.term()?;
+            let mut right = self.parse_term()?;
             self.check_term(right_start, &mut right)?;
             left = self.join(offset, symbol == "&&", left, right)?;
         }
@@ -55,12 +55,12 @@ impl Parser {
 
     /// A term of a conjunction or disjunction must be boolean.
     fn check_term(&self, offset: usize, term: &mut FieldExprWithHeight) -> ParseResult<()> {
-        match self.check(offset, || check::term(&term.tree)) {
+        match self.check(offset, || check::check_term(&term.tree)) {
             Err(_) if self.mode == ParseMode::Lenient => {
                 term.tree = FieldExpr::TRUE;
                 Ok(())
             }
-            verdict => verdict,
+            result => result,
         }
     }
 
@@ -104,12 +104,12 @@ impl Parser {
     }
 
     /// One term. Read leniently, a term that is cut off or wrong is true.
-    fn term(&mut self) -> ParseResult<FieldExprWithHeight> {
+    fn parse_term(&mut self) -> ParseResult<FieldExprWithHeight> {
         if self.mode != ParseMode::Lenient {
-            return self.operators(Precedence::Compare);
+            return self.parse_operators(Precedence::Compare);
         }
         let (start, depth) = (self.at, self.depth);
-        let term = self.operators(Precedence::Compare);
+        let term = self.parse_operators(Precedence::Compare);
         self.depth = depth;
         let complete = matches!(self.peek(), Token::Symbol("&&" | "||" | ")" | "}") | Token::End);
         match term {
@@ -122,7 +122,7 @@ impl Parser {
         }
     }
 
-    /// Goes to the end of a term that makes no sense.
+    /// Skips to the end of an invalid term.
     fn skip_term(&mut self) {
         let mut open = 0usize;
         loop {
@@ -138,42 +138,42 @@ impl Parser {
         }
     }
 
-    /// Operators that bind at least as tightly as `least`.
-    fn operators(&mut self, least: Precedence) -> ParseResult<FieldExprWithHeight> {
+    /// Operators that bind at least as tightly as `min_precedence`.
+    fn parse_operators(&mut self, min_precedence: Precedence) -> ParseResult<FieldExprWithHeight> {
         let start = self.offset();
-        let mut left = self.prefix()?;
+        let mut left = self.parse_prefix()?;
         while let Some(symbol) = self.peek_symbol() {
-            let Some(level) =
-                Precedence::from_operator(symbol).filter(|l| *l >= least && *l > Precedence::Logic)
+            let Some(level) = Precedence::from_operator(symbol)
+                .filter(|l| *l >= min_precedence && *l > Precedence::Logic)
             else {
                 break;
             };
             let offset = self.offset();
             self.advance();
             left = if let "=~" | "!~" = symbol {
-                self.matching(start, symbol == "!~", left)?
+                self.parse_matching(start, symbol == "!~", left)?
             } else if level == Precedence::Compare {
-                self.comparison(offset, symbol, left)?
+                self.parse_comparison(offset, symbol, left)?
             } else {
-                self.arithmetic(offset, level, symbol, left)?
+                self.parse_arithmetic(offset, level, symbol, left)?
             };
         }
         Ok(left)
     }
 
-    fn matching(
+    fn parse_matching(
         &mut self,
         start: usize,
         negated: bool,
         left: FieldExprWithHeight,
     ) -> ParseResult<FieldExprWithHeight> {
-        let pattern = self.pattern()?;
-        self.check(start, || check::matching(&left.tree))?;
+        let pattern = self.parse_pattern()?;
+        self.check(start, || check::check_matching(&left.tree))?;
         let tree = FieldExpr::Match { negated, value: Box::new(left.tree), pattern };
         self.check_height(start, tree, left.height)
     }
 
-    fn comparison(
+    fn parse_comparison(
         &mut self,
         offset: usize,
         symbol: &str,
@@ -183,14 +183,14 @@ impl Parser {
             let message = format!("operator `{symbol}` cannot compare fields");
             return Err(ErrorAtOffset::new(offset, message));
         };
-        let right = self.nested(|parser| parser.operators(Precedence::Compare.tighter()))?;
-        self.check(offset, || check::comparison(op, &left.tree, &right.tree))?;
+        let right = self.nested(|parser| parser.parse_operators(Precedence::Compare.tighter()))?;
+        self.check(offset, || check::check_comparison(op, &left.tree, &right.tree))?;
         let height = left.height.max(right.height);
         let (left, right) = (Box::new(left.tree), Box::new(right.tree));
         self.check_height(offset, FieldExpr::Compare { op, left, right }, height)
     }
 
-    fn arithmetic(
+    fn parse_arithmetic(
         &mut self,
         offset: usize,
         level: Precedence,
@@ -200,36 +200,36 @@ impl Parser {
         let Some(op) = ArithmeticOp::ALL.into_iter().find(|op| op.as_str() == symbol) else {
             return Err(ErrorAtOffset::new(offset, format!("unexpected `{symbol}`")));
         };
-        let least = if level == Precedence::Power { level } else { level.tighter() };
-        let right = self.nested(|parser| parser.operators(least))?;
-        self.check(offset, || check::arithmetic(op, &left.tree, &right.tree))?;
+        let min_precedence = if level == Precedence::Power { level } else { level.tighter() };
+        let right = self.nested(|parser| parser.parse_operators(min_precedence))?;
+        self.check(offset, || check::check_arithmetic(op, &left.tree, &right.tree))?;
         let height = left.height.max(right.height);
         let (left, right) = (Box::new(left.tree), Box::new(right.tree));
         self.check_height(offset, FieldExpr::Arithmetic { op, left, right }, height)
     }
 
-    fn prefix(&mut self) -> ParseResult<FieldExprWithHeight> {
+    fn parse_prefix(&mut self) -> ParseResult<FieldExprWithHeight> {
         let offset = self.offset();
         match self.peek_symbol() {
             Some("!") => {
                 self.advance();
-                let inner = self.nested(|parser| parser.operators(Precedence::Product))?;
-                self.check(offset, || check::not(&inner.tree))?;
+                let inner = self.nested(|parser| parser.parse_operators(Precedence::Product))?;
+                self.check(offset, || check::check_not(&inner.tree))?;
                 self.check_height(offset, FieldExpr::Not(Box::new(inner.tree)), inner.height)
             }
             Some("-") => {
                 self.advance();
-                self.negative(offset)
+                self.parse_negative(offset)
             }
             Some("(") => {
                 self.advance();
-                let inner = self.nested(Parser::field_expr)?;
+                let inner = self.nested(Parser::parse_field_expr)?;
                 if self.mode != ParseMode::Lenient || !self.is_cut_off() {
                     self.expect(")")?;
                 }
                 Ok(inner)
             }
-            _ => self.primary(),
+            _ => self.parse_primary(),
         }
     }
 
@@ -238,8 +238,9 @@ impl Parser {
         matches!(self.peek(), Token::End | Token::Symbol("}"))
     }
 
-    fn negative(&mut self, offset: usize) -> ParseResult<FieldExprWithHeight> {
-        // The smallest integer has no positive counterpart that a token could become first.
+    fn parse_negative(&mut self, offset: usize) -> ParseResult<FieldExprWithHeight> {
+        // The smallest integer has no positive counterpart, so it cannot be parsed and then
+        // negated.
         const SMALLEST: u64 = i64::MIN.unsigned_abs();
         let smallest = match self.peek() {
             Token::Int(SMALLEST) => Some(Static::Int(i64::MIN)),
@@ -250,26 +251,26 @@ impl Parser {
             self.advance();
             return Ok(TreeWithHeight { tree: FieldExpr::Literal(value), height: 1 });
         }
-        let inner = self.nested(|parser| parser.operators(Precedence::Product))?;
-        self.check(offset, || check::negate(&inner.tree))?;
+        let inner = self.nested(|parser| parser.parse_operators(Precedence::Product))?;
+        self.check(offset, || check::check_negate(&inner.tree))?;
         self.check_height(offset, inner.tree.negate(), inner.height)
     }
 
-    fn primary(&mut self) -> ParseResult<FieldExprWithHeight> {
+    fn parse_primary(&mut self) -> ParseResult<FieldExprWithHeight> {
         let offset = self.offset();
         if let Some(field) = self.field_token()? {
             self.advance();
-            self.check(offset, || check::field(&field))?;
+            self.check(offset, || check::check_field(&field))?;
             return Ok(TreeWithHeight { tree: FieldExpr::Field(field), height: 1 });
         }
         let value = match self.peek().clone() {
-            Token::Int(value) => Static::Int(signed(value, false, offset)?),
-            Token::Duration(value) => Static::Duration(signed(value, false, offset)?),
+            Token::Int(value) => Static::Int(apply_sign(value, false, offset)?),
+            Token::Duration(value) => Static::Duration(apply_sign(value, false, offset)?),
             Token::Float(value) => Static::Float(value),
             Token::String(text) => Static::String(text),
             Token::Word(word) => match word_literal(&word) {
                 Some(value) => value,
-                None => return Err(self.unknown(&word)),
+                None => return Err(self.unknown_identifier_error(&word)),
             },
             _ => return Err(self.unexpected("a field, a constant or `(`")),
         };
@@ -278,19 +279,19 @@ impl Parser {
     }
 
     /// `(expr)` as the argument of a function.
-    pub(super) fn argument(&mut self) -> ParseResult<FieldExpr> {
+    pub(super) fn parse_argument(&mut self) -> ParseResult<FieldExpr> {
         self.expect("(")?;
-        let expr = self.field_expr()?.tree;
+        let expr = self.parse_field_expr()?.tree;
         self.expect(")")?;
         Ok(expr)
     }
 
     /// Fields up to the closing parenthesis.
-    pub(super) fn field_list(&mut self) -> ParseResult<Vec<FieldRef>> {
+    pub(super) fn parse_field_list(&mut self) -> ParseResult<Vec<FieldRef>> {
         self.expect("(")?;
-        let mut fields = vec![self.field_ref()?];
+        let mut fields = vec![self.parse_field_ref()?];
         while self.eat(",") {
-            fields.push(self.field_ref()?);
+            fields.push(self.parse_field_ref()?);
         }
         self.expect(")")?;
         Ok(fields)

@@ -1,6 +1,6 @@
-//! Metrics functions and what may follow them.
+//! Parses metrics functions and their second stages.
 
-use super::pipeline::{PipelineNode, mismatch};
+use super::pipeline::{PipelineNode, operand_mismatch_error};
 use super::{ParseResult, Parser, Precedence, TreeWithHeight};
 use crate::ast::{ArithmeticOp, MetricsExpr, MetricsFunction, MetricsQuery, Pipeline, ScalarExpr};
 use crate::check;
@@ -8,53 +8,55 @@ use crate::error::ErrorAtOffset;
 use crate::series;
 use crate::value::{CompareOp, Static};
 
-const NO_BOUND: &str = "a metrics query can only be compared with a number or a duration";
+const THRESHOLD_ERROR: &str = "a metrics query can only be compared with a number or a duration";
 
 impl Parser {
     /// A metrics function, if the next word names one.
-    pub(super) fn metrics_function(&mut self) -> ParseResult<Option<MetricsFunction>> {
+    pub(super) fn parse_metrics_function(&mut self) -> ParseResult<Option<MetricsFunction>> {
         let offset = self.offset();
         let function = match self.peek_word() {
-            Some("rate") => self.without_field(MetricsFunction::Rate)?,
-            Some("count_over_time") => self.without_field(MetricsFunction::CountOverTime)?,
-            Some("min_over_time") => self.with_field(MetricsFunction::MinOverTime)?,
-            Some("max_over_time") => self.with_field(MetricsFunction::MaxOverTime)?,
-            Some("avg_over_time") => self.with_field(MetricsFunction::AvgOverTime)?,
-            Some("sum_over_time") => self.with_field(MetricsFunction::SumOverTime)?,
-            Some("histogram_over_time") => self.with_field(MetricsFunction::HistogramOverTime)?,
-            Some("quantile_over_time") => self.quantiles()?,
-            Some("compare") => self.compare_function()?,
+            Some("rate") => self.parse_without_field(MetricsFunction::Rate)?,
+            Some("count_over_time") => self.parse_without_field(MetricsFunction::CountOverTime)?,
+            Some("min_over_time") => self.parse_with_field(MetricsFunction::MinOverTime)?,
+            Some("max_over_time") => self.parse_with_field(MetricsFunction::MaxOverTime)?,
+            Some("avg_over_time") => self.parse_with_field(MetricsFunction::AvgOverTime)?,
+            Some("sum_over_time") => self.parse_with_field(MetricsFunction::SumOverTime)?,
+            Some("histogram_over_time") => {
+                self.parse_with_field(MetricsFunction::HistogramOverTime)?
+            }
+            Some("quantile_over_time") => self.parse_quantiles()?,
+            Some("compare") => self.parse_compare_function()?,
             _ => return Ok(None),
         };
-        self.check(offset, || check::metrics_function(&function))?;
+        self.check(offset, || check::check_metrics_function(&function))?;
         Ok(Some(function))
     }
 
-    fn without_field(&mut self, function: MetricsFunction) -> ParseResult<MetricsFunction> {
+    fn parse_without_field(&mut self, function: MetricsFunction) -> ParseResult<MetricsFunction> {
         self.advance();
         self.expect_no_arguments()?;
         Ok(function)
     }
 
-    fn with_field(
+    fn parse_with_field(
         &mut self,
         function: fn(crate::field::FieldRef) -> MetricsFunction,
     ) -> ParseResult<MetricsFunction> {
         self.advance();
         self.expect("(")?;
-        let field = self.field_ref()?;
+        let field = self.parse_field_ref()?;
         self.expect(")")?;
         Ok(function(field))
     }
 
-    fn quantiles(&mut self) -> ParseResult<MetricsFunction> {
+    fn parse_quantiles(&mut self) -> ParseResult<MetricsFunction> {
         self.advance();
         self.expect("(")?;
-        let field = self.field_ref()?;
+        let field = self.parse_field_ref()?;
         let mut quantiles = Vec::new();
         while self.eat(",") {
             let offset = self.offset();
-            quantiles.push(match self.literal()? {
+            quantiles.push(match self.parse_literal()? {
                 Static::Float(value) => value,
                 #[allow(clippy::cast_precision_loss, reason = "only 0 and 1 are in range")]
                 Static::Int(value) => value as f64,
@@ -68,18 +70,18 @@ impl Parser {
         }
         self.expect(")")?;
         if quantiles.is_empty() {
-            return Err(self.fail("quantile_over_time needs at least one quantile"));
+            return Err(self.error_here("quantile_over_time needs at least one quantile"));
         }
         Ok(MetricsFunction::QuantileOverTime(field, quantiles))
     }
 
-    fn compare_function(&mut self) -> ParseResult<MetricsFunction> {
+    fn parse_compare_function(&mut self) -> ParseResult<MetricsFunction> {
         self.advance();
         self.expect("(")?;
-        let selection = self.braced_filter()?;
+        let selection = self.parse_braced_filter()?;
         let mut arguments = Vec::new();
         while self.eat(",") {
-            arguments.push(self.integer()?);
+            arguments.push(self.parse_integer()?);
         }
         let (top, window) = match *arguments.as_slice() {
             [] => (None, None),
@@ -87,23 +89,23 @@ impl Parser {
             [top, start, end] => (Some(top), Some((start, end))),
             _ => {
                 let message = "compare() takes a filter, and optionally topN, start and end";
-                return Err(self.fail(message));
+                return Err(self.error_here(message));
             }
         };
         self.expect(")")?;
         Ok(MetricsFunction::Compare { selection, top, window })
     }
 
-    fn integer(&mut self) -> ParseResult<i64> {
+    fn parse_integer(&mut self) -> ParseResult<i64> {
         let offset = self.offset();
-        match self.literal()? {
+        match self.parse_literal()? {
             Static::Int(value) => Ok(value),
             _ => Err(ErrorAtOffset::new(offset, "expected an integer")),
         }
     }
 
     /// After a function: its `by(...)`.
-    pub(super) fn metrics_query(
+    pub(super) fn parse_metrics_query(
         &mut self,
         offset: usize,
         pipeline: Pipeline,
@@ -111,15 +113,15 @@ impl Parser {
     ) -> ParseResult<MetricsExpr> {
         let mut by = Vec::new();
         if self.eat_word("by") {
-            by = self.field_list()?;
+            by = self.parse_field_list()?;
         }
         let query = MetricsQuery { pipeline, function, by };
-        self.check(offset, || check::metrics_query(&query))?;
+        self.check(offset, || check::check_metrics_query(&query))?;
         Ok(MetricsExpr::Query(Box::new(query)))
     }
 
     /// After time series: any number of `| topk(n)`, `| bottomk(n)` and comparisons.
-    pub(super) fn second_stages(
+    pub(super) fn parse_second_stages(
         &mut self,
         node: TreeWithHeight<PipelineNode>,
     ) -> ParseResult<TreeWithHeight<PipelineNode>> {
@@ -129,12 +131,12 @@ impl Parser {
         loop {
             let offset = self.offset();
             metrics = if self.eat("|") {
-                self.rank(metrics)?
+                self.parse_rank(metrics)?
             } else if let Some(op) = self.compare_op() {
                 self.advance();
-                let bound = self.combined(Precedence::Sum)?;
+                let bound = self.parse_binary_expr(Precedence::Sum)?;
                 let PipelineNode::Scalar(bound) = bound.tree else {
-                    return Err(ErrorAtOffset::new(offset, NO_BOUND));
+                    return Err(ErrorAtOffset::new(offset, THRESHOLD_ERROR));
                 };
                 threshold(self, offset, metrics, op, &bound)?
             } else {
@@ -150,7 +152,7 @@ impl Parser {
         CompareOp::ALL.into_iter().find(|op| op.as_str() == symbol)
     }
 
-    fn rank(&mut self, input: MetricsExpr) -> ParseResult<MetricsExpr> {
+    fn parse_rank(&mut self, input: MetricsExpr) -> ParseResult<MetricsExpr> {
         let offset = self.offset();
         let top = match self.peek_word() {
             Some("topk") => true,
@@ -159,9 +161,9 @@ impl Parser {
         };
         self.advance();
         self.expect("(")?;
-        let limit = self.integer()?;
+        let limit = self.parse_integer()?;
         self.expect(")")?;
-        self.check(offset, || check::rank(&input, limit))?;
+        self.check(offset, || check::check_rank(&input, limit))?;
         Ok(MetricsExpr::Rank { input: Box::new(input), top, limit })
     }
 
@@ -187,11 +189,11 @@ impl Parser {
         }
         let arithmetic_op = ArithmeticOp::ALL.into_iter().find(|op| op.as_str() == symbol);
         let Some(op) = arithmetic_op.filter(|op| is_metrics_op(*op)) else {
-            return Err(mismatch(offset, symbol, "metrics queries", "numbers"));
+            return Err(operand_mismatch_error(offset, symbol, "metrics queries", "numbers"));
         };
         let left = Box::new(metrics_operand(offset, left)?);
         let right = Box::new(metrics_operand(offset, right)?);
-        self.check(offset, || check::metrics_arithmetic(&left, &right))?;
+        self.check(offset, || check::check_metrics_arithmetic(&left, &right))?;
         Ok(PipelineNode::Metrics(MetricsExpr::Arithmetic { op, left, right }))
     }
 }
@@ -209,20 +211,20 @@ fn threshold(
 ) -> ParseResult<MetricsExpr> {
     let value = match bound {
         ScalarExpr::Literal(value) => Some(value.clone()),
-        bound => folded(bound).map(Static::Float),
+        bound => fold_constant(bound).map(Static::Float),
     };
-    let value = value.ok_or_else(|| ErrorAtOffset::new(offset, NO_BOUND))?;
-    parser.check(offset, || check::threshold(&input))?;
+    let value = value.ok_or_else(|| ErrorAtOffset::new(offset, THRESHOLD_ERROR))?;
+    parser.check(offset, || check::check_threshold(&input))?;
     Ok(MetricsExpr::Threshold { input: Box::new(input), op, value })
 }
 
-/// The number that an expression of constants comes to, as series count: durations are seconds, and
-/// half of one is not nothing.
-fn folded(constant: &ScalarExpr) -> Option<f64> {
+/// Folds a constant expression with the arithmetic of series: durations are seconds, and division
+/// does not truncate.
+fn fold_constant(constant: &ScalarExpr) -> Option<f64> {
     let value = match constant {
-        ScalarExpr::Literal(value) => series::number(value),
+        ScalarExpr::Literal(value) => series::literal_to_f64(value),
         ScalarExpr::Arithmetic { op, left, right } if is_metrics_op(*op) => {
-            series::calculate(*op, folded(left)?, folded(right)?)
+            series::calculate(*op, fold_constant(left)?, fold_constant(right)?)
         }
         _ => return None,
     };

@@ -1,5 +1,5 @@
-//! Pipelines, spansets and scalars. One grammar reads them all, since only after the closing
-//! parenthesis it is known whether `(` opened a spanset, a pipeline, a scalar or time series.
+//! Pipelines, spansets and scalars. One grammar reads them all, since only the closing parenthesis
+//! reveals whether `(` opened a spanset, a pipeline, a scalar or time series.
 
 use super::{ParseMode, ParseResult, Parser, Precedence, TreeWithHeight};
 use crate::ast::{
@@ -11,7 +11,7 @@ use crate::error::ErrorAtOffset;
 use crate::lexer::Token;
 use crate::value::{CompareOp, Static};
 
-/// Something a pipeline's text can turn out to be.
+/// The result of parsing a part of a pipeline.
 pub(super) enum PipelineNode {
     Spanset(SpansetExpr),
     /// Several stages, or one that is not a spanset.
@@ -53,21 +53,21 @@ impl PipelineNode {
 
 impl Parser {
     /// Stages joined by `|`.
-    pub(super) fn pipeline(&mut self) -> ParseResult<PipelineNodeWithHeight> {
+    pub(super) fn parse_pipeline(&mut self) -> ParseResult<PipelineNodeWithHeight> {
         let mut stages = Vec::new();
         let mut height = 0;
         loop {
             let offset = self.offset();
-            if let Some(function) = self.metrics_function()? {
+            if let Some(function) = self.parse_metrics_function()? {
                 if stages.is_empty() {
                     let message = "a metrics function needs spans: write `{} | ...` before it";
                     return Err(ErrorAtOffset::new(offset, message));
                 }
-                let query = self.metrics_query(offset, Pipeline { stages }, function)?;
+                let query = self.parse_metrics_query(offset, Pipeline { stages }, function)?;
                 let node = self.check_height(offset, PipelineNode::Metrics(query), height)?;
-                return self.second_stages(node);
+                return self.parse_second_stages(node);
             }
-            let stage = self.stage()?;
+            let stage = self.parse_stage()?;
             height = height.max(stage.height);
             match stage.tree {
                 PipelineNode::Spanset(SpansetExpr::Pipeline(inner)) if stages.is_empty() => {
@@ -83,7 +83,7 @@ impl Parser {
                 PipelineNode::ScalarFilter(filter) => stages.push(PipelineStage::Scalar(filter)),
                 PipelineNode::Metrics(metrics) if stages.is_empty() => {
                     let node = TreeWithHeight { tree: PipelineNode::Metrics(metrics), height };
-                    return self.second_stages(node);
+                    return self.parse_second_stages(node);
                 }
                 PipelineNode::Metrics(_) => {
                     return Err(ErrorAtOffset::new(
@@ -108,7 +108,7 @@ impl Parser {
         })
     }
 
-    /// A scalar ends a pipeline; what it is compared with stands after the parenthesis.
+    /// Ends a pipeline with a scalar. Its comparison follows the closing parenthesis.
     fn scalar_end(
         &mut self,
         offset: usize,
@@ -134,13 +134,13 @@ impl Parser {
     }
 
     /// One stage that is not a metrics function.
-    fn stage(&mut self) -> ParseResult<PipelineNodeWithHeight> {
+    fn parse_stage(&mut self) -> ParseResult<PipelineNodeWithHeight> {
         let offset = self.offset();
         let stage = match self.peek_word() {
             Some("by") => {
                 self.advance();
-                let expr = self.argument()?;
-                self.check(offset, || check::group(&expr))?;
+                let expr = self.parse_argument()?;
+                self.check(offset, || check::check_group(&expr))?;
                 PipelineStage::By(expr)
             }
             Some("coalesce") => {
@@ -150,26 +150,30 @@ impl Parser {
             }
             Some("select") => {
                 self.advance();
-                PipelineStage::Select(self.field_list()?)
+                PipelineStage::Select(self.parse_field_list()?)
             }
-            _ => return self.combined(Precedence::Logic),
+            _ => return self.parse_binary_expr(Precedence::Logic),
         };
         let tree = PipelineNode::Search(Pipeline { stages: vec![stage] });
         Ok(TreeWithHeight { tree, height: 1 })
     }
 
     /// Spansets, scalars and series with the operators between them.
-    pub(super) fn combined(&mut self, least: Precedence) -> ParseResult<PipelineNodeWithHeight> {
-        let mut left = self.operand()?;
+    pub(super) fn parse_binary_expr(
+        &mut self,
+        min_precedence: Precedence,
+    ) -> ParseResult<PipelineNodeWithHeight> {
+        let mut left = self.parse_operand()?;
         while let Some(symbol) = self.peek_symbol() {
-            let Some(level) = Precedence::from_operator(symbol).filter(|level| *level >= least)
+            let Some(level) =
+                Precedence::from_operator(symbol).filter(|level| *level >= min_precedence)
             else {
                 break;
             };
             let offset = self.offset();
             self.advance();
             let next = if level == Precedence::Power { level } else { level.tighter() };
-            let right = self.nested(|parser| parser.combined(next))?;
+            let right = self.nested(|parser| parser.parse_binary_expr(next))?;
             let height = left.height.max(right.height);
             let tree = self.combine(offset, symbol, left.tree, right.tree)?;
             left = self.check_height(offset, tree, height)?;
@@ -199,14 +203,16 @@ impl Parser {
                 match (compare_op, arithmetic_op) {
                     (Some(op), _) => {
                         let filter = ScalarFilter { op, left, right };
-                        self.check(offset, || check::scalar_filter(&filter))?;
+                        self.check(offset, || check::check_scalar_filter(&filter))?;
                         Ok(PipelineNode::ScalarFilter(filter))
                     }
                     (None, Some(op)) => {
                         let (left, right) = (Box::new(left), Box::new(right));
                         Ok(PipelineNode::Scalar(ScalarExpr::Arithmetic { op, left, right }))
                     }
-                    (None, None) => Err(mismatch(offset, symbol, "a scalar", "a scalar")),
+                    (None, None) => {
+                        Err(operand_mismatch_error(offset, symbol, "a scalar", "a scalar"))
+                    }
                 }
             }
             (
@@ -216,25 +222,27 @@ impl Parser {
             | (left @ PipelineNode::Metrics(_), right @ PipelineNode::Scalar(_)) => {
                 self.combine_metrics(offset, symbol, left, right)
             }
-            (left, right) => Err(mismatch(offset, symbol, left.describe(), right.describe())),
+            (left, right) => {
+                Err(operand_mismatch_error(offset, symbol, left.describe(), right.describe()))
+            }
         }
     }
 
-    fn operand(&mut self) -> ParseResult<PipelineNodeWithHeight> {
+    fn parse_operand(&mut self) -> ParseResult<PipelineNodeWithHeight> {
         let offset = self.offset();
         match self.peek_symbol() {
             Some("{") => {
-                let filter = self.braced_filter()?;
+                let filter = self.parse_braced_filter()?;
                 // The filter's own depth is bounded where it is read.
                 return Ok(TreeWithHeight {
                     tree: PipelineNode::Spanset(SpansetExpr::Filter(filter)),
                     height: 1,
                 });
             }
-            Some("(") => return self.wrapped(),
+            Some("(") => return self.parse_parenthesized(),
             _ => {}
         }
-        if let Some(aggregate) = self.aggregate()? {
+        if let Some(aggregate) = self.parse_aggregate()? {
             let tree = PipelineNode::Scalar(ScalarExpr::Aggregate(aggregate));
             return Ok(TreeWithHeight { tree, height: 1 });
         }
@@ -242,7 +250,7 @@ impl Parser {
         if !known && self.peek_symbol() != Some("-") {
             return Err(self.unexpected("`{`, `(`, a number or a function"));
         }
-        match self.literal()? {
+        match self.parse_literal()? {
             value @ (Static::Int(_) | Static::Float(_) | Static::Duration(_)) => {
                 Ok(TreeWithHeight {
                     tree: PipelineNode::Scalar(ScalarExpr::Literal(value)),
@@ -253,9 +261,9 @@ impl Parser {
         }
     }
 
-    fn wrapped(&mut self) -> ParseResult<PipelineNodeWithHeight> {
+    fn parse_parenthesized(&mut self) -> ParseResult<PipelineNodeWithHeight> {
         self.expect("(")?;
-        let inner = self.nested(Parser::pipeline)?;
+        let inner = self.nested(Parser::parse_pipeline)?;
         if self.mode != ParseMode::Lenient || *self.peek() != Token::End {
             self.expect(")")?;
         }
@@ -272,7 +280,7 @@ impl Parser {
         Ok(TreeWithHeight { tree, height })
     }
 
-    fn aggregate(&mut self) -> ParseResult<Option<Aggregate>> {
+    fn parse_aggregate(&mut self) -> ParseResult<Option<Aggregate>> {
         let wrap: fn(FieldExpr) -> Aggregate = match self.peek_word() {
             Some("count") => {
                 self.advance();
@@ -287,13 +295,13 @@ impl Parser {
         };
         let offset = self.offset();
         self.advance();
-        let expr = self.argument()?;
-        self.check(offset, || check::aggregate(&expr))?;
+        let expr = self.parse_argument()?;
+        self.check(offset, || check::check_aggregate(&expr))?;
         Ok(Some(wrap(expr)))
     }
 }
 
-/// One spanset stays one; everything else is a pipeline.
+/// A single spanset or scalar filter stays as it is. Anything else becomes a pipeline.
 fn pipeline_node(mut stages: Vec<PipelineStage>) -> PipelineNode {
     match stages.pop() {
         Some(PipelineStage::Spanset(spanset)) if stages.is_empty() => {
@@ -310,7 +318,12 @@ fn pipeline_node(mut stages: Vec<PipelineStage>) -> PipelineNode {
     }
 }
 
-pub(super) fn mismatch(offset: usize, symbol: &str, left: &str, right: &str) -> ErrorAtOffset {
+pub(super) fn operand_mismatch_error(
+    offset: usize,
+    symbol: &str,
+    left: &str,
+    right: &str,
+) -> ErrorAtOffset {
     ErrorAtOffset::new(
         offset,
         format!("operator `{symbol}` cannot be used with {left} and {right}"),

@@ -1,9 +1,9 @@
 //! From a compiled filter to its prefilter.
 //!
-//! The law: every span that the filter matches passes the prefilter. So anything that an index
-//! cannot decide is widened, never narrowed. Negations are pushed inwards until they meet a
-//! condition whose opposite an index knows. That is almost never the case: a missing field makes
-//! every comparison false, and so every negated comparison true.
+//! The invariant: every span that the filter matches passes the prefilter. So anything that an
+//! index cannot decide is widened, never narrowed. Negations are pushed inwards until they meet a
+//! condition whose opposite an index can look up. That is almost never the case: a missing field
+//! makes every comparison false, and so every negated comparison true.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -31,8 +31,10 @@ fn may_hold(node: &Predicate) -> Prefilter {
         Predicate::Tests { slot, all: false, tests } => {
             Prefilter::or(tests.iter().map(|test| test_holds(slot, test)))
         }
-        Predicate::Compare { left, right, .. } => Prefilter::and([present(left), present(right)]),
-        Predicate::Match { value, .. } => present(value),
+        Predicate::Compare { left, right, .. } => {
+            Prefilter::and([require_fields(left), require_fields(right)])
+        }
+        Predicate::Match { value, .. } => require_fields(value),
     }
 }
 
@@ -45,14 +47,14 @@ fn may_fail(node: &Predicate) -> Prefilter {
         Predicate::Any(terms) => Prefilter::and(terms.iter().map(may_fail)),
         Predicate::Not(inner) => may_hold(inner),
         Predicate::Tests { slot, tests, .. } => match tests.as_slice() {
-            [ValueTest::Absent] if !is_multivalued(slot) => exists(slot),
+            [ValueTest::Absent] if !is_multivalued(slot) => require_field(slot),
             _ => Prefilter::All,
         },
         Predicate::Compare { .. } | Predicate::Match { .. } => Prefilter::All,
     }
 }
 
-/// Whether a span can have several values or, without event or link, no place for one.
+/// Whether the field does not have exactly one slot per span, as for events, links and the parent.
 fn is_multivalued(slot: &FieldSlot) -> bool {
     match slot {
         FieldSlot::At(field) => field.is_event() || field.is_link(),
@@ -61,20 +63,20 @@ fn is_multivalued(slot: &FieldSlot) -> bool {
     }
 }
 
-/// Spans on which every field has a value that the value of the expression needs.
-fn present(value: &ValueExpr) -> Prefilter {
+/// Spans that have all fields which the expression needs.
+fn require_fields(value: &ValueExpr) -> Prefilter {
     match value {
         ValueExpr::Literal(Static::Nil) => Prefilter::None,
         ValueExpr::Literal(_) | ValueExpr::Bool(_) => Prefilter::All,
-        ValueExpr::Field(slot) => exists(slot),
-        ValueExpr::Not(inner) | ValueExpr::Negate(inner) => present(inner),
+        ValueExpr::Field(slot) => require_field(slot),
+        ValueExpr::Not(inner) | ValueExpr::Negate(inner) => require_fields(inner),
         ValueExpr::Arithmetic { left, right, .. } => {
-            Prefilter::and([present(left), present(right)])
+            Prefilter::and([require_fields(left), require_fields(right)])
         }
     }
 }
 
-fn exists(slot: &FieldSlot) -> Prefilter {
+fn require_field(slot: &FieldSlot) -> Prefilter {
     test_on_slot(slot, &ValuePredicate::Exists)
 }
 
@@ -102,12 +104,12 @@ fn test_holds(slot: &FieldSlot, test: &ValueTest) -> Prefilter {
         ValueTest::Present | ValueTest::Match { negated: true, .. } => ValuePredicate::Exists,
         ValueTest::Compare(CompareOp::Ne, _) => ValuePredicate::Exists,
         ValueTest::Compare(CompareOp::Eq, literal) => ValuePredicate::Equals(literal.clone()),
-        ValueTest::Compare(op, literal) => range(*op, literal),
+        ValueTest::Compare(op, literal) => range_predicate(*op, literal),
     };
     test_on_slot(slot, &test)
 }
 
-fn range(op: CompareOp, literal: &Static) -> ValuePredicate {
+fn range_predicate(op: CompareOp, literal: &Static) -> ValuePredicate {
     match literal {
         Static::Int(value) | Static::Duration(value) => int_range(op, *value),
         Static::Float(value) => float_range(op, *value),
@@ -133,15 +135,15 @@ fn bounds<T>(op: CompareOp, value: T) -> (Bound<T>, Bound<T>) {
 const EXACT: f64 = 9_007_199_254_740_992.0;
 
 fn int_range(op: CompareOp, value: i64) -> ValuePredicate {
-    // Rounding keeps the order, so whatever is above an integer is not below the double nearest to
-    // it, rounded itself or not.
+    // Rounding preserves order, so a value above an integer is never below that integer's nearest
+    // double, even if the value is rounded too.
     #[allow(clippy::cast_precision_loss, reason = "inclusive bounds make up for the rounding")]
     float_range(op, value as f64)
 }
 
 fn float_range(op: CompareOp, value: f64) -> ValuePredicate {
     let (mut low, mut high) = bounds(op, value);
-    // A literal like 2^53 is exact, but an index that rounds its integers puts neighbours on it.
+    // A literal like 2^53 is exact, but an index that rounds integers maps their neighbours to it.
     if value.abs() >= EXACT {
         for bound in [&mut low, &mut high] {
             if let Bound::Excluded(value) = *bound {

@@ -12,25 +12,25 @@ use clew_traceql::{
     ScopedField, Static, ValuePredicate,
 };
 
-use crate::span::{Part, Span, find};
+use crate::span::{EventOrLink, Span, find};
 
 /// Evaluation failed.
 #[derive(Debug, PartialEq)]
-pub(crate) struct Failed;
+pub(crate) struct EvalFailure;
 
-type Outcome<T> = Result<T, Failed>;
+type EvalResult<T> = Result<T, EvalFailure>;
 
 #[derive(Clone, Copy)]
-struct View<'a> {
+struct EvalContext<'a> {
     span: &'a Span,
-    event: Option<&'a Part>,
-    link: Option<&'a Part>,
+    event: Option<&'a EventOrLink>,
+    link: Option<&'a EventOrLink>,
 }
 
-pub(crate) fn matches(expr: &FieldExpr, span: &Span) -> Outcome<bool> {
-    for event in parts(&span.events) {
-        for link in parts(&span.links) {
-            if eval(expr, View { span, event, link })? == Static::Bool(true) {
+pub(crate) fn matches(expr: &FieldExpr, span: &Span) -> EvalResult<bool> {
+    for event in each_or_none(&span.events) {
+        for link in each_or_none(&span.links) {
+            if eval(expr, EvalContext { span, event, link })? == Static::Bool(true) {
                 return Ok(true);
             }
         }
@@ -38,17 +38,17 @@ pub(crate) fn matches(expr: &FieldExpr, span: &Span) -> Outcome<bool> {
     Ok(false)
 }
 
-fn parts(all: &[Part]) -> Vec<Option<&Part>> {
+fn each_or_none(all: &[EventOrLink]) -> Vec<Option<&EventOrLink>> {
     if all.is_empty() { vec![None] } else { all.iter().map(Some).collect() }
 }
 
-/// What is absent, or counts as absent, leaves the place of a name without scope to the resource.
-fn present(value: &&Static) -> bool {
+/// Nil and empty arrays count as absent, so an unscoped name falls back to the resource.
+fn is_present(value: &&Static) -> bool {
     !matches!(value, Static::Nil) && !matches!(value, Static::Array(all) if all.is_empty())
 }
 
 /// `None`: there is no event or link that could have the field.
-fn look_up(field: &FieldRef, view: View<'_>) -> Option<Static> {
+fn look_up(field: &FieldRef, view: EvalContext<'_>) -> Option<Static> {
     let value = match field {
         FieldRef::Parent => return None,
         FieldRef::Attribute { parent: true, scope, name } => {
@@ -59,13 +59,15 @@ fn look_up(field: &FieldRef, view: View<'_>) -> Option<Static> {
             match scope {
                 Some(AttributeScope::Span) => span.cloned(),
                 Some(AttributeScope::Resource) => resource.cloned(),
-                _ => span.filter(present).or(resource).cloned(),
+                _ => span.filter(is_present).or(resource).cloned(),
             }
         }
         FieldRef::Attribute { scope, name, .. } => {
             let name: &str = name;
             match scope {
-                None => view.span.span.get(name).filter(present).or(view.span.resource.get(name)),
+                None => {
+                    view.span.span.get(name).filter(is_present).or(view.span.resource.get(name))
+                }
                 Some(AttributeScope::Span) => view.span.span.get(name),
                 Some(AttributeScope::Resource) => view.span.resource.get(name),
                 Some(AttributeScope::Instrumentation) => view.span.instrumentation.get(name),
@@ -91,7 +93,7 @@ fn look_up(field: &FieldRef, view: View<'_>) -> Option<Static> {
     })
 }
 
-fn eval(expr: &FieldExpr, view: View<'_>) -> Outcome<Static> {
+fn eval(expr: &FieldExpr, view: EvalContext<'_>) -> EvalResult<Static> {
     let truth = |expr: &FieldExpr| Ok(eval(expr, view)? == Static::Bool(true));
     Ok(match expr {
         FieldExpr::Literal(value) => value.clone(),
@@ -101,7 +103,7 @@ fn eval(expr: &FieldExpr, view: View<'_>) -> Outcome<Static> {
             _ => Static::Nil,
         },
         FieldExpr::Negate(inner) => match eval(inner, view)? {
-            Static::Array(_) => return Err(Failed),
+            Static::Array(_) => return Err(EvalFailure),
             Static::Int(value) => Static::Int(clamp(-i128::from(value))),
             Static::Duration(value) => Static::Duration(clamp(-i128::from(value))),
             Static::Float(value) => Static::Float(-value),
@@ -148,7 +150,12 @@ fn elements(value: &Static) -> Vec<Static> {
     }
 }
 
-fn comparison(op: CompareOp, left: &FieldExpr, right: &FieldExpr, view: View<'_>) -> Outcome<bool> {
+fn comparison(
+    op: CompareOp,
+    left: &FieldExpr,
+    right: &FieldExpr,
+    view: EvalContext<'_>,
+) -> EvalResult<bool> {
     for (side, other) in [(left, right), (right, left)] {
         if let (FieldExpr::Literal(Static::Nil), FieldExpr::Field(field)) = (side, other) {
             let found = look_up(field, view);
@@ -159,8 +166,8 @@ fn comparison(op: CompareOp, left: &FieldExpr, right: &FieldExpr, view: View<'_>
             });
         }
     }
-    let left_value = padded(left, eval(left, view)?, right);
-    let right_value = padded(right, eval(right, view)?, left);
+    let left_value = pad_id_literal(left, eval(left, view)?, right);
+    let right_value = pad_id_literal(right, eval(right, view)?, left);
     let is_array = |value: &Static| matches!(value, Static::Array(_));
     if is_array(&left_value) && is_array(&right_value) {
         return Ok(false);
@@ -179,7 +186,7 @@ fn comparison(op: CompareOp, left: &FieldExpr, right: &FieldExpr, view: View<'_>
 }
 
 /// A literal beside an identifier, filled up with zeros.
-fn padded(side: &FieldExpr, value: Static, other: &FieldExpr) -> Static {
+fn pad_id_literal(side: &FieldExpr, value: Static, other: &FieldExpr) -> Static {
     let (FieldExpr::Literal(Static::String(text)), FieldExpr::Field(field)) = (side, other) else {
         return value;
     };
@@ -223,10 +230,10 @@ fn holds(op: CompareOp, order: Option<Ordering>) -> bool {
     }
 }
 
-/// A number between two integers, or exactly one; not-a-number is none.
-type Place = Option<(i128, i128, f64)>;
+/// The floor, ceiling and fraction of a number. `None` for NaN.
+type ExactNumber = Option<(i128, i128, f64)>;
 
-fn number(value: &Static) -> Option<Place> {
+fn number(value: &Static) -> Option<ExactNumber> {
     match value {
         Static::Int(value) | Static::Duration(value) => {
             Some(Some((i128::from(*value), i128::from(*value), 0.0)))
@@ -239,7 +246,7 @@ fn number(value: &Static) -> Option<Place> {
     }
 }
 
-fn order(left: Place, right: Place) -> Option<Ordering> {
+fn order(left: ExactNumber, right: ExactNumber) -> Option<Ordering> {
     let ((left_floor, _, left_rest), (right_floor, _, right_rest)) = (left?, right?);
     left_floor.cmp(&right_floor).then(left_rest.partial_cmp(&right_rest)?).into()
 }
@@ -248,9 +255,9 @@ fn clamp(value: i128) -> i64 {
     value.clamp(i128::from(i64::MIN), i128::from(i64::MAX)) as i64
 }
 
-fn arithmetic(op: ArithmeticOp, left: &Static, right: &Static) -> Outcome<Static> {
+fn arithmetic(op: ArithmeticOp, left: &Static, right: &Static) -> EvalResult<Static> {
     if matches!(left, Static::Array(_)) || matches!(right, Static::Array(_)) {
-        return Err(Failed);
+        return Err(EvalFailure);
     }
     let whole = |value: &Static| match value {
         Static::Int(value) | Static::Duration(value) => Some(i128::from(*value)),
@@ -264,7 +271,7 @@ fn arithmetic(op: ArithmeticOp, left: &Static, right: &Static) -> Outcome<Static
             ArithmeticOp::Sub => Some(left - right),
             ArithmeticOp::Mul if durations < 2 => Some(left * right),
             ArithmeticOp::Div | ArithmeticOp::Rem if durations == 0 && right == 0 => {
-                return Err(Failed);
+                return Err(EvalFailure);
             }
             ArithmeticOp::Div if durations == 0 => Some(left / right),
             ArithmeticOp::Rem if right == 0 => return Ok(Static::Nil),
@@ -315,10 +322,11 @@ pub(crate) fn passes(prefilter: &Prefilter, span: &Span) -> bool {
 }
 
 fn condition_passes(condition: &FieldCondition, span: &Span) -> bool {
-    let values: Vec<Static> = stored(&condition.field, span).iter().flat_map(elements).collect();
+    let values: Vec<Static> =
+        stored_values(&condition.field, span).iter().flat_map(elements).collect();
     values.iter().any(|value| match &condition.test {
         ValuePredicate::Exists => true,
-        ValuePredicate::Equals(wanted) => compare(CompareOp::Eq, value, wanted) == Some(true),
+        ValuePredicate::Equals(expected) => compare(CompareOp::Eq, value, expected) == Some(true),
         ValuePredicate::Matches(regex) => {
             matches!(value, Static::String(text) if regex.is_match(text))
         }
@@ -326,7 +334,7 @@ fn condition_passes(condition: &FieldCondition, span: &Span) -> bool {
             Static::String(text) => (low.clone(), high.clone()).contains(text),
             _ => false,
         },
-        // As an index does that keeps doubles.
+        // Compare like an index that stores doubles.
         ValuePredicate::NumberRange(low, high) => match value {
             Static::Int(value) | Static::Duration(value) => {
                 (*low, *high).contains(&(*value as f64))
@@ -337,29 +345,31 @@ fn condition_passes(condition: &FieldCondition, span: &Span) -> bool {
     })
 }
 
-fn stored(field: &ScopedField, span: &Span) -> Vec<Static> {
-    let all = |parts: &[Part], get: &dyn Fn(&Part) -> Option<Static>| {
+fn stored_values(field: &ScopedField, span: &Span) -> Vec<Static> {
+    let all = |parts: &[EventOrLink], get: &dyn Fn(&EventOrLink) -> Option<Static>| {
         parts.iter().filter_map(get).collect::<Vec<_>>()
     };
     match field {
         ScopedField::Attribute(scope, name) => {
             let name: &str = name;
-            let of = |part: &Part| part.attributes.get(name).cloned();
+            let read_value = |part: &EventOrLink| part.attributes.get(name).cloned();
             match scope {
                 AttributeScope::Span => span.span.get(name).cloned().into_iter().collect(),
                 AttributeScope::Resource => span.resource.get(name).cloned().into_iter().collect(),
                 AttributeScope::Instrumentation => {
                     span.instrumentation.get(name).cloned().into_iter().collect()
                 }
-                AttributeScope::Event => all(&span.events, &of),
-                AttributeScope::Link => all(&span.links, &of),
+                AttributeScope::Event => all(&span.events, &read_value),
+                AttributeScope::Link => all(&span.links, &read_value),
             }
         }
         ScopedField::Intrinsic(intrinsic) => {
-            let of = |part: &Part| find(&part.intrinsics, *intrinsic);
+            let read_value = |part: &EventOrLink| find(&part.intrinsics, *intrinsic);
             match intrinsic {
-                Intrinsic::EventName | Intrinsic::EventTimeSinceStart => all(&span.events, &of),
-                Intrinsic::LinkSpanId | Intrinsic::LinkTraceId => all(&span.links, &of),
+                Intrinsic::EventName | Intrinsic::EventTimeSinceStart => {
+                    all(&span.events, &read_value)
+                }
+                Intrinsic::LinkSpanId | Intrinsic::LinkTraceId => all(&span.links, &read_value),
                 _ => find(&span.intrinsics, *intrinsic).into_iter().collect(),
             }
         }

@@ -10,7 +10,7 @@ pub(crate) type Attributes = BTreeMap<String, Static>;
 
 /// An event or a link.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Part {
+pub(crate) struct EventOrLink {
     pub(crate) attributes: Attributes,
     pub(crate) intrinsics: Vec<(Intrinsic, Static)>,
 }
@@ -21,14 +21,14 @@ pub(crate) struct Span {
     pub(crate) resource: Attributes,
     pub(crate) instrumentation: Attributes,
     pub(crate) intrinsics: Vec<(Intrinsic, Static)>,
-    pub(crate) events: Vec<Part>,
-    pub(crate) links: Vec<Part>,
+    pub(crate) events: Vec<EventOrLink>,
+    pub(crate) links: Vec<EventOrLink>,
     /// Attributes of the parent span and of its resource.
     pub(crate) parent: Option<(Attributes, Attributes)>,
 }
 
-pub(crate) fn find(intrinsics: &[(Intrinsic, Static)], wanted: Intrinsic) -> Option<Static> {
-    intrinsics.iter().find(|(intrinsic, _)| *intrinsic == wanted).map(|(_, value)| value.clone())
+pub(crate) fn find(intrinsics: &[(Intrinsic, Static)], expected: Intrinsic) -> Option<Static> {
+    intrinsics.iter().find(|(intrinsic, _)| *intrinsic == expected).map(|(_, value)| value.clone())
 }
 
 impl SpanValues for Span {
@@ -116,9 +116,9 @@ fn attributes() -> impl Strategy<Value = Attributes> {
     btree_map(attribute_name(), stored(), 0..4)
 }
 
-fn intrinsics(of: &'static [Intrinsic]) -> impl Strategy<Value = Vec<(Intrinsic, Static)>> {
-    vec(any::<u8>(), of.len()).prop_map(|seeds| {
-        let values = of.iter().zip(seeds);
+fn intrinsics(candidates: &'static [Intrinsic]) -> impl Strategy<Value = Vec<(Intrinsic, Static)>> {
+    vec(any::<u8>(), candidates.len()).prop_map(|seeds| {
+        let values = candidates.iter().zip(seeds);
         values.filter_map(|(i, seed)| Some((*i, intrinsic_value(*i, seed)?))).collect()
     })
 }
@@ -155,9 +155,9 @@ pub(crate) const EVENT_INTRINSICS: &[Intrinsic] =
     &[Intrinsic::EventName, Intrinsic::EventTimeSinceStart];
 pub(crate) const LINK_INTRINSICS: &[Intrinsic] = &[Intrinsic::LinkSpanId];
 
-fn part(of: &'static [Intrinsic]) -> impl Strategy<Value = Part> {
-    (attributes(), intrinsics(of))
-        .prop_map(|(attributes, intrinsics)| Part { attributes, intrinsics })
+fn part(candidates: &'static [Intrinsic]) -> impl Strategy<Value = EventOrLink> {
+    (attributes(), intrinsics(candidates))
+        .prop_map(|(attributes, intrinsics)| EventOrLink { attributes, intrinsics })
 }
 
 pub(crate) fn any_span() -> impl Strategy<Value = Span> {

@@ -14,15 +14,15 @@ use proptest::prelude::*;
 
 use crate::span::{EVENT_INTRINSICS, LINK_INTRINSICS, SPAN_INTRINSICS, attribute_name, scalar};
 
-/// What an expression is made of.
+/// Strategies for the leaves of an expression.
 #[derive(Clone)]
-pub(crate) struct Leaves {
+pub(crate) struct LeafStrategies {
     pub(crate) literal: BoxedStrategy<Static>,
     pub(crate) field: BoxedStrategy<FieldRef>,
 }
 
 /// Few fields and values: expressions that often match.
-pub(crate) fn small() -> Leaves {
+pub(crate) fn small_leaves() -> LeafStrategies {
     let intrinsic = [SPAN_INTRINSICS, EVENT_INTRINSICS, LINK_INTRINSICS].concat();
     let scopes = vec![
         None,
@@ -41,11 +41,11 @@ pub(crate) fn small() -> Leaves {
         1 => prop::sample::select(intrinsic).prop_map(FieldRef::intrinsic),
     ];
     let literal = prop_oneof![9 => scalar(), 1 => Just(Static::Nil)];
-    Leaves { literal: literal.boxed(), field: field.boxed() }
+    LeafStrategies { literal: literal.boxed(), field: field.boxed() }
 }
 
 /// Every name and value that can be written.
-pub(crate) fn wide() -> Leaves {
+pub(crate) fn wide_leaves() -> LeafStrategies {
     let number = prop_oneof![
         any::<i64>().prop_map(Static::Int),
         any::<i64>().prop_map(Static::Duration),
@@ -85,7 +85,7 @@ pub(crate) fn wide() -> Leaves {
         }),
         1 => Just(FieldRef::Parent),
     ];
-    Leaves { literal: literal.boxed(), field: field.boxed() }
+    LeafStrategies { literal: literal.boxed(), field: field.boxed() }
 }
 
 fn finite() -> impl Strategy<Value = f64> {
@@ -107,7 +107,7 @@ fn arithmetic_op() -> impl Strategy<Value = ArithmeticOp> {
 }
 
 /// A field compared with a constant, in either order: most of what people write.
-fn simple(leaves: &Leaves) -> BoxedStrategy<FieldExpr> {
+fn simple_comparison(leaves: &LeafStrategies) -> BoxedStrategy<FieldExpr> {
     let field = leaves.field.clone().prop_map(FieldExpr::Field);
     let literal = leaves.literal.clone().prop_map(FieldExpr::Literal);
     prop_oneof![
@@ -127,7 +127,7 @@ fn simple(leaves: &Leaves) -> BoxedStrategy<FieldExpr> {
 }
 
 /// Several comparisons of one field: ranges and lists, which are evaluated with one look-up.
-fn on_one_field(leaves: &Leaves) -> BoxedStrategy<FieldExpr> {
+fn on_one_field(leaves: &LeafStrategies) -> BoxedStrategy<FieldExpr> {
     let tests = vec((compare_op(), leaves.literal.clone()), 2..4);
     (leaves.field.clone(), tests, any::<bool>())
         .prop_map(|(field, tests, all)| {
@@ -142,8 +142,8 @@ fn on_one_field(leaves: &Leaves) -> BoxedStrategy<FieldExpr> {
 }
 
 /// Any expression, well-typed or not.
-pub(crate) fn expr(leaves: &Leaves) -> BoxedStrategy<FieldExpr> {
-    prop_oneof![4 => simple(leaves), 1 => on_one_field(leaves)]
+pub(crate) fn expr(leaves: &LeafStrategies) -> BoxedStrategy<FieldExpr> {
+    prop_oneof![4 => simple_comparison(leaves), 1 => on_one_field(leaves)]
         .prop_recursive(4, 24, 4, |inner| {
             prop_oneof![
                 4 => vec(inner.clone(), 2..4).prop_map(FieldExpr::and),
@@ -244,7 +244,7 @@ fn spanset(
 }
 
 fn stages(
-    leaves: &Leaves,
+    leaves: &LeafStrategies,
     expr: BoxedStrategy<FieldExpr>,
     inner: Option<BoxedStrategy<Pipeline>>,
 ) -> BoxedStrategy<Pipeline> {
@@ -267,7 +267,10 @@ fn stages(
         .boxed()
 }
 
-fn function(leaves: &Leaves, expr: BoxedStrategy<FieldExpr>) -> BoxedStrategy<MetricsFunction> {
+fn function(
+    leaves: &LeafStrategies,
+    expr: BoxedStrategy<FieldExpr>,
+) -> BoxedStrategy<MetricsFunction> {
     let field = leaves.field.clone();
     let arguments = (prop::option::of((any::<i64>(), prop::option::of(any::<(i64, i64)>()))), expr);
     prop_oneof![
@@ -290,7 +293,7 @@ fn function(leaves: &Leaves, expr: BoxedStrategy<FieldExpr>) -> BoxedStrategy<Me
 }
 
 fn metrics(
-    leaves: &Leaves,
+    leaves: &LeafStrategies,
     expr: BoxedStrategy<FieldExpr>,
     pipeline: BoxedStrategy<Pipeline>,
 ) -> BoxedStrategy<MetricsExpr> {
@@ -325,7 +328,7 @@ fn metrics(
 
 /// Any query, well-typed or not.
 pub(crate) fn query() -> BoxedStrategy<Query> {
-    let leaves = wide();
+    let leaves = wide_leaves();
     let expr = expr(&leaves);
     let flat = stages(&leaves, expr.clone(), None);
     let nested = stages(&leaves, expr.clone(), Some(flat.clone()));

@@ -1,0 +1,335 @@
+//! Compiled predicates and value expressions, and their evaluation on one span.
+
+use std::sync::Arc;
+
+use regex::Regex;
+
+use super::arithmetic;
+use crate::ast::ArithmeticOp;
+use crate::error::EvalError;
+use crate::field::{AttributeScope, FieldRef, Intrinsic, ScopedField};
+use crate::value::{CompareOp, Static, compare_any};
+
+/// Gives a filter access to the fields of a span. Absent is `None`; an array attribute is one
+/// value, and an empty one counts as absent.
+///
+/// Identifiers come as lower-case hex digits at full width: 32 for traces, 16 for spans. The parent
+/// ID of a root is absent.
+pub trait SpanValues {
+    /// An attribute of the span, its resource or its instrumentation scope.
+    fn attribute(&self, scope: AttributeScope, name: &str) -> Option<Static>;
+    /// An intrinsic that is not of an event or link.
+    fn intrinsic(&self, intrinsic: Intrinsic) -> Option<Static>;
+    /// How many events the span has.
+    fn event_count(&self) -> usize;
+    /// An attribute of the event at an index below [`Self::event_count`].
+    fn event_attribute(&self, event: usize, name: &str) -> Option<Static>;
+    /// `event:name` or `event:timeSinceStart` of an event.
+    fn event_intrinsic(&self, event: usize, intrinsic: Intrinsic) -> Option<Static>;
+    /// How many links the span has.
+    fn link_count(&self) -> usize;
+    /// An attribute of the link at an index below [`Self::link_count`].
+    fn link_attribute(&self, link: usize, name: &str) -> Option<Static>;
+    /// `link:traceID` or `link:spanID` of a link.
+    fn link_intrinsic(&self, link: usize, intrinsic: Intrinsic) -> Option<Static>;
+    /// An attribute of the parent span, or of its resource; absent if there is no parent.
+    fn parent_attribute(&self, scope: AttributeScope, name: &str) -> Option<Static>;
+}
+
+/// The indexes of the event and link that a filter is evaluated on.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct EventLinkCursor {
+    /// `None` if the filter does not refer to events, or the span has none.
+    pub event: Option<usize>,
+    /// `None` if the filter does not refer to links, or the span has none.
+    pub link: Option<usize>,
+}
+
+/// A boolean expression; evaluation is two-valued.
+#[derive(Debug, Clone)]
+pub(crate) enum Predicate {
+    Const(bool),
+    All(Vec<Predicate>),
+    Any(Vec<Predicate>),
+    Not(Box<Predicate>),
+    /// All or any of the tests on the value of one field.
+    Tests {
+        slot: FieldSlot,
+        all: bool,
+        tests: Vec<ValueTest>,
+    },
+    Compare {
+        op: CompareOp,
+        left: ValueExpr,
+        right: ValueExpr,
+    },
+    Match {
+        negated: bool,
+        value: ValueExpr,
+        regex: Arc<Regex>,
+    },
+}
+
+#[derive(Debug, Clone)]
+pub(crate) enum ValueTest {
+    Is(bool),
+    Present,
+    Absent,
+    Compare(CompareOp, Static),
+    Match { negated: bool, regex: Arc<Regex> },
+}
+
+/// An expression with a value of any type.
+#[derive(Debug, Clone)]
+pub(crate) enum ValueExpr {
+    Literal(Static),
+    Field(FieldSlot),
+    Not(Box<ValueExpr>),
+    Negate(Box<ValueExpr>),
+    Arithmetic { op: ArithmeticOp, left: Box<ValueExpr>, right: Box<ValueExpr> },
+    Bool(Box<Predicate>),
+}
+
+/// Where a field's value is looked up.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) enum FieldSlot {
+    /// On the span, then on the resource.
+    Unscoped(Arc<str>),
+    /// In one scope.
+    At(ScopedField),
+    /// On the parent span: in the given scope, or else on the span and then on its resource.
+    OfParent(Option<AttributeScope>, Arc<str>),
+    /// Nowhere: the parent span as a whole, which is not a value.
+    Nowhere,
+}
+
+/// The result of looking up a field.
+enum FieldLookup {
+    /// There is no event (or link) that could have the field.
+    NoEventOrLink,
+    Absent,
+    Value(Static),
+}
+
+pub(super) fn all_hold(
+    terms: &[Predicate],
+    span: &dyn SpanValues,
+    cursor: EventLinkCursor,
+) -> Result<bool, EvalError> {
+    for term in terms {
+        if !term.holds(span, cursor)? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+impl Predicate {
+    pub(super) fn holds(
+        &self,
+        span: &dyn SpanValues,
+        cursor: EventLinkCursor,
+    ) -> Result<bool, EvalError> {
+        match self {
+            Predicate::Const(value) => Ok(*value),
+            Predicate::All(terms) => all_hold(terms, span, cursor),
+            Predicate::Any(terms) => {
+                for term in terms {
+                    if term.holds(span, cursor)? {
+                        return Ok(true);
+                    }
+                }
+                Ok(false)
+            }
+            Predicate::Not(inner) => Ok(!inner.holds(span, cursor)?),
+            Predicate::Tests { slot, all, tests } => {
+                let found = slot.look_up(span, cursor);
+                Ok(if *all {
+                    tests.iter().all(|test| test.passes(&found))
+                } else {
+                    tests.iter().any(|test| test.passes(&found))
+                })
+            }
+            Predicate::Compare { op, left, right } => {
+                Ok(compare_any(*op, &left.get(span, cursor)?, &right.get(span, cursor)?))
+            }
+            Predicate::Match { negated, value, regex } => {
+                Ok(matches_regex(*negated, regex, &value.get(span, cursor)?))
+            }
+        }
+    }
+
+    /// Whether evaluation can end in an error.
+    pub(super) fn can_fail(&self) -> bool {
+        match self {
+            Predicate::Const(_) | Predicate::Tests { .. } => false,
+            Predicate::All(terms) | Predicate::Any(terms) => terms.iter().any(Predicate::can_fail),
+            Predicate::Not(inner) => inner.can_fail(),
+            Predicate::Compare { left, right, .. } => left.can_fail() || right.can_fail(),
+            Predicate::Match { value, .. } => value.can_fail(),
+        }
+    }
+
+    /// Whether the predicate refers to a field for which `is_of_kind` is true.
+    pub(super) fn references(&self, is_of_kind: fn(&ScopedField) -> bool) -> bool {
+        match self {
+            Predicate::Const(_) => false,
+            Predicate::All(terms) | Predicate::Any(terms) => {
+                terms.iter().any(|term| term.references(is_of_kind))
+            }
+            Predicate::Not(inner) => inner.references(is_of_kind),
+            Predicate::Tests { slot, .. } => slot.matches_kind(is_of_kind),
+            Predicate::Compare { left, right, .. } => {
+                left.references(is_of_kind) || right.references(is_of_kind)
+            }
+            Predicate::Match { value, .. } => value.references(is_of_kind),
+        }
+    }
+}
+
+impl ValueExpr {
+    pub(super) fn get(
+        &self,
+        span: &dyn SpanValues,
+        cursor: EventLinkCursor,
+    ) -> Result<Static, EvalError> {
+        match self {
+            ValueExpr::Literal(value) => Ok(value.clone()),
+            ValueExpr::Field(slot) => Ok(match slot.look_up(span, cursor) {
+                FieldLookup::Value(value) => value,
+                FieldLookup::NoEventOrLink | FieldLookup::Absent => Static::Nil,
+            }),
+            ValueExpr::Not(inner) => Ok(match inner.get(span, cursor)? {
+                Static::Bool(value) => Static::Bool(!value),
+                _ => Static::Nil,
+            }),
+            ValueExpr::Negate(inner) => arithmetic::negate(&inner.get(span, cursor)?),
+            ValueExpr::Arithmetic { op, left, right } => {
+                let left = left.get(span, cursor)?;
+                arithmetic::apply(*op, &left, &right.get(span, cursor)?)
+            }
+            ValueExpr::Bool(node) => node.holds(span, cursor).map(Static::Bool),
+        }
+    }
+
+    pub(super) fn can_fail(&self) -> bool {
+        match self {
+            ValueExpr::Literal(_) | ValueExpr::Field(_) => false,
+            ValueExpr::Not(inner) => inner.can_fail(),
+            ValueExpr::Negate(_) | ValueExpr::Arithmetic { .. } => true,
+            ValueExpr::Bool(node) => node.can_fail(),
+        }
+    }
+
+    pub(super) fn references(&self, is_of_kind: fn(&ScopedField) -> bool) -> bool {
+        match self {
+            ValueExpr::Literal(_) => false,
+            ValueExpr::Field(slot) => slot.matches_kind(is_of_kind),
+            ValueExpr::Not(inner) | ValueExpr::Negate(inner) => inner.references(is_of_kind),
+            ValueExpr::Arithmetic { left, right, .. } => {
+                left.references(is_of_kind) || right.references(is_of_kind)
+            }
+            ValueExpr::Bool(node) => node.references(is_of_kind),
+        }
+    }
+}
+
+impl ValueTest {
+    fn passes(&self, found: &FieldLookup) -> bool {
+        match (self, found) {
+            (ValueTest::Absent, found) => matches!(found, FieldLookup::Absent),
+            (_, FieldLookup::NoEventOrLink | FieldLookup::Absent) => false,
+            (ValueTest::Present, FieldLookup::Value(_)) => true,
+            (ValueTest::Is(expected), FieldLookup::Value(value)) => {
+                *value == Static::Bool(*expected)
+            }
+            (ValueTest::Compare(op, literal), FieldLookup::Value(value)) => {
+                compare_any(*op, value, literal)
+            }
+            (ValueTest::Match { negated, regex }, FieldLookup::Value(value)) => {
+                matches_regex(*negated, regex, value)
+            }
+        }
+    }
+}
+
+/// Only strings can satisfy `=~` or `!~`. In an array, `=~` needs some string to match, and `!~`
+/// needs none to.
+pub(super) fn matches_regex(negated: bool, regex: &Regex, value: &Static) -> bool {
+    match value {
+        Static::String(text) => regex.is_match(text) != negated,
+        Static::Array(elements) => {
+            let mut texts = elements.iter().filter_map(|element| match element {
+                Static::String(text) => Some(text),
+                _ => None,
+            });
+            if !negated {
+                return texts.any(|text| regex.is_match(text));
+            }
+            let mut any_text = false;
+            texts.all(|text| {
+                any_text = true;
+                !regex.is_match(text)
+            }) && any_text
+        }
+        _ => false,
+    }
+}
+
+impl FieldSlot {
+    pub(crate) fn from_field(field: &FieldRef) -> FieldSlot {
+        match field {
+            FieldRef::Parent => FieldSlot::Nowhere,
+            FieldRef::Attribute { parent: true, scope, name } => {
+                FieldSlot::OfParent(*scope, Arc::clone(name))
+            }
+            FieldRef::Attribute { scope: None, name, .. } => FieldSlot::Unscoped(Arc::clone(name)),
+            FieldRef::Attribute { scope: Some(scope), name, .. } => {
+                FieldSlot::At(ScopedField::Attribute(*scope, Arc::clone(name)))
+            }
+            FieldRef::Intrinsic { intrinsic, .. } => {
+                FieldSlot::At(ScopedField::Intrinsic(*intrinsic))
+            }
+        }
+    }
+
+    fn matches_kind(&self, is_of_kind: fn(&ScopedField) -> bool) -> bool {
+        matches!(self, FieldSlot::At(field) if is_of_kind(field))
+    }
+
+    fn look_up(&self, span: &dyn SpanValues, cursor: EventLinkCursor) -> FieldLookup {
+        let value = match self {
+            FieldSlot::Nowhere => return FieldLookup::NoEventOrLink,
+            FieldSlot::Unscoped(name) => unless_absent(span.attribute(AttributeScope::Span, name))
+                .or_else(|| span.attribute(AttributeScope::Resource, name)),
+            FieldSlot::OfParent(Some(scope), name) => span.parent_attribute(*scope, name),
+            FieldSlot::OfParent(None, name) => {
+                unless_absent(span.parent_attribute(AttributeScope::Span, name))
+                    .or_else(|| span.parent_attribute(AttributeScope::Resource, name))
+            }
+            FieldSlot::At(field) if field.is_event() => match (cursor.event, field) {
+                (None, _) => return FieldLookup::NoEventOrLink,
+                (Some(event), ScopedField::Attribute(_, name)) => span.event_attribute(event, name),
+                (Some(event), ScopedField::Intrinsic(i)) => span.event_intrinsic(event, *i),
+            },
+            FieldSlot::At(field) if field.is_link() => match (cursor.link, field) {
+                (None, _) => return FieldLookup::NoEventOrLink,
+                (Some(link), ScopedField::Attribute(_, name)) => span.link_attribute(link, name),
+                (Some(link), ScopedField::Intrinsic(i)) => span.link_intrinsic(link, *i),
+            },
+            FieldSlot::At(ScopedField::Attribute(scope, name)) => span.attribute(*scope, name),
+            FieldSlot::At(ScopedField::Intrinsic(intrinsic)) => span.intrinsic(*intrinsic),
+        };
+        unless_absent(value).map_or(FieldLookup::Absent, FieldLookup::Value)
+    }
+}
+
+/// The value unless it counts as absent. An empty array does: indexes do not see it, and no element
+/// could pass a test.
+fn unless_absent(value: Option<Static>) -> Option<Static> {
+    value.filter(|value| match value {
+        Static::Nil => false,
+        Static::Array(elements) => !elements.is_empty(),
+        _ => true,
+    })
+}

@@ -1,0 +1,133 @@
+//! Conditions that an index can look up, and the prefilter that combines them.
+
+use std::ops::Bound;
+use std::sync::Arc;
+
+use crate::field::ScopedField;
+use crate::value::Static;
+
+/// The maximum number of conditions in a prefilter. The filter evaluates the rest.
+pub const CONDITIONS_MAX: usize = 1024;
+
+/// A test on one value.
+#[derive(Debug, Clone)]
+pub enum ValuePredicate {
+    /// The field has a value.
+    Exists,
+    /// Some value (array element, event) equals this scalar; numbers compare by value across
+    /// int, float and duration. Identifiers are lower-case hex digits at full width.
+    Equals(Static),
+    /// Some numeric value (int, float, duration) lies within the bounds. A bound of a magnitude of
+    /// 2^53 or more is inclusive and may be rounded, so that an index may convert its values to
+    /// doubles: what such a bound admits need not pass the filter.
+    NumberRange(Bound<f64>, Bound<f64>),
+    /// Some string value is within the bounds, compared by bytes.
+    StringRange(Bound<Arc<str>>, Bound<Arc<str>>),
+    /// Some string value matches the (already anchored) expression.
+    Matches(Arc<regex::Regex>),
+}
+
+/// A test on a field: true for a span if any of the field's values passes.
+#[derive(Debug, Clone)]
+pub struct FieldCondition {
+    pub field: ScopedField,
+    pub test: ValuePredicate,
+}
+
+/// A combination of conditions that holds for every span the filter matches, and maybe for more.
+#[derive(Debug, Clone)]
+pub enum Prefilter {
+    /// Nothing is known: every span is a candidate.
+    All,
+    /// No span can match.
+    None,
+    /// Spans that pass one condition.
+    Condition(FieldCondition),
+    /// Spans in all of these.
+    And(Vec<Prefilter>),
+    /// Spans in any of these.
+    Or(Vec<Prefilter>),
+}
+
+impl Prefilter {
+    /// Whether no span can match.
+    pub const fn is_none(&self) -> bool {
+        matches!(self, Prefilter::None)
+    }
+
+    /// Whether nothing is excluded.
+    pub const fn is_all(&self) -> bool {
+        matches!(self, Prefilter::All)
+    }
+
+    pub fn condition(field: ScopedField, test: ValuePredicate) -> Prefilter {
+        Prefilter::Condition(FieldCondition { field, test })
+    }
+
+    /// Spans in all of these, simplified.
+    pub fn and(parts: impl IntoIterator<Item = Prefilter>) -> Prefilter {
+        let mut flat = Vec::new();
+        for part in parts {
+            match part {
+                Prefilter::All => {}
+                Prefilter::None => return Prefilter::None,
+                Prefilter::And(inner) => flat.extend(inner),
+                other => flat.push(other),
+            }
+        }
+        match flat.len() {
+            0 => Prefilter::All,
+            1 => flat.pop().unwrap_or(Prefilter::All),
+            _ => Prefilter::And(flat),
+        }
+    }
+
+    /// Spans in any of these, simplified.
+    pub fn or(parts: impl IntoIterator<Item = Prefilter>) -> Prefilter {
+        let mut flat = Vec::new();
+        for part in parts {
+            match part {
+                Prefilter::None => {}
+                Prefilter::All => return Prefilter::All,
+                Prefilter::Or(inner) => flat.extend(inner),
+                other => flat.push(other),
+            }
+        }
+        match flat.len() {
+            0 => Prefilter::None,
+            1 => flat.pop().unwrap_or(Prefilter::None),
+            _ => Prefilter::Or(flat),
+        }
+    }
+
+    /// The number of conditions.
+    pub fn conditions(&self) -> usize {
+        match self {
+            Prefilter::All | Prefilter::None => 0,
+            Prefilter::Condition(_) => 1,
+            Prefilter::And(parts) | Prefilter::Or(parts) => {
+                parts.iter().map(Prefilter::conditions).sum()
+            }
+        }
+    }
+
+    /// Limits the prefilter to `max` conditions, by widening it.
+    pub(super) fn bounded(self, max: usize) -> Prefilter {
+        if self.conditions() <= max {
+            return self;
+        }
+        match self {
+            Prefilter::And(parts) => {
+                let mut left = max;
+                let mut kept = Vec::new();
+                for part in parts {
+                    let part = part.bounded(left);
+                    left -= part.conditions();
+                    kept.push(part);
+                }
+                Prefilter::and(kept)
+            }
+            _ => Prefilter::All,
+        }
+    }
+}
