@@ -1,5 +1,5 @@
-//! Measures what a span costs in the table and in a block, on spans as HTTP services send them:
-//! 14 attributes of which three are unique per span, 20 spans per trace, about 570 bytes of OTLP.
+//! Measures the time and space per span in a span table and in a block, on typical HTTP spans: 14
+//! attributes of which three are unique per span, 20 spans per trace, about 570 bytes of OTLP.
 //!
 //! `cargo run -p clew-block --example measure [SPANS]`
 
@@ -22,10 +22,10 @@ const SPANS_PER_TRACE: u64 = 20;
 const SPANS_PER_BATCH: u64 = 400;
 const SERVICES: u64 = 30;
 
-/// SplitMix64: the same spans on every run.
-struct Random(u64);
+/// A seeded RNG, so that every run has the same spans.
+struct SplitMix64(u64);
 
-impl Random {
+impl SplitMix64 {
     fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
@@ -39,7 +39,7 @@ impl Random {
     }
 }
 
-/// Processor time of this thread in microseconds: wall time would count the neighbours.
+/// CPU time of this thread in microseconds. Wall time would include other processes.
 fn processor_micros() -> f64 {
     let text = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
     let nanos = text.split(' ').next().and_then(|nanos| nanos.parse::<f64>().ok());
@@ -52,7 +52,7 @@ fn message(put: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     out
 }
 
-fn text(out: &mut Vec<u8>, number: u32, key: &str, value: &str) {
+fn put_text_attribute(out: &mut Vec<u8>, number: u32, key: &str, value: &str) {
     let pair = message(|out| {
         put_bytes_field(out, 1, key.as_bytes());
         put_bytes_field(out, 2, &message(|out| put_bytes_field(out, 1, value.as_bytes())));
@@ -60,7 +60,7 @@ fn text(out: &mut Vec<u8>, number: u32, key: &str, value: &str) {
     put_bytes_field(out, number, &pair);
 }
 
-fn int(out: &mut Vec<u8>, number: u32, key: &str, value: u64) {
+fn put_int_attribute(out: &mut Vec<u8>, number: u32, key: &str, value: u64) {
     let pair = message(|out| {
         put_bytes_field(out, 1, key.as_bytes());
         put_bytes_field(out, 2, &message(|out| put_varint_field(out, 3, value)));
@@ -68,7 +68,7 @@ fn int(out: &mut Vec<u8>, number: u32, key: &str, value: u64) {
     put_bytes_field(out, number, &pair);
 }
 
-fn span(random: &mut Random, trace: &[u8; 16], at: u64, start: u64) -> Vec<u8> {
+fn span(random: &mut SplitMix64, trace: &[u8; 16], at: u64, start: u64) -> Vec<u8> {
     let route = random.below(200);
     let failed = random.below(50) == 0;
     message(|out| {
@@ -81,27 +81,47 @@ fn span(random: &mut Random, trace: &[u8; 16], at: u64, start: u64) -> Vec<u8> {
         put_varint_field(out, 6, 1 + random.below(3));
         put_fixed64_field(out, 7, start);
         put_fixed64_field(out, 8, start + 50_000 + random.below(20_000_000));
-        text(out, 9, "http.request.method", ["GET", "POST", "PUT"][random.below(3) as usize]);
-        int(out, 9, "http.response.status_code", if failed { 500 } else { 200 });
-        text(out, 9, "http.route", &format!("/api/v1/resource{route}/{{id}}"));
-        text(out, 9, "url.path", &format!("/api/v1/resource{route}/{}", random.below(100_000_000)));
-        text(out, 9, "url.scheme", "https");
-        text(out, 9, "server.address", &format!("host-{}.internal", random.below(50)));
-        int(out, 9, "server.port", 8443);
-        text(out, 9, "client.address", &format!("10.0.{}.{}", random.below(8), random.below(256)));
-        text(out, 9, "user_agent.original", "Mozilla/5.0 (X11; Linux x86_64)");
-        text(out, 9, "network.protocol.version", "1.1");
-        text(out, 9, "user.id", &format!("user-{}", random.below(5_000)));
-        text(out, 9, "request.id", &format!("{:016x}", random.next()));
-        int(out, 9, "http.response.body.size", random.below(1_000_000_000));
-        text(out, 9, "thread.name", &format!("worker-{}", random.below(16)));
+        put_text_attribute(
+            out,
+            9,
+            "http.request.method",
+            ["GET", "POST", "PUT"][random.below(3) as usize],
+        );
+        put_int_attribute(out, 9, "http.response.status_code", if failed { 500 } else { 200 });
+        put_text_attribute(out, 9, "http.route", &format!("/api/v1/resource{route}/{{id}}"));
+        put_text_attribute(
+            out,
+            9,
+            "url.path",
+            &format!("/api/v1/resource{route}/{}", random.below(100_000_000)),
+        );
+        put_text_attribute(out, 9, "url.scheme", "https");
+        put_text_attribute(
+            out,
+            9,
+            "server.address",
+            &format!("host-{}.internal", random.below(50)),
+        );
+        put_int_attribute(out, 9, "server.port", 8443);
+        put_text_attribute(
+            out,
+            9,
+            "client.address",
+            &format!("10.0.{}.{}", random.below(8), random.below(256)),
+        );
+        put_text_attribute(out, 9, "user_agent.original", "Mozilla/5.0 (X11; Linux x86_64)");
+        put_text_attribute(out, 9, "network.protocol.version", "1.1");
+        put_text_attribute(out, 9, "user.id", &format!("user-{}", random.below(5_000)));
+        put_text_attribute(out, 9, "request.id", &format!("{:016x}", random.next()));
+        put_int_attribute(out, 9, "http.response.body.size", random.below(1_000_000_000));
+        put_text_attribute(out, 9, "thread.name", &format!("worker-{}", random.below(16)));
         if failed {
             put_bytes_field(out, 15, &message(|out| put_varint_field(out, 3, 2)));
         }
     })
 }
 
-fn batch(random: &mut Random, clock: &mut u64) -> Bytes {
+fn batch(random: &mut SplitMix64, clock: &mut u64) -> Bytes {
     let per_service = SPANS_PER_BATCH / 4;
     let traces = SPANS_PER_BATCH / SPANS_PER_TRACE;
     let ids: Vec<[u8; 16]> = (0..traces)
@@ -112,9 +132,14 @@ fn batch(random: &mut Random, clock: &mut u64) -> Bytes {
         for part in 0..4u64 {
             let service = random.below(SERVICES);
             let resource = message(|out| {
-                text(out, 1, "service.name", &format!("service-{service}"));
-                text(out, 1, "k8s.pod.name", &format!("service-{service}-{}", random.below(4)));
-                text(out, 1, "deployment.environment", "production");
+                put_text_attribute(out, 1, "service.name", &format!("service-{service}"));
+                put_text_attribute(
+                    out,
+                    1,
+                    "k8s.pod.name",
+                    &format!("service-{service}-{}", random.below(4)),
+                );
+                put_text_attribute(out, 1, "deployment.environment", "production");
             });
             let spans = message(|out| {
                 put_bytes_field(out, 1, &message(|out| put_bytes_field(out, 1, b"otel-http")));
@@ -137,7 +162,7 @@ fn batch(random: &mut Random, clock: &mut u64) -> Bytes {
 #[allow(clippy::print_stdout, reason = "a measurement is for reading")]
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let spans: u64 = std::env::args().nth(1).map_or(Ok(250_000), |text| text.parse())?;
-    let mut random = Random(7);
+    let mut random = SplitMix64(7);
     let mut clock = 1_700_000_000_000_000_000;
     let batches: Vec<Bytes> =
         (0..spans / SPANS_PER_BATCH).map(|_| batch(&mut random, &mut clock)).collect();
@@ -170,7 +195,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         println!("block, level {level} {:8.2} µs/span", per(elapsed));
         println!("               {:8.1} B/span", per(block.len() as f64));
         if level == 1 {
-            read(&Bytes::from(block), &table, per)?;
+            measure_reads(&Bytes::from(block), &table, per)?;
         }
     }
     Ok(())
@@ -178,7 +203,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 
 #[allow(clippy::print_stdout, reason = "a measurement is for reading")]
 #[allow(clippy::disallowed_methods, reason = "a measurement needs the clock")]
-fn read(
+fn measure_reads(
     bytes: &Bytes,
     table: &SpanTable,
     per: impl Fn(f64) -> f64,
@@ -209,11 +234,14 @@ fn read(
     for (name, condition) in conditions() {
         let started = Instant::now();
         let found = search.lookup(&condition)?;
-        let of_block = started.elapsed().as_secs_f64() * 1e6;
+        let block_micros = started.elapsed().as_secs_f64() * 1e6;
         let started = Instant::now();
         table.lookup(&condition, u32::MAX)?;
-        let of_table = started.elapsed().as_secs_f64() * 1e6;
-        println!("{name:28} {:7} rows {of_block:9.1} µs {of_table:9.1} µs", found.rows.len());
+        let table_micros = started.elapsed().as_secs_f64() * 1e6;
+        println!(
+            "{name:28} {:7} rows {block_micros:9.1} µs {table_micros:9.1} µs",
+            found.rows.len()
+        );
     }
     let started = Instant::now();
     let entry = &block.pages().entries()[0];

@@ -1,14 +1,13 @@
-//! The columns section: what queries need of every span without reading its page, and what the page
-//! therefore does not repeat. One chunk per page.
+//! The columns section: the per-span fields that queries read without decoding a page. Pages do not
+//! repeat them. There is one chunk per page.
 //!
-//! A chunk holds the span ids (8 bytes each) and then six columns in this order: start after the
+//! A chunk holds the span IDs (8 bytes each) and then six columns in this order: start after the
 //! start of the trace, duration (both nanoseconds), resource ordinal, kind, status, parent. The
-//! parent column holds 0 for a root, 1 for a span whose parent is not among the trace's spans here,
-//! and otherwise 2 plus the zigzag-coded distance from the span's row back to its parent's. At the
-//! end are the ids of parents that are elsewhere, so that a trace in pieces can be put together
-//! without pages: their number (varint), the rows of their children counted from the page's first
-//! (4 bytes each, little endian, ascending), then the ids (8 bytes each). Earlier writers left that
-//! out.
+//! parent column holds 0 for a root, 1 for a span whose parent is not in this block, and otherwise
+//! 2 plus the zigzag-coded distance from the span's row back to its parent's. At the end are the
+//! IDs of parents outside the block, so that a split trace can be joined without reading pages:
+//! their number (varint), the rows of their children counted from the page's first (4 bytes each,
+//! little endian, ascending), then the IDs (8 bytes each). Earlier writers left that out.
 
 pub(crate) mod narrow;
 pub(crate) mod quantized_duration;
@@ -31,16 +30,15 @@ const ROW_BYTES: usize = 4;
 /// Where a span's parent is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ParentLocation {
-    /// It has none: the span is a root.
+    /// The span has no parent.
     Root,
-    /// Not in this block.
     Elsewhere,
     /// At this row.
     Row(u32),
 }
 
 impl ParentLocation {
-    /// What the parent column holds at `row`.
+    /// Decodes the value of the parent column at `row`.
     fn decode(row: u32, coded: u64) -> Option<ParentLocation> {
         Some(match coded {
             0 => ParentLocation::Root,
@@ -64,10 +62,10 @@ pub(crate) struct ColumnsWriter {
     kinds: Vec<u64>,
     statuses: Vec<u64>,
     parents: Vec<u64>,
-    absent: ExternalParentIds,
+    external_parents: ExternalParentIds,
 }
 
-/// Ids of parents that are elsewhere, by the rows of their children counted from the page's first.
+/// IDs of parents outside the block, with the page-relative rows of their children.
 #[derive(Debug, Default)]
 struct ExternalParentIds {
     rows: Vec<u8>,
@@ -82,7 +80,7 @@ impl ExternalParentIds {
     }
 }
 
-/// A row's values.
+/// The column values of one row.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ColumnRow {
     pub(crate) span_id: [u8; 8],
@@ -92,15 +90,15 @@ pub(crate) struct ColumnRow {
     pub(crate) kind: u8,
     pub(crate) status: u8,
     pub(crate) parent: ParentLocation,
-    /// The id of a parent that is elsewhere, if it is known.
+    /// The ID of a parent outside the block, if it is known.
     pub(crate) absent_parent: Option<[u8; 8]>,
 }
 
 impl ColumnsWriter {
     pub(crate) fn push(&mut self, row: u32, values: &ColumnRow) {
         if let (ParentLocation::Elsewhere, Some(id)) = (values.parent, values.absent_parent) {
-            self.absent.rows.extend_from_slice(&to_u32(self.starts.len()).to_le_bytes());
-            self.absent.ids.extend_from_slice(&id);
+            self.external_parents.rows.extend_from_slice(&to_u32(self.starts.len()).to_le_bytes());
+            self.external_parents.ids.extend_from_slice(&id);
         }
         self.ids.extend_from_slice(&values.span_id);
         self.starts.push(values.start_in_trace);
@@ -121,12 +119,21 @@ impl ColumnsWriter {
     /// Appends the chunk of the page and begins the next.
     pub(crate) fn finish(&mut self, out: &mut Vec<u8>) {
         out.append(&mut self.ids);
-        let Self { ids: _, starts, durations, resources, kinds, statuses, parents, absent } = self;
+        let Self {
+            ids: _,
+            starts,
+            durations,
+            resources,
+            kinds,
+            statuses,
+            parents,
+            external_parents,
+        } = self;
         for column in [starts, durations, resources, kinds, statuses, parents] {
             put_column(out, column);
             column.clear();
         }
-        absent.finish(out);
+        external_parents.finish(out);
     }
 }
 
@@ -134,7 +141,6 @@ impl ColumnsWriter {
 #[derive(Debug, Clone)]
 pub(crate) struct ColumnChunk {
     pub(crate) first_row: u32,
-    /// The stored size.
     bytes: usize,
     ids: Bytes,
     pub(crate) starts: PackedColumn,
@@ -143,9 +149,9 @@ pub(crate) struct ColumnChunk {
     pub(crate) kinds: PackedColumn,
     pub(crate) statuses: PackedColumn,
     parents: PackedColumn,
-    /// Rows and ids of [`ExternalParentIds`].
-    absent_rows: Bytes,
-    absent_ids: Bytes,
+    /// Rows and IDs of [`ExternalParentIds`].
+    external_parent_rows: Bytes,
+    external_parent_ids: Bytes,
 }
 
 impl ColumnChunk {
@@ -164,7 +170,7 @@ impl ColumnChunk {
         let (kinds, rest) = PackedColumn::parse(&rest, rows)?;
         let (statuses, rest) = PackedColumn::parse(&rest, rows)?;
         let (parents, rest) = PackedColumn::parse(&rest, rows)?;
-        let (absent_rows, absent_ids) = parse_absent(&rest)?;
+        let (external_parent_rows, external_parent_ids) = parse_external_parents(&rest)?;
         Ok(ColumnChunk {
             first_row: entry.first_row,
             bytes: bytes.len(),
@@ -175,8 +181,8 @@ impl ColumnChunk {
             kinds,
             statuses,
             parents,
-            absent_rows,
-            absent_ids,
+            external_parent_rows,
+            external_parent_ids,
         })
     }
 
@@ -198,13 +204,14 @@ impl ColumnChunk {
             values.clear();
             column.unpack(values);
         }
-        rows.absent.clear();
-        let children = self.absent_rows.as_chunks::<ROW_BYTES>().0.iter();
-        let ids = self.absent_ids.as_chunks::<ID_BYTES>().0;
-        rows.absent.extend(children.map(|row| u32::from_le_bytes(*row)).zip(ids.iter().copied()));
+        rows.external_parents.clear();
+        let children = self.external_parent_rows.as_chunks::<ROW_BYTES>().0.iter();
+        let ids = self.external_parent_ids.as_chunks::<ID_BYTES>().0;
+        rows.external_parents
+            .extend(children.map(|row| u32::from_le_bytes(*row)).zip(ids.iter().copied()));
     }
 
-    /// About how many bytes of memory it takes.
+    /// The approximate memory use in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         size_of::<ColumnChunk>() + self.bytes
     }
@@ -243,14 +250,16 @@ impl ColumnChunk {
     }
 
     pub(crate) fn absent_parent(&self, row: u32) -> Option<[u8; 8]> {
-        let (row, rows) = (self.row_offset(row)?, self.absent_rows.as_chunks::<ROW_BYTES>().0);
+        let (row, rows) =
+            (self.row_offset(row)?, self.external_parent_rows.as_chunks::<ROW_BYTES>().0);
         let at = rows.binary_search_by_key(&row, |row| u32::from_le_bytes(*row)).ok()?;
-        self.absent_ids.as_chunks::<ID_BYTES>().0.get(at).copied()
+        self.external_parent_ids.as_chunks::<ID_BYTES>().0.get(at).copied()
     }
 }
 
-/// The rows and the ids of parents that are elsewhere. What later versions append is not looked at.
-fn parse_absent(rest: &Bytes) -> Result<(Bytes, Bytes), BlockError> {
+/// Parses the rows and IDs of external parents. Trailing bytes are ignored, for forward
+/// compatibility.
+fn parse_external_parents(rest: &Bytes) -> Result<(Bytes, Bytes), BlockError> {
     if rest.is_empty() {
         return Ok((Bytes::new(), Bytes::new()));
     }
@@ -272,7 +281,7 @@ pub(crate) struct UnpackedRows {
     kinds: Vec<u64>,
     statuses: Vec<u64>,
     parents: Vec<u64>,
-    absent: Vec<(u32, [u8; ID_BYTES])>,
+    external_parents: Vec<(u32, [u8; ID_BYTES])>,
 }
 
 impl UnpackedRows {
@@ -284,8 +293,9 @@ impl UnpackedRows {
         let parent = ParentLocation::decode(row, *self.parents.get(at)?)?;
         let absent_parent = match parent {
             ParentLocation::Elsewhere => {
-                let found = self.absent.binary_search_by_key(&offset, |(row, _)| *row).ok();
-                found.map(|found| self.absent[found].1)
+                let found =
+                    self.external_parents.binary_search_by_key(&offset, |(row, _)| *row).ok();
+                found.map(|found| self.external_parents[found].1)
             }
             ParentLocation::Root | ParentLocation::Row(_) => None,
         };
@@ -309,8 +319,8 @@ pub(crate) fn open_chunks(
 ) -> Result<Vec<ColumnChunk>, BlockError> {
     let start = pages.first().map_or(0, |page| page.columns.start);
     let chunk = |page: &PageEntry| {
-        let place = |at: u64| usize::try_from(at.checked_sub(start)?).ok();
-        let range = place(page.columns.start).zip(place(page.columns.end));
+        let to_offset = |at: u64| usize::try_from(at.checked_sub(start)?).ok();
+        let range = to_offset(page.columns.start).zip(to_offset(page.columns.end));
         let range = range.filter(|(from, to)| from <= to && *to <= bytes.len());
         let outside =
             || BlockError::corrupt(SECTION, "the columns of a page are outside the section");
@@ -327,7 +337,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rows_come_back() {
+    fn rows_round_trip() {
         let rows = [
             (ParentLocation::Root, 3u32),
             (ParentLocation::Row(3), 4),
@@ -364,9 +374,9 @@ mod tests {
             assert_eq!(columns.duration(row), Some(u64::MAX - u64::from(row)));
             assert_eq!(columns.resource(row), Some(row));
             assert_eq!((columns.kind(row), columns.status(row)), (Some(3), Some(2)));
-            let absent = (row == 6).then_some([9; 8]);
-            assert_eq!(columns.absent_parent(row), absent);
-            assert_eq!(unpacked.row(row).map(|row| row.absent_parent), Some(absent));
+            let external_parents = (row == 6).then_some([9; 8]);
+            assert_eq!(columns.absent_parent(row), external_parents);
+            assert_eq!(unpacked.row(row).map(|row| row.absent_parent), Some(external_parents));
         }
         assert_eq!([columns.parent(8), columns.parent(2)], [None, None]);
     }
@@ -396,7 +406,7 @@ mod tests {
             (columns.parent(3), columns.absent_parent(3)),
             (Some(ParentLocation::Elsewhere), None)
         );
-        // A count without its rows and ids.
+        // A count without its rows and IDs.
         bytes.push(1);
         assert!(ColumnChunk::parse(&Bytes::from(bytes.clone()), &entry(1, &bytes)).is_err());
     }

@@ -1,4 +1,4 @@
-//! What can go wrong when a block is built or read, and what a caller should do about it.
+//! Errors of building and reading blocks.
 
 use clew_model::ErrorKind;
 use clew_model::wire::WireError;
@@ -6,14 +6,9 @@ use clew_model::wire::WireError;
 /// Why a block, an object or a span table refused its input.
 #[derive(Debug, thiserror::Error)]
 pub enum BlockError {
-    /// Stored bytes failed verification or make no sense.
+    /// Stored bytes failed verification or are malformed.
     #[error("block section {section} is damaged: {reason}")]
-    Corrupt {
-        /// The section or part of the block.
-        section: &'static str,
-        /// What is wrong with it.
-        reason: &'static str,
-    },
+    Corrupt { section: &'static str, reason: &'static str },
     /// The tail given to open a block does not reach back to the start of its footer.
     #[error("the end of the block is too short: {needed} bytes are needed")]
     TailTooShort {
@@ -28,19 +23,15 @@ pub enum BlockError {
     },
     /// Written by a newer release.
     #[error("unsupported version of the block format: {version}")]
-    UnsupportedVersion {
-        /// The version found.
-        version: u16,
-    },
+    UnsupportedVersion { version: u16 },
     /// The input is not valid OTLP `TracesData`.
     #[error("the spans are not valid OTLP: {0}")]
     NotOtlp(#[from] WireError),
-    /// A bound of the format or of a table was reached; nothing was changed.
+    /// A limit of the format or of a table was reached. Nothing was changed.
     #[error("too many {what}: the limit is {limit}")]
     Limit {
-        /// What there is too much of.
+        /// The limited quantity.
         what: &'static str,
-        /// The bound.
         limit: u64,
     },
     /// Traces were handed to a writer in the wrong order.
@@ -49,15 +40,14 @@ pub enum BlockError {
     /// The index engine or the compressor failed.
     #[error("{operation} failed: {source}")]
     Engine {
-        /// What was attempted.
+        /// The operation that failed.
         operation: &'static str,
-        /// The engine's error.
         source: std::io::Error,
     },
 }
 
 impl BlockError {
-    /// What the caller should do.
+    /// Classifies the error for retries and status codes.
     pub const fn kind(&self) -> ErrorKind {
         match self {
             BlockError::Corrupt { .. } => ErrorKind::Corrupt,

@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 pub(crate) use self::dictionary::TermDictionary;
 use self::keys::{BlockKey, BlockKeys};
-pub(crate) use self::links::{ParentLinks, link_hash};
+pub(crate) use self::links::{SpanLinkIndex, link_hash};
 use self::locator::locator_hash;
 pub(crate) use self::locator::{LocatorChunks, RareValueLocator};
 pub use self::parts::{IndexPart, OpenIndexPart, PartCache};
@@ -37,7 +37,7 @@ use crate::term::code;
 
 const NUMBERS: &str = "numbers";
 
-/// The bytes in front of a value in a dictionary key.
+/// The length of the key ordinal and type code that precede the value in a dictionary key.
 const PREFIX_BYTES: usize = 5;
 
 /// Dictionary and posting lists of a block, as far as they are loaded.
@@ -56,7 +56,6 @@ impl std::fmt::Debug for AttributeIndex {
 }
 
 impl AttributeIndex {
-    /// The index of a block with that many rows.
     pub(crate) const fn new(
         keys: Arc<BlockKeys>,
         postings: Postings,
@@ -95,8 +94,8 @@ impl AttributeIndex {
                 let mut term = key_prefix(key, Some(*code));
                 term.extend_from_slice(value);
                 if let Some(rows) = dictionary.get(&term)? {
-                    let place = PostingsAddress::Postings(rows.postings, rows.count);
-                    let _ = visit(&TermRef { code: *code, value, place })?;
+                    let address = PostingsAddress::Postings(rows.postings, rows.count);
+                    let _ = visit(&TermRef { code: *code, value, address })?;
                 }
                 return Ok(());
             }
@@ -112,45 +111,45 @@ impl AttributeIndex {
             let Some((prefix, value)) = term.split_at_checked(PREFIX_BYTES) else {
                 return Err(BlockError::corrupt("term dictionary", "a term is too short"));
             };
-            let place = PostingsAddress::Postings(rows.postings.clone(), rows.count);
+            let address = PostingsAddress::Postings(rows.postings.clone(), rows.count);
             let code = prefix.last().copied().unwrap_or(code::PRESENT);
-            visit(&TermRef { code, value, place })
+            visit(&TermRef { code, value, address })
         })
     }
 
     /// Adds the rows of a posting list.
     pub(crate) fn add_postings(
         &self,
-        place: &Range<usize>,
+        address: &Range<usize>,
         count: u32,
         rows: &mut RowSet,
     ) -> Result<(), BlockError> {
-        self.postings.add(place, count, self.rows, rows, &self.parts)
+        self.postings.add(address, count, self.rows, rows, &self.parts)
     }
 
     /// Calls `visit` with the rows of a posting list.
     pub(crate) fn visit_postings(
         &self,
-        place: &Range<usize>,
+        address: &Range<usize>,
         count: u32,
         visit: &mut dyn FnMut(ValueRows<'_>),
     ) -> Result<(), BlockError> {
-        if self.parts.has_absent() {
-            self.postings.require(place, &self.parts);
+        if self.parts.has_missing() {
+            self.postings.require(address, &self.parts);
             return Ok(());
         }
-        let list = self.postings.list(place, count, self.rows, &self.parts)?;
+        let list = self.postings.list(address, count, self.rows, &self.parts)?;
         list.map_or(Ok(()), |list| list.visit(visit))
     }
 
-    /// The pages that may have a rare text under a key.
+    /// The pages that may contain a rare string for a key.
     pub(crate) fn pages_of_text(&self, key: u32, text: &[u8]) -> Vec<u32> {
         match self.keys.get(key) {
             Some(key) if key.rare_texts.is_some() => {
                 let hash = locator_hash(key.hash(), hash64(0, text));
                 let locator = self.parts.locator();
                 locator
-                    .map(|locator| locator.candidate_pages(hash, &self.parts))
+                    .map(|locator| locator.candidate_pages(hash, &*self.parts))
                     .unwrap_or_default()
             }
             _ => Vec::new(),
@@ -161,19 +160,19 @@ impl AttributeIndex {
     pub(crate) fn rare_text_rows(&self, key: u32) -> Result<RowSet, BlockError> {
         let mut rows = RowSet::new();
         if let Some(rare) = self.keys.get(key).and_then(|key| key.rare_texts.as_ref()) {
-            self.add_postings(&rare.place, rare.count, &mut rows)?;
+            self.add_postings(&rare.range, rare.count, &mut rows)?;
         }
         Ok(rows)
     }
 
-    /// The same without building a set.
+    /// Like [`AttributeIndex::rare_text_rows`], without building a set.
     pub(crate) fn visit_rare_text_rows(
         &self,
         key: u32,
         visit: &mut dyn FnMut(ValueRows<'_>),
     ) -> Result<(), BlockError> {
         let rare = self.keys.get(key).and_then(|key| key.rare_texts.as_ref());
-        rare.map_or(Ok(()), |rare| self.visit_postings(&rare.place, rare.count, visit))
+        rare.map_or(Ok(()), |rare| self.visit_postings(&rare.range, rare.count, visit))
     }
 
     /// Visits the rare numbers of a type with their rows, which ascend.
@@ -189,8 +188,8 @@ impl AttributeIndex {
             return Ok(());
         };
         let outside = || BlockError::corrupt(NUMBERS, "a column is outside the section");
-        let place = rare.place.clone();
-        let bytes = (place.end <= numbers.len()).then(|| numbers.slice(place));
+        let address = rare.range.clone();
+        let bytes = (address.end <= numbers.len()).then(|| numbers.slice(address));
         let (distances, rest) = PackedColumn::parse(&bytes.ok_or_else(outside)?, rare.count)?;
         let (values, _) = PackedColumn::parse(&rest, rare.count)?;
         let mut rows = Vec::with_capacity(distances.len());
@@ -216,8 +215,8 @@ impl AttributeIndex {
         let mut rows = RowSet::new();
         if entry.postings.is_empty() {
             self.visit_terms(key, None, &mut |term| {
-                if let PostingsAddress::Postings(place, count) = &term.place {
-                    self.add_postings(place, *count, &mut rows)?;
+                if let PostingsAddress::Postings(address, count) = &term.address {
+                    self.add_postings(address, *count, &mut rows)?;
                 }
                 Ok(ControlFlow::Continue(()))
             })?;
@@ -228,14 +227,14 @@ impl AttributeIndex {
     }
 }
 
-/// The beginning of the dictionary keys of an attribute key, or of one type of its terms.
+/// The dictionary prefix of all terms of an attribute key, or of those with one type code.
 fn key_prefix(key: u32, code: Option<u8>) -> Vec<u8> {
     let mut prefix = key.to_be_bytes().to_vec();
     prefix.extend(code);
     prefix
 }
 
-/// The bound in front of everything that does not begin with `prefix` but follows it.
+/// The exclusive upper bound of all byte strings that start with `prefix`.
 fn prefix_upper_bound(mut prefix: Vec<u8>) -> Bound<Vec<u8>> {
     while let Some(last) = prefix.pop() {
         if let Some(next) = last.checked_add(1) {

@@ -1,22 +1,22 @@
 //! The block format and the indexed table of spans it is written from.
 //!
-//! - [`SpanTable`]: spans in memory, appended and looked up: a shard leader's head.
+//! - [`SpanTable`]: an append-only index of spans in memory, used as a shard leader's head.
 //! - [`write_block`] and [`BlockWriter`]: from tables or merged traces to the bytes of a block.
-//! - [`Block`]: opened from the tail of a block, names the byte ranges of everything else and
-//!   reads them: [`BlockSearcher`] for lookups, [`SpanPage`] for spans.
+//! - [`Block`]: opened from the tail of a block, gives the byte ranges of all other sections and
+//!   decodes them: [`BlockSearcher`] for lookups, [`SpanPage`] for spans.
 //! - [`BlockMerger`]: from many blocks of one tenant to the traces of one.
-//! - [`pack`]: joins the blocks of several tenants into one object; [`BlockFooter::block_range`] finds them
-//!   again, from the object's end.
+//! - [`pack`]: joins the blocks of several tenants into one object; [`BlockFooter::block_range`]
+//!   finds them again, from the object's end.
 //!
-//! Pure and synchronous: everything works on byte buffers handed in. Stored bytes are verified
-//! before use, so damage is [`BlockError::Corrupt`] and never a panic or a wrong answer. The
-//! format is specified in `docs/design/block-format.md`.
+//! Pure and synchronous: everything works on buffers that the caller provides. Stored bytes are
+//! verified before use, so damage is [`BlockError::Corrupt`] and never a panic or a wrong result.
+//! The format is specified in `docs/design/block-format.md`.
 //!
 //! Invariants:
-//! - The row of a span in a block is its position among all spans sorted by (trace id, start,
-//!   span id, kind); a trace's rows are consecutive.
-//! - A lookup answers with every row that can pass its condition; if it says `exact`, with no
-//!   other. Tables and blocks give the same answers for the same spans.
+//! - The row of a span in a block is its position among all spans sorted by (trace ID, start, span
+//!   ID, kind); a trace's rows are consecutive.
+//! - A lookup returns every row that may match its condition; if it is `exact`, no others. Tables
+//!   and blocks give the same results for the same spans.
 //! - The same spans in the same order give the same block bytes.
 
 mod columns;

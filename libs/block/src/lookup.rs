@@ -1,9 +1,9 @@
-//! Answers a query's condition from an index: every row that can pass it, and whether those are
-//! all rows that do.
+//! Evaluates a condition on an index. The result is a superset of the matching rows, and says
+//! whether it is exact.
 //!
-//! A condition on a field the index does not hold is answered with all rows, so a caller may
-//! always intersect. A value too long for a term, a number near the limits of doubles, an array
-//! of arrays: such doubts never lose a row, they only make the answer inexact.
+//! A condition on a field that is not indexed returns all rows, so a caller can always intersect
+//! results. Values that the index cannot decide (strings too long for a term, numbers near the
+//! limits of doubles, nested arrays) never lose a row. They only make the result inexact.
 
 pub(crate) mod probe;
 pub(crate) mod row_values;
@@ -27,10 +27,9 @@ use crate::term::{
     KeyScope, code, intrinsic, kind_code, status_code, text_term, value_terms, with_bytes,
 };
 
-/// Rows are looked at one by one if there are at most one in this many.
+/// Candidate rows are tested individually if they are at most one in this many.
 pub(crate) const FILTERED_SHARE: u32 = 8;
 
-/// Looks a condition up.
 pub(crate) fn lookup(
     source: &impl IndexSource,
     condition: &FieldCondition,
@@ -70,13 +69,13 @@ fn lookup_attribute(
 ) -> Result<LookupResult, BlockError> {
     let plan = probe::plan_probes(test);
     let Some(key) = source.key(scope, name) else {
-        // An absent value passes no test, except one the index does not understand.
+        // An absent value matches nothing, unless the index does not support the test.
         return Ok(match plan {
             ProbePlan::Unknown => inexact_all_rows(source),
             _ => LookupResult::from_exact(RowSet::new()),
         });
     };
-    // Which of several events or links a test is about is the query's business.
+    // Only the query can decide which of several events or links a test refers to.
     let certain = scope == KeyScope::Span && !key.repeated;
     match plan {
         ProbePlan::Unknown => Ok(inexact_all_rows(source)),
@@ -111,7 +110,7 @@ fn probe_terms(
     for probe in probes {
         source.visit_terms(key, Some(probe), &mut |term| {
             if probe.matches(term.value) {
-                source.add_rows(&term.place, &mut found.rows)?;
+                source.add_rows(&term.address, &mut found.rows)?;
                 found.exact &= probe.exact;
             }
             Ok(ControlFlow::Continue(()))
@@ -182,7 +181,7 @@ enum RecordMatch {
     Yes,
 }
 
-/// Tests each distinct record once and answers with the rows of those that pass.
+/// Tests each distinct record once, and returns the rows of those that match.
 fn lookup_records(
     source: &impl IndexSource,
     kind: RecordKind,
@@ -195,7 +194,7 @@ fn lookup_records(
     }
     let mut found = LookupResult::from_exact(RowSet::new());
     for ordinal in 0..source.record_count(kind) {
-        // What cannot be read is a candidate: the reader of the span will say what is wrong.
+        // An unreadable record is a candidate. Reading its spans will report the error.
         let passed =
             passes(source.record_message(kind, ordinal), &plan).unwrap_or(RecordMatch::Maybe);
         if passed != RecordMatch::No {
@@ -290,14 +289,14 @@ fn lookup_intrinsic(
         }
         (Intrinsic::RootName, _) => {
             let plan = probe::plan_probes(test);
-            lookup_traces(source, |facts| {
-                facts.root.is_none_or(|(name, _)| text_match(&plan, name) != RecordMatch::No)
+            lookup_traces(source, |info| {
+                info.root.is_none_or(|(name, _)| text_match(&plan, name) != RecordMatch::No)
             })
         }
         (Intrinsic::RootService, _) => {
             let plan = probe::plan_probes(test);
-            lookup_traces(source, |facts| {
-                facts.root.is_none_or(|(_, service)| text_match(&plan, service) != RecordMatch::No)
+            lookup_traces(source, |info| {
+                info.root.is_none_or(|(_, service)| text_match(&plan, service) != RecordMatch::No)
             })
         }
         (Intrinsic::TraceDuration, _) => lookup_trace_duration(source, test),
@@ -318,8 +317,8 @@ fn lookup_intrinsic_key(
     }
 }
 
-/// The message is only indexed where there is one, so a test that the empty text passes is not
-/// for the index.
+/// Empty status messages are not indexed, so the index cannot decide a test that matches the empty
+/// string.
 fn lookup_status_message(
     source: &impl IndexSource,
     test: &ValuePredicate,
@@ -343,18 +342,19 @@ fn number_bounds(test: &ValuePredicate) -> Option<(Bound<f64>, Bound<f64>)> {
     Some((Bound::Included(one), Bound::Included(one)))
 }
 
-/// The bounds of a test on a number of nanoseconds; `Err` for any other test.
+/// The inclusive bounds of a duration test in nanoseconds, and whether they are exact. `None` if
+/// the test is not numeric, and `Some(None)` if nothing matches.
 fn nanos_bounds(test: &ValuePredicate) -> Option<Option<(u64, u64, bool)>> {
     let (low, high) = number_bounds(test)?;
     let Some((low, high, exact)) = probe::int_bounds(low, high) else { return Some(None) };
     let Ok(longest) = u64::try_from(high) else { return Some(None) };
-    // Beyond 2^63 nanoseconds all durations are alike.
+    // Durations beyond 2^63 nanoseconds are not distinguished.
     let longest = if high == i64::MAX { u64::MAX } else { longest };
     Some(Some((u64::try_from(low).unwrap_or(0), longest, exact)))
 }
 
-/// The durations in nanoseconds that pass a condition, and whether all of them do; `None` if the
-/// condition is on something else or on no range of durations.
+/// The inclusive bounds in nanoseconds of a condition on the span duration, and whether they are
+/// exact. `None` for other conditions and for an empty range.
 pub(crate) fn duration_bounds(condition: &FieldCondition) -> Option<(u64, u64, bool)> {
     match condition.field {
         ScopedField::Intrinsic(Intrinsic::Duration) => nanos_bounds(&condition.test)?,
@@ -379,13 +379,13 @@ fn lookup_trace_duration(
     match nanos_bounds(test) {
         None => Ok(inexact_all_rows(source)),
         Some(None) => lookup_traces(source, |_| false),
-        Some(Some((shortest, longest, _))) => lookup_traces(source, |facts| {
-            (shortest..=longest).contains(&facts.end.saturating_sub(facts.start))
+        Some(Some((shortest, longest, _))) => lookup_traces(source, |info| {
+            (shortest..=longest).contains(&info.end.saturating_sub(info.start))
         }),
     }
 }
 
-/// A root's parent is -1 and every other value is positive or, for spans cut off, zero. So a test
+/// A root's parent is -1 and every other value is positive or, for orphaned spans, zero. So a test
 /// that admits no other negative number than -1 is a test for roots.
 fn lookup_nested_set_parent(
     source: &impl IndexSource,
@@ -397,7 +397,7 @@ fn lookup_nested_set_parent(
             if (low..=high).contains(&-1) {
                 let root = probe::scalar_probe(code::BOOL, &[1]);
                 let mut found = probe_terms(source, intrinsic::ROOT, &[root])?;
-                source.keep_roots(&mut found.rows);
+                source.retain_roots(&mut found.rows);
                 Ok(found)
             } else {
                 Ok(LookupResult::from_exact(RowSet::new()))
@@ -410,7 +410,7 @@ fn lookup_nested_set_parent(
 
 fn lookup_trace_id(source: &impl IndexSource, text: &str) -> LookupResult {
     let mut rows = RowSet::new();
-    // Leading zeros do not count, so more than 32 digits can still be an id.
+    // Leading zeros do not count, so more than 32 digits can still be an ID.
     let digits = text.trim_start_matches('0');
     if let Ok(id) = TraceId::parse_padded(if digits.is_empty() { "0" } else { digits })
         && let Some(trace) = source.find_trace(&id)
@@ -420,21 +420,21 @@ fn lookup_trace_id(source: &impl IndexSource, text: &str) -> LookupResult {
     LookupResult::from_superset(rows)
 }
 
-/// The rows that may have a link to a trace. The index knows IDs in lower-case hexadecimal digits;
-/// the query itself has to judge text in any other form.
+/// The rows that may have a link to a trace. The index only supports IDs in lower-case hexadecimal;
+/// the query has to evaluate any other form.
 fn lookup_links(source: &impl IndexSource, text: &str) -> Option<LookupResult> {
     let id = TraceId::parse_padded(text).ok().filter(|id| id.to_string() == text)?;
-    Some(LookupResult::from_superset(source.rows_linking(&id.0)?))
+    Some(LookupResult::from_superset(source.rows_linking_to(&id.0)?))
 }
 
-/// The rows of the traces that may pass. A trace that is not certain always may.
+/// The rows of all traces that may match. Split traces are always included.
 fn lookup_traces(
     source: &impl IndexSource,
     passes: impl Fn(&IndexedTraceInfo<'_>) -> bool,
 ) -> Result<LookupResult, BlockError> {
     let mut rows = RowSet::new();
-    source.visit_traces(&mut |trace, facts| {
-        if facts.uncertain || passes(facts) {
+    source.visit_traces(&mut |trace, info| {
+        if info.uncertain || passes(info) {
             source.add_trace_rows(trace, &mut rows);
         }
         ControlFlow::Continue(())

@@ -1,11 +1,11 @@
-//! The append-only indexed table of spans in memory: what a shard leader answers recent reads
-//! from, and what a block is written from.
+//! The append-only, indexed table of spans in memory. A shard leader serves recent reads from it,
+//! and flushes it to a block.
 //!
-//! A table keeps the buffers it is given and points into them; a span costs one [`SpanTableRow`], its
-//! postings and the bytes of values not seen before. Rows are numbered in the order of arrival and
-//! every read is cut at a row, so a query sees the same prefix on every leader.
+//! A table keeps the buffers that it is given and points into them. A span costs one
+//! [`SpanTableRow`], its postings and the bytes of new values. Rows are numbered in arrival order,
+//! and every read has a row limit, so a query sees the same prefix on every leader.
 //!
-//! Readers take `&self`; whoever owns the table decides between a lock and sealing it.
+//! Readers take `&self`. The owner either locks the table or seals it.
 
 mod batch_layout;
 mod read;
@@ -19,7 +19,7 @@ use clew_model::trace::{ResourceRecord, ScopeRecord};
 use clew_model::{TimeInterval, TraceId};
 use hashbrown::HashTable;
 
-use self::batch_layout::{ResourceScopeRef, read_frames};
+use self::batch_layout::{ResourceScopeRef, read_batch_layout};
 pub use self::read::RowSummary;
 pub(crate) use self::read::TableView;
 use crate::columns::quantized_duration::QuantizedDuration;
@@ -35,24 +35,24 @@ use crate::term::{kind_byte, status_byte};
 /// Marks the end of a trace's chain of rows.
 const NO_ROW: u32 = u32::MAX;
 
-/// The most rows of one table.
+/// The maximum number of rows of one table.
 pub const ROWS_MAX: u64 = 1 << 31;
 
-/// So many traces, in the order of their ordinals, share a bound of [`SpanTable::newest_starts`].
+/// The number of consecutive traces that share one entry of [`SpanTable::newest_starts`].
 pub const NEWEST_STEP: u32 = 128;
 
-/// What one call of [`SpanTable::push`] did.
+/// The result of one [`SpanTable::push`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TablePushStats {
     /// The rows of the new spans.
     pub rows: Range<u32>,
-    /// Ordinals of the traces that this table had no span of before.
+    /// Ordinals of the traces that are new to this table.
     pub new_traces: Range<u32>,
     /// Spans that were left out because their bytes are damaged. Validated input has none.
     pub rejected: u32,
 }
 
-/// What is kept of a span beside its bytes.
+/// The fixed fields of a span, and the location of its bytes.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SpanTableRow {
     pub(crate) period: TimeInterval,
@@ -68,8 +68,8 @@ pub(crate) struct SpanTableRow {
     pub(crate) length: u32,
 }
 
-/// Copies of the fields of [`SpanTableRow`] that metrics read of all spans. A pass over one of these moves
-/// an eighth of the memory, while whoever reads a whole row still has one cache miss.
+/// Columnar copies of the fields of [`SpanTableRow`] that metrics queries scan. A scan of one
+/// column reads an eighth of the memory, while reading a whole row still takes one cache miss.
 #[derive(Debug, Default)]
 pub(crate) struct MetricsColumns {
     /// Zero if the span has no times.
@@ -101,32 +101,33 @@ impl MetricsColumns {
     }
 }
 
-/// What is kept of a trace.
+/// The state of a trace in a span table.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SpanTableTrace {
     pub(crate) id: TraceId,
     first: u32,
     last: u32,
-    /// Of all its rows: when they happened, how many there are.
+    /// The time range and the number of all its rows.
     period: TimeInterval,
     rows: u32,
     pub(crate) split: bool,
-    /// It has a span that came several times.
+    /// Whether it has a duplicate span.
     repeated: bool,
 }
 
-/// See the [module](self).
+/// An append-only, indexed table of spans in memory.
 #[derive(Debug)]
 pub struct SpanTable {
     seed: u64,
     chunks: Vec<Bytes>,
     chunk_bytes: usize,
     rows: Vec<SpanTableRow>,
-    scanned: MetricsColumns,
-    /// The trace of each row, apart because a search looks at it for every row it finds.
-    trace_of: Vec<u32>,
-    /// The next row of the same trace. Kept outside of [`SpanTableRow`], so walking a trace loads no rows.
-    next_of: Vec<u32>,
+    metrics_columns: MetricsColumns,
+    /// The trace of each row. This is a separate column because a search reads it for every match.
+    row_traces: Vec<u32>,
+    /// The next row of the same trace. Kept outside of [`SpanTableRow`], so walking a trace loads
+    /// no rows.
+    next_rows: Vec<u32>,
     traces: Vec<SpanTableTrace>,
     /// See [`SpanTable::newest_starts`].
     newest_starts: Vec<u64>,
@@ -135,28 +136,28 @@ pub struct SpanTable {
     trace_index: HashTable<u32>,
     /// The first row of every span, by the hash of its identity.
     identities: HashTable<(u32, u32)>,
-    /// The traces with a span that came several times.
+    /// The traces with a duplicate span.
     repeated: Vec<u32>,
     resources: RecordInterner<ResourceRecord>,
     scopes: RecordInterner<ScopeRecord>,
     terms: TermStore,
-    guess: KeyPredictor,
+    predictor: KeyPredictor,
     /// The earliest start and the latest end of all rows.
     bounds: Option<(u64, u64)>,
 }
 
 impl SpanTable {
-    /// An empty table. `seed` goes into its hash tables and should not be guessable by those who
-    /// send spans; it has no influence on any answer.
+    /// Creates an empty table. `seed` randomises its hash tables, and should not be guessable by
+    /// senders. It does not affect any result.
     pub fn new(seed: u64) -> SpanTable {
         SpanTable {
             seed,
             chunks: Vec::new(),
             chunk_bytes: 0,
             rows: Vec::new(),
-            scanned: MetricsColumns::default(),
-            trace_of: Vec::new(),
-            next_of: Vec::new(),
+            metrics_columns: MetricsColumns::default(),
+            row_traces: Vec::new(),
+            next_rows: Vec::new(),
             traces: Vec::new(),
             newest_starts: Vec::new(),
             split: Vec::new(),
@@ -166,21 +167,21 @@ impl SpanTable {
             resources: RecordInterner::new(seed),
             scopes: RecordInterner::new(seed),
             terms: TermStore::new(seed),
-            guess: KeyPredictor::default(),
+            predictor: KeyPredictor::default(),
             bounds: None,
         }
     }
 
-    /// Appends the spans of an encoded, uncompressed OTLP `TracesData` in their order and keeps
-    /// the buffer.
+    /// Appends the spans of an encoded, uncompressed OTLP `TracesData` in their order and keeps the
+    /// buffer.
     ///
     /// # Errors
-    /// [`BlockError::NotOtlp`] when the bytes do not even divide into spans and
-    /// [`BlockError::Limit`] when the table is full; the table is unchanged then. A span whose
-    /// own bytes are damaged is left out and counted.
+    /// [`BlockError::NotOtlp`] when the bytes cannot be split into spans and [`BlockError::Limit`]
+    /// when the table is full; the table is then unchanged. A span whose own bytes are damaged is
+    /// left out and counted.
     pub fn push(&mut self, traces_data: &Bytes) -> Result<TablePushStats, BlockError> {
-        let frames = read_frames(traces_data)?;
-        self.check_room(traces_data.len(), frames.spans.len())?;
+        let frames = read_batch_layout(traces_data)?;
+        self.check_capacity(traces_data.len(), frames.spans.len())?;
         let (first_row, first_trace) = (self.row_count(), self.trace_count());
         let mut rejected = 0;
         let mut at = usize::MAX;
@@ -190,8 +191,8 @@ impl SpanTable {
             let row = to_u32(self.rows.len());
             let raw = &traces_data[span.bytes.clone()];
             let has_ids = |view: &SpanView<'_>| view.trace().is_some() && view.span().is_some();
-            let (terms, guess) = (&mut self.terms, &mut self.guess);
-            let indexed = index_span(terms, guess, &mut extracted, raw, row, has_ids);
+            let (terms, predictor) = (&mut self.terms, &mut self.predictor);
+            let indexed = index_span(terms, predictor, &mut extracted, raw, row, has_ids);
             let ids =
                 indexed.ok().flatten().and_then(|view| Some((view, view.trace()?, view.span()?)));
             let Some((view, trace, id)) = ids else {
@@ -212,9 +213,9 @@ impl SpanTable {
             let (first, last) = self.bounds.unwrap_or((start, end));
             self.bounds = Some((first.min(start), last.max(end)));
             self.mark_if_duplicate(trace, row, id.0, view.kind);
-            self.trace_of.push(trace);
-            self.next_of.push(NO_ROW);
-            self.scanned.push(period, resource, view.kind, view.status_code);
+            self.row_traces.push(trace);
+            self.next_rows.push(NO_ROW);
+            self.metrics_columns.push(period, resource, view.kind, view.status_code);
             self.rows.push(SpanTableRow {
                 period,
                 span_id: id.0,
@@ -240,7 +241,7 @@ impl SpanTable {
         Ok(pushed)
     }
 
-    fn check_room(&self, bytes: usize, spans: usize) -> Result<(), BlockError> {
+    fn check_capacity(&self, bytes: usize, spans: usize) -> Result<(), BlockError> {
         if (self.rows.len() + spans) as u64 > ROWS_MAX {
             return Err(BlockError::Limit { what: "rows in a table", limit: ROWS_MAX });
         }
@@ -254,12 +255,12 @@ impl SpanTable {
     fn link_to_trace(&mut self, id: TraceId, row: u32, period: TimeInterval) -> u32 {
         if let Some(ordinal) = self.find(&id) {
             let trace = &mut self.traces[ordinal as usize];
-            self.next_of[trace.last as usize] = row;
+            self.next_rows[trace.last as usize] = row;
             trace.last = row;
-            let was_known = trace.period.is_known();
+            let had_times = trace.period.is_known();
             trace.period = trace.period.covering(period);
             trace.rows += 1;
-            if !was_known {
+            if !had_times {
                 self.record_start(ordinal, period.start);
             }
             return ordinal;
@@ -276,7 +277,7 @@ impl SpanTable {
         ordinal
     }
 
-    /// Takes the first start that is known of a trace: from then on it can only become earlier.
+    /// Records the first known start of a trace. Later spans can only move it earlier.
     fn record_start(&mut self, trace: u32, start: u64) {
         match self.newest_starts.get_mut((trace / NEWEST_STEP) as usize) {
             Some(newest) => *newest = start.max(*newest),
@@ -284,13 +285,16 @@ impl SpanTable {
         }
     }
 
-    /// Marks the trace if it has a span of that id and kind already.
+    /// Marks the trace if it has a span of that ID and kind already.
     fn mark_if_duplicate(&mut self, trace: u32, row: u32, id: [u8; 8], kind: i32) {
         let hash = shorten_hash(hash64(self.seed ^ u64::from(trace), &id));
-        let (rows, traces) = (&self.rows, &self.trace_of);
-        let is_same = |(kept, other): &(u32, u32)| {
+        let (rows, traces) = (&self.rows, &self.row_traces);
+        let is_same = |(stored_hash, other): &(u32, u32)| {
             let at = *other as usize;
-            *kept == hash && traces[at] == trace && rows[at].span_id == id && rows[at].kind == kind
+            *stored_hash == hash
+                && traces[at] == trace
+                && rows[at].span_id == id
+                && rows[at].kind == kind
         };
         if self.identities.find(widen_hash(hash), is_same).is_none() {
             self.identities
@@ -301,26 +305,25 @@ impl SpanTable {
         }
     }
 
-    /// Whether the span of a row is the server's side of a call whose client's side has the same id
-    /// and lies below `rows_max`.
-    pub(crate) fn is_called(&self, row: u32, rows_max: u32) -> bool {
+    /// Whether the row is a server span that shares its ID with a client span below `rows_max`.
+    pub(crate) fn is_shared_id_server_span(&self, row: u32, rows_max: u32) -> bool {
         let (Some(span), Some(trace)) = (self.rows.get(row as usize), self.trace_of_row(row))
         else {
             return false;
         };
         let hash = shorten_hash(hash64(self.seed ^ u64::from(trace), &span.span_id));
-        let is_client = |(kept, other): &(u32, u32)| {
+        let is_client = |(stored_hash, other): &(u32, u32)| {
             let (at, other) = (*other as usize, *other);
-            *kept == hash
+            *stored_hash == hash
                 && other < rows_max
-                && self.trace_of[at] == trace
+                && self.row_traces[at] == trace
                 && self.rows[at].span_id == span.span_id
                 && self.rows[at].kind == kind::CLIENT
         };
         span.kind == kind::SERVER && self.identities.find(widen_hash(hash), is_client).is_some()
     }
 
-    /// The ordinals of the traces with a span that came several times, in no particular order.
+    /// The ordinals of the traces with a duplicate span, in no particular order.
     pub fn repeated_traces(&self) -> &[u32] {
         &self.repeated
     }
@@ -332,7 +335,7 @@ impl SpanTable {
             .copied()
     }
 
-    /// Marks a trace as one whose other spans may be elsewhere. No effect on an unknown ordinal.
+    /// Marks a trace as split: it may have spans in other sources. Unknown ordinals are ignored.
     pub fn mark_split(&mut self, trace: u32) {
         if let Some(entry) = self.traces.get_mut(trace as usize)
             && !entry.split
@@ -352,23 +355,22 @@ impl SpanTable {
         &self.split
     }
 
-    /// The id of a trace by its ordinal.
     pub fn trace_id(&self, trace: u32) -> Option<TraceId> {
         self.traces.get(trace as usize).map(|trace| trace.id)
     }
 
-    /// How many spans there are. Rows are numbered from zero.
+    /// The number of spans. Rows are numbered from zero.
     pub fn row_count(&self) -> u32 {
         to_u32(self.rows.len())
     }
 
-    /// How many traces there are. Their ordinals count from zero in order of first appearance.
+    /// The number of traces. Their ordinals count from zero in order of first appearance.
     pub fn trace_count(&self) -> u32 {
         to_u32(self.traces.len())
     }
 
-    /// For every [`NEWEST_STEP`] traces in the order of their ordinals a time after which none of
-    /// them starts, nanoseconds since the epoch.
+    /// For each group of [`NEWEST_STEP`] consecutive traces, an upper bound of their start times,
+    /// in nanoseconds since the epoch.
     pub fn newest_starts(&self) -> &[u64] {
         &self.newest_starts
     }
@@ -390,7 +392,7 @@ impl SpanTable {
     }
 
     pub(crate) fn metrics_columns(&self) -> &MetricsColumns {
-        &self.scanned
+        &self.metrics_columns
     }
 
     pub(crate) fn traces(&self) -> &[SpanTableTrace] {
@@ -427,7 +429,7 @@ impl SpanTable {
             if row >= rows_max {
                 return None;
             }
-            next = *self.next_of.get(row as usize)?;
+            next = *self.next_rows.get(row as usize)?;
             Some(row)
         })
     }

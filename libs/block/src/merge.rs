@@ -1,16 +1,15 @@
-//! Merges blocks of one tenant, however large: traces come out one by one in the order of their
-//! ids, while of every block only the current pages are in memory. A trace of which one page of one
-//! block holds everything comes as a place in that page, from which
-//! [`BlockWriter::push_merged`](crate::BlockWriter::push_merged) carries its columns over; what
-//! lies in several places is put together and joined.
+//! Merges blocks of one tenant, of any size. Traces are produced in ID order, and only the current
+//! pages of each block are in memory. A trace that lies entirely in one page is returned as a
+//! reference into that page, from which
+//! [`BlockWriter::push_merged`](crate::BlockWriter::push_merged) copies its columns. Other traces
+//! are decoded and merged.
 //!
-//! Nothing is fetched here. [`BlockMerger::step`] names the pages that are needed to go on, whoever
-//! drives the merge reads and decodes them, says what shall not be kept, and hands them in.
+//! The merger does no I/O. [`BlockMerger::step`] requests pages. The caller reads and decodes them,
+//! and supplies them with a filter for the traces to keep.
 //!
 //! Invariants:
-//! - Ids ascend strictly, so what comes out can go straight into a [`crate::BlockWriter`].
-//! - Of several versions of a span the one is kept that the model's law prefers; the order of the
-//!   blocks has no influence.
+//! - Ids ascend strictly, so the output can go straight into a [`crate::BlockWriter`].
+//! - Duplicate spans are resolved as in [`Trace::merge`], regardless of the order of the blocks.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -24,27 +23,26 @@ use crate::reader::Block;
 /// A page that a merge needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PageRequest {
-    /// The block's number in the merge.
+    /// The index of the input block.
     pub input: usize,
     /// The page's number in the block.
     pub page: usize,
 }
 
-/// A trace, merged.
 #[derive(Debug, Clone)]
 pub struct MergedTrace {
-    /// Its id.
     pub id: TraceId,
     /// How many spans it has, one per identity.
     pub spans: usize,
-    /// Some fragment was marked: other spans may be elsewhere, in the merge or outside.
+    /// A fragment was marked as split, so the trace may have more spans inside or outside this
+    /// merge.
     pub split: bool,
     /// How many blocks had a fragment.
     pub fragments: usize,
-    /// How many spans were there more than once.
+    /// The number of duplicate spans that were dropped.
     pub duplicates: u64,
-    /// What each input had of it, by the number of the input, if the merge tells it and there are
-    /// several.
+    /// The fragment from each input, with the input's index. Empty unless there are several and
+    /// [`BlockMerger::with_fragment_reports`] was called.
     pub pieces: Vec<(usize, Trace)>,
     pub(crate) content: MergedSpans,
 }
@@ -52,16 +50,16 @@ pub struct MergedTrace {
 /// Where the spans of a merged trace are.
 #[derive(Debug, Clone)]
 pub(crate) enum MergedSpans {
-    /// Here.
+    /// Decoded and merged.
     Joined(Trace),
-    /// All in one page.
+    /// Still encoded, all in one page.
     Stored(StoredTrace),
 }
 
-/// A trace of which one page of one input holds everything.
+/// A trace that lies entirely in one page of one input.
 #[derive(Debug, Clone)]
 pub(crate) struct StoredTrace {
-    /// The block's number in the merge.
+    /// The index of the input block.
     pub(crate) input: usize,
     pub(crate) page: Arc<SpanPage>,
     /// The trace's number in the page.
@@ -70,10 +68,10 @@ pub(crate) struct StoredTrace {
 }
 
 impl MergedTrace {
-    /// The trace itself.
+    /// Returns the spans of the trace, and decodes them if necessary.
     ///
     /// # Errors
-    /// [`BlockError::Corrupt`] when the page refers to something that is not there.
+    /// [`BlockError::Corrupt`] when the page refers to a missing value.
     pub fn trace(&self) -> Result<Trace, BlockError> {
         match &self.content {
             MergedSpans::Joined(trace) => Ok(trace.clone()),
@@ -85,7 +83,7 @@ impl MergedTrace {
         }
     }
 
-    /// The number of the block that alone has the trace, if there is one.
+    /// The index of the input block, if the trace lies entirely in one of its pages.
     pub fn only_input(&self) -> Option<usize> {
         match &self.content {
             MergedSpans::Joined(_) => None,
@@ -94,14 +92,14 @@ impl MergedTrace {
     }
 }
 
-/// What a merge has to say.
+/// The result of [`BlockMerger::step`].
 #[derive(Debug, Clone)]
 pub enum MergeStep {
-    /// It needs these pages, one of each block at most.
+    /// The merge needs these pages, at most one per block.
     Pages(Vec<PageRequest>),
     /// The next trace.
     Trace(Box<MergedTrace>),
-    /// There is nothing more.
+    /// The merge is complete.
     End,
 }
 
@@ -109,19 +107,18 @@ pub enum MergeStep {
 #[derive(Debug, thiserror::Error)]
 #[error("{error}")]
 pub struct MergeInputError {
-    /// The block's number in the merge.
+    /// The index of the input block.
     pub input: usize,
-    /// What is wrong with it.
     #[source]
     pub error: BlockError,
 }
 
-/// A merge under way.
+/// A streaming k-way merge of blocks.
 #[derive(Debug)]
 pub struct BlockMerger {
     inputs: Vec<MergeInput>,
     current: Option<TraceInProgress>,
-    tells_pieces: bool,
+    reports_fragments: bool,
 }
 
 #[derive(Debug)]
@@ -131,9 +128,9 @@ struct MergeInput {
     next: usize,
     /// The page read last.
     page: Option<Arc<SpanPage>>,
-    /// What is left of it: traces with their numbers in the page.
+    /// Its remaining traces, with their indexes in the page.
     parts: VecDeque<(TraceId, usize)>,
-    /// The last trace handed in: ids of a block do not descend.
+    /// The last trace ID supplied, to check that the block is sorted.
     last: Option<TraceId>,
     cursor: PageCursor,
 }
@@ -144,7 +141,7 @@ struct TraceInProgress {
     fragments: Vec<PageFragment>,
 }
 
-/// What a page has of a trace.
+/// The spans of one trace in one page.
 #[derive(Debug)]
 struct PageFragment {
     input: usize,
@@ -153,7 +150,7 @@ struct PageFragment {
 }
 
 impl MergeInput {
-    fn wants_page(&self) -> bool {
+    fn needs_page(&self) -> bool {
         self.parts.is_empty() && self.next < self.block.pages().entries().len()
     }
 }
@@ -172,23 +169,22 @@ impl BlockMerger {
         BlockMerger {
             inputs: blocks.into_iter().map(input).collect(),
             current: None,
-            tells_pieces: false,
+            reports_fragments: false,
         }
     }
 
-    /// The same merge, which also tells what each input had of a trace.
+    /// Makes the merge also report the fragment that each input had of a trace.
     #[must_use]
     pub fn with_fragment_reports(self) -> BlockMerger {
-        BlockMerger { tells_pieces: true, ..self }
+        BlockMerger { reports_fragments: true, ..self }
     }
 
-    /// The block with that number.
     pub fn block(&self, input: usize) -> Option<&Block> {
         Some(&self.inputs.get(input)?.block)
     }
 
-    /// Hands in the page that the block's turn is at. `keep` is asked about every trace in it, with
-    /// the number of its spans there; what it refuses is left out.
+    /// Supplies the next page of an input. `keep` is called with the ID and span count of each
+    /// trace in the page, and returns whether to keep it.
     ///
     /// # Errors
     /// [`BlockError::Corrupt`] when its traces do not follow those before.
@@ -198,7 +194,7 @@ impl BlockMerger {
         page: SpanPage,
         mut keep: impl FnMut(&TraceId, usize) -> bool,
     ) -> Result<(), BlockError> {
-        let Some(input) = self.inputs.get_mut(input).filter(|input| input.wants_page()) else {
+        let Some(input) = self.inputs.get_mut(input).filter(|input| input.needs_page()) else {
             return Err(BlockError::NotLoaded { section: "page" });
         };
         for (part, (id, rows)) in page.traces().enumerate() {
@@ -215,17 +211,17 @@ impl BlockMerger {
         Ok(())
     }
 
-    /// Goes on as far as it can.
+    /// Advances to the next trace, or until a page is needed.
     ///
     /// # Errors
-    /// [`MergeInputError`] when fragments cannot be put together because of one.
+    /// [`MergeInputError`] when a fragment cannot be decoded.
     pub fn step(&mut self) -> Result<MergeStep, MergeInputError> {
         loop {
-            let wanting = self.inputs.iter().enumerate().filter(|(_, input)| input.wants_page());
-            let wanted: Vec<PageRequest> =
-                wanting.map(|(at, input)| PageRequest { input: at, page: input.next }).collect();
-            if !wanted.is_empty() {
-                return Ok(MergeStep::Pages(wanted));
+            let exhausted = self.inputs.iter().enumerate().filter(|(_, input)| input.needs_page());
+            let requests: Vec<PageRequest> =
+                exhausted.map(|(at, input)| PageRequest { input: at, page: input.next }).collect();
+            if !requests.is_empty() {
+                return Ok(MergeStep::Pages(requests));
             }
             let heads = self.inputs.iter().filter_map(|input| Some(input.parts.front()?.0));
             let next = heads.min();
@@ -245,7 +241,7 @@ impl BlockMerger {
         }
     }
 
-    /// Takes what is loaded of a trace.
+    /// Collects the fragments of the current trace from the loaded pages.
     fn collect(&mut self, mut current: TraceInProgress) -> TraceInProgress {
         for (at, input) in self.inputs.iter_mut().enumerate() {
             let Some(page) = &input.page else { continue };
@@ -276,7 +272,7 @@ impl BlockMerger {
         Ok(Some(MergedTrace { id, spans, split, fragments: 1, duplicates: 0, pieces, content }))
     }
 
-    /// Puts the fragments together and joins them.
+    /// Decodes and merges the fragments.
     fn join(
         &mut self,
         id: TraceId,
@@ -288,15 +284,15 @@ impl BlockMerger {
         inputs.dedup();
         let mut traces = Vec::with_capacity(fragments.len());
         let mut pieces: Vec<(usize, Trace)> = Vec::new();
-        let mut had = 0;
+        let mut input_spans = 0;
         for PageFragment { input: at, page, part } in fragments {
             let MergeInput { block, cursor, .. } = &mut self.inputs[at];
             let spans = page.trace_part(part, cursor, block.records());
             let spans = spans.map_err(|error| MergeInputError { input: at, error })?;
-            had += spans.len();
-            if self.tells_pieces && inputs.len() > 1 {
-                match pieces.iter_mut().find(|(known, _)| *known == at) {
-                    Some((_, piece)) => piece.spans.extend_from_slice(&spans),
+            input_spans += spans.len();
+            if self.reports_fragments && inputs.len() > 1 {
+                match pieces.iter_mut().find(|(other, _)| *other == at) {
+                    Some((_, earlier)) => earlier.spans.extend_from_slice(&spans),
                     None => pieces.push((at, Trace { id, spans: spans.clone() })),
                 }
             }
@@ -308,7 +304,7 @@ impl BlockMerger {
             spans: trace.spans.len(),
             split,
             fragments: inputs.len(),
-            duplicates: (had - trace.spans.len()) as u64,
+            duplicates: (input_spans - trace.spans.len()) as u64,
             pieces,
             content: MergedSpans::Joined(trace),
         }))

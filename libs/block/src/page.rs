@@ -1,18 +1,17 @@
-//! Trace pages: the spans themselves, whole traces after each other, taken apart into columns of
-//! like values and compressed in pages of bounded size; and the directory that tells which page
-//! holds a trace.
+//! Trace pages: the spans, sorted by trace, shredded into columns and compressed in pages of
+//! bounded size. The page directory maps traces to pages.
 //!
-//! What stands in the columns section (ids, times, resource, kind, status, parent) is not repeated
+//! The fields in the columns section (IDs, times, resource, kind, status, parent) are not repeated
 //! in the page. The fields that a span has and their order, its *shape*, is kept once per block. A
-//! page holds which shape each row has and, field by field, the values. Putting a span together
-//! gives the bytes that were sent, to the last one.
+//! page holds which shape each row has and, field by field, the values. Reassembling a span gives
+//! exactly the bytes that were sent.
 //!
 //! Stored form: raw and packed length of the codes, raw and packed length of the text (varints),
 //! codes (zstd), text (zstd), plain bytes. In the order of writing: the smallest start of its
-//! traces (8 bytes, codes); number of traces (varint, codes); per trace its id (16 bytes, plain),
+//! traces (8 bytes, codes); number of traces (varint, codes); per trace its ID (16 bytes, plain),
 //! its start minus the smallest (varint, codes), its rows here (varint, codes); the rows' shapes
 //! and the rows' scopes as columns of numbers; then every field's values in the order of fields, as
-//! in [`values`]. A trace larger than a page has pages of its own; the parts repeat its id.
+//! in [`values`]. A trace larger than a page has pages of its own; the parts repeat its ID.
 
 mod assemble;
 mod copy;
@@ -42,10 +41,10 @@ use crate::format::services::ServiceDictionary;
 const PAGE: &str = "page";
 const DIRECTORY: &str = "page directory";
 
-/// Where a page is and what it begins with.
+/// An entry of the page directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PageEntry {
-    /// The id of its first trace.
+    /// The ID of its first trace.
     pub first_trace: TraceId,
     /// Its first row.
     pub first_row: u32,
@@ -57,13 +56,13 @@ pub struct PageEntry {
     pub bytes: Range<u64>,
     /// The bytes of its columns, counted from the beginning of the block.
     pub columns: Range<u64>,
-    /// How many bytes its spans have when they are put together.
+    /// The total size of its spans as OTLP.
     pub raw_length: u32,
     pub(crate) crc32c: u32,
     pub(crate) columns_crc32c: u32,
 }
 
-/// What a writer of pages leaves.
+/// The output of [`PagesWriter`].
 pub(crate) struct PageSections {
     pub(crate) pages: Vec<u8>,
     pub(crate) columns: Vec<u8>,
@@ -74,9 +73,9 @@ pub(crate) struct PageSections {
     pub(crate) entries: Vec<PageEntry>,
 }
 
-/// Number of pages; per page first trace id (16 bytes), rows, first trace ordinal minus that of the
-/// page before, length, length of the columns, length of the spans (varints), CRC-32C of the page
-/// and of its columns (4 bytes each).
+/// Encodes the page directory: number of pages; per page first trace ID (16 bytes), rows, first
+/// trace ordinal minus that of the page before, length, length of the columns, length of the spans
+/// (varints), CRC-32C of the page and of its columns (4 bytes each).
 fn put_directory(entries: &[PageEntry]) -> Vec<u8> {
     let mut out = Vec::new();
     put_varint(&mut out, entries.len() as u64);
@@ -95,7 +94,7 @@ fn put_directory(entries: &[PageEntry]) -> Vec<u8> {
     out
 }
 
-/// Which page holds what.
+/// Maps traces and rows to pages.
 #[derive(Debug, Clone)]
 pub struct PageDirectory {
     entries: Vec<PageEntry>,
@@ -104,8 +103,8 @@ pub struct PageDirectory {
 }
 
 impl PageDirectory {
-    /// Reads the raw directory of pages that fill `pages` of the block, and their columns
-    /// `columns`.
+    /// Parses the directory. `pages` and `columns` are the byte ranges of those sections in the
+    /// block.
     pub(crate) fn parse(
         raw: &[u8],
         pages: Range<u64>,

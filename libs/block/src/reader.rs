@@ -1,8 +1,9 @@
-//! Reads a block: opened from its tail, then asked for what each step needs.
+//! Reads a block, starting from its tail.
 //!
-//! The block itself fetches nothing. [`BlockFooter::section_range`] and [`PageDirectory`] say which
-//! bytes to get; methods take those bytes, verify them and answer.
+//! A block does no I/O. [`BlockFooter::section_range`] and [`PageDirectory`] give the byte ranges
+//! to fetch, and the methods verify and decode those bytes.
 
+mod index_directory;
 mod parts;
 
 use std::ops::Range;
@@ -13,7 +14,7 @@ use clew_model::TraceId;
 use clew_model::trace::{ResourceRecord, ScopeRecord, Trace};
 use clew_rollup::Rollup;
 
-use self::parts::IndexDirectory;
+use self::index_directory::IndexDirectory;
 use crate::columns::open_chunks;
 use crate::encoding::codec::{Decompressor, SectionReader, verify_checksum};
 use crate::error::BlockError;
@@ -31,7 +32,7 @@ use crate::index::{
 use crate::page::{BlockRecords, PageDirectory, SpanPage, SpanShapes};
 use crate::term::{KeyScope, SENDER_WEIGHT};
 
-/// The ids of traces whose other spans may be elsewhere, ascending.
+/// The ascending IDs of split traces, which may have spans in other sources.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SplitIds(Vec<TraceId>);
 
@@ -49,12 +50,10 @@ impl SplitIds {
         Ok(SplitIds(ids))
     }
 
-    /// The ids, ascending.
     pub fn ids(&self) -> &[TraceId] {
         &self.0
     }
 
-    /// Whether the trace is one of them.
     pub fn contains(&self, id: &TraceId) -> bool {
         self.0.binary_search(id).is_ok()
     }
@@ -69,7 +68,7 @@ pub struct Block {
     filter: Arc<TraceFilter>,
     split: Arc<SplitIds>,
     keys: Arc<BlockKeys>,
-    /// Where the parts of the index are, if the block says so in its tail.
+    /// The offsets of the index parts. Blocks of earlier releases have none.
     directory: Option<IndexDirectory>,
 }
 
@@ -127,12 +126,10 @@ impl Block {
         })
     }
 
-    /// What the block is.
     pub fn footer(&self) -> &BlockFooter {
         &self.footer
     }
 
-    /// Which page holds what.
     pub fn pages(&self) -> &PageDirectory {
         &self.pages
     }
@@ -142,22 +139,20 @@ impl Block {
         &self.records
     }
 
-    /// The trace-id filter.
     pub fn filter(&self) -> &Arc<TraceFilter> {
         &self.filter
     }
 
-    /// The ids of traces whose other spans may be elsewhere.
     pub fn split_ids(&self) -> &Arc<SplitIds> {
         &self.split
     }
 
-    /// The byte range of the list of traces that were removed with age, if there is one.
+    /// The byte range of the list of traces that sampling removed, if there is one.
     pub fn removed_range(&self) -> Option<Range<u64>> {
         self.footer.section_range(SectionKind::Removed).ok()
     }
 
-    /// Reads that list.
+    /// Parses the section at [`Block::removed_range`].
     ///
     /// # Errors
     /// [`BlockError::Corrupt`] when it is damaged.
@@ -165,16 +160,16 @@ impl Block {
         RemovedTraces::parse(&self.verify_section(SectionKind::Removed, section)?)
     }
 
-    /// Whether some spans stand for others that their senders have not sent: their trace state may
-    /// say so, or an attribute of that name.
+    /// Whether any span has a sampling weight from its sender, in its trace state or in the named
+    /// attribute.
     pub fn has_sender_weights(&self, attribute: Option<&str>) -> bool {
         let has = |scope, name: &str| self.keys.find(scope, name.as_bytes()).is_some();
         has(KeyScope::Intrinsic, SENDER_WEIGHT)
             || attribute.is_some_and(|name| has(KeyScope::Span, name))
     }
 
-    /// What each attribute costs in the index, as far as its key table tells: posting lists and
-    /// columns of its own, not its share of the dictionary.
+    /// The index size of each attribute according to the key table: its own posting lists and
+    /// columns, without its share of the dictionary.
     pub fn key_costs(&self) -> Vec<KeyCost> {
         self.keys.all().iter().map(KeyCost::from_key).collect()
     }
@@ -230,8 +225,8 @@ impl Block {
         self.footer.section_range(SectionKind::Skeletons).ok()
     }
 
-    /// The skeletons of the traces that were probably split when the block was flushed, from the
-    /// bytes of their section, as `clew_rollup` reads them.
+    /// The verified section with the span trees of traces that were probably split at flush time,
+    /// for `clew_rollup` to decode.
     ///
     /// # Errors
     /// [`BlockError::Corrupt`].
@@ -346,8 +341,8 @@ impl Block {
         SpanPage::decode(packed, columns, entry, &self.records)
     }
 
-    /// The spans of a trace from the pages that [`PageDirectory::pages_for_trace`] names, in that order.
-    /// `None` if the block does not have the trace.
+    /// The spans of a trace from the pages that [`PageDirectory::pages_for_trace`] names, in that
+    /// order. `None` if the block does not have the trace.
     ///
     /// # Errors
     /// [`BlockError::Corrupt`].
@@ -377,18 +372,17 @@ impl Block {
     }
 }
 
-/// What an attribute costs in the index of a block.
+/// The size of an attribute in the index of a block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyCost {
-    /// Whose attribute: `intrinsic`, `span`, `event` or `link`.
+    /// One of `intrinsic`, `span`, `event` or `link`.
     pub scope: &'static str,
-    /// Its name.
     pub name: String,
     /// Bytes of posting lists and columns of its own.
     pub bytes: u64,
     /// How many spans have it.
     pub rows: u64,
-    /// How many distinct values it has; of rare ones each counts.
+    /// The number of distinct values. Each occurrence of a rare value counts as distinct.
     pub values: u64,
 }
 
@@ -396,7 +390,7 @@ impl KeyCost {
     fn from_key(key: &BlockKey) -> KeyCost {
         let rare = [&key.rare_texts, &key.rare_ints, &key.rare_floats];
         let rare = || rare.iter().filter_map(|rare| rare.as_ref());
-        let bytes = key.postings.len() + rare().map(|rare| rare.place.len()).sum::<usize>();
+        let bytes = key.postings.len() + rare().map(|rare| rare.range.len()).sum::<usize>();
         let values = u64::from(key.terms) + rare().map(|rare| u64::from(rare.count)).sum::<u64>();
         KeyCost {
             scope: key.scope.as_str(),
@@ -411,17 +405,11 @@ impl KeyCost {
 /// The sections a search needs: their byte ranges, or their bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SearchSections<T> {
-    /// [`SectionKind::Traces`].
     pub traces: T,
-    /// [`SectionKind::Dictionary`].
     pub dictionary: T,
-    /// [`SectionKind::Postings`].
     pub postings: T,
-    /// [`SectionKind::Locator`].
     pub locator: T,
-    /// [`SectionKind::Numbers`].
     pub numbers: T,
-    /// [`SectionKind::Columns`].
     pub columns: T,
     /// [`SectionKind::Links`]; nothing if the block has none.
     pub links: T,
@@ -432,7 +420,7 @@ fn range_in_tail(
     section: &SectionEntry,
     tail: usize,
 ) -> Option<Range<usize>> {
-    // The footer's own length is what lies between its start and the tail's end.
+    // The tail ends where the block ends.
     let tail_start = footer.block_length().checked_sub(tail as u64)?;
     let start = usize::try_from(section.bytes.start.checked_sub(tail_start)?).ok()?;
     let length = usize::try_from(section.bytes.end - section.bytes.start).ok()?;

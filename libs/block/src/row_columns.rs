@@ -1,7 +1,7 @@
-//! Values of many rows at once, the same way from a table in memory and from a section of a block:
-//! what metrics are worked out from without decoding a span.
+//! Batch access to the columns of a span table or a block, so that metrics queries need not decode
+//! spans.
 //!
-//! Rows are given ascending, and every list that comes back has one entry for each.
+//! Rows must be ascending, and every returned list has one entry per row.
 
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
@@ -24,12 +24,11 @@ use crate::memtable::{SpanTable, TableView};
 use crate::rowset::row_set::{RowSet, contiguous_entries};
 use crate::term::{KeyScope, SENDER_WEIGHT};
 
-/// Takes what is known of a trace.
+/// Receives the ordinal, duration, and root name and service of a trace.
 pub type TraceVisitor<'a> = dyn FnMut(u32, u64, Option<(&str, &str)>) + 'a;
 
-/// See the [module](self).
+/// Reads the values of many rows at once.
 pub trait RowColumns {
-    /// How many rows there are.
     fn row_count(&self) -> u32;
 
     /// The steps in which spans start.
@@ -41,19 +40,20 @@ pub trait RowColumns {
     /// When spans start, in nanoseconds since the epoch.
     fn starts(&self, rows: &[u32]) -> Vec<u64>;
 
-    /// How many bytes spans take as OTLP. A block knows the mean of those that lie near.
+    /// The size of each span as OTLP. A block returns the mean size in the span's page.
     fn sizes(&self, rows: &[u32]) -> Vec<u64>;
 
     /// Durations in nanoseconds.
     fn durations(&self, rows: &[u32]) -> Vec<u64>;
 
-    /// The same, roughly. A block has to read much less for these.
+    /// Quantized durations, for which a block has to read much less.
     fn rough_durations(&self, rows: &[u32]) -> Vec<QuantizedDuration>;
 
     /// The ordinals of resources.
     fn resources(&self, rows: &[u32]) -> Vec<u32>;
 
-    /// The entry of each row's resource in a list, or `u32::MAX` if it has none.
+    /// Uses each row's resource ordinal as an index into `entries`. Gives `u32::MAX` if it is out
+    /// of range.
     fn by_resource(&self, rows: &[u32], entries: &[u32]) -> Vec<u32>;
 
     /// Kinds as OTLP numbers them.
@@ -65,16 +65,16 @@ pub trait RowColumns {
     /// The ordinals of traces.
     fn traces(&self, rows: &[u32]) -> Vec<u32>;
 
-    /// How many traces those of the rows stand for; `None` if each stands for itself alone.
+    /// The sampling weight of each row's trace. Empty if all weights are 1.
     fn weights(&self, _rows: &[u32]) -> Vec<u64> {
         Vec::new()
     }
 
-    /// Whether some spans stand for others that their senders have not sent: their trace state may
-    /// say so, or an attribute of that name.
+    /// Whether any span has a sampling weight from its sender, in its trace state or in the named
+    /// attribute.
     fn has_sender_weights(&self, attribute: Option<&str>) -> bool;
 
-    /// Visits the weights that trace states give to rows, all or those `within`.
+    /// Visits the sampling weights from trace states, for all rows or those `within`.
     ///
     /// # Errors
     /// [`BlockError::Corrupt`] when the index is damaged.
@@ -88,7 +88,7 @@ pub trait RowColumns {
     /// name and the service of its root, if that is here.
     ///
     /// # Errors
-    /// [`BlockError`]; none is known.
+    /// No current implementation fails.
     fn visit_traces(&self, visit: &mut TraceVisitor<'_>) -> Result<(), BlockError>;
 
     /// The start and end time of each row's trace. Only blocks support this.
@@ -101,15 +101,15 @@ pub trait RowColumns {
         None
     }
 
-    /// How many resources there are.
+    /// The number of resources.
     fn resource_count(&self) -> u32;
 
     /// The encoded message of a resource.
     fn resource_message(&self, ordinal: u32) -> &[u8];
 
-    /// Visits the values that rows, all or those `within`, have under an attribute of spans, a name
-    /// or a status message. Returns the rows whose value the index does not hold as a whole; rows
-    /// that are neither visited nor returned have none.
+    /// Visits the values of a span attribute, name or status message, for all rows or those
+    /// `within`. Returns the rows whose complete value is not in the index. All other rows have no
+    /// value.
     ///
     /// # Errors
     /// [`BlockError::Corrupt`] when the index is damaged.
@@ -123,13 +123,14 @@ pub trait RowColumns {
     /// The names of the attributes that spans have.
     fn attribute_names(&self) -> Vec<Arc<str>>;
 
-    /// Asks for the narrow columns of a block, without reading a value.
+    /// Requests the narrow columns of a block, without reading a value.
     fn require_narrow(&self, _grid: &StepGrid, _resources: bool, _durations: bool) {}
 
-    /// The same for all that [`RowColumns::each_value`] may need.
+    /// Requests all index parts that [`RowColumns::each_value`] may need.
     fn require_values(&self) {}
 
-    /// Whether any of the rows may have an attribute, as far as that is quick to tell.
+    /// Whether any of the rows may have an attribute. Returns true if there is no cheap way to
+    /// tell.
     ///
     /// # Errors
     /// [`BlockError::Corrupt`] when the index is damaged.
@@ -160,14 +161,17 @@ fn attribute_names(source: &impl IndexSource) -> Vec<Arc<str>> {
 }
 
 fn is_weighted(source: &impl IndexSource, attribute: Option<&str>) -> bool {
-    let of_state = source.key(KeyScope::Intrinsic, SENDER_WEIGHT.as_bytes());
-    let of_attribute = || source.key(KeyScope::Span, attribute?.as_bytes());
-    of_state.is_some() || of_attribute().is_some()
+    let state_key = source.key(KeyScope::Intrinsic, SENDER_WEIGHT.as_bytes());
+    let attribute_key = || source.key(KeyScope::Span, attribute?.as_bytes());
+    state_key.is_some() || attribute_key().is_some()
 }
 
-fn visit_all(source: &impl IndexSource, visit: &mut TraceVisitor<'_>) -> Result<(), BlockError> {
-    source.visit_traces(&mut |ordinal, facts| {
-        visit(ordinal, facts.end.saturating_sub(facts.start), facts.root);
+fn visit_trace_durations(
+    source: &impl IndexSource,
+    visit: &mut TraceVisitor<'_>,
+) -> Result<(), BlockError> {
+    source.visit_traces(&mut |ordinal, info| {
+        visit(ordinal, info.end.saturating_sub(info.start), info.root);
         ControlFlow::Continue(())
     })
 }
@@ -185,7 +189,7 @@ fn common_step(trace: TraceEntry<'_>, grid: &StepGrid) -> Option<u32> {
 
 /// Appends the steps of rows of one trace. These are sorted by start, so few starts have to be
 /// read.
-fn put_steps(
+fn append_steps(
     steps: &mut Vec<u32>,
     mut rows: &[u32],
     grid: &StepGrid,
@@ -193,13 +197,13 @@ fn put_steps(
 ) {
     while let [first, later @ ..] = rows {
         let (at, until) = grid.step_until(start(*first));
-        let mut is_along = |row: &u32| start(*row) <= until;
-        let along = match later.last().is_none_or(&mut is_along) {
+        let mut is_in_same_step = |row: &u32| start(*row) <= until;
+        let same_step = match later.last().is_none_or(&mut is_in_same_step) {
             true => later.len(),
-            false => later.partition_point(is_along),
+            false => later.partition_point(is_in_same_step),
         };
-        steps.resize(steps.len() + 1 + along, at);
-        rows = &later[along..];
+        steps.resize(steps.len() + 1 + same_step, at);
+        rows = &later[same_step..];
     }
 }
 
@@ -218,13 +222,13 @@ impl RowColumns for &BlockSearcher {
             match common_step(trace, grid) {
                 Some(step) => steps.resize(steps.len() + rows.len(), step),
                 None => {
-                    put_steps(&mut steps, rows, grid, |row| {
+                    append_steps(&mut steps, rows, grid, |row| {
                         trace.start().saturating_add(offset(row))
                     });
                 }
             }
         });
-        // Without its trace table, an index knows none of the starts.
+        // Pad the result if the trace table is not loaded.
         steps.resize(rows.len(), NO_STEP);
         steps
     }
@@ -239,7 +243,7 @@ impl RowColumns for &BlockSearcher {
         BlockSearcher::traces(self).for_each_run(rows, |_, trace, rows| {
             starts.extend(rows.iter().map(|row| trace.start().saturating_add(offset(*row))));
         });
-        // Without its trace table, an index knows none of the starts.
+        // Pad the result if the trace table is not loaded.
         starts.resize(rows.len(), 0);
         starts
     }
@@ -292,7 +296,7 @@ impl RowColumns for &BlockSearcher {
     }
 
     fn visit_traces(&self, visit: &mut TraceVisitor<'_>) -> Result<(), BlockError> {
-        visit_all(*self, visit)
+        visit_trace_durations(*self, visit)
     }
 
     fn has_sender_weights(&self, attribute: Option<&str>) -> bool {
@@ -351,13 +355,13 @@ impl RowColumns for &BlockSearcher {
 
     fn require_narrow(&self, grid: &StepGrid, resources: bool, durations: bool) {
         let parts = self.parts();
-        if parts.has_narrow && StartSecondsColumn::grid_in_seconds(grid).is_some() {
+        if parts.has_narrow_columns && StartSecondsColumn::grid_in_seconds(grid).is_some() {
             parts.seconds();
         }
-        if parts.has_narrow && durations {
+        if parts.has_narrow_columns && durations {
             parts.rough_durations();
         }
-        if parts.has_narrow && resources {
+        if parts.has_narrow_columns && resources {
             parts.row_resources();
         }
     }
@@ -401,17 +405,17 @@ impl RowColumns for TableView<'_> {
     }
 
     fn steps(&self, rows: &[u32], grid: &StepGrid) -> Vec<u32> {
-        let scanned = self.table().metrics_columns();
+        let columns = self.table().metrics_columns();
         let exactly = |row: &u32| grid.step_at(self.table().row_start(*row));
-        let Some(of_seconds) = StartSecondsColumn::grid_in_seconds(grid) else {
+        let Some(second_grid) = StartSecondsColumn::grid_in_seconds(grid) else {
             return rows.iter().map(exactly).collect();
         };
-        let mut steps = match contiguous_entries(&scanned.seconds, rows) {
-            Some(seconds) => of_seconds.steps_at(seconds),
-            None => of_seconds.steps_at(&gather(&scanned.seconds, rows, u32::from)),
+        let mut steps = match contiguous_entries(&columns.seconds, rows) {
+            Some(seconds) => second_grid.steps_at(seconds),
+            None => second_grid.steps_at(&gather(&columns.seconds, rows, u32::from)),
         };
-        if scanned.lacks_seconds {
-            let is_unknown = |row: &u32| scanned.seconds.get(*row as usize) == Some(&0);
+        if columns.lacks_seconds {
+            let is_unknown = |row: &u32| columns.seconds.get(*row as usize) == Some(&0);
             let unknown = steps.iter_mut().zip(rows).filter(|(_, row)| is_unknown(row));
             unknown.for_each(|(step, row)| *step = exactly(row));
         }
@@ -462,7 +466,7 @@ impl RowColumns for TableView<'_> {
     }
 
     fn visit_traces(&self, visit: &mut TraceVisitor<'_>) -> Result<(), BlockError> {
-        visit_all(self, visit)
+        visit_trace_durations(self, visit)
     }
 
     fn has_sender_weights(&self, attribute: Option<&str>) -> bool {

@@ -1,8 +1,8 @@
-//! Terms: how a value of an attribute or intrinsic becomes bytes whose order is the order of the
-//! values, so that one dictionary answers equality, ranges, prefixes and existence.
+//! Terms: an order-preserving byte encoding of attribute and intrinsic values, so that one
+//! dictionary supports equality, ranges, prefixes and existence.
 //!
-//! A term is (key, type code, value bytes). Numbers are eight big-endian bytes whose bytewise
-//! order is the numeric order; text is its bytes. Text longer than [`STRING_BYTES_MAX`] is cut and
+//! A term is (key, type code, value bytes). Numbers are eight big-endian bytes whose bytewise order
+//! is the numeric order; text is its bytes. Text longer than [`STRING_BYTES_MAX`] is truncated and
 //! gets a hash, so a lookup of such text yields candidates only.
 
 pub(crate) mod extract;
@@ -18,11 +18,11 @@ use crate::encoding::hash::hash64;
 
 /// Type codes, part of the block format. Codes of array elements have [`code::ARRAY`] added.
 pub(crate) mod code {
-    /// The attribute is there, but has no value that could be compared: bytes, lists, nothing.
+    /// The attribute exists, but its value is not comparable: bytes, a key-value list or empty.
     pub(crate) const PRESENT: u8 = 0x01;
     /// Text.
     pub(crate) const STRING: u8 = 0x10;
-    /// The beginning of long text and its hash.
+    /// The prefix and hash of a long string.
     pub(crate) const LONG_STRING: u8 = 0x11;
     /// One byte, 0 or 1.
     pub(crate) const BOOL: u8 = 0x20;
@@ -46,17 +46,14 @@ pub(crate) const STRING_BYTES_MAX: usize = 256;
 /// The length of a [`code::LONG_STRING`] term: beginning and hash.
 pub(crate) const LONG_STRING_BYTES: usize = STRING_BYTES_MAX + 8;
 
-/// Whose attributes a key belongs to; the number is part of the block format.
+/// The scope of a key. The discriminants are part of the block format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]
 pub(crate) enum KeyScope {
     /// A field of the span itself, or a row's ordinal in another table.
     Intrinsic = 0,
-    /// The span's.
     Span = 1,
-    /// An event's.
     Event = 3,
-    /// A link's.
     Link = 4,
 }
 
@@ -115,8 +112,8 @@ pub(crate) mod intrinsic {
         ["name", "status", "kind", "statusMessage", "event:name", "root", "resource", "scope"];
 }
 
-/// How many spans one stands for that its sender has sampled: a double under this key, for spans
-/// whose trace state says so. Unlike those of [`intrinsic`], a table may lack the key.
+/// The key of the sampling weight from a span's trace state, as a double. Unlike the keys of
+/// [`intrinsic`], it may be absent from a table.
 pub(crate) const SENDER_WEIGHT: &str = "senderWeight";
 
 /// The bytes of one value, borrowed where they exist.
@@ -126,7 +123,7 @@ pub(crate) enum TermBytes<'a> {
     Borrowed(&'a [u8]),
     /// A number.
     Word([u8; 8]),
-    /// One byte or none.
+    /// A single byte.
     Byte(u8),
     /// Text to be cut and hashed.
     Long(&'a [u8]),
@@ -134,7 +131,7 @@ pub(crate) enum TermBytes<'a> {
     Empty,
 }
 
-/// Calls `put` with the bytes of `value` as they stand in a term.
+/// Calls `put` with the encoded bytes of `value`.
 #[inline]
 pub(crate) fn with_bytes<R>(value: &TermBytes<'_>, put: impl FnOnce(&[u8]) -> R) -> R {
     match value {
@@ -269,7 +266,7 @@ pub(crate) const fn kind_byte(kind: i32) -> u8 {
     }
 }
 
-/// The byte of a status word.
+/// The indexed byte of a TraceQL status.
 pub(crate) const fn status_code(status: SpanStatus) -> u8 {
     match status {
         SpanStatus::Unset => 0,
@@ -278,7 +275,7 @@ pub(crate) const fn status_code(status: SpanStatus) -> u8 {
     }
 }
 
-/// The byte of a kind word.
+/// The indexed byte of a TraceQL kind.
 pub(crate) const fn kind_code(kind: SpanKind) -> u8 {
     match kind {
         SpanKind::Unspecified => 0,
@@ -290,12 +287,12 @@ pub(crate) const fn kind_code(kind: SpanKind) -> u8 {
     }
 }
 
-/// What the value of a term tells.
+/// The result of decoding a term.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum DecodedTerm {
     /// The whole value.
     Value(Static),
-    /// It was too long to be kept.
+    /// A long string, of which only the prefix and hash are stored.
     Long,
     /// It cannot be compared.
     Incomparable,
@@ -355,14 +352,14 @@ mod tests {
     }
 
     #[test]
-    fn zeros_are_one_and_nan_is_above_infinity() {
+    fn zeros_encode_equally_and_nan_is_above_infinity() {
         assert_eq!(encode_float(0.0), encode_float(-0.0));
         assert_eq!(encode_float(f64::NAN), encode_float(-f64::NAN));
         assert!(encode_float(f64::NAN) > encode_float(f64::INFINITY));
     }
 
     #[test]
-    fn long_text_is_told_apart_behind_its_beginning() {
+    fn long_strings_with_a_common_prefix_differ() {
         let a = "a".repeat(STRING_BYTES_MAX) + "x";
         let b = "a".repeat(STRING_BYTES_MAX) + "y";
         assert_ne!(long_string(a.as_bytes()), long_string(b.as_bytes()));

@@ -1,100 +1,53 @@
 //! Writes blocks: from span tables at flush, or from merged traces in compaction.
 //!
-//! Both ways bring the spans of one trace after the other into final order, trace by trace in
-//! ascending order of ids; the row of a span is its position. What is written per trace goes
-//! through the assembler; the index is written at the end, from interned terms.
+//! In both cases, traces are written in ascending ID order, and the row of a span is its position.
+//! The assembler writes each trace. The index is written at the end, from interned terms.
 
 mod assemble;
 mod copy;
 mod narrow;
 mod open_traces;
+mod options;
 mod parents;
 mod rollup;
 mod tables;
 
 use std::sync::Arc;
 
+use clew_model::TimeInterval;
 use clew_model::otlp::SpanView;
 use clew_model::trace::{ResourceRecord, ScopeRecord, Trace};
 use clew_model::wire::WireError;
-use clew_model::{TenantId, TimeInterval};
 use clew_rollup::Rollup;
 
-use self::assemble::{BlockAssembler, PositionedSpan};
-use self::copy::CopySource;
+use self::assemble::BlockAssembler;
+pub use self::options::{BlockMeta, BlockOptions, TraceFlags};
+use self::parents::PositionedSpan;
 pub use self::rollup::write_rollup;
 pub use self::tables::{TablePrefix, write_block};
 use crate::error::BlockError;
-use crate::format::compaction_meta::CompactionMeta;
-use crate::format::footer::BlockOrigin;
 use crate::format::removed_traces::RemovedTraces;
 use crate::index::MappedTermStore;
+use crate::page::RowCopier;
 use crate::term::extract::{KeyPredictor, TermExtractor, index_span};
 use crate::term::store::TermStore;
 
-/// How a block is written. The defaults are measured, see `docs/design/block-format.md`.
-#[derive(Debug, Clone, Copy)]
-pub struct BlockOptions {
-    /// The zstd level of pages.
-    pub page_level: i32,
-    /// How many bytes the spans of a page should have, at most 16 MiB.
-    pub page_bytes: usize,
-    /// Whether the block gets a rollup. Those of earlier writers have none.
-    pub rollup: bool,
-    /// Whether the rollup has `*` in the place of ids in names.
-    pub replace_ids: bool,
-    /// A flush stores the skeletons of its open traces if they have at most this percentage of its
-    /// spans. They take about 25 bytes per span.
-    pub open_percent_max: u8,
+/// The writer's state for one input block of a merge.
+#[derive(Debug, Default)]
+struct CopySource {
+    copier: RowCopier,
+    /// Maps its resource and scope ordinals to those of the output block.
+    resources: Vec<u32>,
+    scopes: Vec<u32>,
 }
 
-impl Default for BlockOptions {
-    fn default() -> BlockOptions {
-        BlockOptions {
-            page_level: 1,
-            page_bytes: 512 << 10,
-            rollup: true,
-            replace_ids: false,
-            open_percent_max: 25,
-        }
-    }
-}
-
-/// What a block says of itself beside its content.
-#[derive(Debug, Clone)]
-pub struct BlockMeta {
-    /// Whose block it is.
-    pub tenant: TenantId,
-    /// Where its spans came from.
-    pub origin: BlockOrigin,
-    /// Keys of the objects it replaces.
-    pub lineage: Vec<String>,
-    /// What else is needed to rebuild a catalog.
-    pub compaction_meta: CompactionMeta,
-}
-
-/// What is known of a trace beside its spans.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub struct TraceFlags {
-    /// Other spans of it may be elsewhere.
-    pub split: bool,
-    /// How many traces it stands for under sampling.
-    pub weight: f32,
-}
-
-impl Default for TraceFlags {
-    fn default() -> TraceFlags {
-        TraceFlags { split: false, weight: 1.0 }
-    }
-}
-
-/// Writes a block from merged traces that come in ascending order of their ids.
+/// Writes a block from merged traces that come in ascending order of their IDs.
 pub struct BlockWriter {
     assembler: BlockAssembler,
     terms: TermStore,
-    guess: KeyPredictor,
+    predictor: KeyPredictor,
     span_bytes: u64,
-    /// By input of the merge that traces come from.
+    /// Indexed by merge input.
     inputs: Vec<CopySource>,
 }
 
@@ -117,7 +70,7 @@ impl BlockWriter {
         Ok(BlockWriter {
             assembler: BlockAssembler::new(options, meta, seed)?,
             terms: TermStore::new(seed),
-            guess: KeyPredictor::default(),
+            predictor: KeyPredictor::default(),
             span_bytes: 0,
             inputs: Vec::new(),
         })
@@ -128,7 +81,7 @@ impl BlockWriter {
         self.assembler.rows()
     }
 
-    /// How many bytes of OTLP those are: memory grows with them.
+    /// The size of the spans so far as OTLP. Memory use is proportional to it.
     pub const fn span_bytes(&self) -> u64 {
         self.span_bytes
     }
@@ -136,10 +89,10 @@ impl BlockWriter {
     /// Appends a merged trace. A trace without spans is left out.
     ///
     /// # Errors
-    /// [`BlockError::OutOfOrder`] when the id is not above that of the trace before,
+    /// [`BlockError::OutOfOrder`] when the ID is not above that of the trace before,
     /// [`BlockError::NotOtlp`] when a span is damaged, [`BlockError::Limit`] when the block is
-    /// full. The writer is of no use after an error.
-    pub fn push_trace(&mut self, trace: &Trace, marks: TraceFlags) -> Result<(), BlockError> {
+    /// full. The writer is unusable after an error.
+    pub fn push_trace(&mut self, trace: &Trace, flags: TraceFlags) -> Result<(), BlockError> {
         let bytes = trace.spans.iter().map(|span| span.bytes.len()).sum();
         self.terms.reserve(bytes)?;
         self.span_bytes = self.span_bytes.saturating_add(bytes as u64);
@@ -149,8 +102,8 @@ impl BlockWriter {
         let mut extracted = TermExtractor::default();
         for (row, record) in (first_row..).zip(&trace.spans) {
             let has_ids = |view: &SpanView<'_>| view.trace().is_some() && view.span().is_some();
-            let (terms, guess) = (&mut self.terms, &mut self.guess);
-            let view = index_span(terms, guess, &mut extracted, &record.bytes, row, has_ids)?;
+            let (terms, predictor) = (&mut self.terms, &mut self.predictor);
+            let view = index_span(terms, predictor, &mut extracted, &record.bytes, row, has_ids)?;
             let Some((view, id)) = view.and_then(|view| Some((view, view.span()?))) else {
                 return Err(WireError::Truncated.into());
             };
@@ -175,7 +128,7 @@ impl BlockWriter {
                 scope,
             });
         }
-        self.assembler.add_trace(trace.id, marks, &spans)
+        self.assembler.add_trace(trace.id, flags, &spans)
     }
 
     /// Gives the block another rollup than that of its spans: one that also has traces of a period,
@@ -184,7 +137,7 @@ impl BlockWriter {
         self.assembler.keep_rollup(rollup.encode(&rollup::STEPS), period.start, period.end);
     }
 
-    /// Names the traces that were removed with age from what the block replaces.
+    /// Records the traces that sampling removed from the blocks that this one replaces.
     pub fn keep_removed(&mut self, removed: RemovedTraces) {
         self.assembler.keep_removed(removed);
     }

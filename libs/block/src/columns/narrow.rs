@@ -35,7 +35,7 @@ impl NarrowColumn {
         self.bytes.len()
     }
 
-    /// The numbers of ascending rows, each converted to a value.
+    /// Reads the numbers of ascending rows and maps each with `value`.
     pub(crate) fn map_rows<T>(&self, rows: &[u32], value: impl Fn(u32) -> T) -> Vec<T> {
         match self.width {
             1 => self.read(rows, |[byte]| value(byte.into())),
@@ -44,7 +44,7 @@ impl NarrowColumn {
         }
     }
 
-    /// The [entries](entry) of the numbers of ascending rows in a list.
+    /// Uses the number of each row as an index into `entries`, like [`entry_or_max`].
     pub(crate) fn entries(&self, rows: &[u32], entries: &[u32]) -> Vec<u32> {
         if self.width > 1 {
             return self.map_rows(rows, move |number| entry_or_max(entries, number));

@@ -6,8 +6,8 @@ use clew_model::log_buckets::FLOAT_DROPPED_BITS as DROPPED;
 /// The remaining bits of one half, which is below all durations but zero.
 const HALF: u64 = 0.5f64.to_bits() >> DROPPED;
 
-/// The exponent and the first seven bits of the fraction of a duration as a double, and a bit that
-/// is set if it is longer than that. These are ordered like the durations.
+/// A duration reduced to its exponent and the first seven fraction bits as a double, plus a bit
+/// that is set if it was rounded down. The order of durations is preserved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct QuantizedDuration(pub(crate) u16);
 
@@ -53,13 +53,13 @@ mod tests {
     proptest! {
         #[test]
         fn order_and_buckets_are_those_of_the_duration(nanos in durations(), more in durations()) {
-            let rough = QuantizedDuration::from_nanos(nanos);
-            prop_assert!(rough <= QuantizedDuration::from_nanos(nanos + more));
+            let quantized = QuantizedDuration::from_nanos(nanos);
+            prop_assert!(quantized <= QuantizedDuration::from_nanos(nanos + more));
             let above_one = || ((nanos as f64).to_bits() - 1f64.to_bits()) >> DROPPED;
             let logarithm = (nanos > 0).then(|| i16::try_from(above_one()).unwrap());
-            prop_assert_eq!(rough.logarithm(), logarithm);
+            prop_assert_eq!(quantized.logarithm(), logarithm);
             let power = if nanos == 0 { 0 } else { nanos.next_power_of_two().ilog2() + 1 };
-            prop_assert_eq!(rough.power(), power as usize);
+            prop_assert_eq!(quantized.power(), power as usize);
         }
     }
 

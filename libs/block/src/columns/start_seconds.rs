@@ -1,9 +1,9 @@
-//! The second in which each span starts. Every metrics query needs it, and it takes about a seventieth of
-//! the bytes of the columns, because most traces start and end within one second.
+//! The second in which each span starts. Every metrics query needs it, and it takes about a
+//! seventieth of the bytes of the columns, because most traces start and end within one second.
 //!
 //! Adjacent rows with the same second form a *run*. Stored form: a bit for each row that is set if
-//! the row begins a run, in words of 8 bytes; then a [column](crate::encoding::bitpacking) with the second of
-//! each run. Like steps, seconds include their end and are named after it.
+//! the row begins a run, in words of 8 bytes; then a [column](crate::encoding::bitpacking) with the
+//! second of each run. Like steps, seconds include their end and are named after it.
 
 use std::ops::Range;
 
@@ -22,12 +22,12 @@ const NANOS: u64 = 1_000_000_000;
 
 /// Shuffle masks that expand run values to eight rows. Bit `n` of the index is set if row `n + 1`
 /// starts a new run.
-static REPEATS: [[u8; 32]; 128] = {
+static RUN_SHUFFLE_MASKS: [[u8; 32]; 128] = {
     let (mut table, mut at) = ([[0; 32]; 128], 0usize);
     while at < 128 * 32 {
-        let (firsts, byte) = (at / 32, at % 32);
-        let run = (firsts & ((1 << (byte / 4)) - 1)).count_ones() as usize;
-        table[firsts][byte] = (run * 4 + byte % 4).to_le_bytes()[0];
+        let (run_starts, byte) = (at / 32, at % 32);
+        let run = (run_starts & ((1 << (byte / 4)) - 1)).count_ones() as usize;
+        table[run_starts][byte] = (run * 4 + byte % 4).to_le_bytes()[0];
         at += 1;
     }
     table
@@ -40,7 +40,7 @@ pub(crate) const fn to_second(nanos: u64) -> u64 {
 #[derive(Debug, Default)]
 pub(crate) struct StartSecondsWriter {
     rows: usize,
-    firsts: Vec<u64>,
+    run_starts: Vec<u64>,
     seconds: Vec<u64>,
 }
 
@@ -48,17 +48,17 @@ impl StartSecondsWriter {
     /// Adds the next row, whose span starts at this many nanoseconds since 1970.
     pub(crate) fn push(&mut self, start: u64) {
         if self.rows.is_multiple_of(64) {
-            self.firsts.push(0);
+            self.run_starts.push(0);
         }
         if self.seconds.last() != Some(&to_second(start)) {
             self.seconds.push(to_second(start));
-            self.firsts[self.rows / 64] |= 1 << (self.rows % 64);
+            self.run_starts[self.rows / 64] |= 1 << (self.rows % 64);
         }
         self.rows += 1;
     }
 
     pub(crate) fn finish(self) -> Vec<u8> {
-        let mut out = self.firsts.into_iter().flat_map(u64::to_le_bytes).collect();
+        let mut out = self.run_starts.into_iter().flat_map(u64::to_le_bytes).collect();
         put_column(&mut out, &self.seconds);
         out
     }
@@ -67,39 +67,42 @@ impl StartSecondsWriter {
 #[derive(Debug)]
 pub(crate) struct StartSecondsColumn {
     /// A bit for the first row of each run.
-    firsts: Vec<u64>,
+    run_starts: Vec<u64>,
     /// Number of bits that are set before each word.
-    before: Vec<u32>,
+    runs_before: Vec<u32>,
     earliest: u32,
     latest: u32,
-    /// The second of each run, clamped to `u32::MAX`. No [grid](StartSecondsColumn::grid_in_seconds) goes that far.
-    of_runs: Vec<u32>,
+    /// The second of each run, clamped to `u32::MAX`. No
+    /// [grid](StartSecondsColumn::grid_in_seconds) reaches that time.
+    run_values: Vec<u32>,
 }
 
 impl StartSecondsColumn {
     pub(crate) fn parse(section: &Bytes, rows: u32) -> Result<StartSecondsColumn, BlockError> {
         let mut reader = SectionReader::new(SECTION, section);
         let words = reader.take((rows as usize).div_ceil(64) * 8)?;
-        let firsts: Vec<u64> =
+        let run_starts: Vec<u64> =
             words.as_chunks().0.iter().copied().map(u64::from_le_bytes).collect();
-        if firsts.first().is_some_and(|word| word & 1 == 0) {
+        if run_starts.first().is_some_and(|word| word & 1 == 0) {
             return Err(reader.corrupt("the first row does not begin a run"));
         }
-        let (mut before, mut runs) = (Vec::with_capacity(firsts.len()), 0u32);
-        for word in &firsts {
-            before.push(runs);
+        let (mut runs_before, mut runs) = (Vec::with_capacity(run_starts.len()), 0u32);
+        for word in &run_starts {
+            runs_before.push(runs);
             runs = runs.saturating_add(word.count_ones());
         }
         let (column, _) = PackedColumn::parse(&section.slice(words.len()..), runs)?;
-        let mut of_runs = Vec::with_capacity(column.len());
-        column.for_each(|_, second| of_runs.push(u32::try_from(second).unwrap_or(u32::MAX)));
-        let earliest = of_runs.iter().copied().min().unwrap_or(0);
-        let latest = of_runs.iter().copied().max().unwrap_or(0);
-        Ok(StartSecondsColumn { firsts, before, earliest, latest, of_runs })
+        let mut run_values = Vec::with_capacity(column.len());
+        column.for_each(|_, second| run_values.push(u32::try_from(second).unwrap_or(u32::MAX)));
+        let earliest = run_values.iter().copied().min().unwrap_or(0);
+        let latest = run_values.iter().copied().max().unwrap_or(0);
+        Ok(StartSecondsColumn { run_starts, runs_before, earliest, latest, run_values })
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
-        size_of_val(&*self.firsts) + size_of_val(&*self.before) + size_of_val(&*self.of_runs)
+        size_of_val(&*self.run_starts)
+            + size_of_val(&*self.runs_before)
+            + size_of_val(&*self.run_values)
     }
 
     /// The same steps, counted in seconds. `None` if they divide seconds, or end after the year
@@ -110,20 +113,22 @@ impl StartSecondsColumn {
         seconds.filter(|seconds| is_whole && seconds.until() < u32::MAX.into())
     }
 
-    /// The steps in which spans of the block start, in a [grid of seconds](StartSecondsColumn::grid_in_seconds).
+    /// The steps in which spans of the block start, in a [grid of
+    /// seconds](StartSecondsColumn::grid_in_seconds).
     pub(crate) fn step_range(&self, grid: &StepGrid) -> Range<u32> {
         grid.steps_between(self.earliest.into(), self.latest.into())
     }
 
-    /// The steps of ascending rows of the block, in a [grid of seconds](StartSecondsColumn::grid_in_seconds).
+    /// The steps of ascending rows of the block, in a [grid of
+    /// seconds](StartSecondsColumn::grid_in_seconds).
     pub(crate) fn steps(&self, rows: &[u32], grid: &StepGrid) -> Vec<u32> {
         let (Some(first), Some(last)) = (rows.first(), rows.last()) else { return Vec::new() };
         if ((last - first) as usize) >= rows.len() {
             return grid.steps_at(&self.seconds_for_rows(rows));
         }
         let runs = self.run_at(*first) as usize..=self.run_at(*last) as usize;
-        let of_runs = grid.steps_at(&self.of_runs[runs]);
-        self.repeat(&of_runs, *first as usize, rows.len())
+        let run_values = grid.steps_at(&self.run_values[runs]);
+        self.expand_runs(&run_values, *first as usize, rows.len())
     }
 
     fn seconds_for_rows(&self, rows: &[u32]) -> Vec<u32> {
@@ -132,31 +137,33 @@ impl StartSecondsColumn {
             #[inline(always)]
             || runs.iter_mut().zip(rows).for_each(|(run, row)| *run = self.run_at(*row)),
         );
-        // In a loop of their own, more of the cache misses overlap.
-        let of_runs = &*self.of_runs;
-        runs.into_iter().map(|run| of_runs[run as usize]).collect()
+        // A separate loop lets more cache misses overlap.
+        let run_values = &*self.run_values;
+        runs.into_iter().map(|run| run_values[run as usize]).collect()
     }
 
     /// Repeats the value of each run for its rows, for `count` rows from `first` on. A loop over
     /// the rows of a run would be unpredictable, so this takes eight rows at a time.
-    fn repeat(&self, of_runs: &[u32], first: usize, count: usize) -> Vec<u32> {
+    fn expand_runs(&self, run_values: &[u32], first: usize, count: usize) -> Vec<u32> {
         let skipped = first % 8;
         let bytes = Vec::from_iter(
-            self.firsts[first / 64..(first + count).div_ceil(64)].iter().map(|of| of.to_le_bytes()),
+            self.run_starts[first / 64..(first + count).div_ceil(64)]
+                .iter()
+                .map(|word| word.to_le_bytes()),
         );
         let bytes = &bytes.as_flattened()[first / 8 % 8..];
         // The rows of the first byte that precede `first` may belong to earlier runs.
         let earlier = (bytes[0] << (7 - skipped)).count_ones() as usize;
-        let padded = [&[0; 8][..earlier], of_runs, &[0; 16]].concat();
+        let padded = [&[0; 8][..earlier], run_values, &[0; 16]].concat();
         let mut values = vec![[0; 8]; (skipped + count).div_ceil(8)];
         dispatch!(Level::new(), simd => {
             let mut run = 0usize;
-            for (eight, firsts) in values.iter_mut().zip(bytes) {
-                let near = padded.get(run.wrapping_add((firsts & 1).into())..);
+            for (eight, run_starts) in values.iter_mut().zip(bytes) {
+                let near = padded.get(run.wrapping_add((run_starts & 1).into())..);
                 let Some(near) = near.and_then(<[u32]>::first_chunk) else { break };
-                let shuffle = u8x32::load_array_ref(simd, &REPEATS[usize::from(firsts >> 1)]);
+                let shuffle = u8x32::load_array_ref(simd, &RUN_SHUFFLE_MASKS[usize::from(run_starts >> 1)]);
                 u32x8::load_array_ref(simd, near).swizzle_dyn(shuffle).store_array(eight);
-                run = run.wrapping_add(firsts.count_ones() as usize);
+                run = run.wrapping_add(run_starts.count_ones() as usize);
             }
         });
         let mut values = values.into_flattened();
@@ -168,8 +175,8 @@ impl StartSecondsColumn {
     #[inline(always)]
     fn run_at(&self, row: u32) -> u32 {
         let word = row as usize / 64;
-        let begun = (self.firsts[word] << (!row % 64)).count_ones();
-        self.before[word].wrapping_add(begun).wrapping_sub(1)
+        let begun = (self.run_starts[word] << (!row % 64)).count_ones();
+        self.runs_before[word].wrapping_add(begun).wrapping_sub(1)
     }
 }
 

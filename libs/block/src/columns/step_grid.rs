@@ -1,10 +1,10 @@
-//! Steps of time: where a span counts in a time series.
+//! The time steps of a range query.
 
 use std::hint::select_unpredictable;
 use std::ops::Range;
 
-/// A row of steps of equal length. Each is open at its beginning and closed at its end, by which it
-/// is called.
+/// Consecutive time steps of equal length. A step excludes its start and includes its end, which is
+/// its timestamp.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StepGrid {
     after: u64,
@@ -15,12 +15,12 @@ pub struct StepGrid {
     inverse: u64,
 }
 
-/// Outside of the grid.
+/// The step of a time outside the grid.
 pub const NO_STEP: u32 = u32::MAX;
 
 impl StepGrid {
-    /// `count` steps of `step` nanoseconds, the first of which begins behind `after`; `None` if
-    /// there is no step, or they end beyond what a clock can show.
+    /// Creates `count` steps of `step` nanoseconds that begin after `after`. Returns `None` if
+    /// there are no steps or their end overflows.
     pub fn new(after: u64, step: u64, count: u32) -> Option<StepGrid> {
         let length = step.checked_mul(u64::from(count))?;
         after.checked_add(length)?;
@@ -28,17 +28,16 @@ impl StepGrid {
         (1..NO_STEP).contains(&count).then_some(StepGrid { after, step, count, inverse })
     }
 
-    /// How many steps there are.
     pub const fn count(&self) -> u32 {
         self.count
     }
 
-    /// How long one is, in nanoseconds.
+    /// The length of a step in nanoseconds.
     pub const fn step(&self) -> u64 {
         self.step
     }
 
-    /// What the first step begins behind, in nanoseconds since the epoch.
+    /// The exclusive start of the first step, in nanoseconds since the epoch.
     pub const fn after(&self) -> u64 {
         self.after
     }
@@ -67,7 +66,7 @@ impl StepGrid {
         select_unpredictable(step < u64::from(self.count), step as u32, NO_STEP)
     }
 
-    /// The steps of many small times, such as seconds.
+    /// Like [`StepGrid::step_at`], for many 32-bit times such as seconds.
     #[allow(clippy::cast_possible_truncation, reason = "all are less than the end of the grid")]
     pub(crate) fn steps_at(&self, times: &[u32]) -> Vec<u32> {
         const BITS: u32 = 31;
@@ -78,12 +77,12 @@ impl StepGrid {
         }
         let (first, length) = (self.after as u32 + 1, length as u32);
         let inverse = (1 << BITS) / self.step as u32 + 1;
-        let step_of = |time: &u32| {
+        let to_step = |time: &u32| {
             let since = time.wrapping_sub(first);
             let step = ((u64::from(since) * u64::from(inverse)) >> BITS) as u32;
             if since < length { step } else { NO_STEP }
         };
-        times.iter().map(step_of).collect()
+        times.iter().map(to_step).collect()
     }
 
     /// The steps of all times from `first` to `last`.
@@ -92,7 +91,7 @@ impl StepGrid {
         if first > last { 0..0 } else { self.step_at(first)..self.step_at(last) + 1 }
     }
 
-    /// Some of the steps as a grid of their own, or `None` if there are none.
+    /// A range of the steps as a new grid, or `None` if the range is empty.
     pub fn subgrid(&self, steps: Range<u32>) -> Option<StepGrid> {
         let count = steps.end.min(self.count).checked_sub(steps.start)?;
         StepGrid::new(self.after + self.step * u64::from(steps.start), self.step, count)
@@ -125,7 +124,7 @@ mod tests {
         }
     }
 
-    fn of_any_size() -> impl Strategy<Value = u64> {
+    fn any_magnitude() -> impl Strategy<Value = u64> {
         (any::<u64>(), 0u32..64).prop_map(|(bits, shift)| bits >> shift)
     }
 
@@ -145,7 +144,7 @@ mod tests {
         }
 
         #[test]
-        fn a_part_has_the_steps_of_its_times(first in 0u64..50, last in 0u64..50) {
+        fn a_subgrid_has_the_steps_of_its_times(first in 0u64..50, last in 0u64..50) {
             let grid = StepGrid::new(10, 7, 4).unwrap();
             let steps = grid.steps_between(first, last);
             let part = grid.subgrid(steps.clone());
@@ -156,8 +155,8 @@ mod tests {
         }
 
         #[test]
-        fn the_step_is_that_of_a_division(
-            after in of_any_size(), step in of_any_size(), count in 1u32..9, time in of_any_size(),
+        fn step_at_equals_integer_division(
+            after in any_magnitude(), step in any_magnitude(), count in 1u32..9, time in any_magnitude(),
         ) {
             let Some(grid) = StepGrid::new(after, step, count) else { return Ok(()) };
             let ends = (0..count).map(|step| grid.step_end(step)).chain([after, time, u64::MAX]);

@@ -2,9 +2,9 @@
 //! need. Reading one value or all of them decodes nothing else.
 //!
 //! Stored form of a column: the number of values (varint); per block the smallest value (8 bytes)
-//! and a byte with the bit width of what is above it and, as its highest bit, whether that is
-//! counted in thousands (many clocks give microseconds only); then the blocks' bits, each block
-//! starting at a byte, value `i` of a block at bits `i * width`, lowest first.
+//! and a byte with the bit width of the offsets from it, whose highest bit says that offsets are in
+//! thousands (many clocks give microseconds only); then the blocks' bits, each block starting at a
+//! byte, value `i` of a block at bits `i * width`, lowest first.
 
 use bytes::Bytes;
 use clew_model::wire::put_varint;
@@ -52,7 +52,7 @@ fn put_bits(out: &mut Vec<u8>, block: impl Iterator<Item = u64>, width: u32) {
     out.extend_from_slice(&pending.to_le_bytes()[..filled.div_ceil(8) as usize]);
 }
 
-/// What the values of a block are made from.
+/// The base, unit and bit width of 128 packed values.
 struct PackedBlockHeader {
     low: u64,
     unit: u64,
@@ -75,11 +75,11 @@ impl PackedBlockHeader {
     }
 }
 
-/// A column as it is stored.
+/// A bit-packed column in its stored form.
 #[derive(Debug, Clone)]
 pub(crate) struct PackedColumn {
     length: u32,
-    /// The headers and the bits, and whatever follows: that saves a special case near the end.
+    /// The headers, the bits and any trailing bytes, which avoid a special case near the end.
     bytes: Bytes,
 }
 
@@ -105,7 +105,6 @@ impl PackedColumn {
         Ok((column, bytes.slice(bytes.len() - reader.remaining()..)))
     }
 
-    /// How many values there are.
     pub(crate) const fn len(&self) -> usize {
         self.length as usize
     }
@@ -155,7 +154,7 @@ impl PackedColumn {
         });
     }
 
-    /// Calls `visit` with all values in order, some at a time.
+    /// Calls `visit` with all values in order, one block at a time.
     pub(crate) fn for_each_block(&self, mut visit: impl FnMut(&[u64])) {
         let mut values = [0; BLOCK];
         let (headers, mut bits) = self.headers_and_bits();
@@ -195,7 +194,7 @@ impl PackedList {
     }
 }
 
-/// Unpacks a whole block. If it is the last one, the values past its end mean nothing.
+/// Unpacks a whole block. If it is the last one, the values past its end are unspecified.
 fn unpack_block(bits: &[u8], header: &PackedBlockHeader, values: &mut [u64; BLOCK]) {
     macro_rules! by_width {
         ($($width:literal)*) => {
@@ -231,7 +230,7 @@ fn unpack_fixed<const WIDTH: usize>(
     }
 }
 
-/// The `width` bits that begin at bit `at`, of which bytes past the end are zero.
+/// The `width` bits that begin at bit `at`. Bytes past the end are read as zero.
 #[inline]
 fn bits_at(bytes: &[u8], at: usize, width: usize) -> u64 {
     let from = at / 8;
@@ -244,7 +243,7 @@ fn bits_at(bytes: &[u8], at: usize, width: usize) -> u64 {
     wide_bits_at(bytes, at, width)
 }
 
-/// The same for any width, and near the end.
+/// The slow path of [`bits_at`], for any width and near the end of the bytes.
 #[cold]
 fn wide_bits_at(bytes: &[u8], at: usize, width: usize) -> u64 {
     let rest = bytes.get(at / 8..).unwrap_or_default();
@@ -269,15 +268,15 @@ mod tests {
             values in proptest::collection::vec(
                 prop_oneof![any::<u64>(), 0u64..10, Just(7u64), 1u64 << 40..1 << 41], 0..400),
             unit in prop_oneof![Just(1u64), Just(1000)],
-            behind: Vec<u8>,
+            trailing: Vec<u8>,
         ) {
             let values: Vec<u64> = values.into_iter().map(|value| value / unit * unit).collect();
             let mut bytes = Vec::new();
             put_column(&mut bytes, &values);
-            bytes.extend_from_slice(&behind);
+            bytes.extend_from_slice(&trailing);
             let length = u32::try_from(values.len()).unwrap();
             let (column, rest) = PackedColumn::parse(&Bytes::from(bytes), length).unwrap();
-            prop_assert_eq!(&rest[..], behind);
+            prop_assert_eq!(&rest[..], trailing);
             let mut all = Vec::new();
             column.for_each(|row, value| {
                 assert_eq!(row as usize, all.len());

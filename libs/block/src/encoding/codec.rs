@@ -8,13 +8,13 @@ use clew_model::wire::put_varint;
 
 use crate::error::BlockError;
 
-/// More than this is never decompressed at once: no writer makes a larger piece.
+/// The maximum size of a decompressed frame. No writer produces a larger one.
 pub(crate) const DECOMPRESSED_BYTES_MAX: usize = 1 << 30;
 
 /// A stored length is trusted for allocations up to this size.
 const TRUSTED_RESERVE_BYTES: usize = 1 << 20;
 
-/// Reads a section. Whatever is wrong with it is [`BlockError::Corrupt`].
+/// Reads a section, and reports all errors as [`BlockError::Corrupt`].
 pub(crate) type SectionReader<'a> = ByteReader<'a, SectionName>;
 
 /// The name of a section in errors.
@@ -45,13 +45,12 @@ pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     out.extend_from_slice(bytes);
 }
 
-/// `value` as a 32-bit number. Callers have checked the bound that makes it fit; a count past it
-/// saturates.
+/// Converts to `u32`, saturating. Callers have already checked that the value fits.
 pub(crate) fn to_u32(value: usize) -> u32 {
     u32::try_from(value).unwrap_or(u32::MAX)
 }
 
-/// Makes zstd frames. One that makes several is cheaper than several.
+/// A zstd compressor that reuses its context between frames.
 #[derive(Default)]
 pub(crate) struct Compressor(Option<zstd::bulk::Compressor<'static>>);
 
@@ -77,10 +76,10 @@ impl std::fmt::Debug for Compressor {
 }
 
 thread_local! {
-    /// The context of the last [`Decompressor`] of this thread: memory and nothing else, since each
-    /// frame begins anew. A new one asks the processor what it can do, for which a virtual machine
-    /// may need as long as for the bytes of a small section; blocks are opened by the thousand.
-    static SPARE: Cell<Option<zstd::bulk::Decompressor<'static>>> = const { Cell::new(None) };
+    /// The context of the last [`Decompressor`] on this thread. It holds only memory, since frames
+    /// are independent. Creating one detects CPU features, which in a virtual machine can take as
+    /// long as decompressing a small section, and blocks are opened by the thousand.
+    static SPARE_CONTEXT: Cell<Option<zstd::bulk::Decompressor<'static>>> = const { Cell::new(None) };
 }
 
 /// Decompresses zstd frames.
@@ -90,15 +89,15 @@ pub(crate) struct Decompressor(Option<zstd::bulk::Decompressor<'static>>);
 impl Drop for Decompressor {
     fn drop(&mut self) {
         if let Some(context) = self.0.take() {
-            // A thread that ends keeps nothing.
-            let _ = SPARE.try_with(|spare| spare.set(Some(context)));
+            // This fails only while the thread is exiting.
+            let _ = SPARE_CONTEXT.try_with(|spare| spare.set(Some(context)));
         }
     }
 }
 
 impl Decompressor {
-    /// Decompresses one frame that must yield exactly `raw_length` bytes. Memory follows what comes
-    /// out, not what is claimed.
+    /// Decompresses one frame that must yield exactly `raw_length` bytes. Large allocations follow
+    /// the actual output, not the stated length.
     pub(crate) fn decompress(
         &mut self,
         section: &'static str,
@@ -108,14 +107,14 @@ impl Decompressor {
         if raw_length > DECOMPRESSED_BYTES_MAX {
             return Err(BlockError::corrupt(section, "its raw length is out of range"));
         }
-        let wrong = |_| BlockError::corrupt(section, "it cannot be decompressed");
+        let to_error = |_| BlockError::corrupt(section, "it cannot be decompressed");
         let raw = if raw_length <= TRUSTED_RESERVE_BYTES {
-            self.context()?.decompress(packed, raw_length).map_err(wrong)?
+            self.context()?.decompress(packed, raw_length).map_err(to_error)?
         } else {
             let mut raw = Vec::with_capacity(TRUSTED_RESERVE_BYTES);
-            let decoder = zstd::stream::read::Decoder::with_buffer(packed).map_err(wrong)?;
+            let decoder = zstd::stream::read::Decoder::with_buffer(packed).map_err(to_error)?;
             let mut limited = std::io::Read::take(decoder, raw_length as u64 + 1);
-            std::io::Read::read_to_end(&mut limited, &mut raw).map_err(wrong)?;
+            std::io::Read::read_to_end(&mut limited, &mut raw).map_err(to_error)?;
             raw
         };
         if raw.len() == raw_length {
@@ -126,11 +125,12 @@ impl Decompressor {
     }
 
     fn context(&mut self) -> Result<&mut zstd::bulk::Decompressor<'static>, BlockError> {
-        let context = match self.0.take().or_else(|| SPARE.try_with(Cell::take).ok().flatten()) {
-            Some(context) => context,
-            None => zstd::bulk::Decompressor::new()
-                .map_err(BlockError::engine("starting a decompressor"))?,
-        };
+        let context =
+            match self.0.take().or_else(|| SPARE_CONTEXT.try_with(Cell::take).ok().flatten()) {
+                Some(context) => context,
+                None => zstd::bulk::Decompressor::new()
+                    .map_err(BlockError::engine("starting a decompressor"))?,
+            };
         Ok(self.0.insert(context))
     }
 }
@@ -156,9 +156,9 @@ mod tests {
     use super::*;
 
     proptest! {
-        /// Contexts that are used again make what new ones make, also after a failure.
+        /// Reused contexts produce the same output as new ones, even after an error.
         #[test]
-        fn frames_round_trip_one_after_the_other(raws: Vec<Vec<u8>>) {
+        fn frames_round_trip_with_reused_contexts(raws: Vec<Vec<u8>>) {
             let (mut zstd, mut compressor) = (Decompressor::default(), Compressor::default());
             for (raw, level) in raws.iter().zip((1..4).cycle()) {
                 let packed = compressor.compress(raw, level).unwrap();
@@ -172,7 +172,7 @@ mod tests {
         }
 
         #[test]
-        fn lists_of_short_and_long_varints_come_back(
+        fn varint_lists_round_trip(
             numbers in prop::collection::vec(prop_oneof![9 => 0u64..128, 1 => any::<u64>()], 0..40),
         ) {
             let mut bytes = Vec::new();

@@ -22,7 +22,6 @@ fn fold(a: u64, b: u64) -> u64 {
     (product as u64) ^ ((product >> 64) as u64)
 }
 
-/// The hash of `bytes` under `seed`.
 #[inline]
 pub(crate) fn hash64(seed: u64, bytes: &[u8]) -> u64 {
     let mut state = seed ^ fold(bytes.len() as u64 ^ A, B);

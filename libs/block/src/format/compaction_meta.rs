@@ -1,9 +1,9 @@
-//! What a block tells about where it comes from, so that a catalog can be rebuilt from the blocks
-//! alone. It stands at the end of the footer; a block without it has the default.
+//! Compaction metadata, from which a catalog can be rebuilt using only the blocks. It is stored at
+//! the end of the footer; a block without it has the default.
 //!
-//! Stored as varints: level, arrival, objects of the merge, number of covered stretches, then of
-//! each incarnation, start and length; then 1 if it was thinned out, which is left out otherwise.
-//! More may follow.
+//! Stored as varints: level, arrival time, number of objects of the merge, number of log ranges,
+//! then incarnation, start and length of each range; then 1 if the block was downsampled, omitted
+//! otherwise. Later releases may append fields.
 
 use clew_model::wire::put_varint;
 
@@ -16,7 +16,6 @@ const LEVEL_MAX: u64 = 64;
 /// The entries of one incarnation of a shard's log in (`from`, `through`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ShardLogRange {
-    /// The incarnation.
     pub incarnation: u64,
     /// The index before the first entry.
     pub from: u64,
@@ -24,37 +23,39 @@ pub struct ShardLogRange {
     pub through: u64,
 }
 
-/// See the [module](self).
+/// The compaction level of a block and the log ranges that it covers.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CompactionMeta {
-    /// How often its spans were merged: 0 as flushed.
+    /// How often its spans were merged; 0 for a flushed block.
     pub level: u32,
-    /// When its youngest spans arrived, nanoseconds since the epoch; 0 if it is not told.
+    /// When its newest spans arrived, in nanoseconds since the epoch; 0 if unknown.
     pub arrived: u64,
-    /// In the last object of a merge: how many objects the merge made. So whoever finds that many
-    /// knows that none is missing. 0 in all others.
+    /// The number of objects that the merge produced, so that a restore can check that none is
+    /// missing. Set only in the last object of a merge, and 0 in all others.
     pub objects: u32,
-    /// Which parts of its shard's log were merged into the objects of the merge, ascending, not
-    /// touching each other. Empty as flushed: the origin tells.
+    /// The ranges of the shard's log that all objects of the merge cover together, ascending and
+    /// not adjacent. Empty for a flushed block, whose origin has the range.
     pub covers: Vec<ShardLogRange>,
-    /// Traces were removed with age: others stand for them, and the rollup has them still.
+    /// Sampling has removed traces. The remaining ones are weighted, and the rollup still counts
+    /// all.
     pub thinned: bool,
 }
 
 impl CompactionMeta {
-    /// The stretches of `covers` with those that touch or overlap joined, ascending.
+    /// Sorts the ranges and joins those that are adjacent or overlap.
     pub fn coalesce_ranges(mut covers: Vec<ShardLogRange>) -> Vec<ShardLogRange> {
-        covers.retain(|cover| cover.from < cover.through);
+        covers.retain(|log_range| log_range.from < log_range.through);
         covers.sort_unstable();
         let mut joined: Vec<ShardLogRange> = Vec::with_capacity(covers.len());
-        for cover in covers {
+        for log_range in covers {
             match joined.last_mut() {
                 Some(last)
-                    if last.incarnation == cover.incarnation && cover.from <= last.through =>
+                    if last.incarnation == log_range.incarnation
+                        && log_range.from <= last.through =>
                 {
-                    last.through = last.through.max(cover.through);
+                    last.through = last.through.max(log_range.through);
                 }
-                _ => joined.push(cover),
+                _ => joined.push(log_range),
             }
         }
         joined
@@ -111,32 +112,38 @@ mod tests {
 
     use super::*;
 
-    fn cover(incarnation: u64, from: u64, through: u64) -> ShardLogRange {
+    fn log_range(incarnation: u64, from: u64, through: u64) -> ShardLogRange {
         ShardLogRange { incarnation, from, through }
     }
 
     #[test]
-    fn stretches_that_touch_are_one() {
-        let covers = vec![cover(2, 0, 5), cover(1, 10, 20), cover(1, 0, 10), cover(1, 25, 30)];
-        let joined = vec![cover(1, 0, 20), cover(1, 25, 30), cover(2, 0, 5)];
+    fn adjacent_ranges_are_coalesced() {
+        let covers = vec![
+            log_range(2, 0, 5),
+            log_range(1, 10, 20),
+            log_range(1, 0, 10),
+            log_range(1, 25, 30),
+        ];
+        let joined = vec![log_range(1, 0, 20), log_range(1, 25, 30), log_range(2, 0, 5)];
         assert_eq!(CompactionMeta::coalesce_ranges(covers), joined);
-        assert_eq!(CompactionMeta::coalesce_ranges(vec![cover(1, 5, 5)]), vec![]);
+        assert_eq!(CompactionMeta::coalesce_ranges(vec![log_range(1, 5, 5)]), vec![]);
     }
 
     proptest! {
         #[test]
-        fn heritage_round_trips(
+        fn compaction_meta_round_trips(
             (level, arrived, objects) in (0..9u32, any::<u64>(), any::<u32>()),
             covers in prop::collection::vec((any::<u64>(), 0..u64::MAX / 2, 1..1_000u64), 0..5),
             thinned in any::<bool>(),
             rest in prop::collection::vec(any::<u8>(), 0..5),
         ) {
-            let covers = covers.into_iter().map(|(i, from, n)| cover(i, from, from + n)).collect();
+            let covers = covers.into_iter().map(|(i, from, n)| log_range(i, from, from + n)).collect();
             let compaction_meta = CompactionMeta { level, arrived, objects, covers, thinned };
             let mut bytes = Vec::new();
             compaction_meta.encode_into(&mut bytes);
             if !bytes.is_empty() {
-                // What a later release adds is left alone. It writes everything before that.
+                // Fields that a later release appends are ignored. It always writes all earlier
+                // fields.
                 bytes.extend((!thinned).then_some(0));
                 bytes.extend(rest);
             }

@@ -1,13 +1,13 @@
-//! The footer: what a block is, and where its sections are. It is found from the block's end, so
-//! a reader needs to know nothing but the bytes.
+//! The footer: the metadata of a block and the offsets of its sections. It is located from the end
+//! of the block, so a reader needs no other information.
 //!
 //! The last 24 bytes are the trailer: footer length (4 bytes), format version (2), zero (2),
 //! CRC-32C of the footer and of the trailer's first 8 bytes (4), length of the tail (4), magic (8).
-//! The tail is what a reader wants at once: all sections but pages, index, columns and traces,
-//! and the footer. Numbers are little-endian.
+//! The tail is what a reader fetches to open the block: all sections but pages, index, columns and
+//! traces, and the footer. Numbers are little-endian.
 //!
 //! Version rules: a reader refuses a version above its own. What a new release can add without a
-//! new version: section kinds (unknown ones are left alone) and fields at the end of the footer.
+//! new version: section kinds (unknown ones are ignored) and fields at the end of the footer.
 
 use std::ops::Range;
 
@@ -30,13 +30,13 @@ const FOOTER_BYTES_MAX: usize = 16 << 20;
 const SECTION: &str = "footer";
 const MAGIC: &[u8; 8] = b"ClewBlk1";
 
-/// What a section is.
+/// The type of a section, as stored in the footer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum SectionKind {
     /// The trace pages, each with a checksum of its own in the directory.
     Pages = 1,
-    /// Which page holds what.
+    /// The byte range, rows and first trace of each page.
     PageDirectory = 2,
     /// One entry per trace.
     Traces = 3,
@@ -46,7 +46,7 @@ pub enum SectionKind {
     Scopes = 5,
     /// The trace-id filter.
     Filter = 6,
-    /// The ids of traces whose other spans may be elsewhere.
+    /// The IDs of split traces, which may have spans in other sources.
     SplitIds = 7,
     /// The attribute keys.
     Keys = 8,
@@ -54,33 +54,34 @@ pub enum SectionKind {
     Dictionary = 9,
     /// The posting lists.
     Postings = 10,
-    /// Ids, times and other numbers of every span, a chunk per page, each with a checksum of its
+    /// IDs, times and other numbers of every span, a chunk per page, each with a checksum of its
     /// own in the directory.
     Columns = 11,
     /// Which fields spans have, and in which order.
     Shapes = 12,
-    /// Where values lie that the dictionary does not have.
+    /// Maps rare strings, which are not in the dictionary, to their pages.
     Locator = 13,
-    /// Columns of numbers that the dictionary does not have.
+    /// Columns of rare numbers, which are not in the dictionary.
     Numbers = 14,
-    /// Where the frames of posting lists and the pieces of the locator are, each with a checksum.
-    /// Earlier writers left it out.
+    /// Offsets and checksums of the postings frames and locator chunks. Earlier writers left it
+    /// out.
     IndexDirectory = 15,
-    /// Which traces are linked to. Earlier writers left it out.
+    /// Hashes of the trace IDs in span links. Earlier writers left it out.
     Links = 16,
     /// How many spans, calls and requests there were in each minute. Earlier writers left it out.
     Rollup = 17,
-    /// The traces that were removed with age. Most blocks have none.
+    /// The traces that sampling has removed. Most blocks have none.
     Removed = 18,
     /// The second in which each span starts. Earlier writers left it out.
     Seconds = 19,
     /// The resource of each span. Earlier writers left it out.
     RowResources = 20,
-    /// The rough duration of each span. Earlier writers left it out.
+    /// The quantized duration of each span. Earlier writers left it out.
     RoughDurations = 21,
     /// Makes the trace ID filter more precise. Earlier writers left it out.
     SecondFilter = 22,
-    /// What rollups need of the traces that are probably split. Only flushes have it.
+    /// The span trees that rollups need for traces that are probably split. Only flushed blocks
+    /// have it.
     Skeletons = 23,
 }
 
@@ -151,7 +152,7 @@ impl SectionKind {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum SectionCodec {
-    /// As it is.
+    /// Uncompressed.
     Raw = 0,
     /// One zstd frame.
     Zstd = 1,
@@ -162,7 +163,6 @@ pub enum SectionCodec {
 pub struct SectionEntry {
     /// The [`SectionKind`] as a number; may be one this release does not know.
     pub kind: u8,
-    /// How it is stored.
     pub codec: SectionCodec,
     /// Its bytes, counted from the beginning of the block.
     pub bytes: Range<u64>,
@@ -173,10 +173,9 @@ pub struct SectionEntry {
     pub crc32c: u32,
 }
 
-/// Which part of which shard log a block was made from. The format gives these no meaning.
+/// The shard and log range that a block was built from. The format does not interpret them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct BlockOrigin {
-    /// The shard.
     pub shard: u64,
     /// The incarnation of its log.
     pub incarnation: u64,
@@ -186,22 +185,17 @@ pub struct BlockOrigin {
     pub through: u64,
 }
 
-/// See the [module](self).
+/// The metadata and section table of a block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BlockFooter {
-    /// The format version.
     pub version: u16,
-    /// Whose block it is.
     pub tenant: TenantId,
-    /// Where its spans came from.
     pub origin: BlockOrigin,
     /// Keys of the objects it replaces.
     pub lineage: Vec<String>,
-    /// How many spans it holds.
     pub spans: u64,
-    /// How many traces it holds.
     pub traces: u64,
-    /// How many of them may have spans elsewhere.
+    /// The number of split traces, which may have spans in other sources.
     pub split: u64,
     /// The earliest start of a span, nanoseconds since the epoch.
     pub min_start: u64,
@@ -209,13 +203,13 @@ pub struct BlockFooter {
     pub max_end: u64,
     /// The sections in the order of their bytes.
     pub sections: Vec<SectionEntry>,
-    /// What is needed to rebuild a catalog.
+    /// Metadata for rebuilding a catalog.
     pub compaction_meta: CompactionMeta,
     /// How many bytes at the block's end hold everything that is read when it is opened.
     pub tail_length: u32,
     /// Where the footer begins, which is the length of all sections.
     pub footer_start: u64,
-    /// The length of footer and trailer in bytes; not stored, as the trailer tells it.
+    /// The length of footer and trailer in bytes; not stored, as it follows from the trailer.
     pub footer_length: u32,
 }
 
@@ -259,7 +253,7 @@ impl BlockFooter {
         out
     }
 
-    /// Where the sections begin that are read when a block is opened.
+    /// The offset of the first section that is read when a block is opened.
     fn tail_start(&self) -> u64 {
         self.sections
             .iter()
@@ -269,7 +263,7 @@ impl BlockFooter {
             .unwrap_or(self.footer_start)
     }
 
-    /// Reads the footer of the block that ends with `tail`.
+    /// Parses the footer of the block that ends with `tail`.
     ///
     /// # Errors
     /// [`BlockError::TailTooShort`] with what is needed, [`BlockError::Corrupt`], or
@@ -376,7 +370,7 @@ impl BlockFooter {
             .ok_or_else(|| BlockError::corrupt(kind.as_str(), "it is missing"))
     }
 
-    /// Whether the block has a section: later writers add some.
+    /// Whether the block has a section. Blocks of earlier releases lack some.
     pub fn has_section(&self, kind: SectionKind) -> bool {
         self.sections.iter().any(|section| section.kind == kind as u8)
     }

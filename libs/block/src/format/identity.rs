@@ -1,27 +1,27 @@
-//! What a catalog says of a block, to notice when the bucket holds another block in its place:
-//! whole and with checksums that hold, so nothing but its footer tells.
+//! Detects that the bucket holds a different block than the catalog lists. Such a block can be
+//! intact, with valid checksums, so only its footer reveals it.
 
 use clew_model::TenantBlock;
 
 use super::footer::BlockFooter;
 use crate::error::BlockError;
 
-/// See the [module](self).
+/// What the catalog expects in the footer of a block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BlockIdentity<'a> {
     pub place: &'a TenantBlock,
     /// The shard that its object's key names.
     pub shard: u64,
-    /// The incarnation and the last log index that the key of a flushed object names; nothing for a
-    /// merged one.
+    /// The incarnation and last log index from the key of a flushed object. `None` for a merged
+    /// one.
     pub flush: Option<(u64, u64)>,
 }
 
 impl BlockIdentity<'_> {
-    /// Whether the block with this footer is the one.
+    /// Checks that the footer belongs to this block.
     ///
     /// # Errors
-    /// [`BlockError::Corrupt`] naming what is another's.
+    /// [`BlockError::Corrupt`] naming the first mismatch.
     pub fn check(&self, footer: &BlockFooter) -> Result<(), BlockError> {
         let (origin, place) = (footer.origin, self.place);
         let is_same_flush =
@@ -109,7 +109,8 @@ mod tests {
             let refused = identity.check(&other);
             assert!(matches!(refused, Err(BlockError::Corrupt { .. })), "{other:?}");
         }
-        // A merged block tells no flush, and a time that was raised is the same.
+        // A merged block has no flush to compare, and an end time that the catalog raised still
+        // matches.
         let merged = BlockIdentity { flush: None, ..identity };
         assert!(
             merged

@@ -1,5 +1,5 @@
-//! An object packs the blocks of several tenants, one after the other. It has no header: each
-//! block describes itself, and the catalog keeps the tenants' places.
+//! An object packs the blocks of several tenants, one after the other. It has no header: each block
+//! describes itself, and the catalog stores the byte range of each.
 
 use clew_model::{TenantBlock, TenantId, UnixNanos};
 
@@ -7,9 +7,9 @@ use super::footer::BlockFooter;
 use crate::error::BlockError;
 
 impl BlockFooter {
-    /// The place of the block if it ends at `end` of its object; `None` if it would begin before
-    /// the object does. So an object can be read from its end without a catalog: the block before
-    /// ends where this one begins.
+    /// The catalog entry of the block if it ends at offset `end` of its object, or `None` if it
+    /// would begin before the object. This lets an object be read backwards without a catalog,
+    /// since the previous block ends where this one begins.
     pub fn block_range(&self, end: u64) -> Option<TenantBlock> {
         Some(TenantBlock {
             tenant: self.tenant.clone(),
@@ -48,7 +48,8 @@ pub fn pack(
     Ok((object, entries))
 }
 
-/// As [`pack`], for the last object of a merge that made `objects` of them: its blocks say so.
+/// Like [`pack`], for the last object of a merge. Records the merge's number of `objects` in each
+/// footer.
 ///
 /// # Errors
 /// As [`pack`].
@@ -56,7 +57,7 @@ pub fn pack_last(
     blocks: Vec<(TenantId, Vec<u8>)>,
     objects: u32,
 ) -> Result<(Vec<u8>, Vec<TenantBlock>), BlockError> {
-    let say = |(tenant, mut block): (TenantId, Vec<u8>)| {
+    let set_object_count = |(tenant, mut block): (TenantId, Vec<u8>)| {
         let mut footer = BlockFooter::parse(&block)?;
         let start = usize::try_from(footer.footer_start).unwrap_or(usize::MAX);
         footer.compaction_meta.objects = objects;
@@ -64,5 +65,5 @@ pub fn pack_last(
         block.extend_from_slice(&footer.to_bytes());
         Ok((tenant, block))
     };
-    pack(blocks.into_iter().map(say).collect::<Result<_, BlockError>>()?)
+    pack(blocks.into_iter().map(set_object_count).collect::<Result<_, BlockError>>()?)
 }

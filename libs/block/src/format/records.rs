@@ -1,4 +1,4 @@
-//! Distinct resources or instrumentation scopes, each with the rows it reported.
+//! Interns resources and instrumentation scopes, each with the rows that refer to it.
 
 use std::sync::Arc;
 
@@ -11,11 +11,8 @@ use crate::encoding::hash::hash64;
 
 /// A message with a schema URL: what resources and scopes have in common.
 pub(crate) trait SchemaRecord {
-    /// Puts one together.
     fn new(message: Bytes, schema_url: Arc<str>) -> Self;
-    /// The encoded message.
     fn message(&self) -> &[u8];
-    /// Its schema URL.
     fn schema_url(&self) -> &str;
 }
 
@@ -57,7 +54,6 @@ impl<R> InternedRecord<R> {
     }
 }
 
-/// Interned records.
 #[derive(Debug)]
 pub(crate) struct RecordInterner<R> {
     seed: u64,
@@ -80,17 +76,17 @@ impl<R: SchemaRecord> RecordInterner<R> {
         }
     }
 
-    /// The ordinal of a record, new or known. A new one is copied, so that it does not hold on to
-    /// the buffer it came in.
+    /// Returns the ordinal of a record, and adds it if it is new. A new record is copied, so that
+    /// it does not keep its request buffer alive.
     pub(crate) fn intern(&mut self, message: &[u8], schema_url: &str) -> u32 {
         if self.is_record(self.last, message, schema_url) {
             return self.last;
         }
         let hash = hash64(hash64(self.seed, schema_url.as_bytes()), message);
-        let known = self.index.find(hash, |(kept, record)| {
-            *kept == hash && self.is_record(*record, message, schema_url)
+        let existing = self.index.find(hash, |(stored_hash, record)| {
+            *stored_hash == hash && self.is_record(*record, message, schema_url)
         });
-        self.last = match known {
+        self.last = match existing {
             Some((_, record)) => *record,
             None => {
                 let ordinal = to_u32(self.entries.len());
@@ -133,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equal_records_are_one_and_schema_urls_tell_apart() {
+    fn records_are_interned_by_message_and_schema_url() {
         let mut records: RecordInterner<ScopeRecord> = RecordInterner::new(3);
         let a = records.intern(b"m", "u");
         let b = records.intern(b"m", "v");

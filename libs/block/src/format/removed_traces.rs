@@ -1,8 +1,7 @@
-//! The traces that were removed from a block with age, and from those that it replaces: what still
-//! comes of them later has to go, too.
+//! The traces that sampling removed from a block or from the blocks that it replaces. Spans of
+//! these traces that arrive later must be removed too.
 //!
-//! Raw form: their number, then of each 48 bits of the hash of its ID, ascending, as the distance
-//! from the one before; all varints.
+//! Raw form: their number, then a 48-bit hash of each ID, ascending and delta-encoded; all varints.
 
 use clew_model::TraceId;
 use clew_model::wire::put_varint;
@@ -11,11 +10,11 @@ use crate::encoding::codec::SectionReader;
 use crate::encoding::hash::hash64;
 use crate::error::BlockError;
 
-/// Bits of a hash that are left out. With a million traces in a list, one in 300 million others is
-/// taken for one of them.
-const LEFT_OUT: u32 = 16;
+/// The hash bits that are not stored. With a million traces in a list, the false positive rate is
+/// one in 300 million.
+const DROPPED_HASH_BITS: u32 = 16;
 
-/// Traces that were removed.
+/// A set of hashed IDs of traces that sampling removed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RemovedTraces {
     /// Ascending up to `sorted`.
@@ -24,21 +23,18 @@ pub struct RemovedTraces {
 }
 
 fn hash_trace_id(id: &TraceId) -> u64 {
-    hash64(0, &id.0) >> LEFT_OUT
+    hash64(0, &id.0) >> DROPPED_HASH_BITS
 }
 
 impl RemovedTraces {
-    /// Whether there are none.
     pub fn is_empty(&self) -> bool {
         self.hashes.is_empty()
     }
 
-    /// How many there are.
     pub fn len(&self) -> usize {
         self.hashes.len()
     }
 
-    /// Adds a trace.
     pub fn add(&mut self, id: &TraceId) {
         self.hashes.push(hash_trace_id(id));
     }
@@ -49,7 +45,7 @@ impl RemovedTraces {
         self.sort();
     }
 
-    /// Whether a trace is in the list that was read or absorbed last.
+    /// Whether the set has a trace. Traces added since the last parse or merge are not found.
     pub fn contains(&self, id: &TraceId) -> bool {
         self.hashes
             .get(..self.sorted)
@@ -94,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_comes_back_as_it_was_written() {
+    fn removed_traces_round_trip() {
         let id = |number: u128| TraceId(number.to_be_bytes());
         let (mut removed, mut more) = (RemovedTraces::default(), RemovedTraces::default());
         (1..500).for_each(|number| removed.add(&id(number)));

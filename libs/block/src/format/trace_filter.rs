@@ -1,9 +1,8 @@
-//! The trace ID filter: says for certain that a trace is not there, and with one error in 65,536
-//! that it is.
+//! The trace ID filter: it has no false negatives, and a false positive rate of 1 in 65,536.
 //!
-//! It consists of two independent filters with one error in 256 each. Earlier releases only know
+//! It consists of two independent filters with a rate of 1 in 256 each. Earlier releases only know
 //! the first. That is not enough: a new trace is tested against every flush of the last hour, and
-//! each false hit marks it as split.
+//! each false positive marks it as split.
 //!
 //! Stored form of each: version 1, then a kind. Kind 0 is a sorted list of hashes, for few IDs,
 //! which a fuse filter does not handle well. Kind 1 is a binary fuse filter with 8-bit
@@ -23,13 +22,13 @@ const VERSION: u8 = 1;
 const KIND_LIST: u8 = 0;
 const KIND_FUSE: u8 = 1;
 
-/// Up to this many ids are kept as a list.
+/// Up to this many IDs are kept as a list.
 const LIST_MAX: usize = 32;
 
 /// The longest segment the construction uses.
 const SEGMENT_LENGTH_MAX: u32 = 1 << 18;
 
-/// See the [module](self).
+/// A probabilistic set of the trace IDs in a block.
 #[derive(Debug, Clone)]
 pub struct TraceFilter {
     first: FilterEncoding,
@@ -38,7 +37,7 @@ pub struct TraceFilter {
 }
 
 impl TraceFilter {
-    /// The filter of a set of trace ids; ids may repeat.
+    /// The filter of a set of trace IDs; IDs may repeat.
     pub fn build<'a>(ids: impl IntoIterator<Item = &'a TraceId, IntoIter: Clone>) -> TraceFilter {
         let ids = ids.into_iter();
         let first = FilterEncoding::from_keys(ids.clone().map(first_key).collect());
@@ -47,13 +46,13 @@ impl TraceFilter {
         TraceFilter { first, second }
     }
 
-    /// Whether the set may hold the id. Never false for an id that is in it.
+    /// Whether the set may hold the ID. Never false for an ID that is in it.
     pub fn contains(&self, id: &TraceId) -> bool {
         self.first.contains(first_key(id))
             && self.second.as_ref().is_none_or(|second| second.contains(second_key(id)))
     }
 
-    /// About how many bytes of memory it takes.
+    /// The approximate memory use in bytes.
     pub fn memory_bytes(&self) -> usize {
         self.first.memory_bytes() + self.second.as_ref().map_or(0, FilterEncoding::memory_bytes)
     }
@@ -89,7 +88,7 @@ impl FilterEncoding {
         }
         match BinaryFuse8::try_from(&hashes) {
             Ok(fuse) => FilterEncoding::Fuse(fuse),
-            // Construction is retried a thousand times inside; a list is larger but always works.
+            // The library has already retried a thousand times. A list is larger, but always works.
             Err(_) => FilterEncoding::List(hashes),
         }
     }
@@ -150,7 +149,7 @@ impl FilterEncoding {
                 let segment_length = reader.u32()?;
                 let segment_count_length = reader.u32()?;
                 let fingerprints = reader.take(reader.remaining())?;
-                // What a probe relies on so as not to read outside the fingerprints.
+                // Lookups rely on these invariants to stay within the fingerprints.
                 let slots = u64::from(segment_count_length) + 2 * u64::from(segment_length);
                 if !segment_length.is_power_of_two()
                     || segment_length > SEGMENT_LENGTH_MAX
@@ -196,21 +195,21 @@ mod tests {
         TraceId(id)
     }
 
-    fn of(numbers: impl Iterator<Item = u64>) -> TraceFilter {
+    fn filter_with(numbers: impl Iterator<Item = u64>) -> TraceFilter {
         let ids: Vec<_> = numbers.map(id).collect();
         TraceFilter::build(&ids)
     }
 
-    fn stored(filter: &TraceFilter) -> TraceFilter {
+    fn round_trip(filter: &TraceFilter) -> TraceFilter {
         let (first, second) = filter.to_bytes();
         TraceFilter::from_bytes(&first, second.as_deref()).unwrap()
     }
 
     proptest! {
         #[test]
-        fn nothing_is_ever_denied_that_is_there(count in 0u64..3_000, step in 1u64..1_000_000) {
-            let filter = of((0..count).map(|n| n * step));
-            let stored = stored(&filter);
+        fn there_are_no_false_negatives(count in 0u64..3_000, step in 1u64..1_000_000) {
+            let filter = filter_with((0..count).map(|n| n * step));
+            let stored = round_trip(&filter);
             for n in 0..count {
                 prop_assert!(filter.contains(&id(n * step)));
                 prop_assert!(stored.contains(&id(n * step)));
@@ -232,7 +231,7 @@ mod tests {
         fn a_damaged_shape_never_reads_outside(
             at in 10usize..18, value: u8, cut in 0usize..4, probe: u64,
         ) {
-            let mut bytes = of(0..200).to_bytes().0;
+            let mut bytes = filter_with(0..200).to_bytes().0;
             bytes[at] = value;
             bytes.truncate(bytes.len() - cut);
             if let Ok(filter) = TraceFilter::from_bytes(&bytes, None) {
@@ -242,20 +241,21 @@ mod tests {
     }
 
     #[test]
-    fn few_strangers_pass() {
-        let passing = |of: &TraceFilter| (10_000..110_000).filter(|n| of.contains(&id(*n))).count();
-        let filter = stored(&of(0..10_000));
+    fn false_positives_are_rare() {
+        let passing =
+            |filter: &TraceFilter| (10_000..110_000).filter(|n| filter.contains(&id(*n))).count();
+        let filter = round_trip(&filter_with(0..10_000));
         assert!(passing(&filter) < 10, "{} of 100,000", passing(&filter));
         assert!(filter.memory_bytes() < 26_000);
-        let of_earlier_release = TraceFilter::from_bytes(&filter.to_bytes().0, None).unwrap();
-        assert!((0..10_000).all(|n| of_earlier_release.contains(&id(n))));
-        assert!(passing(&of_earlier_release) < 600);
+        let first_filter_only = TraceFilter::from_bytes(&filter.to_bytes().0, None).unwrap();
+        assert!((0..10_000).all(|n| first_filter_only.contains(&id(n))));
+        assert!(passing(&first_filter_only) < 600);
     }
 
     #[test]
     fn an_empty_filter_holds_nothing() {
-        let filter = of(0..0);
+        let filter = filter_with(0..0);
         assert!((0..100).all(|n| !filter.contains(&id(n))));
-        assert!(!stored(&filter).contains(&id(0)));
+        assert!(!round_trip(&filter).contains(&id(0)));
     }
 }

@@ -1,6 +1,7 @@
-//! The trace table: one entry per trace of a block with what search answers without its spans.
+//! The trace table: one entry per trace of a block with the fields that a search returns without
+//! reading spans.
 //!
-//! Raw form: number of traces (varint), the ids in ascending order (16 bytes each), the texts
+//! Raw form: number of traces (varint), the IDs in ascending order (16 bytes each), the texts
 //! (count, then each with its length), then column by column, one number per trace, all varints:
 //! span count, page minus the page before, start minus the block's earliest start, duration, root
 //! service and root name (0 for no root, else text ordinal + 1), error count, flags (bit 0: split),
@@ -24,20 +25,19 @@ use crate::rowset::row_set::count_below;
 const SECTION: &str = "trace table";
 const FLAG_SPLIT: u64 = 1;
 
-/// When a trace happened and how large it is, as far as one place holds it.
+/// The time range and span count of the fragment of a trace in one source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TraceExtent {
-    /// The trace's id.
     pub id: TraceId,
     /// The earliest start, nanoseconds since the epoch.
     pub start: u64,
     /// The latest end, nanoseconds since the epoch.
     pub end: u64,
-    /// How many spans there are; in a table repeated ones are counted.
+    /// The number of spans. In a span table, this includes duplicates.
     pub spans: u32,
 }
 
-/// What a block says about a trace: the facts hold for the spans in the block.
+/// A row of the trace table. It describes only the spans in this block.
 #[derive(Debug, Clone, Copy)]
 pub struct TraceEntry<'a> {
     table: &'a TraceTable,
@@ -92,7 +92,7 @@ impl<'a> TraceEntry<'a> {
         saturating_u32(self.table.errors.get(self.at))
     }
 
-    /// In the order of their names.
+    /// Sorted by service name.
     fn services(self) -> Vec<ServiceStats> {
         let (table, ends) = (self.table, &self.table.service_ends);
         let first = self.at.checked_sub(1).map_or(0, |before| ends.get(before));
@@ -110,12 +110,11 @@ impl<'a> TraceEntry<'a> {
         self.table.flags.get(self.at) & FLAG_SPLIT != 0
     }
 
-    /// How many traces this one stands for under sampling; 1 if it was not sampled.
+    /// The sampling weight: how many traces this one represents, or 1 if it was not sampled.
     pub fn weight(self) -> f32 {
         self.table.weights.get(self.at).copied().unwrap_or(1.0)
     }
 
-    /// The facts as the model states them.
     pub fn summary(self) -> TraceSummary {
         let (root_service, root_name) = self.root().unzip();
         TraceSummary {
@@ -137,7 +136,7 @@ impl<'a> TraceEntry<'a> {
 pub struct TraceTable {
     ids: Vec<TraceId>,
     row_ends: Vec<u32>,
-    /// What starts are relative to.
+    /// The base of `starts`.
     earliest: u64,
     starts: PackedList,
     durations: PackedList,
@@ -146,11 +145,11 @@ pub struct TraceTable {
     root_names: PackedList,
     errors: PackedList,
     flags: PackedList,
-    /// Empty if each trace stands for itself alone.
+    /// Empty if all weights are 1.
     weights: Vec<f32>,
     /// Where the entries of each trace end in `services`.
     service_ends: PackedList,
-    /// The number of an existing text, spans and errors.
+    /// Columns of the name's index in `texts`, the span count and the error count.
     services: [PackedList; 3],
 }
 
@@ -168,17 +167,17 @@ impl TraceTable {
         let texts: Vec<Arc<str>> =
             (0..text_count).map(|_| reader.text().map(Arc::from)).collect::<Result<_, _>>()?;
         let mut columns = ColumnReader { reader, traces: ids.len(), values: Vec::new() };
-        let row_ends = columns.ends()?;
-        // The page directory knows the pages of traces, too.
-        columns.ends()?;
-        let starts = columns.packed(u64::MAX - earliest)?;
-        let durations = columns.packed(u64::MAX - earliest)?;
-        let root_services = columns.packed(text_count as u64)?;
-        let root_names = columns.packed(text_count as u64)?;
-        let errors = columns.packed(u32::MAX.into())?;
-        let flags = columns.packed(u64::MAX)?;
-        let weights = columns.weights()?;
-        let service_ends = columns.ends()?;
+        let row_ends = columns.read_running_totals()?;
+        // Skips the column of pages, which the page directory also has.
+        columns.read_running_totals()?;
+        let starts = columns.read_packed(u64::MAX - earliest)?;
+        let durations = columns.read_packed(u64::MAX - earliest)?;
+        let root_services = columns.read_packed(text_count as u64)?;
+        let root_names = columns.read_packed(text_count as u64)?;
+        let errors = columns.read_packed(u32::MAX.into())?;
+        let flags = columns.read_packed(u64::MAX)?;
+        let weights = columns.read_weights()?;
+        let service_ends = columns.read_running_totals()?;
         let services = columns.services(service_ends.last().copied().unwrap_or(0), text_count)?;
         let service_ends = PackedList::new(service_ends.iter().copied().map(u64::from));
         Ok(TraceTable {
@@ -198,14 +197,14 @@ impl TraceTable {
         })
     }
 
-    /// The ids in a raw table, ascending.
+    /// The IDs in a raw table, ascending.
     pub(crate) fn ids(raw: &[u8]) -> Result<Vec<TraceId>, BlockError> {
         let mut reader = SectionReader::new(SECTION, raw);
         let count = reader.count(16)?;
         Ok(reader.take(count * 16)?.as_chunks().0.iter().copied().map(TraceId).collect())
     }
 
-    /// All traces, ascending by id. The position is the trace's ordinal.
+    /// All traces, ascending by ID. The position is the trace's ordinal.
     pub fn entries(&self) -> impl ExactSizeIterator<Item = TraceEntry<'_>> {
         (0..self.ids.len()).map(|at| TraceEntry { table: self, at })
     }
@@ -215,7 +214,7 @@ impl TraceTable {
         self.ids.binary_search_by_key(&id_sort_key(id), id_sort_key).ok().map(to_u32)
     }
 
-    /// Those of the IDs, which ascend, that are in the table.
+    /// Returns the subset of the ascending `ids` that is in the table.
     pub fn filter_present(&self, ids: &[TraceId]) -> Vec<TraceId> {
         let (few, mut many) =
             if ids.len() < self.ids.len() { (ids, &*self.ids) } else { (&*self.ids, ids) };
@@ -238,12 +237,12 @@ impl TraceTable {
         (at < self.ids.len()).then_some(TraceEntry { table: self, at })
     }
 
-    /// Whether some traces stand for others that were removed.
+    /// Whether any trace has a sampling weight above 1.
     pub const fn has_weights(&self) -> bool {
         !self.weights.is_empty()
     }
 
-    /// How many traces one stands for, by its ordinal.
+    /// The sampling weight of the trace with this ordinal.
     pub fn weight(&self, ordinal: u32) -> u64 {
         #[allow(
             clippy::cast_possible_truncation,
@@ -260,7 +259,7 @@ impl TraceTable {
         (at < self.row_ends.len()).then(|| to_u32(at))
     }
 
-    /// The ordinals of the traces that have one of the rows, which ascend; ascending, each once.
+    /// The distinct ordinals of the traces of ascending rows, in ascending order.
     pub fn traces_of_rows(&self, rows: impl Iterator<Item = u32>) -> Vec<u32> {
         let mut ordinals = Vec::new();
         let (mut at, mut end) = (0, 0);
@@ -268,7 +267,7 @@ impl TraceTable {
             if row < end {
                 continue;
             }
-            at = self.trace_from(at, row);
+            at = self.seek_trace(at, row);
             let Some(next) = self.row_ends.get(at) else { break };
             end = *next;
             ordinals.push(to_u32(at));
@@ -277,13 +276,13 @@ impl TraceTable {
         ordinals
     }
 
-    /// The ordinal of the trace that has a row, which is `at` or a later one.
+    /// Finds the trace of `row`, starting at the ordinal `at`.
     #[inline]
-    fn trace_from(&self, mut at: usize, row: u32) -> usize {
+    fn seek_trace(&self, mut at: usize, row: u32) -> usize {
         if self.row_ends.get(at).is_none_or(|end| row < *end) {
             return at;
         }
-        // It is mostly near: double the step until it is passed, then search.
+        // The trace is usually close, so use an exponential search.
         let mut step = 1;
         while self.row_ends.get(at + step).is_some_and(|end| *end <= row) {
             at += step;
@@ -294,7 +293,7 @@ impl TraceTable {
         at + within.partition_point(|end| *end <= row)
     }
 
-    /// Calls `visit` with every trace that has some of the rows, which ascend, and those rows.
+    /// Groups ascending rows by trace, and calls `visit` with each trace and its rows.
     pub(crate) fn for_each_run(
         &self,
         rows: &[u32],
@@ -302,7 +301,7 @@ impl TraceTable {
     ) {
         let (mut rows, mut at) = (rows, 0);
         while let Some(row) = rows.first() {
-            at = self.trace_from(at, *row);
+            at = self.seek_trace(at, *row);
             let Some(end) = self.row_ends.get(at) else { return };
             let (run, rest) = rows.split_at(count_below(rows, *end));
             visit(to_u32(at), TraceEntry { table: self, at }, run);
@@ -310,12 +309,11 @@ impl TraceTable {
         }
     }
 
-    /// How many rows there are.
     pub fn row_count(&self) -> u32 {
         self.row_ends.last().copied().unwrap_or(0)
     }
 
-    /// About how many bytes of memory the table takes.
+    /// The approximate memory use in bytes.
     pub fn memory_bytes(&self) -> usize {
         let Self { starts, durations, root_services, root_names, errors, flags, .. } = self;
         let columns =
@@ -366,12 +364,12 @@ impl ColumnReader<'_> {
         Ok(&self.values)
     }
 
-    fn packed(&mut self, max: u64) -> Result<PackedList, BlockError> {
+    fn read_packed(&mut self, max: u64) -> Result<PackedList, BlockError> {
         Ok(PackedList::new(self.read(self.traces, max)?.iter().copied()))
     }
 
     /// The running totals of a column of lengths.
-    fn ends(&mut self) -> Result<Vec<u32>, BlockError> {
+    fn read_running_totals(&mut self) -> Result<Vec<u32>, BlockError> {
         let (mut ends, mut end) = (Vec::with_capacity(self.traces), 0u32);
         for _ in 0..self.traces {
             end = end.checked_add(self.reader.varint_u32()?).ok_or_else(too_large_error)?;
@@ -380,7 +378,7 @@ impl ColumnReader<'_> {
         Ok(ends)
     }
 
-    fn weights(&mut self) -> Result<Vec<f32>, BlockError> {
+    fn read_weights(&mut self) -> Result<Vec<f32>, BlockError> {
         let stored = self.reader.take(self.traces * 4)?.as_chunks().0;
         let weights = stored.iter().copied().map(f32::from_le_bytes);
         Ok(if weights.clone().any(|weight| weight > 1.0) { weights.collect() } else { Vec::new() })
@@ -410,7 +408,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn rows_lead_to_their_traces(
+        fn rows_map_to_their_traces(
             lengths in proptest::collection::vec(1u32..6, 0..200),
             rows in proptest::collection::btree_set(0u32..1_000, 0..300),
         ) {

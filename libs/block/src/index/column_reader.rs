@@ -13,11 +13,11 @@ use crate::index::LoadedIndexParts;
 use crate::page::PageDirectory;
 use crate::rowset::row_set::count_below;
 
-/// A column is unpacked as a whole if at least one in this many of its values is wanted.
+/// A column is unpacked as a whole if at least one in this many of its values is read.
 const UNPACKED_SHARE: usize = 4;
 
 /// All columns are about this many times as large as the narrow ones.
-const NARROWER: usize = 16;
+const NARROW_SIZE_RATIO: usize = 16;
 
 /// The columns of a block, as far as they are loaded.
 #[derive(Debug, Clone, Copy)]
@@ -38,7 +38,7 @@ impl<'a> BlockColumns<'a> {
         self.parts.chunk(self.pages.page_of_row(row)?)
     }
 
-    /// Asks for the columns of rows that ascend, without reading a value.
+    /// Requests the column chunks of ascending rows, without reading a value.
     pub fn require(&self, mut rows: &[u32]) {
         while let Some(number) = rows.first().and_then(|row| self.pages.page_of_row(*row)) {
             self.parts.chunk(number);
@@ -48,7 +48,6 @@ impl<'a> BlockColumns<'a> {
         }
     }
 
-    /// The row's span id.
     pub fn span_id(&self, row: u32) -> Option<[u8; 8]> {
         self.chunk(row)?.span_id(row)
     }
@@ -78,14 +77,14 @@ impl<'a> BlockColumns<'a> {
         self.chunk(row)?.status(row)
     }
 
-    /// Where the row's parent is. A server span that shares its id with a client span has the
+    /// Where the row's parent is. A server span that shares its ID with a client span has the
     /// client span as its parent.
     pub fn parent(&self, row: u32) -> Option<ParentLocation> {
         self.chunk(row)?.parent(row)
     }
 
-    /// The id of the row's parent if that is elsewhere; `None` if it is not, or if whoever wrote
-    /// the block left it out.
+    /// The ID of the row's parent if it is outside the block. `None` otherwise, or if an earlier
+    /// release wrote the block.
     pub fn absent_parent(&self, row: u32) -> Option<[u8; 8]> {
         self.chunk(row)?.absent_parent(row)
     }
@@ -105,7 +104,7 @@ impl<'a> BlockColumns<'a> {
         }
     }
 
-    /// The values of a column for rows that ascend.
+    /// The values of a column for ascending rows.
     fn read_values<T>(
         &self,
         rows: &[u32],
@@ -118,35 +117,35 @@ impl<'a> BlockColumns<'a> {
             let number = self.pages.page_of_row(*first).unwrap_or(0);
             let page = self.pages.entries().get(number);
             let end = page.map_or(u32::MAX, |page| page.first_row.saturating_add(page.rows));
-            let (here, rest) = rows.split_at(count_below(rows, end).max(1));
+            let (page_rows, rest) = rows.split_at(count_below(rows, end).max(1));
             rows = rest;
             let Some(chunk) = self.parts.chunk(number) else {
-                // Whoever asks does so again with the chunk, and never sees these.
-                values.extend(here.iter().map(|_| value(0)));
+                // Placeholders: the caller loads the missing chunk and repeats the read.
+                values.extend(page_rows.iter().map(|_| value(0)));
                 continue;
             };
             let column = column(chunk);
-            if here.len() == column.len() {
+            if page_rows.len() == column.len() {
                 column.for_each_block(|block| values.extend(block.iter().map(|each| value(*each))));
-            } else if here.len() * UNPACKED_SHARE >= column.len() {
+            } else if page_rows.len() * UNPACKED_SHARE >= column.len() {
                 unpacked.clear();
                 column.unpack(&mut unpacked);
                 let at = |row: &u32| unpacked.get((row - chunk.first_row) as usize).copied();
-                values.extend(here.iter().map(|row| value(at(row).unwrap_or(0))));
+                values.extend(page_rows.iter().map(|row| value(at(row).unwrap_or(0))));
             } else {
                 let at = |row: &u32| column.get(row - chunk.first_row).unwrap_or(0);
-                values.extend(here.iter().map(|row| value(at(row))));
+                values.extend(page_rows.iter().map(|row| value(at(row))));
             }
         }
         values
     }
 
-    /// Whether a narrow column of the whole block is less to read than the chunks of these rows.
+    /// Whether a narrow column of the whole block is smaller than the chunks of these rows.
     fn prefers_narrow(&self, rows: &[u32]) -> bool {
-        self.parts.has_narrow && rows.len() > self.pages.entries().len() / NARROWER
+        self.parts.has_narrow_columns && rows.len() > self.pages.entries().len() / NARROW_SIZE_RATIO
     }
 
-    /// The steps of ascending rows, unless their exact starts have to be read.
+    /// The steps of ascending rows, or `None` if their exact starts have to be read.
     pub(crate) fn steps(&self, rows: &[u32], grid: &StepGrid) -> Option<Vec<u32>> {
         let grid =
             StartSecondsColumn::grid_in_seconds(grid).filter(|_| self.prefers_narrow(rows))?;
@@ -156,19 +155,20 @@ impl<'a> BlockColumns<'a> {
         })
     }
 
-    /// A range with the steps of the rows, unless their exact starts have to be read.
+    /// A range that includes the steps of the rows, or `None` if their exact starts have to be
+    /// read.
     pub(crate) fn step_range(&self, rows: &[u32], grid: &StepGrid) -> Option<Range<u32>> {
         let grid =
             StartSecondsColumn::grid_in_seconds(grid).filter(|_| self.prefers_narrow(rows))?;
         Some(self.parts.seconds()?.step_range(&grid))
     }
 
-    /// Durations in nanoseconds of rows that ascend.
+    /// Durations in nanoseconds of ascending rows.
     pub(crate) fn durations(&self, rows: &[u32]) -> Vec<u64> {
         self.read_values(rows, |chunk| &chunk.durations, |value| value)
     }
 
-    /// The same, roughly.
+    /// Quantized durations of ascending rows.
     pub(crate) fn quantized_durations(&self, rows: &[u32]) -> Vec<QuantizedDuration> {
         if !self.prefers_narrow(rows) {
             return self.read_values(rows, |chunk| &chunk.durations, QuantizedDuration::from_nanos);
@@ -179,20 +179,20 @@ impl<'a> BlockColumns<'a> {
 
     /// Those of the ascending rows whose duration is in a range. Exact durations are only read if
     /// they are close to one of its ends.
-    pub(crate) fn with_duration(&self, rows: &[u32], range: &RangeInclusive<u64>) -> Vec<u32> {
+    pub(crate) fn filter_by_duration(&self, rows: &[u32], range: &RangeInclusive<u64>) -> Vec<u32> {
         let [low, high] = [*range.start(), *range.end()].map(QuantizedDuration::from_nanos);
         let durations = self.quantized_durations(rows);
-        if self.parts.has_absent() {
+        if self.parts.has_missing() {
             return Vec::new();
         }
-        let is_inside = |(row, rough): &(&u32, QuantizedDuration)| {
+        let is_inside = |(row, quantized): &(&u32, QuantizedDuration)| {
             let exactly = || self.duration(**row).is_some_and(|nanos| range.contains(&nanos));
-            (low..=high).contains(rough) && (![low, high].contains(rough) || exactly())
+            (low..=high).contains(quantized) && (![low, high].contains(quantized) || exactly())
         };
         rows.iter().zip(durations).filter(is_inside).map(|(row, _)| *row).collect()
     }
 
-    /// Ordinals of the resources of rows that ascend.
+    /// Ordinals of the resources of ascending rows.
     pub(crate) fn resources(&self, rows: &[u32]) -> Vec<u32> {
         if self.prefers_narrow(rows) {
             return narrow_values(self.parts.row_resources(), rows, u32::from);
@@ -204,40 +204,44 @@ impl<'a> BlockColumns<'a> {
         )
     }
 
-    /// The [entries](entry_or_max) of these ordinals in a list.
+    /// Uses the resource ordinal of each row as an index into `entries`, like [`entry_or_max`].
     pub(crate) fn map_by_resource(&self, rows: &[u32], entries: &[u32]) -> Vec<u32> {
         match self.prefers_narrow(rows).then(|| self.parts.row_resources()).flatten() {
             Some(column) => column.entries(rows, entries),
-            None => self.resources(rows).into_iter().map(|of| entry_or_max(entries, of)).collect(),
+            None => self
+                .resources(rows)
+                .into_iter()
+                .map(|resource| entry_or_max(entries, resource))
+                .collect(),
         }
     }
 
-    /// Kinds of rows that ascend.
+    /// Kinds of ascending rows.
     pub(crate) fn kinds(&self, rows: &[u32]) -> Vec<u32> {
         self.read_values(rows, |chunk| &chunk.kinds, |value| u32::try_from(value).unwrap_or(0))
     }
 
-    /// Status codes of rows that ascend.
+    /// Status codes of ascending rows.
     pub(crate) fn statuses(&self, rows: &[u32]) -> Vec<u32> {
         self.read_values(rows, |chunk| &chunk.statuses, |value| u32::try_from(value).unwrap_or(0))
     }
 
-    /// How many bytes the spans of rows that ascend take as OTLP: the mean of their pages.
+    /// Estimates the OTLP size of the spans of ascending rows, as the mean size in their pages.
     pub(crate) fn sizes(&self, rows: &[u32]) -> Vec<u64> {
         let (mut rest, mut sizes) = (rows, Vec::with_capacity(rows.len()));
         while let Some(first) = rest.first() {
             let page = self.pages.page_of_row(*first).and_then(|at| self.pages.entries().get(at));
             let end = page.map_or(u32::MAX, |page| page.first_row.saturating_add(page.rows));
             let size = page.map_or(0, |page| page.raw_length / page.rows.max(1));
-            let here = rest.partition_point(|row| *row < end).max(1);
-            sizes.resize(sizes.len() + here, u64::from(size));
-            rest = &rest[here..];
+            let page_rows = rest.partition_point(|row| *row < end).max(1);
+            sizes.resize(sizes.len() + page_rows, u64::from(size));
+            rest = &rest[page_rows..];
         }
         sizes
     }
 }
 
-/// Zeros while the column is absent.
+/// Reads a narrow column, or returns zeros if it is not loaded.
 fn narrow_values<T: Clone>(
     column: Option<&NarrowColumn>,
     rows: &[u32],

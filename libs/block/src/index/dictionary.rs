@@ -1,5 +1,5 @@
-//! The term dictionary: a sorted string table of tantivy's from each term to the place of its
-//! posting list. The section's bytes are shared, not copied.
+//! The term dictionary: a tantivy SSTable that maps each term to the byte range of its posting
+//! list. The section's bytes are shared, not copied.
 //!
 //! Values are encoded as in tantivy's own term dictionaries. Those have a second list for each
 //! term, of positions, which is always empty here.
@@ -20,15 +20,14 @@ use crate::error::BlockError;
 
 const SECTION: &str = "term dictionary";
 
-/// What tantivy writes behind its sorted string tables, to tell them from dictionaries of another
-/// kind.
+/// The dictionary type marker that tantivy appends to an SSTable.
 const KIND: [u8; 4] = 2u32.to_le_bytes();
 
 /// A lookup decodes a whole block of terms, so they are a quarter of the usual size.
 const BLOCK_BYTES: usize = 1_000;
 
-/// Number of lookups that a dictionary remembers. Nearly every metrics query looks up the failed
-/// spans, and the panels of a dashboard share their filters.
+/// The number of cached lookups. Nearly every metrics query looks up the failed spans, and the
+/// panels of a dashboard share their filters.
 const RECENT_MAX: usize = 4;
 
 /// Where the posting list of a term is.
@@ -48,11 +47,11 @@ impl SSTable for TermTableSchema {
     type ValueWriter = PostingsRangeWriter;
 }
 
-/// Takes a term and where its rows are.
+/// Receives a term and the location of its postings.
 type DictionaryVisitor<'a> =
     dyn FnMut(&[u8], &PostingsRange) -> Result<ControlFlow<()>, BlockError> + 'a;
 
-/// Opened, with its bytes verified.
+/// An open term dictionary whose checksum has been verified.
 pub(crate) struct TermDictionary {
     terms: tantivy_sstable::Dictionary<TermTableSchema>,
     bytes: usize,
@@ -78,14 +77,14 @@ impl TermDictionary {
         Ok(TermDictionary { terms, bytes, recent: Mutex::default() })
     }
 
-    /// About how many bytes of memory it takes.
+    /// The approximate memory use in bytes.
     pub(crate) const fn memory_bytes(&self) -> usize {
         self.bytes
     }
 
     pub(super) fn get(&self, term: &[u8]) -> Result<Option<PostingsRange>, BlockError> {
         let recent = || self.recent.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, rows)) = recent().iter().find(|(known, _)| known == term) {
+        if let Some((_, rows)) = recent().iter().find(|(cached_term, _)| cached_term == term) {
             return Ok(rows.clone());
         }
         let rows = contain_panic(|| self.terms.get(term))?.map_err(corrupt_dictionary)?;
@@ -95,7 +94,7 @@ impl TermDictionary {
         Ok(rows)
     }
 
-    /// Visits the terms between two bounds until `visit` says that it has seen enough.
+    /// Visits the terms between two bounds until `visit` breaks.
     pub(super) fn visit(
         &self,
         low: &Bound<Vec<u8>>,
@@ -124,7 +123,7 @@ impl TermDictionary {
     }
 }
 
-/// The table trusts its bytes, and panics if they are malformed although their checksum is right.
+/// Tantivy trusts its bytes, and panics if they are malformed although their checksum is right.
 /// That is damage to one block, and must not fail the whole query.
 fn contain_panic<T>(read: impl FnOnce() -> T) -> Result<T, BlockError> {
     catch_unwind(AssertUnwindSafe(read))
@@ -135,8 +134,8 @@ fn corrupt_dictionary(_: io::Error) -> BlockError {
     BlockError::corrupt(SECTION, "it cannot be read")
 }
 
-/// Checks the frame that the engine trusts: the table ends in the length of its index, the offset
-/// of the index, the number of terms and its version; its kind follows.
+/// Checks the SSTable's footer, which tantivy trusts: the index length, index offset, number of
+/// terms and version, followed by the type marker.
 fn check_frame(section: &[u8]) -> Result<(), BlockError> {
     const FRAME_BYTES: usize = 8 + 8 + 8 + 4 + KIND.len();
     let corrupt = |reason| BlockError::corrupt(SECTION, reason);
@@ -157,7 +156,7 @@ fn check_frame(section: &[u8]) -> Result<(), BlockError> {
     Ok(())
 }
 
-/// Lends bytes to the table: what it reads, a block of terms at a time, is copied.
+/// Adapts `Bytes` to tantivy's file interface. Each read copies one block of terms.
 #[derive(Debug)]
 struct DictionaryBytes(Bytes);
 
@@ -176,7 +175,7 @@ impl FileHandle for DictionaryBytes {
     }
 }
 
-/// Writes the section. Terms are to come in ascending order, their lists without gaps between them.
+/// Writes the section. Terms must be ascending, and their posting lists contiguous.
 pub(super) struct DictionaryWriter(Writer<Vec<u8>, PostingsRangeWriter>);
 
 impl DictionaryWriter {
@@ -267,7 +266,8 @@ mod tests {
         let mut writer = DictionaryWriter::new();
         writer.put(b"term", &PostingsRange { count: 1, postings: 0..1 }).unwrap();
         let mut bytes = writer.finish().unwrap();
-        // After the length and the compression of the block come its values: now an endless number.
+        // The values follow the block's length and compression flag. Make them an unterminated
+        // varint.
         bytes[5..15].fill(0);
         let dictionary = TermDictionary::open(bytes.into()).unwrap();
         let visit = &mut |_: &[u8], _: &PostingsRange| Ok(ControlFlow::Continue(()));
@@ -284,7 +284,7 @@ mod tests {
         let mut writer = DictionaryWriter::new();
         (0..20).step_by(2).for_each(|term| writer.put(&[term], &rows(term)).unwrap());
         let dictionary = TermDictionary::open(writer.finish().unwrap().into()).unwrap();
-        // Some are still remembered when they are repeated, and odd ones do not exist.
+        // Some repeated terms are still cached, and odd terms do not exist.
         for term in [2, 3, 2, 3, 4, 6, 8, 10, 2, 3, 10] {
             assert_eq!(dictionary.get(&[term]).unwrap(), (term % 2 == 0).then(|| rows(term)));
             assert!(dictionary.recent.lock().unwrap().len() <= RECENT_MAX);

@@ -1,13 +1,14 @@
-//! The key table of a block's index: every attribute key with what saves a scan of the dictionary.
+//! The key table of a block's index: every attribute key with statistics that avoid a scan of the
+//! dictionary.
 //!
 //! Raw form: number of keys (varint); per key its scope (1 byte), flags (1 byte), name (length and
 //! bytes), number of rows and of distinct terms (varints), and where the posting list of the rows
-//! that have it begins and how long it is (varints; length 0: there is none, unite the terms');
-//! then for each of rare texts, rare integers and rare doubles, if its flag is set, how many there
-//! are, and place and length (varints) of the posting list of the texts' rows, or of the columns of
-//! the numbers. The intrinsic keys come first in their fixed order, the others sorted by (scope,
-//! name), among them an intrinsic one that few blocks have; the position is the key's ordinal in
-//! terms.
+//! that have it begins and how long it is (varints; length 0: there is none, so take the union of
+//! its terms); then for each of rare texts, rare integers and rare doubles, if its flag is set, how
+//! many there are, and offset and length (varints) of the posting list of the texts' rows, or of
+//! the columns of the numbers. The intrinsic keys come first in their fixed order, the others
+//! sorted by (scope, name), among them an intrinsic one that few blocks have; the position is the
+//! key's ordinal in terms.
 
 use std::ops::Range;
 
@@ -24,14 +25,14 @@ const FLAG_RARE_TEXTS: u8 = 2;
 const FLAG_RARE_INTS: u8 = 4;
 const FLAG_RARE_FLOATS: u8 = 8;
 
-/// Values that no term stands for.
+/// The count and location of a key's rare values, which are not in the dictionary.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(crate) struct RareValueSummary {
-    /// How many: of texts, how many rows have one.
+    /// The number of values or, for strings, of rows that have one.
     pub(crate) count: u32,
-    /// Of texts, the posting list of their rows. Of numbers, two columns: the distance of each
-    /// value's row from the row before, and the values.
-    pub(crate) place: Range<usize>,
+    /// For strings, the posting list of their rows. For numbers, two columns: the delta-encoded
+    /// rows and the values.
+    pub(crate) range: Range<usize>,
 }
 
 /// A key of a block.
@@ -39,13 +40,13 @@ pub(crate) struct RareValueSummary {
 pub(crate) struct BlockKey {
     pub(crate) scope: KeyScope,
     pub(crate) name: Box<str>,
-    /// Some row may have several values of which only one counts.
+    /// A row may have this key more than once, in which case only one value counts.
     pub(crate) repeated: bool,
-    /// How many rows have it; may be too many by rows that were dropped as duplicates.
+    /// The number of rows with this key. May include rows that were dropped as duplicates.
     pub(crate) rows: u32,
     /// How many terms it has.
     pub(crate) terms: u32,
-    /// Its own posting list; empty if there is none.
+    /// The posting list of all rows with this key; empty if none was written.
     pub(crate) postings: Range<usize>,
     /// Texts that the locator finds.
     pub(crate) rare_texts: Option<RareValueSummary>,
@@ -56,7 +57,6 @@ pub(crate) struct BlockKey {
 }
 
 impl BlockKey {
-    /// A key without rows.
     pub(crate) fn new(scope: KeyScope, name: &str) -> BlockKey {
         BlockKey {
             scope,
@@ -80,7 +80,7 @@ impl BlockKey {
         }
     }
 
-    /// Goes into the hashes under which rare texts are located.
+    /// The hash that is mixed into the locator hashes of this key's rare strings.
     pub(crate) fn hash(&self) -> u64 {
         hash64(self.scope as u64, self.name.as_bytes())
     }
@@ -107,7 +107,7 @@ pub(crate) fn put_keys(keys: &[BlockKey]) -> Vec<u8> {
         put_range(&mut out, &key.postings);
         for rare in [&key.rare_texts, &key.rare_ints, &key.rare_floats].into_iter().flatten() {
             put_varint(&mut out, u64::from(rare.count));
-            put_range(&mut out, &rare.place);
+            put_range(&mut out, &rare.range);
         }
     }
     out
@@ -120,16 +120,15 @@ fn put_range(out: &mut Vec<u8>, range: &Range<usize>) {
 
 fn read_range(reader: &mut SectionReader<'_>) -> Result<Range<usize>, BlockError> {
     let (start, length) = (reader.short_varint()?, reader.short_varint()?);
-    let place = usize::try_from(start).ok().zip(usize::try_from(length).ok());
-    let range = place.and_then(|(start, length)| Some(start..start.checked_add(length)?));
+    let bounds = usize::try_from(start).ok().zip(usize::try_from(length).ok());
+    let range = bounds.and_then(|(start, length)| Some(start..start.checked_add(length)?));
     range.ok_or_else(|| reader.corrupt("a number is too large"))
 }
 
 fn read_rare(reader: &mut SectionReader<'_>) -> Result<RareValueSummary, BlockError> {
-    Ok(RareValueSummary { count: reader.varint_u32()?, place: read_range(reader)? })
+    Ok(RareValueSummary { count: reader.varint_u32()?, range: read_range(reader)? })
 }
 
-/// The keys of a block.
 #[derive(Debug, Clone)]
 pub(crate) struct BlockKeys(Vec<BlockKey>);
 

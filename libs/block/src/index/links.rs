@@ -1,8 +1,8 @@
-//! Which traces the links of spans lead to, so that a search for one need not read every span.
+//! An index of span links by target trace, so that a search for one need not read every span.
 //!
-//! Stored form: number of links (varint), then, unless that is 0, two columns: the distance of each
-//! link's row from the one before, and 32 bits of the hash of the id it names. Few links share them
-//! by accident, and whoever reads the spans sees which do.
+//! Stored form: number of links (varint), then, unless that is 0, two columns: the delta-encoded
+//! rows, and a 32-bit hash of each linked trace ID. Collisions are rare, and are filtered out when
+//! the spans are read.
 
 use bytes::Bytes;
 use clew_model::wire::put_varint;
@@ -15,7 +15,7 @@ use crate::rowset::row_set::RowSet;
 
 const SECTION: &str = "links";
 
-/// What is kept of the id of a linked trace.
+/// The stored hash of a linked trace ID.
 pub(crate) fn link_hash(trace: &[u8]) -> u64 {
     hash64(0, trace) >> 32
 }
@@ -38,38 +38,38 @@ pub(crate) fn put_links(mut links: Vec<(u32, u64)>) -> Vec<u8> {
     out
 }
 
-/// The section, opened.
+/// The parsed links section: delta-encoded rows and trace ID hashes.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct ParentLinks(Option<(PackedColumn, PackedColumn)>);
+pub(crate) struct SpanLinkIndex(Option<(PackedColumn, PackedColumn)>);
 
-impl ParentLinks {
+impl SpanLinkIndex {
     /// Reads the section.
-    pub(crate) fn parse(section: &Bytes) -> Result<ParentLinks, BlockError> {
+    pub(crate) fn parse(section: &Bytes) -> Result<SpanLinkIndex, BlockError> {
         let mut reader = SectionReader::new(SECTION, section);
         let count = reader.varint_u32()?;
         let rest = section.slice(section.len() - reader.remaining()..);
         if count == 0 {
             reader.finish()?;
-            return Ok(ParentLinks(None));
+            return Ok(SpanLinkIndex(None));
         }
         let (distances, rest) = PackedColumn::parse(&rest, count)?;
         let (hashes, _) = PackedColumn::parse(&rest, count)?;
-        Ok(ParentLinks(Some((distances, hashes))))
+        Ok(SpanLinkIndex(Some((distances, hashes))))
     }
 
     /// The rows below `rows_max` whose spans may have a link to a trace.
     pub(crate) fn rows(&self, trace: &[u8], rows_max: u32) -> RowSet {
         let Some((distances, hashes)) = &self.0 else { return RowSet::new() };
-        let wanted = link_hash(trace);
-        let mut places = Vec::new();
+        let target_hash = link_hash(trace);
+        let mut positions = Vec::new();
         hashes.for_each(|at, hash| {
-            if hash == wanted {
-                places.push(at);
+            if hash == target_hash {
+                positions.push(at);
             }
         });
-        let mut rows = Vec::with_capacity(places.len());
-        if let Some(last) = places.last().copied() {
-            let (mut row, mut next) = (0u64, places.iter().peekable());
+        let mut rows = Vec::with_capacity(positions.len());
+        if let Some(last) = positions.last().copied() {
+            let (mut row, mut next) = (0u64, positions.iter().peekable());
             distances.for_each(|at, distance| {
                 row = row.saturating_add(distance);
                 if at <= last && next.next_if_eq(&&at).is_some() {
@@ -82,7 +82,7 @@ impl ParentLinks {
         RowSet::from_ascending(&rows)
     }
 
-    /// About how many bytes of memory it takes.
+    /// The approximate memory use in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.0.as_ref().map_or(0, |(first, _)| first.memory_bytes())
     }
@@ -102,18 +102,18 @@ mod tests {
             links in proptest::collection::vec((0u32..500, 0u8..9), 0..400),
         ) {
             let hashed = links.iter().map(|(row, trace)| (*row, link_hash(&[*trace; 16])));
-            let section = ParentLinks::parse(&Bytes::from(put_links(hashed.collect()))).unwrap();
-            for wanted in 0..10u8 {
-                let of_trace = links.iter().filter(|(_, trace)| *trace == wanted);
-                let expected: BTreeSet<u32> = of_trace.map(|(row, _)| *row).collect();
-                let found: Vec<u32> = section.rows(&[wanted; 16], 500).iter().collect();
+            let section = SpanLinkIndex::parse(&Bytes::from(put_links(hashed.collect()))).unwrap();
+            for target_hash in 0..10u8 {
+                let trace_links = links.iter().filter(|(_, trace)| *trace == target_hash);
+                let expected: BTreeSet<u32> = trace_links.map(|(row, _)| *row).collect();
+                let found: Vec<u32> = section.rows(&[target_hash; 16], 500).iter().collect();
                 prop_assert_eq!(found, expected.into_iter().collect::<Vec<_>>());
             }
         }
 
         #[test]
         fn any_bytes_are_links_or_an_error(bytes: Vec<u8>) {
-            if let Ok(links) = ParentLinks::parse(&Bytes::from(bytes)) {
+            if let Ok(links) = SpanLinkIndex::parse(&Bytes::from(bytes)) {
                 prop_assert!(links.rows(&[1; 16], 10).iter().all(|row| row < 10));
             }
         }

@@ -1,19 +1,19 @@
-//! Finds the page that holds a value which the dictionary does not have: a static function from the
-//! hash of a value to its page, for values that lie in one page only, and a list for the others.
+//! Finds the page of a rare value, which is not in the dictionary: a static function from the hash
+//! of a value to its page, for values that lie in one page only, and a list for the others.
 //!
-//! Values that hardly ever repeat (request ids) would dominate a dictionary, and are only ever
+//! Values that hardly ever repeat (request IDs) would dominate a dictionary, and are only ever
 //! looked up whole. The function is a binary fuse construction (Graf and Lemire, "Binary Fuse
 //! Filters", 2022) that stores a page number and eight bits of the hash where the filter stores
-//! bits of the hash alone: a value that is not there yields a page once in 256 times, and the page
-//! then shows that it has no such value.
+//! bits of the hash alone: an absent value yields a page once in 256 times, and the page then shows
+//! that it has no such value.
 //!
 //! Stored form: number of listed values (varint); per value, sorted, its hash (8 bytes) and page
 //! (varint); number of pages (varint); number of values of the function (varint), and if there are
 //! any: seed (8 bytes), binary logarithm of the segment length (1), number of segments less 2
 //! (varint), then the slots, each as many bits as a page number needs plus eight, lowest bit first.
 //!
-//! What stands before the slots is the *head*. A lookup needs it and three slots, which are read in
-//! pieces of 4 KiB if the block has checksums for them.
+//! The bytes before the slots are the *header*. A lookup needs it and three slots, which are read
+//! in chunks of 4 KiB if the block has checksums for them.
 
 use std::ops::Range;
 
@@ -22,20 +22,25 @@ use clew_model::wire::put_varint;
 
 use crate::encoding::codec::{SectionReader, to_u32, verify_checksum};
 use crate::error::BlockError;
-use crate::index::LoadedIndexParts;
 
 const SECTION: &str = "locator";
 
-/// The section is read in pieces of this many bytes.
-const PIECE_BYTES: usize = 4 << 10;
+/// The section is read in chunks of this size.
+const CHUNK_BYTES: usize = 4 << 10;
 
 const CHECK_BITS: u32 = 8;
 
-/// Attempts with other seeds before the values are listed instead; one in thousands fails once.
+/// The number of seeds to try before falling back to a list. A seed fails once in thousands.
 const ATTEMPTS: u64 = 64;
 
 /// A value's hash and the page it lies in.
 pub(crate) type LocatorEntry = (u64, u32);
+
+/// Provides the chunks of a locator that is loaded lazily.
+pub(crate) trait LocatorChunkSource {
+    /// Returns `None` if the chunk is not loaded.
+    fn locator_chunk(&self, number: usize) -> Option<&Bytes>;
+}
 
 /// Mixes the hash of a value with that of its key.
 pub(crate) const fn locator_hash(key: u64, value: u64) -> u64 {
@@ -49,7 +54,7 @@ const fn mix(hash: u64) -> u64 {
     hash ^ (hash >> 33)
 }
 
-/// How hashes spread over the slots.
+/// The parameters that map a hash to its slots.
 #[derive(Debug, Clone, Copy)]
 struct LocatorLayout {
     seed: u64,
@@ -95,12 +100,12 @@ impl LocatorLayout {
     }
 }
 
-/// What a slot's exclusive or must come to: the page behind eight bits of the hash.
+/// The required XOR of a value's three slots: the page, followed by eight bits of the hash.
 const fn slot_target(hash: u64, page: u32) -> u64 {
     (page as u64) << CHECK_BITS | (hash >> 37) & 0xff
 }
 
-/// Writes the section. Pages are below `pages`; a value may come with several pages.
+/// Writes the section. Page numbers are below `pages`, and a value may occur on several pages.
 pub(crate) fn put_locator(mut values: Vec<LocatorEntry>, pages: u32) -> Vec<u8> {
     values.sort_unstable();
     values.dedup();
@@ -156,40 +161,40 @@ struct LocatorFunctionBuilder {
 }
 
 impl LocatorFunctionBuilder {
-    /// `None` if no seed works, which equal hashes would make sure of.
+    /// Returns `None` if no seed works, which is always the case with duplicate hashes.
     fn build(values: &[LocatorEntry]) -> Option<LocatorFunctionBuilder> {
         let layout = LocatorLayout::for_values(values.len());
         (0..ATTEMPTS)
             .find_map(|seed| LocatorFunctionBuilder::peel(values, LocatorLayout { seed, ..layout }))
     }
 
-    /// Removes values one by one that have a slot to themselves, then fills the slots in the
-    /// reverse order.
+    /// Repeatedly removes a value that is alone in a slot, then fills the slots in reverse order.
     fn peel(values: &[LocatorEntry], layout: LocatorLayout) -> Option<LocatorFunctionBuilder> {
         let slot_count = layout.slot_count();
-        // Per slot how many values are left there, and the exclusive or of their places.
+        // For each slot, the number of remaining values and the XOR of their indexes.
         let mut counts = vec![0u32; slot_count];
-        let mut places = vec![0u32; slot_count];
-        for (place, (hash, _)) in (0u32..).zip(values) {
+        let mut entry_indexes = vec![0u32; slot_count];
+        for (entry_index, (hash, _)) in (0u32..).zip(values) {
             for slot in layout.slots(mix(hash.wrapping_add(layout.seed))) {
                 counts[slot] += 1;
-                places[slot] ^= place;
+                entry_indexes[slot] ^= entry_index;
             }
         }
-        let mut alone: Vec<usize> = (0..slot_count).filter(|slot| counts[*slot] == 1).collect();
+        let mut singleton_slots: Vec<usize> =
+            (0..slot_count).filter(|slot| counts[*slot] == 1).collect();
         let mut order: Vec<(u32, u32)> = Vec::with_capacity(values.len());
-        while let Some(slot) = alone.pop() {
+        while let Some(slot) = singleton_slots.pop() {
             if counts[slot] != 1 {
                 continue;
             }
-            let place = places[slot];
-            order.push((place, to_u32(slot)));
-            let hash = mix(values[place as usize].0.wrapping_add(layout.seed));
+            let entry_index = entry_indexes[slot];
+            order.push((entry_index, to_u32(slot)));
+            let hash = mix(values[entry_index as usize].0.wrapping_add(layout.seed));
             for other in layout.slots(hash) {
                 counts[other] -= 1;
-                places[other] ^= place;
+                entry_indexes[other] ^= entry_index;
                 if counts[other] == 1 {
-                    alone.push(other);
+                    singleton_slots.push(other);
                 }
             }
         }
@@ -197,8 +202,8 @@ impl LocatorFunctionBuilder {
             return None;
         }
         let mut slots = vec![0u64; slot_count];
-        for (place, slot) in order.into_iter().rev() {
-            let (hash, page) = values[place as usize];
+        for (entry_index, slot) in order.into_iter().rev() {
+            let (hash, page) = values[entry_index as usize];
             let mixed = mix(hash.wrapping_add(layout.seed));
             // The slot itself is still zero.
             let others = layout.slots(mixed).into_iter().fold(0, |sum, slot| sum ^ slots[slot]);
@@ -208,23 +213,23 @@ impl LocatorFunctionBuilder {
     }
 }
 
-/// How the section is divided: the length of its head, and the CRC-32C of each piece.
+/// The layout of the section: the length of its header, and the CRC-32C of each chunk.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct LocatorChunks {
     length: usize,
-    head: usize,
+    header: usize,
     crc32c: Vec<u32>,
 }
 
 impl LocatorChunks {
-    /// Appends the directory of a section: the length of its head (varint), then the checksums (4
+    /// Appends the directory of a section: the length of its header (varint), then the checksums (4
     /// bytes each).
     pub(crate) fn encode_directory(out: &mut Vec<u8>, section: &[u8]) -> Result<(), BlockError> {
         let mut reader = SectionReader::new(SECTION, section);
         LocatorHeader::read(&mut reader)?;
         put_varint(out, (section.len() - reader.remaining()) as u64);
-        for piece in section.chunks(PIECE_BYTES) {
-            out.extend_from_slice(&crc32c::crc32c(piece).to_le_bytes());
+        for chunk in section.chunks(CHUNK_BYTES) {
+            out.extend_from_slice(&crc32c::crc32c(chunk).to_le_bytes());
         }
         Ok(())
     }
@@ -236,45 +241,45 @@ impl LocatorChunks {
     ) -> Result<LocatorChunks, BlockError> {
         let outside = || BlockError::corrupt(SECTION, "its parts do not fit together");
         let length = usize::try_from(length).map_err(|_| outside())?;
-        let head = usize::try_from(reader.short_varint()?).map_err(|_| outside())?;
-        let count = length.div_ceil(PIECE_BYTES);
-        if head > length || reader.remaining() != count.saturating_mul(4) {
+        let header = usize::try_from(reader.short_varint()?).map_err(|_| outside())?;
+        let count = length.div_ceil(CHUNK_BYTES);
+        if header > length || reader.remaining() != count.saturating_mul(4) {
             return Err(outside());
         }
         let crc32c = (0..count).map(|_| reader.u32()).collect::<Result<_, _>>()?;
-        Ok(LocatorChunks { length, head, crc32c })
+        Ok(LocatorChunks { length, header, crc32c })
     }
 
     pub(crate) fn len(&self) -> usize {
         self.crc32c.len()
     }
 
-    /// The bytes of the section that [`RareValueLocator::open_head`] takes: whole pieces.
-    pub(crate) fn head_range(&self) -> Range<u64> {
-        0..self.head.next_multiple_of(PIECE_BYTES).min(self.length) as u64
+    /// The byte range that [`RareValueLocator::open_header`] needs, rounded up to whole chunks.
+    pub(crate) fn header_range(&self) -> Range<u64> {
+        0..self.header.next_multiple_of(CHUNK_BYTES).min(self.length) as u64
     }
 
-    /// The bytes of the section in a piece.
-    pub(crate) fn range(&self, piece: u32) -> Option<Range<u64>> {
+    /// The byte range of a chunk in the section.
+    pub(crate) fn range(&self, chunk: u32) -> Option<Range<u64>> {
         let start =
-            (piece as usize).checked_mul(PIECE_BYTES).filter(|start| *start < self.length)?;
-        Some(start as u64..(start + PIECE_BYTES).min(self.length) as u64)
+            (chunk as usize).checked_mul(CHUNK_BYTES).filter(|start| *start < self.length)?;
+        Some(start as u64..(start + CHUNK_BYTES).min(self.length) as u64)
     }
 
-    /// Verifies pieces from a number on.
+    /// Verifies consecutive chunks, starting with the chunk `first`.
     pub(crate) fn verify(&self, first: u32, bytes: &[u8]) -> Result<(), BlockError> {
         let sums = self.crc32c.get(first as usize..).unwrap_or_default();
-        if bytes.len().div_ceil(PIECE_BYTES) > sums.len() {
+        if bytes.len().div_ceil(CHUNK_BYTES) > sums.len() {
             return Err(BlockError::corrupt(SECTION, "its parts do not fit together"));
         }
-        for (piece, crc32c) in bytes.chunks(PIECE_BYTES).zip(sums) {
-            verify_checksum(SECTION, piece, *crc32c)?;
+        for (chunk, crc32c) in bytes.chunks(CHUNK_BYTES).zip(sums) {
+            verify_checksum(SECTION, chunk, *crc32c)?;
         }
         Ok(())
     }
 }
 
-/// What stands before the slots.
+/// The part of the section before the slots.
 #[derive(Debug, Clone)]
 struct LocatorHeader {
     listed: Vec<LocatorEntry>,
@@ -314,19 +319,18 @@ impl LocatorHeader {
     }
 }
 
-/// Where slots are read.
+/// The storage of the slots.
 #[derive(Debug, Clone)]
 enum LocatorSlots {
-    /// They are here.
-    Here(Bytes),
-    /// They are parts of the index; the section's first one begins at this byte.
-    Parts(usize),
+    InMemory(Bytes),
+    /// Loaded in chunks on demand. The first slot is at this offset of the section.
+    Lazy(usize),
 }
 
-/// The section, opened.
+/// Maps the hash of a rare string to the pages that may contain it.
 #[derive(Debug, Clone)]
 pub(crate) struct RareValueLocator {
-    head: LocatorHeader,
+    header: LocatorHeader,
     slots: LocatorSlots,
 }
 
@@ -334,38 +338,38 @@ impl RareValueLocator {
     /// Reads the section.
     pub(crate) fn parse(bytes: &Bytes) -> Result<RareValueLocator, BlockError> {
         let mut reader = SectionReader::new(SECTION, bytes);
-        let head = LocatorHeader::read(&mut reader)?;
+        let header = LocatorHeader::read(&mut reader)?;
         let at = bytes.len() - reader.remaining();
-        let slots = reader.take(head.slots_length())?.len();
+        let slots = reader.take(header.slots_length())?.len();
         reader.finish()?;
-        Ok(RareValueLocator { head, slots: LocatorSlots::Here(bytes.slice(at..at + slots)) })
+        Ok(RareValueLocator { header, slots: LocatorSlots::InMemory(bytes.slice(at..at + slots)) })
     }
 
-    /// Reads the head alone, from the first pieces of the section.
-    pub(crate) fn open_head(
-        pieces: &LocatorChunks,
+    /// Parses only the header, from the first chunks of the section.
+    pub(crate) fn open_header(
+        chunks: &LocatorChunks,
         bytes: &[u8],
     ) -> Result<RareValueLocator, BlockError> {
-        pieces.verify(0, bytes)?;
+        chunks.verify(0, bytes)?;
         let mut reader = SectionReader::new(SECTION, bytes);
-        let head = LocatorHeader::read(&mut reader)?;
+        let header = LocatorHeader::read(&mut reader)?;
         let at = bytes.len() - reader.remaining();
-        if at.saturating_add(head.slots_length()) != pieces.length {
+        if at.saturating_add(header.slots_length()) != chunks.length {
             return Err(reader.corrupt("its length is different than stated"));
         }
-        Ok(RareValueLocator { head, slots: LocatorSlots::Parts(at) })
+        Ok(RareValueLocator { header, slots: LocatorSlots::Lazy(at) })
     }
 
-    /// The pages that may hold a value; few, and mostly none if no page does.
-    pub(crate) fn candidate_pages(&self, hash: u64, parts: &LoadedIndexParts) -> Vec<u32> {
-        let LocatorHeader { listed, pages: all, layout } = &self.head;
+    /// The pages that may contain a value. Usually empty if the value is absent.
+    pub(crate) fn candidate_pages(&self, hash: u64, parts: &impl LocatorChunkSource) -> Vec<u32> {
+        let LocatorHeader { listed, pages: all, layout } = &self.header;
         let from = listed.partition_point(|(listed, _)| *listed < hash);
         let listed = listed[from..].iter().take_while(|(listed, _)| *listed == hash);
         let mut pages: Vec<u32> = listed.map(|(_, page)| *page).collect();
         if let Some(layout) = layout {
             let mixed = mix(hash.wrapping_add(layout.seed));
             let bits = slot_bits(*all);
-            // All three are looked at, so that what is absent is read at once.
+            // Read all three slots, so that all missing chunks are requested in one pass.
             let slots = layout.slots(mixed).map(|slot| self.slot_at(slot, bits, parts));
             let sum = slots.into_iter().fold(0, |sum, slot| sum ^ slot);
             let page = to_u32(usize::try_from(sum >> CHECK_BITS).unwrap_or(usize::MAX));
@@ -377,35 +381,35 @@ impl RareValueLocator {
     }
 
     /// The bits of a slot; slots have at most 40.
-    fn slot_at(&self, slot: usize, bits: u32, parts: &LoadedIndexParts) -> u64 {
+    fn slot_at(&self, slot: usize, bits: u32, parts: &impl LocatorChunkSource) -> u64 {
         let at = slot * bits as usize;
         let mut word = [0u8; 8];
         match &self.slots {
-            LocatorSlots::Here(slots) => {
+            LocatorSlots::InMemory(slots) => {
                 let rest = slots.get(at / 8..).unwrap_or_default();
                 let length = rest.len().min(8);
                 word[..length].copy_from_slice(&rest[..length]);
             }
-            LocatorSlots::Parts(start) => {
+            LocatorSlots::Lazy(start) => {
                 let first = start + at / 8;
                 let last = first + (at % 8 + bits as usize).div_ceil(8);
                 for (byte, out) in (first..last).zip(&mut word) {
-                    let piece = parts.slots(byte / PIECE_BYTES);
-                    let piece = piece.map(Bytes::as_ref).unwrap_or_default();
-                    *out = piece.get(byte % PIECE_BYTES).copied().unwrap_or_default();
+                    let chunk = parts.locator_chunk(byte / CHUNK_BYTES);
+                    let chunk = chunk.map(Bytes::as_ref).unwrap_or_default();
+                    *out = chunk.get(byte % CHUNK_BYTES).copied().unwrap_or_default();
                 }
             }
         }
         (u64::from_le_bytes(word) >> (at % 8)) & ((1 << bits) - 1)
     }
 
-    /// About how many bytes of memory it takes.
+    /// The approximate memory use in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         let slots = match &self.slots {
-            LocatorSlots::Here(slots) => slots.len(),
-            LocatorSlots::Parts(_) => 0,
+            LocatorSlots::InMemory(slots) => slots.len(),
+            LocatorSlots::Lazy(_) => 0,
         };
-        self.head.listed.len() * 16 + slots
+        self.header.listed.len() * 16 + slots
     }
 }
 
@@ -416,44 +420,47 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::index::{IndexPart, IndexPartContent, IndexPartCounts, OpenIndexPart};
+    use crate::index::{
+        IndexPart, IndexPartContent, IndexPartCounts, LoadedIndexParts, OpenIndexPart,
+    };
 
-    /// What a locator in parts answers, and how many pieces that took besides its head.
-    fn in_parts(section: &Bytes, hash: u64) -> (Vec<u32>, usize) {
+    /// The result of a lazily loaded locator, and the number of chunks read after its header.
+    fn lookup_lazily(section: &Bytes, hash: u64) -> (Vec<u32>, usize) {
         let mut directory = Vec::new();
         LocatorChunks::encode_directory(&mut directory, section).unwrap();
         let mut reader = SectionReader::new(SECTION, &directory);
-        let pieces = LocatorChunks::read(&mut reader, section.len() as u64).unwrap();
+        let chunks = LocatorChunks::read(&mut reader, section.len() as u64).unwrap();
         let at = |at: u64| usize::try_from(at).unwrap();
         let slice = |range: Range<u64>| section.slice(at(range.start)..at(range.end));
-        let locator = RareValueLocator::open_head(&pieces, &slice(pieces.head_range())).unwrap();
+        let locator =
+            RareValueLocator::open_header(&chunks, &slice(chunks.header_range())).unwrap();
         let parts = LoadedIndexParts::new(
-            IndexPartCounts { slots: pieces.len(), ..IndexPartCounts::default() },
+            IndexPartCounts { slots: chunks.len(), ..IndexPartCounts::default() },
             None,
         );
         let mut read = 0;
         loop {
             let pages = locator.candidate_pages(hash, &parts);
-            let absent = parts.take_absent();
-            if absent.is_empty() {
+            let missing = parts.take_absent();
+            if missing.is_empty() {
                 return (pages, read);
             }
-            for part in absent {
-                let IndexPart::Slots(piece) = part else { panic!("{part:?}") };
-                let bytes = slice(pieces.range(piece).unwrap());
-                pieces.verify(piece, &bytes).unwrap();
-                assert!(pieces.verify(piece, &bytes[1..]).is_err());
+            for part in missing {
+                let IndexPart::Slots(chunk) = part else { panic!("{part:?}") };
+                let bytes = slice(chunks.range(chunk).unwrap());
+                chunks.verify(chunk, &bytes).unwrap();
+                assert!(chunks.verify(chunk, &bytes[1..]).is_err());
                 parts.supply(part, OpenIndexPart(IndexPartContent::Slots(bytes)));
                 read += 1;
             }
         }
     }
 
-    fn check(values: &[LocatorEntry], pages: u32) -> RareValueLocator {
+    fn assert_all_located(values: &[LocatorEntry], pages: u32) -> RareValueLocator {
         let section = Bytes::from(put_locator(values.to_vec(), pages));
         let locator = RareValueLocator::parse(&section).unwrap();
         for (hash, _) in values.iter().step_by(values.len() / 50 + 1) {
-            let (found, read) = in_parts(&section, *hash);
+            let (found, read) = lookup_lazily(&section, *hash);
             assert_eq!(found, locator.candidate_pages(*hash, &LoadedIndexParts::default()));
             assert!(read <= 6, "{read}");
         }
@@ -477,7 +484,7 @@ mod tests {
         ) {
             let values: Vec<LocatorEntry> =
                 values.into_iter().map(|(hash, page)| (mix(hash), page)).collect();
-            check(&values, 9);
+            assert_all_located(&values, 9);
         }
 
         #[test]
@@ -489,23 +496,23 @@ mod tests {
 
         #[test]
         fn any_directory_and_head_are_read_or_an_error(
-            section in proptest::collection::vec(any::<u8>(), 0..9_000), head in 0u64..10_000,
+            section in proptest::collection::vec(any::<u8>(), 0..9_000), header in 0u64..10_000,
             length in 0u64..20_000, hash: u64,
         ) {
             let mut directory = Vec::new();
-            put_varint(&mut directory, head);
-            for piece in section.chunks(PIECE_BYTES) {
-                directory.extend_from_slice(&crc32c::crc32c(piece).to_le_bytes());
+            put_varint(&mut directory, header);
+            for chunk in section.chunks(CHUNK_BYTES) {
+                directory.extend_from_slice(&crc32c::crc32c(chunk).to_le_bytes());
             }
             for length in [length, section.len() as u64] {
                 let mut reader = SectionReader::new(SECTION, &directory);
-                let Ok(pieces) = LocatorChunks::read(&mut reader, length) else { continue };
-                let range = pieces.head_range();
+                let Ok(chunks) = LocatorChunks::read(&mut reader, length) else { continue };
+                let range = chunks.header_range();
                 prop_assert!(range.end <= length);
                 let end = usize::try_from(range.end).unwrap().min(section.len());
-                if let Ok(locator) = RareValueLocator::open_head(&pieces, &section[..end]) {
+                if let Ok(locator) = RareValueLocator::open_header(&chunks, &section[..end]) {
                     let parts = LoadedIndexParts::new(
-                        IndexPartCounts { slots: pieces.len(), ..IndexPartCounts::default() },
+                        IndexPartCounts { slots: chunks.len(), ..IndexPartCounts::default() },
                         None,
                     );
                     let _ = locator.candidate_pages(hash, &parts);
@@ -515,21 +522,21 @@ mod tests {
     }
 
     #[test]
-    fn strangers_are_seldom_located_and_a_value_takes_few_bits() {
+    fn false_positives_are_rare_and_a_value_takes_few_bits() {
         let values: Vec<LocatorEntry> =
             (0..200_000u32).map(|at| (mix(u64::from(at)), at / 700)).collect();
-        let locator = check(&values, 286);
-        let strangers = (1_000_000..1_100_000u64).filter(|at| {
+        let locator = assert_all_located(&values, 286);
+        let absent_values = (1_000_000..1_100_000u64).filter(|at| {
             !locator.candidate_pages(mix(*at), &LoadedIndexParts::default()).is_empty()
         });
-        let located = strangers.count();
+        let located = absent_values.count();
         assert!(located < 600, "{located} of 100,000");
         assert!(locator.memory_bytes() < 200_000 * 20 / 8, "{}", locator.memory_bytes());
     }
 
     #[test]
     fn equal_hashes_on_several_pages_are_listed() {
-        let locator = check(&[(7, 1), (7, 3), (7, 3), (9, 2)], 4);
+        let locator = assert_all_located(&[(7, 1), (7, 3), (7, 3), (9, 2)], 4);
         assert_eq!(&locator.candidate_pages(7, &LoadedIndexParts::default())[..2], [1, 3]);
     }
 }

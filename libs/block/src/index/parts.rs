@@ -1,11 +1,9 @@
-//! An index in parts that are read by themselves, so that a query reads what its answer depends on,
-//! and not all there is.
+//! Lazy loading of an index, so that a query reads only the parts that it needs.
 //!
-//! Whoever looks something up touches parts. One that is not loaded is taken from the [`PartCache`];
-//! if that does not have it either, it is noted as absent, and the lookup goes on as if nothing
-//! were in it. Its answer is then of no use: the absent parts are to be [supplied](LoadedIndexParts::supply)
-//! and the lookup made again. That way one pass finds many parts at once, and lookups know nothing
-//! of where bytes come from.
+//! A part that is not loaded is taken from the [`PartCache`]. On a cache miss, it is recorded as
+//! missing, and the lookup continues as if the part were empty. The result is then invalid: the
+//! caller [supplies](LoadedIndexParts::supply) the missing parts and repeats the lookup. This way,
+//! one pass discovers many parts, and lookups do no I/O.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::AtomicBool;
@@ -15,33 +13,33 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use bytes::Bytes;
 
 use super::TermDictionary;
-use super::links::ParentLinks;
-use super::locator::RareValueLocator;
+use super::links::SpanLinkIndex;
+use super::locator::{LocatorChunkSource, RareValueLocator};
 use crate::columns::ColumnChunk;
 use crate::columns::narrow::NarrowColumn;
 use crate::columns::start_seconds::StartSecondsColumn;
 use crate::format::trace_table::TraceTable;
 
-/// A part of a block's index that is read by itself.
+/// A part of a block's index that can be loaded separately.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum IndexPart {
     /// The trace table.
     Traces,
     /// The term dictionary.
     Dictionary,
-    /// Where rare texts lie; of some blocks the head alone.
+    /// The locator of rare strings; for some blocks, only its header.
     Locator,
-    /// A piece of the locator, by its number.
+    /// A chunk of the locator, by its number.
     Slots(u32),
     /// Rare numbers.
     Numbers,
-    /// Which traces are linked to.
+    /// The index of span links.
     Links,
     /// The second in which each span starts.
     Seconds,
     /// The resource of each span.
     RowResources,
-    /// The rough duration of each span.
+    /// The quantized duration of each span.
     RoughDurations,
     /// A frame of posting lists, by its number.
     Postings(u32),
@@ -60,7 +58,7 @@ pub(crate) enum IndexPartContent {
     Locator(Arc<RareValueLocator>),
     Slots(Bytes),
     Numbers(Bytes),
-    Links(Arc<ParentLinks>),
+    Links(Arc<SpanLinkIndex>),
     Seconds(Arc<StartSecondsColumn>),
     RowResources(NarrowColumn),
     RoughDurations(NarrowColumn),
@@ -69,7 +67,7 @@ pub(crate) enum IndexPartContent {
 }
 
 impl OpenIndexPart {
-    /// About how many bytes of memory it takes.
+    /// The approximate memory use in bytes.
     pub fn memory_bytes(&self) -> usize {
         match &self.0 {
             IndexPartContent::Traces(traces) => traces.memory_bytes(),
@@ -88,16 +86,15 @@ impl OpenIndexPart {
     }
 }
 
-/// Where opened parts are kept, such as a cache.
+/// A cache of opened index parts.
 pub trait PartCache: Send + Sync {
-    /// The part, if it is there.
     fn find(&self, part: IndexPart) -> Option<OpenIndexPart>;
 }
 
-/// How many parts an index has of those that are numbered.
+/// The number of index parts of each numbered kind.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct IndexPartCounts {
-    /// Pieces of the locator.
+    /// Chunks of the locator.
     pub(crate) slots: usize,
     /// Frames of posting lists.
     pub(crate) frames: usize,
@@ -108,30 +105,31 @@ pub(crate) struct IndexPartCounts {
 /// The parts of one index that are loaded.
 #[derive(Default)]
 pub(crate) struct LoadedIndexParts {
-    shelf: Option<Arc<dyn PartCache>>,
+    cache: Option<Arc<dyn PartCache>>,
     traces: OnceLock<Arc<TraceTable>>,
     dictionary: OnceLock<Arc<TermDictionary>>,
     locator: OnceLock<Arc<RareValueLocator>>,
     numbers: OnceLock<Bytes>,
-    links: OnceLock<Arc<ParentLinks>>,
-    /// Whether the next three exist.
-    pub(crate) has_narrow: bool,
+    links: OnceLock<Arc<SpanLinkIndex>>,
+    /// Whether the block has the next three columns.
+    pub(crate) has_narrow_columns: bool,
     seconds: OnceLock<Arc<StartSecondsColumn>>,
     row_resources: OnceLock<NarrowColumn>,
     rough_durations: OnceLock<NarrowColumn>,
     slots: Box<[OnceLock<Bytes>]>,
     postings: Box<[OnceLock<Bytes>]>,
     columns: Box<[OnceLock<Arc<ColumnChunk>>]>,
-    absent: Mutex<BTreeSet<IndexPart>>,
-    /// Whether `absent` has an entry. This is asked for every posting list.
-    has_absent: AtomicBool,
+    missing: Mutex<BTreeSet<IndexPart>>,
+    /// Whether `missing` has an entry. This is checked for every posting list, so it avoids the
+    /// lock.
+    has_missing: AtomicBool,
 }
 
-macro_rules! touched {
+macro_rules! part_accessors {
     ($($(#[$doc:meta])* $name:ident as $kind:ident -> $part:ty;)*) => {$(
         $(#[$doc])*
         pub(crate) fn $name(&self) -> Option<&$part> {
-            self.touch(&self.$name, IndexPart::$kind, |part| match part {
+            self.get_or_load(&self.$name, IndexPart::$kind, |part| match part {
                 IndexPartContent::$kind(part) => Some(part),
                 _ => None,
             })
@@ -140,16 +138,15 @@ macro_rules! touched {
 }
 
 impl LoadedIndexParts {
-    /// No parts yet.
     pub(crate) fn new(
         counts: IndexPartCounts,
-        shelf: Option<Arc<dyn PartCache>>,
+        cache: Option<Arc<dyn PartCache>>,
     ) -> LoadedIndexParts {
         fn empty_cells<T>(count: usize) -> Box<[OnceLock<T>]> {
             std::iter::repeat_with(OnceLock::new).take(count).collect()
         }
         LoadedIndexParts {
-            shelf,
+            cache,
             slots: empty_cells(counts.slots),
             postings: empty_cells(counts.frames),
             columns: empty_cells(counts.pages),
@@ -157,36 +154,27 @@ impl LoadedIndexParts {
         }
     }
 
-    touched! {
+    part_accessors! {
         traces as Traces -> Arc<TraceTable>;
         dictionary as Dictionary -> Arc<TermDictionary>;
         locator as Locator -> Arc<RareValueLocator>;
         numbers as Numbers -> Bytes;
-        links as Links -> Arc<ParentLinks>;
+        links as Links -> Arc<SpanLinkIndex>;
         seconds as Seconds -> Arc<StartSecondsColumn>;
         row_resources as RowResources -> NarrowColumn;
         rough_durations as RoughDurations -> NarrowColumn;
     }
 
-    /// Touches all parts that have values of attributes.
+    /// Requests all parts that hold attribute values.
     pub(crate) fn require_values(&self) {
-        // An index without a shelf has everything, and unpacks frames when they are needed.
-        if self.shelf.is_some() {
+        // An index without a cache is fully loaded, and decompresses frames on demand.
+        if self.cache.is_some() {
             self.dictionary();
             self.numbers();
             for frame in 0..self.postings.len() {
                 self.frame(frame);
             }
         }
-    }
-
-    /// The piece of the locator with that number.
-    pub(crate) fn slots(&self, piece: usize) -> Option<&Bytes> {
-        let part = IndexPart::Slots(u32::try_from(piece).ok()?);
-        self.touch(self.slots.get(piece)?, part, |part| match part {
-            IndexPartContent::Slots(slots) => Some(slots),
-            _ => None,
-        })
     }
 
     /// The unpacked frame of postings with that number, if it is loaded.
@@ -197,7 +185,7 @@ impl LoadedIndexParts {
     /// The unpacked frame of postings with that number.
     pub(crate) fn frame(&self, number: usize) -> Option<&Bytes> {
         let part = IndexPart::Postings(u32::try_from(number).ok()?);
-        self.touch(self.postings.get(number)?, part, |part| match part {
+        self.get_or_load(self.postings.get(number)?, part, |part| match part {
             IndexPartContent::Postings(raw) => Some(raw),
             _ => None,
         })
@@ -206,7 +194,7 @@ impl LoadedIndexParts {
     /// The columns of the page with that number.
     pub(crate) fn chunk(&self, page: usize) -> Option<&ColumnChunk> {
         let part = IndexPart::Columns(u32::try_from(page).ok()?);
-        let chunk = self.touch(self.columns.get(page)?, part, |part| match part {
+        let chunk = self.get_or_load(self.columns.get(page)?, part, |part| match part {
             IndexPartContent::Columns(chunk) => Some(chunk),
             _ => None,
         });
@@ -214,39 +202,39 @@ impl LoadedIndexParts {
     }
 
     #[inline]
-    fn touch<'a, T>(
+    fn get_or_load<'a, T>(
         &self,
         cell: &'a OnceLock<T>,
         part: IndexPart,
         pick: fn(IndexPartContent) -> Option<T>,
     ) -> Option<&'a T> {
-        cell.get().or_else(|| self.fetch(cell, part, pick))
+        cell.get().or_else(|| self.load_from_cache(cell, part, pick))
     }
 
-    fn fetch<'a, T>(
+    fn load_from_cache<'a, T>(
         &self,
         cell: &'a OnceLock<T>,
         part: IndexPart,
         pick: fn(IndexPartContent) -> Option<T>,
     ) -> Option<&'a T> {
-        let mut absent = self.absent.lock().unwrap_or_else(PoisonError::into_inner);
-        if absent.contains(&part) {
+        let mut missing = self.missing.lock().unwrap_or_else(PoisonError::into_inner);
+        if missing.contains(&part) {
             return None;
         }
-        let found = self.shelf.as_ref().and_then(|shelf| shelf.find(part));
+        let found = self.cache.as_ref().and_then(|cache| cache.find(part));
         match found.and_then(|OpenIndexPart(part)| pick(part)) {
             Some(opened) => Some(cell.get_or_init(|| opened)),
             None => {
-                absent.insert(part);
-                self.has_absent.store(true, Relaxed);
+                missing.insert(part);
+                self.has_missing.store(true, Relaxed);
                 None
             }
         }
     }
 
-    /// Puts a part in its place.
+    /// Stores a part that the caller has loaded.
     pub(crate) fn supply(&self, part: IndexPart, OpenIndexPart(opened): OpenIndexPart) {
-        // A part never changes, so whichever is there first may stay.
+        // Parts are immutable, so the first one to be set can stay.
         match (part, opened) {
             (_, IndexPartContent::Traces(traces)) => drop(self.traces.set(traces)),
             (_, IndexPartContent::Dictionary(dictionary)) => drop(self.dictionary.set(dictionary)),
@@ -260,8 +248,8 @@ impl LoadedIndexParts {
             (_, IndexPartContent::RoughDurations(durations)) => {
                 drop(self.rough_durations.set(durations))
             }
-            (IndexPart::Slots(piece), IndexPartContent::Slots(slots)) => {
-                self.slots.get(piece as usize).map(|cell| cell.set(slots));
+            (IndexPart::Slots(chunk), IndexPartContent::Slots(slots)) => {
+                self.slots.get(chunk as usize).map(|cell| cell.set(slots));
             }
             (IndexPart::Postings(number), IndexPartContent::Postings(raw)) => {
                 self.postings.get(number as usize).map(|cell| cell.set(raw));
@@ -273,19 +261,29 @@ impl LoadedIndexParts {
         }
     }
 
-    pub(crate) fn has_absent(&self) -> bool {
-        self.has_absent.load(Relaxed)
+    pub(crate) fn has_missing(&self) -> bool {
+        self.has_missing.load(Relaxed)
     }
 
-    /// The parts that were touched since the last call and were not there.
+    /// Returns and clears the parts that were requested but not loaded.
     pub(crate) fn take_absent(&self) -> BTreeSet<IndexPart> {
-        self.has_absent.store(false, Relaxed);
-        std::mem::take(&mut self.absent.lock().unwrap_or_else(PoisonError::into_inner))
+        self.has_missing.store(false, Relaxed);
+        std::mem::take(&mut self.missing.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
 impl std::fmt::Debug for LoadedIndexParts {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Parts")
+    }
+}
+
+impl LocatorChunkSource for LoadedIndexParts {
+    fn locator_chunk(&self, chunk: usize) -> Option<&Bytes> {
+        let part = IndexPart::Slots(u32::try_from(chunk).ok()?);
+        self.get_or_load(self.slots.get(chunk)?, part, |part| match part {
+            IndexPartContent::Slots(slots) => Some(slots),
+            _ => None,
+        })
     }
 }

@@ -1,17 +1,17 @@
 //! Posting lists as they are stored: which rows have a term.
 //!
 //! A list is dense if it has at least 64 rows and at least one in sixteen of the block's; it is
-//! then a roaring bitmap in the portable format. Any other list is varints: the first row, then
-//! for each further row its distance from the one before. The number of rows stands beside the
+//! then a roaring bitmap in the portable format. Any other list is varints: the first row, then for
+//! each further row its distance from the one before. The number of rows is stored next to the
 //! list, so nothing in the list says which form it has.
 //!
-//! Lists are packed in zstd frames of about 16 KiB, which takes a third off them; a list lies in
-//! one frame and is named by its place in the frames' content as if they were one. Stored form of
-//! the section: the frames; per frame its raw and packed length (varints); the length of those
-//! numbers (4 bytes).
+//! Lists are packed in zstd frames of about 16 KiB, which saves a third. A list lies within one
+//! frame, and is addressed by its offset in the concatenated raw frames. Stored form of the
+//! section: the frames; per frame its raw and packed length (varints); the length of those numbers
+//! (4 bytes).
 //!
-//! The same numbers with the CRC-32C of each packed frame stand in the index directory, which is
-//! read when a block is opened: with it frames are read one by one. Its form: per frame raw and
+//! The same numbers with the CRC-32C of each packed frame are in the index directory, which is read
+//! when a block is opened, so that frames can be fetched separately. Its form: per frame raw and
 //! packed length (varints) and the checksum (4 bytes).
 
 mod deltas;
@@ -24,25 +24,19 @@ use bytes::Bytes;
 use clew_model::wire::put_varint;
 use roaring::RoaringBitmap;
 
-use self::read::StoredPostingList;
+use self::read::{SECTION, StoredPostingList, is_dense};
 use crate::encoding::codec::{Compressor, Decompressor, SectionReader, verify_checksum};
 use crate::error::BlockError;
 use crate::index::{IndexPart, IndexPartContent, LoadedIndexParts, OpenIndexPart};
 use crate::rowset::row_set::RowSet;
 
-const SECTION: &str = "postings";
-
-/// A frame ends behind the list that brings it to this size.
+/// A frame ends after the list that brings it to this size.
 const FRAME_BYTES: usize = 16 << 10;
 const FRAME_LEVEL: i32 = 1;
 
-/// A list with one of so many rows is sorted by setting bits: a pass over so many rows costs about
-/// as much as sorting one.
+/// A list with at least one in this many rows is sorted with a bitmap. Scanning this many bits
+/// costs about as much as sorting one row.
 const SORTED_BY_BITS: u64 = 256;
-
-fn is_dense(count: u32, rows: u32) -> bool {
-    count >= 64 && u64::from(count) * 16 >= u64::from(rows)
-}
 
 /// Turns rows in any order into posting lists; reused for all lists of a block.
 #[derive(Debug)]
@@ -84,8 +78,7 @@ impl PostingsWriter {
         }
     }
 
-    /// Appends the list of `list`, which it sorts and rids of repeated rows; returns how many are
-    /// left.
+    /// Sorts and deduplicates `list`, appends it, and returns its new length.
     pub(crate) fn put(&mut self, list: &mut Vec<u32>) -> Result<u32, BlockError> {
         if !list.is_sorted_by(|a, b| a < b) {
             if list.len() as u64 * SORTED_BY_BITS >= u64::from(self.rows) {
@@ -98,7 +91,7 @@ impl PostingsWriter {
         let count = crate::encoding::codec::to_u32(list.len());
         if is_dense(count, self.rows) {
             let mut bitmap = RoaringBitmap::new();
-            // The list ascends strictly, so nothing is refused.
+            // The list is strictly ascending, so this cannot fail.
             let _ = bitmap.append(list.iter().copied());
             bitmap.optimize();
             bitmap
@@ -143,21 +136,21 @@ impl PostingsWriter {
         }
     }
 
-    /// Where the next list will begin, or the one before ended.
+    /// The raw offset at which the next list will begin.
     pub(crate) fn position(&self) -> usize {
         self.start + self.out.len()
     }
 
-    /// The section, with the lists of `behind` after its own, and its directory.
+    /// Returns the section, with the lists of `appended` after its own, and its directory.
     pub(crate) fn finish(
         mut self,
-        mut behind: PostingsWriter,
+        mut appended: PostingsWriter,
     ) -> Result<(Vec<u8>, Vec<u8>), BlockError> {
         self.end_frame()?;
-        behind.end_frame()?;
+        appended.end_frame()?;
         let PackedPostingsFrames { packed: mut out, mut lengths, .. } = self.frames;
-        out.append(&mut behind.frames.packed);
-        lengths.append(&mut behind.frames.lengths);
+        out.append(&mut appended.frames.packed);
+        lengths.append(&mut appended.frames.lengths);
         let start = out.len();
         let (mut directory, mut at) = (Vec::new(), 0);
         for (raw, packed) in lengths {
@@ -175,7 +168,7 @@ impl PostingsWriter {
     }
 }
 
-/// Where posting lists are: which frame holds them, and its bytes if the whole section was read.
+/// The frames of the postings section, with their bytes if the whole section was read.
 #[derive(Debug, Clone)]
 pub(crate) struct Postings {
     frames: Arc<[PostingsFrame]>,
@@ -183,21 +176,21 @@ pub(crate) struct Postings {
 
 #[derive(Debug)]
 struct PostingsFrame {
-    /// Where its content begins among that of all frames.
+    /// Its offset in the concatenated raw frames.
     start: usize,
     raw_length: usize,
-    /// Where it lies in the section.
-    place: Range<u64>,
+    /// Its compressed bytes in the section.
+    byte_range: Range<u64>,
     source: PostingsFrameSource,
 }
 
 /// Where a frame comes from.
 #[derive(Debug)]
 enum PostingsFrameSource {
-    /// It is here, packed.
-    Here(Bytes),
-    /// It is a part, with this checksum.
-    Part(u32),
+    /// The compressed bytes.
+    InMemory(Bytes),
+    /// Loaded on demand, and verified with this checksum.
+    Lazy(u32),
 }
 
 impl Postings {
@@ -209,18 +202,20 @@ impl Postings {
         let length = u32::from_le_bytes(*length) as usize;
         let packed = rest.len().checked_sub(length).ok_or_else(|| corrupt("it is too short"))?;
         let mut reader = SectionReader::new(SECTION, &rest[packed..]);
-        Postings::read(&mut reader, packed as u64, |_, place| {
-            let place = usize::try_from(place.start).ok().zip(usize::try_from(place.end).ok());
-            let (start, end) = place.ok_or_else(|| corrupt("a frame is outside the section"))?;
-            Ok(PostingsFrameSource::Here(section.slice(start..end)))
+        Postings::read(&mut reader, packed as u64, |_, byte_range| {
+            let byte_range =
+                usize::try_from(byte_range.start).ok().zip(usize::try_from(byte_range.end).ok());
+            let (start, end) =
+                byte_range.ok_or_else(|| corrupt("a frame is outside the section"))?;
+            Ok(PostingsFrameSource::InMemory(section.slice(start..end)))
         })
     }
 
-    /// Reads the directory of a section of that length, whose frames are parts.
+    /// Parses the directory of a section of `length` bytes, whose frames are loaded on demand.
     pub(crate) fn from_directory(directory: &[u8], length: u64) -> Result<Postings, BlockError> {
         let mut reader = SectionReader::new(SECTION, directory);
         Postings::read(&mut reader, length, |reader, _| {
-            Ok(PostingsFrameSource::Part(reader.u32()?))
+            Ok(PostingsFrameSource::Lazy(reader.u32()?))
         })
     }
 
@@ -233,20 +228,19 @@ impl Postings {
         let mut frames = Vec::new();
         while reader.remaining() > 0 {
             let (raw_length, packed_length) = (reader.varint_u32()?, reader.varint_u32()?);
-            let place = at..at.saturating_add(u64::from(packed_length));
-            if place.end > length {
+            let byte_range = at..at.saturating_add(u64::from(packed_length));
+            if byte_range.end > length {
                 return Err(reader.corrupt("a frame is outside the section"));
             }
             let raw_length = raw_length as usize;
-            at = place.end;
-            let source = source(reader, &place)?;
-            frames.push(PostingsFrame { start, raw_length, place, source });
+            at = byte_range.end;
+            let source = source(reader, &byte_range)?;
+            frames.push(PostingsFrame { start, raw_length, byte_range, source });
             start = start.saturating_add(raw_length);
         }
         Ok(Postings { frames: frames.into() })
     }
 
-    /// How many frames there are.
     pub(crate) fn len(&self) -> usize {
         self.frames.len()
     }
@@ -258,59 +252,62 @@ impl Postings {
 
     /// Where a frame lies in the section.
     pub(crate) fn frame_range(&self, frame: u32) -> Option<Range<u64>> {
-        self.frames.get(frame as usize).map(|frame| frame.place.clone())
+        self.frames.get(frame as usize).map(|frame| frame.byte_range.clone())
     }
 
-    /// Verifies and unpacks a frame that is a part.
+    /// Verifies and decompresses a frame.
     pub(crate) fn open_frame(&self, frame: u32, packed: &[u8]) -> Result<Bytes, BlockError> {
         let frame = self.frames.get(frame as usize);
         let frame = frame.ok_or(BlockError::NotLoaded { section: SECTION })?;
-        if let PostingsFrameSource::Part(crc32c) = &frame.source {
+        if let PostingsFrameSource::Lazy(crc32c) = &frame.source {
             verify_checksum(SECTION, packed, *crc32c)?;
         }
         Decompressor::default().decompress(SECTION, packed, frame.raw_length)
     }
 
-    /// Adds the rows of the list at `place`, which has `count` of a block's `rows`, to `into`;
-    /// nothing while its frame is absent from `parts`.
+    /// Adds the rows of a list, which has `count` of the block's `rows`, to `into`. Does nothing if
+    /// its frame is missing from `parts`.
     pub(crate) fn add(
         &self,
-        place: &Range<usize>,
+        byte_range: &Range<usize>,
         count: u32,
         rows: u32,
         into: &mut RowSet,
         parts: &LoadedIndexParts,
     ) -> Result<(), BlockError> {
-        self.list(place, count, rows, parts)?.map_or(Ok(()), |list| list.add_to(into))
+        self.list(byte_range, count, rows, parts)?.map_or(Ok(()), |list| list.add_to(into))
     }
 
-    /// Asks for the frame of a list, without reading the list.
-    pub(crate) fn require(&self, place: &Range<usize>, parts: &LoadedIndexParts) {
-        parts
-            .frame(self.frames.partition_point(|frame| frame.start <= place.start).wrapping_sub(1));
+    /// Requests the frame of a list, without reading the list.
+    pub(crate) fn require(&self, byte_range: &Range<usize>, parts: &LoadedIndexParts) {
+        parts.frame(
+            self.frames.partition_point(|frame| frame.start <= byte_range.start).wrapping_sub(1),
+        );
     }
 
-    /// The list at `place`, which has `count` of a block's `rows`; nothing while its frame is
-    /// absent from `parts`.
+    /// The list in a byte range, which has `count` of the block's `rows`. `None` if its frame is
+    /// missing from `parts`.
     pub(crate) fn list<'a>(
         &self,
-        place: &Range<usize>,
+        byte_range: &Range<usize>,
         count: u32,
         rows: u32,
         parts: &'a LoadedIndexParts,
     ) -> Result<Option<StoredPostingList<'a>>, BlockError> {
         let outside = || BlockError::corrupt(SECTION, "a list is outside the section");
-        let at = self.frames.partition_point(|frame| frame.start <= place.start);
+        let at = self.frames.partition_point(|frame| frame.start <= byte_range.start);
         let at = at.checked_sub(1).ok_or_else(outside)?;
         let frame = self.frames.get(at).ok_or_else(outside)?;
-        if let (None, PostingsFrameSource::Here(packed)) = (parts.loaded_frame(at), &frame.source) {
+        if let (None, PostingsFrameSource::InMemory(packed)) =
+            (parts.loaded_frame(at), &frame.source)
+        {
             let number = crate::encoding::codec::to_u32(at);
             let part = OpenIndexPart(IndexPartContent::Postings(self.open_frame(number, packed)?));
             parts.supply(IndexPart::Postings(number), part);
         }
         let Some(raw) = parts.frame(at) else { return Ok(None) };
-        let end = place.end.checked_sub(frame.start).ok_or_else(outside)?;
-        let bytes = raw.get(place.start - frame.start..end).ok_or_else(outside)?;
+        let end = byte_range.end.checked_sub(frame.start).ok_or_else(outside)?;
+        let bytes = raw.get(byte_range.start - frame.start..end).ok_or_else(outside)?;
         Ok(Some(StoredPostingList { bytes, count, rows }))
     }
 }
@@ -338,35 +335,35 @@ mod tests {
             let mut writer = PostingsWriter::new(rows);
             let count = writer.put(&mut list).unwrap();
             prop_assert_eq!(count as usize, model.len());
-            // A second list finds the scratch space clean.
+            // The scratch space must be clean for a second list.
             let first_end = writer.position();
             writer.put(&mut vec![0]).unwrap();
             let end = writer.position();
-            let mut behind = PostingsWriter::new(rows);
-            behind.put(&mut vec![0]).unwrap();
-            let (section, directory) = writer.finish(behind).unwrap();
+            let mut appended = PostingsWriter::new(rows);
+            appended.put(&mut vec![0]).unwrap();
+            let (section, directory) = writer.finish(appended).unwrap();
             let section = Bytes::from(section);
             let postings = Postings::parse(&section).unwrap();
             let parts = LoadedIndexParts::new(counts(&postings), None);
-            let in_parts = Postings::from_directory(&directory, section.len() as u64).unwrap();
-            let read = |place: Range<usize>, count| {
+            let lazy_postings = Postings::from_directory(&directory, section.len() as u64).unwrap();
+            let read = |byte_range: Range<usize>, count| {
                 let mut set = RowSet::new();
-                postings.add(&place, count, rows, &mut set, &parts).unwrap();
+                postings.add(&byte_range, count, rows, &mut set, &parts).unwrap();
                 let set = set.iter().collect::<Vec<_>>();
-                // The same from the one frame that it takes.
-                let (lent, mut same) = (LoadedIndexParts::new(counts(&in_parts), None), RowSet::new());
-                in_parts.add(&place, count, rows, &mut same, &lent).unwrap();
+                // A lazy index gives the same result after loading a single frame.
+                let (lazy_parts, mut same) = (LoadedIndexParts::new(counts(&lazy_postings), None), RowSet::new());
+                lazy_postings.add(&byte_range, count, rows, &mut same, &lazy_parts).unwrap();
                 assert!(same.is_empty());
-                let absent: Vec<IndexPart> = lent.take_absent().into_iter().collect();
-                let [IndexPart::Postings(frame)] = absent[..] else { panic!("{absent:?}") };
-                let bytes = in_parts.frame_range(frame).unwrap();
+                let missing: Vec<IndexPart> = lazy_parts.take_absent().into_iter().collect();
+                let [IndexPart::Postings(frame)] = missing[..] else { panic!("{missing:?}") };
+                let bytes = lazy_postings.frame_range(frame).unwrap();
                 let at = |at: u64| usize::try_from(at).unwrap();
                 let packed = &section[at(bytes.start)..at(bytes.end)];
-                let raw = in_parts.open_frame(frame, packed).unwrap();
-                lent.supply(absent[0], OpenIndexPart(IndexPartContent::Postings(raw)));
-                in_parts.add(&place, count, rows, &mut same, &lent).unwrap();
+                let raw = lazy_postings.open_frame(frame, packed).unwrap();
+                lazy_parts.supply(missing[0], OpenIndexPart(IndexPartContent::Postings(raw)));
+                lazy_postings.add(&byte_range, count, rows, &mut same, &lazy_parts).unwrap();
                 assert_eq!(same.iter().collect::<Vec<_>>(), set);
-                assert!(in_parts.open_frame(frame, &packed[1..]).is_err());
+                assert!(lazy_postings.open_frame(frame, &packed[1..]).is_err());
                 set
             };
             if count > 0 {
@@ -378,10 +375,10 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_a_section_or_an_error(bytes: Vec<u8>, place in 0usize..300) {
+        fn any_bytes_are_a_section_or_an_error(bytes: Vec<u8>, byte_range in 0usize..300) {
             if let Ok(postings) = Postings::parse(&Bytes::from(bytes)) {
                 let parts = LoadedIndexParts::new(counts(&postings), None);
-                let _ = postings.add(&(place..place + 2), 1, 10, &mut RowSet::new(), &parts);
+                let _ = postings.add(&(byte_range..byte_range + 2), 1, 10, &mut RowSet::new(), &parts);
             }
         }
     }

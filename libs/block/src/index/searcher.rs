@@ -1,4 +1,4 @@
-//! Lookups in a block: the index together with the tables its answers need.
+//! Lookups in a block, using its index, trace table and columns.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -24,13 +24,13 @@ use crate::page::{BlockRecords, PageDirectory};
 use crate::rowset::row_set::{LookupResult, RowSet, ValueRows};
 use crate::term::{KeyScope, STRING_BYTES_MAX, code, intrinsic};
 
-/// Answers conditions and tag requests on a block. Opened by
+/// Evaluates conditions and tag requests on a block. Opened by
 /// [`Block::search`](crate::Block::search).
 ///
-/// One that was opened [in parts](crate::Block::search_in_parts) reads what it needs from a
-/// [`PartCache`](crate::PartCache). After each piece of work [`BlockSearcher::take_absent`] says what was
-/// missing. If that is anything, what the work came to is void: the parts are to be
-/// [supplied](BlockSearcher::supply), and the work done again.
+/// A [lazy](crate::Block::search_in_parts) searcher loads what it needs from a
+/// [`PartCache`](crate::PartCache). After each operation, [`BlockSearcher::take_absent`] returns
+/// the cache misses. If there are any, the result is invalid: [supply](BlockSearcher::supply) the
+/// parts and repeat the operation.
 #[derive(Debug, Clone)]
 pub struct BlockSearcher {
     index: AttributeIndex,
@@ -40,20 +40,19 @@ pub struct BlockSearcher {
     has_links: bool,
 }
 
-/// What a search works on.
+/// The arguments of [`BlockSearcher::new`].
 pub(crate) struct SearcherInputs {
     pub(crate) keys: Arc<BlockKeys>,
     pub(crate) postings: Postings,
     pub(crate) parts: LoadedIndexParts,
     pub(crate) pages: Arc<PageDirectory>,
     pub(crate) records: Arc<BlockRecords>,
-    /// How many rows the block has.
     pub(crate) rows: u32,
-    /// Whether the block knows which traces it links to.
+    /// Whether the block has an index of span links.
     pub(crate) has_links: bool,
 }
 
-/// Stands for a trace table that is not loaded.
+/// The placeholder for a trace table that is not loaded.
 static NO_TRACES: LazyLock<TraceTable> = LazyLock::new(TraceTable::default);
 
 impl BlockSearcher {
@@ -64,22 +63,22 @@ impl BlockSearcher {
         BlockSearcher { index, parts, records, pages, has_links }
     }
 
-    /// The parts that were needed since the last call and not there.
+    /// Returns and clears the parts that were needed but not loaded.
     pub fn take_absent(&self) -> BTreeSet<IndexPart> {
         self.parts.take_absent()
     }
 
-    /// Whether a needed part was not there. The work will be done again, so it may stop now.
+    /// Whether a needed part was not loaded. The operation will be repeated, so it may stop early.
     pub fn is_missing_parts(&self) -> bool {
-        self.parts.has_absent()
+        self.parts.has_missing()
     }
 
-    /// Hands in a part.
+    /// Stores a part that the caller has loaded.
     pub fn supply(&self, part: IndexPart, opened: OpenIndexPart) {
         self.parts.supply(part, opened);
     }
 
-    /// The rows that can pass a condition.
+    /// The rows that may match a condition.
     ///
     /// # Errors
     /// [`BlockError::Corrupt`] when the index is damaged.
@@ -87,9 +86,9 @@ impl BlockSearcher {
         lookup(self, condition)
     }
 
-    /// The pages that tell which rows have the rare text that a condition asks for: a lookup alone
-    /// answers with all rows of those pages that have rare texts. By their index in the directory;
-    /// none if the condition asks for nothing of that kind.
+    /// The indexes of the pages to read for an exact result, if the condition is an equality with a
+    /// rare string. A lookup alone returns every row of these pages that has any rare string. Empty
+    /// for other conditions.
     pub fn pages_to_verify(&self, condition: &FieldCondition) -> Vec<usize> {
         let (
             ScopedField::Attribute(AttributeScope::Span, name),
@@ -107,8 +106,8 @@ impl BlockSearcher {
         }
     }
 
-    /// The lookup of a condition whose pages were looked at: `verified` are the rows of those that
-    /// have the text.
+    /// Repeats a lookup with the rows that were `verified` against the pages of
+    /// [`BlockSearcher::pages_to_verify`].
     ///
     /// # Errors
     /// [`BlockError::Corrupt`] when the index is damaged.
@@ -122,7 +121,7 @@ impl BlockSearcher {
             return Ok(found);
         };
         if let Some(key) = self.key(KeyScope::Span, name.as_bytes()) {
-            // A row has one value, so none of them is there for another reason.
+            // A row has only one value, so no row with a rare string also matched a term.
             found.rows.subtract(&self.index.rare_text_rows(key.handle)?);
             found.rows.unite(&RowSet::from_ascending(verified));
             found.exact = true;
@@ -130,15 +129,15 @@ impl BlockSearcher {
         Ok(found)
     }
 
-    /// Keeps those of the rows that can pass a condition, and tells whether all of them do. `None`:
-    /// [`BlockSearcher::lookup`] costs no more.
+    /// Retains the rows that may match a condition, and returns whether the result is exact.
+    /// Returns `None` if [`BlockSearcher::lookup`] is at least as cheap.
     pub fn filter(&self, condition: &FieldCondition, rows: &mut RowSet) -> Option<bool> {
         if rows.len() > u64::from(self.row_count() / FILTERED_SHARE) {
             return None;
         }
         let (shortest, longest, exact) = duration_bounds(condition)?;
         *rows = RowSet::from_ascending(
-            &self.columns().with_duration(&rows.to_vec(), &(shortest..=longest)),
+            &self.columns().filter_by_duration(&rows.to_vec(), &(shortest..=longest)),
         );
         Some(exact)
     }
@@ -165,9 +164,9 @@ impl BlockSearcher {
         tags::visit_tag_values(self, field, within, sink)
     }
 
-    /// Visits the value that each row in `within` has under an attribute of spans, a name or a
-    /// status message; returns the rows whose value the index does not hold as a whole. Rows that
-    /// are neither visited nor returned have none. A `test` that all rows pass makes it cheaper.
+    /// Visits the value of a span attribute, name or status message for each row in `within`.
+    /// Returns the rows whose complete value is not in the index. All other rows have no value.
+    /// Passing a `test` that all rows satisfy makes this cheaper.
     ///
     /// # Errors
     /// [`BlockError::Corrupt`] when the index is damaged.
@@ -181,7 +180,6 @@ impl BlockSearcher {
         row_values::visit(self, field, within, test, visit)
     }
 
-    /// How many rows the block has.
     pub fn row_count(&self) -> u32 {
         self.index.rows()
     }
@@ -191,12 +189,10 @@ impl BlockSearcher {
         self.index.postings_bytes()
     }
 
-    /// The block's traces.
     pub fn traces(&self) -> &TraceTable {
         self.parts.traces().map_or_else(|| &*NO_TRACES, Arc::as_ref)
     }
 
-    /// The block's columns.
     pub fn columns(&self) -> BlockColumns<'_> {
         BlockColumns::new(&self.pages, &self.parts)
     }
@@ -249,8 +245,8 @@ impl IndexSource for BlockSearcher {
         self.index.visit_terms(key, probe, visit)
     }
 
-    fn add_rows(&self, place: &PostingsAddress, rows: &mut RowSet) -> Result<(), BlockError> {
-        match place {
+    fn add_rows(&self, address: &PostingsAddress, rows: &mut RowSet) -> Result<(), BlockError> {
+        match address {
             PostingsAddress::Postings(range, count) => self.index.add_postings(range, *count, rows),
             PostingsAddress::Term(_) => Ok(()),
         }
@@ -258,10 +254,10 @@ impl IndexSource for BlockSearcher {
 
     fn visit_rows(
         &self,
-        place: &PostingsAddress,
+        address: &PostingsAddress,
         visit: &mut dyn FnMut(ValueRows<'_>),
     ) -> Result<(), BlockError> {
-        match place {
+        match address {
             PostingsAddress::Postings(range, count) => {
                 self.index.visit_postings(range, *count, visit)
             }
@@ -304,8 +300,8 @@ impl IndexSource for BlockSearcher {
         self.index.visit_rare_numbers(key, type_code, visit)
     }
 
-    fn count_rows(&self, place: &PostingsAddress) -> u64 {
-        match place {
+    fn count_rows(&self, address: &PostingsAddress) -> u64 {
+        match address {
             PostingsAddress::Postings(_, count) => u64::from(*count),
             PostingsAddress::Term(_) => 0,
         }
@@ -316,7 +312,7 @@ impl IndexSource for BlockSearcher {
         self.index.visit_terms(record_key(kind), None, &mut |term| {
             let ordinal = term.value.try_into().map_or(u32::MAX, u32::from_be_bytes);
             if let Some(count) = counts.get_mut(ordinal as usize) {
-                *count = self.count_rows(&term.place);
+                *count = self.count_rows(&term.address);
             }
             Ok(ControlFlow::Continue(()))
         })?;
@@ -346,7 +342,7 @@ impl IndexSource for BlockSearcher {
         let probe = scalar_probe(code::ORDINAL, &ordinal.to_be_bytes());
         let mut rows = RowSet::new();
         self.index.visit_terms(record_key(kind), Some(&probe), &mut |term| {
-            self.add_rows(&term.place, &mut rows)?;
+            self.add_rows(&term.address, &mut rows)?;
             Ok(ControlFlow::Continue(()))
         })?;
         Ok(rows)
@@ -354,10 +350,10 @@ impl IndexSource for BlockSearcher {
 
     fn rows_by_duration(&self, shortest: u64, longest: u64) -> RowSet {
         let all = Vec::from_iter(0..self.row_count());
-        RowSet::from_ascending(&self.columns().with_duration(&all, &(shortest..=longest)))
+        RowSet::from_ascending(&self.columns().filter_by_duration(&all, &(shortest..=longest)))
     }
 
-    fn keep_roots(&self, rows: &mut RowSet) {
+    fn retain_roots(&self, rows: &mut RowSet) {
         let columns = self.columns();
         let is_root = |row: &u32| columns.parent(*row) == Some(ParentLocation::Root);
         *rows = rows.iter().filter(is_root).collect();
@@ -368,20 +364,20 @@ impl IndexSource for BlockSearcher {
         visit: &mut dyn FnMut(u32, &IndexedTraceInfo<'_>) -> ControlFlow<()>,
     ) -> Result<(), BlockError> {
         for (ordinal, trace) in (0..).zip(self.traces().entries()) {
-            let facts = IndexedTraceInfo {
+            let info = IndexedTraceInfo {
                 start: trace.start(),
                 end: trace.end(),
                 root: trace.root().map(|(service, name)| (&**name, &**service)),
                 uncertain: trace.is_split(),
             };
-            if visit(ordinal, &facts).is_break() {
+            if visit(ordinal, &info).is_break() {
                 break;
             }
         }
         Ok(())
     }
 
-    fn rows_linking(&self, trace: &[u8]) -> Option<RowSet> {
+    fn rows_linking_to(&self, trace: &[u8]) -> Option<RowSet> {
         let links = self.has_links.then(|| self.parts.links())?;
         Some(links.map(|links| links.rows(trace, self.index.rows())).unwrap_or_default())
     }
@@ -397,7 +393,7 @@ impl IndexSource for BlockSearcher {
     }
 }
 
-/// The key under which rows are filed by their record.
+/// The intrinsic key that maps record ordinals to rows.
 const fn record_key(kind: RecordKind) -> u32 {
     match kind {
         RecordKind::Resource => intrinsic::RESOURCE,

@@ -1,6 +1,6 @@
-//! Writes the attribute index from terms that are interned already: each key's terms are sorted by
-//! value, each term's rows are renumbered, and both go straight into the dictionary and the
-//! posting lists. No document is ever built.
+//! Writes the attribute index from terms that are already interned: each key's terms are sorted by
+//! value, each term's rows are renumbered, and both go straight into the dictionary and the posting
+//! lists. No document is ever built.
 
 use clew_model::trace::{ResourceRecord, ScopeRecord};
 
@@ -22,18 +22,19 @@ use crate::term::{KeyScope, code, intrinsic};
 /// Keys with more terms than this get a posting list of their own.
 const UNITED_TERMS_MAX: u32 = 32;
 
-/// Of a key with more terms than this, texts that lie in one page only and all numbers are rare.
+/// In a key with more terms than this, all numbers are rare, and so are strings that occur in only
+/// one page.
 const COMMON_TERMS_MAX: usize = 1024;
 
 /// Marks a row that is not in the block.
 pub(crate) const DROPPED: u32 = u32::MAX;
 
-/// A term store and where its rows are in the block.
+/// A term store with the mapping from its rows to those of the block.
 pub(crate) struct MappedTermStore<'a> {
     pub(crate) terms: &'a TermStore,
-    /// The block's row for each row of the store, or [`DROPPED`]; none if they are the same.
+    /// The block's row for each row of the store, or [`DROPPED`]; `None` if they are the same.
     pub(crate) renumbered: Option<&'a [u32]>,
-    /// Rows at or above do not exist.
+    /// Rows at or above this limit are ignored.
     pub(crate) rows_max: u32,
 }
 
@@ -55,7 +56,7 @@ pub(crate) struct IndexSections {
     pub(crate) locator: Vec<u8>,
     pub(crate) numbers: Vec<u8>,
     pub(crate) links: Vec<u8>,
-    /// Where the frames of posting lists and the pieces of the locator are.
+    /// Offsets and checksums of the postings frames and locator chunks.
     pub(crate) directory: Vec<u8>,
     pub(crate) keys: Vec<BlockKey>,
 }
@@ -63,7 +64,7 @@ pub(crate) struct IndexSections {
 /// A key in one of the stores.
 type StoreKeyRef<'a> = (usize, &'a KeyEntry);
 
-/// A term in one of the stores, with what it is sorted by.
+/// A term in one of the stores, with its sort key.
 struct StoreTermRef<'a> {
     code: u8,
     value: &'a [u8],
@@ -85,12 +86,12 @@ pub(crate) fn write_index(
             intrinsic::RESOURCE => writer.put_records(resources.entries())?,
             intrinsic::SCOPE => writer.put_records(scopes.entries())?,
             _ => {
-                let places: Vec<StoreKeyRef<'_>> = stores
+                let store_keys: Vec<StoreKeyRef<'_>> = stores
                     .iter()
                     .enumerate()
                     .filter_map(|(at, store)| Some((at, store.terms.keys().get(ordinal as usize)?)))
                     .collect();
-                writer.put_key(stores, &places)?;
+                writer.put_key(stores, &store_keys)?;
             }
         }
         writer.end_key(true);
@@ -107,9 +108,10 @@ pub(crate) fn write_index(
     for same in keys.chunk_by(|a, b| (a.0, a.1) == (b.0, b.1)) {
         let Some((scope, name, _)) = same.first() else { continue };
         let Ok(name) = std::str::from_utf8(name) else { continue };
-        let places: Vec<StoreKeyRef<'_>> = same.iter().map(|(_, _, place)| *place).collect();
+        let store_keys: Vec<StoreKeyRef<'_>> =
+            same.iter().map(|(_, _, store_key)| *store_key).collect();
         writer.begin_key(*scope, name);
-        writer.put_key(stores, &places)?;
+        writer.put_key(stores, &store_keys)?;
         writer.end_key(false);
     }
     let linked = |store: &MappedTermStore<'_>| {
@@ -122,7 +124,8 @@ pub(crate) fn write_index(
 struct IndexWriter {
     dictionary: DictionaryWriter,
     postings: PostingsWriter,
-    /// The lists of keys, apart because the dictionary wants the terms' lists without gaps.
+    /// The posting lists of whole keys. They are separate because the dictionary needs contiguous
+    /// term lists.
     key_postings: PostingsWriter,
     keys: Vec<BlockKey>,
     /// The current dictionary key; its first bytes are the attribute key's ordinal.
@@ -131,27 +134,27 @@ struct IndexWriter {
     rows: Vec<u32>,
     /// The rows of all values of the current key, if it gets a list of its own.
     key_rows: Vec<u32>,
-    /// Of the current key.
+    /// The hash of the current key.
     key_hash: u64,
     /// The page of each row.
-    page_of: Vec<u32>,
+    row_pages: Vec<u32>,
     pages: u32,
-    located: Vec<LocatorEntry>,
+    locator_entries: Vec<LocatorEntry>,
     numbers: Vec<u8>,
 }
 
 impl IndexWriter {
     fn new(pages: &[PageEntry]) -> Result<IndexWriter, BlockError> {
-        let mut page_of = Vec::new();
+        let mut row_pages = Vec::new();
         for (page, entry) in (0u32..).zip(pages) {
-            page_of.resize(page_of.len() + entry.rows as usize, page);
+            row_pages.resize(row_pages.len() + entry.rows as usize, page);
         }
-        let rows = to_u32(page_of.len());
+        let rows = to_u32(row_pages.len());
         Ok(IndexWriter {
             key_hash: 0,
-            page_of,
+            row_pages,
             pages: to_u32(pages.len()),
-            located: Vec::new(),
+            locator_entries: Vec::new(),
             numbers: Vec::new(),
             dictionary: DictionaryWriter::new(),
             postings: PostingsWriter::new(rows),
@@ -163,7 +166,6 @@ impl IndexWriter {
         })
     }
 
-    /// Starts a key.
     fn begin_key(&mut self, scope: KeyScope, name: &str) {
         self.term.clear();
         self.term.extend_from_slice(&to_u32(self.keys.len()).to_be_bytes());
@@ -177,10 +179,10 @@ impl IndexWriter {
     fn put_key(
         &mut self,
         stores: &[MappedTermStore<'_>],
-        places: &[StoreKeyRef<'_>],
+        store_keys: &[StoreKeyRef<'_>],
     ) -> Result<(), BlockError> {
         let mut terms: Vec<StoreTermRef<'_>> = Vec::new();
-        for (at, key) in places {
+        for (at, key) in store_keys {
             let store = stores[*at].terms;
             terms.extend(key.terms.iter().map(|&term| {
                 let entry = store.term(term);
@@ -191,7 +193,7 @@ impl IndexWriter {
             }
         }
         let has_rare = |values: fn(&KeyEntry) -> &RareValues| {
-            places.iter().any(|(_, key)| !values(key).rows.is_empty())
+            store_keys.iter().any(|(_, key)| !values(key).rows.is_empty())
         };
         let many = terms.len() > COMMON_TERMS_MAX;
         let rare_texts = many || has_rare(|key| &key.rare_texts);
@@ -200,11 +202,11 @@ impl IndexWriter {
         let unite =
             terms.len() > UNITED_TERMS_MAX as usize || rare_texts || rare_ints || rare_floats;
         if rare_ints {
-            let rare = self.put_numbers(stores, places, code::INT, &mut terms);
+            let rare = self.put_numbers(stores, store_keys, code::INT, &mut terms);
             self.update_key(|key| key.rare_ints = rare);
         }
         if rare_floats {
-            let rare = self.put_numbers(stores, places, code::FLOAT, &mut terms);
+            let rare = self.put_numbers(stores, store_keys, code::FLOAT, &mut terms);
             self.update_key(|key| key.rare_floats = rare);
         }
         terms.sort_unstable_by(|a, b| (a.code, a.value, a.store).cmp(&(b.code, b.value, b.store)));
@@ -213,10 +215,10 @@ impl IndexWriter {
             let Some(first) = same.first() else { continue };
             let mut rows = std::mem::take(&mut self.rows);
             rows.clear();
-            for place in same {
-                let store = &stores[place.store];
-                let of_store = store.terms.term(place.term).rows(store.rows_max);
-                rows.extend(of_store.iter().filter_map(|row| store.block_row(*row)));
+            for term in same {
+                let store = &stores[term.store];
+                let store_rows = store.terms.term(term.term).rows(store.rows_max);
+                rows.extend(store_rows.iter().filter_map(|row| store.block_row(*row)));
             }
             if unite {
                 self.key_rows.extend_from_slice(&rows);
@@ -230,22 +232,23 @@ impl IndexWriter {
             }
             self.rows = rows;
         }
-        self.put_rare_texts(stores, places, rare)?;
+        self.put_rare_texts(stores, store_keys, rare)?;
         if unite { self.put_key_rows() } else { Ok(()) }
     }
 
-    /// Files the rare texts of a key, and the rows of all of them, of which `rows` are known.
+    /// Adds a key's rare strings to the locator, and writes the posting list of their rows. `rows`
+    /// has those collected so far.
     fn put_rare_texts(
         &mut self,
         stores: &[MappedTermStore<'_>],
-        places: &[StoreKeyRef<'_>],
+        store_keys: &[StoreKeyRef<'_>],
         mut rows: Vec<u32>,
     ) -> Result<(), BlockError> {
-        for (at, key) in places {
+        for (at, key) in store_keys {
             let store = &stores[*at];
             for (row, hash) in key.rare_texts.below(store.rows_max) {
                 let Some(row) = store.block_row(row) else { continue };
-                self.add_to_locator(hash, self.page_of[row as usize]);
+                self.add_to_locator(hash, self.row_pages[row as usize]);
                 self.key_rows.push(row);
                 rows.push(row);
             }
@@ -253,8 +256,8 @@ impl IndexWriter {
         if !rows.is_empty() {
             let start = self.key_postings.position();
             let count = self.key_postings.put(&mut rows)?;
-            let place = start..self.key_postings.position();
-            self.update_key(|key| key.rare_texts = Some(RareValueSummary { count, place }));
+            let range = start..self.key_postings.position();
+            self.update_key(|key| key.rare_texts = Some(RareValueSummary { count, range }));
         }
         Ok(())
     }
@@ -263,12 +266,12 @@ impl IndexWriter {
     fn put_numbers<'t>(
         &mut self,
         stores: &[MappedTermStore<'t>],
-        places: &[StoreKeyRef<'_>],
+        store_keys: &[StoreKeyRef<'_>],
         type_code: u8,
         terms: &mut Vec<StoreTermRef<'t>>,
     ) -> Option<RareValueSummary> {
         let mut numbers: Vec<(u32, u64)> = Vec::new();
-        for (at, key) in places {
+        for (at, key) in store_keys {
             let store = &stores[*at];
             let rare = key.rare_numbers(type_code).into_iter();
             let rare = rare.flat_map(|rare| rare.below(store.rows_max));
@@ -286,7 +289,7 @@ impl IndexWriter {
             return None;
         }
         numbers.sort_unstable();
-        // A value is a set's element: a row has it once.
+        // A row lists each distinct value only once.
         numbers.dedup();
         self.key_rows.extend(numbers.iter().map(|(row, _)| *row));
         let mut before = 0;
@@ -297,7 +300,7 @@ impl IndexWriter {
         let start = self.numbers.len();
         put_column(&mut self.numbers, &distances);
         put_column(&mut self.numbers, &values);
-        Some(RareValueSummary { count: to_u32(numbers.len()), place: start..self.numbers.len() })
+        Some(RareValueSummary { count: to_u32(numbers.len()), range: start..self.numbers.len() })
     }
 
     /// Writes the rows of each record under its ordinal.
@@ -327,15 +330,15 @@ impl IndexWriter {
         Ok(())
     }
 
-    /// The page that all of the rows lie in.
+    /// The page that contains all of the rows, if there is one.
     fn common_page(&self, rows: &[u32]) -> Option<u32> {
-        let page = |row: &u32| self.page_of.get(*row as usize).copied();
+        let page = |row: &u32| self.row_pages.get(*row as usize).copied();
         let first = page(rows.first()?)?;
         rows.iter().all(|row| page(row) == Some(first)).then_some(first)
     }
 
     fn add_to_locator(&mut self, value: u64, page: u32) {
-        self.located.push((locator_hash(self.key_hash, value), page));
+        self.locator_entries.push((locator_hash(self.key_hash, value), page));
     }
 
     fn put_key_rows(&mut self) -> Result<(), BlockError> {
@@ -356,7 +359,7 @@ impl IndexWriter {
         }
     }
 
-    /// Ends a key; one without rows is forgotten unless it has a fixed place.
+    /// Ends a key. One without rows is dropped, unless it has a fixed ordinal.
     fn end_key(&mut self, keep: bool) {
         self.key_rows.clear();
         if !keep && self.keys.last().is_some_and(|key| key.rows == 0) {
@@ -375,11 +378,11 @@ impl IndexWriter {
                 moved(&mut key.postings);
             }
             if let Some(rare) = &mut key.rare_texts {
-                moved(&mut rare.place);
+                moved(&mut rare.range);
             }
         }
         let (postings, frames) = self.postings.finish(self.key_postings)?;
-        let locator = put_locator(self.located, self.pages);
+        let locator = put_locator(self.locator_entries, self.pages);
         let mut directory = Vec::new();
         put_bytes(&mut directory, &frames);
         LocatorChunks::encode_directory(&mut directory, &locator)?;

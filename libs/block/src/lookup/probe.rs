@@ -1,4 +1,4 @@
-//! A test of a query, turned into the ranges of terms that can pass it.
+//! Translates a value predicate into the ranges of terms that can match it.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -11,16 +11,16 @@ use crate::term::{
     LONG_STRING_BYTES, STRING_BYTES_MAX, code, encode_float, encode_int, long_string,
 };
 
-/// Up to here every integer is a double.
+/// All integers up to this magnitude are exact as doubles.
 const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
 
-/// How far apart an integer beyond [`EXACT_MAX`] and the double nearest to it can be, doubled.
+/// Twice the maximum rounding error of an integer beyond [`EXACT_MAX`] as a double.
 const ROUNDING: i64 = 2048;
 
 /// What has to be looked up for a test.
 #[derive(Debug, Clone)]
 pub(crate) enum ProbePlan {
-    /// The index cannot help.
+    /// The index does not support the test.
     Unknown,
     /// The key has any value.
     Exists,
@@ -31,11 +31,10 @@ pub(crate) enum ProbePlan {
 /// A range of terms of one type.
 #[derive(Debug, Clone)]
 pub(crate) struct TermProbe {
-    /// The type code.
     pub(crate) code: u8,
     /// The terms' values.
     pub(crate) values: ProbeValues,
-    /// Must match too, if given.
+    /// A regular expression that the term must also match.
     pub(crate) pattern: Option<Arc<Regex>>,
     /// Whether every admitted value passes the test.
     pub(crate) exact: bool,
@@ -44,16 +43,14 @@ pub(crate) struct TermProbe {
 /// The values of a probe, as term bytes.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum ProbeValues {
-    /// One.
     One(Vec<u8>),
-    /// Those between two bounds.
     Between(Bound<Vec<u8>>, Bound<Vec<u8>>),
 }
 
 impl TermProbe {
     /// Whether a term of the probe's key is admitted.
     pub(crate) fn admits(&self, code: u8, value: &[u8]) -> bool {
-        code == self.code && self.values.contain(value) && self.matches(value)
+        code == self.code && self.values.contains_value(value) && self.matches(value)
     }
 
     /// Whether a value within the range also matches the pattern.
@@ -65,7 +62,7 @@ impl TermProbe {
 }
 
 impl ProbeValues {
-    pub(crate) fn contain(&self, value: &[u8]) -> bool {
+    pub(crate) fn contains_value(&self, value: &[u8]) -> bool {
         match self {
             ProbeValues::One(one) => one == value,
             ProbeValues::Between(low, high) => {
@@ -85,7 +82,7 @@ impl ProbeValues {
     }
 }
 
-/// Collects probes for scalars; every one is doubled for array elements.
+/// Collects probes for scalars, and adds a copy of each for array elements.
 #[derive(Default)]
 struct ProbeCollector(Vec<TermProbe>);
 
@@ -238,7 +235,8 @@ fn probe_float_range(probes: &mut ProbeCollector, low: Bound<f64>, high: Bound<f
         Bound::Excluded(number) => Bound::Excluded(encode_float(number).to_vec()),
     };
     let range = ProbeValues::Between(encode(low, f64::NEG_INFINITY), encode(high, f64::INFINITY));
-    // A bound out there stands for a literal beside it, or for one that is itself excluded.
+    // A bound beyond the exact range may be a rounded literal, or an exclusive bound made
+    // inclusive.
     let exact = [low, high].into_iter().all(|bound| match bound {
         Bound::Unbounded => true,
         Bound::Included(number) | Bound::Excluded(number) => number.abs() < EXACT_MAX,
@@ -252,7 +250,7 @@ fn text_bound(bound: &Bound<Arc<str>>) -> Bound<Vec<u8>> {
 
 fn probe_text_range(probes: &mut ProbeCollector, low: &Bound<Vec<u8>>, high: &Bound<Vec<u8>>) {
     probes.add(code::STRING, ProbeValues::Between(low.clone(), high.clone()), true);
-    // A long value is compared by its beginning, so a bound is cut and becomes inclusive.
+    // Long strings are compared by prefix, so a bound is truncated and becomes inclusive.
     let cut = |text: &Vec<u8>| text[..text.len().min(STRING_BYTES_MAX)].to_vec();
     let low = match low {
         Bound::Unbounded => Bound::Unbounded,
@@ -283,8 +281,8 @@ mod tests {
     use super::*;
     use crate::term::{value_terms, with_bytes};
 
-    /// Whether `value` is admitted and whether that is certain.
-    fn admitted(test: &ValuePredicate, value: &AnyValueView<'_>) -> Option<bool> {
+    /// `None` if no probe admits `value`, otherwise whether the match is exact.
+    fn probe_result(test: &ValuePredicate, value: &AnyValueView<'_>) -> Option<bool> {
         let ProbePlan::Probes(probes) = plan_probes(test) else { return Some(false) };
         let mut found = None;
         value_terms(value, &mut |code, bytes| {
@@ -300,12 +298,12 @@ mod tests {
         found
     }
 
-    fn check(
+    fn check_probes(
         test: &ValuePredicate,
         value: &AnyValueView<'_>,
         passes: bool,
     ) -> Result<(), TestCaseError> {
-        match admitted(test, value) {
+        match probe_result(test, value) {
             None => prop_assert!(!passes, "{test:?} lost {value:?}"),
             Some(true) => prop_assert!(passes, "{test:?} wrongly admits {value:?}"),
             Some(false) => {}
@@ -343,23 +341,27 @@ mod tests {
         prop_oneof![any::<i64>(), -12i64..12, (1i64 << 53) - 3..(1i64 << 53) + 3]
     }
 
-    /// Integers and doubles on and around the places where a double stops being exact.
+    /// Integers and doubles near the limits of double precision.
     #[allow(clippy::cast_possible_truncation, reason = "saturates, which is as good a place")]
     fn number() -> impl Strategy<Value = Static> {
-        let places = vec![0.0, EXACT_MAX, EXACT_MAX * 2.0, 1e18, 2f64.powi(63), 1e300];
-        let place = (prop::sample::select(places), any::<bool>())
-            .prop_map(|(place, negative)| if negative { -place } else { place });
-        (place, -3i64..=3, any::<bool>()).prop_map(|(place, off, whole)| {
+        let anchors = vec![0.0, EXACT_MAX, EXACT_MAX * 2.0, 1e18, 2f64.powi(63), 1e300];
+        let anchor = (prop::sample::select(anchors), any::<bool>())
+            .prop_map(|(anchor, negative)| if negative { -anchor } else { anchor });
+        (anchor, -3i64..=3, any::<bool>()).prop_map(|(anchor, off, whole)| {
             if whole {
-                Static::Int((place as i64).saturating_add(off))
+                Static::Int((anchor as i64).saturating_add(off))
             } else {
                 let step = if off < 0 { f64::next_down } else { f64::next_up };
-                Static::Float((0..off.abs()).fold(place, |number, _| step(number)))
+                Static::Float((0..off.abs()).fold(anchor, |number, _| step(number)))
             }
         })
     }
 
-    fn within(low: Bound<f64>, high: Bound<f64>, order: impl Fn(f64) -> Option<Ordering>) -> bool {
+    fn is_within(
+        low: Bound<f64>,
+        high: Bound<f64>,
+        order: impl Fn(f64) -> Option<Ordering>,
+    ) -> bool {
         let above = match low {
             Bound::Unbounded => true,
             Bound::Included(low) => order(low).is_some_and(Ordering::is_ge),
@@ -379,19 +381,19 @@ mod tests {
         #[test]
         fn number_ranges_lose_nothing(low in bound(), high in bound(), int in int(), float: f64) {
             let test = ValuePredicate::NumberRange(low, high);
-            let passes = within(low, high, |bound| compare(int, bound));
-            check(&test, &AnyValueView::Int(int), passes)?;
+            let passes = is_within(low, high, |bound| compare(int, bound));
+            check_probes(&test, &AnyValueView::Int(int), passes)?;
             // An evaluator may as well compare as doubles.
-            let rounded = within(low, high, |bound| (int as f64).partial_cmp(&bound));
-            prop_assert!(!rounded || admitted(&test, &AnyValueView::Int(int)).is_some());
+            let rounded = is_within(low, high, |bound| (int as f64).partial_cmp(&bound));
+            prop_assert!(!rounded || probe_result(&test, &AnyValueView::Int(int)).is_some());
             if !float.is_nan() {
-                let passes = within(low, high, |bound| float.partial_cmp(&bound));
-                check(&test, &AnyValueView::Double(float), passes)?;
+                let passes = is_within(low, high, |bound| float.partial_cmp(&bound));
+                check_probes(&test, &AnyValueView::Double(float), passes)?;
             }
         }
 
         #[test]
-        fn what_is_certain_passes_the_comparison(
+        fn exact_matches_pass_the_comparison(
             op in prop::sample::select(
                 CompareOp::ALL.into_iter().filter(|op| *op != CompareOp::Ne).collect::<Vec<_>>(),
             ),
@@ -408,28 +410,28 @@ mod tests {
                 _ => return Err(TestCaseError::fail("no number")),
             };
             let passes = compare_values(op, &value, &literal) == Some(true);
-            check(&condition.test, &view, passes)?;
+            check_probes(&condition.test, &view, passes)?;
         }
 
         #[test]
         fn numbers_equal_across_types(int in int(), other in int(), float: f64) {
             let equals = ValuePredicate::Equals(Static::Int(int));
-            check(&equals, &AnyValueView::Int(other), int == other)?;
-            check(&equals, &AnyValueView::Int(int), true)?;
+            check_probes(&equals, &AnyValueView::Int(other), int == other)?;
+            check_probes(&equals, &AnyValueView::Int(int), true)?;
             let near = other as f64;
-            check(&equals, &AnyValueView::Double(near), compare(int, near) == Some(Ordering::Equal))?;
+            check_probes(&equals, &AnyValueView::Double(near), compare(int, near) == Some(Ordering::Equal))?;
             let equals = ValuePredicate::Equals(Static::Float(near));
-            check(&equals, &AnyValueView::Int(int), compare(int, near) == Some(Ordering::Equal))?;
-            check(&equals, &AnyValueView::Double(float), near == float)?;
+            check_probes(&equals, &AnyValueView::Int(int), compare(int, near) == Some(Ordering::Equal))?;
+            check_probes(&equals, &AnyValueView::Double(float), near == float)?;
         }
 
         #[test]
         fn text_ranges_lose_nothing(
             low in "[ab]{0,3}", high in "[ab]{0,3}", value in "[ab]{0,3}",
-            stretch in prop_oneof![Just(0usize), 254usize..260], inclusive: bool,
+            prefix_length in prop_oneof![Just(0usize), 254usize..260], inclusive: bool,
         ) {
-            let stretched = |text: &str| "a".repeat(stretch) + text;
-            let (low, high, value) = (stretched(&low), stretched(&high), stretched(&value));
+            let with_prefix = |text: &str| "a".repeat(prefix_length) + text;
+            let (low, high, value) = (with_prefix(&low), with_prefix(&high), with_prefix(&value));
             let (test, passes) = if inclusive {
                 let test = ValuePredicate::StringRange(
                     Bound::Included(low.as_str().into()), Bound::Included(high.as_str().into()));
@@ -439,18 +441,18 @@ mod tests {
                     Bound::Excluded(low.as_str().into()), Bound::Excluded(high.as_str().into()));
                 (test, value > low && value < high)
             };
-            check(&test, &AnyValueView::String(&value), passes)?;
+            check_probes(&test, &AnyValueView::String(&value), passes)?;
             let equals = ValuePredicate::Equals(Static::String(low.as_str().into()));
-            check(&equals, &AnyValueView::String(&value), low == value)?;
+            check_probes(&equals, &AnyValueView::String(&value), low == value)?;
         }
     }
 
     #[test]
     fn patterns_are_tried_on_short_text_and_assumed_on_long() {
         let test = ValuePredicate::Matches(Arc::new(Regex::new("^(?s:a.*)$").unwrap()));
-        assert_eq!(admitted(&test, &AnyValueView::String("abc")), Some(true));
-        assert_eq!(admitted(&test, &AnyValueView::String("bc")), None);
-        assert_eq!(admitted(&test, &AnyValueView::String(&"b".repeat(300))), Some(false));
-        assert_eq!(admitted(&test, &AnyValueView::Int(1)), None);
+        assert_eq!(probe_result(&test, &AnyValueView::String("abc")), Some(true));
+        assert_eq!(probe_result(&test, &AnyValueView::String("bc")), None);
+        assert_eq!(probe_result(&test, &AnyValueView::String(&"b".repeat(300))), Some(false));
+        assert_eq!(probe_result(&test, &AnyValueView::Int(1)), None);
     }
 }

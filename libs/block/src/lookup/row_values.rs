@@ -1,5 +1,5 @@
-//! The values that given rows have under a field, from an index: what a search shows of spans that
-//! it found without decoding them, and what metrics group and measure by.
+//! Reads the values of a field for given rows from an index. Searches use this to show spans
+//! without decoding them, and metrics queries to group and aggregate.
 
 use std::cell::{Cell, OnceCell};
 use std::ops::{ControlFlow, Range};
@@ -16,12 +16,12 @@ use crate::rowset::bitmap::RowBitmap;
 use crate::rowset::row_set::{RowSet, ValueRows};
 use crate::term::{DecodedTerm, KeyScope, SENDER_WEIGHT, code, decode, intrinsic};
 
-/// Takes a value with rows that have it. A value may come several times.
+/// Receives a value and rows that have it. The same value may be passed several times.
 pub type ValueVisitor<'a> = dyn FnMut(&Static, ValueRows<'_>) + 'a;
 
-/// Visits the value that each row in `within` has under a field that [has a key](index_key); returns
-/// the rows whose value the index does not hold as a whole. Rows that are neither visited nor
-/// returned have none. With a `test` that all rows pass only its terms are looked at.
+/// Visits the value of an [indexed](index_key) field for each row in `within`. Returns the rows
+/// whose complete value is not in the index. All other rows have no value. If all rows satisfy a
+/// `test`, only the terms in its range are read.
 pub(crate) fn visit(
     source: &impl IndexSource,
     field: &ScopedField,
@@ -34,7 +34,7 @@ pub(crate) fn visit(
     })
 }
 
-/// The same, value by value; on all rows without `within`.
+/// Like [`visit`], but grouped by value. Covers all rows if `within` is `None`.
 pub(crate) fn visit_by_value(
     source: &impl IndexSource,
     field: &ScopedField,
@@ -64,8 +64,8 @@ fn index_key(field: &ScopedField) -> Option<(KeyScope, &str)> {
     Some((KeyScope::Intrinsic, intrinsic::NAMES[ordinal as usize]))
 }
 
-/// Visits the weights that senders gave to spans, value by value; rows that are not visited have
-/// none.
+/// Visits the sampling weights that senders reported, grouped by value. Rows that are not visited
+/// have none.
 pub(crate) fn sender_weights(
     source: &impl IndexSource,
     within: Option<&RowSet>,
@@ -84,31 +84,31 @@ fn visit_key(
     test: Option<&ValuePredicate>,
     visit: &mut ValueVisitor<'_>,
 ) -> Result<RowSet, BlockError> {
-    let cut = |mut rows: RowSet| {
+    let restrict = |mut rows: RowSet| {
         if let Some(within) = within {
             rows.intersect(within);
         }
         rows
     };
     if key.repeated {
-        return Ok(cut(source.key_rows(key.handle)?));
+        return Ok(restrict(source.key_rows(key.handle)?));
     }
-    let mut unknown = cut(source.rare_text_rows(key.handle)?);
-    let wanted = within.map(RowSelector::new);
+    let mut unknown = restrict(source.rare_text_rows(key.handle)?);
+    let selector = within.map(RowSelector::new);
     let mut take = |term: &TermRef<'_>| {
         let value = match decode(term.code, term.value) {
             Some(DecodedTerm::Value(value)) if term.code & code::ARRAY == 0 => Some(value),
             Some(_) => None,
             None => return Err(invalid_term_error()),
         };
-        let mut hand_on = |rows: ValueRows<'_>| match &value {
+        let mut emit = |rows: ValueRows<'_>| match &value {
             _ if rows.is_empty() => {}
             Some(value) => visit(value, rows),
             None => rows.for_each(|row| unknown.insert(row)),
         };
-        source.visit_rows(&term.place, &mut |rows| match &wanted {
-            Some(wanted) => wanted.visit(rows, &mut hand_on),
-            None => hand_on(rows),
+        source.visit_rows(&term.address, &mut |rows| match &selector {
+            Some(selector) => selector.visit(rows, &mut emit),
+            None => emit(rows),
         })?;
         Ok(ControlFlow::Continue(()))
     };
@@ -184,8 +184,8 @@ impl<'a> From<&'a Static> for BorrowedValue<'a> {
     }
 }
 
-/// Takes all rows that have a value. Most values are of no interest, so they are only decoded on
-/// demand. `None` stands for values that the index does not hold as a whole.
+/// Receives a value and all its rows. Most values are not needed, so they are decoded on demand.
+/// `None` means that the complete value is not in the index.
 pub type ValueRowsVisitor<'a> =
     dyn for<'v> FnMut(&dyn Fn() -> Option<BorrowedValue<'v>>, ValueRows<'_>) + 'a;
 
@@ -203,7 +203,7 @@ pub(crate) fn visit_every_value(
     let is_damaged = Cell::new(false);
     source.visit_terms(key.handle, None, &mut |term| {
         several |= term.code & code::ARRAY != 0;
-        source.visit_rows(&term.place, &mut |rows| {
+        source.visit_rows(&term.address, &mut |rows| {
             visit(&|| decode_whole_value(term.code, term.value, &is_damaged), rows)
         })?;
         Ok(ControlFlow::Continue(()))
@@ -245,21 +245,21 @@ fn visit_rare_numbers(
     type_code: u8,
     mut visit: impl FnMut(u64, &[u32]),
 ) -> Result<(), BlockError> {
-    let (mut places, mut values, mut rows) = (HashMap::new(), Vec::new(), Vec::new());
+    let (mut ordinals, mut values, mut rows) = (HashMap::new(), Vec::new(), Vec::new());
     source.visit_rare_numbers(key, type_code, &mut |row, value| {
-        let place = *places.entry(value).or_insert_with(|| {
+        let ordinal = *ordinals.entry(value).or_insert_with(|| {
             values.push((value, 0usize));
             to_u32(values.len() - 1)
         });
-        values[place as usize].1 += 1;
-        rows.push((place, row));
+        values[ordinal as usize].1 += 1;
+        rows.push((ordinal, row));
     })?;
-    // From here on, each value has the position for its next row.
+    // Turn the counts into write positions, as in a counting sort.
     let mut total = 0;
     values.iter_mut().for_each(|(_, count)| total += std::mem::replace(count, total));
     let mut sorted = vec![0; total];
-    for (place, row) in rows {
-        let (_, next) = &mut values[place as usize];
+    for (ordinal, row) in rows {
+        let (_, next) = &mut values[ordinal as usize];
         sorted[*next] = row;
         *next += 1;
     }

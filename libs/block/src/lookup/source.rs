@@ -1,5 +1,5 @@
-//! What an index can tell, whether it is a span table in memory or a section of a block: the seam
-//! that lets both answer lookups and tag requests by the same code.
+//! The interface that span tables and block indexes share, so that the same code serves lookups and
+//! tag requests for both.
 
 use std::ops::{ControlFlow, Range};
 
@@ -10,12 +10,12 @@ use crate::error::BlockError;
 use crate::rowset::row_set::{RowSet, ValueRows};
 use crate::term::KeyScope;
 
-/// What an index knows of a key.
+/// The result of looking up a key in an index.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct KeyInfo {
-    /// The index's own number for it.
+    /// The key's ordinal in this index.
     pub(crate) handle: u32,
-    /// Some row may have several values of which only one counts.
+    /// A row may have this key more than once, in which case only one value counts.
     pub(crate) repeated: bool,
 }
 
@@ -33,21 +33,21 @@ pub(crate) enum PostingsAddress {
 pub(crate) struct TermRef<'a> {
     pub(crate) code: u8,
     pub(crate) value: &'a [u8],
-    pub(crate) place: PostingsAddress,
+    pub(crate) address: PostingsAddress,
 }
 
-/// Facts of a trace as far as it lies in the source.
+/// The time range and root of the fragment of a trace in this source.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct IndexedTraceInfo<'a> {
     pub(crate) start: u64,
     pub(crate) end: u64,
     /// The root's name and service, if there is a root.
     pub(crate) root: Option<(&'a str, &'a str)>,
-    /// Other spans of it may be elsewhere and say otherwise.
+    /// The trace is split, so other fragments may change these values.
     pub(crate) uncertain: bool,
 }
 
-/// Decides on a term; breaking ends the visit.
+/// Receives a term. Breaking ends the visit.
 pub(crate) type TermVisitor<'a> =
     dyn FnMut(&TermRef<'_>) -> Result<ControlFlow<()>, BlockError> + 'a;
 
@@ -58,9 +58,8 @@ pub(crate) enum RecordKind {
     Scope,
 }
 
-/// See the [module](self). Rows and traces beyond the limit of the read do not exist for it.
+/// Read access to an index. Rows and traces beyond the row limit are invisible.
 pub(crate) trait IndexSource {
-    /// How many rows there are.
     fn row_limit(&self) -> u32;
 
     /// A key, if some row may have it.
@@ -79,32 +78,32 @@ pub(crate) trait IndexSource {
     ) -> Result<(), BlockError>;
 
     /// Adds the rows of a term to `rows`.
-    fn add_rows(&self, place: &PostingsAddress, rows: &mut RowSet) -> Result<(), BlockError>;
+    fn add_rows(&self, address: &PostingsAddress, rows: &mut RowSet) -> Result<(), BlockError>;
 
     /// Calls `visit` with the rows of a term in the form in which the index stores them. For the
     /// many terms with few rows, building a set would cost more than visiting them.
     fn visit_rows(
         &self,
-        place: &PostingsAddress,
+        address: &PostingsAddress,
         visit: &mut dyn FnMut(ValueRows<'_>),
     ) -> Result<(), BlockError>;
 
-    /// Adds the rows that may have a rare text, one that no term stands for; whether those are
-    /// certain to have it.
+    /// Adds the rows that may have a rare string, which is one without a term. Returns whether the
+    /// result is exact.
     fn add_rare_text(&self, key: u32, text: &[u8], rows: &mut RowSet) -> Result<bool, BlockError>;
 
     /// The rows that have rare texts.
     fn rare_text_rows(&self, key: u32) -> Result<RowSet, BlockError>;
 
-    /// The same without building a set.
+    /// Like [`IndexSource::rare_text_rows`], without building a set.
     fn visit_rare_text_rows(
         &self,
         key: u32,
         visit: &mut dyn FnMut(ValueRows<'_>),
     ) -> Result<(), BlockError>;
 
-    /// Visits the rows of the rare numbers of a type in ascending order, with the numbers as terms
-    /// order them.
+    /// Visits the rare numbers of a type in row order. Numbers are in the order-preserving encoding
+    /// of terms.
     fn visit_rare_numbers(
         &self,
         key: u32,
@@ -113,7 +112,7 @@ pub(crate) trait IndexSource {
     ) -> Result<(), BlockError>;
 
     /// How many rows a term has.
-    fn count_rows(&self, place: &PostingsAddress) -> u64;
+    fn count_rows(&self, address: &PostingsAddress) -> u64;
 
     /// How many rows each record has.
     fn count_record_rows(&self, kind: RecordKind) -> Result<Vec<u64>, BlockError>;
@@ -133,9 +132,9 @@ pub(crate) trait IndexSource {
     /// The rows whose span lasts at least `shortest` and at most `longest` nanoseconds.
     fn rows_by_duration(&self, shortest: u64, longest: u64) -> RowSet;
 
-    /// Keeps those of the rows, all without a parent's id, that are roots: a server span is the
-    /// child of the client span that shares its id.
-    fn keep_roots(&self, rows: &mut RowSet);
+    /// Retains the true roots among rows without a parent ID. A server span that shares its ID with
+    /// a client span is that span's child.
+    fn retain_roots(&self, rows: &mut RowSet);
 
     /// Visits the traces with their ordinals.
     fn visit_traces(
@@ -143,9 +142,8 @@ pub(crate) trait IndexSource {
         visit: &mut dyn FnMut(u32, &IndexedTraceInfo<'_>) -> ControlFlow<()>,
     ) -> Result<(), BlockError>;
 
-    /// The rows whose spans may have a link to the trace of that id; `None` if the index does not
-    /// know.
-    fn rows_linking(&self, trace: &[u8]) -> Option<RowSet>;
+    /// The rows that may link to a trace, or `None` if links are not indexed.
+    fn rows_linking_to(&self, trace: &[u8]) -> Option<RowSet>;
 
     /// The ordinal of a trace.
     fn find_trace(&self, id: &TraceId) -> Option<u32>;

@@ -1,4 +1,4 @@
-//! Names and values of attributes, from an index: what fills the drop-downs of a query editor.
+//! Tag names and tag values from an index, for autocompletion in query editors.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -15,35 +15,33 @@ use crate::error::BlockError;
 use crate::rowset::row_set::RowSet;
 use crate::term::{DecodedTerm, KeyScope, code, decode, intrinsic, value_terms, with_bytes};
 
-/// An attribute that spans have.
+/// The scope and name of an attribute.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TagName {
-    /// Where the attribute lives.
     pub scope: AttributeScope,
-    /// Its name.
     pub name: Arc<str>,
 }
 
-/// A value that spans have.
+/// A tag value and its number of spans.
 #[derive(Debug, Clone, PartialEq)]
 pub struct IndexedTagValue {
-    /// The value; of an array, one of its elements.
+    /// The value, or one element of an array.
     pub value: Static,
     /// How many spans have it.
     pub rows: u64,
 }
 
-/// How a visit of values ended.
+/// The outcome of visiting tag values.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct TagValuesEnd {
-    /// Rows with values that the index does not hold, because they are too long or too rare: at
-    /// least one for each such value. They are found in the spans themselves.
+    /// Rows whose values are too long or too rare to be in the index, at least one per value. The
+    /// caller has to read these values from the spans.
     pub long_values: RowSet,
     /// Whether the sink ended the visit before the last value.
     pub stopped: bool,
 }
 
-/// Takes values one by one; breaking ends the visit.
+/// Receives tag values. Breaking ends the visit.
 pub type TagValueSink<'a> = dyn FnMut(IndexedTagValue) -> ControlFlow<()> + 'a;
 
 /// The names of all attributes, of one scope or of all, sorted.
@@ -59,7 +57,7 @@ pub(crate) fn tag_names(
             KeyScope::Link => AttributeScope::Link,
             KeyScope::Intrinsic => return,
         };
-        if rows > 0 && scope.is_none_or(|wanted| wanted == found) {
+        if rows > 0 && scope.is_none_or(|requested| requested == found) {
             names.push(TagName { scope: found, name: Arc::from(name) });
         }
     });
@@ -67,11 +65,11 @@ pub(crate) fn tag_names(
         (AttributeScope::Resource, RecordKind::Resource),
         (AttributeScope::Instrumentation, RecordKind::Scope),
     ] {
-        if scope.is_none_or(|wanted| wanted == found) {
+        if scope.is_none_or(|requested| requested == found) {
             let counts = source.count_record_rows(kind)?;
             let records = (0..source.record_count(kind)).zip(counts);
             for (ordinal, _) in records.filter(|(_, rows)| *rows > 0) {
-                // A damaged record names nothing; reading its spans reports the damage.
+                // A damaged record is skipped. Reading its spans reports the damage.
                 let _ =
                     record_attributes(kind, source.record_message(kind, ordinal), &mut |pair| {
                         names.push(TagName { scope: found, name: Arc::from(pair.key) });
@@ -170,13 +168,13 @@ fn visit_term_values(
         let decoded = decode(term.code, term.value);
         let mut rows = RowSet::new();
         let count = if within.is_some() || decoded == Some(DecodedTerm::Long) {
-            source.add_rows(&term.place, &mut rows)?;
+            source.add_rows(&term.address, &mut rows)?;
             if let Some(within) = within {
                 rows.intersect(within);
             }
             rows.len()
         } else {
-            source.count_rows(&term.place)
+            source.count_rows(&term.address)
         };
         if count == 0 {
             return Ok(ControlFlow::Continue(()));
@@ -289,8 +287,8 @@ fn visit_root_values(
     pick: impl for<'a> Fn((&'a str, &'a str)) -> &'a str,
 ) -> Result<TagValuesEnd, BlockError> {
     let mut found: BTreeMap<String, u64> = BTreeMap::new();
-    source.visit_traces(&mut |trace, facts| {
-        if let Some(root) = facts.root {
+    source.visit_traces(&mut |trace, info| {
+        if let Some(root) = info.root {
             let mut rows = RowSet::new();
             source.add_trace_rows(trace, &mut rows);
             if let Some(within) = within {

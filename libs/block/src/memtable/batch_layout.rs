@@ -6,14 +6,14 @@ use std::ops::Range;
 use clew_model::otlp::view::messages;
 use clew_model::wire::{ProtobufReader, WireError};
 
-/// Field number of the describing message in `ResourceSpans` and `ScopeSpans`.
+/// Field number of the resource or scope in `ResourceSpans` and `ScopeSpans`.
 const MESSAGE: u32 = 1;
 /// Field number of the children in `TracesData` (1), `ResourceSpans` and `ScopeSpans` (2).
 const CHILDREN: u32 = 2;
 /// Field number of the schema URL.
 const SCHEMA_URL: u32 = 3;
 
-/// What spans were reported under.
+/// The resource and scope of a group of spans.
 #[derive(Debug)]
 pub(super) struct ResourceScopeRef<'a> {
     pub(super) resource: Cow<'a, [u8]>,
@@ -22,7 +22,7 @@ pub(super) struct ResourceScopeRef<'a> {
     pub(super) scope_schema_url: &'a str,
 }
 
-/// Where a span's bytes are and what it was reported under.
+/// The byte range of a span, and the index of its resource and scope.
 #[derive(Debug)]
 pub(super) struct SpanLocation {
     pub(super) bytes: Range<usize>,
@@ -36,11 +36,11 @@ pub(super) struct BatchLayout<'a> {
     pub(super) spans: Vec<SpanLocation>,
 }
 
-/// Reads the frames of an encoded `TracesData`.
+/// Locates the spans, resources and scopes in an encoded `TracesData`.
 ///
 /// # Errors
 /// [`WireError`] when a message that holds spans is damaged.
-pub(super) fn read_frames(body: &[u8]) -> Result<BatchLayout<'_>, WireError> {
+pub(super) fn read_batch_layout(body: &[u8]) -> Result<BatchLayout<'_>, WireError> {
     let mut frames = BatchLayout::default();
     for resource_spans in messages(body, 1) {
         let raw = resource_spans?;
@@ -67,7 +67,8 @@ pub(super) fn read_frames(body: &[u8]) -> Result<BatchLayout<'_>, WireError> {
     Ok(frames)
 }
 
-/// The describing message, its pieces joined as protobuf has it, and the schema URL.
+/// Returns the resource or scope message and the schema URL. Repeated occurrences of the message
+/// are concatenated, as protobuf requires.
 fn read_envelope(raw: &[u8]) -> Result<(Cow<'_, [u8]>, &str), WireError> {
     let mut message = Cow::Borrowed(&[][..]);
     let mut schema_url = "";
@@ -108,7 +109,7 @@ mod tests {
         let scope = nested(&[(2, b"first"), (1, b"sc"), (3, b"su"), (2, b"second"), (1, b"ope")]);
         let resource = nested(&[(3, b"ru"), (2, &scope), (1, b"res")]);
         let body = nested(&[(1, &resource)]);
-        let frames = read_frames(&body).unwrap();
+        let frames = read_batch_layout(&body).unwrap();
         let spans: Vec<_> = frames.spans.iter().map(|span| &body[span.bytes.clone()]).collect();
         assert_eq!(spans, [&b"first"[..], b"second"]);
         let frame = &frames.frames[0];
@@ -120,12 +121,12 @@ mod tests {
     fn scopes_without_spans_leave_no_frame() {
         let resource = nested(&[(2, &nested(&[(1, b"x")])), (2, &nested(&[(2, b"span")]))]);
         let body = nested(&[(1, &resource)]);
-        let frames = read_frames(&body).unwrap();
+        let frames = read_batch_layout(&body).unwrap();
         assert_eq!((frames.frames.len(), frames.spans[0].frame), (1, 0));
     }
 
     #[test]
     fn damage_is_an_error() {
-        assert!(read_frames(b"\x0a\x09x").is_err());
+        assert!(read_batch_layout(b"\x0a\x09x").is_err());
     }
 }

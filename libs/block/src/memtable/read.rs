@@ -1,4 +1,4 @@
-//! Reads of a span table, each cut at a row.
+//! Reads from a span table, each up to a row limit.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -27,10 +27,10 @@ use crate::term::extract::visit_texts;
 use crate::term::store::{KeyEntry, TermEntry};
 
 impl SpanTable {
-    /// The rows below `rows_max` that can pass a condition.
+    /// The rows below `rows_max` that may match a condition.
     ///
     /// # Errors
-    /// [`BlockError`]; none is known for a table in memory.
+    /// Never fails for a table in memory.
     pub fn lookup(
         &self,
         condition: &FieldCondition,
@@ -39,15 +39,15 @@ impl SpanTable {
         lookup(&self.view(rows_max), condition)
     }
 
-    /// Keeps those of the rows that can pass a condition, and tells whether all of them do. `None`:
-    /// [`SpanTable::lookup`] costs no more.
+    /// Retains the rows that may match a condition, and returns whether the result is exact.
+    /// Returns `None` if [`SpanTable::lookup`] is at least as cheap.
     pub fn filter(&self, condition: &FieldCondition, rows: &mut RowSet) -> Option<bool> {
         if rows.len() > u64::from(self.row_count() / FILTERED_SHARE) {
             return None;
         }
         let (shortest, longest, exact) = duration_bounds(condition)?;
         let passes = |row: &u32| {
-            let nanos = self.scanned.durations.get(*row as usize);
+            let nanos = self.metrics_columns.durations.get(*row as usize);
             nanos.is_some_and(|nanos| (shortest..=longest).contains(nanos))
         };
         *rows = rows.iter().filter(passes).collect();
@@ -56,13 +56,13 @@ impl SpanTable {
 
     /// The ordinal of the trace that a row belongs to.
     pub fn trace_of_row(&self, row: u32) -> Option<u32> {
-        self.trace_of.get(row as usize).copied()
+        self.row_traces.get(row as usize).copied()
     }
 
     /// The ordinals of the traces that have one of the rows; ascending, each once.
     pub fn traces_of_rows(&self, rows: impl Iterator<Item = u32>) -> Vec<u32> {
         let mut bits = vec![0u64; self.traces.len().div_ceil(64)];
-        for trace in rows.filter_map(|row| self.trace_of.get(row as usize)) {
+        for trace in rows.filter_map(|row| self.row_traces.get(row as usize)) {
             bits[*trace as usize / 64] |= 1 << (trace % 64);
         }
         let mut ordinals = Vec::new();
@@ -75,8 +75,8 @@ impl SpanTable {
         ordinals
     }
 
-    /// A span's start and end, nanoseconds since the epoch; those of its trace's start if it names
-    /// none. The end is never before the start.
+    /// The start and end of a span in nanoseconds since the epoch. A span without times gets the
+    /// start of its trace. The end is never before the start.
     pub fn row_start_end(&self, row: u32) -> Option<(u64, u64)> {
         self.row_period(row).map(|period| (period.start, period.end))
     }
@@ -84,7 +84,7 @@ impl SpanTable {
     /// The start that [`SpanTable::row_start_end`] returns, or zero if the row does not exist.
     #[inline]
     pub(crate) fn row_start(&self, row: u32) -> u64 {
-        match self.scanned.starts.get(row as usize) {
+        match self.metrics_columns.starts.get(row as usize) {
             Some(start @ 1..) => *start,
             _ => self.row_period(row).map_or(0, |period| period.start),
         }
@@ -107,9 +107,9 @@ impl SpanTable {
     /// The earliest start and the latest end of a trace's spans below `rows_max`, nanoseconds
     /// since the epoch, and how many spans there are; `None` if there are none.
     pub fn trace_extent(&self, trace: u32, rows_max: u32) -> Option<TraceExtent> {
-        let known = self.traces.get(trace as usize)?;
-        let SpanTableTrace { id, mut period, rows: mut spans, .. } = *known;
-        if known.last >= rows_max {
+        let entry = self.traces.get(trace as usize)?;
+        let SpanTableTrace { id, mut period, rows: mut spans, .. } = *entry;
+        if entry.last >= rows_max {
             (period, spans) = (TimeInterval::default(), 0);
             for row in self.trace_rows(trace, rows_max) {
                 period = period.covering(self.rows[row as usize].period);
@@ -120,13 +120,13 @@ impl SpanTable {
         (spans > 0).then_some(TraceExtent { id, start, end, spans })
     }
 
-    /// The earliest start and the latest end of all spans, whatever the cut of a read.
+    /// The earliest start and the latest end of all spans, regardless of any row limit.
     pub fn start_end(&self) -> Option<(u64, u64)> {
         self.bounds
     }
 
-    /// A trace's spans below `rows_max` in the order of arrival, not merged: a span sent twice is
-    /// there twice. `None` if there are none.
+    /// A trace's spans below `rows_max` in the order of arrival, not merged: a span sent twice
+    /// appears twice. `None` if there are none.
     pub fn fetch(&self, trace: u32, rows_max: u32) -> Option<Trace> {
         let id = self.trace_id(trace)?;
         let spans: Vec<SpanRecord> =
@@ -134,7 +134,7 @@ impl SpanTable {
         (!spans.is_empty()).then_some(Trace { id, spans })
     }
 
-    /// The span of a row with what it was reported under.
+    /// The span of a row, with its resource and scope.
     pub fn span(&self, row: u32) -> Option<SpanRecord> {
         let row = self.rows.get(row as usize)?;
         Some(SpanRecord {
@@ -144,12 +144,12 @@ impl SpanTable {
         })
     }
 
-    /// A resource by the table's number for it.
+    /// The resource with this ordinal.
     pub fn resource(&self, ordinal: u32) -> Option<&Arc<ResourceRecord>> {
         self.resources.entries().get(ordinal as usize).map(|entry| &entry.record)
     }
 
-    /// What the table knows of a row without reading its span.
+    /// The fixed fields of a row, without decoding its span.
     pub fn row_summary(&self, row: u32) -> Option<RowSummary> {
         let TimeInterval { start, end } = self.row_period(row)?;
         self.rows.get(row as usize).map(|row| RowSummary {
@@ -164,16 +164,16 @@ impl SpanTable {
         })
     }
 
-    /// By what the root of a trace is chosen among the rows without a parent.
+    /// The rank of a parentless row as a candidate for the root of its trace.
     pub fn root_rank(&self, row: u32) -> Option<RootRank> {
-        let facts = self.rows.get(row as usize)?;
+        let info = self.rows.get(row as usize)?;
         let is_linked_child = self.has_links_to_parents()
-            && SpanView::parse(self.span_bytes(facts)).is_ok_and(|view| view.is_linked_child());
-        Some(RootRank::new(is_linked_child, facts.period, facts.span_id, facts.kind))
+            && SpanView::parse(self.span_bytes(info)).is_ok_and(|view| view.is_linked_child());
+        Some(RootRank::new(is_linked_child, info.period, info.span_id, info.kind))
     }
 
-    /// Whether some link says what bridges from OpenTracing say, so that spans have to be looked
-    /// at.
+    /// Whether any link has OpenTracing's reference type attribute. Only then do spans have to be
+    /// decoded to rank roots.
     fn has_links_to_parents(&self) -> bool {
         self.terms.find_key(KeyScope::Link, LINK_TYPE.as_bytes()).is_some()
     }
@@ -181,7 +181,7 @@ impl SpanTable {
     /// The names of attributes that spans below `rows_max` have, of one scope or of all, sorted.
     ///
     /// # Errors
-    /// [`BlockError`]; none is known for a table in memory.
+    /// Never fails for a table in memory.
     pub fn tag_names(
         &self,
         scope: Option<AttributeScope>,
@@ -194,7 +194,7 @@ impl SpanTable {
     /// given. Values come once each, in no particular order.
     ///
     /// # Errors
-    /// [`BlockError`]; none is known for a table in memory.
+    /// Never fails for a table in memory.
     pub fn tag_values(
         &self,
         field: &ScopedField,
@@ -210,24 +210,23 @@ impl SpanTable {
     }
 }
 
-/// What a table knows of a row without reading its span.
+/// The fields of a row that are available without decoding its span.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RowSummary {
     /// Nanoseconds since the epoch.
     pub start: u64,
     /// Nanoseconds since the epoch; never before the start.
     pub end: u64,
-    /// The span's id.
     pub span_id: [u8; 8],
     /// Whether the span has no parent.
     pub is_root: bool,
-    /// The parent's id; all zero for a root.
+    /// The parent's ID; all zero for a root.
     pub parent_id: [u8; 8],
     /// The kind as it was sent.
     pub kind: i32,
     /// The status code as it was sent.
     pub status: i32,
-    /// The table's number for its resource.
+    /// The ordinal of its resource in the table.
     pub resource: u32,
 }
 
@@ -254,7 +253,7 @@ impl TableView<'_> {
         rows
     }
 
-    /// Whether a span really has a text under a key, of which only the hash is known.
+    /// Checks a hash match against the span's actual attribute values.
     fn has_text(&self, key: &KeyEntry, row: u32, text: &[u8]) -> Option<bool> {
         let span = self.table.span_bytes(self.table.rows.get(row as usize)?);
         let name = self.table.terms.key_name(key);
@@ -267,7 +266,7 @@ impl TableView<'_> {
         Some(Trace::merge([self.table.fetch(trace, self.rows_max)?])?.summary())
     }
 
-    /// Start, end, root row and whether a span is there in two versions.
+    /// Computes the time range and root row of a trace, and whether it has duplicate spans.
     fn accumulate_trace(
         &self,
         trace: u32,
@@ -288,8 +287,8 @@ impl TableView<'_> {
             }
         }
         identities.sort_unstable();
-        let versions = identities.windows(2).any(|pair| pair[0] == pair[1]);
-        sum.map(|sum| TraceAccumulator { versions, ..sum })
+        let has_duplicates = identities.windows(2).any(|pair| pair[0] == pair[1]);
+        sum.map(|sum| TraceAccumulator { has_duplicates, ..sum })
     }
 }
 
@@ -297,7 +296,7 @@ impl TableView<'_> {
 struct TraceAccumulator {
     period: TimeInterval,
     root: Option<(RootRank, u32)>,
-    versions: bool,
+    has_duplicates: bool,
 }
 
 impl IndexSource for TableView<'_> {
@@ -329,9 +328,12 @@ impl IndexSource for TableView<'_> {
     ) -> Result<(), BlockError> {
         let terms = &self.table.terms;
         if let Some(TermProbe { code, values: ProbeValues::One(value), .. }) = probe {
-            if let Some((place, _)) = terms.find_term(key, *code, value) {
-                let _ =
-                    visit(&TermRef { code: *code, value, place: PostingsAddress::Term(place) })?;
+            if let Some((address, _)) = terms.find_term(key, *code, value) {
+                let _ = visit(&TermRef {
+                    code: *code,
+                    value,
+                    address: PostingsAddress::Term(address),
+                })?;
             }
             return Ok(());
         }
@@ -339,11 +341,11 @@ impl IndexSource for TableView<'_> {
         for &ordinal in &key.terms {
             let term = terms.term(ordinal);
             let value = terms.value(term);
-            let wanted =
-                probe.is_none_or(|probe| probe.code == term.code && probe.values.contain(value));
-            if wanted {
+            let is_selected = probe
+                .is_none_or(|probe| probe.code == term.code && probe.values.contains_value(value));
+            if is_selected {
                 let term =
-                    TermRef { code: term.code, value, place: PostingsAddress::Term(ordinal) };
+                    TermRef { code: term.code, value, address: PostingsAddress::Term(ordinal) };
                 if visit(&term)?.is_break() {
                     break;
                 }
@@ -352,8 +354,8 @@ impl IndexSource for TableView<'_> {
         Ok(())
     }
 
-    fn add_rows(&self, place: &PostingsAddress, rows: &mut RowSet) -> Result<(), BlockError> {
-        if let PostingsAddress::Term(term) = place {
+    fn add_rows(&self, address: &PostingsAddress, rows: &mut RowSet) -> Result<(), BlockError> {
+        if let PostingsAddress::Term(term) = address {
             self.extend(self.table.terms.term(*term), rows);
         }
         Ok(())
@@ -361,17 +363,17 @@ impl IndexSource for TableView<'_> {
 
     fn visit_rows(
         &self,
-        place: &PostingsAddress,
+        address: &PostingsAddress,
         visit: &mut dyn FnMut(ValueRows<'_>),
     ) -> Result<(), BlockError> {
-        if let PostingsAddress::Term(term) = place {
+        if let PostingsAddress::Term(term) = address {
             visit(ValueRows::List(self.table.terms.term(*term).rows(self.rows_max)));
         }
         Ok(())
     }
 
-    fn count_rows(&self, place: &PostingsAddress) -> u64 {
-        let PostingsAddress::Term(term) = place else { return 0 };
+    fn count_rows(&self, address: &PostingsAddress) -> u64 {
+        let PostingsAddress::Term(term) = address else { return 0 };
         self.table.terms.term(*term).rows(self.rows_max).len() as u64
     }
 
@@ -393,7 +395,7 @@ impl IndexSource for TableView<'_> {
         let Some(key) = self.table.terms.keys().get(key as usize) else { return Ok(true) };
         let hash = hash64(0, text);
         for (row, value) in key.rare_texts.below(self.rows_max) {
-            // What cannot be read was never indexed.
+            // Unreadable spans are never indexed.
             if value == hash && self.has_text(key, row, text).unwrap_or(true) {
                 rows.insert(row);
             }
@@ -474,14 +476,17 @@ impl IndexSource for TableView<'_> {
 
     fn rows_by_duration(&self, shortest: u64, longest: u64) -> RowSet {
         (0..self.rows_max)
-            .zip(&self.table.scanned.durations)
+            .zip(&self.table.metrics_columns.durations)
             .filter(|(_, nanos)| (shortest..=longest).contains(*nanos))
             .map(|(at, _)| at)
             .collect()
     }
 
-    fn keep_roots(&self, rows: &mut RowSet) {
-        *rows = rows.iter().filter(|row| !self.table.is_called(*row, self.rows_max)).collect();
+    fn retain_roots(&self, rows: &mut RowSet) {
+        *rows = rows
+            .iter()
+            .filter(|row| !self.table.is_shared_id_server_span(*row, self.rows_max))
+            .collect();
     }
 
     fn visit_traces(
@@ -498,26 +503,26 @@ impl IndexSource for TableView<'_> {
                 Some((span.name, resource.service_name().unwrap_or_default()))
             });
             let TimeInterval { start, end } = sum.period;
-            let mut facts = IndexedTraceInfo { start, end, root, uncertain: entry.split };
-            // Of several versions of a span only one counts; merging tells which. It is rare.
-            let merged = sum.versions.then(|| self.merged_summary(trace)).flatten();
+            let mut info = IndexedTraceInfo { start, end, root, uncertain: entry.split };
+            // Only one copy of a duplicate span counts, and a merge decides which. This is rare.
+            let merged = sum.has_duplicates.then(|| self.merged_summary(trace)).flatten();
             if let Some(merged) = &merged {
-                facts.start = merged.start.0;
-                facts.end = merged.end.0;
-                facts.root = merged.root_name.as_deref().zip(merged.root_service.as_deref());
+                info.start = merged.start.0;
+                info.end = merged.end.0;
+                info.root = merged.root_name.as_deref().zip(merged.root_service.as_deref());
             }
-            if visit(trace, &facts).is_break() {
+            if visit(trace, &info).is_break() {
                 break;
             }
         }
         Ok(())
     }
 
-    fn rows_linking(&self, trace: &[u8]) -> Option<RowSet> {
-        let wanted = link_hash(trace);
+    fn rows_linking_to(&self, trace: &[u8]) -> Option<RowSet> {
+        let is_selected = link_hash(trace);
         let links = self.table.terms.links().below(self.rows_max);
         let mut rows: Vec<u32> =
-            links.filter(|(_, hash)| *hash == wanted).map(|(row, _)| row).collect();
+            links.filter(|(_, hash)| *hash == is_selected).map(|(row, _)| row).collect();
         rows.dedup();
         Some(RowSet::from_ascending(&rows))
     }

@@ -1,16 +1,26 @@
-//! Puts a span together again from its shape and values: the reverse of [`super::shred`].
+//! Reassembles a span from its shape and values: the inverse of [`super::shred`].
 
+use std::ops::Range;
+
+use clew_model::TraceId;
 use clew_model::wire::{
     bytes_field_len, put_fixed32_field, put_fixed64_field, put_len_header, put_varint,
     put_varint_field, varint_len,
 };
 
 use super::PAGE;
-use super::decode::{FieldValues, PageTraceRows};
-use super::read_values::{StringColumnReader, put_framed};
+use super::read_values::{FieldValues, StringColumnReader, put_length_delimited};
 use super::shapes::{FieldEncoding, ShapeField};
 use crate::columns::{ColumnChunk, ParentLocation};
 use crate::error::BlockError;
+
+/// A trace, or the part of it that is in one page.
+#[derive(Debug, Clone)]
+pub(super) struct PageTraceRows {
+    pub(super) id: TraceId,
+    pub(super) start: u64,
+    pub(super) rows: Range<u32>,
+}
 
 /// Appends spans of one trace, row by row.
 pub(super) struct SpanAssembler<'a> {
@@ -24,7 +34,6 @@ pub(super) struct SpanAssembler<'a> {
     event: Vec<u8>,
 }
 
-/// The current row.
 #[derive(Debug, Clone, Copy)]
 struct AssembledRow {
     row: u32,
@@ -33,7 +42,7 @@ struct AssembledRow {
     status: u8,
 }
 
-/// A value that is there.
+/// A reference to a value that is known to exist in a string column.
 struct StringSlice<'a> {
     strings: &'a StringColumnReader,
     at: usize,
@@ -43,19 +52,19 @@ struct StringSlice<'a> {
 impl StringSlice<'_> {
     #[inline]
     fn append_to(&self, out: &mut Vec<u8>) {
-        // Its length was found, so it is there.
+        // This cannot fail, since its length was found.
         let _ = self.strings.append(self.at, out);
     }
 
     #[inline]
-    fn put_framed(&self, out: &mut Vec<u8>, tag: u8) {
+    fn put_length_delimited(&self, out: &mut Vec<u8>, tag: u8) {
         out.push(tag);
         put_varint(out, self.length as u64);
         self.append_to(out);
     }
 }
 
-const fn missing_value_error() -> BlockError {
+pub(super) const fn missing_value_error() -> BlockError {
     BlockError::corrupt(PAGE, "a value is missing")
 }
 
@@ -70,7 +79,6 @@ impl<'a> SpanAssembler<'a> {
         SpanAssembler { columns, cursors, chunk, trace, out: Vec::new(), event: Vec::new() }
     }
 
-    /// How many bytes were written.
     pub(super) fn len(&self) -> usize {
         self.out.len()
     }
@@ -101,13 +109,13 @@ impl<'a> SpanAssembler<'a> {
         let mut in_event = false;
         for step in steps {
             let field = fields.get(*step as usize).ok_or_else(missing_value_error)?;
-            match field.form {
+            match field.encoding {
                 FieldEncoding::Event => {
                     event.clear();
                     in_event = true;
                 }
                 FieldEncoding::EventEnd => {
-                    put_framed(&mut out, 11 << 3 | 2, &event);
+                    put_length_delimited(&mut out, 11 << 3 | 2, &event);
                     in_event = false;
                 }
                 _ => {
@@ -128,11 +136,11 @@ impl<'a> SpanAssembler<'a> {
         at: &AssembledRow,
         in_event: bool,
     ) -> Result<(), BlockError> {
-        match field.form {
+        match field.encoding {
             FieldEncoding::Text => {
-                let text = self.bytes(step)?;
+                let text = self.next_string(step)?;
                 put_attribute(out, in_event, &field.name, bytes_field_len(1, text.length));
-                text.put_framed(out, 1 << 3 | 2);
+                text.put_length_delimited(out, 1 << 3 | 2);
             }
             FieldEncoding::Int => {
                 let number = self.next_int(step)?.cast_unsigned();
@@ -141,7 +149,7 @@ impl<'a> SpanAssembler<'a> {
             }
             FieldEncoding::True | FieldEncoding::False => {
                 put_attribute(out, in_event, &field.name, 2);
-                put_varint_field(out, 2, u64::from(field.form == FieldEncoding::True));
+                put_varint_field(out, 2, u64::from(field.encoding == FieldEncoding::True));
             }
             FieldEncoding::Double => {
                 let bits = self.next_int(step)?.cast_unsigned();
@@ -149,23 +157,23 @@ impl<'a> SpanAssembler<'a> {
                 put_fixed64_field(out, 4, bits);
             }
             FieldEncoding::Other => {
-                let value = self.bytes(step)?;
+                let value = self.next_string(step)?;
                 put_attribute(out, in_event, &field.name, value.length);
                 value.append_to(out);
             }
-            FieldEncoding::Raw => self.bytes(step)?.append_to(out),
-            FieldEncoding::TraceId => put_framed(out, 1 << 3 | 2, &self.trace.id.0),
-            FieldEncoding::SpanId => put_framed(out, 2 << 3 | 2, &self.span_id(at.row)?),
+            FieldEncoding::Raw => self.next_string(step)?.append_to(out),
+            FieldEncoding::TraceId => put_length_delimited(out, 1 << 3 | 2, &self.trace.id.0),
+            FieldEncoding::SpanId => put_length_delimited(out, 2 << 3 | 2, &self.span_id(at.row)?),
             FieldEncoding::Parent => {
                 let Some(ParentLocation::Row(parent)) = self.chunk.parent(at.row) else {
                     return Err(missing_value_error());
                 };
-                put_framed(out, 4 << 3 | 2, &self.span_id(parent)?);
+                put_length_delimited(out, 4 << 3 | 2, &self.span_id(parent)?);
             }
             FieldEncoding::ParentElsewhere => {
-                put_framed(out, 4 << 3 | 2, &self.next_int(step)?.to_le_bytes());
+                put_length_delimited(out, 4 << 3 | 2, &self.next_int(step)?.to_le_bytes());
             }
-            FieldEncoding::Name => self.bytes(step)?.put_framed(out, 5 << 3 | 2),
+            FieldEncoding::Name => self.next_string(step)?.put_length_delimited(out, 5 << 3 | 2),
             FieldEncoding::Kind => {
                 let kind = self.chunk.kind(at.row).ok_or_else(missing_value_error)?;
                 put_varint_field(out, 6, u64::from(kind));
@@ -180,16 +188,18 @@ impl<'a> SpanAssembler<'a> {
                 put_varint_field(out, 3, u64::from(at.status));
             }
             FieldEncoding::StatusMessage => {
-                let message = self.bytes(step)?;
+                let message = self.next_string(step)?;
                 put_len_header(out, 15, bytes_field_len(2, message.length) + 2);
-                message.put_framed(out, 2 << 3 | 2);
+                message.put_length_delimited(out, 2 << 3 | 2);
                 put_varint_field(out, 3, u64::from(at.status));
             }
-            FieldEncoding::TraceState => self.bytes(step)?.put_framed(out, 3 << 3 | 2),
+            FieldEncoding::TraceState => {
+                self.next_string(step)?.put_length_delimited(out, 3 << 3 | 2)
+            }
             FieldEncoding::DroppedAttributes
             | FieldEncoding::DroppedEvents
             | FieldEncoding::DroppedLinks => {
-                let number = match field.form {
+                let number = match field.encoding {
                     FieldEncoding::DroppedAttributes if in_event => 4,
                     FieldEncoding::DroppedAttributes => 10,
                     FieldEncoding::DroppedEvents => 12,
@@ -206,23 +216,25 @@ impl<'a> SpanAssembler<'a> {
                 let time = at.start.wrapping_add_signed(self.next_int(step)?);
                 put_fixed64_field(out, 1, time);
             }
-            FieldEncoding::EventName => self.bytes(step)?.put_framed(out, 2 << 3 | 2),
-            // The caller has dealt with the borders of events.
+            FieldEncoding::EventName => {
+                self.next_string(step)?.put_length_delimited(out, 2 << 3 | 2)
+            }
+            // The caller handles event boundaries.
             FieldEncoding::Event | FieldEncoding::EventEnd => {}
         }
         Ok(())
     }
 
     #[inline]
-    fn cursor(&mut self, step: u32) -> Result<usize, BlockError> {
+    fn advance_cursor(&mut self, step: u32) -> Result<usize, BlockError> {
         let cursor = self.cursors.get_mut(step as usize).ok_or_else(missing_value_error)?;
         *cursor += 1;
         Ok(*cursor - 1)
     }
 
     #[inline]
-    fn bytes(&mut self, step: u32) -> Result<StringSlice<'a>, BlockError> {
-        let at = self.cursor(step)?;
+    fn next_string(&mut self, step: u32) -> Result<StringSlice<'a>, BlockError> {
+        let at = self.advance_cursor(step)?;
         match self.columns.get(step as usize) {
             Some(FieldValues::Bytes(strings)) => {
                 let length = strings.length(at).ok_or_else(missing_value_error)?;
@@ -234,7 +246,7 @@ impl<'a> SpanAssembler<'a> {
 
     #[inline]
     fn next_int(&mut self, step: u32) -> Result<i64, BlockError> {
-        let at = self.cursor(step)?;
+        let at = self.advance_cursor(step)?;
         match self.columns.get(step as usize) {
             Some(FieldValues::Ints(values)) => values.get(at).ok_or_else(missing_value_error),
             _ => Err(missing_value_error()),
@@ -246,13 +258,13 @@ impl<'a> SpanAssembler<'a> {
     }
 }
 
-/// Appends the attribute's frame and key, and the tag of a value of that length.
+/// Appends an attribute's header and key, and the tag and length of its value.
 #[inline]
 fn put_attribute(out: &mut Vec<u8>, in_event: bool, key: &[u8], value: usize) {
     let number = if in_event { 3 } else { 9 };
     out.push(number << 3 | 2);
     put_varint(out, (bytes_field_len(1, key.len()) + bytes_field_len(2, value)) as u64);
-    put_framed(out, 1 << 3 | 2, key);
+    put_length_delimited(out, 1 << 3 | 2, key);
     out.push(2 << 3 | 2);
     put_varint(out, value as u64);
 }

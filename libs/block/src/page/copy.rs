@@ -1,9 +1,9 @@
-//! Carries traces over from a page that was read to the page that is being written: values go from
-//! column to column and become terms on the way, but no span is put together or taken apart, and a
-//! value that is numbered in its page is looked at once per page.
+//! Copies traces from an input page to an output page, column by column, and indexes their values.
+//! Spans are neither assembled nor shredded, and a dictionary-encoded value is looked up once per
+//! page.
 //!
-//! What comes out is, to the last byte, what the spans themselves would have given. So whatever
-//! depends on a span's bytes (how many there are, fields that are kept raw) is worked out here.
+//! The output is byte-identical to writing the decoded spans. So everything that depends on a
+//! span's encoding (its size, raw fields) is computed here.
 
 mod plan;
 mod source;
@@ -14,11 +14,11 @@ use std::sync::Arc;
 use clew_model::otlp::SpanView;
 use clew_model::wire::{WireError, bytes_field_len};
 
-use self::plan::RowCopyPlan;
-use self::source::{CopiedValue, DictionaryValueInfo, put_term, put_text};
-use super::assemble::SpanAssembler;
-use super::decode::{FieldValues, PageCursor, PageTraceRows};
-use super::read_values::StringColumnReader;
+use self::plan::{NONE, RowCopyPlan};
+use self::source::{CopiedValue, DictionaryValueInfo, put_term, put_text, resolve_bytes};
+use super::assemble::{PageTraceRows, SpanAssembler, missing_value_error};
+use super::decode::PageCursor;
+use super::read_values::FieldValues;
 use super::shapes::{ColumnType, FieldEncoding, SpanShapes};
 use super::write::{PageTrace, PagesWriter};
 use super::{BlockRecords, PAGE, SpanPage};
@@ -29,74 +29,50 @@ use crate::term::extract::{KeyPredictor, StandaloneFieldTerm, TermExtractor, ind
 use crate::term::store::TermStore;
 use crate::term::{TermBytes, code, intrinsic};
 
-/// Marks a missing key or term.
-const NONE: u32 = u32::MAX;
-
-/// Takes the traces of one block over into another; reused for all its pages.
+/// Copies traces from one input block to the output. Reused for all pages of the input.
 #[derive(Debug, Default)]
 pub(crate) struct RowCopier {
-    /// By shape of the block read.
+    /// Indexed by input shape.
     plans: Vec<Option<RowCopyPlan>>,
     page: Option<Arc<SpanPage>>,
     cursor: PageCursor,
     columns: UnpackedRows,
-    /// Of the current page, by field of the block read: what is known of numbered values.
+    /// For each input field, the terms of the current page's dictionary values.
     fields: Vec<Vec<DictionaryValueInfo>>,
     /// The start of the current trace.
     start: u64,
-    /// Its first row in the block that is read.
+    /// Its first row in the input block.
     first_row: u32,
     /// Its rows.
     rows: Vec<CopiedRow>,
-    /// Their values, field by field: number or position of byte strings, place or bits of numbers.
+    /// Their values, field by field: a dictionary ordinal, or else a string's position or an
+    /// integer's bits.
     values: Vec<u64>,
-    /// The bytes of those rows that have to be put together.
-    joined: Vec<u8>,
-    /// A value that is not stored in one piece.
+    /// The bytes of the rows that had to be assembled.
+    assembled: Vec<u8>,
+    /// A buffer for a value that is not stored contiguously.
     value: Vec<u8>,
 }
 
-/// A row on its way from page to page.
+/// A row that is being copied.
 #[derive(Debug)]
 pub(crate) struct CopiedRow {
-    /// With the resource's ordinal in the block that is read until the writer knows better.
+    /// The resource ordinal is that of the input block until the writer remaps it.
     pub(crate) columns: ColumnRow,
-    /// As the resource.
+    /// Remapped like the resource ordinal.
     pub(crate) scope: u32,
     /// Whether it has no parent.
     pub(crate) is_root: bool,
     shape: u32,
     /// Where its values begin.
     values: usize,
-    /// Its bytes, if they had to be put together.
-    joined: Range<usize>,
-}
-
-const fn missing_value_error() -> BlockError {
-    BlockError::corrupt(PAGE, "a value is missing")
-}
-
-/// A byte string that [`RowCopier`] noted.
-fn noted_bytes<'a>(
-    strings: &'a StringColumnReader,
-    value: u64,
-    buffer: &'a mut Vec<u8>,
-) -> Result<&'a [u8], BlockError> {
-    let at = to_usize(value);
-    if strings.distinct_count().is_some() {
-        return strings.value_by_ordinal(at).ok_or_else(missing_value_error);
-    }
-    buffer.clear();
-    if strings.append(at, buffer) { Ok(buffer) } else { Err(missing_value_error()) }
-}
-
-fn to_usize(value: u64) -> usize {
-    usize::try_from(value).unwrap_or(usize::MAX)
+    /// The range of its bytes, if it had to be assembled.
+    assembled: Range<usize>,
 }
 
 impl RowCopier {
-    /// Reads a part of a page: [`RowCopier::rows`] are its rows then. Returns how many bytes its
-    /// spans have. Parts come in ascending order.
+    /// Reads one trace of a page into [`RowCopier::rows`], and returns the size of its spans as
+    /// OTLP. Traces are read in ascending order.
     pub(crate) fn read(
         &mut self,
         page: &Arc<SpanPage>,
@@ -111,7 +87,7 @@ impl RowCopier {
         page.seek(&mut self.cursor, rows.start, shapes);
         self.rows.clear();
         self.values.clear();
-        self.joined.clear();
+        self.assembled.clear();
         let mut size = 0usize;
         for at in rows.clone() {
             let shape = page.shape_at(at).ok_or_else(missing_value_error)?;
@@ -121,14 +97,14 @@ impl RowCopier {
             let values = self.values.len();
             let length = self.read_row(page, shape, &mut is_plain, &mut is_root)?;
             let row = part.rows.start + to_u32(at - rows.start);
-            let mut joined = 0..0;
+            let mut assembled = 0..0;
             if !is_plain {
-                joined = self.assemble_span(page, part, row, shape, records)?;
-                let view = SpanView::parse(&self.joined[joined.clone()])?;
+                assembled = self.assemble_span(page, part, row, shape, records)?;
+                let view = SpanView::parse(&self.assembled[assembled.clone()])?;
                 is_root = view.parent().is_none();
             }
             size = size.saturating_add(length);
-            self.cursor.passed = at + 1;
+            self.cursor.row_offset = at + 1;
             let columns = self.columns.row(row).ok_or_else(missing_value_error)?;
             if has_parent && !matches!(columns.parent, ParentLocation::Row(_)) {
                 return Err(missing_value_error());
@@ -141,13 +117,13 @@ impl RowCopier {
                 is_root,
                 shape,
                 values,
-                joined,
+                assembled,
             });
         }
         Ok(size)
     }
 
-    /// How rows of a shape are carried over.
+    /// Returns the copy plan of a shape, and builds it on first use.
     fn plan(&mut self, shape: u32, shapes: &SpanShapes) -> Result<&RowCopyPlan, BlockError> {
         let at = shape as usize;
         if self.plans.len() <= at {
@@ -160,8 +136,7 @@ impl RowCopier {
         plan.as_ref().ok_or_else(missing_value_error)
     }
 
-    /// Gives the shapes of the rows that were read their places in the block that is written;
-    /// `None` if that has no room for one.
+    /// Registers the shapes of the current rows in the output block. Returns `None` if it is full.
     pub(crate) fn register_shapes(
         &mut self,
         records: &BlockRecords,
@@ -177,7 +152,7 @@ impl RowCopier {
         Some(())
     }
 
-    /// When the trace that was read starts, and what its row is in the block that is read.
+    /// The start time of the current trace, and its first row in the input block.
     pub(crate) const fn trace_position(&self) -> (u64, u32) {
         (self.start, self.first_row)
     }
@@ -187,13 +162,13 @@ impl RowCopier {
         &self.rows
     }
 
-    /// The rows that were read last, to be told their ordinals in the block that is written.
+    /// The rows that were read last, for remapping their ordinals to the output block.
     pub(crate) fn rows_mut(&mut self) -> &mut [CopiedRow] {
         &mut self.rows
     }
 
     fn switch_page(&mut self, page: &Arc<SpanPage>, shapes: &SpanShapes) {
-        if self.page.as_ref().is_some_and(|known| Arc::ptr_eq(known, page)) {
+        if self.page.as_ref().is_some_and(|current| Arc::ptr_eq(current, page)) {
             return;
         }
         self.cursor = PageCursor::default();
@@ -203,7 +178,7 @@ impl RowCopier {
         self.page = Some(Arc::clone(page));
     }
 
-    /// Notes the values of the row at the cursor; returns how many bytes its span has.
+    /// Records the values of the row at the cursor, and returns the size of its span.
     fn read_row(
         &mut self,
         page: &SpanPage,
@@ -218,8 +193,8 @@ impl RowCopier {
                 self.cursor.next.get_mut(step.from as usize).ok_or_else(missing_value_error)?;
             let at = *next;
             *next += 1;
-            let bytes = match (step.form.content(), page.columns.get(step.from as usize)) {
-                (ColumnType::Nothing, _) => match step.form {
+            let bytes = match (step.encoding.column_type(), page.columns.get(step.from as usize)) {
+                (ColumnType::Empty, _) => match step.encoding {
                     FieldEncoding::Event => {
                         event = Some(length);
                         0
@@ -235,9 +210,10 @@ impl RowCopier {
                     let number = strings.ordinal_at(at);
                     let value = number.unwrap_or(at) as u64;
                     self.values.push(value);
-                    if step.form == FieldEncoding::Raw && *is_plain {
-                        let raw = noted_bytes(strings, value, &mut self.value)?;
-                        *is_plain = StandaloneFieldTerm::read(raw) != StandaloneFieldTerm::Unclear;
+                    if step.encoding == FieldEncoding::Raw && *is_plain {
+                        let raw = resolve_bytes(strings, value, &mut self.value)?;
+                        *is_plain =
+                            StandaloneFieldTerm::read(raw) != StandaloneFieldTerm::NeedsWholeSpan;
                     }
                     let length = match number {
                         Some(number) => strings.value_by_ordinal(number).map(<[u8]>::len),
@@ -247,12 +223,12 @@ impl RowCopier {
                 }
                 (ColumnType::Ints, Some(FieldValues::Ints(ints))) => {
                     let value = ints.get(at).ok_or_else(missing_value_error)?;
-                    if step.form == FieldEncoding::Flags && u32::try_from(value).is_err() {
+                    if step.encoding == FieldEncoding::Flags && u32::try_from(value).is_err() {
                         return Err(missing_value_error());
                     }
-                    *is_root |= step.form == FieldEncoding::ParentElsewhere && value == 0;
-                    let place = ints.ordinal_at(at).map(|place| place as u64);
-                    self.values.push(place.unwrap_or(value.cast_unsigned()));
+                    *is_root |= step.encoding == FieldEncoding::ParentElsewhere && value == 0;
+                    let ordinal = ints.ordinal_at(at).map(|ordinal| ordinal as u64);
+                    self.values.push(ordinal.unwrap_or(value.cast_unsigned()));
                     step.int_length(value)
                 }
                 _ => return Err(missing_value_error()),
@@ -262,7 +238,7 @@ impl RowCopier {
         if event.is_some() { Err(missing_value_error()) } else { Ok(length) }
     }
 
-    /// Puts the span of the row together whose values were passed just now.
+    /// Assembles the span of the row that the cursor has just passed.
     fn assemble_span(
         &mut self,
         page: &SpanPage,
@@ -277,33 +253,33 @@ impl RowCopier {
             self.cursor.next[*step as usize] -= 1;
         }
         let cursors = std::mem::take(&mut self.cursor.next);
-        let mut joiner = SpanAssembler::new(&page.columns, cursors, &page.chunk, part);
-        joiner.append_span(row, steps, shapes.fields())?;
-        let (bytes, cursors) = joiner.into_parts();
+        let mut assembler = SpanAssembler::new(&page.columns, cursors, &page.chunk, part);
+        assembler.append_span(row, steps, shapes.fields())?;
+        let (bytes, cursors) = assembler.into_parts();
         self.cursor.next = cursors;
-        // Fields without values were not counted.
+        // Advance the cursors of fields without values, which the assembler does not count.
         for step in steps {
             let field = shapes.fields().get(*step as usize).ok_or_else(missing_value_error)?;
             self.cursor.next[*step as usize] +=
-                usize::from(field.form.content() == ColumnType::Nothing);
+                usize::from(field.encoding.column_type() == ColumnType::Empty);
         }
-        let start = self.joined.len();
-        self.joined.extend_from_slice(&bytes);
-        Ok(start..self.joined.len())
+        let start = self.assembled.len();
+        self.assembled.extend_from_slice(&bytes);
+        Ok(start..self.assembled.len())
     }
 
     /// The name of the span of a row that was read.
     pub(crate) fn name(&mut self, row: usize) -> Result<&str, BlockError> {
         let page = self.page.as_ref().ok_or_else(missing_value_error)?;
         let row = self.rows.get(row).ok_or_else(missing_value_error)?;
-        if !row.joined.is_empty() {
-            return Ok(SpanView::parse(&self.joined[row.joined.clone()])?.name);
+        if !row.assembled.is_empty() {
+            return Ok(SpanView::parse(&self.assembled[row.assembled.clone()])?.name);
         }
         let plan = self.plans[row.shape as usize].as_ref().ok_or_else(missing_value_error)?;
         let with_values =
-            plan.steps.iter().filter(|step| step.form.content() != ColumnType::Nothing);
+            plan.steps.iter().filter(|step| step.encoding.column_type() != ColumnType::Empty);
         let Some((at, step)) =
-            with_values.enumerate().find(|(_, step)| step.form == FieldEncoding::Name)
+            with_values.enumerate().find(|(_, step)| step.encoding == FieldEncoding::Name)
         else {
             return Ok("");
         };
@@ -311,32 +287,32 @@ impl RowCopier {
         let Some(FieldValues::Bytes(strings)) = page.columns.get(step.from as usize) else {
             return Err(missing_value_error());
         };
-        let name = noted_bytes(strings, value, &mut self.value)?;
+        let name = resolve_bytes(strings, value, &mut self.value)?;
         std::str::from_utf8(name).map_err(|_| WireError::NotUtf8(5).into())
     }
 
-    /// Puts the rows that were read into the current page and their terms into `terms`; the trace
-    /// begins at `first_row` of the block that is written.
+    /// Writes the current rows to the open page and their terms to `terms`. Returns the number of
+    /// the page.
     pub(crate) fn write_rows(
         &mut self,
         trace: &PageTrace,
         size: usize,
         pages: &mut PagesWriter,
         terms: &mut TermStore,
-        guess: &mut KeyPredictor,
+        predictor: &mut KeyPredictor,
     ) -> Result<u32, BlockError> {
         let Some(page) = self.page.clone() else { return Err(missing_value_error()) };
         let number = pages.open_trace(trace, size, self.rows.len())?;
         let mut rows = std::mem::take(&mut self.rows);
-        for (row, carried) in (trace.first_row..).zip(&rows) {
-            self.put_row(&page, row, carried, pages, terms, guess)?;
-            if carried.joined.is_empty() {
+        for (row, copied) in (trace.first_row..).zip(&rows) {
+            self.put_row(&page, row, copied, pages, terms, predictor)?;
+            if copied.assembled.is_empty() {
                 continue;
             }
-            let bytes = &self.joined[carried.joined.clone()];
+            let bytes = &self.assembled[copied.assembled.clone()];
             let has_ids = |view: &SpanView<'_>| view.trace().is_some() && view.span().is_some();
             let indexed =
-                index_span(terms, guess, &mut TermExtractor::default(), bytes, row, has_ids)?;
+                index_span(terms, predictor, &mut TermExtractor::default(), bytes, row, has_ids)?;
             if indexed.is_none() {
                 return Err(WireError::Truncated.into());
             }
@@ -350,46 +326,48 @@ impl RowCopier {
         &mut self,
         page: &SpanPage,
         row: u32,
-        carried: &CopiedRow,
+        copied: &CopiedRow,
         pages: &mut PagesWriter,
         terms: &mut TermStore,
-        guess: &mut KeyPredictor,
+        predictor: &mut KeyPredictor,
     ) -> Result<(), BlockError> {
-        let plan = self.plans[carried.shape as usize].as_ref().ok_or_else(missing_value_error)?;
-        let is_plain = carried.joined.is_empty();
-        pages.open_row(row, plan.shape, carried.scope, &carried.columns);
-        let mut values = self.values.get(carried.values..).unwrap_or_default().iter();
+        let plan = self.plans[copied.shape as usize].as_ref().ok_or_else(missing_value_error)?;
+        let is_plain = copied.assembled.is_empty();
+        pages.open_row(row, plan.shape, copied.scope, &copied.columns);
+        let mut values = self.values.get(copied.values..).unwrap_or_default().iter();
         let mut event_has_name = false;
         for step in &plan.steps {
-            match step.form.content() {
-                ColumnType::Nothing if !is_plain => {}
-                ColumnType::Nothing => match step.form {
+            match step.encoding.column_type() {
+                ColumnType::Empty if !is_plain => {}
+                ColumnType::Empty => match step.encoding {
                     FieldEncoding::Event => event_has_name = false,
                     FieldEncoding::EventEnd if !event_has_name => {
                         put_text(terms, intrinsic::EVENT_NAME, b"", row);
                     }
                     FieldEncoding::True | FieldEncoding::False => {
-                        let truth = TermBytes::Byte(u8::from(step.form == FieldEncoding::True));
+                        let truth = TermBytes::Byte(u8::from(step.encoding == FieldEncoding::True));
                         put_term(terms, step.key, (code::BOOL, truth), row);
                     }
                     _ => {}
                 },
                 ColumnType::Bytes => {
-                    event_has_name |= step.form == FieldEncoding::EventName;
+                    event_has_name |= step.encoding == FieldEncoding::EventName;
                     let value = *values.next().ok_or_else(missing_value_error)?;
-                    let known = &mut self.fields[step.from as usize];
-                    let from = CopiedValue { page, step, value, known, buffer: &mut self.value };
-                    match step.form {
+                    let dictionary = &mut self.fields[step.from as usize];
+                    let from =
+                        CopiedValue { page, step, value, dictionary, buffer: &mut self.value };
+                    match step.encoding {
                         FieldEncoding::Raw => {
-                            from.put_raw(is_plain.then_some((row, &mut *terms)), guess, pages)?
+                            from.put_raw(is_plain.then_some((row, &mut *terms)), predictor, pages)?
                         }
                         _ => from.put_bytes(is_plain.then_some((row, &mut *terms)), pages)?,
                     }
                 }
                 ColumnType::Ints => {
                     let value = *values.next().ok_or_else(missing_value_error)?;
-                    let known = &mut self.fields[step.from as usize];
-                    let from = CopiedValue { page, step, value, known, buffer: &mut self.value };
+                    let dictionary = &mut self.fields[step.from as usize];
+                    let from =
+                        CopiedValue { page, step, value, dictionary, buffer: &mut self.value };
                     from.put_int(is_plain.then_some((row, &mut *terms)), pages)?;
                 }
             }
@@ -398,10 +376,10 @@ impl RowCopier {
             if !plan.has_name {
                 put_text(terms, intrinsic::NAME, b"", row);
             }
-            let ColumnRow { status, kind, .. } = carried.columns;
+            let ColumnRow { status, kind, .. } = copied.columns;
             put_term(terms, intrinsic::STATUS, (code::STATUS, TermBytes::Byte(status)), row);
             put_term(terms, intrinsic::KIND, (code::KIND, TermBytes::Byte(kind)), row);
-            if carried.is_root {
+            if copied.is_root {
                 put_term(terms, intrinsic::ROOT, (code::BOOL, TermBytes::Byte(1)), row);
             }
         }

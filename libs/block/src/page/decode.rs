@@ -1,4 +1,4 @@
-//! A page read back: its columns decoded, its spans put together when they are asked for.
+//! A decoded page. Its spans are assembled on demand.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -9,8 +9,8 @@ use clew_model::otlp::view::messages;
 use clew_model::otlp::{AnyValueView, KeyValueView};
 use clew_model::trace::{SpanRecord, Trace};
 
-use super::assemble::SpanAssembler;
-use super::read_values::{IntColumnReader, StreamReaders, StringColumnReader};
+use super::assemble::{PageTraceRows, SpanAssembler};
+use super::read_values::{FieldValues, IntColumnReader, StreamReaders, StringColumnReader};
 use super::shapes::{ColumnType, FieldEncoding, SpanShapes};
 use super::{BlockRecords, PAGE, PageEntry};
 use crate::columns::ColumnChunk;
@@ -26,42 +26,25 @@ const SPAN_ATTRIBUTES: u32 = 9;
 pub struct SpanPage {
     first_row: u32,
     traces: Vec<PageTraceRows>,
-    /// The rows' shapes, as places in `used`.
+    /// The shape of each row, as an index into `used_shapes`.
     shapes: Vec<u16>,
     /// The shapes that occur, by their ordinals in the block.
-    used: Vec<u32>,
+    used_shapes: Vec<u32>,
     pub(super) scopes: IntColumnReader,
     pub(super) columns: Vec<FieldValues>,
     pub(super) chunk: ColumnChunk,
     memory_bytes: usize,
 }
 
-/// Which value of each field comes next, for whoever goes through a page from front to back.
+/// A position in a page, for sequential reads.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct PageCursor {
     /// The first row of the page.
     page: Option<u32>,
-    /// How many of the page's rows are passed.
-    pub(super) passed: usize,
+    /// The number of rows of the page before the cursor.
+    pub(super) row_offset: usize,
     /// The next value of each field.
     pub(super) next: Vec<usize>,
-}
-
-/// A trace, or the part of it that the page holds.
-#[derive(Debug, Clone)]
-pub(super) struct PageTraceRows {
-    pub(super) id: TraceId,
-    pub(super) start: u64,
-    pub(super) rows: Range<u32>,
-}
-
-/// The values of one field, in the order of the rows that have it.
-#[derive(Debug, Clone, Default)]
-pub(super) enum FieldValues {
-    #[default]
-    Nothing,
-    Bytes(StringColumnReader),
-    Ints(IntColumnReader),
 }
 
 impl SpanPage {
@@ -88,7 +71,7 @@ impl SpanPage {
             first_row: entry.first_row,
             traces: Vec::new(),
             shapes: Vec::new(),
-            used: Vec::new(),
+            used_shapes: Vec::new(),
             scopes: IntColumnReader::One { value: 0, count: 0 },
             columns: Vec::new(),
             chunk: ColumnChunk::parse(columns, entry)?,
@@ -137,19 +120,19 @@ impl SpanPage {
         if ordinals.len() != rows {
             return Err(from.codes.corrupt("a value is missing"));
         }
-        let mut used = ordinals.clone();
-        used.sort_unstable();
-        used.dedup();
-        for ordinal in &used {
+        let mut used_shapes = ordinals.clone();
+        used_shapes.sort_unstable();
+        used_shapes.dedup();
+        for ordinal in &used_shapes {
             let known = u32::try_from(*ordinal).ok().filter(|at| shapes.shape(*at).is_some());
-            self.used.push(known.ok_or_else(|| from.codes.corrupt("a shape is missing"))?);
+            self.used_shapes.push(known.ok_or_else(|| from.codes.corrupt("a shape is missing"))?);
         }
-        let place = |ordinal: &i64| {
-            // There are no more shapes than 16-bit numbers, and every ordinal is among the used.
-            used.binary_search(ordinal).ok().and_then(|at| u16::try_from(at).ok())
+        let shape_index = |ordinal: &i64| {
+            // There are at most 2^16 shapes, and the search always succeeds.
+            used_shapes.binary_search(ordinal).ok().and_then(|at| u16::try_from(at).ok())
         };
-        let places: Option<Vec<u16>> = ordinals.iter().map(place).collect();
-        self.shapes = places.ok_or_else(|| from.codes.corrupt("it has too many shapes"))?;
+        let shape_indexes: Option<Vec<u16>> = ordinals.iter().map(shape_index).collect();
+        self.shapes = shape_indexes.ok_or_else(|| from.codes.corrupt("it has too many shapes"))?;
         self.scopes = IntColumnReader::read(from, rows)?;
         Ok(())
     }
@@ -168,14 +151,14 @@ impl SpanPage {
         }
         self.columns = Vec::with_capacity(counts.len());
         for (count, field) in counts.into_iter().zip(shapes.fields()) {
-            let values = match field.form.content() {
-                _ if count == 0 => FieldValues::Nothing,
-                ColumnType::Nothing => FieldValues::Nothing,
+            let values = match field.encoding.column_type() {
+                _ if count == 0 => FieldValues::Empty,
+                ColumnType::Empty => FieldValues::Empty,
                 ColumnType::Bytes => FieldValues::Bytes(StringColumnReader::read(from, count)?),
                 ColumnType::Ints => FieldValues::Ints(IntColumnReader::read(from, count)?),
             };
             self.memory_bytes += match &values {
-                FieldValues::Nothing => 0,
+                FieldValues::Empty => 0,
                 FieldValues::Bytes(strings) => strings.memory_bytes(),
                 FieldValues::Ints(values) => values.memory_bytes(),
             };
@@ -184,52 +167,54 @@ impl SpanPage {
         Ok(())
     }
 
-    /// How many values each field has in the rows before the `rows`-th of the page.
+    /// The number of values of each field in the first `rows` rows of the page.
     fn values_before(&self, rows: u32, shapes: &SpanShapes) -> Vec<usize> {
-        let mut by_shape = vec![0usize; self.used.len()];
-        for place in self.shapes.iter().take(rows as usize) {
-            by_shape[usize::from(*place)] += 1;
+        let mut by_shape = vec![0usize; self.used_shapes.len()];
+        for shape_index in self.shapes.iter().take(rows as usize) {
+            by_shape[usize::from(*shape_index)] += 1;
         }
         let mut counts = vec![0usize; shapes.fields().len()];
-        for (ordinal, count) in self.used.iter().zip(by_shape) {
+        for (ordinal, count) in self.used_shapes.iter().zip(by_shape) {
             for field in shapes.shape(*ordinal).unwrap_or_default() {
-                let of_field = &mut counts[*field as usize];
-                *of_field = of_field.saturating_add(count);
+                let field_count = &mut counts[*field as usize];
+                *field_count = field_count.saturating_add(count);
             }
         }
         counts
     }
 
-    /// Brings a cursor to the row in front of which the page has `passed` others. Cheap if that
-    /// lies behind where it was.
-    pub(super) fn seek(&self, cursor: &mut PageCursor, passed: usize, shapes: &SpanShapes) {
-        if cursor.page != Some(self.first_row) || cursor.passed > passed {
+    /// Moves a cursor to a page-relative row. Seeking forward is cheap.
+    pub(super) fn seek(&self, cursor: &mut PageCursor, row_offset: usize, shapes: &SpanShapes) {
+        if cursor.page != Some(self.first_row) || cursor.row_offset > row_offset {
             cursor.page = Some(self.first_row);
-            cursor.passed = 0;
+            cursor.row_offset = 0;
             cursor.next.clear();
             cursor.next.resize(shapes.fields().len(), 0);
         }
-        for place in self.shapes.iter().take(passed).skip(cursor.passed) {
-            let shape = self.used.get(usize::from(*place)).and_then(|shape| shapes.shape(*shape));
+        for shape_index in self.shapes.iter().take(row_offset).skip(cursor.row_offset) {
+            let shape = self
+                .used_shapes
+                .get(usize::from(*shape_index))
+                .and_then(|shape| shapes.shape(*shape));
             for field in shape.unwrap_or_default() {
                 cursor.next[*field as usize] += 1;
             }
         }
-        cursor.passed = passed;
+        cursor.row_offset = row_offset;
     }
 
-    /// The ordinal of the shape of the row that has `at` others of the page in front of it.
+    /// The shape ordinal of a page-relative row.
     #[inline]
     pub(super) fn shape_at(&self, at: usize) -> Option<u32> {
-        self.used.get(usize::from(*self.shapes.get(at)?)).copied()
+        self.used_shapes.get(usize::from(*self.shapes.get(at)?)).copied()
     }
 
-    /// The part of a trace with that number in the page.
+    /// The trace at this index in the page.
     pub(super) fn part(&self, number: usize) -> Option<&PageTraceRows> {
         self.traces.get(number)
     }
 
-    /// How many rows of the page belong to the trace with that number in it.
+    /// The number of rows in this page of the trace at this index.
     pub(crate) fn part_len(&self, number: usize) -> usize {
         self.traces.get(number).map_or(0, |part| part.rows.len())
     }
@@ -240,8 +225,8 @@ impl SpanPage {
         at(part.rows.start)..at(part.rows.end)
     }
 
-    /// The spans of the part of a trace with that number in the page, none if there is no such
-    /// part. Parts are best asked for in ascending order with the same cursor.
+    /// The spans of the trace at this index in the page, or none if it is out of range. Fastest in
+    /// ascending order with the same cursor.
     pub(crate) fn trace_part(
         &self,
         number: usize,
@@ -252,12 +237,13 @@ impl SpanPage {
         let rows = self.part_rows(part);
         self.seek(cursor, rows.start, &records.shapes);
         let spans;
-        (spans, cursor.next) = self.spans(part, std::mem::take(&mut cursor.next), records)?;
-        cursor.passed = rows.end;
+        (spans, cursor.next) =
+            self.assemble_spans(part, std::mem::take(&mut cursor.next), records)?;
+        cursor.row_offset = rows.end;
         Ok(spans)
     }
 
-    /// The traces of the page with their rows in it. A trace larger than a page goes on in the
+    /// The traces of the page with their rows in it. A trace larger than a page continues in the
     /// next one.
     pub fn traces(&self) -> impl ExactSizeIterator<Item = (TraceId, Range<u32>)> + '_ {
         self.traces.iter().map(|trace| (trace.id, trace.rows.clone()))
@@ -268,7 +254,7 @@ impl SpanPage {
         self.first_row..self.first_row + to_u32(self.shapes.len())
     }
 
-    /// The rows with a text under one of their span's own attributes, ascending.
+    /// The ascending rows whose span attribute `name` equals the string `value`.
     pub fn rows_with_text(&self, name: &str, value: &str, records: &BlockRecords) -> Vec<u32> {
         let mut rows = Vec::new();
         if let Some((field, strings)) = self.string_column(FieldEncoding::Text, name, records) {
@@ -320,7 +306,7 @@ impl SpanPage {
     }
 
     /// Calls `visit` with every text under the attribute `name` that is kept as raw bytes: it was
-    /// encoded in an unusual way, or the block has no room for more fields or shapes.
+    /// encoded in an unusual way, or the block has reached its limit of fields or shapes.
     fn visit_raw_texts(
         &self,
         name: &str,
@@ -336,7 +322,7 @@ impl SpanPage {
             if !strings.append(position as usize, &mut raw) {
                 return;
             }
-            // A field of the span with its tag, or all of them.
+            // The raw value is one tagged field of the span, or the whole span.
             for pair in messages(&raw, SPAN_ATTRIBUTES).map_while(Result::ok) {
                 if let Ok(KeyValueView { key, value: AnyValueView::String(text) }) =
                     KeyValueView::parse(pair)
@@ -350,11 +336,11 @@ impl SpanPage {
 
     fn string_column(
         &self,
-        form: FieldEncoding,
+        encoding: FieldEncoding,
         name: &str,
         records: &BlockRecords,
     ) -> Option<(u32, &StringColumnReader)> {
-        let field = records.shapes.attribute(form, false, name.as_bytes())?;
+        let field = records.shapes.attribute(encoding, false, name.as_bytes())?;
         match self.columns.get(field as usize) {
             Some(FieldValues::Bytes(strings)) => Some((field, strings)),
             _ => None,
@@ -368,10 +354,10 @@ impl SpanPage {
             let steps = records.shapes.shape(*ordinal).unwrap_or_default();
             steps.iter().filter(|step| **step == field).count()
         };
-        let counts: Vec<usize> = self.used.iter().map(count).collect();
+        let counts: Vec<usize> = self.used_shapes.iter().map(count).collect();
         let mut position = 0;
-        for (row, place) in (self.first_row..).zip(&self.shapes) {
-            for _ in 0..counts[usize::from(*place)] {
+        for (row, shape_index) in (self.first_row..).zip(&self.shapes) {
+            for _ in 0..counts[usize::from(*shape_index)] {
                 visit(row, position);
                 position += 1;
             }
@@ -387,7 +373,7 @@ impl SpanPage {
         let Some(trace) = trace else { return Ok(None) };
         let part = PageTraceRows { rows: row..row + 1, ..trace.clone() };
         let cursors = self.values_before(row - self.first_row, &records.shapes);
-        Ok(self.spans(&part, cursors, records)?.0.pop())
+        Ok(self.assemble_spans(&part, cursors, records)?.0.pop())
     }
 
     /// The spans of a trace in this page, in the order of their rows; none if it is not here. They
@@ -400,13 +386,13 @@ impl SpanPage {
         let from = self.traces.partition_point(|trace| trace.id < *id);
         for part in self.traces[from..].iter().take_while(|trace| trace.id == *id) {
             let cursors = self.values_before(part.rows.start - self.first_row, &records.shapes);
-            spans.append(&mut self.spans(part, cursors, records)?.0);
+            spans.append(&mut self.assemble_spans(part, cursors, records)?.0);
         }
         Ok(Trace { id: *id, spans })
     }
 
-    /// All traces of the page, ascending, each with what the page holds of it. Cheaper than asking
-    /// for one after the other.
+    /// All traces of the page, ascending, each with its spans in this page. Cheaper than fetching
+    /// them one by one.
     ///
     /// # Errors
     /// As [`SpanPage::span`].
@@ -415,30 +401,31 @@ impl SpanPage {
         let mut traces: Vec<Trace> = Vec::with_capacity(self.traces.len());
         for part in &self.traces {
             let spans;
-            (spans, cursors) = self.spans(part, cursors, records)?;
+            (spans, cursors) = self.assemble_spans(part, cursors, records)?;
             traces.push(Trace { id: part.id, spans });
         }
         Ok(traces)
     }
 
-    /// The spans of a part whose values begin at `cursors`, and where the values go on.
-    fn spans(
+    /// Assembles the spans of a trace whose values begin at `cursors`, and returns the advanced
+    /// cursors.
+    fn assemble_spans(
         &self,
         part: &PageTraceRows,
         cursors: Vec<usize>,
         records: &BlockRecords,
     ) -> Result<(Vec<SpanRecord>, Vec<usize>), BlockError> {
         let shapes = &records.shapes;
-        let mut joiner = SpanAssembler::new(&self.columns, cursors, &self.chunk, part);
+        let mut assembler = SpanAssembler::new(&self.columns, cursors, &self.chunk, part);
         let mut ends = Vec::with_capacity(part.rows.len());
         for row in part.rows.clone() {
             let at = (row - self.first_row) as usize;
-            let shape = self.shapes.get(at).and_then(|at| self.used.get(usize::from(*at)));
+            let shape = self.shapes.get(at).and_then(|at| self.used_shapes.get(usize::from(*at)));
             let steps = shape.and_then(|shape| shapes.shape(*shape)).unwrap_or_default();
-            joiner.append_span(row, steps, shapes.fields())?;
-            ends.push(joiner.len());
+            assembler.append_span(row, steps, shapes.fields())?;
+            ends.push(assembler.len());
         }
-        let (bytes, cursors) = joiner.into_parts();
+        let (bytes, cursors) = assembler.into_parts();
         let bytes = Bytes::from(bytes);
         let mut start = 0;
         let mut spans = Vec::with_capacity(ends.len());
@@ -457,7 +444,7 @@ impl SpanPage {
         Ok((spans, cursors))
     }
 
-    /// About how many bytes of memory the page takes.
+    /// The approximate memory use in bytes.
     pub fn memory_bytes(&self) -> usize {
         self.memory_bytes + self.shapes.len() * 10 + self.traces.len() * 40
     }

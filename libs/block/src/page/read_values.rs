@@ -1,4 +1,4 @@
-//! Reads the columns of a page back; see [`super::values`] for their forms.
+//! Decodes the value columns of a page. See [`super::values`] for their encodings.
 
 use bytes::Bytes;
 use clew_model::wire::put_varint;
@@ -8,6 +8,15 @@ use super::values::{
 };
 use crate::encoding::codec::{SectionReader, to_u32};
 use crate::error::BlockError;
+
+/// The values of one field, in the order of the rows that have it.
+#[derive(Debug, Clone, Default)]
+pub(super) enum FieldValues {
+    #[default]
+    Empty,
+    Bytes(StringColumnReader),
+    Ints(IntColumnReader),
+}
 
 /// The three streams of a page, each read from front to back; columns share their memory.
 #[derive(Debug)]
@@ -59,27 +68,28 @@ impl BytePlanes {
     }
 }
 
-/// A column of byte strings. Nothing is unpacked before it is asked for: mostly a few rows of a
-/// page are wanted.
+/// A column of byte strings. Values are decoded on demand, since most reads need only a few rows of
+/// a page.
 #[derive(Debug, Clone)]
 pub(crate) struct StringColumnReader {
     count: usize,
-    form: StringEncoding,
+    encoding: StringEncoding,
 }
 
 #[derive(Debug, Clone)]
 enum StringEncoding {
-    /// Distinct values, by their ends in `text`, and each value's number if there are several.
+    /// A dictionary: the end offsets of distinct values in `text` and, if there are several, the
+    /// ordinal of each value.
     Distinct { text: Bytes, ends: Vec<u32>, numbers: Option<BytePlanes> },
     /// Values of one length.
-    Even { text: Bytes, length: usize },
-    /// Values by their ends.
+    FixedLength { text: Bytes, length: usize },
+    /// Values with their end offsets.
     All { text: Bytes, ends: Vec<u32> },
     /// A pattern with zeros for the digits, and the digits of each value, two in a byte.
     Hex { pattern: Bytes, digits: Bytes, packed: usize },
 }
 
-/// The value between two ends.
+/// The value at index `at`, given the end offsets of all values.
 #[inline]
 fn value_between<'t>(text: &'t Bytes, ends: &[u32], at: usize) -> Option<&'t [u8]> {
     let end = *ends.get(at)? as usize;
@@ -88,28 +98,28 @@ fn value_between<'t>(text: &'t Bytes, ends: &[u32], at: usize) -> Option<&'t [u8
 }
 
 impl StringColumnReader {
-    /// How many distinct values there are, if they are numbered.
+    /// The size of the dictionary, if the column has one.
     pub(super) fn distinct_count(&self) -> Option<usize> {
-        match &self.form {
+        match &self.encoding {
             StringEncoding::Distinct { ends, .. } => Some(ends.len()),
             _ => None,
         }
     }
 
-    /// The number of the value at a position, if values are numbered.
+    /// The dictionary ordinal of the value at a position, if the column has a dictionary.
     #[inline]
     pub(super) fn ordinal_at(&self, at: usize) -> Option<usize> {
-        match &self.form {
+        match &self.encoding {
             StringEncoding::Distinct { numbers: Some(numbers), .. } => numbers.get(at),
             StringEncoding::Distinct { numbers: None, .. } => (at < self.count).then_some(0),
             _ => None,
         }
     }
 
-    /// The value with a number.
+    /// The dictionary entry with this ordinal.
     #[inline]
     pub(super) fn value_by_ordinal(&self, number: usize) -> Option<&[u8]> {
-        match &self.form {
+        match &self.encoding {
             StringEncoding::Distinct { text, ends, .. } => value_between(text, ends, number),
             _ => None,
         }
@@ -118,7 +128,7 @@ impl StringColumnReader {
     /// The length of the value at a position.
     #[inline]
     pub(crate) fn length(&self, at: usize) -> Option<usize> {
-        match &self.form {
+        match &self.encoding {
             StringEncoding::Hex { pattern, .. } => (at < self.count).then_some(pattern.len()),
             _ => self.contiguous_value(at).map(<[u8]>::len),
         }
@@ -128,7 +138,7 @@ impl StringColumnReader {
     #[inline]
     pub(crate) fn append(&self, at: usize, out: &mut Vec<u8>) -> bool {
         const DIGITS: &[u8; 16] = b"0123456789abcdef";
-        let StringEncoding::Hex { pattern, digits, packed } = &self.form else {
+        let StringEncoding::Hex { pattern, digits, packed } = &self.encoding else {
             return self.contiguous_value(at).map(|value| out.extend_from_slice(value)).is_some();
         };
         let Some(digits) = digits.get(at * packed..(at + 1) * packed) else { return false };
@@ -146,17 +156,17 @@ impl StringColumnReader {
         true
     }
 
-    /// The value at a position, if it is stored in one piece.
+    /// The value at a position, if it is stored contiguously.
     #[inline]
     fn contiguous_value(&self, at: usize) -> Option<&[u8]> {
-        match &self.form {
+        match &self.encoding {
             StringEncoding::Distinct { text, ends, numbers: None } => {
                 (at < self.count).then(|| value_between(text, ends, 0))?
             }
             StringEncoding::Distinct { text, ends, numbers: Some(numbers) } => {
                 value_between(text, ends, numbers.get(at)?)
             }
-            StringEncoding::Even { text, length } => {
+            StringEncoding::FixedLength { text, length } => {
                 (at < self.count).then(|| text.get(at * length..(at + 1) * length))?
             }
             StringEncoding::All { text, ends } => value_between(text, ends, at),
@@ -167,7 +177,7 @@ impl StringColumnReader {
     /// The positions of a value, ascending.
     pub(crate) fn positions(&self, value: &[u8]) -> Vec<u32> {
         let all = 0..to_u32(self.count);
-        if let StringEncoding::Distinct { text, ends, numbers } = &self.form {
+        if let StringEncoding::Distinct { text, ends, numbers } = &self.encoding {
             let number = (0..ends.len()).find(|at| value_between(text, ends, *at) == Some(value));
             return match (number, numbers) {
                 (None, _) => Vec::new(),
@@ -191,13 +201,13 @@ impl StringColumnReader {
         from: &mut StreamReaders<'_>,
         count: usize,
     ) -> Result<StringColumnReader, BlockError> {
-        let form = match from.codes.u8()? {
+        let encoding = match from.codes.u8()? {
             FORM_DISTINCT => StringColumnReader::read_distinct(from, count)?,
             FORM_ALL => StringColumnReader::read_all(from, count)?,
             FORM_HEX => StringColumnReader::read_hex(from, count)?,
             _ => return Err(from.codes.corrupt("a column has an unknown form")),
         };
-        Ok(StringColumnReader { count, form })
+        Ok(StringColumnReader { count, encoding })
     }
 
     fn read_distinct(
@@ -221,7 +231,7 @@ impl StringColumnReader {
                 let length = length as usize;
                 let bytes = length.saturating_mul(count);
                 let text = from.text.take(bytes)?;
-                Ok(StringEncoding::Even { text: from.text_bytes.slice_ref(text), length })
+                Ok(StringEncoding::FixedLength { text: from.text_bytes.slice_ref(text), length })
             }
             None => {
                 let (text, ends) = read_lengths(from, count)?;
@@ -233,12 +243,12 @@ impl StringColumnReader {
     fn read_hex(from: &mut StreamReaders<'_>, count: usize) -> Result<StringEncoding, BlockError> {
         let length = from.codes.count(0)?;
         let pattern = from.text.take(length)?;
-        let places = pattern.iter().filter(|byte| **byte == 0).count();
+        let digit_count = pattern.iter().filter(|byte| **byte == 0).count();
         // A pattern with few digits would unpack to far more than is stored.
-        if places == 0 || places * 2 < length {
+        if digit_count == 0 || digit_count * 2 < length {
             return Err(from.text.corrupt("a pattern has too few digits"));
         }
-        let packed = places.div_ceil(2);
+        let packed = digit_count.div_ceil(2);
         let digits = from.plain.take(packed.saturating_mul(count))?;
         Ok(StringEncoding::Hex {
             pattern: from.text_bytes.slice_ref(pattern),
@@ -249,11 +259,11 @@ impl StringColumnReader {
 
     /// About how many bytes the column takes beside the page's streams.
     pub(crate) fn memory_bytes(&self) -> usize {
-        match &self.form {
+        match &self.encoding {
             StringEncoding::Distinct { ends, .. } | StringEncoding::All { ends, .. } => {
                 ends.len() * 4
             }
-            StringEncoding::Even { .. } | StringEncoding::Hex { .. } => 0,
+            StringEncoding::FixedLength { .. } | StringEncoding::Hex { .. } => 0,
         }
     }
 }
@@ -281,14 +291,15 @@ fn read_lengths(
 pub(crate) enum IntColumnReader {
     /// All the same.
     One { value: i64, count: usize },
-    /// Few distinct ones, and each value's number.
+    /// A dictionary, and the ordinal of each value.
     Few { values: Vec<i64>, numbers: Bytes },
-    /// What is above the lowest, in planes: those of `plain`, then one of `codes`.
+    /// Offsets from the minimum as byte planes: the lower ones from `plain`, the highest from
+    /// `codes`.
     Planes { low: i64, lower: Bytes, highest: Bytes },
 }
 
 impl IntColumnReader {
-    /// How many distinct numbers there are, if they are numbered themselves.
+    /// The size of the dictionary, if the column has one.
     pub(super) fn distinct_count(&self) -> Option<usize> {
         match self {
             IntColumnReader::One { .. } => Some(1),
@@ -297,17 +308,17 @@ impl IntColumnReader {
         }
     }
 
-    /// The distinct number at a place.
+    /// The dictionary entry with this ordinal.
     #[inline]
-    pub(super) fn distinct_at(&self, place: usize) -> Option<i64> {
+    pub(super) fn distinct_at(&self, ordinal: usize) -> Option<i64> {
         match self {
             IntColumnReader::One { value, .. } => Some(*value),
-            IntColumnReader::Few { values, .. } => values.get(place).copied(),
+            IntColumnReader::Few { values, .. } => values.get(ordinal).copied(),
             IntColumnReader::Planes { .. } => None,
         }
     }
 
-    /// The place of the number at a position among the distinct ones.
+    /// The dictionary ordinal of the value at a position.
     #[inline]
     pub(super) fn ordinal_at(&self, at: usize) -> Option<usize> {
         match self {
@@ -388,9 +399,9 @@ impl IntColumnReader {
     }
 }
 
-/// Appends `bytes` behind their length, as a field of protobuf has them.
+/// Appends a length-delimited protobuf field with a one-byte tag.
 #[inline]
-pub(super) fn put_framed(out: &mut Vec<u8>, tag: u8, bytes: &[u8]) {
+pub(super) fn put_length_delimited(out: &mut Vec<u8>, tag: u8, bytes: &[u8]) {
     out.push(tag);
     put_varint(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
@@ -403,11 +414,11 @@ mod tests {
     use super::super::values::{PageStreams, StringColumnWriter, write_ints};
     use super::*;
 
-    struct Stored([Bytes; 3]);
+    struct StoredStreams([Bytes; 3]);
 
-    impl Stored {
-        fn new(streams: PageStreams) -> Stored {
-            Stored([streams.codes, streams.text, streams.plain].map(Bytes::from))
+    impl StoredStreams {
+        fn new(streams: PageStreams) -> StoredStreams {
+            StoredStreams([streams.codes, streams.text, streams.plain].map(Bytes::from))
         }
 
         fn readers(&self) -> StreamReaders<'_> {
@@ -435,7 +446,7 @@ mod tests {
         let (column, bytes) = column(values);
         let mut streams = PageStreams::default();
         column.write(&bytes, &mut streams);
-        let stored = Stored::new(streams);
+        let stored = StoredStreams::new(streams);
         let mut from = stored.readers();
         let read = StringColumnReader::read(&mut from, values.len()).unwrap();
         let mut buffer = Vec::new();
@@ -471,7 +482,7 @@ mod tests {
         ) {
             let mut streams = PageStreams::default();
             write_ints(&values, &mut streams);
-            let stored = Stored::new(streams);
+            let stored = StoredStreams::new(streams);
             let mut from = stored.readers();
             let read = IntColumnReader::read(&mut from, values.len()).unwrap();
             let all: Vec<i64> = (0..values.len()).filter_map(|at| read.get(at)).collect();
@@ -483,7 +494,7 @@ mod tests {
         fn any_bytes_are_columns_or_errors(
             codes: Vec<u8>, text: Vec<u8>, plain: Vec<u8>, count in 0usize..500,
         ) {
-            let stored = Stored::new(PageStreams { codes, text, plain });
+            let stored = StoredStreams::new(PageStreams { codes, text, plain });
             if let Ok(read) = StringColumnReader::read(&mut stored.readers(), count) {
                 let mut out = Vec::new();
                 for at in 0..count {

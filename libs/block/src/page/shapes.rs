@@ -2,8 +2,8 @@
 //! block keeps each shape once and a page stores little more of a span than its values.
 //!
 //! Stored form (the shapes section): number of fields (varint); per field its form (1 byte),
-//! whether it stands inside an event (1 byte), its name (length and bytes); number of shapes
-//! (varint); per shape the number of its fields and their ordinals (varints).
+//! whether it is inside an event (1 byte), its name (length and bytes); number of shapes (varint);
+//! per shape the number of its fields and their ordinals (varints).
 
 use clew_model::wire::put_varint;
 use hashbrown::HashTable;
@@ -14,27 +14,27 @@ use crate::error::BlockError;
 
 const SECTION: &str = "shapes";
 
-/// The most fields of a block. What comes later is stored as raw bytes.
+/// The maximum number of fields in a block. Further fields are stored as raw bytes.
 const FIELDS_MAX: usize = 1 << 16;
-/// The most shapes of a block. Spans with other shapes are stored as raw bytes.
+/// The maximum number of shapes in a block. Spans with further shapes are stored as raw bytes.
 const SHAPES_MAX: usize = 1 << 16;
-/// The most field ordinals of all shapes together.
+/// The maximum total length of all shapes.
 const STEPS_MAX: usize = 1 << 20;
 
-/// How a field of a span becomes a value of a column, and a value the field again. The numbers are
-/// part of the block format.
+/// How a field of a span is converted to and from a column value. The discriminants are part of the
+/// block format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]
 pub(crate) enum FieldEncoding {
     /// Any bytes, as they are.
     Raw = 0,
-    /// The trace's id.
+    /// The trace's ID.
     TraceId = 1,
-    /// The row's span id.
+    /// The row's span ID.
     SpanId = 2,
-    /// The span id of the parent's row.
+    /// The span ID of the parent's row.
     Parent = 3,
-    /// A parent's id that no row of the page has.
+    /// A parent's ID that no row of the page has.
     ParentElsewhere = 4,
     /// The span's name.
     Name = 5,
@@ -82,11 +82,11 @@ pub(crate) enum FieldEncoding {
     EventEnd = 26,
 }
 
-/// What a column of a form holds.
+/// The type of the column that stores a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ColumnType {
-    /// Nothing: the shape, or the row's columns, say it all.
-    Nothing,
+    /// No column: the shape or the row's fixed columns determine the value.
+    Empty,
     /// Byte strings.
     Bytes,
     /// 64-bit numbers.
@@ -129,7 +129,7 @@ impl FieldEncoding {
     }
 
     /// What its column holds.
-    pub(crate) const fn content(self) -> ColumnType {
+    pub(crate) const fn column_type(self) -> ColumnType {
         match self {
             FieldEncoding::TraceId
             | FieldEncoding::SpanId
@@ -141,7 +141,7 @@ impl FieldEncoding {
             | FieldEncoding::True
             | FieldEncoding::False
             | FieldEncoding::Event
-            | FieldEncoding::EventEnd => ColumnType::Nothing,
+            | FieldEncoding::EventEnd => ColumnType::Empty,
             FieldEncoding::Raw
             | FieldEncoding::Name
             | FieldEncoding::StatusMessage
@@ -162,10 +162,11 @@ impl FieldEncoding {
     }
 }
 
-/// A field of spans: attributes by their name, everything else by its form alone.
+/// A field in a shape. Attributes are identified by name and encoding, other fields by encoding
+/// alone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ShapeField {
-    pub(crate) form: FieldEncoding,
+    pub(crate) encoding: FieldEncoding,
     pub(crate) in_event: bool,
     /// The attribute's key; empty for other forms.
     pub(crate) name: Box<[u8]>,
@@ -173,8 +174,8 @@ pub(crate) struct ShapeField {
 
 impl ShapeField {
     #[inline]
-    fn matches_definition(&self, form: FieldEncoding, in_event: bool, name: &[u8]) -> bool {
-        self.form == form && self.in_event == in_event && *self.name == *name
+    fn matches_definition(&self, encoding: FieldEncoding, in_event: bool, name: &[u8]) -> bool {
+        self.encoding == encoding && self.in_event == in_event && *self.name == *name
     }
 }
 
@@ -192,10 +193,10 @@ impl SpanShapes {
         let count = reader.count(3)?;
         let mut fields = Vec::with_capacity(count);
         for _ in 0..count {
-            let form = FieldEncoding::from_code(reader.u8()?);
-            let form = form.ok_or_else(|| reader.corrupt("a form is unknown"))?;
+            let encoding = FieldEncoding::from_code(reader.u8()?);
+            let encoding = encoding.ok_or_else(|| reader.corrupt("a form is unknown"))?;
             let in_event = reader.u8()? != 0;
-            fields.push(ShapeField { form, in_event, name: reader.bytes()?.into() });
+            fields.push(ShapeField { encoding, in_event, name: reader.bytes()?.into() });
         }
         let count = reader.count(1)?;
         let mut shapes = Vec::with_capacity(count);
@@ -220,7 +221,7 @@ impl SpanShapes {
         let mut out = Vec::new();
         put_varint(&mut out, self.fields.len() as u64);
         for field in &self.fields {
-            out.push(field.form as u8);
+            out.push(field.encoding as u8);
             out.push(u8::from(field.in_event));
             put_bytes(&mut out, &field.name);
         }
@@ -245,13 +246,13 @@ impl SpanShapes {
     /// The ordinal of an attribute's field, if any span has it.
     pub(crate) fn attribute(
         &self,
-        form: FieldEncoding,
+        encoding: FieldEncoding,
         in_event: bool,
         name: &[u8],
     ) -> Option<u32> {
         self.fields
             .iter()
-            .position(|field| field.matches_definition(form, in_event, name))
+            .position(|field| field.matches_definition(encoding, in_event, name))
             .map(to_u32)
     }
 }
@@ -262,8 +263,8 @@ pub(crate) struct SpanShapesBuilder {
     seed: u64,
     shapes: SpanShapes,
     field_index: HashTable<(u64, u32)>,
-    /// For each field the one that followed it last: senders repeat themselves.
-    followers: Vec<u32>,
+    /// For each field, its most recent successor. Senders tend to repeat the order of fields.
+    successors: Vec<u32>,
     shape_index: HashTable<(u64, u32)>,
     steps: usize,
 }
@@ -275,64 +276,66 @@ impl SpanShapesBuilder {
             seed,
             shapes: SpanShapes::default(),
             field_index: HashTable::new(),
-            followers: Vec::new(),
+            successors: Vec::new(),
             shape_index: HashTable::new(),
             steps: 0,
         };
-        // These are always there: what finds no room becomes raw, and an event is all or nothing.
-        for (form, in_event) in [
+        // These always exist: raw is the fallback beyond the limits, and an event needs both its
+        // start and its end.
+        for (encoding, in_event) in [
             (FieldEncoding::Raw, false),
             (FieldEncoding::Event, true),
             (FieldEncoding::EventEnd, true),
         ] {
-            builder.find_field(form, in_event, &[]);
+            builder.find_field(encoding, in_event, &[]);
         }
         builder
     }
 
-    /// The ordinal of a field, new or known, which stands behind `before` in the current span;
-    /// `None` when there are too many.
+    /// Interns a field that follows `before` in the current span. Returns `None` if there are too
+    /// many.
     #[inline]
     pub(crate) fn field(
         &mut self,
         before: u32,
-        form: FieldEncoding,
+        encoding: FieldEncoding,
         in_event: bool,
         name: &[u8],
     ) -> Option<u32> {
-        if let Some(&guess) = self.followers.get(before as usize)
-            && self.shapes.fields[guess as usize].matches_definition(form, in_event, name)
+        if let Some(&predicted) = self.successors.get(before as usize)
+            && self.shapes.fields[predicted as usize].matches_definition(encoding, in_event, name)
         {
-            return Some(guess);
+            return Some(predicted);
         }
-        let field = self.find_field(form, in_event, name)?;
-        if let Some(follower) = self.followers.get_mut(before as usize) {
+        let field = self.find_field(encoding, in_event, name)?;
+        if let Some(follower) = self.successors.get_mut(before as usize) {
             *follower = field;
         }
         Some(field)
     }
 
-    fn find_field(&mut self, form: FieldEncoding, in_event: bool, name: &[u8]) -> Option<u32> {
-        let salt = (form as u64) << 1 | u64::from(in_event);
+    fn find_field(&mut self, encoding: FieldEncoding, in_event: bool, name: &[u8]) -> Option<u32> {
+        let salt = (encoding as u64) << 1 | u64::from(in_event);
         let hash = hash64(self.seed ^ salt.rotate_right(8), name);
         let fields = &self.shapes.fields;
-        let known = self.field_index.find(hash, |(kept, field)| {
-            *kept == hash && fields[*field as usize].matches_definition(form, in_event, name)
+        let existing = self.field_index.find(hash, |(stored_hash, field)| {
+            *stored_hash == hash
+                && fields[*field as usize].matches_definition(encoding, in_event, name)
         });
-        if let Some((_, field)) = known {
+        if let Some((_, field)) = existing {
             return Some(*field);
         }
         if fields.len() >= FIELDS_MAX {
             return None;
         }
         let ordinal = to_u32(fields.len());
-        self.shapes.fields.push(ShapeField { form, in_event, name: name.into() });
-        self.followers.push(0);
+        self.shapes.fields.push(ShapeField { encoding, in_event, name: name.into() });
+        self.successors.push(0);
         self.field_index.insert_unique(hash, (hash, ordinal), |(hash, _)| *hash);
         Some(ordinal)
     }
 
-    /// The ordinal of a shape, new or known; `None` when there are too many.
+    /// Interns a shape. Returns `None` if there are too many.
     #[inline]
     pub(crate) fn shape(&mut self, steps: &[u32]) -> Option<u32> {
         let mut hash = self.seed;
@@ -340,10 +343,10 @@ impl SpanShapesBuilder {
             hash = (hash.rotate_left(5) ^ u64::from(*step)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         }
         let shapes = &self.shapes.shapes;
-        let known = self
-            .shape_index
-            .find(hash, |(kept, shape)| *kept == hash && *shapes[*shape as usize] == *steps);
-        if let Some((_, shape)) = known {
+        let existing = self.shape_index.find(hash, |(stored_hash, shape)| {
+            *stored_hash == hash && *shapes[*shape as usize] == *steps
+        });
+        if let Some((_, shape)) = existing {
             return Some(*shape);
         }
         if shapes.len() >= SHAPES_MAX || self.steps + steps.len() > STEPS_MAX {
@@ -367,8 +370,8 @@ mod tests {
 
     #[test]
     fn forms_have_their_numbers() {
-        for (code, form) in (0u8..).zip(FieldEncoding::ALL) {
-            assert_eq!(form as u8, code);
+        for (code, encoding) in (0u8..).zip(FieldEncoding::ALL) {
+            assert_eq!(encoding as u8, code);
         }
         assert_eq!(FieldEncoding::from_code(27), None);
     }

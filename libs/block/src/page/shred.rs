@@ -1,5 +1,4 @@
-//! Takes a span's bytes apart into fields and values, so that putting them together gives the same
-//! bytes again.
+//! Shreds an encoded span into fields and values, so that reassembly gives exactly the same bytes.
 //!
 //! A field is recognised only if it is encoded in the one canonical way (tags and lengths of least
 //! size, the members of a message in the usual order); anything else is kept as raw bytes. Since
@@ -10,12 +9,12 @@ use clew_model::wire::{ProtobufReader, WireError, WireValue, bytes_field_len, va
 
 use super::shapes::{FieldEncoding, SpanShapesBuilder};
 
-/// What the columns hold of a span, which its bytes need not repeat.
+/// The fields of a span that the columns section stores, and that the page therefore omits.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ColumnarFields {
     pub(crate) trace_id: [u8; 16],
     pub(crate) span_id: [u8; 8],
-    /// The span id of the parent's row, if that row is in the same page.
+    /// The span ID of the parent's row, if that row is in the same page.
     pub(crate) parent: Option<[u8; 8]>,
     pub(crate) start: u64,
     /// Never before the start.
@@ -27,7 +26,7 @@ pub(crate) struct ColumnarFields {
 /// The value of one field.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum ShreddedValue<'a> {
-    Nothing,
+    Empty,
     Bytes(&'a [u8]),
     Int(i64),
 }
@@ -41,19 +40,18 @@ pub(crate) struct ShreddedSpan<'a> {
     before: u32,
 }
 
-/// A recognised field.
 type RecognisedField<'a> = (FieldEncoding, &'a [u8], ShreddedValue<'a>);
 
 impl<'a> ShreddedSpan<'a> {
-    /// Takes `span` apart; returns the ordinal of its shape.
+    /// Shreds `span`, and returns the ordinal of its shape.
     ///
     /// # Errors
-    /// [`WireError`] when the bytes are no message.
+    /// [`WireError`] when the bytes are not a protobuf message.
     pub(crate) fn shred(
         &mut self,
         shapes: &mut SpanShapesBuilder,
         span: &'a [u8],
-        facts: &ColumnarFields,
+        columnar: &ColumnarFields,
     ) -> Result<Option<u32>, WireError> {
         self.steps.clear();
         self.items.clear();
@@ -68,18 +66,22 @@ impl<'a> ShreddedSpan<'a> {
                     self.push_attribute(shapes, raw, pair, false);
                 }
                 (11, WireValue::Bytes(event)) if is_canonical(raw, 11, event) => {
-                    self.push_event(shapes, raw, event, facts);
+                    self.push_event(shapes, raw, event, columnar);
                 }
                 (number, value) => {
-                    let (form, name, item) = recognise_plain_field(number, value, raw, facts)
-                        .unwrap_or((FieldEncoding::Raw, &[], ShreddedValue::Bytes(raw)));
-                    self.push_field(shapes, form, false, name, item, raw);
+                    let (encoding, name, item) =
+                        recognise_plain_field(number, value, raw, columnar).unwrap_or((
+                            FieldEncoding::Raw,
+                            &[],
+                            ShreddedValue::Bytes(raw),
+                        ));
+                    self.push_field(shapes, encoding, false, name, item, raw);
                 }
             }
         }
-        let known = shapes.shape(&self.steps);
-        if known.is_some() {
-            return Ok(known);
+        let recognised = shapes.shape(&self.steps);
+        if recognised.is_some() {
+            return Ok(recognised);
         }
         self.steps.clear();
         self.items.clear();
@@ -87,18 +89,18 @@ impl<'a> ShreddedSpan<'a> {
         Ok(shapes.shape(&self.steps))
     }
 
-    /// Notes a field; as raw bytes if there are too many fields.
+    /// Records a field, as raw bytes if there are too many fields.
     #[inline]
     fn push_field(
         &mut self,
         shapes: &mut SpanShapesBuilder,
-        form: FieldEncoding,
+        encoding: FieldEncoding,
         in_event: bool,
         name: &[u8],
         item: ShreddedValue<'a>,
         raw: &'a [u8],
     ) {
-        match shapes.field(self.before, form, in_event, name) {
+        match shapes.field(self.before, encoding, in_event, name) {
             Some(field) => {
                 self.before = field;
                 self.steps.push(field);
@@ -120,39 +122,46 @@ impl<'a> ShreddedSpan<'a> {
         pair: &'a [u8],
         in_event: bool,
     ) {
-        let (form, name, item) = recognise_attribute(pair).unwrap_or((
+        let (encoding, name, item) = recognise_attribute(pair).unwrap_or((
             FieldEncoding::Raw,
             &[],
             ShreddedValue::Bytes(raw),
         ));
-        self.push_field(shapes, form, in_event && form != FieldEncoding::Raw, name, item, raw);
+        self.push_field(
+            shapes,
+            encoding,
+            in_event && encoding != FieldEncoding::Raw,
+            name,
+            item,
+            raw,
+        );
     }
 
-    /// An event whose fields are all known; else it is raw as a whole.
+    /// Shreds an event, or records all of it as raw bytes if it does not parse.
     fn push_event(
         &mut self,
         shapes: &mut SpanShapesBuilder,
         raw: &'a [u8],
         event: &'a [u8],
-        facts: &ColumnarFields,
+        columnar: &ColumnarFields,
     ) {
         let (steps, before) = (self.steps.len(), self.before);
-        self.push_field(shapes, FieldEncoding::Event, true, &[], ShreddedValue::Nothing, &[]);
-        if self.push_event_fields(shapes, event, facts).is_none() {
+        self.push_field(shapes, FieldEncoding::Event, true, &[], ShreddedValue::Empty, &[]);
+        if self.push_event_fields(shapes, event, columnar).is_none() {
             self.steps.truncate(steps);
             self.items.truncate(steps);
             self.before = before;
             self.push_field(shapes, FieldEncoding::Raw, false, &[], ShreddedValue::Bytes(raw), raw);
             return;
         }
-        self.push_field(shapes, FieldEncoding::EventEnd, true, &[], ShreddedValue::Nothing, &[]);
+        self.push_field(shapes, FieldEncoding::EventEnd, true, &[], ShreddedValue::Empty, &[]);
     }
 
     fn push_event_fields(
         &mut self,
         shapes: &mut SpanShapesBuilder,
         event: &'a [u8],
-        facts: &ColumnarFields,
+        columnar: &ColumnarFields,
     ) -> Option<()> {
         let mut reader = ProtobufReader::new(event);
         loop {
@@ -161,7 +170,7 @@ impl<'a> ShreddedSpan<'a> {
             let raw = &rest[..rest.len() - reader.rest().len()];
             match (field.number, field.value) {
                 (1, WireValue::Fixed64(time)) if raw.len() == 9 => {
-                    let since = time.wrapping_sub(facts.start).cast_signed();
+                    let since = time.wrapping_sub(columnar.start).cast_signed();
                     self.push_field(
                         shapes,
                         FieldEncoding::EventTime,
@@ -211,21 +220,21 @@ fn recognise_plain_field<'a>(
     number: u32,
     value: WireValue<'a>,
     raw: &'a [u8],
-    facts: &ColumnarFields,
+    columnar: &ColumnarFields,
 ) -> Option<RecognisedField<'a>> {
-    let nothing = |form: FieldEncoding| Some((form, &[][..], ShreddedValue::Nothing));
-    let int = |form: FieldEncoding, value: u64| {
-        Some((form, &[][..], ShreddedValue::Int(value.cast_signed())))
+    let nothing = |encoding: FieldEncoding| Some((encoding, &[][..], ShreddedValue::Empty));
+    let int = |encoding: FieldEncoding, value: u64| {
+        Some((encoding, &[][..], ShreddedValue::Int(value.cast_signed())))
     };
     match (number, value) {
-        (1, WireValue::Bytes(id)) if raw.len() == 18 && *id == facts.trace_id => {
+        (1, WireValue::Bytes(id)) if raw.len() == 18 && *id == columnar.trace_id => {
             nothing(FieldEncoding::TraceId)
         }
-        (2, WireValue::Bytes(id)) if raw.len() == 10 && *id == facts.span_id => {
+        (2, WireValue::Bytes(id)) if raw.len() == 10 && *id == columnar.span_id => {
             nothing(FieldEncoding::SpanId)
         }
         (4, WireValue::Bytes(id)) if raw.len() == 10 => {
-            match (<[u8; 8]>::try_from(id), facts.parent) {
+            match (<[u8; 8]>::try_from(id), columnar.parent) {
                 (Ok(id), Some(parent)) if id == parent => nothing(FieldEncoding::Parent),
                 (Ok(id), _) => int(FieldEncoding::ParentElsewhere, u64::from_le_bytes(id)),
                 (Err(_), _) => None,
@@ -234,14 +243,14 @@ fn recognise_plain_field<'a>(
         (5, WireValue::Bytes(name)) if is_canonical(raw, 5, name) => {
             Some((FieldEncoding::Name, &[], ShreddedValue::Bytes(name)))
         }
-        (6, WireValue::Varint(kind)) if raw.len() == 2 && kind == u64::from(facts.kind) => {
+        (6, WireValue::Varint(kind)) if raw.len() == 2 && kind == u64::from(columnar.kind) => {
             nothing(FieldEncoding::Kind)
         }
-        (7, WireValue::Fixed64(start)) if raw.len() == 9 && start == facts.start => {
+        (7, WireValue::Fixed64(start)) if raw.len() == 9 && start == columnar.start => {
             nothing(FieldEncoding::Start)
         }
         (8, WireValue::Fixed64(end)) if raw.len() == 9 => {
-            if end == facts.end {
+            if end == columnar.end {
                 nothing(FieldEncoding::End)
             } else {
                 int(FieldEncoding::EarlyEnd, end)
@@ -251,15 +260,15 @@ fn recognise_plain_field<'a>(
             Some((FieldEncoding::TraceState, &[], ShreddedValue::Bytes(state)))
         }
         (10 | 12 | 14, WireValue::Varint(count)) if raw.len() == 1 + varint_len(count) => {
-            let form = match number {
+            let encoding = match number {
                 10 => FieldEncoding::DroppedAttributes,
                 12 => FieldEncoding::DroppedEvents,
                 _ => FieldEncoding::DroppedLinks,
             };
-            int(form, count)
+            int(encoding, count)
         }
         (15, WireValue::Bytes(status)) if is_canonical(raw, 15, status) => {
-            recognise_status(status, facts)
+            recognise_status(status, columnar)
         }
         (16, WireValue::Fixed32(flags)) if raw.len() == 6 => {
             int(FieldEncoding::Flags, u64::from(flags))
@@ -268,22 +277,26 @@ fn recognise_plain_field<'a>(
     }
 }
 
-/// A status of a code, or of a message and a code.
-fn recognise_status<'a>(status: &'a [u8], facts: &ColumnarFields) -> Option<RecognisedField<'a>> {
+/// Recognises a status with a code and an optional message.
+fn recognise_status<'a>(
+    status: &'a [u8],
+    columnar: &ColumnarFields,
+) -> Option<RecognisedField<'a>> {
     let mut reader = ProtobufReader::new(status);
     let mut field = reader.next_field().ok()??;
-    let mut known: RecognisedField<'a> = (FieldEncoding::Status, &[], ShreddedValue::Nothing);
+    let mut recognised: RecognisedField<'a> = (FieldEncoding::Status, &[], ShreddedValue::Empty);
     let mut length = 2;
     if let (2, WireValue::Bytes(message)) = (field.number, field.value) {
-        known = (FieldEncoding::StatusMessage, &[], ShreddedValue::Bytes(message));
+        recognised = (FieldEncoding::StatusMessage, &[], ShreddedValue::Bytes(message));
         length += bytes_field_len(2, message.len());
         field = reader.next_field().ok()??;
     }
-    let code_fits = (field.number, field.value) == (3, WireValue::Varint(u64::from(facts.status)));
-    (code_fits && status.len() == length).then_some(known)
+    let code_fits =
+        (field.number, field.value) == (3, WireValue::Varint(u64::from(columnar.status)));
+    (code_fits && status.len() == length).then_some(recognised)
 }
 
-/// An attribute: its key and a value of one member.
+/// Recognises an attribute, with a fast path for short scalars.
 #[inline]
 fn recognise_attribute(pair: &[u8]) -> Option<RecognisedField<'_>> {
     if let Some((key, value)) = plain_pair(pair)
@@ -291,8 +304,8 @@ fn recognise_attribute(pair: &[u8]) -> Option<RecognisedField<'_>> {
     {
         return Some(match value {
             ScalarValueView::Text(text) => (FieldEncoding::Text, key, ShreddedValue::Bytes(text)),
-            ScalarValueView::Bool(true) => (FieldEncoding::True, key, ShreddedValue::Nothing),
-            ScalarValueView::Bool(false) => (FieldEncoding::False, key, ShreddedValue::Nothing),
+            ScalarValueView::Bool(true) => (FieldEncoding::True, key, ShreddedValue::Empty),
+            ScalarValueView::Bool(false) => (FieldEncoding::False, key, ShreddedValue::Empty),
             ScalarValueView::Int(number) => (FieldEncoding::Int, key, ShreddedValue::Int(number)),
             ScalarValueView::Double(bits) => {
                 (FieldEncoding::Double, key, ShreddedValue::Int(bits.cast_signed()))
@@ -302,7 +315,7 @@ fn recognise_attribute(pair: &[u8]) -> Option<RecognisedField<'_>> {
     recognise_any_attribute(pair)
 }
 
-/// An attribute of any form.
+/// The general path of [`recognise_attribute`].
 fn recognise_any_attribute(pair: &[u8]) -> Option<RecognisedField<'_>> {
     let mut reader = ProtobufReader::new(pair);
     let key = match reader.next_field().ok()?? {
@@ -317,16 +330,16 @@ fn recognise_any_attribute(pair: &[u8]) -> Option<RecognisedField<'_>> {
         return None;
     }
     let mut reader = ProtobufReader::new(value);
-    let known = match reader.next_field() {
+    let recognised = match reader.next_field() {
         Ok(Some(field)) => match (field.number, field.value) {
             (1, WireValue::Bytes(text)) if value.len() == bytes_field_len(1, text.len()) => {
                 (FieldEncoding::Text, key, ShreddedValue::Bytes(text))
             }
             (2, WireValue::Varint(1)) if value.len() == 2 => {
-                (FieldEncoding::True, key, ShreddedValue::Nothing)
+                (FieldEncoding::True, key, ShreddedValue::Empty)
             }
             (2, WireValue::Varint(0)) if value.len() == 2 => {
-                (FieldEncoding::False, key, ShreddedValue::Nothing)
+                (FieldEncoding::False, key, ShreddedValue::Empty)
             }
             (3, WireValue::Varint(number)) if value.len() == 1 + varint_len(number) => {
                 (FieldEncoding::Int, key, ShreddedValue::Int(number.cast_signed()))
@@ -338,5 +351,5 @@ fn recognise_any_attribute(pair: &[u8]) -> Option<RecognisedField<'_>> {
         },
         _ => (FieldEncoding::Other, key, ShreddedValue::Bytes(value)),
     };
-    Some(known)
+    Some(recognised)
 }

@@ -1,6 +1,6 @@
-//! Columns of values in a page: each kind of column is written in the form that leaves the least to
-//! the compressor. Three streams take the parts, so that each is compressed among its like: `codes`
-//! (small numbers, skewed), `text` (characters), and `plain` (bytes that look random and are not
+//! Columns of values in a page: each column is written in the encoding that compresses best. The
+//! output goes to three streams, so that similar data is compressed together: `codes` (small
+//! numbers, skewed), `text` (characters), and `plain` (bytes that look random and are not
 //! compressed).
 //!
 //! Byte strings begin with a form byte in `codes`:
@@ -14,9 +14,9 @@
 //! - 0, all the same: the number (zigzag varint).
 //! - 1, at most 256 distinct: their number less 1 (one byte), each (zigzag varint), the most
 //!   frequent first; then per value its number (one byte).
-//! - 2, others: the smallest (8 bytes), the width w in bytes (1), then what is above the smallest
-//!   in w planes, the lowest byte of all values first; the highest plane in `codes`, the rest in
-//!   `plain`.
+//! - 2, others: the smallest (8 bytes), the width w in bytes (1), then the offsets from the
+//!   smallest in w planes, the lowest byte of all values first; the highest plane in `codes`, the
+//!   rest in `plain`.
 //!
 //! Numbers of values are one byte each up to 256 distinct ones, else two or four planes.
 
@@ -47,17 +47,15 @@ pub(crate) const FORM_ONE: u8 = 0;
 pub(crate) const FORM_FEW: u8 = 1;
 pub(crate) const FORM_PLANES: u8 = 2;
 
-/// A zigzag-coded number.
 pub(crate) const fn zigzag(value: i64) -> u64 {
     ((value << 1) ^ (value >> 63)).cast_unsigned()
 }
 
-/// The number of a zigzag code.
 pub(crate) const fn unzigzag(coded: u64) -> i64 {
     (coded >> 1).cast_signed() ^ -((coded & 1).cast_signed())
 }
 
-/// Byte strings: distinct ones by number, and each value's number.
+/// A column of byte strings, as a dictionary and the ordinal of each value.
 #[derive(Debug, Default)]
 pub(crate) struct StringColumnWriter {
     /// Where the distinct values lie in the page's buffer.
@@ -89,7 +87,7 @@ impl StringColumnWriter {
     }
 
     fn write_distinct(&self, bytes: &[u8], out: &mut PageStreams) {
-        let (order, places) = sort_by_frequency(self.distinct.len(), &self.numbers);
+        let (order, ranks) = sort_by_frequency(self.distinct.len(), &self.numbers);
         out.codes.push(FORM_DISTINCT);
         put_varint(&mut out.codes, order.len() as u64);
         for number in &order {
@@ -98,7 +96,7 @@ impl StringColumnWriter {
             out.text.extend_from_slice(value);
         }
         if order.len() > 1 {
-            put_numbers(order.len(), self.numbers.iter().map(|at| places[*at as usize]), out);
+            put_numbers(order.len(), self.numbers.iter().map(|at| ranks[*at as usize]), out);
         }
     }
 
@@ -124,7 +122,7 @@ impl StringColumnWriter {
     fn hex_pattern(&self, bytes: &[u8]) -> Option<Vec<u8>> {
         let mut pattern = self.value(bytes, 0).to_vec();
         let mut letters = false;
-        let mut place = |kept: &mut u8, byte: u8| {
+        let mut merge_byte = |kept: &mut u8, byte: u8| {
             letters |= byte.is_ascii_lowercase();
             if *kept == byte {
                 return true;
@@ -139,7 +137,7 @@ impl StringColumnWriter {
             if value.len() != pattern.len() || value.contains(&0) {
                 return None;
             }
-            if !pattern.iter_mut().zip(value).all(|(kept, byte)| place(kept, *byte)) {
+            if !pattern.iter_mut().zip(value).all(|(kept, byte)| merge_byte(kept, *byte)) {
                 return None;
             }
         }
@@ -170,7 +168,7 @@ impl StringColumnWriter {
     }
 }
 
-/// The numbers sorted by how often they occur, and the place of each number in that order.
+/// The ordinals sorted by descending frequency, and the rank of each ordinal in that order.
 fn sort_by_frequency(distinct: usize, numbers: &[u32]) -> (Vec<u32>, Vec<u32>) {
     let mut counts = vec![0u32; distinct];
     for number in numbers {
@@ -178,14 +176,14 @@ fn sort_by_frequency(distinct: usize, numbers: &[u32]) -> (Vec<u32>, Vec<u32>) {
     }
     let mut order: Vec<u32> = (0..to_u32(distinct)).collect();
     order.sort_by_key(|number| std::cmp::Reverse(counts[*number as usize]));
-    let mut places = vec![0; distinct];
-    for (place, number) in (0u32..).zip(&order) {
-        places[*number as usize] = place;
+    let mut ranks = vec![0; distinct];
+    for (rank, number) in (0u32..).zip(&order) {
+        ranks[*number as usize] = rank;
     }
-    (order, places)
+    (order, ranks)
 }
 
-/// How many bytes the number of one of `distinct` values takes.
+/// The width in bytes of an ordinal in a dictionary with `distinct` entries.
 pub(crate) const fn ordinal_width(distinct: usize) -> usize {
     match distinct {
         0..=0x100 => 1,
@@ -200,10 +198,10 @@ fn put_numbers(distinct: usize, numbers: impl Iterator<Item = u32> + Clone, out:
     }
 }
 
-/// Numbers distinct values as long as there are few: a table of so few slots costs less than
-/// sorting, and no choice of values makes it cost much.
+/// A small hash table that assigns ordinals to distinct integers. It is cheaper than sorting, and
+/// too small for collisions to be expensive.
 struct SmallDictionary {
-    /// A place in `distinct` and one more, or 0.
+    /// One plus an index into `distinct`, or 0 for an empty slot.
     slots: [u16; SmallDictionary::SLOTS],
     distinct: Vec<i64>,
 }
@@ -232,10 +230,10 @@ impl SmallDictionary {
         }
         let mut sorted = few.distinct.clone();
         sorted.sort_unstable();
-        let place = |value: &i64| to_u32(sorted.binary_search(value).unwrap_or(0));
-        let places: Vec<u32> = few.distinct.iter().map(place).collect();
+        let rank = |value: &i64| to_u32(sorted.binary_search(value).unwrap_or(0));
+        let ranks: Vec<u32> = few.distinct.iter().map(rank).collect();
         for number in &mut numbers {
-            *number = places[*number as usize];
+            *number = ranks[*number as usize];
         }
         Some((sorted, numbers))
     }
@@ -249,7 +247,7 @@ impl SmallDictionary {
                 0 => {
                     self.distinct.push(value);
                     let number = to_u32(self.distinct.len());
-                    // One more than may stay, at most.
+                    // The dictionary exceeds its limit by at most one entry, so this fits.
                     self.slots[slot] = u16::try_from(number).unwrap_or(u16::MAX);
                     return number - 1;
                 }
@@ -271,14 +269,14 @@ pub(crate) fn write_ints(values: &[i64], out: &mut PageStreams) {
         return;
     }
     if let Some((distinct, numbers)) = SmallDictionary::assign_ordinals(values) {
-        let (order, places) = sort_by_frequency(distinct.len(), &numbers);
+        let (order, ranks) = sort_by_frequency(distinct.len(), &numbers);
         out.codes.push(FORM_FEW);
         out.codes.push((distinct.len() - 1).to_le_bytes()[0]);
         for number in order {
             put_varint(&mut out.codes, zigzag(distinct[number as usize]));
         }
-        let places = numbers.iter().map(|number| places[*number as usize]);
-        out.codes.extend(places.map(|place| place.to_le_bytes()[0]));
+        let ranks = numbers.iter().map(|number| ranks[*number as usize]);
+        out.codes.extend(ranks.map(|rank| rank.to_le_bytes()[0]));
         return;
     }
     let above = |value: i64| value.wrapping_sub(low).cast_unsigned();

@@ -1,4 +1,4 @@
-//! Collects the spans of a block page by page, taken apart into columns.
+//! Shreds the spans of a block into columns, page by page.
 
 use clew_model::TraceId;
 use clew_model::wire::put_varint;
@@ -14,10 +14,10 @@ use crate::encoding::hash::hash64;
 use crate::error::BlockError;
 use crate::term::store::TermOrdinal;
 
-/// The most bytes of a page before it is taken apart, unless one span is larger.
+/// The maximum size of a page's spans as OTLP, unless a single span is larger.
 pub(crate) const PAGE_BYTES_MAX: usize = 16 << 20;
 
-/// A span on its way into a page.
+/// A span to be written to a page.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct PageSpan<'a> {
     pub(crate) bytes: &'a [u8],
@@ -29,7 +29,7 @@ pub(crate) struct PageSpan<'a> {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct PageTrace {
     pub(crate) id: TraceId,
-    /// The trace's place in the trace table.
+    /// The trace's ordinal in the trace table.
     pub(crate) ordinal: u32,
     /// The earliest start of its spans.
     pub(crate) start: u64,
@@ -40,7 +40,7 @@ pub(crate) struct PageTrace {
 /// The values of one field in the current page.
 #[derive(Debug)]
 enum FieldColumnBuffer {
-    Nothing,
+    Empty,
     Bytes(StringColumnWriter),
     Ints(Vec<i64>),
 }
@@ -70,7 +70,6 @@ struct OpenPage {
     index: HashTable<(u64, u32, u32)>,
 }
 
-/// Collects pages.
 pub(crate) struct PagesWriter {
     compressor: zstd::bulk::Compressor<'static>,
     target: usize,
@@ -82,7 +81,8 @@ pub(crate) struct PagesWriter {
     pages: Vec<u8>,
     columns: Vec<u8>,
     entries: Vec<PageEntry>,
-    /// For terms whose value a page has as a number: the page, and the number.
+    /// For each term, the last page that had its value, and the value's ordinal in that page's
+    /// dictionary.
     term_numbers: Vec<(u32, u32)>,
 }
 
@@ -115,8 +115,8 @@ impl PagesWriter {
         size <= self.target
     }
 
-    /// Ends the current page if a trace of this many bytes has no room in it, and begins the trace;
-    /// returns its page. The trace's rows are to be put with [`PagesWriter::open_row`].
+    /// Begins a trace, on a new page if `size` bytes do not fit, and returns its page. Add its rows
+    /// with [`PagesWriter::open_row`].
     pub(super) fn open_trace(
         &mut self,
         trace: &PageTrace,
@@ -136,7 +136,7 @@ impl PagesWriter {
         Ok(to_u32(self.entries.len()))
     }
 
-    /// Begins a row of the current trace; the values of the shape's fields are to be put next.
+    /// Begins a row of the current trace. The values of the shape's fields must follow.
     pub(super) fn open_row(&mut self, row: u32, shape: u32, scope: u32, columns: &ColumnRow) {
         self.open.shapes.push(shape);
         self.open.scopes.push(i64::from(scope));
@@ -157,7 +157,8 @@ impl PagesWriter {
         self.open.put_bytes(self.seed, self.shapes.shapes(), field, value)
     }
 
-    /// Puts the byte string that is the only one of the field with the term `term`.
+    /// Like [`PagesWriter::put_bytes`], but caches the ordinal by `term`, which must identify the
+    /// value within its field.
     #[inline]
     pub(super) fn put_term(&mut self, field: u32, term: TermOrdinal, value: &[u8]) {
         let page = to_u32(self.entries.len());
@@ -165,8 +166,8 @@ impl PagesWriter {
         if self.term_numbers.len() <= at {
             self.term_numbers.resize(at + at / 4 + 1, (u32::MAX, 0));
         }
-        let (of_page, number) = self.term_numbers[at];
-        if of_page == page
+        let (cached_page, number) = self.term_numbers[at];
+        if cached_page == page
             && let FieldColumnBuffer::Bytes(column) = self.open.column(self.shapes.shapes(), field)
         {
             column.numbers.push(number);
@@ -220,7 +221,7 @@ impl PagesWriter {
             start: trace.start,
             rows: to_u32(spans.len()),
         });
-        let mut split = ShreddedSpan::default();
+        let mut shredded = ShreddedSpan::default();
         for (row, span) in (first_row..).zip(spans) {
             let columns = &span.columns;
             let parent = match columns.parent {
@@ -229,7 +230,7 @@ impl PagesWriter {
             };
             let parent = parent.and_then(|at| spans.get(at as usize));
             let start = trace.start.saturating_add(columns.start_in_trace);
-            let facts = ColumnarFields {
+            let columnar = ColumnarFields {
                 trace_id: trace.id.0,
                 span_id: columns.span_id,
                 parent: parent.map(|parent| parent.columns.span_id),
@@ -238,9 +239,9 @@ impl PagesWriter {
                 kind: columns.kind,
                 status: columns.status,
             };
-            let shape = split.shred(&mut self.shapes, span.bytes, &facts)?;
+            let shape = shredded.shred(&mut self.shapes, span.bytes, &columnar)?;
             let full = BlockError::Limit { what: "shapes in a block", limit: 0 };
-            self.open.push(self.seed, self.shapes.shapes(), &split, shape.ok_or(full)?);
+            self.open.push(self.seed, self.shapes.shapes(), &shredded, shape.ok_or(full)?);
             self.open.scopes.push(i64::from(span.scope));
             self.open.raw_length += span.bytes.len();
             self.fixed.push(row, columns);
@@ -293,7 +294,6 @@ impl PagesWriter {
         Ok(())
     }
 
-    /// The sections of the pages.
     pub(crate) fn finish(mut self) -> Result<PageSections, BlockError> {
         self.flush()?;
         Ok(PageSections {
@@ -307,10 +307,10 @@ impl PagesWriter {
 }
 
 impl OpenPage {
-    fn push(&mut self, seed: u64, shapes: &SpanShapes, split: &ShreddedSpan<'_>, shape: u32) {
-        for (field, item) in split.steps.iter().zip(&split.items) {
+    fn push(&mut self, seed: u64, shapes: &SpanShapes, shredded: &ShreddedSpan<'_>, shape: u32) {
+        for (field, item) in shredded.steps.iter().zip(&shredded.items) {
             match item {
-                ShreddedValue::Nothing => {
+                ShreddedValue::Empty => {
                     self.column(shapes, *field);
                 }
                 ShreddedValue::Int(value) => {
@@ -331,9 +331,9 @@ impl OpenPage {
     fn column(&mut self, shapes: &SpanShapes, field: u32) -> &mut FieldColumnBuffer {
         while self.columns.len() <= field as usize {
             let field = shapes.fields().get(self.columns.len());
-            let content = |field: &ShapeField| field.form.content();
-            self.columns.push(match field.map_or(ColumnType::Nothing, content) {
-                ColumnType::Nothing => FieldColumnBuffer::Nothing,
+            let content = |field: &ShapeField| field.encoding.column_type();
+            self.columns.push(match field.map_or(ColumnType::Empty, content) {
+                ColumnType::Empty => FieldColumnBuffer::Empty,
                 ColumnType::Bytes => FieldColumnBuffer::Bytes(StringColumnWriter::default()),
                 ColumnType::Ints => FieldColumnBuffer::Ints(Vec::new()),
             });
@@ -373,7 +373,7 @@ impl OpenPage {
                     column.write(&self.bytes, out);
                 }
                 FieldColumnBuffer::Ints(values) => write_ints(values, out),
-                FieldColumnBuffer::Nothing | FieldColumnBuffer::Bytes(_) => {}
+                FieldColumnBuffer::Empty | FieldColumnBuffer::Bytes(_) => {}
             }
         }
     }
@@ -387,7 +387,7 @@ impl OpenPage {
         self.index.clear();
         for column in &mut self.columns {
             match column {
-                FieldColumnBuffer::Nothing => {}
+                FieldColumnBuffer::Empty => {}
                 FieldColumnBuffer::Bytes(column) => column.clear(),
                 FieldColumnBuffer::Ints(values) => values.clear(),
             }
@@ -395,7 +395,7 @@ impl OpenPage {
     }
 }
 
-/// The number of a value in its column, new or known.
+/// Interns a value in its column's dictionary, and returns its ordinal.
 #[inline]
 fn intern_value(
     seed: u64,
@@ -406,7 +406,7 @@ fn intern_value(
     value: &[u8],
 ) -> u32 {
     let distinct = &column.distinct;
-    // Neighbours are often alike.
+    // Consecutive values are often equal.
     if let Some(&last) = column.numbers.last() {
         let (start, length) = distinct[last as usize];
         if bytes[start as usize..][..length as usize] == *value {
@@ -414,13 +414,13 @@ fn intern_value(
         }
     }
     let hash = hash64(seed ^ u64::from(field), value);
-    let known = index.find(hash, |(kept, of, number)| {
-        *kept == hash && *of == field && {
+    let existing = index.find(hash, |(stored_hash, stored_field, number)| {
+        *stored_hash == hash && *stored_field == field && {
             let (start, length) = distinct[*number as usize];
             bytes[start as usize..][..length as usize] == *value
         }
     });
-    if let Some((_, _, number)) = known {
+    if let Some((_, _, number)) = existing {
         return *number;
     }
     let number = to_u32(distinct.len());

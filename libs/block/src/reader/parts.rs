@@ -1,4 +1,4 @@
-//! Finds and opens the parts of a block's index that are read on their own.
+//! Locates and opens the parts of a block's index that are loaded lazily.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -6,47 +6,26 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::Block;
+use super::index_directory::IndexDirectory;
 use crate::columns::ColumnChunk;
 use crate::columns::narrow::NarrowColumn;
 use crate::columns::start_seconds::StartSecondsColumn;
-use crate::encoding::codec::SectionReader;
 use crate::error::BlockError;
-use crate::format::footer::{BlockFooter, SectionKind};
-use crate::index::postings::Postings;
+use crate::format::footer::SectionKind;
 use crate::index::{
-    BlockSearcher, IndexPart, IndexPartContent, IndexPartCounts, LoadedIndexParts, LocatorChunks,
-    OpenIndexPart, ParentLinks, PartCache, RareValueLocator, TermDictionary,
+    BlockSearcher, IndexPart, IndexPartContent, IndexPartCounts, LoadedIndexParts, OpenIndexPart,
+    PartCache, RareValueLocator, SpanLinkIndex, TermDictionary,
 };
 
-/// Where the parts of an index are that are read by themselves, with their checksums.
-#[derive(Debug, Clone)]
-pub(super) struct IndexDirectory {
-    postings: Postings,
-    locator: Arc<LocatorChunks>,
-}
-
-impl IndexDirectory {
-    /// Reads the section: the frames of posting lists (with their length in front), the pieces of
-    /// the locator.
-    pub(super) fn parse(raw: &[u8], footer: &BlockFooter) -> Result<IndexDirectory, BlockError> {
-        let length = |kind| footer.section_range(kind).map(|range| range.end - range.start);
-        let mut reader = SectionReader::new(SectionKind::IndexDirectory.as_str(), raw);
-        let frames = reader.bytes()?;
-        let postings = Postings::from_directory(frames, length(SectionKind::Postings)?)?;
-        let locator = LocatorChunks::read(&mut reader, length(SectionKind::Locator)?)?;
-        Ok(IndexDirectory { postings, locator: Arc::new(locator) })
-    }
-}
-
 impl Block {
-    /// Opens the index for lookups that take its parts from `shelf`; `None` if the block does not
-    /// say where they are, as those of earlier writers.
-    pub fn search_in_parts(&self, shelf: Arc<dyn PartCache>) -> Option<BlockSearcher> {
+    /// Opens a searcher that loads index parts lazily from `cache`. Returns `None` for blocks of
+    /// earlier releases, which have no index directory.
+    pub fn search_in_parts(&self, cache: Arc<dyn PartCache>) -> Option<BlockSearcher> {
         let IndexDirectory { postings, locator } = self.directory.clone()?;
         let pages = self.pages.entries().len();
         let counts = IndexPartCounts { frames: postings.len(), pages, slots: locator.len() };
-        let mut parts = LoadedIndexParts::new(counts, Some(shelf));
-        parts.has_narrow = self.footer.has_section(SectionKind::RoughDurations);
+        let mut parts = LoadedIndexParts::new(counts, Some(cache));
+        parts.has_narrow_columns = self.footer.has_section(SectionKind::RoughDurations);
         self.new_searcher(postings, parts).ok()
     }
 
@@ -57,19 +36,19 @@ impl Block {
     pub fn part_range(&self, part: IndexPart) -> Result<Range<u64>, BlockError> {
         let missing = || BlockError::corrupt("index", "a part is missing");
         let directory = || self.directory.as_ref().ok_or_else(missing);
-        let within = |kind, place: Option<Range<u64>>| {
-            let (section, place) = (self.footer.section_range(kind)?, place.ok_or_else(missing)?);
-            Ok(section.start + place.start..section.start + place.end)
+        let within = |kind, range: Option<Range<u64>>| {
+            let (section, range) = (self.footer.section_range(kind)?, range.ok_or_else(missing)?);
+            Ok(section.start + range.start..section.start + range.end)
         };
         match part {
             IndexPart::Postings(frame) => {
                 within(SectionKind::Postings, directory()?.postings.frame_range(frame))
             }
             IndexPart::Locator => {
-                within(SectionKind::Locator, Some(directory()?.locator.head_range()))
+                within(SectionKind::Locator, Some(directory()?.locator.header_range()))
             }
-            IndexPart::Slots(piece) => {
-                within(SectionKind::Locator, directory()?.locator.range(piece))
+            IndexPart::Slots(chunk) => {
+                within(SectionKind::Locator, directory()?.locator.range(chunk))
             }
             IndexPart::Columns(page) => {
                 let page = self.pages.entries().get(page as usize).ok_or_else(missing)?;
@@ -98,12 +77,11 @@ impl Block {
                 let section = self.verify_section(SectionKind::Dictionary, bytes)?;
                 IndexPartContent::Dictionary(Arc::new(TermDictionary::open(section)?))
             }
-            IndexPart::Locator => IndexPartContent::Locator(Arc::new(RareValueLocator::open_head(
-                &directory()?.locator,
-                bytes,
-            )?)),
-            IndexPart::Slots(piece) => {
-                directory()?.locator.verify(piece, bytes)?;
+            IndexPart::Locator => IndexPartContent::Locator(Arc::new(
+                RareValueLocator::open_header(&directory()?.locator, bytes)?,
+            )),
+            IndexPart::Slots(chunk) => {
+                directory()?.locator.verify(chunk, bytes)?;
                 IndexPartContent::Slots(bytes.clone())
             }
             IndexPart::Numbers => {
@@ -126,7 +104,7 @@ impl Block {
             }
             IndexPart::Links => {
                 let section = self.verify_section(SectionKind::Links, bytes)?;
-                IndexPartContent::Links(Arc::new(ParentLinks::parse(&section)?))
+                IndexPartContent::Links(Arc::new(SpanLinkIndex::parse(&section)?))
             }
             IndexPart::Postings(frame) => {
                 IndexPartContent::Postings(directory()?.postings.open_frame(frame, bytes)?)

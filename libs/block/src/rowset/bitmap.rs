@@ -1,10 +1,13 @@
 //! Rows as plain bits. Testing and visiting them is several times quicker than in a [`RowSet`], but
 //! they take a bit for every row of the source.
 
-use super::row_set::{ARRAY_MAX, COOKIE, RowSet, ValueRows};
 use crate::encoding::codec::SectionReader;
 use crate::encoding::simd::with_simd_dispatch;
 use crate::error::BlockError;
+
+/// In Roaring's portable format: the first word, and the maximum size of an array container.
+pub(crate) const COOKIE: u32 = 12_346;
+pub(crate) const ARRAY_MAX: usize = 4096;
 
 const SECTION: &str = "postings";
 
@@ -18,8 +21,8 @@ const CONTAINER_WORDS: usize = 1024;
 /// A set of rows, with a bit for each.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RowBitmap {
-    words: Vec<u64>,
-    len: usize,
+    pub(super) words: Vec<u64>,
+    pub(super) len: usize,
 }
 
 impl RowBitmap {
@@ -103,14 +106,6 @@ impl RowBitmap {
     }
 }
 
-impl From<&RowSet> for RowBitmap {
-    fn from(rows: &RowSet) -> RowBitmap {
-        let mut words = vec![0; rows.0.max().map_or(0, |last| last as usize / 64 + 1)];
-        ValueRows::Set(rows).for_each(|row| words[row as usize / 64] |= 1 << (row % 64));
-        RowBitmap { words, len: usize::try_from(rows.len()).unwrap_or(usize::MAX) }
-    }
-}
-
 /// Describes 65,536 rows of a stored bitmap.
 struct RoaringContainer {
     number: usize,
@@ -156,7 +151,10 @@ impl RoaringContainer {
             }
         } else {
             let stored = reader.take(8 * CONTAINER_WORDS)?.as_chunks().0;
-            words.iter_mut().zip(stored).for_each(|(word, of)| *word = u64::from_le_bytes(*of));
+            words
+                .iter_mut()
+                .zip(stored)
+                .for_each(|(word, bytes)| *word = u64::from_le_bytes(*bytes));
         }
         Ok(())
     }
@@ -181,8 +179,9 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::rowset::row_set::RowSet;
 
-    fn rows_of(bits: &RowBitmap) -> Vec<u32> {
+    fn collect_rows(bits: &RowBitmap) -> Vec<u32> {
         let mut rows = Vec::new();
         bits.for_each_batch(&mut |batch| rows.extend_from_slice(batch));
         assert_eq!(rows.len(), bits.len());
@@ -192,7 +191,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
-        /// Different strides make runs, bitmaps and arrays.
+        /// Different strides produce run, bitmap and array containers.
         #[test]
         fn bitmaps_of_roaring_are_read(
             ranges in vec((0u32..300_000, 1u32..70_000, prop_oneof![1usize..4, 20usize..900]), 1..6),
@@ -204,11 +203,11 @@ mod tests {
             set.0.serialize_into(&mut bytes).unwrap();
             let count = set.0.max().unwrap() + 1 + unused;
             let bits = RowBitmap::read(&bytes, count).unwrap();
-            prop_assert_eq!(rows_of(&bits), set.to_vec());
+            prop_assert_eq!(collect_rows(&bits), set.to_vec());
             prop_assert!(RowBitmap::read(&bytes[..bytes.len() - 1], count).is_err());
 
             let others = bits.complement(count as usize);
-            prop_assert!(rows_of(&others).into_iter().eq((0..count).filter(|row| !set.contains(*row))));
+            prop_assert!(collect_rows(&others).into_iter().eq((0..count).filter(|row| !set.contains(*row))));
             prop_assert!(others.intersection(&RowBitmap::from(&set)).is_empty());
             prop_assert_eq!(bits.intersection(&RowBitmap::from(&set)).len(), bits.len());
         }
@@ -222,7 +221,7 @@ mod tests {
             rows in 0u32..700,
         ) {
             if let Ok(bits) = RowBitmap::read(&[cookie, &rest].concat(), rows) {
-                prop_assert!(rows_of(&bits).iter().all(|row| *row < rows));
+                prop_assert!(collect_rows(&bits).iter().all(|row| *row < rows));
             }
         }
     }

@@ -1,24 +1,19 @@
-//! Sets of rows: what a lookup answers and what a query intersects and unites.
+//! Sets of rows, which lookups return and queries combine.
 
 use std::ops::Range;
 
 use roaring::RoaringBitmap;
 
-use super::bitmap::RowBitmap;
+use super::bitmap::{ARRAY_MAX, COOKIE, RowBitmap};
 
 /// From this length on, it is faster to write a list in roaring's portable format and load that.
 const LONG_LIST: usize = 64;
-
-/// In that format: the first word, and the most rows that a container stores as an array.
-pub(crate) const COOKIE: u32 = 12_346;
-pub(crate) const ARRAY_MAX: usize = 4096;
 
 /// A set of rows of one span table or of one block.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct RowSet(pub(crate) RoaringBitmap);
 
 impl RowSet {
-    /// No row.
     pub fn new() -> RowSet {
         RowSet(RoaringBitmap::new())
     }
@@ -30,29 +25,25 @@ impl RowSet {
         RowSet(rows)
     }
 
-    /// The set of rows that ascend.
+    /// Creates a set from ascending rows.
     pub fn from_ascending(rows: &[u32]) -> RowSet {
         let mut set = RowSet::new();
         set.extend_sorted(rows);
         set
     }
 
-    /// How many rows there are.
     pub fn len(&self) -> u64 {
         self.0.len()
     }
 
-    /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Whether `row` is in the set.
     pub fn contains(&self, row: u32) -> bool {
         self.0.contains(row)
     }
 
-    /// Adds one row.
     pub fn insert(&mut self, row: u32) {
         self.0.insert(row);
     }
@@ -119,7 +110,7 @@ impl RowSet {
         firsts.any(|first| self.0.contains_range(first..=first | 0xffff))
     }
 
-    /// Adds rows that ascend and come in any relation to those there are.
+    /// Adds ascending rows, which may interleave with the existing ones.
     pub(crate) fn extend_sorted(&mut self, rows: &[u32]) {
         match from_long_list(rows) {
             Some(more) if self.is_empty() => return self.0 = more,
@@ -135,7 +126,8 @@ impl RowSet {
     }
 }
 
-/// The set of many rows, if they ascend strictly. Appending them takes several times as long.
+/// Builds a bitmap from a long, strictly ascending list. Appending the rows takes several times as
+/// long.
 #[allow(clippy::cast_possible_truncation, reason = "the format stores halves of rows")]
 fn from_long_list(rows: &[u32]) -> Option<RoaringBitmap> {
     if rows.len() < LONG_LIST || !is_strictly_ascending(rows) {
@@ -157,7 +149,7 @@ fn from_long_list(rows: &[u32]) -> Option<RoaringBitmap> {
         let (container, lows) = (&mut bytes[begin..], rows.iter().map(|row| *row as u16));
         if rows.len() <= ARRAY_MAX {
             let array = container.as_chunks_mut().0.iter_mut();
-            array.zip(lows).for_each(|(place, low)| *place = low.to_le_bytes());
+            array.zip(lows).for_each(|(entry, low)| *entry = low.to_le_bytes());
         } else {
             lows.for_each(|low| container[usize::from(low / 8)] |= 1 << (low % 8));
         }
@@ -169,6 +161,14 @@ fn from_long_list(rows: &[u32]) -> Option<RoaringBitmap> {
 pub(crate) fn is_strictly_ascending(rows: &[u32]) -> bool {
     let later = rows.get(1..).unwrap_or_default();
     rows.iter().zip(later).fold(true, |all, (row, next)| all & (row < next))
+}
+
+impl From<&RowSet> for RowBitmap {
+    fn from(rows: &RowSet) -> RowBitmap {
+        let mut words = vec![0; rows.0.max().map_or(0, |last| last as usize / 64 + 1)];
+        ValueRows::Set(rows).for_each(|row| words[row as usize / 64] |= 1 << (row % 64));
+        RowBitmap { words, len: usize::try_from(rows.len()).unwrap_or(usize::MAX) }
+    }
 }
 
 impl FromIterator<u32> for RowSet {
@@ -197,18 +197,16 @@ pub(crate) fn contiguous_entries<'a, T>(column: &'a [T], rows: &[u32]) -> Option
 /// The rows that have a value.
 #[derive(Debug, Clone, Copy)]
 pub enum ValueRows<'a> {
-    /// Several.
+    /// A Roaring bitmap.
     Set(&'a RowSet),
-    /// Many.
+    /// A plain bitmap.
     Bits(&'a RowBitmap),
-    /// Some, in ascending order.
+    /// An ascending list.
     List(&'a [u32]),
-    /// One.
     One(u32),
 }
 
 impl ValueRows<'_> {
-    /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         match self {
             ValueRows::Set(rows) => rows.is_empty(),
@@ -226,7 +224,6 @@ impl ValueRows<'_> {
         ValueRows::List(&rows[..rows.partition_point(|row| *row < range.end)])
     }
 
-    /// Calls `visit` with each of them.
     #[inline]
     pub fn for_each(&self, mut visit: impl FnMut(u32)) {
         self.for_each_batch(&mut |rows| rows.iter().copied().for_each(&mut visit));
@@ -250,12 +247,12 @@ impl ValueRows<'_> {
     }
 }
 
-/// What a lookup found.
+/// The rows that a lookup found, and whether they match exactly.
 #[derive(Debug, Clone, PartialEq)]
 pub struct LookupResult {
-    /// Every row that can pass the condition, and maybe others.
+    /// A superset of the rows that match the condition.
     pub rows: RowSet,
-    /// Whether every one of the rows passes it.
+    /// Whether all of the rows match.
     pub exact: bool,
 }
 

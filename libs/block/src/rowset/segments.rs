@@ -23,15 +23,16 @@ struct RowSegment {
 pub struct RowSegments(Vec<RowSegment>);
 
 impl RowSegments {
-    /// `of_rows` has the cell of every row, in whole words. `None` if there are too many segments.
-    pub fn from_row_cells(of_rows: &[SegmentCellId]) -> Option<RowSegments> {
-        let words = of_rows.as_chunks::<64>().0;
+    /// `row_cells` has the cell of every row, in whole words. `None` if there are too many
+    /// segments.
+    pub fn from_row_cells(row_cells: &[SegmentCellId]) -> Option<RowSegments> {
+        let words = row_cells.as_chunks::<64>().0;
         let mut all = Vec::with_capacity(words.len() * PER_WORD_MAX / 2);
         for (word, cells) in (0..).zip(words) {
             let mut left = u64::MAX;
             while left != 0 {
                 let cell = cells[left.trailing_zeros() as usize];
-                let rows = rows_with(cells, cell);
+                let rows = cell_mask(cells, cell);
                 all.push(RowSegment { rows, word, cell });
                 left &= !rows;
             }
@@ -71,7 +72,7 @@ impl RowSegments {
 
 /// A bit for each of the rows that has this cell.
 #[inline]
-fn rows_with(cells: &[SegmentCellId; 64], cell: SegmentCellId) -> u64 {
+fn cell_mask(cells: &[SegmentCellId; 64], cell: SegmentCellId) -> u64 {
     // A byte for each row is vectorised. Then a multiplication gathers eight of them into bits.
     let mut same = [0u8; 64];
     same.iter_mut().zip(cells).for_each(|(same, own)| *same = u8::from(*own == cell));

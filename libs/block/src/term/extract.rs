@@ -1,7 +1,7 @@
-//! From the bytes of one span to the terms it is indexed under.
+//! Extracts the index terms from an encoded span.
 //!
-//! Two steps, so that a damaged span leaves nothing behind: first everything is read into a
-//! reused list, then the list is applied, which cannot fail.
+//! There are two steps, so that a damaged span leaves no postings behind. First, all terms are read
+//! into a reused list. Then the list is applied, which cannot fail.
 
 use clew_model::otlp::view::{is_utf8, messages, plain_pair, plain_value};
 use clew_model::otlp::{
@@ -28,34 +28,34 @@ struct ExtractedTerm<'a> {
     key: KeyOrdinal,
     code: u8,
     /// Whether this begins another value of the key, rather than an element of the same array.
-    fresh: bool,
+    starts_value: bool,
     value: TermBytes<'a>,
 }
 
-/// Remembers which key followed which: senders repeat themselves.
+/// Predicts the next attribute key from the previous one. Senders tend to repeat the order of keys.
 #[derive(Debug, Default)]
 pub(crate) struct KeyPredictor {
     /// By key ordinal.
-    followers: Vec<KeyOrdinal>,
+    successors: Vec<KeyOrdinal>,
     before: KeyOrdinal,
 }
 
 impl KeyPredictor {
     #[inline]
     fn resolve_key(&mut self, store: &mut TermStore, scope: KeyScope, name: &[u8]) -> KeyOrdinal {
-        if let Some(guess) = self.followers.get(self.before as usize)
-            && store.key_is(*guess, scope, name)
+        if let Some(predictor) = self.successors.get(self.before as usize)
+            && store.key_is(*predictor, scope, name)
         {
-            self.before = *guess;
-            return *guess;
+            self.before = *predictor;
+            return *predictor;
         }
         let key = store.intern_key(scope, name);
         let known = store.keys().len();
-        if self.followers.len() < known {
+        if self.successors.len() < known {
             // An invalid key is just a wrong guess.
-            self.followers.resize(known, KeyOrdinal::MAX);
+            self.successors.resize(known, KeyOrdinal::MAX);
         }
-        self.followers[self.before as usize] = key;
+        self.successors[self.before as usize] = key;
         self.before = key;
         key
     }
@@ -65,18 +65,18 @@ impl KeyPredictor {
 #[derive(Debug, Default)]
 pub(crate) struct TermExtractor<'a> {
     items: Vec<ExtractedTerm<'a>>,
-    /// The ids of traces that the span links to.
+    /// The IDs of traces that the span links to.
     links: Vec<&'a [u8]>,
 }
 
-/// Reads the encoded span and indexes it under `row`, if `accepts` says so. On an error nothing was
-/// indexed, though keys may be known that have no rows.
+/// Reads the encoded span and indexes it under `row`, if `accepts` returns true. On an error,
+/// nothing is indexed, but keys without rows may have been interned.
 ///
 /// # Errors
 /// [`WireError`] when the span, an attribute, an event or a link is damaged.
 pub(crate) fn index_span<'a>(
     store: &mut TermStore,
-    guess: &mut KeyPredictor,
+    predictor: &mut KeyPredictor,
     extracted: &mut TermExtractor<'a>,
     raw: &'a [u8],
     row: u32,
@@ -85,12 +85,14 @@ pub(crate) fn index_span<'a>(
     let TermExtractor { items, links } = extracted;
     items.clear();
     links.clear();
-    guess.before = 0;
+    predictor.before = 0;
     let span = SpanView::parse_with(raw, |field| {
         match field.number {
-            ATTRIBUTES => extract_attribute(store, guess, items, KeyScope::Span, field.bytes()?)?,
-            EVENTS => extract_event(store, guess, items, field.bytes()?)?,
-            LINKS => extract_link(store, guess, items, links, field.bytes()?)?,
+            ATTRIBUTES => {
+                extract_attribute(store, predictor, items, KeyScope::Span, field.bytes()?)?
+            }
+            EVENTS => extract_event(store, predictor, items, field.bytes()?)?,
+            LINKS => extract_link(store, predictor, items, links, field.bytes()?)?,
             _ => {}
         }
         Ok(())
@@ -101,50 +103,50 @@ pub(crate) fn index_span<'a>(
     extract_intrinsics(items, &span);
     if let Some((code, value)) = weight_term(span.trace_state) {
         let key = weight_key(store);
-        items.push(ExtractedTerm { key, code, fresh: true, value });
+        items.push(ExtractedTerm { key, code, starts_value: true, value });
     }
     apply(store, items, links, row);
     Ok(Some(span))
 }
 
-/// The key of the weights that senders give to spans.
+/// The key of sampling weights from senders.
 pub(crate) fn weight_key(store: &mut TermStore) -> KeyOrdinal {
     store.intern_key(KeyScope::Intrinsic, SENDER_WEIGHT.as_bytes())
 }
 
-/// What a trace state says to the index.
+/// The term for the sampling weight in a trace state, if it has one.
 #[inline]
 pub(crate) fn weight_term(state: &str) -> Option<(u8, TermBytes<'static>)> {
     let weight = if state.is_empty() { None } else { weight_from_trace_state(state) };
     weight.map(|weight| (code::FLOAT, TermBytes::Word(encode_float(weight))))
 }
 
-/// What an encoded field of a span that stands for itself says to the index.
+/// How a single raw field of a span affects the index.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum StandaloneFieldTerm<'a> {
-    /// Nothing.
+    /// The field is not indexed.
     Nothing,
     /// It is a link.
     Link(&'a [u8]),
-    /// It depends on the rest of the span.
-    Unclear,
+    /// The whole span has to be decoded to index it.
+    NeedsWholeSpan,
 }
 
 impl<'a> StandaloneFieldTerm<'a> {
     /// Reads a field with its tag.
     #[inline]
     pub(crate) fn read(raw: &'a [u8]) -> StandaloneFieldTerm<'a> {
-        // What many senders put into spans without a status.
+        // An empty status, which many senders write.
         if raw == [15 << 3 | 2, 0] {
             return StandaloneFieldTerm::Nothing;
         }
         match ProtobufReader::new(raw).next_field() {
             Ok(Some(field)) => match (field.number, field.value) {
                 (LINKS, WireValue::Bytes(link)) => StandaloneFieldTerm::Link(link),
-                (1..=ATTRIBUTES | EVENTS | LINKS | 15, _) => StandaloneFieldTerm::Unclear,
+                (1..=ATTRIBUTES | EVENTS | LINKS | 15, _) => StandaloneFieldTerm::NeedsWholeSpan,
                 _ => StandaloneFieldTerm::Nothing,
             },
-            _ => StandaloneFieldTerm::Unclear,
+            _ => StandaloneFieldTerm::NeedsWholeSpan,
         }
     }
 }
@@ -155,25 +157,25 @@ impl<'a> StandaloneFieldTerm<'a> {
 /// [`WireError`] when the link or an attribute is damaged.
 pub(crate) fn index_link(
     store: &mut TermStore,
-    guess: &mut KeyPredictor,
+    predictor: &mut KeyPredictor,
     raw: &[u8],
     row: u32,
 ) -> Result<(), WireError> {
     let (mut items, mut links) = (Vec::new(), Vec::new());
-    extract_link(store, guess, &mut items, &mut links, raw)?;
+    extract_link(store, predictor, &mut items, &mut links, raw)?;
     apply(store, &items, &links, row);
     Ok(())
 }
 
 fn extract_link<'a>(
     store: &mut TermStore,
-    guess: &mut KeyPredictor,
+    predictor: &mut KeyPredictor,
     items: &mut Vec<ExtractedTerm<'a>>,
     links: &mut Vec<&'a [u8]>,
     raw: &'a [u8],
 ) -> Result<(), WireError> {
     for pair in messages(raw, LINK_ATTRIBUTES) {
-        extract_attribute(store, guess, items, KeyScope::Link, pair?)?;
+        extract_attribute(store, predictor, items, KeyScope::Link, pair?)?;
     }
     for trace in messages(raw, LINK_TRACE) {
         links.push(trace?);
@@ -186,7 +188,7 @@ fn apply(store: &mut TermStore, items: &[ExtractedTerm<'_>], links: &[&[u8]], ro
         store.add_link(trace, row);
     }
     for item in items {
-        if item.fresh {
+        if item.starts_value {
             store.add_key_row(item.key, row);
         }
         let _ = store.add(item.key, item.code, &item.value, row);
@@ -194,7 +196,8 @@ fn apply(store: &mut TermStore, items: &[ExtractedTerm<'_>], links: &[&[u8]], ro
 }
 
 fn extract_intrinsics<'a>(items: &mut Vec<ExtractedTerm<'a>>, span: &SpanView<'a>) {
-    let mut put = |key, (code, value)| items.push(ExtractedTerm { key, code, fresh: true, value });
+    let mut put =
+        |key, (code, value)| items.push(ExtractedTerm { key, code, starts_value: true, value });
     put(intrinsic::NAME, text_term(span.name.as_bytes()));
     let status = TermBytes::Byte(status_byte(span.status_code));
     put(intrinsic::STATUS, (code::STATUS, status));
@@ -209,15 +212,15 @@ fn extract_intrinsics<'a>(items: &mut Vec<ExtractedTerm<'a>>, span: &SpanView<'a
 
 fn extract_event<'a>(
     store: &mut TermStore,
-    guess: &mut KeyPredictor,
+    predictor: &mut KeyPredictor,
     items: &mut Vec<ExtractedTerm<'a>>,
     raw: &'a [u8],
 ) -> Result<(), WireError> {
     let event = EventView::parse(raw)?;
     let (code, value) = text_term(event.name.as_bytes());
-    items.push(ExtractedTerm { key: intrinsic::EVENT_NAME, code, fresh: true, value });
+    items.push(ExtractedTerm { key: intrinsic::EVENT_NAME, code, starts_value: true, value });
     for pair in messages(raw, EVENT_ATTRIBUTES) {
-        extract_attribute(store, guess, items, KeyScope::Event, pair?)?;
+        extract_attribute(store, predictor, items, KeyScope::Event, pair?)?;
     }
     Ok(())
 }
@@ -225,7 +228,7 @@ fn extract_event<'a>(
 #[inline]
 fn extract_attribute<'a>(
     store: &mut TermStore,
-    guess: &mut KeyPredictor,
+    predictor: &mut KeyPredictor,
     items: &mut Vec<ExtractedTerm<'a>>,
     scope: KeyScope,
     raw: &'a [u8],
@@ -234,16 +237,16 @@ fn extract_attribute<'a>(
         && let Some((code, value)) = plain_value(value).and_then(plain_term)
         && is_utf8(key)
     {
-        let key = guess.resolve_key(store, scope, key);
-        items.push(ExtractedTerm { key, code, fresh: true, value });
+        let key = predictor.resolve_key(store, scope, key);
+        items.push(ExtractedTerm { key, code, starts_value: true, value });
         return Ok(());
     }
     let pair = KeyValueView::parse(raw)?;
-    let key = guess.resolve_key(store, scope, pair.key.as_bytes());
-    let mut fresh = true;
+    let key = predictor.resolve_key(store, scope, pair.key.as_bytes());
+    let mut starts_value = true;
     value_terms(&pair.value, &mut |code, value| {
-        items.push(ExtractedTerm { key, code, fresh, value });
-        fresh = false;
+        items.push(ExtractedTerm { key, code, starts_value, value });
+        starts_value = false;
     })
 }
 
@@ -276,7 +279,7 @@ pub(crate) fn visit_texts(
                     text(&pair?);
                 }
             }
-            // Names and messages repeat; even the rare ones are terms.
+            // Intrinsics such as names and messages are always interned, so they are never rare.
             _ => {}
         }
     }

@@ -1,13 +1,13 @@
-//! The terms of a set of rows in memory: interned keys, interned values, and for each term the
-//! rows that have it.
+//! The terms of a set of rows in memory: interned keys, interned values, and for each term the rows
+//! that have it.
 //!
-//! Many terms occur once, so a term's row is kept in place and a list is only allocated for the
+//! Many terms occur once, so a term's row is stored inline and a list is only allocated for the
 //! second. Keys are kept apart from values: a term costs its value's bytes once, and a key's bytes
-//! are never repeated. Hashes are seeded, because keys and values come from strangers.
+//! are never repeated. Hashes are seeded, because keys and values come from untrusted senders.
 //!
-//! A key whose values hardly ever repeat (request ids, sizes in bytes) stops interning new ones:
+//! A key whose values hardly ever repeat (request IDs, sizes in bytes) stops interning new ones:
 //! they are *rare* values, of which only row and hash are kept, or row and number. That is a tenth
-//! of the memory and of the time, and nothing is lost: whoever looks one up goes through the list.
+//! of the memory and of the time, and nothing is lost: a lookup scans the list.
 
 use clew_rollup::PEER_ATTRIBUTES;
 use hashbrown::HashTable;
@@ -24,7 +24,7 @@ pub(crate) type KeyOrdinal = u32;
 /// Position of a term in its store.
 pub(crate) type TermOrdinal = u32;
 
-/// The most keys of one store; the limit bounds what hostile keys can cost.
+/// The maximum number of keys in a store, which bounds the cost of hostile input.
 pub(crate) const KEYS_MAX: u64 = 1 << 22;
 
 /// A key with fewer terms interns all its values.
@@ -33,20 +33,19 @@ const RARE_TERMS_MIN: usize = 2048;
 /// Values are rare if a key has more than one term for this many rows.
 const RARE_ROWS_PER_TERM: u64 = 3;
 
-/// The most bytes of all values or all keys of one store.
+/// The maximum total size of the values in a store, and of its keys.
 const ARENA_BYTES_MAX: u64 = u32::MAX as u64;
 
-/// A key and what is known of its values.
+/// An interned key, with its terms and rare values.
 #[derive(Debug)]
 pub(crate) struct KeyEntry {
-    /// Whose key it is.
     pub(crate) scope: KeyScope,
     offset: u32,
     length: u32,
-    /// Some row had the key twice in one place, so a row may have values that do not count.
+    /// A span had this key more than once, so some indexed values may not count.
     pub(crate) repeated: bool,
     /// All its values are interned: rollups need them.
-    is_whole: bool,
+    interns_all_values: bool,
     /// How many rows have it.
     pub(crate) rows: u32,
     /// The first row that had it.
@@ -94,14 +93,14 @@ impl KeyEntry {
         }
     }
 
-    /// Whether new values are not to be interned.
+    /// Whether new values of this key are stored as rare values, not as terms.
     fn is_rare(&self) -> bool {
-        !self.is_whole
+        !self.interns_all_values
             && self.terms.len() >= RARE_TERMS_MIN
             && self.terms.len() as u64 * RARE_ROWS_PER_TERM >= u64::from(self.rows)
     }
 
-    /// Keeps a rare value; whether it is of a type that can be rare.
+    /// Stores a rare value. Returns false if values of this type cannot be rare.
     fn add_rare(&mut self, type_code: u8, value: &[u8], row: u32) -> bool {
         match (type_code, <[u8; 8]>::try_from(value)) {
             (code::STRING, _) => self.rare_texts.push(row, hash64(0, value)),
@@ -121,8 +120,8 @@ pub(crate) struct TermEntry {
     length: u16,
     /// The type code.
     pub(crate) code: u8,
-    /// Its last row, beside the rest of the entry: the end of a list lies elsewhere in memory, and
-    /// is seldom in a cache when the next row comes.
+    /// Its last row. This is stored inline, because the end of the list is rarely in the CPU cache
+    /// when the next row arrives.
     last: u32,
     /// All of its rows, once there are two.
     list: Vec<u32>,
@@ -138,7 +137,7 @@ impl TermEntry {
         &rows[..rows.partition_point(|row| *row < rows_max)]
     }
 
-    /// Adds a row, once; returns how many more its list has.
+    /// Adds a row unless it is already the last one. Returns by how much the list grew.
     fn add(&mut self, row: u32) -> usize {
         if self.last == row {
             return 0;
@@ -165,11 +164,11 @@ pub(crate) struct TermStore {
     term_index: HashTable<(u32, TermOrdinal)>,
     listed_rows: usize,
     rare_values: usize,
-    /// Rows with links, and the hash of the trace that each names.
+    /// Rows with links, and the hash of each linked trace ID.
     links: RareValues,
 }
 
-/// Spreads a kept 32-bit hash over the bits a hash table looks at.
+/// Expands a stored 32-bit hash to the 64 bits that the hash table uses.
 #[inline]
 pub(crate) fn widen_hash(hash: u32) -> u64 {
     u64::from(hash).wrapping_mul(0x9e37_79b9_7f4a_7c15)
@@ -182,7 +181,7 @@ pub(crate) const fn shorten_hash(hash: u64) -> u32 {
 }
 
 impl TermStore {
-    /// A store with the keys of [`intrinsic`]. `seed` should not be guessable by who sends spans.
+    /// A store with the keys of [`intrinsic`]. `seed` should not be guessable by senders.
     pub(crate) fn new(seed: u64) -> TermStore {
         let mut store = TermStore {
             seed,
@@ -202,14 +201,14 @@ impl TermStore {
         store
     }
 
-    /// Fails if what `input_bytes` more bytes of spans can hold might not fit; nothing can fail
-    /// after that.
+    /// Fails if indexing `input_bytes` more bytes of spans could exceed a limit. If it succeeds,
+    /// adding their terms cannot fail.
     pub(crate) fn reserve(&self, input_bytes: usize) -> Result<(), BlockError> {
         if self.keys.len() as u64 > KEYS_MAX {
             return Err(BlockError::Limit { what: "attribute keys", limit: KEYS_MAX });
         }
-        // A number of two bytes on the wire becomes a value of eight, in a message of four or
-        // more; everything else becomes no longer than it was.
+        // At worst, a four-byte message with a number becomes an eight-byte value. Other values do
+        // not grow.
         let growth = (input_bytes as u64).saturating_mul(2);
         let longest = self.values.len().max(self.key_bytes.len()) as u64;
         if longest.saturating_add(growth) > ARENA_BYTES_MAX {
@@ -218,21 +217,22 @@ impl TermStore {
         Ok(())
     }
 
-    /// The ordinal of a key, new or known.
+    /// Returns the ordinal of a key, and adds it if it is new.
     pub(crate) fn intern_key(&mut self, scope: KeyScope, name: &[u8]) -> KeyOrdinal {
         let hash = self.key_hash(scope, name);
         let (keys, bytes) = (&self.keys, &self.key_bytes);
-        let known = self.key_index.find(widen_hash(hash), |(kept, key)| {
-            *kept == hash && is_key(&keys[*key as usize], bytes, scope, name)
+        let existing = self.key_index.find(widen_hash(hash), |(stored_hash, key)| {
+            *stored_hash == hash && is_key(&keys[*key as usize], bytes, scope, name)
         });
-        if let Some((_, key)) = known {
+        if let Some((_, key)) = existing {
             return *key;
         }
         let ordinal = to_u32(self.keys.len());
         let names_peers = PEER_ATTRIBUTES.iter().any(|(key, _)| key.as_bytes() == name);
         self.keys.push(KeyEntry {
             scope,
-            is_whole: scope == KeyScope::Intrinsic || (scope == KeyScope::Span && names_peers),
+            interns_all_values: scope == KeyScope::Intrinsic
+                || (scope == KeyScope::Span && names_peers),
             offset: to_u32(self.key_bytes.len()),
             length: to_u32(name.len()),
             repeated: false,
@@ -265,7 +265,9 @@ impl TermStore {
     pub(crate) fn find_key(&self, scope: KeyScope, name: &[u8]) -> Option<KeyOrdinal> {
         let hash = self.key_hash(scope, name);
         self.key_index
-            .find(widen_hash(hash), |(kept, key)| *kept == hash && self.key_is(*key, scope, name))
+            .find(widen_hash(hash), |(stored_hash, key)| {
+                *stored_hash == hash && self.key_is(*key, scope, name)
+            })
             .map(|(_, key)| *key)
     }
 
@@ -302,14 +304,14 @@ impl TermStore {
         self.links.push(row, link_hash(trace));
     }
 
-    /// Rows with links, and the hash of the trace that each names.
+    /// Rows with links, and the hash of each linked trace ID.
     pub(crate) const fn links(&self) -> &RareValues {
         &self.links
     }
 
-    /// Adds `row` to the rows of a term that [`TermStore::add`] named.
+    /// Adds `row` to a term that [`TermStore::add`] returned.
     #[inline]
-    pub(crate) fn add_known(&mut self, term: TermOrdinal, row: u32) {
+    pub(crate) fn add_term_row(&mut self, term: TermOrdinal, row: u32) {
         self.listed_rows += self.terms[term as usize].add(row);
     }
 
@@ -320,7 +322,7 @@ impl TermStore {
         value: &[u8],
         row: u32,
     ) -> Option<TermOrdinal> {
-        // Neighbours are often alike.
+        // Consecutive values are often equal.
         let last = self.keys[key as usize].last_term;
         if let Some(term) = self.terms.get_mut(last as usize)
             && is_term(term, &self.values, key, code, value)
@@ -330,13 +332,13 @@ impl TermStore {
         }
         let hash = self.term_hash(key, code, value);
         let (terms, values) = (&self.terms, &self.values);
-        let known = self.term_index.find(widen_hash(hash), |(kept, term)| {
-            *kept == hash && is_term(&terms[*term as usize], values, key, code, value)
+        let existing = self.term_index.find(widen_hash(hash), |(stored_hash, term)| {
+            *stored_hash == hash && is_term(&terms[*term as usize], values, key, code, value)
         });
-        if let Some((_, term)) = known {
+        if let Some((_, term)) = existing {
             let term = *term;
             self.keys[key as usize].last_term = term;
-            self.add_known(term, row);
+            self.add_term_row(term, row);
             return Some(term);
         }
         let entry = &mut self.keys[key as usize];
@@ -375,8 +377,8 @@ impl TermStore {
     ) -> Option<(TermOrdinal, &TermEntry)> {
         let hash = self.term_hash(key, code, value);
         self.term_index
-            .find(widen_hash(hash), |(kept, term)| {
-                *kept == hash
+            .find(widen_hash(hash), |(stored_hash, term)| {
+                *stored_hash == hash
                     && is_term(&self.terms[*term as usize], &self.values, key, code, value)
             })
             .map(|(_, term)| (*term, &self.terms[*term as usize]))
@@ -392,7 +394,6 @@ impl TermStore {
         &self.key_bytes[key.offset as usize..][..key.length as usize]
     }
 
-    /// A term by its ordinal.
     pub(crate) fn term(&self, term: TermOrdinal) -> &TermEntry {
         &self.terms[term as usize]
     }
@@ -403,7 +404,7 @@ impl TermStore {
         &self.values[term.offset as usize..][..usize::from(term.length)]
     }
 
-    /// About how much memory the store takes.
+    /// The approximate memory use in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.values.capacity()
             + self.key_bytes.capacity()
@@ -442,7 +443,7 @@ mod tests {
     }
 
     #[test]
-    fn a_term_knows_its_rows_once_and_below_a_limit() {
+    fn term_rows_are_deduplicated_and_cut_at_a_limit() {
         let mut store = TermStore::new(7);
         let key = store.intern_key(KeyScope::Span, b"k");
         for row in [1, 1, 4, 4, 9] {
@@ -472,7 +473,7 @@ mod tests {
     }
 
     #[test]
-    fn intrinsic_keys_have_fixed_places() {
+    fn intrinsic_keys_have_fixed_ordinals() {
         let store = TermStore::new(1);
         for (at, name) in intrinsic::NAMES.iter().enumerate() {
             let found = store.find_key(KeyScope::Intrinsic, name.as_bytes());

@@ -1,5 +1,5 @@
-//! The part of writing that is the same whatever the spans come from: pages, trace table, columns,
-//! filter and footer.
+//! The part of writing that flushes and compactions share: pages, trace table, columns, filter and
+//! footer.
 
 use std::ops::Range;
 
@@ -11,7 +11,7 @@ use clew_model::wire::put_varint;
 use clew_model::{TimeInterval, TraceId};
 
 use super::narrow::NarrowColumns;
-use super::parents::ParentResolver;
+use super::parents::{ParentResolver, PositionedSpan};
 use super::rollup::BlockRollupInput;
 use super::{BlockMeta, BlockOptions, TraceFlags};
 use crate::columns::{ColumnRow, ParentLocation};
@@ -33,22 +33,7 @@ use crate::term::{kind_byte, status_byte};
 /// The zstd level of small sections.
 const SECTION_LEVEL: i32 = 3;
 
-/// A span in its final place.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct PositionedSpan<'a> {
-    pub(super) bytes: &'a [u8],
-    pub(super) period: TimeInterval,
-    pub(super) span_id: [u8; 8],
-    pub(super) parent_id: [u8; 8],
-    pub(super) kind: i32,
-    pub(super) status: i32,
-    /// The block's ordinal.
-    pub(super) resource: u32,
-    /// The block's ordinal.
-    pub(super) scope: u32,
-}
-
-/// Collects a block.
+/// Builds the sections of a block, trace by trace.
 pub(super) struct BlockAssembler {
     meta: BlockMeta,
     has_rollup: bool,
@@ -56,7 +41,7 @@ pub(super) struct BlockAssembler {
     /// A rollup that also has spans that are not in the block.
     kept_rollup: Option<Vec<u8>>,
     removed: RemovedTraces,
-    /// The ordinals of the traces whose skeletons are stored.
+    /// The ordinals of the traces whose span trees are stored.
     open: Vec<usize>,
     pages: PagesWriter,
     traces: TraceTableWriter,
@@ -106,22 +91,21 @@ impl BlockAssembler {
         self.kept_rollup = Some(rollup);
     }
 
-    /// Names the traces that were removed from what the block replaces.
+    /// Records the traces that sampling removed from the blocks that this one replaces.
     pub(super) fn keep_removed(&mut self, removed: RemovedTraces) {
         self.removed = removed;
     }
 
-    /// Stores the skeletons of the traces with these ordinals, which ascend.
+    /// Stores the span trees of the traces with these ordinals, which ascend.
     pub(super) fn keep_span_trees(&mut self, open: Vec<usize>) {
         self.open = open;
     }
 
-    /// How many rows there are.
     pub(super) const fn rows(&self) -> u32 {
         self.rows
     }
 
-    /// The row of the next span, if `more` spans have room.
+    /// The row of the next span. Fails unless `more` spans fit.
     pub(super) fn next_row(&self, more: usize) -> Result<u32, BlockError> {
         if u64::from(self.rows) + more as u64 > ROWS_MAX {
             return Err(BlockError::Limit { what: "rows in a block", limit: ROWS_MAX });
@@ -144,46 +128,46 @@ impl BlockAssembler {
         &mut self.pages
     }
 
-    /// Appends a trace whose spans `carrier` has read, with their resources and scopes as ordinals
-    /// of this block. Its spans have `size` bytes.
-    pub(super) fn add_carried(
+    /// Appends the trace that `copier` has read, whose resource and scope ordinals are already
+    /// remapped to this block. Its spans have `size` bytes.
+    pub(super) fn add_copied_trace(
         &mut self,
         id: TraceId,
-        marks: TraceFlags,
+        flags: TraceFlags,
         size: usize,
-        carrier: &mut RowCopier,
+        copier: &mut RowCopier,
         terms: &mut TermStore,
-        guess: &mut KeyPredictor,
+        predictor: &mut KeyPredictor,
     ) -> Result<(), BlockError> {
-        let (start, _) = carrier.trace_position();
-        let place = self.begin_trace(id, start, carrier.rows().len())?;
+        let (start, _) = copier.trace_position();
+        let page_trace = self.begin_trace(id, start, copier.rows().len())?;
         let mut end = start;
-        for (row, carried) in (place.first_row..).zip(carrier.rows()) {
-            let columns = &carried.columns;
+        for (row, copied) in (page_trace.first_row..).zip(copier.rows()) {
+            let columns = &copied.columns;
             self.resources.add_row(columns.resource, row);
-            self.scopes.add_row(carried.scope, row);
+            self.scopes.add_row(copied.scope, row);
             let span_start = start.saturating_add(columns.start_in_trace);
             end = end.max(span_start.saturating_add(columns.duration));
         }
-        let count = |carried: &CopiedRow| {
-            let columns = &carried.columns;
+        let count = |copied: &CopiedRow| {
+            let columns = &copied.columns;
             (columns.resource, i32::from(columns.status) == status::ERROR)
         };
-        let counted = self.count_services(carrier.rows().iter().map(count));
-        let root = match carrier.rows().iter().position(|row| row.is_root) {
+        let counted = self.count_services(copier.rows().iter().map(count));
+        let root = match copier.rows().iter().position(|row| row.is_root) {
             Some(at) => {
-                let resource = carrier.rows()[at].columns.resource;
-                let name = self.traces.texts.intern(carrier.name(at)?);
+                let resource = copier.rows()[at].columns.resource;
+                let name = self.traces.texts.intern(copier.name(at)?);
                 Some((self.services[resource as usize], name))
             }
             None => None,
         };
-        let page = carrier.write_rows(&place, size, &mut self.pages, terms, guess)?;
-        self.end_trace(&place, marks, page, end, root, counted);
+        let page = copier.write_rows(&page_trace, size, &mut self.pages, terms, predictor)?;
+        self.end_trace(&page_trace, flags, page, end, root, counted);
         Ok(())
     }
 
-    /// The place of a trace that begins now.
+    /// Assigns an ordinal and rows to the next trace.
     fn begin_trace(
         &mut self,
         id: TraceId,
@@ -198,29 +182,29 @@ impl BlockAssembler {
         Ok(PageTrace { id, ordinal: to_u32(self.traces.traces.len()), start, first_row })
     }
 
-    /// Files a trace that has all its rows.
+    /// Adds a finished trace to the trace table.
     fn end_trace(
         &mut self,
-        place: &PageTrace,
-        marks: TraceFlags,
+        page_trace: &PageTrace,
+        flags: TraceFlags,
         page: u32,
         end: u64,
         root: Option<(u32, u32)>,
         (services, errors): (Range<usize>, u32),
     ) {
-        self.min_start = self.min_start.min(place.start);
+        self.min_start = self.min_start.min(page_trace.start);
         self.max_end = self.max_end.max(end);
         self.traces.traces.push(TraceTableInput {
-            id: place.id,
-            spans: self.rows - place.first_row,
+            id: page_trace.id,
+            spans: self.rows - page_trace.first_row,
             page,
-            start: place.start,
+            start: page_trace.start,
             end,
             root,
             errors,
             services,
-            split: marks.split,
-            weight: marks.weight,
+            split: flags.split,
+            weight: flags.weight,
         });
     }
 
@@ -229,7 +213,7 @@ impl BlockAssembler {
     pub(super) fn add_trace(
         &mut self,
         id: TraceId,
-        marks: TraceFlags,
+        flags: TraceFlags,
         spans: &[PositionedSpan<'_>],
     ) -> Result<(), BlockError> {
         if spans.is_empty() {
@@ -239,13 +223,13 @@ impl BlockAssembler {
             .iter()
             .map(|span| span.period)
             .fold(TimeInterval::default(), TimeInterval::covering);
-        let place = self.begin_trace(id, whole.start, spans.len())?;
+        let page_trace = self.begin_trace(id, whole.start, spans.len())?;
         self.parents.read(spans);
         let mut page_spans = Vec::with_capacity(spans.len());
-        for (at, (row, span)) in (place.first_row..).zip(spans).enumerate() {
+        for (at, (row, span)) in (page_trace.first_row..).zip(spans).enumerate() {
             self.resources.add_row(span.resource, row);
             self.scopes.add_row(span.scope, row);
-            let parent = self.parents.resolve(at, span, spans, place.first_row);
+            let parent = self.parents.resolve(at, span, spans, page_trace.first_row);
             let period = span.period.within(whole);
             let columns = ColumnRow {
                 span_id: span.span_id,
@@ -259,16 +243,17 @@ impl BlockAssembler {
             };
             page_spans.push(PageSpan { bytes: span.bytes, scope: span.scope, columns });
         }
-        let page = self.pages.add(&place, &page_spans)?;
+        let page = self.pages.add(&page_trace, &page_spans)?;
         let count = |span: &PositionedSpan<'_>| (span.resource, span.status == status::ERROR);
         let counted = self.count_services(spans.iter().map(count));
         let root = self.root(spans);
-        self.end_trace(&place, marks, page, whole.end, root, counted);
+        self.end_trace(&page_trace, flags, page, whole.end, root, counted);
         Ok(())
     }
 
-    /// Counts spans, of which resource and failure are given, by service in the order of the
-    /// services' names, and all errors.
+    /// Counts spans and errors per service, given the resource of each span and whether it failed.
+    /// Returns the range of the new entries, sorted by service name, and the total number of
+    /// errors.
     fn count_services(&mut self, spans: impl Iterator<Item = (u32, bool)>) -> (Range<usize>, u32) {
         self.counts.clear();
         let mut errors = 0;
@@ -291,7 +276,7 @@ impl BlockAssembler {
         (start..self.traces.services.len(), errors)
     }
 
-    /// Service and name of the root, chosen as the model does.
+    /// The service and name of the root span, chosen by [`RootRank`].
     fn root(&mut self, spans: &[PositionedSpan<'_>]) -> Option<(u32, u32)> {
         // The spans were read before, so this cannot fail.
         fn view<'a>(span: &PositionedSpan<'a>) -> Option<SpanView<'a>> {
@@ -400,7 +385,7 @@ impl BlockAssembler {
             max_end: self.max_end,
             footer_start: out.bytes.len() as u64,
             sections: out.sections,
-            // Both are worked out from the rest.
+            // `to_bytes` computes both.
             tail_length: 0,
             footer_length: 0,
         };
@@ -410,7 +395,7 @@ impl BlockAssembler {
     }
 }
 
-/// Sections one after the other.
+/// Concatenates sections and records their footer entries.
 #[derive(Default)]
 struct SectionBuffer {
     zstd: Compressor,
@@ -419,7 +404,7 @@ struct SectionBuffer {
 }
 
 impl SectionBuffer {
-    /// A section of parts that each have a checksum elsewhere.
+    /// Appends a section whose parts have their own checksums in the page directory.
     fn put_parts(&mut self, kind: SectionKind, mut parts: Vec<u8>) {
         let start = self.bytes.len() as u64;
         let raw_length = parts.len() as u64;

@@ -23,9 +23,9 @@ impl NarrowColumns {
         pages: &[PageEntry],
         traces: &[TraceTableInput],
     ) -> Result<NarrowColumns, BlockError> {
-        let of_rows =
+        let start_per_row =
             |trace: &TraceTableInput| std::iter::repeat_n(trace.start, trace.spans as usize);
-        let mut trace_starts = traces.iter().flat_map(of_rows);
+        let mut trace_starts = traces.iter().flat_map(start_per_row);
         let (mut seconds, mut resources, mut durations) =
             (StartSecondsWriter::default(), Vec::new(), Vec::new());
         for chunk in open_chunks(columns, pages)? {

@@ -1,9 +1,9 @@
 //! Chooses the *open* traces of a flush: those that probably have spans in another flush. The block
-//! stores their skeletons, so that rollups can count split traces without its index.
+//! stores their span trees, so that rollups can count split traces without its index.
 //!
 //! This is only a guess. A split trace that was not chosen is read from the index.
 
-/// A trace counts as finished once this part of all spans has arrived after its last one.
+/// A trace counts as finished once one in this many of all spans has arrived after its last one.
 const PAUSE_SHARE: u64 = 8;
 
 /// When the spans of each trace arrived. Time is measured in spans.
@@ -37,7 +37,7 @@ impl TraceArrivals {
 
     /// The ordinals of traces that are marked as split, or that have not been quiet for longer than
     /// other traces paused. Empty if they have more than `percent_max` percent of the spans.
-    pub(super) fn open(&self, percent_max: u8) -> Vec<usize> {
+    pub(super) fn open_ordinals(&self, percent_max: u8) -> Vec<usize> {
         let end = self.traces.iter().map(|trace| trace.last).max().unwrap_or(0);
         let since = end.saturating_sub(self.longest_pause.min(self.spans / PAUSE_SHARE));
         let is_open = |at: &usize| self.traces[*at].is_split || self.traces[*at].last >= since;
@@ -63,13 +63,13 @@ mod tests {
 
     #[test]
     fn traces_stay_open_as_long_as_others_have_paused() {
-        assert_eq!(arrivals(1).open(25), [0, 99]);
-        assert_eq!(arrivals(5).open(25), [0, 95, 96, 97, 98, 99]);
+        assert_eq!(arrivals(1).open_ordinals(25), [0, 99]);
+        assert_eq!(arrivals(5).open_ordinals(25), [0, 95, 96, 97, 98, 99]);
     }
 
     #[test]
     fn open_traces_are_a_small_part_or_none() {
-        assert_eq!(arrivals(100).open(100).len(), 1 + 26);
-        assert!(arrivals(100).open(25).is_empty());
+        assert_eq!(arrivals(100).open_ordinals(100).len(), 1 + 26);
+        assert!(arrivals(100).open_ordinals(25).is_empty());
     }
 }

@@ -1,16 +1,31 @@
-//! Finds the parent of each span among the spans of its trace, by the rule the model uses when it
-//! shows a trace.
+//! Finds the parent of each span among the spans of its trace, by the same rule as
+//! `Trace::unshare_span_ids`.
 
+use clew_model::TimeInterval;
 use clew_model::otlp::view::kind;
 
-use super::assemble::PositionedSpan;
 use crate::columns::ParentLocation;
 use crate::encoding::codec::to_u32;
 
-/// The spans of the current trace by id; reused for all traces.
+/// A span at its final row in the block.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct PositionedSpan<'a> {
+    pub(super) bytes: &'a [u8],
+    pub(super) period: TimeInterval,
+    pub(super) span_id: [u8; 8],
+    pub(super) parent_id: [u8; 8],
+    pub(super) kind: i32,
+    pub(super) status: i32,
+    /// Its ordinal in the output block.
+    pub(super) resource: u32,
+    /// Its ordinal in the output block.
+    pub(super) scope: u32,
+}
+
+/// The spans of the current trace by ID; reused for all traces.
 #[derive(Debug, Default)]
 pub(super) struct ParentResolver {
-    /// Span id and position, sorted.
+    /// Span ID and position, sorted.
     by_id: Vec<([u8; 8], u32)>,
 }
 
@@ -22,8 +37,8 @@ impl ParentResolver {
         self.by_id.sort_unstable();
     }
 
-    /// Positions of the spans with an id.
-    fn with_id(&self, id: [u8; 8]) -> impl Iterator<Item = usize> + '_ {
+    /// Positions of the spans with an ID.
+    fn positions_with_id(&self, id: [u8; 8]) -> impl Iterator<Item = usize> + '_ {
         let from = self.by_id.partition_point(|(other, _)| *other < id);
         let found = self.by_id.get(from..).unwrap_or_default();
         found.iter().take_while(move |(other, _)| *other == id).map(|(_, at)| *at as usize)
@@ -31,8 +46,8 @@ impl ParentResolver {
 
     /// Where the parent of the span at `at` is, if the trace's first span is at `first_row`.
     ///
-    /// A server span that shares its id with a client span is the client span's child. Children of
-    /// a shared id belong to the server span, unless only the client's resource reported them.
+    /// A server span that shares its ID with a client span is the client span's child. Children of
+    /// a shared ID belong to the server span, unless only the client's resource reported them.
     pub(super) fn resolve(
         &self,
         at: usize,
@@ -40,12 +55,12 @@ impl ParentResolver {
         spans: &[PositionedSpan<'_>],
         first_row: u32,
     ) -> ParentLocation {
-        let place = |at: usize| ParentLocation::Row(first_row.saturating_add(to_u32(at)));
+        let to_location = |at: usize| ParentLocation::Row(first_row.saturating_add(to_u32(at)));
         if span.kind == kind::SERVER
             && let Some((client, server)) = self.shared_id_spans(span.span_id, spans)
             && server == at
         {
-            return place(client);
+            return to_location(client);
         }
         if span.parent_id == [0; 8] {
             return ParentLocation::Root;
@@ -56,22 +71,20 @@ impl ParentResolver {
         if let Some((client, server)) = self.shared_id_spans(span.parent_id, spans) {
             let client_only =
                 spans[client].resource == span.resource && spans[server].resource != span.resource;
-            return place(if client_only { client } else { server });
+            return to_location(if client_only { client } else { server });
         }
-        self.with_id(span.parent_id).next().map_or(ParentLocation::Elsewhere, place)
+        self.positions_with_id(span.parent_id).next().map_or(ParentLocation::Elsewhere, to_location)
     }
 
-    /// The client and the server span of an id that both have.
+    /// The client and the server span of an ID that both have.
     fn shared_id_spans(&self, id: [u8; 8], spans: &[PositionedSpan<'_>]) -> Option<(usize, usize)> {
-        let first = |kind| self.with_id(id).find(|at| spans[*at].kind == kind);
+        let first = |kind| self.positions_with_id(id).find(|at| spans[*at].kind == kind);
         Some((first(kind::CLIENT)?, first(kind::SERVER)?))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use clew_model::TimeInterval;
-
     use super::*;
 
     fn span(id: u8, parent: u8, kind: i32, resource: u32) -> PositionedSpan<'static> {

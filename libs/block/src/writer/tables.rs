@@ -1,22 +1,22 @@
-//! From span tables to a block: brings the rows of all tables into final order and renumbers the
-//! terms they are interned under.
+//! Writes span tables as a block: sorts the rows of all tables, and maps their postings to the new
+//! row numbers.
 
 use clew_model::trace::{self, SpanVersion};
 use clew_model::{TimeInterval, TraceId};
 
-use super::assemble::{BlockAssembler, PositionedSpan};
+use super::assemble::BlockAssembler;
 use super::open_traces::TraceArrivals;
+use super::parents::PositionedSpan;
 use super::{BlockMeta, BlockOptions, TraceFlags};
 use crate::error::BlockError;
 use crate::index::{DROPPED, MappedTermStore};
 use crate::memtable::{SpanTable, SpanTableRow};
 
-/// A span table as far as it goes into a block.
+/// The prefix of a span table that is written to a block.
 #[derive(Debug, Clone, Copy)]
 pub struct TablePrefix<'a> {
-    /// The table.
     pub table: &'a SpanTable,
-    /// Rows at or above stay out.
+    /// Rows at or above this limit are not written.
     pub rows_max: u32,
 }
 
@@ -28,14 +28,14 @@ struct TableRowRef<'a> {
     row: &'a SpanTableRow,
 }
 
-/// Writes the spans of the tables as one block. A span that is there in several versions is
-/// written once, by the model's law. The same spans give the same bytes, however they are spread
-/// over tables and whatever order they arrived in, as far as resources appear in the same order.
-/// Only the choice of [open traces](BlockOptions::open_percent_max) depends on that order.
+/// Writes the spans of the tables as one block. Duplicate spans are resolved as in
+/// [`trace::Trace::merge`]. The same spans give the same bytes, however they are spread over tables
+/// and whatever order they arrived in, as long as resources appear in the same order. Only the
+/// choice of [open traces](BlockOptions::open_percent_max) depends on that order.
 ///
 /// # Errors
-/// [`BlockError::Limit`] when there are too many rows, [`BlockError::Engine`] when the index or
-/// the compressor fails.
+/// [`BlockError::Limit`] when there are too many rows, [`BlockError::Engine`] when the index or the
+/// compressor fails.
 pub fn write_block(
     tables: &[TablePrefix<'_>],
     options: &BlockOptions,
@@ -49,7 +49,7 @@ pub fn write_block(
         }
     }
     fragments.sort_unstable();
-    let mut order = TableRowMapping::new(tables);
+    let mut mapping = TableRowMapping::new(tables);
     let (mut sources, mut arrivals) = (Vec::new(), TraceArrivals::default());
     let mut spans = Vec::new();
     for same in fragments.chunk_by(|a, b| a.0 == b.0) {
@@ -64,7 +64,7 @@ pub fn write_block(
         }
         let Some((id, ..)) = same.first() else { continue };
         let split = same.iter().any(|fragment| fragment.3);
-        arrivals.add(sources.iter().map(|source| order.arrival(source)), split);
+        arrivals.add(sources.iter().map(|source| mapping.arrival(source)), split);
         drop_duplicates(tables, &mut sources);
         let periods = sources.iter().map(|source| source.row.period);
         let whole = periods.fold(TimeInterval::default(), TimeInterval::covering);
@@ -75,14 +75,14 @@ pub fn write_block(
         let first_row = assembler.next_row(sources.len())?;
         spans.clear();
         for (row, source) in (first_row..).zip(&sources) {
-            spans.push(order.assign_row(&mut assembler, source, row));
+            spans.push(mapping.assign_row(&mut assembler, source, row));
         }
         assembler.add_trace(*id, TraceFlags { split, ..TraceFlags::default() }, &spans)?;
     }
-    assembler.keep_span_trees(arrivals.open(options.open_percent_max));
+    assembler.keep_span_trees(arrivals.open_ordinals(options.open_percent_max));
     let stores: Vec<MappedTermStore<'_>> = tables
         .iter()
-        .zip(&order.renumbered)
+        .zip(&mapping.renumbered)
         .map(|(part, renumbered)| MappedTermStore {
             terms: part.table.terms(),
             renumbered: Some(renumbered),
@@ -92,7 +92,7 @@ pub fn write_block(
     assembler.finish(&stores)
 }
 
-/// Where the rows and the records of each table go in the block.
+/// Maps the rows, resources and scopes of each table to those of the block.
 struct TableRowMapping<'a> {
     tables: &'a [TablePrefix<'a>],
     renumbered: Vec<Vec<u32>>,
@@ -113,22 +113,22 @@ impl<'a> TableRowMapping<'a> {
         }
     }
 
-    /// How many rows arrived before one.
+    /// The position of a row in arrival order, across all tables.
     fn arrival(&self, source: &TableRowRef<'_>) -> u64 {
         let earlier = self.renumbered[..source.table].iter().map(|rows| rows.len() as u64);
         earlier.sum::<u64>() + u64::from(source.at)
     }
 
-    /// Gives a row its place in the block.
+    /// Assigns a block row to a table row.
     fn assign_row(
         &mut self,
         assembler: &mut BlockAssembler,
         source: &TableRowRef<'a>,
-        place: u32,
+        block_row: u32,
     ) -> PositionedSpan<'a> {
         let row = source.row;
         let table = self.tables[source.table].table;
-        self.renumbered[source.table][source.at as usize] = place;
+        self.renumbered[source.table][source.at as usize] = block_row;
         let resource = &mut self.resources[source.table][row.resource as usize];
         let scope = &mut self.scopes[source.table][row.scope as usize];
         if *resource == DROPPED || *scope == DROPPED {
@@ -150,8 +150,7 @@ impl<'a> TableRowMapping<'a> {
     }
 }
 
-/// Leaves one row per span identity. Finding out that there is no duplicate is all that most
-/// traces need.
+/// Keeps one row per span identity. Most traces have no duplicates, and return early.
 fn drop_duplicates(tables: &[TablePrefix<'_>], sources: &mut Vec<TableRowRef<'_>>) {
     let identity = |source: &TableRowRef<'_>| (source.row.span_id, source.row.kind);
     sources.sort_unstable_by_key(|source| (identity(source), source.table, source.at));
@@ -169,7 +168,7 @@ fn drop_duplicates(tables: &[TablePrefix<'_>], sources: &mut Vec<TableRowRef<'_>
     *sources = kept;
 }
 
-/// Whether the model keeps `a` when `b` is another version of the same span.
+/// Whether a merge keeps `a` when `b` is another version of the same span.
 fn is_preferred(tables: &[TablePrefix<'_>], a: &TableRowRef<'_>, b: &TableRowRef<'_>) -> bool {
     let version = |source: &TableRowRef<'_>| {
         let (table, row) = (tables[source.table].table, source.row);

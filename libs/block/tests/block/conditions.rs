@@ -61,7 +61,7 @@ fn number() -> impl Strategy<Value = f64> + Clone {
     select(vec![-1.0, -0.5, 0.0, 0.5, 5.0, 499.5, 500.0, 9_007_199_254_740_992.0, 1e300])
 }
 
-fn test() -> impl Strategy<Value = ValuePredicate> {
+fn predicate() -> impl Strategy<Value = ValuePredicate> {
     let shared = text().prop_map(Arc::from).boxed();
     let pattern =
         select(vec!["^(?s:a.*)$", "^(?s:.*t)$", "^(?s:)$", "^(?s:GET|500)$", "^(?s:.*)$"]);
@@ -83,5 +83,5 @@ fn test() -> impl Strategy<Value = ValuePredicate> {
 }
 
 pub(crate) fn condition() -> impl Strategy<Value = FieldCondition> {
-    (field(), test()).prop_map(|(field, test)| FieldCondition { field, test })
+    (field(), predicate()).prop_map(|(field, test)| FieldCondition { field, test })
 }

@@ -1,4 +1,4 @@
-//! Damaged blocks are errors, never panics and never other answers.
+//! A damaged block causes an error, never a panic or a different result.
 
 use bytes::Bytes;
 use clew_block::{Block, BlockError, BlockFooter, SpanTable, TablePrefix, write_block};
@@ -25,7 +25,7 @@ fn read_all(bytes: &Bytes) -> Result<(Vec<Trace>, String), BlockError> {
     for entry in opened.search.traces().entries() {
         traces.extend(opened.trace(&entry.id())?);
     }
-    let mut answers =
+    let mut results =
         format!("{:?} {:?}", opened.block.split_ids(), opened.search.tag_names(None)?);
     for field in [
         ScopedField::Attribute(AttributeScope::Span, "http.status_code".into()),
@@ -33,22 +33,22 @@ fn read_all(bytes: &Bytes) -> Result<(Vec<Trace>, String), BlockError> {
         ScopedField::Intrinsic(Intrinsic::Name),
     ] {
         let condition = FieldCondition { field: field.clone(), test: ValuePredicate::Exists };
-        answers += &format!("{:?}", opened.search.lookup(&condition)?);
+        results += &format!("{:?}", opened.search.lookup(&condition)?);
         opened.search.tag_values(&field, None, &mut |value| {
-            answers += &format!("{value:?}");
+            results += &format!("{value:?}");
             std::ops::ControlFlow::Continue(())
         })?;
     }
     for row in 0..opened.search.row_count() {
-        answers += &format!("{:?}", opened.search.row_start_end(row));
-        answers += &format!("{:?}", opened.search.columns().parent(row));
+        results += &format!("{:?}", opened.search.row_start_end(row));
+        results += &format!("{:?}", opened.search.columns().parent(row));
     }
-    Ok((traces, answers))
+    Ok((traces, results))
 }
 
-fn same_or_error(damaged: &Bytes, sound: &(Vec<Trace>, String)) {
+fn assert_same_or_error(damaged: &Bytes, intact: &(Vec<Trace>, String)) {
     match read_all(damaged) {
-        Ok(read) => assert_eq!(&read, sound),
+        Ok(read) => assert_eq!(&read, intact),
         Err(error) => {
             assert!(matches!(error.kind(), ErrorKind::Corrupt | ErrorKind::Internal), "{error}")
         }
@@ -57,23 +57,23 @@ fn same_or_error(damaged: &Bytes, sound: &(Vec<Trace>, String)) {
 
 #[test]
 fn every_flipped_byte_is_noticed() {
-    let sound = block();
-    let expected = read_all(&sound).unwrap();
+    let intact = block();
+    let expected = read_all(&intact).unwrap();
     assert!(!expected.0.is_empty());
-    for at in 0..sound.len() {
+    for at in 0..intact.len() {
         for flip in [0x01, 0x80, 0xff] {
-            let mut damaged = sound.to_vec();
+            let mut damaged = intact.to_vec();
             damaged[at] ^= flip;
-            same_or_error(&Bytes::from(damaged), &expected);
+            assert_same_or_error(&Bytes::from(damaged), &expected);
         }
     }
 }
 
 #[test]
 fn every_truncation_is_noticed() {
-    let sound = block();
-    for length in 0..sound.len() {
-        assert!(read_all(&sound.slice(..length)).is_err(), "{length}");
+    let intact = block();
+    for length in 0..intact.len() {
+        assert!(read_all(&intact.slice(..length)).is_err(), "{length}");
     }
 }
 
@@ -84,14 +84,14 @@ proptest! {
         prop_assert!(Block::open(&Bytes::from(bytes)).is_err());
     }
 
-    /// Sections with right checksums and wrong content, as no accident makes them.
+    /// Forged content with a valid checksum, which random damage does not produce.
     #[test]
     fn forged_footers_are_refused_or_read(
         at in 0usize..400, value: u8, cut in 0usize..40,
     ) {
-        let sound = block();
-        let mut bytes = sound.to_vec();
-        let footer = BlockFooter::parse(&sound).unwrap();
+        let intact = block();
+        let mut bytes = intact.to_vec();
+        let footer = BlockFooter::parse(&intact).unwrap();
         let start = usize::try_from(footer.footer_start).unwrap();
         let trailer = bytes.len() - clew_block::TRAILER_BYTES;
         let at = start + at % (trailer - start);

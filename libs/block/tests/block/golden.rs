@@ -13,11 +13,11 @@ use clew_traceql::value::{SpanStatus, Static};
 
 use crate::naive::merged;
 use crate::round_trip::{OPTIONS, meta, open};
-use crate::spans::{Any, Attributes, Batch, Span, traces_data};
+use crate::spans::{AttributeValue, Batch, TestAttributes, TestSpan, traces_data};
 
-/// As the first writer of the format left it, with the ids of absent parents, with an index
-/// directory, with a rollup, with plain sums in it, with narrow columns, with distances in
-/// histograms, and with skeletons, as it is written now.
+/// Blocks from each revision of the writer: the first, then with external parent IDs, an index
+/// directory, a rollup, plain sums in it, narrow columns, delta-encoded histograms, and span trees.
+/// The last is the current one.
 const GOLDEN: [&[u8]; 8] = [
     include_bytes!("../golden/v2.block"),
     include_bytes!("../golden/v2-absent-parents.block"),
@@ -29,16 +29,16 @@ const GOLDEN: [&[u8]; 8] = [
     include_bytes!("../golden/v2-skeletons.block"),
 ];
 
-fn text(text: &str) -> Any {
-    Any::Text(text.to_owned())
+fn text(text: &str) -> AttributeValue {
+    AttributeValue::Text(text.to_owned())
 }
 
-fn attributes(pairs: &[(&str, Any)]) -> Attributes {
+fn attributes(pairs: &[(&str, AttributeValue)]) -> TestAttributes {
     pairs.iter().map(|(key, value)| ((*key).to_owned(), value.clone())).collect()
 }
 
-fn span(trace: u8, id: u8, parent: u8, name: &str) -> Span {
-    Span {
+fn span(trace: u8, id: u8, parent: u8, name: &str) -> TestSpan {
+    TestSpan {
         trace,
         id,
         parent,
@@ -49,14 +49,14 @@ fn span(trace: u8, id: u8, parent: u8, name: &str) -> Span {
         status: i32::from(id == 2) * 2,
         message: if id == 2 { "it broke".to_owned() } else { String::new() },
         attributes: attributes(&[
-            ("http.status_code", Any::Int(200 + i64::from(id))),
+            ("http.status_code", AttributeValue::Int(200 + i64::from(id))),
             ("http.method", text("GET")),
-            ("ratio", Any::Double(0.5)),
-            ("tags", Any::Array(vec![text("x"), Any::Int(7)])),
+            ("ratio", AttributeValue::Double(0.5)),
+            ("tags", AttributeValue::Array(vec![text("x"), AttributeValue::Int(7)])),
             ("long", text(&"l".repeat(300))),
         ]),
         events: vec![("exception".to_owned(), attributes(&[("message", text("no"))]))],
-        links: vec![attributes(&[("why", Any::Bool(true))])],
+        links: vec![attributes(&[("why", AttributeValue::Bool(true))])],
     }
 }
 
@@ -65,7 +65,11 @@ pub(crate) fn small_batches() -> Vec<Batch> {
     let batch = |service: &str, spans| Batch {
         resource: attributes(&[("service.name", text(service)), ("pod", text("p-1"))]),
         schema_url: "https://opentelemetry.io/schemas/1.26.0".to_owned(),
-        scope: ("lib".to_owned(), "1.0".to_owned(), attributes(&[("scope.key", Any::Int(1))])),
+        scope: (
+            "lib".to_owned(),
+            "1.0".to_owned(),
+            attributes(&[("scope.key", AttributeValue::Int(1))]),
+        ),
         spans,
     };
     vec![
@@ -77,7 +81,7 @@ pub(crate) fn small_batches() -> Vec<Batch> {
     ]
 }
 
-fn written() -> Vec<u8> {
+fn write_golden_block() -> Vec<u8> {
     let mut table = SpanTable::new(99);
     table.push(&traces_data(&small_batches())).unwrap();
     table.mark_split(1);
@@ -87,13 +91,13 @@ fn written() -> Vec<u8> {
 
 #[test]
 fn the_first_format_is_still_read() {
-    GOLDEN.into_iter().for_each(is_read);
+    GOLDEN.into_iter().for_each(assert_readable);
 }
 
 #[test]
 fn the_ids_of_absent_parents_are_there_since_they_are_written() {
-    type Known = Vec<(Option<ParentLocation>, Option<[u8; 8]>)>;
-    let absent: [Known; 8] = GOLDEN.map(|golden| {
+    type ParentInfos = Vec<(Option<ParentLocation>, Option<[u8; 8]>)>;
+    let absent: [ParentInfos; 8] = GOLDEN.map(|golden| {
         let opened = open(&Bytes::from_static(golden)).unwrap();
         let columns = opened.search.columns();
         let known = |row| (columns.parent(row), columns.absent_parent(row));
@@ -111,7 +115,7 @@ fn section(golden: &'static [u8], range: Option<Range<u64>>) -> Bytes {
     Bytes::from_static(&golden[start..end])
 }
 
-fn rollup_of(golden: &'static [u8]) -> Rollup {
+fn read_rollup(golden: &'static [u8]) -> Rollup {
     let block = open(&Bytes::from_static(golden)).unwrap().block;
     let stored = block.rollup(&section(golden, block.rollup_range())).unwrap();
     Rollup::decode(&stored, &RollupSelection::ALL).unwrap()
@@ -119,22 +123,22 @@ fn rollup_of(golden: &'static [u8]) -> Rollup {
 
 #[test]
 fn all_encodings_give_the_same_rollup() {
-    let [first, later @ ..] = [GOLDEN[3], GOLDEN[4], GOLDEN[6], GOLDEN[7]].map(rollup_of);
+    let [first, later @ ..] = [GOLDEN[3], GOLDEN[4], GOLDEN[6], GOLDEN[7]].map(read_rollup);
     assert!(!first.is_empty());
     later.iter().for_each(|later| assert_eq!(*later, first));
 }
 
 /// The second trace is marked as split, and its last span arrived last. The first has finished.
 #[test]
-fn stored_skeletons_count_like_the_spans() {
+fn stored_span_trees_give_the_same_rollup_as_spans() {
     let block = open(&Bytes::from_static(GOLDEN[7])).unwrap().block;
     let stored = block.read_span_trees(&section(GOLDEN[7], block.span_trees_range())).unwrap();
-    let skeletons = Arc::new(SpanTrees::decode(&stored).unwrap());
-    assert!(skeletons.ids().eq(block.split_ids().ids()));
-    let mut counter = RollupBuilder::new(RollupSelection::ALL);
-    assert_eq!(counter.add_span_trees(&[skeletons], |_| true), []);
-    let mut rest = rollup_of(GOLDEN[7]);
-    rest.subtract(&counter.take());
+    let span_trees = Arc::new(SpanTrees::decode(&stored).unwrap());
+    assert!(span_trees.ids().eq(block.split_ids().ids()));
+    let mut builder = RollupBuilder::new(RollupSelection::ALL);
+    assert_eq!(builder.add_span_trees(&[span_trees], |_| true), []);
+    let mut rest = read_rollup(GOLDEN[7]);
+    rest.subtract(&builder.take());
     let spans = rest.minutes().flat_map(|(_, series)| series).filter_map(|(series, stats)| {
         let RollupSeries::Operation { name, .. } = series else { return None };
         Some((&**name, stats.count))
@@ -142,7 +146,7 @@ fn stored_skeletons_count_like_the_spans() {
     assert_eq!(BTreeSet::from_iter(spans), [("GET /", 1), ("SELECT", 1), ("render", 1)].into());
 }
 
-fn is_read(golden: &'static [u8]) {
+fn assert_readable(golden: &'static [u8]) {
     let opened = open(&Bytes::from_static(golden)).unwrap();
     let traces: Vec<Trace> = merged(&[traces_data(&small_batches())]);
     assert_eq!(opened.block.footer().tenant.as_str(), "tenant");
@@ -173,11 +177,11 @@ fn is_read(golden: &'static [u8]) {
     assert_eq!(rows(long, ValuePredicate::Equals(Static::String("l".repeat(300).into()))).len(), 5);
 }
 
-/// Fails when the format changes, and when the compressor is updated. In the second case the
-/// file stays as it is, as a block of the release before, and this test gets a new one beside it.
+/// Fails when the format changes, and when the compressor is updated. In the second case, keep the
+/// old file as a block of the previous release, and add a new one.
 #[test]
 fn the_same_spans_give_the_same_bytes() {
-    let written = written();
+    let written = write_golden_block();
     if Some(written.as_slice()) != GOLDEN.last().copied() {
         let path = concat!(env!("CARGO_TARGET_TMPDIR"), "/v2.block");
         std::fs::write(path, &written).unwrap();

@@ -1,4 +1,4 @@
-//! The laws of tables and blocks, checked against a naive model on random traces.
+//! Properties of tables and blocks, checked against a naive model on random traces.
 
 #![allow(clippy::unwrap_used, clippy::cast_possible_truncation, reason = "tests may fail")]
 

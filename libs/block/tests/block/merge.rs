@@ -1,5 +1,5 @@
-//! A merge of blocks holds what the blocks hold, whatever is in which; and what it writes is, to
-//! the last byte, what the spans themselves would have given.
+//! A merge has the spans of all its inputs, however they are distributed, and its output is
+//! byte-identical to a block written from those spans.
 
 use bytes::Bytes;
 use clew_block::{
@@ -23,7 +23,7 @@ const WIDE: BlockOptions = BlockOptions {
     open_percent_max: 0,
 };
 
-fn block_with(buffer: &Bytes, split: bool, options: &BlockOptions) -> Bytes {
+fn build_block_with(buffer: &Bytes, split: bool, options: &BlockOptions) -> Bytes {
     let mut table = SpanTable::new(1);
     let pushed = table.push(buffer).unwrap();
     if split {
@@ -35,18 +35,17 @@ fn block_with(buffer: &Bytes, split: bool, options: &BlockOptions) -> Bytes {
     Bytes::from(write_block(&[rows], options, meta()).unwrap())
 }
 
-fn block_of(buffer: &Bytes, split: bool) -> Bytes {
-    block_with(buffer, split, &OPTIONS)
+fn build_block(buffer: &Bytes, split: bool) -> Bytes {
+    build_block_with(buffer, split, &OPTIONS)
 }
 
-/// What came out of a merge.
-struct Outcome {
+struct MergeOutcome {
     traces: Vec<Trace>,
     split: Vec<TraceId>,
     duplicates: u64,
-    /// Traces that one place held.
+    /// The number of traces that lay in a single page.
     stored: usize,
-    /// What a writer made of it.
+    /// The block that was written from the merge.
     written: Bytes,
 }
 
@@ -55,7 +54,7 @@ fn merge_with(
     blocks: &[Bytes],
     keep: impl Fn(&TraceId) -> bool,
     options: &BlockOptions,
-) -> Outcome {
+) -> MergeOutcome {
     let opened = blocks.iter().map(|block| Block::open(block).unwrap()).collect();
     let mut merge = BlockMerger::new(opened);
     let mut writer = BlockWriter::new(options, meta(), 5).unwrap();
@@ -65,11 +64,11 @@ fn merge_with(
         match merge.step().unwrap() {
             MergeStep::End => {
                 let written = Bytes::from(writer.finish().unwrap());
-                return Outcome { traces, split, duplicates, stored, written };
+                return MergeOutcome { traces, split, duplicates, stored, written };
             }
             MergeStep::Trace(merged) => {
-                let marks = TraceFlags { split: merged.split, ..TraceFlags::default() };
-                writer.push_merged(&merged, marks).unwrap();
+                let flags = TraceFlags { split: merged.split, ..TraceFlags::default() };
+                writer.push_merged(&merged, flags).unwrap();
                 if merged.split {
                     split.push(merged.id);
                 }
@@ -79,29 +78,30 @@ fn merge_with(
                 assert_eq!((trace.id, trace.spans.len()), (merged.id, merged.spans));
                 traces.push(trace);
             }
-            MergeStep::Pages(wanted) => {
-                for place in wanted {
-                    let (bytes, block) = (&blocks[place.input], merge.block(place.input).unwrap());
-                    let entry = &block.pages().entries()[place.page];
+            MergeStep::Pages(requests) => {
+                for request in requests {
+                    let (bytes, block) =
+                        (&blocks[request.input], merge.block(request.input).unwrap());
+                    let entry = &block.pages().entries()[request.page];
                     let columns = slice(bytes, &entry.columns);
-                    let page = block.page(place.page, &slice(bytes, &entry.bytes), &columns);
-                    merge.supply(place.input, page.unwrap(), |id, _| keep(id)).unwrap();
+                    let page = block.page(request.page, &slice(bytes, &entry.bytes), &columns);
+                    merge.supply(request.input, page.unwrap(), |id, _| keep(id)).unwrap();
                 }
             }
         }
     }
 }
 
-fn merge(blocks: &[Bytes], keep: impl Fn(&TraceId) -> bool) -> Outcome {
+fn merge(blocks: &[Bytes], keep: impl Fn(&TraceId) -> bool) -> MergeOutcome {
     merge_with(blocks, keep, &OPTIONS)
 }
 
-/// A block of the traces themselves.
+/// Writes a block from decoded traces.
 fn write_with(traces: &[Trace], split: &[TraceId], options: &BlockOptions) -> Bytes {
     let mut writer = BlockWriter::new(options, meta(), 3).unwrap();
     for trace in traces {
-        let marks = TraceFlags { split: split.contains(&trace.id), ..TraceFlags::default() };
-        writer.push_trace(trace, marks).unwrap();
+        let flags = TraceFlags { split: split.contains(&trace.id), ..TraceFlags::default() };
+        writer.push_trace(trace, flags).unwrap();
     }
     Bytes::from(writer.finish().unwrap())
 }
@@ -110,7 +110,7 @@ fn write(traces: &[Trace]) -> Bytes {
     write_with(traces, &[], &OPTIONS)
 }
 
-fn buffers(batches: &[Batch]) -> Vec<Bytes> {
+fn encode_batches(batches: &[Batch]) -> Vec<Bytes> {
     batches.chunks(2).map(traces_data).collect()
 }
 
@@ -119,11 +119,11 @@ proptest! {
 
     #[test]
     fn a_merge_holds_what_its_blocks_hold(batches in batches(), marked: u8) {
-        let buffers = buffers(&batches);
+        let buffers = encode_batches(&batches);
         let is_marked = |at: usize| marked & (1 << (at % 8)) != 0;
         let blocks: Vec<Bytes> =
-            buffers.iter().enumerate().map(|(at, buffer)| block_of(buffer, is_marked(at))).collect();
-        let Outcome { traces, split, duplicates, .. } = merge(&blocks, |_| true);
+            buffers.iter().enumerate().map(|(at, buffer)| build_block(buffer, is_marked(at))).collect();
+        let MergeOutcome { traces, split, duplicates, .. } = merge(&blocks, |_| true);
         let expected = merged(&buffers);
         prop_assert_eq!(&traces, &expected);
         let had: usize = buffers
@@ -133,17 +133,17 @@ proptest! {
             .sum();
         let has: usize = traces.iter().map(|trace| trace.spans.len()).sum();
         prop_assert_eq!(duplicates, (had - has) as u64);
-        let mut marks: Vec<TraceId> = blocks
+        let mut flags: Vec<TraceId> = blocks
             .iter()
             .flat_map(|block| Block::open(block).unwrap().split_ids().ids().to_vec())
             .collect();
-        marks.sort_unstable();
-        marks.dedup();
-        prop_assert_eq!(split, marks);
+        flags.sort_unstable();
+        flags.dedup();
+        prop_assert_eq!(split, flags);
         let mut reversed = blocks.clone();
         reversed.reverse();
         prop_assert_eq!(&merge(&reversed, |_| true).traces, &traces);
-        // What is written of it can be merged again, and nothing changes.
+        // Merging the output again changes nothing.
         let again = write(&traces);
         let opened = open(&again).unwrap();
         for trace in &traces {
@@ -155,9 +155,9 @@ proptest! {
     }
 
     #[test]
-    fn what_is_left_out_is_nowhere(batches in batches(), which: u8) {
-        let buffers = buffers(&batches);
-        let blocks: Vec<Bytes> = buffers.iter().map(|buffer| block_of(buffer, false)).collect();
+    fn filtered_traces_are_dropped(batches in batches(), which: u8) {
+        let buffers = encode_batches(&batches);
+        let blocks: Vec<Bytes> = buffers.iter().map(|buffer| build_block(buffer, false)).collect();
         let keep = |id: &TraceId| (id.0[15] ^ which) & 3 != 0;
         let mut expected = merged(&buffers);
         expected.retain(|trace| keep(&trace.id));
@@ -168,24 +168,24 @@ proptest! {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(256))]
 
-    /// Fragments, duplicates, traces that are left out, pages of other sizes: whatever is carried
-    /// over or put together gives the bytes of a fresh block, index included, so all answers too.
+    /// With fragments, duplicates, filtered traces and different page sizes, both copying and
+    /// decoding give the bytes of a fresh block, including its index.
     #[test]
-    fn what_a_merge_writes_is_what_its_spans_would_give(
+    fn a_merge_writes_the_same_bytes_as_a_fresh_block(
         parts in proptest::collection::vec(batches(), 1..4), which: u8, marked: bool,
         wide_in: bool, wide_out: bool,
     ) {
         let options = |wide| if wide { WIDE } else { OPTIONS };
         let blocks: Vec<Bytes> = parts
             .iter()
-            .map(|batches| block_with(&traces_data(batches), marked, &options(wide_in)))
+            .map(|batches| build_block_with(&traces_data(batches), marked, &options(wide_in)))
             .collect();
         let keep = |id: &TraceId| (id.0[15] ^ which) & 7 != 0;
-        let Outcome { traces, split, written, .. } = merge_with(&blocks, keep, &options(wide_out));
+        let MergeOutcome { traces, split, written, .. } = merge_with(&blocks, keep, &options(wide_out));
         let fresh = write_with(&traces, &split, &options(wide_out));
         prop_assert!(written == fresh, "the blocks differ");
-        // Once more, of what was carried over.
-        let Outcome { written, .. } = merge_with(&[written], |_| true, &options(wide_in));
+        // Merge the copied block once more.
+        let MergeOutcome { written, .. } = merge_with(&[written], |_| true, &options(wide_in));
         prop_assert!(written == write_with(&traces, &split, &options(wide_in)), "the blocks differ");
     }
 }
@@ -254,16 +254,16 @@ fn full_span(trace: u8, id: u8) -> Vec<u8> {
 }
 
 #[test]
-fn every_field_is_carried_over() {
+fn every_field_is_copied() {
     let block = |traces: std::ops::Range<u8>| {
         let spans = message(|out| {
             for trace in traces {
                 (1..40).for_each(|id| put_bytes_field(out, 2, &full_span(trace, id)));
             }
         });
-        let of_resource = message(|out| put_bytes_field(out, 2, &spans));
-        let data = message(|out| put_bytes_field(out, 1, &of_resource));
-        block_with(&Bytes::from(data), false, &BlockOptions::default())
+        let resource_spans = message(|out| put_bytes_field(out, 2, &spans));
+        let data = message(|out| put_bytes_field(out, 1, &resource_spans));
+        build_block_with(&Bytes::from(data), false, &BlockOptions::default())
     };
     let blocks = [block(1..40), block(40..80), block(80..83)];
     let options = BlockOptions { page_bytes: 64 << 10, ..BlockOptions::default() };
@@ -278,7 +278,7 @@ fn every_field_is_carried_over() {
 }
 
 #[test]
-fn nothing_merges_to_nothing() {
+fn merging_empty_inputs_gives_no_traces() {
     assert!(matches!(BlockMerger::new(Vec::new()).step(), Ok(MergeStep::End)));
     let empty = write(&[]);
     assert_eq!(merge(&[empty.clone(), empty], |_| true).traces, []);

@@ -11,16 +11,16 @@ use clew_model::wire::WireError;
 use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate};
 use clew_traceql::value::{SpanKind, SpanStatus, Static};
 
-/// One value of a field: something to compare, or something that is only there.
+/// One value of a field: comparable, or only known to exist.
 #[derive(Debug, Clone)]
-pub(crate) enum Value {
+pub(crate) enum FieldValue {
     Comparable(Static),
     Opaque,
 }
 
-/// What the model says of a span and a condition.
+/// The expected result of a condition on a span.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Verdict {
+pub(crate) struct Expectation {
     /// Some value passes, whichever of repeated keys counts.
     pub(crate) may_pass: bool,
     /// The value that counts passes for certain.
@@ -33,26 +33,26 @@ pub(crate) fn evaluate(
     record: &SpanRecord,
     trace: &TraceSummary,
     condition: &FieldCondition,
-) -> Verdict {
+) -> Expectation {
     let Some(groups) = values(record, trace, &condition.field) else {
-        return Verdict { may_pass: true, passes: false, unknown: true };
+        return Expectation { may_pass: true, passes: false, unknown: true };
     };
-    let pass = |value: &Value| test(value, &condition.test);
-    Verdict {
+    let pass = |value: &FieldValue| passes_predicate(value, &condition.test);
+    Expectation {
         may_pass: groups.iter().flatten().any(pass),
         passes: groups.first().is_some_and(|first| {
             first.iter().any(|value| {
                 pass(value)
                     && !(matches!(condition.test, ValuePredicate::Exists)
-                        && matches!(value, Value::Opaque))
+                        && matches!(value, FieldValue::Opaque))
             })
         }),
         unknown: false,
     }
 }
 
-fn texts(text: &str) -> Option<Vec<Vec<Value>>> {
-    Some(vec![vec![Value::Comparable(Static::String(text.into()))]])
+fn string_values(text: &str) -> Option<Vec<Vec<FieldValue>>> {
+    Some(vec![vec![FieldValue::Comparable(Static::String(text.into()))]])
 }
 
 /// The values of a field; each group stems from one attribute, and the first group counts.
@@ -60,30 +60,33 @@ pub(crate) fn values(
     record: &SpanRecord,
     trace: &TraceSummary,
     field: &ScopedField,
-) -> Option<Vec<Vec<Value>>> {
+) -> Option<Vec<Vec<FieldValue>>> {
     let span = SpanView::parse(&record.bytes).unwrap();
-    let of = |key: &str, pairs: &mut dyn Iterator<Item = Result<KeyValueView<'_>, WireError>>| {
-        Some(
-            pairs
-                .map(|pair| pair.unwrap())
-                .filter(|pair| pair.key == key)
-                .map(|pair| attribute(&pair.value))
-                .collect(),
-        )
-    };
+    let values_for_key =
+        |key: &str, pairs: &mut dyn Iterator<Item = Result<KeyValueView<'_>, WireError>>| {
+            Some(
+                pairs
+                    .map(|pair| pair.unwrap())
+                    .filter(|pair| pair.key == key)
+                    .map(|pair| attribute(&pair.value))
+                    .collect(),
+            )
+        };
     match field {
-        ScopedField::Attribute(AttributeScope::Span, key) => of(key, &mut span.attributes()),
+        ScopedField::Attribute(AttributeScope::Span, key) => {
+            values_for_key(key, &mut span.attributes())
+        }
         ScopedField::Attribute(AttributeScope::Resource, key) => {
-            of(key, &mut resource_attributes(&record.resource.bytes))
+            values_for_key(key, &mut resource_attributes(&record.resource.bytes))
         }
         ScopedField::Attribute(AttributeScope::Instrumentation, key) => {
-            of(key, &mut ScopeView::parse(&record.scope.bytes).unwrap().attributes())
+            values_for_key(key, &mut ScopeView::parse(&record.scope.bytes).unwrap().attributes())
         }
         ScopedField::Attribute(AttributeScope::Event, key) => {
-            of(key, &mut span.events().flat_map(|event| event.unwrap().attributes()))
+            values_for_key(key, &mut span.events().flat_map(|event| event.unwrap().attributes()))
         }
         ScopedField::Attribute(AttributeScope::Link, key) => {
-            of(key, &mut span.links().flat_map(|link| link.unwrap().attributes()))
+            values_for_key(key, &mut span.links().flat_map(|link| link.unwrap().attributes()))
         }
         ScopedField::Intrinsic(intrinsic) => intrinsic_values(record, &span, trace, *intrinsic),
     }
@@ -94,12 +97,12 @@ fn intrinsic_values(
     span: &SpanView<'_>,
     trace: &TraceSummary,
     field: Intrinsic,
-) -> Option<Vec<Vec<Value>>> {
-    let one = |value| Some(vec![vec![Value::Comparable(value)]]);
+) -> Option<Vec<Vec<FieldValue>>> {
+    let one = |value| Some(vec![vec![FieldValue::Comparable(value)]]);
     let nanos = |nanos: u64| one(Static::Duration(i64::try_from(nanos).unwrap()));
     match field {
-        Intrinsic::Name => texts(span.name),
-        Intrinsic::StatusMessage => texts(span.status_message),
+        Intrinsic::Name => string_values(span.name),
+        Intrinsic::StatusMessage => string_values(span.status_message),
         Intrinsic::Status => one(Static::Status(match span.status_code {
             1 => SpanStatus::Ok,
             2 => SpanStatus::Error,
@@ -116,23 +119,25 @@ fn intrinsic_values(
         Intrinsic::Duration => nanos(span.duration_nanos()),
         Intrinsic::EventName => Some(
             span.events()
-                .map(|event| vec![Value::Comparable(Static::String(event.unwrap().name.into()))])
+                .map(|event| {
+                    vec![FieldValue::Comparable(Static::String(event.unwrap().name.into()))]
+                })
                 .collect(),
         ),
         Intrinsic::InstrumentationName => {
-            texts(ScopeView::parse(&record.scope.bytes).unwrap().name)
+            string_values(ScopeView::parse(&record.scope.bytes).unwrap().name)
         }
         Intrinsic::InstrumentationVersion => {
-            texts(ScopeView::parse(&record.scope.bytes).unwrap().version)
+            string_values(ScopeView::parse(&record.scope.bytes).unwrap().version)
         }
         Intrinsic::TraceDuration => nanos(trace.duration_nanos()),
         Intrinsic::RootName => {
-            trace.root_name.as_ref().map_or(Some(Vec::new()), |name| texts(name))
+            trace.root_name.as_ref().map_or(Some(Vec::new()), |name| string_values(name))
         }
         Intrinsic::RootService => {
-            trace.root_service.as_ref().map_or(Some(Vec::new()), |name| texts(name))
+            trace.root_service.as_ref().map_or(Some(Vec::new()), |name| string_values(name))
         }
-        Intrinsic::TraceId => texts(&trace.id.to_string()),
+        Intrinsic::TraceId => string_values(&trace.id.to_string()),
         Intrinsic::NestedSetParent if span.parent().is_none() => one(Static::Int(-1)),
         // Anything but negative.
         Intrinsic::NestedSetParent => one(Static::Int(0)),
@@ -140,20 +145,20 @@ fn intrinsic_values(
     }
 }
 
-fn attribute(value: &AnyValueView<'_>) -> Vec<Value> {
+fn attribute(value: &AnyValueView<'_>) -> Vec<FieldValue> {
     let scalar = |value: &AnyValueView<'_>| match value {
-        AnyValueView::String(text) => Value::Comparable(Static::String((*text).into())),
-        AnyValueView::Bool(truth) => Value::Comparable(Static::Bool(*truth)),
-        AnyValueView::Int(number) => Value::Comparable(Static::Int(*number)),
-        AnyValueView::Double(number) => Value::Comparable(Static::Float(*number)),
-        _ => Value::Opaque,
+        AnyValueView::String(text) => FieldValue::Comparable(Static::String((*text).into())),
+        AnyValueView::Bool(truth) => FieldValue::Comparable(Static::Bool(*truth)),
+        AnyValueView::Int(number) => FieldValue::Comparable(Static::Int(*number)),
+        AnyValueView::Double(number) => FieldValue::Comparable(Static::Float(*number)),
+        _ => FieldValue::Opaque,
     };
     match value {
         AnyValueView::Array(raw) => {
             let mut elements: Vec<_> =
                 array_elements(raw).map(|element| scalar(&element.unwrap())).collect();
-            if !elements.iter().any(|element| matches!(element, Value::Comparable(_))) {
-                elements.push(Value::Opaque);
+            if !elements.iter().any(|element| matches!(element, FieldValue::Comparable(_))) {
+                elements.push(FieldValue::Opaque);
             }
             elements
         }
@@ -169,7 +174,7 @@ fn number(value: &Static) -> Option<Result<i64, f64>> {
     }
 }
 
-fn int_with_float(int: i64, float: f64) -> Option<Ordering> {
+fn compare_int_float(int: i64, float: f64) -> Option<Ordering> {
     float.partial_cmp(&0.0)?;
     if float.abs() >= 1e19 {
         return 0.0.partial_cmp(&float);
@@ -183,8 +188,8 @@ fn compare(a: Result<i64, f64>, b: Result<i64, f64>) -> Option<Ordering> {
     match (a, b) {
         (Ok(a), Ok(b)) => Some(a.cmp(&b)),
         (Err(a), Err(b)) => a.partial_cmp(&b),
-        (Ok(a), Err(b)) => int_with_float(a, b),
-        (Err(a), Ok(b)) => int_with_float(b, a).map(Ordering::reverse),
+        (Ok(a), Err(b)) => compare_int_float(a, b),
+        (Err(a), Ok(b)) => compare_int_float(b, a).map(Ordering::reverse),
     }
 }
 
@@ -202,13 +207,15 @@ fn within<B>(low: &Bound<B>, high: &Bound<B>, order: impl Fn(&B) -> Option<Order
         }
 }
 
-fn test(value: &Value, test: &ValuePredicate) -> bool {
-    let Value::Comparable(value) = value else { return matches!(test, ValuePredicate::Exists) };
+fn passes_predicate(value: &FieldValue, test: &ValuePredicate) -> bool {
+    let FieldValue::Comparable(value) = value else {
+        return matches!(test, ValuePredicate::Exists);
+    };
     match test {
         ValuePredicate::Exists => true,
-        ValuePredicate::Equals(wanted) => match (number(value), number(wanted)) {
+        ValuePredicate::Equals(expected) => match (number(value), number(expected)) {
             (Some(a), Some(b)) => compare(a, b) == Some(Ordering::Equal),
-            _ => value == wanted,
+            _ => value == expected,
         },
         ValuePredicate::NumberRange(low, high) => number(value).is_some_and(|value| {
             !matches!(value, Err(nan) if nan.is_nan())
@@ -224,7 +231,7 @@ fn test(value: &Value, test: &ValuePredicate) -> bool {
     }
 }
 
-/// The traces of some buffers, merged, ascending by id.
+/// The traces of some buffers, merged, ascending by ID.
 pub(crate) fn merged(buffers: &[bytes::Bytes]) -> Vec<Trace> {
     let mut fragments: Vec<Trace> =
         buffers.iter().flat_map(|buffer| Trace::decode(buffer).unwrap()).collect();

@@ -1,4 +1,4 @@
-//! An index that is read in parts answers as a whole one does.
+//! A lazily loaded index gives the same results as a fully loaded one.
 
 use std::sync::Arc;
 
@@ -13,33 +13,33 @@ use clew_traceql::value::Static;
 use proptest::prelude::*;
 
 use crate::conditions::{condition, field};
-use crate::round_trip::{OPTIONS, Opened, meta, open, slice};
+use crate::round_trip::{OPTIONS, OpenedBlock, meta, open, slice};
 use crate::spans::{batches, traces_data};
 
-/// Has nothing.
-struct Bare;
+struct EmptyPartCache;
 
-impl PartCache for Bare {
+impl PartCache for EmptyPartCache {
     fn find(&self, _: IndexPart) -> Option<OpenIndexPart> {
         None
     }
 }
 
-fn block_of(table: &SpanTable) -> Bytes {
+fn build_block(table: &SpanTable) -> Bytes {
     let rows = [TablePrefix { table, rows_max: u32::MAX }];
     Bytes::from(write_block(&rows, &OPTIONS, meta()).unwrap())
 }
 
-fn in_parts(block: &Block) -> BlockSearcher {
-    block.search_in_parts(Arc::new(Bare)).unwrap()
+fn lazy_searcher(block: &Block) -> BlockSearcher {
+    block.search_in_parts(Arc::new(EmptyPartCache)).unwrap()
 }
 
-/// The output of `work` once it has all parts that it needs, and which these were.
-fn complete<R>(
+/// Repeats `work` until no index part is missing. Returns its output and the parts that were
+/// loaded.
+fn run_until_loaded<R>(
     (block, bytes): (&Block, &Bytes),
     work: impl Fn(&BlockSearcher) -> R,
 ) -> (R, Vec<IndexPart>) {
-    let (search, mut needed) = (in_parts(block), Vec::new());
+    let (search, mut needed) = (lazy_searcher(block), Vec::new());
     loop {
         let output = work(&search);
         let absent = search.take_absent();
@@ -55,8 +55,8 @@ fn complete<R>(
     }
 }
 
-/// Everything that one span's row says.
-fn rows_of(search: &BlockSearcher) -> String {
+/// Formats the column values of all rows.
+fn describe_rows(search: &BlockSearcher) -> String {
     let row = |row| {
         let columns = search.columns();
         (search.row_start_end(row), columns.parent(row), columns.span_id(row), columns.kind(row))
@@ -72,18 +72,18 @@ fn steps_and_resources(search: &BlockSearcher) -> [Vec<u32>; 2] {
 
 proptest! {
     #[test]
-    fn answers_do_not_depend_on_how_an_index_is_read(
+    fn lazy_and_eager_indexes_agree(
         batches in batches(), conditions in proptest::collection::vec(condition(), 1..6),
         field in field(),
     ) {
         let mut table = SpanTable::new(7);
         table.push(&traces_data(&batches)).unwrap();
-        let bytes = block_of(&table);
-        let Opened { block, search, .. } = open(&bytes).unwrap();
+        let bytes = build_block(&table);
+        let OpenedBlock { block, search, .. } = open(&bytes).unwrap();
         let at = (&block, &bytes);
         for condition in conditions {
             let look_up = |search: &BlockSearcher| format!("{:?}", search.lookup(&condition).unwrap());
-            prop_assert_eq!(complete(at, look_up).0, look_up(&search));
+            prop_assert_eq!(run_until_loaded(at, look_up).0, look_up(&search));
         }
         let values = |search: &BlockSearcher| {
             let mut values = String::new();
@@ -93,9 +93,9 @@ proptest! {
             });
             format!("{values}{:?}{:?}", end.unwrap(), search.tag_names(None).unwrap())
         };
-        prop_assert_eq!(complete(at, values).0, values(&search));
-        prop_assert_eq!(complete(at, rows_of).0, rows_of(&search));
-        let (found, parts) = complete(at, steps_and_resources);
+        prop_assert_eq!(run_until_loaded(at, values).0, values(&search));
+        prop_assert_eq!(run_until_loaded(at, describe_rows).0, describe_rows(&search));
+        let (found, parts) = run_until_loaded(at, steps_and_resources);
         prop_assert_eq!(found, steps_and_resources(&search));
         prop_assert!(!parts.iter().any(|part| matches!(part, IndexPart::Columns(_))));
     }
@@ -108,7 +108,7 @@ fn message(put: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
 }
 
 /// A trace of one span, with links to others.
-fn linking(trace: u8, to: &[u8]) -> Bytes {
+fn linking_trace(trace: u8, to: &[u8]) -> Bytes {
     let span = message(|out| {
         put_bytes_field(out, 1, &[trace; 16]);
         put_bytes_field(out, 2, &[trace; 8]);
@@ -127,10 +127,10 @@ fn linking(trace: u8, to: &[u8]) -> Bytes {
 fn spans_are_found_by_the_trace_that_they_link_to() {
     let mut table = SpanTable::new(7);
     for (trace, to) in [(1u8, &[9u8, 8][..]), (2, &[]), (3, &[9]), (4, &[7])] {
-        table.push(&linking(trace, to)).unwrap();
+        table.push(&linking_trace(trace, to)).unwrap();
     }
-    let bytes = block_of(&table);
-    let Opened { block, search, .. } = open(&bytes).unwrap();
+    let bytes = build_block(&table);
+    let OpenedBlock { block, search, .. } = open(&bytes).unwrap();
     for (linked, rows) in [(9u8, vec![0, 2]), (8, vec![0]), (7, vec![3]), (1, vec![])] {
         let text = format!("{linked:02x}").repeat(16);
         let test = ValuePredicate::Equals(Static::String(text.into()));
@@ -140,9 +140,12 @@ fn spans_are_found_by_the_trace_that_they_link_to() {
             search.lookup(&condition).unwrap().rows.iter().collect::<Vec<_>>()
         };
         assert_eq!(found(&search), rows, "{linked}");
-        assert_eq!(complete((&block, &bytes), found), (rows.clone(), vec![IndexPart::Links]));
-        let of_table = table.lookup(&condition, 3).unwrap().rows.iter().collect::<Vec<_>>();
-        assert_eq!(of_table, rows.into_iter().filter(|row| *row < 3).collect::<Vec<_>>());
+        assert_eq!(
+            run_until_loaded((&block, &bytes), found),
+            (rows.clone(), vec![IndexPart::Links])
+        );
+        let from_table = table.lookup(&condition, 3).unwrap().rows.iter().collect::<Vec<_>>();
+        assert_eq!(from_table, rows.into_iter().filter(|row| *row < 3).collect::<Vec<_>>());
     }
 }
 
@@ -150,14 +153,14 @@ fn spans_are_found_by_the_trace_that_they_link_to() {
 fn a_value_that_is_not_there_takes_no_posting_lists() {
     let mut table = SpanTable::new(7);
     table.push(&traces_data(&crate::golden::small_batches())).unwrap();
-    let bytes = block_of(&table);
+    let bytes = build_block(&table);
     let block = Block::open(&bytes).unwrap();
     let needed = |name: &str, value: &str| {
         let field = ScopedField::Attribute(AttributeScope::Span, name.into());
         let condition =
             FieldCondition { field, test: ValuePredicate::Equals(Static::String(value.into())) };
         let look_up = |search: &BlockSearcher| search.lookup(&condition).unwrap().rows.len();
-        complete((&block, &bytes), look_up)
+        run_until_loaded((&block, &bytes), look_up)
     };
     assert_eq!(needed("http.method", "PUT"), (0, vec![IndexPart::Dictionary]));
     assert_eq!(needed("no.such.key", "PUT"), (0, vec![]));

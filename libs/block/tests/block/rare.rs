@@ -10,28 +10,28 @@ use clew_traceql::plan::{AttributeScope, FieldCondition, ScopedField, ValuePredi
 use clew_traceql::value::Static;
 
 use crate::round_trip::{OPTIONS, meta, open};
-use crate::spans::{Any, Batch, Span, traces_data};
+use crate::spans::{AttributeValue, Batch, TestSpan, traces_data};
 
 const SPANS: u64 = 9_000;
 
 /// Unique texts and numbers, with a few that repeat late.
-fn text_of(n: u64) -> String {
+fn text_value(n: u64) -> String {
     match n {
         8_000.. if n.is_multiple_of(500) => "seen twice and more".to_owned(),
         _ => format!("{:016x}", n.wrapping_mul(0x9e37_79b9_7f4a_7c15)),
     }
 }
 
-fn int_of(n: u64) -> i64 {
+fn int_value(n: u64) -> i64 {
     if n > 8_900 { 77 } else { (n * 31) as i64 - 5_000 }
 }
 
-fn double_of(n: u64) -> f64 {
+fn double_value(n: u64) -> f64 {
     n as f64 / 8.0 - 100.0
 }
 
-fn span(n: u64) -> Span {
-    Span {
+fn span(n: u64) -> TestSpan {
+    TestSpan {
         trace: (n % 200) as u8,
         id: (n / 200) as u8,
         parent: 0,
@@ -42,12 +42,15 @@ fn span(n: u64) -> Span {
         status: 0,
         message: String::new(),
         attributes: vec![
-            ("request.id".to_owned(), Any::Text(text_of(n))),
-            ("size".to_owned(), Any::Int(int_of(n))),
-            ("ratio".to_owned(), Any::Double(double_of(n))),
-            ("method".to_owned(), Any::Text("GET".to_owned())),
+            ("request.id".to_owned(), AttributeValue::Text(text_value(n))),
+            ("size".to_owned(), AttributeValue::Int(int_value(n))),
+            ("ratio".to_owned(), AttributeValue::Double(double_value(n))),
+            ("method".to_owned(), AttributeValue::Text("GET".to_owned())),
         ],
-        events: vec![("e".to_owned(), vec![("event.id".to_owned(), Any::Text(text_of(n)))])],
+        events: vec![(
+            "e".to_owned(),
+            vec![("event.id".to_owned(), AttributeValue::Text(text_value(n)))],
+        )],
         links: Vec::new(),
     }
 }
@@ -56,7 +59,7 @@ fn table() -> SpanTable {
     let mut table = SpanTable::new(3);
     for first in (0..SPANS).step_by(300) {
         let batch = Batch {
-            resource: vec![("service.name".to_owned(), Any::Text("shop".to_owned()))],
+            resource: vec![("service.name".to_owned(), AttributeValue::Text("shop".to_owned()))],
             schema_url: String::new(),
             scope: (String::new(), String::new(), Vec::new()),
             spans: (first..first + 300).map(span).collect(),
@@ -66,7 +69,7 @@ fn table() -> SpanTable {
     table
 }
 
-/// The spans of a block's rows by their number, which their start tells.
+/// The numbers of the spans at these rows, derived from their start times.
 fn numbers(rows: &RowSet, start: impl Fn(u32) -> u64) -> BTreeSet<u64> {
     rows.iter().map(|row| (start(row) - 1_700_000_000_000_000_000) / 1_000_000).collect()
 }
@@ -80,9 +83,9 @@ fn text(value: &str) -> ValuePredicate {
 }
 
 /// A condition and which spans pass it.
-type Case = (FieldCondition, Box<dyn Fn(u64) -> bool>);
+type LookupCase = (FieldCondition, Box<dyn Fn(u64) -> bool>);
 
-fn cases() -> Vec<Case> {
+fn cases() -> Vec<LookupCase> {
     let case =
         |field, test, passes: Box<dyn Fn(u64) -> bool>| (FieldCondition { field, test }, passes);
     let range = |low: f64, high: f64| {
@@ -99,42 +102,42 @@ fn cases() -> Vec<Case> {
         case(
             attribute("size"),
             ValuePredicate::Equals(Static::Int(77)),
-            Box::new(|n| int_of(n) == 77),
+            Box::new(|n| int_value(n) == 77),
         ),
         case(attribute("size"), ValuePredicate::Equals(Static::Float(77.5)), Box::new(|_| false)),
         case(
             attribute("size"),
             range(1_000.0, 90_000.0),
-            Box::new(|n| (1_000..90_000).contains(&int_of(n))),
+            Box::new(|n| (1_000..90_000).contains(&int_value(n))),
         ),
         case(
             attribute("ratio"),
             range(-50.0, 0.5),
-            Box::new(|n| (-50.0..0.5).contains(&double_of(n))),
+            Box::new(|n| (-50.0..0.5).contains(&double_value(n))),
         ),
         case(
             attribute("request.id"),
             ValuePredicate::Matches(std::sync::Arc::new(
                 regex::Regex::new("^(?s:seen.*)$").unwrap(),
             )),
-            Box::new(|n| text_of(n).starts_with("seen")),
+            Box::new(|n| text_value(n).starts_with("seen")),
         ),
         case(
             ScopedField::Attribute(AttributeScope::Event, "event.id".into()),
-            text(&text_of(5_000)),
+            text(&text_value(5_000)),
             Box::new(|n| n == 5_000),
         ),
     ];
     for n in [0, 1, 2_047, 2_048, 2_049, 5_555, 7_999, 8_999] {
-        let value = text_of(n);
+        let value = text_value(n);
         cases.push(case(
             attribute("request.id"),
             text(&value),
-            Box::new(move |m| text_of(m) == value),
+            Box::new(move |m| text_value(m) == value),
         ));
         cases.push(case(
             attribute("ratio"),
-            ValuePredicate::Equals(Static::Float(double_of(n))),
+            ValuePredicate::Equals(Static::Float(double_value(n))),
             Box::new(move |m| m == n),
         ));
     }
@@ -173,14 +176,14 @@ fn lookups_of_rare_values_lose_nothing_and_exact_ones_add_nothing() {
 }
 
 /// The same spans with `request.id` encoded with its value before its name, which is allowed and
-/// makes pages keep it as it is.
+/// makes pages store it as raw bytes.
 fn unusual_table() -> SpanTable {
     let mut table = SpanTable::new(3);
     for n in 0..SPANS {
-        let mut of_n = span(n);
-        of_n.attributes.remove(0);
-        let mut encoded = of_n.encode();
-        let value = text_of(n);
+        let mut span_n = span(n);
+        span_n.attributes.remove(0);
+        let mut encoded = span_n.encode();
+        let value = text_value(n);
         let mut any = Vec::new();
         put_bytes_field(&mut any, 1, value.as_bytes());
         let mut pair = Vec::new();
@@ -198,21 +201,21 @@ fn unusual_table() -> SpanTable {
 
 #[test]
 fn pages_know_the_rows_of_a_rare_text() {
-    pages_know_the_rows_in(&table());
+    assert_pages_find_rare_texts(&table());
 }
 
 #[test]
 fn a_rare_text_in_an_unusual_encoding_is_found() {
-    pages_know_the_rows_in(&unusual_table());
+    assert_pages_find_rare_texts(&unusual_table());
 }
 
-fn pages_know_the_rows_in(table: &SpanTable) {
+fn assert_pages_find_rare_texts(table: &SpanTable) {
     let rows = [TablePrefix { table, rows_max: u32::MAX }];
     let block = Bytes::from(write_block(&rows, &OPTIONS, meta()).unwrap());
     let opened = open(&block).unwrap();
     let records = opened.block.records();
     for n in [3, 4_000, 8_500] {
-        let value = text_of(n);
+        let value = text_value(n);
         let (mut found, mut listed) = (RowSet::new(), BTreeSet::new());
         for page in &opened.pages {
             for row in page.rows_with_text("request.id", &value, records) {
@@ -223,7 +226,7 @@ fn pages_know_the_rows_in(table: &SpanTable) {
             });
         }
         let start = |row| opened.search.row_start_end(row).unwrap().0;
-        let expected: BTreeSet<u64> = (0..SPANS).filter(|m| text_of(*m) == value).collect();
+        let expected: BTreeSet<u64> = (0..SPANS).filter(|m| text_value(*m) == value).collect();
         assert_eq!(numbers(&found, start), expected);
         assert_eq!(listed, [value].into());
     }
@@ -243,7 +246,7 @@ fn rare_numbers_are_values_and_rare_texts_are_named_by_their_rows() {
             ControlFlow::Continue(())
         })
         .unwrap();
-    assert_eq!(sizes, (0..SPANS).map(|n| int_of(n).to_string()).collect());
+    assert_eq!(sizes, (0..SPANS).map(|n| int_value(n).to_string()).collect());
     let mut ids = BTreeSet::new();
     let end = opened
         .search
@@ -257,12 +260,12 @@ fn rare_numbers_are_values_and_rare_texts_are_named_by_their_rows() {
             ids.insert(Static::String(text.into()).to_string());
         });
     }
-    let expected = (0..SPANS).map(|n| Static::String(text_of(n).into()).to_string()).collect();
+    let expected = (0..SPANS).map(|n| Static::String(text_value(n).into()).to_string()).collect();
     assert_eq!(ids, expected);
 }
 
 #[test]
-fn a_block_denies_nearly_all_traces_that_it_does_not_have() {
+fn the_trace_filter_has_few_false_positives() {
     let table = table();
     let rows = [TablePrefix { table: &table, rows_max: u32::MAX }];
     let opened = open(&write_block(&rows, &OPTIONS, meta()).unwrap().into()).unwrap();

@@ -1,4 +1,4 @@
-//! What goes into tables comes out of tables and blocks, and lookups lose nothing.
+//! Spans round-trip through tables and blocks, and lookups have no false negatives.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -18,7 +18,7 @@ use clew_traceql::value::Static;
 use proptest::prelude::*;
 
 use crate::conditions::{condition, field};
-use crate::naive::{Value, evaluate, merged, values};
+use crate::naive::{FieldValue, evaluate, merged, values};
 use crate::spans::{Batch, batches, traces_data};
 
 /// Small pages, so that traces spread over several.
@@ -44,13 +44,13 @@ pub(crate) fn slice(block: &Bytes, range: &std::ops::Range<u64>) -> Bytes {
 }
 
 /// A block opened from its bytes, with all it holds.
-pub(crate) struct Opened {
+pub(crate) struct OpenedBlock {
     pub(crate) block: Block,
     pub(crate) search: BlockSearcher,
     pub(crate) pages: Vec<SpanPage>,
 }
 
-pub(crate) fn open(bytes: &Bytes) -> Result<Opened, clew_block::BlockError> {
+pub(crate) fn open(bytes: &Bytes) -> Result<OpenedBlock, clew_block::BlockError> {
     let block = Block::open(bytes)?;
     let ranges = block.search_ranges()?;
     let sections = SearchSections {
@@ -72,16 +72,16 @@ pub(crate) fn open(bytes: &Bytes) -> Result<Opened, clew_block::BlockError> {
             block.page(at, &slice(bytes, &entry.bytes), &slice(bytes, &entry.columns))
         })
         .collect::<Result<_, _>>()?;
-    Ok(Opened { block, search, pages })
+    Ok(OpenedBlock { block, search, pages })
 }
 
-impl Opened {
+impl OpenedBlock {
     pub(crate) fn trace(&self, id: &TraceId) -> Result<Option<Trace>, clew_block::BlockError> {
         self.block.trace(id, &self.pages[self.block.pages().pages_for_trace(id)])
     }
 }
 
-fn pushed(buffers: &[Bytes]) -> SpanTable {
+fn build_table(buffers: &[Bytes]) -> SpanTable {
     let mut table = SpanTable::new(42);
     for buffer in buffers {
         let before = table.row_count();
@@ -92,50 +92,54 @@ fn pushed(buffers: &[Bytes]) -> SpanTable {
     table
 }
 
-fn buffers(batches: &[Batch]) -> Vec<Bytes> {
+fn encode_batches(batches: &[Batch]) -> Vec<Bytes> {
     batches.chunks(2).map(traces_data).collect()
 }
 
-fn block_of(tables: &[&SpanTable]) -> Bytes {
+fn build_block(tables: &[&SpanTable]) -> Bytes {
     let rows: Vec<_> =
         tables.iter().map(|table| TablePrefix { table, rows_max: u32::MAX }).collect();
     Bytes::from(write_block(&rows, &OPTIONS, meta()).unwrap())
 }
 
 /// Rows with their traces' summaries, in order.
-type Rows<'a> = Vec<(&'a SpanRecord, &'a TraceSummary)>;
+type SummarizedRows<'a> = Vec<(&'a SpanRecord, &'a TraceSummary)>;
 
 /// Whether this is the server's side of a call whose client span has the same ID. It is then the
 /// child of the client span.
-fn is_called(record: &SpanRecord, trace: &TraceSummary, rows: &Rows<'_>) -> bool {
+fn is_shared_id_server_span(
+    record: &SpanRecord,
+    trace: &TraceSummary,
+    rows: &SummarizedRows<'_>,
+) -> bool {
     let span = SpanView::parse(&record.bytes).unwrap();
-    let is_client = |(other, of): &(&SpanRecord, &TraceSummary)| {
+    let is_client = |(other, other_trace): &(&SpanRecord, &TraceSummary)| {
         let other = SpanView::parse(&other.bytes).unwrap();
-        of.id == trace.id && other.span() == span.span() && other.kind == kind::CLIENT
+        other_trace.id == trace.id && other.span() == span.span() && other.kind == kind::CLIENT
     };
     span.kind == kind::SERVER && span.span().is_some() && rows.iter().any(is_client)
 }
 
 fn with_a_parent(record: &SpanRecord) -> SpanRecord {
-    // Of a repeated field, the last one counts.
+    // If a singular field occurs twice, the last one wins.
     let parent = [&[4 << 3 | 2, 8][..], &[1; 8]].concat();
     SpanRecord { bytes: [&record.bytes[..], &parent].concat().into(), ..record.clone() }
 }
 
-fn check(
+fn check_lookup(
     found: &LookupResult,
-    rows: &Rows<'_>,
+    rows: &SummarizedRows<'_>,
     condition: &FieldCondition,
-    place: &str,
+    source: &str,
 ) -> Result<(), TestCaseError> {
     for (row, (record, summary)) in (0..).zip(rows) {
-        let child = is_called(record, summary, rows).then(|| with_a_parent(record));
+        let child = is_shared_id_server_span(record, summary, rows).then(|| with_a_parent(record));
         let verdict = evaluate(child.as_ref().unwrap_or(record), summary, condition);
         let has = found.rows.contains(row);
-        prop_assert!(has || !verdict.may_pass, "{place} lost row {row} for {condition:?}");
+        prop_assert!(has || !verdict.may_pass, "{source} lost row {row} for {condition:?}");
         prop_assert!(
             !found.exact || verdict.unknown || has == verdict.passes,
-            "{place} is not exact in row {row} for {condition:?}"
+            "{source} is not exact in row {row} for {condition:?}"
         );
     }
     prop_assert!(found.rows.iter().all(|row| (row as usize) < rows.len()));
@@ -147,7 +151,7 @@ fn collect(
 ) -> impl FnMut(IndexedTagValue) -> ControlFlow<()> + '_ {
     |found| {
         if !is_short(&found.value) {
-            // Long names of roots and libraries are known, other long values are not.
+            // The index has long root and scope names, but no other long values.
             return ControlFlow::Continue(());
         }
         *values.entry(format!("{:?}", found.value)).or_default() += found.rows;
@@ -160,27 +164,27 @@ fn is_short(value: &Static) -> bool {
 }
 
 /// The short values of a field with the number of rows that have each, by the model.
-fn naive_values(rows: &Rows<'_>, field: &ScopedField) -> Option<BTreeMap<String, u64>> {
+fn naive_values(rows: &SummarizedRows<'_>, field: &ScopedField) -> Option<BTreeMap<String, u64>> {
     let mut found = BTreeMap::new();
     for (record, summary) in rows {
-        let mut of_row = BTreeSet::new();
+        let mut row_values = BTreeSet::new();
         for value in values(record, summary, field)?.into_iter().flatten() {
-            if let Value::Comparable(value) = value
+            if let FieldValue::Comparable(value) = value
                 && is_short(&value)
             {
                 let value = match value {
                     Static::Float(number) => Static::Float(number + 0.0),
                     value => value,
                 };
-                // No message is not a message.
+                // Empty status messages are not indexed.
                 let message = *field == ScopedField::Intrinsic(Intrinsic::StatusMessage);
                 if message && value == Static::String("".into()) {
                     continue;
                 }
-                of_row.insert(format!("{value:?}"));
+                row_values.insert(format!("{value:?}"));
             }
         }
-        for value in of_row {
+        for value in row_values {
             *found.entry(value).or_default() += 1;
         }
     }
@@ -192,10 +196,10 @@ proptest! {
 
     #[test]
     fn traces_come_back_merged(batches in batches(), split in 0usize..4) {
-        let buffers = buffers(&batches);
+        let buffers = encode_batches(&batches);
         let (left, right) = buffers.split_at(split.min(buffers.len()));
-        let (left, right) = (pushed(left), pushed(right));
-        let bytes = block_of(&[&left, &right]);
+        let (left, right) = (build_table(left), build_table(right));
+        let bytes = build_block(&[&left, &right]);
         let opened = open(&bytes).unwrap();
         let traces = merged(&buffers);
         let footer = opened.block.footer();
@@ -230,22 +234,22 @@ proptest! {
     }
 
     #[test]
-    fn lookups_lose_nothing(
+    fn lookups_have_no_false_negatives(
         batches in batches(), conditions in proptest::collection::vec(condition(), 1..20),
         cut in 0u32..30,
     ) {
-        let buffers = buffers(&batches);
-        let table = pushed(&buffers);
-        let opened = open(&block_of(&[&table])).unwrap();
+        let buffers = encode_batches(&batches);
+        let table = build_table(&buffers);
+        let opened = open(&build_block(&[&table])).unwrap();
         let traces = merged(&buffers);
         let summaries: Vec<TraceSummary> = traces.iter().map(Trace::summary).collect();
-        let rows: Rows<'_> = traces.iter().zip(&summaries)
+        let rows: SummarizedRows<'_> = traces.iter().zip(&summaries)
             .flat_map(|(trace, summary)| trace.spans.iter().map(move |span| (span, summary)))
             .collect();
         for condition in &conditions {
-            check(&opened.search.lookup(condition).unwrap(), &rows, condition, "block")?;
+            check_lookup(&opened.search.lookup(condition).unwrap(), &rows, condition, "block")?;
         }
-        // The table is read below a cut: as if nothing had come after it.
+        // A read with a row limit must ignore all later rows.
         let cut = cut.min(table.row_count());
         let spans: Vec<SpanRecord> = (0..cut).map(|row| table.span(row).unwrap()).collect();
         let parts: Vec<Trace> = (0..table.trace_count())
@@ -254,41 +258,40 @@ proptest! {
             .collect();
         let summaries: BTreeMap<TraceId, TraceSummary> =
             parts.iter().map(|trace| (trace.id, trace.summary())).collect();
-        let rows: Rows<'_> = spans.iter()
+        let rows: SummarizedRows<'_> = spans.iter()
             .map(|span| {
                 let id = SpanView::parse(&span.bytes).unwrap().trace().unwrap();
                 (span, &summaries[&id])
             })
             .collect();
         for condition in &conditions {
-            check(&table.lookup(condition, cut).unwrap(), &rows, condition, "table")?;
+            check_lookup(&table.lookup(condition, cut).unwrap(), &rows, condition, "table")?;
         }
     }
 
     #[test]
     fn tags_are_those_of_the_spans(batches in batches(), field in field(), within: u64) {
-        let buffers = buffers(&batches);
-        let table = pushed(&buffers);
-        let opened = open(&block_of(&[&table])).unwrap();
+        let buffers = encode_batches(&batches);
+        let table = build_table(&buffers);
+        let opened = open(&build_block(&[&table])).unwrap();
         let traces = merged(&buffers);
         let summaries: Vec<TraceSummary> = traces.iter().map(Trace::summary).collect();
-        let rows: Rows<'_> = traces.iter().zip(&summaries)
+        let rows: SummarizedRows<'_> = traces.iter().zip(&summaries)
             .flat_map(|(trace, summary)| trace.spans.iter().map(move |span| (span, summary)))
             .collect();
-        let wanted = |row: usize| row < 64 && within >> row & 1 == 1;
-        let some: Rows<'_> = rows.iter().enumerate()
-            .filter(|(row, _)| wanted(*row)).map(|(_, row)| *row).collect();
-        let set = (0..64u32).filter(|row| wanted(*row as usize)).collect();
+        let is_selected = |row: usize| row < 64 && within >> row & 1 == 1;
+        let some: SummarizedRows<'_> = rows.iter().enumerate()
+            .filter(|(row, _)| is_selected(*row)).map(|(_, row)| *row).collect();
+        let set = (0..64u32).filter(|row| is_selected(*row as usize)).collect();
         for (rows, within) in [(&rows, None), (&some, Some(&set))] {
             let mut found = BTreeMap::new();
             let end = opened.search.tag_values(&field, within, &mut collect(&mut found)).unwrap();
             prop_assert!(!end.stopped);
-            // The model knows fields whose values are not offered.
+            // The model also covers fields for which the index returns no values.
             if let Some(model) = naive_values(rows, &field)
                 && !found.is_empty()
             {
-                // A value that stands alone in one row and in an array in another counts twice
-                // only where it is both in one row.
+                // A row that has a value both as a scalar and in an array is counted twice.
                 prop_assert_eq!(
                     found.keys().collect::<Vec<_>>(), model.keys().collect::<Vec<_>>());
                 for (value, rows) in &model {
@@ -296,21 +299,21 @@ proptest! {
                 }
             }
         }
-        let mut of_table = BTreeMap::new();
+        let mut from_table = BTreeMap::new();
         let limit = table.row_count();
-        table.tag_values(&field, limit, None, &mut collect(&mut of_table)).unwrap();
-        let mut of_block = BTreeMap::new();
-        opened.search.tag_values(&field, None, &mut collect(&mut of_block)).unwrap();
-        for value in of_block.keys() {
-            prop_assert!(of_table.contains_key(value), "the table lacks {value}");
+        table.tag_values(&field, limit, None, &mut collect(&mut from_table)).unwrap();
+        let mut from_block = BTreeMap::new();
+        opened.search.tag_values(&field, None, &mut collect(&mut from_block)).unwrap();
+        for value in from_block.keys() {
+            prop_assert!(from_table.contains_key(value), "the table lacks {value}");
         }
     }
 
     #[test]
     fn names_are_those_of_the_spans(batches in batches()) {
-        let buffers = buffers(&batches);
-        let table = pushed(&buffers);
-        let opened = open(&block_of(&[&table])).unwrap();
+        let buffers = encode_batches(&batches);
+        let table = build_table(&buffers);
+        let opened = open(&build_block(&[&table])).unwrap();
         let traces = merged(&buffers);
         for scope in [AttributeScope::Span, AttributeScope::Resource, AttributeScope::Event, AttributeScope::Link, AttributeScope::Instrumentation] {
             let found: BTreeSet<String> = opened.search.tag_names(Some(scope)).unwrap().iter()
@@ -322,16 +325,16 @@ proptest! {
                     .any(|span| values(span, &summary, &field).is_some_and(|found| !found.is_empty()));
                 prop_assert_eq!(found.contains(key), there, "{:?} {}", scope, key);
             }
-            let of_table = table.tag_names(Some(scope), table.row_count()).unwrap();
-            prop_assert!(found.iter().all(|name| of_table.iter().any(|tag| *tag.name == **name)));
+            let from_table = table.tag_names(Some(scope), table.row_count()).unwrap();
+            prop_assert!(found.iter().all(|name| from_table.iter().any(|tag| *tag.name == **name)));
         }
     }
 
     #[test]
     fn both_writers_agree(batches in batches()) {
-        let buffers = buffers(&batches);
-        let table = pushed(&buffers);
-        let from_tables = block_of(&[&table]);
+        let buffers = encode_batches(&batches);
+        let table = build_table(&buffers);
+        let from_tables = build_block(&[&table]);
         let traces = merged(&buffers);
         let mut writer = BlockWriter::new(&OPTIONS, meta(), 7).unwrap();
         for trace in &traces {
@@ -347,10 +350,10 @@ proptest! {
     }
 
     #[test]
-    fn parents_are_those_of_the_shown_trace(batches in batches()) {
-        let buffers = buffers(&batches);
-        let table = pushed(&buffers);
-        let opened = open(&block_of(&[&table])).unwrap();
+    fn parents_match_the_unshared_trace(batches in batches()) {
+        let buffers = encode_batches(&batches);
+        let table = build_table(&buffers);
+        let opened = open(&build_block(&[&table])).unwrap();
         let mut first = 0u32;
         for trace in merged(&buffers) {
             let mut shown = trace.clone();
@@ -385,12 +388,12 @@ fn some_batches() -> Vec<Batch> {
 
 #[test]
 fn split_marks_reach_the_block() {
-    let buffers = buffers(&some_batches());
-    let mut table = pushed(&buffers);
+    let buffers = encode_batches(&some_batches());
+    let mut table = build_table(&buffers);
     table.mark_split(0);
     let id = table.trace_id(0).unwrap();
     assert!(table.is_split(0) && !table.is_split(1));
-    let opened = open(&block_of(&[&table])).unwrap();
+    let opened = open(&build_block(&[&table])).unwrap();
     assert_eq!(opened.block.split_ids().ids(), [id]);
     assert!(opened.block.split_ids().contains(&id));
     assert_eq!(opened.block.footer().split, 1);
@@ -399,8 +402,8 @@ fn split_marks_reach_the_block() {
 }
 
 #[test]
-fn a_tail_is_all_it_takes_to_open() {
-    let block = block_of(&[&pushed(&buffers(&some_batches()))]);
+fn a_block_opens_from_its_tail_alone() {
+    let block = build_block(&[&build_table(&encode_batches(&some_batches()))]);
     let needed = match Block::open(&block.slice(block.len() - 10..)) {
         Err(clew_block::BlockError::TailTooShort { needed }) => needed,
         other => panic!("{other:?}"),
@@ -422,7 +425,7 @@ fn a_tail_is_all_it_takes_to_open() {
 
 #[test]
 fn objects_pack_tenants_in_order() {
-    let table = pushed(&buffers(&some_batches()));
+    let table = build_table(&encode_batches(&some_batches()));
     let rows = [TablePrefix { table: &table, rows_max: u32::MAX }];
     let tenants = ["b", "a"].map(|tenant| TenantId::parse(tenant).unwrap());
     let block = |tenant: &TenantId| {
@@ -469,7 +472,7 @@ fn damaged_spans_are_left_out_and_damaged_batches_refused() {
 
 #[test]
 fn traces_must_ascend() {
-    let trace = &merged(&buffers(&some_batches()))[0];
+    let trace = &merged(&encode_batches(&some_batches()))[0];
     let mut writer = BlockWriter::new(&OPTIONS, meta(), 7).unwrap();
     writer.push_trace(trace, TraceFlags::default()).unwrap();
     assert!(writer.push_trace(trace, TraceFlags::default()).is_err());

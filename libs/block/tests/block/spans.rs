@@ -8,21 +8,21 @@ use proptest::sample::select;
 
 /// An attribute value.
 #[derive(Debug, Clone)]
-pub(crate) enum Any {
+pub(crate) enum AttributeValue {
     Empty,
     Text(String),
     Bool(bool),
     Int(i64),
     Double(f64),
-    Array(Vec<Any>),
+    Array(Vec<AttributeValue>),
     List,
     Bytes,
 }
 
-pub(crate) type Attributes = Vec<(String, Any)>;
+pub(crate) type TestAttributes = Vec<(String, AttributeValue)>;
 
 #[derive(Debug, Clone)]
-pub(crate) struct Span {
+pub(crate) struct TestSpan {
     pub(crate) trace: u8,
     pub(crate) id: u8,
     pub(crate) parent: u8,
@@ -32,17 +32,17 @@ pub(crate) struct Span {
     pub(crate) name: String,
     pub(crate) status: i32,
     pub(crate) message: String,
-    pub(crate) attributes: Attributes,
-    pub(crate) events: Vec<(String, Attributes)>,
-    pub(crate) links: Vec<Attributes>,
+    pub(crate) attributes: TestAttributes,
+    pub(crate) events: Vec<(String, TestAttributes)>,
+    pub(crate) links: Vec<TestAttributes>,
 }
 
 #[derive(Debug, Clone)]
 pub(crate) struct Batch {
-    pub(crate) resource: Attributes,
+    pub(crate) resource: TestAttributes,
     pub(crate) schema_url: String,
-    pub(crate) scope: (String, String, Attributes),
-    pub(crate) spans: Vec<Span>,
+    pub(crate) scope: (String, String, TestAttributes),
+    pub(crate) spans: Vec<TestSpan>,
 }
 
 fn message(put: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
@@ -51,14 +51,14 @@ fn message(put: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     out
 }
 
-pub(crate) fn any_value(value: &Any) -> Vec<u8> {
+pub(crate) fn any_value(value: &AttributeValue) -> Vec<u8> {
     message(|out| match value {
-        Any::Empty => {}
-        Any::Text(text) => put_bytes_field(out, 1, text.as_bytes()),
-        Any::Bool(truth) => put_varint_field(out, 2, u64::from(*truth)),
-        Any::Int(number) => put_varint_field(out, 3, number.cast_unsigned()),
-        Any::Double(number) => put_fixed64_field(out, 4, number.to_bits()),
-        Any::Array(elements) => {
+        AttributeValue::Empty => {}
+        AttributeValue::Text(text) => put_bytes_field(out, 1, text.as_bytes()),
+        AttributeValue::Bool(truth) => put_varint_field(out, 2, u64::from(*truth)),
+        AttributeValue::Int(number) => put_varint_field(out, 3, number.cast_unsigned()),
+        AttributeValue::Double(number) => put_fixed64_field(out, 4, number.to_bits()),
+        AttributeValue::Array(elements) => {
             let array = message(|out| {
                 for element in elements {
                     put_bytes_field(out, 1, &any_value(element));
@@ -66,12 +66,12 @@ pub(crate) fn any_value(value: &Any) -> Vec<u8> {
             });
             put_bytes_field(out, 5, &array);
         }
-        Any::List => put_bytes_field(out, 6, &[]),
-        Any::Bytes => put_bytes_field(out, 7, b"\xff\x00"),
+        AttributeValue::List => put_bytes_field(out, 6, &[]),
+        AttributeValue::Bytes => put_bytes_field(out, 7, b"\xff\x00"),
     })
 }
 
-fn put_attributes(out: &mut Vec<u8>, number: u32, attributes: &Attributes) {
+fn put_attributes(out: &mut Vec<u8>, number: u32, attributes: &TestAttributes) {
     for (key, value) in attributes {
         let pair = message(|out| {
             put_bytes_field(out, 1, key.as_bytes());
@@ -81,7 +81,7 @@ fn put_attributes(out: &mut Vec<u8>, number: u32, attributes: &Attributes) {
     }
 }
 
-impl Span {
+impl TestSpan {
     pub(crate) fn trace_id(&self) -> [u8; 16] {
         let mut id = [0; 16];
         id[0] = self.trace & 1;
@@ -164,25 +164,25 @@ pub(crate) fn double() -> impl Strategy<Value = f64> {
     select(vec![0.0, -0.0, 0.5, 5.0, 500.0, -1.0, 9_007_199_254_740_992.0, f64::NAN, f64::INFINITY])
 }
 
-fn scalar() -> impl Strategy<Value = Any> {
+fn scalar() -> impl Strategy<Value = AttributeValue> {
     prop_oneof![
-        4 => text().prop_map(Any::Text),
-        3 => int().prop_map(Any::Int),
-        2 => double().prop_map(Any::Double),
-        1 => any::<bool>().prop_map(Any::Bool),
-        1 => select(vec![Any::Empty, Any::List, Any::Bytes]),
+        4 => text().prop_map(AttributeValue::Text),
+        3 => int().prop_map(AttributeValue::Int),
+        2 => double().prop_map(AttributeValue::Double),
+        1 => any::<bool>().prop_map(AttributeValue::Bool),
+        1 => select(vec![AttributeValue::Empty, AttributeValue::List, AttributeValue::Bytes]),
     ]
 }
 
-fn value() -> impl Strategy<Value = Any> {
-    prop_oneof![5 => scalar(), 1 => vec(scalar(), 0..3).prop_map(Any::Array)]
+fn value() -> impl Strategy<Value = AttributeValue> {
+    prop_oneof![5 => scalar(), 1 => vec(scalar(), 0..3).prop_map(AttributeValue::Array)]
 }
 
 pub(crate) fn key() -> impl Strategy<Value = String> {
     select(vec!["k", "l", "k\u{0}", "service.name", "name"]).prop_map(str::to_owned)
 }
 
-fn attributes(most: usize) -> impl Strategy<Value = Attributes> {
+fn attributes(most: usize) -> impl Strategy<Value = TestAttributes> {
     vec((key(), value()), 0..=most)
 }
 
@@ -196,8 +196,8 @@ prop_compose! {
         attributes in attributes(4),
         events in vec((text(), attributes(2)), 0..2),
         links in vec(attributes(2), 0..2),
-    ) -> Span {
-        Span {
+    ) -> TestSpan {
+        TestSpan {
             trace: ids.0, id: ids.1, parent: ids.2, kind, start: times.0, duration: times.1,
             name: texts.0, status, message: texts.1, attributes, events, links,
         }

@@ -10,7 +10,7 @@ use clew_model::wire::put_varint;
 use super::FLAG_SPLIT;
 use crate::encoding::codec::{put_bytes, to_u32};
 
-/// Collects texts, each once.
+/// Interns the strings of a trace table.
 #[derive(Debug, Default)]
 pub(crate) struct StringTableBuilder {
     ordinals: BTreeMap<Arc<str>, u32>,
@@ -34,7 +34,7 @@ impl StringTableBuilder {
     }
 }
 
-/// A trace on its way into the table; texts are ordinals.
+/// A trace to be written to the table. Strings are given as ordinals.
 #[derive(Debug)]
 pub(crate) struct TraceTableInput {
     pub(crate) id: TraceId,
@@ -51,7 +51,6 @@ pub(crate) struct TraceTableInput {
     pub(crate) weight: f32,
 }
 
-/// Collects the table.
 #[derive(Debug, Default)]
 pub(crate) struct TraceTableWriter {
     pub(crate) texts: StringTableBuilder,

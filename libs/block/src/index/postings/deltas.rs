@@ -17,7 +17,7 @@ pub(super) const SPARE: usize = CHUNK + 8;
 
 /// Fills `rows` except for the [spare](SPARE) entries. `None` unless there are exactly that many
 /// varints, and their sum has 32 bits.
-pub(super) fn add_distances(bytes: &[u8], rows: &mut [u32]) -> Option<()> {
+pub(super) fn decode_deltas(bytes: &[u8], rows: &mut [u32]) -> Option<()> {
     if bytes.last().is_some_and(|byte| *byte >= CONTINUES) {
         return None;
     }
@@ -60,15 +60,15 @@ impl DeltaDecoderState {
         }
         let before = bytes.shift_elements_right::<1>(u8::from(is_open) << 7).widen();
         let bytes = bytes.widen();
-        self.add_short(simd, bytes.0, before.0, rows)?;
-        self.add_short(simd, bytes.1, before.1, rows)?;
+        self.add_short_varints(simd, bytes.0, before.0, rows)?;
+        self.add_short_varints(simd, bytes.1, before.1, rows)?;
         self.shift = if continues >> (CHUNK - 1) == 0 { 0 } else { 7 };
         Some(())
     }
 
     /// Adds eight bytes of varints with up to two bytes. Their sum has at most 16 bits.
     #[inline(always)]
-    fn add_short<S: Simd>(
+    fn add_short_varints<S: Simd>(
         &mut self,
         simd: S,
         bytes: u16x8<S>,
@@ -89,7 +89,8 @@ impl DeltaDecoderState {
         Some(())
     }
 
-    /// Adds bytes of varints of any length. If this were inlined, chunks would be loaded byte by byte.
+    /// Adds bytes of varints of any length. If this were inlined, chunks would be loaded byte by
+    /// byte.
     #[inline(never)]
     fn add_long_varints(mut self, bytes: &[u8], rows: &mut [u32]) -> Option<DeltaDecoderState> {
         for byte in bytes {
@@ -114,12 +115,12 @@ mod tests {
 
     use super::*;
 
-    fn decoded(bytes: &[u8], count: usize) -> Option<Vec<u32>> {
+    fn decode(bytes: &[u8], count: usize) -> Option<Vec<u32>> {
         let mut rows = vec![0; count + SPARE];
-        add_distances(bytes, &mut rows).map(|()| rows[..count].to_vec())
+        decode_deltas(bytes, &mut rows).map(|()| rows[..count].to_vec())
     }
 
-    fn encoded(distances: &[u32]) -> Vec<u8> {
+    fn encode(distances: &[u32]) -> Vec<u8> {
         let mut bytes = Vec::new();
         distances.iter().for_each(|distance| put_varint(&mut bytes, (*distance).into()));
         bytes
@@ -133,21 +134,21 @@ mod tests {
                 vec(prop::sample::select(vec![127, 16_383]), 0..40),
             ],
         ) {
-            let (bytes, mut row) = (encoded(&distances), 0);
+            let (bytes, mut row) = (encode(&distances), 0);
             let rows = Vec::from_iter(distances.iter().map(|distance| { row += distance; row }));
-            prop_assert_eq!(decoded(&bytes, rows.len() + 1), None);
+            prop_assert_eq!(decode(&bytes, rows.len() + 1), None);
             for more in [1, CONTINUES] {
-                prop_assert_eq!(decoded(&[&*bytes, &[more]].concat(), rows.len()), None);
+                prop_assert_eq!(decode(&[&*bytes, &[more]].concat(), rows.len()), None);
             }
-            prop_assert_eq!(decoded(&bytes, rows.len()), Some(rows));
+            prop_assert_eq!(decode(&bytes, rows.len()), Some(rows));
         }
     }
 
     #[test]
     fn rows_beyond_32_bits_are_rejected() {
-        assert_eq!(decoded(&encoded(&[u32::MAX]), 1), Some(vec![u32::MAX]));
-        assert_eq!(decoded(&encoded(&[u32::MAX, 1]), 2), None);
-        assert_eq!(decoded(&encoded(&[[u32::MAX - 20].as_slice(), &[1; 21]].concat()), 22), None);
-        assert_eq!(decoded(&[0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 1], 1), None);
+        assert_eq!(decode(&encode(&[u32::MAX]), 1), Some(vec![u32::MAX]));
+        assert_eq!(decode(&encode(&[u32::MAX, 1]), 2), None);
+        assert_eq!(decode(&encode(&[[u32::MAX - 20].as_slice(), &[1; 21]].concat()), 22), None);
+        assert_eq!(decode(&[0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 1], 1), None);
     }
 }

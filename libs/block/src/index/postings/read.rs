@@ -4,14 +4,19 @@ use std::cell::Cell;
 
 use roaring::RoaringBitmap;
 
-use super::deltas::{SPARE, add_distances};
-use super::{SECTION, is_dense};
+use super::deltas::{SPARE, decode_deltas};
 use crate::error::BlockError;
 use crate::rowset::bitmap::RowBitmap;
 use crate::rowset::row_set::{RowSet, ValueRows, is_strictly_ascending};
 
+pub(super) const SECTION: &str = "postings";
+
+pub(super) fn is_dense(count: u32, rows: u32) -> bool {
+    count >= 64 && u64::from(count) * 16 >= u64::from(rows)
+}
+
 /// A larger buffer is not kept.
-const KEPT_ROWS_MAX: usize = 1 << 16;
+const REUSED_BUFFER_ROWS_MAX: usize = 1 << 16;
 
 thread_local! {
     /// Reused between lists, because a comparison decodes thousands of short ones.
@@ -42,7 +47,7 @@ impl StoredPostingList<'_> {
         Ok(())
     }
 
-    /// Calls `visit` with the rows in the form that is quickest to make.
+    /// Calls `visit` with the rows in the form that is cheapest to decode.
     pub(crate) fn visit(self, visit: &mut dyn FnMut(ValueRows<'_>)) -> Result<(), BlockError> {
         if !is_dense(self.count, self.rows) {
             return self.decode_sparse(|rows| visit(ValueRows::List(rows)));
@@ -73,14 +78,14 @@ impl StoredPostingList<'_> {
         }
         let mut buffer = BUFFER.take();
         buffer.resize(buffer.len().max(count + SPARE), 0);
-        add_distances(self.bytes, &mut buffer[..count + SPARE])
+        decode_deltas(self.bytes, &mut buffer[..count + SPARE])
             .ok_or_else(|| corrupt("a list is damaged"))?;
         let list = &buffer[..count];
         if !is_strictly_ascending(list) || list.last().is_some_and(|last| *last >= self.rows) {
             return Err(corrupt("a list does not ascend, or is longer than the block"));
         }
         visit(list);
-        if buffer.len() <= KEPT_ROWS_MAX {
+        if buffer.len() <= REUSED_BUFFER_ROWS_MAX {
             BUFFER.set(buffer);
         }
         Ok(())

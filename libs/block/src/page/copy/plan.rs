@@ -1,52 +1,55 @@
-//! How the rows of a shape are carried over: worked out once per shape of a block that is read.
+//! Copy plans, which are built once per shape of an input block.
 
 use clew_model::otlp::view::is_utf8;
 use clew_model::wire::{bytes_field_len, varint_len};
 
-use super::NONE;
 use crate::page::shapes::{FieldEncoding, ShapeField, SpanShapes, SpanShapesBuilder};
 use crate::term::extract::weight_key;
 use crate::term::store::{KeyOrdinal, TermStore};
 use crate::term::{KeyScope, intrinsic};
 
-/// How the rows of a shape are taken over.
+/// Marks a missing key or term.
+pub(super) const NONE: u32 = u32::MAX;
+
+/// How to copy the rows of one shape.
 #[derive(Debug)]
 pub(super) struct RowCopyPlan {
-    /// The shape's ordinal in the block that is written, or [`NONE`] before it has its place there.
+    /// The shape's ordinal in the output block, or [`NONE`] until it is registered.
     pub(super) shape: u32,
     pub(super) steps: Box<[FieldCopyStep]>,
-    /// Fields hold all that is indexed, unless a raw one says that only the span itself does.
+    /// Whether the row can be indexed from its fields, without assembling the span. A raw field may
+    /// still require that.
     pub(super) is_plain: bool,
     pub(super) has_name: bool,
-    /// No field tells of a parent.
+    /// The shape has no parent field.
     pub(super) is_root: bool,
-    /// A field says that the parent is at another row.
+    /// The shape refers to a parent at another row.
     pub(super) has_parent: bool,
 }
 
-/// How a field is taken over.
+/// How to copy one field.
 #[derive(Debug)]
 pub(super) struct FieldCopyStep {
-    pub(super) form: FieldEncoding,
+    pub(super) encoding: FieldEncoding,
     in_event: bool,
-    /// In the block that is read.
+    /// The field's ordinal in the input block.
     pub(super) from: u32,
-    /// In the block that is written, once the shape has its place there.
+    /// The field's ordinal in the output block, once the shape is registered.
     pub(super) to: u32,
-    /// What its values are indexed under, or [`NONE`]; once the shape has its place.
+    /// The index key of its values once the shape is registered, or [`NONE`].
     pub(super) key: KeyOrdinal,
     key_length: usize,
 }
 
 impl FieldCopyStep {
     fn new(from: u32, field: &ShapeField) -> FieldCopyStep {
-        let (form, in_event, key_length) = (field.form, field.in_event, field.name.len());
-        FieldCopyStep { form, in_event, from, to: NONE, key: NONE, key_length }
+        let (encoding, in_event, key_length) = (field.encoding, field.in_event, field.name.len());
+        FieldCopyStep { encoding, in_event, from, to: NONE, key: NONE, key_length }
     }
 
     fn register_field(&mut self, field: &ShapeField, to: u32, terms: &mut TermStore) {
         self.to = to;
-        self.key = match field.form {
+        self.key = match field.encoding {
             FieldEncoding::Text
             | FieldEncoding::Int
             | FieldEncoding::True
@@ -67,14 +70,14 @@ impl FieldCopyStep {
     /// How many bytes an attribute with an encoded value of that length takes.
     #[inline]
     fn attribute_length(&self, value: usize) -> usize {
-        // The numbers of both fields take one byte.
+        // The tag has one byte, both in spans and in events.
         bytes_field_len(9, bytes_field_len(1, self.key_length) + bytes_field_len(2, value))
     }
 
     /// How many bytes a field with a value of that length takes in its span.
     #[inline]
     pub(super) fn bytes_length(&self, value: usize) -> usize {
-        match self.form {
+        match self.encoding {
             FieldEncoding::Text => self.attribute_length(bytes_field_len(1, value)),
             FieldEncoding::Other => self.attribute_length(value),
             FieldEncoding::StatusMessage => bytes_field_len(15, bytes_field_len(2, value) + 2),
@@ -85,10 +88,10 @@ impl FieldCopyStep {
         }
     }
 
-    /// How many bytes a field with that number takes.
+    /// The encoded size of the field with this integer value.
     #[inline]
     pub(super) fn int_length(&self, value: i64) -> usize {
-        match self.form {
+        match self.encoding {
             FieldEncoding::Int => self.attribute_length(1 + varint_len(value.cast_unsigned())),
             FieldEncoding::Double => self.attribute_length(9),
             FieldEncoding::ParentElsewhere => 10,
@@ -98,9 +101,9 @@ impl FieldCopyStep {
         }
     }
 
-    /// How many bytes a field without a value takes; an event's come on top of its fields.
+    /// The encoded size of a field without a value. The header of an event is counted separately.
     pub(super) fn length(&self) -> usize {
-        match self.form {
+        match self.encoding {
             FieldEncoding::TraceId => 18,
             FieldEncoding::SpanId | FieldEncoding::Parent => 10,
             FieldEncoding::Kind => 2,
@@ -113,18 +116,19 @@ impl FieldCopyStep {
 }
 
 impl RowCopyPlan {
-    /// A plan for a shape of the block that is read, of which `known` are all.
-    pub(super) fn new(shape: &[u32], known: &SpanShapes) -> Option<RowCopyPlan> {
-        let step =
-            |from: &u32| Some(FieldCopyStep::new(*from, known.fields().get(*from as usize)?));
+    /// Builds the copy plan for one input shape. `input_shapes` has all shapes of the input block.
+    pub(super) fn new(shape: &[u32], input_shapes: &SpanShapes) -> Option<RowCopyPlan> {
+        let step = |from: &u32| {
+            Some(FieldCopyStep::new(*from, input_shapes.fields().get(*from as usize)?))
+        };
         let steps: Box<[FieldCopyStep]> = shape.iter().map(step).collect::<Option<_>>()?;
         let count = |forms: &[FieldEncoding]| {
-            steps.iter().filter(|step| forms.contains(&step.form)).count()
+            steps.iter().filter(|step| forms.contains(&step.encoding)).count()
         };
         let parents = count(&[FieldEncoding::Parent, FieldEncoding::ParentElsewhere]);
         Some(RowCopyPlan {
             shape: NONE,
-            is_plain: is_plain(&steps, known),
+            is_plain: is_plain(&steps, input_shapes),
             has_name: count(&[FieldEncoding::Name]) > 0,
             is_root: parents == 0,
             has_parent: count(&[FieldEncoding::Parent]) > 0,
@@ -132,17 +136,17 @@ impl RowCopyPlan {
         })
     }
 
-    /// Gives the shape its place in the block that is written; `None` if that has no room for it.
+    /// Registers the shape in the output block. Returns `None` if that is full.
     pub(super) fn register_shape(
         &mut self,
-        known: &SpanShapes,
+        input_shapes: &SpanShapes,
         shapes: &mut SpanShapesBuilder,
         terms: &mut TermStore,
     ) -> Option<()> {
         let (mut before, mut ordinals) = (0, Vec::with_capacity(self.steps.len()));
         for step in &mut self.steps {
-            let field = known.fields().get(step.from as usize)?;
-            before = shapes.field(before, field.form, field.in_event, &field.name)?;
+            let field = input_shapes.fields().get(step.from as usize)?;
+            before = shapes.field(before, field.encoding, field.in_event, &field.name)?;
             step.register_field(field, before, terms);
             ordinals.push(before);
         }
@@ -151,10 +155,10 @@ impl RowCopyPlan {
     }
 }
 
-/// Whether fields hold all that is indexed, apart from what raw ones say: keys are text, each
-/// stands where its kind does, and nothing is there twice of which only one counts.
-fn is_plain(steps: &[FieldCopyStep], known: &SpanShapes) -> bool {
-    let single = |step: &FieldCopyStep| match step.form {
+/// Whether a shape can be indexed from its fields, ignoring raw ones: keys are UTF-8, event fields
+/// are inside events and span fields outside, and no singular field is repeated.
+fn is_plain(steps: &[FieldCopyStep], input_shapes: &SpanShapes) -> bool {
+    let single = |step: &FieldCopyStep| match step.encoding {
         FieldEncoding::Name => Some(0),
         FieldEncoding::Status | FieldEncoding::StatusMessage => Some(1),
         FieldEncoding::Parent | FieldEncoding::ParentElsewhere => Some(2),
@@ -165,18 +169,24 @@ fn is_plain(steps: &[FieldCopyStep], known: &SpanShapes) -> bool {
     let mut counts = [0; 5];
     let mut inside = false;
     for step in steps {
-        let name = known.fields().get(step.from as usize).map_or(&[][..], |field| &field.name);
-        if step.form == FieldEncoding::Event {
+        let name =
+            input_shapes.fields().get(step.from as usize).map_or(&[][..], |field| &field.name);
+        if step.encoding == FieldEncoding::Event {
             counts[3] = 0;
             inside = true;
         }
-        let of_event = matches!(step.form, FieldEncoding::EventName | FieldEncoding::EventTime);
-        let of_span = matches!(step.form, FieldEncoding::Name | FieldEncoding::StatusMessage);
-        if !is_utf8(name) || step.in_event != inside || (of_event && !inside) || (of_span && inside)
+        let is_event_field =
+            matches!(step.encoding, FieldEncoding::EventName | FieldEncoding::EventTime);
+        let is_span_field =
+            matches!(step.encoding, FieldEncoding::Name | FieldEncoding::StatusMessage);
+        if !is_utf8(name)
+            || step.in_event != inside
+            || (is_event_field && !inside)
+            || (is_span_field && inside)
         {
             return false;
         }
-        inside &= step.form != FieldEncoding::EventEnd;
+        inside &= step.encoding != FieldEncoding::EventEnd;
         if let Some(at) = single(step) {
             counts[at] += 1;
             if counts[at] > 1 {

@@ -1,0 +1,60 @@
+//! The inputs of a block writer other than spans: options, block metadata and per-trace flags.
+
+use clew_model::TenantId;
+
+use crate::format::compaction_meta::CompactionMeta;
+use crate::format::footer::BlockOrigin;
+
+/// How a block is written. The defaults are measured, see `docs/design/block-format.md`.
+#[derive(Debug, Clone, Copy)]
+pub struct BlockOptions {
+    /// The zstd level of pages.
+    pub page_level: i32,
+    /// How many bytes the spans of a page should have, at most 16 MiB.
+    pub page_bytes: usize,
+    /// Whether the block gets a rollup. Those of earlier writers have none.
+    pub rollup: bool,
+    /// Whether the rollup replaces IDs in span names with `*`.
+    pub replace_ids: bool,
+    /// A flush stores the span trees of its open traces if they have at most this percentage of its
+    /// spans. They take about 25 bytes per span.
+    pub open_percent_max: u8,
+}
+
+impl Default for BlockOptions {
+    fn default() -> BlockOptions {
+        BlockOptions {
+            page_level: 1,
+            page_bytes: 512 << 10,
+            rollup: true,
+            replace_ids: false,
+            open_percent_max: 25,
+        }
+    }
+}
+
+/// The metadata that a writer stores in the footer.
+#[derive(Debug, Clone)]
+pub struct BlockMeta {
+    pub tenant: TenantId,
+    pub origin: BlockOrigin,
+    /// Keys of the objects it replaces.
+    pub lineage: Vec<String>,
+    /// Further metadata for rebuilding a catalog.
+    pub compaction_meta: CompactionMeta,
+}
+
+/// Per-trace metadata that is not derived from its spans.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct TraceFlags {
+    /// The trace may have spans in other sources.
+    pub split: bool,
+    /// The sampling weight: how many traces it represents.
+    pub weight: f32,
+}
+
+impl Default for TraceFlags {
+    fn default() -> TraceFlags {
+        TraceFlags { split: false, weight: 1.0 }
+    }
+}
