@@ -1,42 +1,42 @@
-//! Finds the service that got slower: first the places where requests spend more time than before,
-//! then the service with most of the evidence.
+//! Finds the service that got slower: first the components in which requests spend more time than
+//! before, then the service with the most evidence against it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use clew_rollup::ServiceIdentity;
 
-use crate::growth::{DurationSample, GrowthEstimate, estimate_growth, float};
+use crate::component::{ANY_CLASS, ComponentEndpoints, LatencyComponent, MinuteCell};
+use crate::growth::{DurationSample, GrowthEstimate, estimate_growth, to_f64};
 use crate::sums::{SeriesTotals, Summand};
-use crate::table::{
-    ANY, ComponentEndpoints, DiagnosisTable, LatencyComponent, MinuteCell, PeriodStats,
-};
+use crate::table::{DiagnosisTable, PeriodStats};
 use crate::votes::VoteSubject;
 
 const NANOS_PER_MS: f64 = 1e6;
 
-/// With fewer times before or now, a place is compared over all classes of requests together.
+/// Minimum samples, before and now, to compare a component within one request class. Classes with
+/// fewer are pooled.
 const COUNT_MIN: (u64, u64) = (10, 5);
 
-/// With fewer times than this over all classes, a place is not compared.
+/// Minimum samples, before and now, to compare a component over the pooled classes.
 const COUNT_MIN_OF_ALL: (u64, u64) = (5, 2);
 
-/// Growth counts if it is at least this share of the request in question, or of all requests.
+/// Growth counts if it is at least this share of an affected request, or of the average request.
 const SHARE_MIN: (f64, f64) = (0.02, 0.01);
 
-/// With few minutes to compare, a lower value requires a clearer change before a service is
-/// suspected. Chosen with recordings.
+/// With a short baseline, a lower value requires a clearer change before a service is suspected.
+/// Tuned on recorded traffic.
 const CHANCE: f64 = 0.44;
 
-/// Above this evidence, a place certainly got slower.
-const CLEAR: f64 = 1.0;
+/// Evidence above which a component counts as slower.
+const CLEAR_EVIDENCE: f64 = 1.0;
 
 /// One suspect replaces another if it explains at least this share of the added time.
 const NEARLY_ALL: f64 = 0.8;
 
-/// A place with enough data to compare.
+/// The growth of a component that has enough samples to compare.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct ComponentGrowth {
-    pub(crate) place: u32,
+    pub(crate) component: u32,
     pub(crate) evidence: f64,
     /// Mean number of milliseconds that it adds to a request.
     pub(crate) ms_per_request: f64,
@@ -48,7 +48,7 @@ pub(crate) struct ComponentGrowth {
 
 impl ComponentGrowth {
     pub(crate) fn is_clear(&self) -> bool {
-        self.evidence > CLEAR
+        self.evidence > CLEAR_EVIDENCE
     }
 }
 
@@ -60,15 +60,15 @@ pub(crate) struct SuspectService {
 }
 
 pub(crate) fn mean_ms(totals: &SeriesTotals) -> f64 {
-    float(totals.nanos) / float(totals.count.max(1)) / NANOS_PER_MS
+    to_f64(totals.nanos) / to_f64(totals.count.max(1)) / NANOS_PER_MS
 }
 
-/// The times of both periods at a place.
+/// The sample counts of a component in both periods.
 #[derive(Debug, Default)]
 struct PeriodDurations {
-    place: u32,
+    component: u32,
     class: u32,
-    /// The classes that [`ANY`] stands for, if the place is in question.
+    /// The classes pooled under [`ANY_CLASS`]. Only filled for candidate components.
     combined: Vec<u32>,
     counts: [u64; 2],
 }
@@ -80,7 +80,7 @@ impl PeriodDurations {
 
     fn cells<'a>(&self, table: &'a DiagnosisTable<'_>) -> impl Iterator<Item = &'a MinuteCell<'a>> {
         let classes = self.combined.iter().chain([&self.class]);
-        classes.flat_map(|class| table.class_times(self.place, *class))
+        classes.flat_map(|class| table.class_times(self.component, *class))
     }
 
     fn compare(
@@ -103,13 +103,13 @@ impl PeriodDurations {
             });
         let GrowthEstimate { evidence, ms, deviations, weight } =
             estimate_growth(&sample_before, &sample_now, !table.has_few_minutes);
-        let each_request = float(times_now.count) / float(all[1].count.max(1));
+        let each_request = to_f64(times_now.count) / to_f64(all[1].count.max(1));
         let request_ms = mean_ms(before.requests.get(&self.class).unwrap_or(&all[0]));
         let matters =
             ms >= SHARE_MIN.0 * request_ms || ms * each_request >= SHARE_MIN.1 * request_ms;
         let each = (mean_ms(&times_before), mean_ms(&times_now));
         ComponentGrowth {
-            place: self.place,
+            component: self.component,
             evidence: if evidence > 0.0 && matters { evidence } else { 0.0 },
             ms_per_request: (each.1 - each.0).max(0.0) * each_request,
             each,
@@ -118,33 +118,36 @@ impl PeriodDurations {
     }
 }
 
-/// Visits the times by place and class. Classes with too few are combined: even rare requests, and
-/// operations with IDs in their names, provide evidence together.
+/// Visits each pair of component and class. Classes with too few samples are pooled, so that rare
+/// requests and operations with IDs in their names still provide evidence.
 fn visit_pairs(
     before: &PeriodStats,
     now: &PeriodStats,
-    in_question: &[bool],
+    is_candidate: &[bool],
     mut visit: impl FnMut(&PeriodDurations),
 ) {
     let mut rest = Vec::<PeriodDurations>::new();
-    for ((place, class), counts) in before.times.zip_by_key(&now.times) {
-        let pair = PeriodDurations { place, class, combined: Vec::new(), counts };
-        let listed = in_question[place as usize].then_some(class);
+    for ((component, class), counts) in before.times.zip_by_key(&now.times) {
+        let pair = PeriodDurations { component, class, combined: Vec::new(), counts };
+        let listed = is_candidate[component as usize].then_some(class);
         if pair.has_data(COUNT_MIN) {
             visit(&pair);
-        } else if let Some(sum) = rest.last_mut().filter(|sum| sum.place == place) {
+        } else if let Some(sum) = rest.last_mut().filter(|sum| sum.component == component) {
             sum.combined.extend(listed);
             sum.counts = [sum.counts[0].plus(counts[0]), sum.counts[1].plus(counts[1])];
         } else {
-            rest.push(PeriodDurations { class: ANY, combined: Vec::from_iter(listed), ..pair });
+            rest.push(PeriodDurations {
+                class: ANY_CLASS,
+                combined: Vec::from_iter(listed),
+                ..pair
+            });
         }
     }
     rest.iter().filter(|sum| sum.has_data(COUNT_MIN_OF_ALL)).for_each(visit);
 }
 
-/// Compares every place that has enough data in both periods. There is no evidence at a place if
-/// the time in the service, or on the way to it, changed no more than by chance, unless
-/// `everywhere` is set.
+/// Compares every component that has enough samples in both periods. Unless `everywhere` is set, a
+/// component gets no evidence if the latency of its service or call is not in `risen`.
 pub(crate) fn compare_components(
     table: &DiagnosisTable<'_>,
     before: &PeriodStats,
@@ -152,19 +155,19 @@ pub(crate) fn compare_components(
     risen: &BTreeSet<VoteSubject>,
     everywhere: bool,
 ) -> Vec<ComponentGrowth> {
-    let is_in_question = |&(service, caller, _): &ComponentEndpoints| {
+    let is_candidate_component = |&(service, caller, _): &ComponentEndpoints| {
         everywhere
             || risen.contains(&VoteSubject::Time(service, caller))
             || risen.contains(&VoteSubject::Slowest(service, caller))
     };
-    let in_question: Vec<bool> = table.ends.iter().map(is_in_question).collect();
+    let is_candidate: Vec<bool> = table.endpoints.iter().map(is_candidate_component).collect();
     let all = [before, now].map(PeriodStats::all_requests);
-    let compare = |pair: &PeriodDurations| match in_question[pair.place as usize] {
+    let compare = |pair: &PeriodDurations| match is_candidate[pair.component as usize] {
         true => pair.compare(table, before, now, all),
-        false => ComponentGrowth { place: pair.place, ..ComponentGrowth::default() },
+        false => ComponentGrowth { component: pair.component, ..ComponentGrowth::default() },
     };
     let mut grown = Vec::with_capacity(now.times.entries().len());
-    visit_pairs(before, now, &in_question, |pair| grown.push(compare(pair)));
+    visit_pairs(before, now, &is_candidate, |pair| grown.push(compare(pair)));
     grown
 }
 
@@ -172,15 +175,15 @@ pub(crate) fn compare_components(
 #[derive(Debug, Default)]
 struct ServiceEvidence {
     squares: f64,
-    places: f64,
+    components: f64,
     clear: f64,
-    /// Where it works or is called.
+    /// Components in which the service works or is called.
     called: CombinedGrowth,
-    /// Where it calls others.
+    /// Components in which it calls others.
     calling: CombinedGrowth,
 }
 
-/// The combined change of several places.
+/// The combined change of several components.
 #[derive(Debug, Default)]
 struct CombinedGrowth {
     sum: f64,
@@ -200,9 +203,9 @@ impl CombinedGrowth {
 
 /// Services by the evidence against them, the strongest first.
 ///
-/// This takes into account all places that a service may be to blame for: its own time, and both
-/// ends of a slow call. The share of these places that got slower tells the two ends apart, and a
-/// service that is slow in general from one with a single slow operation.
+/// This considers every component that implicates a service: its own time, and both ends of a slow
+/// call. The share of these components that got slower distinguishes the two ends, and a service
+/// that is slow overall from one with a single slow operation.
 pub(crate) fn rank_suspects<'a>(
     table: &'a DiagnosisTable<'_>,
     grown: impl IntoIterator<Item = &'a ComponentGrowth>,
@@ -211,11 +214,11 @@ pub(crate) fn rank_suspects<'a>(
         table.services.iter().map(|service| (service, ServiceEvidence::default())).collect();
     let mut clear = Vec::new();
     for grown in grown {
-        let place = &table.places[grown.place as usize];
+        let component = &table.components[grown.component as usize];
         if grown.is_clear() {
-            clear.push((place, grown.ms_per_request));
+            clear.push((component, grown.ms_per_request));
         }
-        let (service, caller, _) = table.ends[grown.place as usize];
+        let (service, caller, _) = table.endpoints[grown.component as usize];
         let caller = caller.filter(|caller| *caller != service);
         for (service, is_called) in
             std::iter::once((service, true)).chain(caller.map(|caller| (caller, false)))
@@ -224,22 +227,22 @@ pub(crate) fn rank_suspects<'a>(
             let side = if is_called { &mut case.called } else { &mut case.calling };
             side.add(grown.moved);
             case.squares += grown.evidence * grown.evidence;
-            case.places += 1.0;
+            case.components += 1.0;
             case.clear += if grown.is_clear() { 1.0 } else { 0.0 };
         }
     }
-    cases.retain(|(_, case)| case.places > 0.0);
-    let evidence = |case: &ServiceEvidence| (case.squares * case.clear / case.places).sqrt();
+    cases.retain(|(_, case)| case.components > 0.0);
+    let evidence = |case: &ServiceEvidence| (case.squares * case.clear / case.components).sqrt();
     // The more services there are, the more likely one of them looks slow by chance.
     let needed = (2.0
-        * (float(u64::try_from(cases.len()).unwrap_or(u64::MAX)) / CHANCE).ln().max(0.0))
+        * (to_f64(u64::try_from(cases.len()).unwrap_or(u64::MAX)) / CHANCE).ln().max(0.0))
     .sqrt();
-    let is_plain = |case: &ServiceEvidence| {
+    let is_clear_change = |case: &ServiceEvidence| {
         !table.has_few_minutes || case.called.deviations().max(case.calling.deviations()) >= needed
     };
     let mut suspects: Vec<SuspectService> = cases
         .iter()
-        .filter(|(_, case)| is_plain(case))
+        .filter(|(_, case)| is_clear_change(case))
         .map(|(service, case)| SuspectService {
             service: (*service).clone(),
             evidence: evidence(case),
@@ -263,26 +266,26 @@ fn better_suspect(
     clear: &[(&LatencyComponent, f64)],
     suspects: &[SuspectService],
 ) -> Option<usize> {
-    /// The time that was added at the places of a service.
+    /// The latency added in the components that implicate a service.
     #[derive(Default)]
     struct AddedLatency {
         all: f64,
-        /// At places that also concern the first suspect.
+        /// In components that also implicate the first suspect.
         shared: f64,
         /// In calls from the first suspect to the service.
         called: f64,
     }
     let first = &suspects.first()?.service;
     let mut by_service = BTreeMap::<&ServiceIdentity, AddedLatency>::new();
-    for (place, ms) in clear {
-        let caller = place.caller.as_ref().filter(|caller| **caller != place.service);
-        for service in std::iter::once(&place.service).chain(caller) {
+    for (component, ms) in clear {
+        let caller = component.caller.as_ref().filter(|caller| **caller != component.service);
+        for service in std::iter::once(&component.service).chain(caller) {
             let added = by_service.entry(service).or_default();
             added.all += ms;
-            if place.implicates(first) {
+            if component.implicates(first) {
                 added.shared += ms;
             }
-            if place.service == *service && place.caller.as_ref() == Some(first) {
+            if component.service == *service && component.caller.as_ref() == Some(first) {
                 added.called += ms;
             }
         }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use clew_rollup::Minute;
 
 use crate::failures::{self, failure_increases};
-use crate::growth::float;
+use crate::growth::to_f64;
 use crate::table::{DiagnosisTable, PeriodStats};
 use crate::votes::VoteSubject;
 
@@ -15,12 +15,12 @@ const CAUSES_MAX: usize = 5;
 
 const NANOS_PER_MS: f64 = 1e6;
 
-/// What can be wrong with requests.
+/// The symptom to explain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Symptom {
-    /// They are slow.
+    /// Requests are slow.
     Latency,
-    /// They fail.
+    /// Requests fail.
     Errors,
 }
 
@@ -29,8 +29,8 @@ pub enum Symptom {
 pub enum CauseKind {
     /// The service itself is slower.
     OwnTime,
-    /// Calls take longer outside of the called service: in the network, in queues, or for
-    /// connections.
+    /// Calls take longer outside of the called service: in the network, in queues, or while waiting
+    /// for a connection.
     Call,
     /// The service is called more often per visit of its caller.
     MoreCalls,
@@ -81,9 +81,11 @@ impl RequestChange {
         let value = |period: &PeriodStats| match (about, period.all_requests()) {
             (Symptom::Latency, _) => {
                 let nanos = period.durations(table.requests()).quantile(quantile)?;
-                Some(float(nanos) / NANOS_PER_MS)
+                Some(to_f64(nanos) / NANOS_PER_MS)
             }
-            (Symptom::Errors, all) => (all.count > 0).then(|| float(all.errors) / float(all.count)),
+            (Symptom::Errors, all) => {
+                (all.count > 0).then(|| to_f64(all.errors) / to_f64(all.count))
+            }
         };
         RequestChange {
             about,
@@ -106,14 +108,14 @@ pub struct DistinguishingAttribute {
     pub lift: f64,
 }
 
-/// What spans say about a cause. Rollups do not have this, so the caller fills it in.
+/// Details about a cause that only spans have. Rollups lack them, so the caller fills them in.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct SpanEvidence {
-    /// Values that stand out, the clearest first.
+    /// Distinguishing attribute values, by descending lift.
     pub only: Vec<DistinguishingAttribute>,
     /// The type of the exception on most of the failed spans.
     pub exception: String,
-    /// The message or code of their status.
+    /// The status message or code of the failed spans.
     pub status: String,
 }
 
@@ -133,21 +135,19 @@ pub struct Cause {
     pub ms_per_request: f64,
     /// Share of the total change. Both ends of a slow call may include it.
     pub share: f64,
-    /// The value before and during the fault, where it is worst.
+    /// The value before and during the fault, for the worst component.
     pub each: (f64, f64),
     /// The unit of `each`.
     pub unit: CauseUnit,
     /// The strength of the evidence. Causes below a threshold are not reported.
     pub evidence: f64,
-    /// What spans say about it.
     pub found: SpanEvidence,
 }
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Diagnosis {
-    /// What changed.
     pub changed: RequestChange,
-    /// Why, with the clearest cause first. There may be none.
+    /// The causes, by descending evidence. May be empty.
     pub causes: Vec<Cause>,
     /// Share of the change that the causes explain.
     pub explained: f64,
@@ -155,12 +155,14 @@ pub struct Diagnosis {
 
 /// The evidence that more requests fail.
 pub(crate) fn failure_evidence(before: &PeriodStats, now: &PeriodStats) -> f64 {
-    let (evidence, _) = failures::compare(&before.all_requests(), &now.all_requests());
-    let has_risen = || now.poll.risen_since(&before.poll).contains(&VoteSubject::Failures);
+    let (evidence, _) =
+        failures::compare_failure_rates(&before.all_requests(), &now.all_requests());
+    let has_risen = || now.votes.risen_since(&before.votes).contains(&VoteSubject::Failures);
     if evidence > 0.0 && has_risen() { evidence } else { 0.0 }
 }
 
-/// The places where most of the new failures start, and the share of failures that they explain.
+/// The components in which most new failures originate, and the share of failures that they
+/// explain.
 pub(crate) fn failure_causes(
     table: &DiagnosisTable<'_>,
     before: &PeriodStats,
@@ -173,13 +175,13 @@ pub(crate) fn failure_causes(
     let causes: Vec<Cause> = clear
         .take(CAUSES_MAX)
         .map(|failing| {
-            let place = &table.places[failing.place as usize];
-            let caller = place.caller.as_ref().map(|caller| caller.name.clone());
+            let component = &table.components[failing.component as usize];
+            let caller = component.caller.as_ref().map(|caller| caller.name.clone());
             Cause {
-                service: place.service.name.clone(),
-                is_traced: table.is_traced(&place.service),
+                service: component.service.name.clone(),
+                is_traced: table.is_traced(&component.service),
                 kind: CauseKind::Error,
-                operation: place.operation.clone(),
+                operation: component.operation.clone(),
                 caller: caller.unwrap_or_default(),
                 ms_per_request: 0.0,
                 share: (failing.per_request / all).clamp(0.0, 1.0),

@@ -7,23 +7,22 @@ const NANOS_PER_MS: f64 = 1e6;
 /// Differences below this many milliseconds count less, the smaller they are.
 const NOTICEABLE_MS: f64 = 0.5;
 
-/// Smaller growth does not count. As a natural logarithm: 10 %.
-const TOLERATED: f64 = 0.1;
+/// Smaller growth is ignored. This is the natural logarithm of a 10 % increase.
+const LOG_GROWTH_MIN: f64 = 0.1;
 
 /// With enough requests, every difference is significant. Beyond this many standard deviations, the
 /// size of the difference matters, and each further deviation counts only one hundredth.
 const DEVIATIONS_ENOUGH: f64 = 15.0;
 
-/// Fraction that is cut off at both ends if a mean must not depend on a few outliers.
-const CUT: f64 = 0.05;
+/// Fraction that is clamped at each end, so that a few outliers do not dominate the mean.
+const WINSORIZED_SHARE: f64 = 0.05;
 
-/// The slowest requests are compared separately if there were this many requests before, and half
-/// as many now.
+/// The tail is compared separately if there are this many samples before, and half as many now.
 const TAIL_COUNT_MIN: f64 = 100.0;
 
 #[inline]
 #[allow(clippy::cast_precision_loss, reason = "a statistic of billions may be one off")]
-pub(crate) fn float(count: u64) -> f64 {
+pub(crate) fn to_f64(count: u64) -> f64 {
     count as f64
 }
 
@@ -44,7 +43,7 @@ pub(crate) struct GrowthEstimate {
 pub(crate) struct DurationSample {
     values: Vec<(f64, f64)>,
     total: f64,
-    /// Number of independent ones.
+    /// Effective sample size: the number of independent samples.
     independent: f64,
 }
 
@@ -53,18 +52,17 @@ impl DurationSample {
         durations: &DurationHistogram,
         independent: u64,
     ) -> DurationSample {
-        let middle = |low, high| f64::midpoint(float(low), float(high)) / NANOS_PER_MS;
+        let middle = |low, high| f64::midpoint(to_f64(low), to_f64(high)) / NANOS_PER_MS;
         let values =
-            durations.buckets().map(|(low, high, count)| (middle(low, high), float(count)));
-        let total = float(durations.total());
+            durations.buckets().map(|(low, high, count)| (middle(low, high), to_f64(count)));
+        let total = to_f64(durations.total());
         DurationSample {
             values: values.collect(),
             total,
-            independent: float(independent).min(total),
+            independent: to_f64(independent).min(total),
         }
     }
 
-    /// The value at a rank.
     fn value_at_rank(&self, rank: f64) -> f64 {
         let mut seen = 0.0;
         for (value, count) in &self.values {
@@ -83,9 +81,9 @@ impl DurationSample {
         below + (above - below) * rank.fract()
     }
 
-    /// The mean, with outliers moved to the edge of the other values.
+    /// The winsorized mean.
     fn mean(&self) -> f64 {
-        let cut = (self.total * CUT).floor();
+        let cut = (self.total * WINSORIZED_SHARE).floor();
         let (low, high) = (self.value_at_rank(cut), self.value_at_rank(self.total - 1.0 - cut));
         let sum: f64 =
             self.values.iter().map(|(value, count)| value.clamp(low, high) * count).sum();
@@ -99,7 +97,7 @@ impl DurationSample {
 
     /// The probability that a random value of `self` is greater than one of `other`. Equal values
     /// count half.
-    fn superiority(&self, other: &DurationSample) -> f64 {
+    fn probability_greater(&self, other: &DurationSample) -> f64 {
         let (mut below, mut wins) = (0.0, 0.0);
         let mut others = other.values.iter().peekable();
         for (value, count) in &self.values {
@@ -122,7 +120,7 @@ fn log_growth(before: f64, now: f64) -> f64 {
 /// Standard deviations times growth, with limits on both.
 pub(crate) fn evidence_score(deviations: f64, growth: f64) -> f64 {
     let more = (deviations - DEVIATIONS_ENOUGH).max(0.0) / 100.0;
-    (deviations.clamp(0.0, DEVIATIONS_ENOUGH) + more) * (growth - TOLERATED).max(0.0)
+    (deviations.clamp(0.0, DEVIATIONS_ENOUGH) + more) * (growth - LOG_GROWTH_MIN).max(0.0)
 }
 
 /// The difference between two shares in standard deviations, each given with its sample size.
@@ -135,24 +133,24 @@ pub(crate) fn z_score(before: (f64, f64), now: (f64, f64)) -> f64 {
 
 /// Compares the durations of two periods, neither of which is empty.
 ///
-/// A rank test shows whether most durations increased, but misses it if only a few requests got
-/// slower. `with_few` covers this case: it looks for a mean that rises while the median does not,
-/// and for more requests that are slower than nearly all were before. There are always some of
-/// these, so a few minutes are not enough.
+/// A rank test shows whether most durations increased, but misses a slowdown of only a few
+/// requests. `checks_tail` covers that case: it looks for a mean that rises while the median does
+/// not, and for more requests above the earlier 95th percentile. Some outliers always exist, so
+/// this needs more than a few minutes of data.
 pub(crate) fn estimate_growth(
     before: &DurationSample,
     now: &DurationSample,
-    with_few: bool,
+    checks_tail: bool,
 ) -> GrowthEstimate {
     let medians = (before.quantile(0.5), now.quantile(0.5));
     let means = (before.mean(), now.mean());
-    let (of_before, of_now) = (before.independent, now.independent);
-    let spread = (of_before + of_now + 1.0) / (12.0 * of_before * of_now).max(1.0);
-    let weight = (of_before * of_now / (of_before + of_now).max(1.0)).sqrt();
-    let ahead = 2.0 * now.superiority(before) - 1.0;
-    let of_medians = log_growth(medians.0, medians.1);
-    let of_means = if with_few { log_growth(means.0, means.1) / 2.0 } else { 0.0 };
-    let grown = of_medians.max(of_means);
+    let (in_before, in_now) = (before.independent, now.independent);
+    let spread = (in_before + in_now + 1.0) / (12.0 * in_before * in_now).max(1.0);
+    let weight = (in_before * in_now / (in_before + in_now).max(1.0)).sqrt();
+    let ahead = 2.0 * now.probability_greater(before) - 1.0;
+    let median_growth = log_growth(medians.0, medians.1);
+    let mean_growth = if checks_tail { log_growth(means.0, means.1) / 2.0 } else { 0.0 };
+    let grown = median_growth.max(mean_growth);
     let deviations = ahead / 2.0 / spread.sqrt();
     let mut found = GrowthEstimate {
         evidence: evidence_score(deviations, grown) * ahead.max(0.0),
@@ -160,10 +158,10 @@ pub(crate) fn estimate_growth(
         deviations,
         weight,
     };
-    if with_few && of_before >= TAIL_COUNT_MIN && of_now >= TAIL_COUNT_MIN / 2.0 {
+    if checks_tail && in_before >= TAIL_COUNT_MIN && in_now >= TAIL_COUNT_MIN / 2.0 {
         let limit = before.quantile(0.95);
         let shares = (before.share_above(limit), now.share_above(limit));
-        let moved = self::z_score((shares.0, of_before), (shares.1, of_now));
+        let moved = self::z_score((shares.0, in_before), (shares.1, in_now));
         let slowest = (before.quantile(0.99), now.quantile(0.99));
         let evidence = evidence_score(moved, log_growth(slowest.0, slowest.1)) / 2.0;
         if evidence > found.evidence {
@@ -184,7 +182,7 @@ mod tests {
         durations
     }
 
-    fn compared(before: &DurationHistogram, now: &DurationHistogram) -> GrowthEstimate {
+    fn estimate(before: &DurationHistogram, now: &DurationHistogram) -> GrowthEstimate {
         let sample = |durations: &DurationHistogram| {
             DurationSample::from_histogram(durations, durations.total())
         };
@@ -194,26 +192,26 @@ mod tests {
     #[test]
     fn the_same_durations_did_not_grow() {
         let same = durations((0..200).map(|at| 10 + at % 20));
-        assert_eq!(compared(&same, &same).evidence, 0.0);
+        assert_eq!(estimate(&same, &same).evidence, 0.0);
     }
 
     #[test]
     fn growth_needs_both_size_and_number() {
         let before = durations((0..200).map(|at| 10 + at % 20));
-        let doubled = compared(&before, &durations((0..200).map(|at| 20 + 2 * (at % 20))));
+        let doubled = estimate(&before, &durations((0..200).map(|at| 20 + 2 * (at % 20))));
         assert!(doubled.evidence > 5.0, "{doubled:?}");
         assert!((15.0..25.0).contains(&doubled.ms), "{doubled:?}");
-        let once = compared(&before, &durations([40]));
+        let once = estimate(&before, &durations([40]));
         assert!(once.evidence < 2.0, "{once:?}");
-        let slightly = compared(&before, &durations((0..20_000).map(|at| 11 + at % 20)));
+        let slightly = estimate(&before, &durations((0..20_000).map(|at| 11 + at % 20)));
         assert!(slightly.evidence < 1.0, "{slightly:?}");
     }
 
     #[test]
-    fn a_few_slow_ones_among_many_are_seen() {
+    fn a_slower_tail_is_detected() {
         let before = durations((0..2_000).map(|at| 10 + at % 20));
         let now = durations((0..2_000).map(|at| if at % 25 == 0 { 500 } else { 10 + at % 20 }));
-        assert!(compared(&before, &now).evidence > 5.0);
-        assert_eq!(compared(&now, &before).evidence, 0.0);
+        assert!(estimate(&before, &now).evidence > 5.0);
+        assert_eq!(estimate(&now, &before).evidence, 0.0);
     }
 }

@@ -1,18 +1,19 @@
-//! Finds out why requests got slower, or fail, from the [rollups](clew_rollup) of some minutes.
+//! Finds out why requests got slower or fail, from the [rollups](clew_rollup) of a time range.
 //!
-//! 1. Each place where requests spend time (in a service, or on the way between two) is compared
-//!    with earlier minutes, within the same class of requests. Whole spans are not compared,
+//! 1. Each latency component (the time in a service, or in transit between two) is compared with a
+//!    baseline of earlier minutes, within the same request class. Whole spans are not compared,
 //!    because a slow callee also makes all its callers slow.
-//! 2. The [minutes of the fault](period) are searched around those that the caller gave.
-//! 3. The service with most of the evidence comes first ([`blame`]). Apart from slow places, there
-//!    may be [more calls, or more expensive requests](volume), and [failures] that start somewhere.
-//! 4. If a change is no larger than [the usual differences between minutes](votes), or there is too
-//!    little evidence, no service is blamed.
+//! 2. The [start and end of the fault](period) are searched around the window that the caller gave.
+//! 3. Services are ranked by the evidence against them ([`blame`]). Besides slow components, the
+//!    cause may be [more calls or more expensive requests](volume), or [failures].
+//! 4. If a change is within [the usual variation between minutes](votes), or there is too little
+//!    evidence, no service is blamed.
 //!
-//! The thresholds were chosen with recordings of two real systems, to which faults were added by
-//! calculation. `loadtest/diagnose/score.py` measures how well all of this works.
+//! The thresholds were tuned on recordings of two real systems with synthetic faults added.
+//! `loadtest/diagnose/score.py` measures the accuracy.
 
 mod blame;
+mod component;
 mod diagnosis;
 mod failures;
 mod growth;
@@ -41,17 +42,17 @@ pub use diagnosis::{
 /// With less evidence, no service is blamed.
 const EVIDENCE_MIN: f64 = 2.0;
 
-/// The same if there are only a few minutes to compare with.
+/// The threshold if the baseline has only a few minutes.
 const EVIDENCE_MIN_OF_FEW: f64 = 1.6;
 
-/// Windows of up to this many minutes need more evidence, because a single odd minute is not
-/// unusual.
+/// Windows of up to this many minutes need this much evidence, because a single outlier minute is
+/// common.
 const EVIDENCE_MIN_OF_SHORT: (usize, f64) = (2, 5.0);
 
-/// Number of minutes needed to know how much minutes usually differ.
+/// Number of baseline minutes needed to estimate the variation between minutes.
 const MINUTES_ENOUGH: usize = 12;
 
-/// Number of requests needed before the window and in it, if there are fewer minutes.
+/// With a shorter baseline, the number of requests needed in the baseline and in the window.
 const REQUESTS_MIN: (u64, u64) = (100, 50);
 
 /// What to diagnose.
@@ -59,18 +60,18 @@ const REQUESTS_MIN: (u64, u64) = (100, 50);
 pub struct DiagnosisQuery {
     /// The approximate minutes of the fault.
     pub window: Range<Minute>,
-    /// The minutes to compare with. By default, all that the rollup has before the window.
+    /// The minutes to compare with. Defaults to all minutes of the rollup before the window.
     pub baseline: Option<Range<Minute>>,
     /// What to explain. By default, whatever got worse.
     pub about: Option<Symptom>,
-    /// The quantile of durations that says how slow requests are.
+    /// The quantile by which request latency is reported.
     pub quantile: f64,
-    /// If set, only calls of this service count, and what they lead to.
+    /// If set, only calls to this service and everything downstream of it count.
     pub service: Option<String>,
 }
 
-/// What a diagnosis needs of the rollups of some minutes. The durations of calls only matter if the
-/// question is about one service.
+/// The rollup data that a diagnosis needs. Histograms of calls are only needed if it is restricted
+/// to one service.
 pub fn rollup_selection(minutes: Range<Minute>, has_service: bool) -> RollupSelection {
     let families = FamilySet::ALL.without(SeriesFamily::Operations);
     let histograms = if has_service { families } else { families.without(SeriesFamily::Calls) };
@@ -78,54 +79,54 @@ pub fn rollup_selection(minutes: Range<Minute>, has_service: bool) -> RollupSele
 }
 
 /// Diagnoses a fault from the rollup of its window and of the minutes before it.
-pub fn diagnose(rollup: &Rollup, question: &DiagnosisQuery) -> Diagnosis {
-    let mut table = DiagnosisTable::new(rollup, question.service.as_deref());
-    let baseline = question.baseline.clone().unwrap_or(0..question.window.start);
+pub fn diagnose(rollup: &Rollup, query: &DiagnosisQuery) -> Diagnosis {
+    let mut table = DiagnosisTable::new(rollup, query.service.as_deref());
+    let baseline = query.baseline.clone().unwrap_or(0..query.window.start);
     let has_enough = |range: &Range<Minute>, requests: u64| {
         table.minutes_in(range).iter().map(|(_, period)| period.all_requests().count).sum::<u64>()
             >= requests
     };
     table.has_few_minutes = table.minutes_in(&baseline).len() < MINUTES_ENOUGH
         && has_enough(&baseline, REQUESTS_MIN.0)
-        && has_enough(&question.window, REQUESTS_MIN.1);
-    let (base, window) = (table.minutes_in(&baseline), table.minutes_in(&question.window));
-    let (start, is_base_fixed) = (question.window.start, question.baseline.is_some());
+        && has_enough(&query.window, REQUESTS_MIN.1);
+    let (base, window) = (table.minutes_in(&baseline), table.minutes_in(&query.window));
+    let (start, is_base_fixed) = (query.window.start, query.baseline.is_some());
     let search = ChangePointSearch::new(base, window, start, is_base_fixed);
-    let is_short = question.window.len() <= EVIDENCE_MIN_OF_SHORT.0;
+    let is_short = query.window.len() <= EVIDENCE_MIN_OF_SHORT.0;
     let needed = match table.has_few_minutes {
         _ if is_short => EVIDENCE_MIN_OF_SHORT.1,
         true => EVIDENCE_MIN_OF_FEW,
         false => EVIDENCE_MIN,
     };
-    let answer = |about: Symptom| {
-        let judge = |before: &PeriodStats, now: &PeriodStats| match about {
+    let diagnose_symptom = |about: Symptom| {
+        let evaluate = |before: &PeriodStats, now: &PeriodStats| match about {
             Symptom::Latency => latency::evidence(&table, before, now),
             Symptom::Errors => diagnosis::failure_evidence(before, now),
         };
-        let split = search.as_ref().and_then(|search| search.run(&judge));
+        let split = search.as_ref().and_then(|search| search.run(&evaluate));
         let PeriodSplit { before, now, range, .. } = split.unwrap_or_default();
         let (causes, explained) = match about {
             Symptom::Latency => latency::causes(&table, &before, &now, needed),
             Symptom::Errors => diagnosis::failure_causes(&table, &before, &now, needed),
         };
-        let changed = RequestChange::new(&table, about, question.quantile, range, &before, &now);
+        let changed = RequestChange::new(&table, about, query.quantile, range, &before, &now);
         Diagnosis { changed, causes, explained }
     };
-    if let Some(about) = question.about {
-        return answer(about);
+    if let Some(about) = query.about {
+        return diagnose_symptom(about);
     }
-    // Usually failures have not risen, and that is quick to see without the other figures.
+    // Usually failures have not risen, which the request counts alone show cheaply.
     let [base, window] = [base, window].map(|minutes| {
         Vec::from_iter(minutes.iter().map(|(minute, period)| (*minute, period.only_requests())))
     });
     let split = ChangePointSearch::new(&base, &window, start, is_base_fixed)
         .and_then(|search| search.run(&diagnosis::failure_evidence));
     if split.is_none_or(|split| split.evidence < needed) {
-        return answer(Symptom::Latency);
+        return diagnose_symptom(Symptom::Latency);
     }
-    // Whoever waits for a failing service is also slow, so failures are the better lead.
-    let failures = answer(Symptom::Errors);
-    let latency = failures.causes.is_empty().then(|| answer(Symptom::Latency));
+    // Callers of a failing service are often slow as well, so failures are the better lead.
+    let failures = diagnose_symptom(Symptom::Errors);
+    let latency = failures.causes.is_empty().then(|| diagnose_symptom(Symptom::Latency));
     latency.filter(|latency| !latency.causes.is_empty()).unwrap_or(failures)
 }
 

@@ -1,5 +1,5 @@
-//! Finds out when a fault began and ended. The caller only knows this roughly, and if minutes of
-//! the fault are among those to compare with, they hide it.
+//! Finds out when a fault began and ended. The caller only knows this roughly, and faulty minutes
+//! in the baseline would hide the fault.
 
 use std::borrow::Cow;
 
@@ -14,9 +14,9 @@ const PARTS_MAX: usize = 16;
 /// Up to this many minutes before the window may already belong to the fault.
 const EARLY_MAX: u32 = 5;
 
-/// Another beginning or end must have this many times the evidence of the given one, and at least
-/// this much more. With enough attempts, chance always finds one that is slightly better.
-const BETTER: (f64, f64) = (1.25, 1.0);
+/// Another start or end must have this many times the evidence of the given one, plus this margin.
+/// With enough attempts, chance always finds one that is slightly better.
+const IMPROVEMENT_MIN: (f64, f64) = (1.25, 1.0);
 
 /// Two periods to compare.
 #[derive(Debug, Clone, Default)]
@@ -43,7 +43,7 @@ fn running_sums<'a>(
     let mut sums = vec![first];
     for other in others {
         let mut more = sums.last().cloned().unwrap_or_default();
-        more.absorb(other);
+        more.merge(other);
         sums.push(more);
     }
     sums.reverse();
@@ -53,24 +53,24 @@ fn running_sums<'a>(
 /// The minutes to search for a fault, with all the sums that the search needs. These are computed
 /// once, for both errors and latency.
 pub(crate) struct ChangePointSearch<'a> {
-    /// Minutes to compare with.
+    /// The baseline.
     base: MinuteList<'a>,
-    /// Minutes in question.
+    /// The window that the caller gave.
     window: MinuteList<'a>,
-    /// The sum of all minutes to compare with, followed by sums with fewer and fewer of the latest
-    /// ones, which may already belong to the fault.
-    befores: Vec<PeriodStats>,
+    /// The sum of the baseline, followed by sums that omit more and more of its latest minutes,
+    /// which may already belong to the fault.
+    baselines: Vec<PeriodStats>,
     /// Number of minutes in a part.
     size: usize,
     parts: Vec<MinuteList<'a>>,
     sums: Vec<Cow<'a, PeriodStats>>,
     /// Suffix sums of the parts. The last entry is empty.
-    rests: Vec<PeriodStats>,
+    suffix_sums: Vec<PeriodStats>,
 }
 
 impl<'a> ChangePointSearch<'a> {
-    /// `start` is when the caller thinks that the fault began. If the caller chose the minutes to
-    /// compare with, all of them are used. `None` if there are no minutes in question.
+    /// `start` is the caller's estimate of when the fault began. If the caller fixed the baseline,
+    /// all of it is used. `None` if the window is empty.
     pub(crate) fn new(
         base: MinuteList<'a>,
         window: MinuteList<'a>,
@@ -85,46 +85,48 @@ impl<'a> ChangePointSearch<'a> {
             _ => Cow::Owned(sum(part)),
         };
         let sums: Vec<_> = parts.iter().map(of_part).collect();
-        let rests = running_sums(PeriodStats::default(), sums.iter().rev().map(|part| &**part));
-        let fewest = if is_base_fixed { base.len() } else { without_early_minutes(base, start) };
+        let suffix_sums =
+            running_sums(PeriodStats::default(), sums.iter().rev().map(|part| &**part));
+        let fewest = if is_base_fixed { base.len() } else { count_baseline_minutes(base, start) };
         let latest = base[fewest..].iter().map(|(_, minute)| minute);
-        let befores = running_sums(sum(&base[..fewest]), latest);
-        Some(ChangePointSearch { base, window, befores, size, parts, sums, rests })
+        let baselines = running_sums(sum(&base[..fewest]), latest);
+        Some(ChangePointSearch { base, window, baselines, size, parts, sums, suffix_sums })
     }
 
-    /// Finds the split with the strongest evidence, according to `judge`, that now is worse than
-    /// before. Returns the caller's split unless another one is clearly better.
+    /// Finds the split for which `evaluate` returns the strongest evidence of a regression. Returns
+    /// the caller's split unless another one is clearly better.
     pub(crate) fn run(
         &self,
-        judge: &dyn Fn(&PeriodStats, &PeriodStats) -> f64,
+        evaluate: &dyn Fn(&PeriodStats, &PeriodStats) -> f64,
     ) -> Option<PeriodSplit> {
         let (first, last) = (self.window.first()?, self.window.last()?);
-        let (before, now) = (self.befores.first()?, self.rests.first()?);
-        let evidence = judge(before, now);
+        let (before, now) = (self.baselines.first()?, self.suffix_sums.first()?);
+        let evidence = evaluate(before, now);
         let range = (first.0, last.0 + 1);
         let mut best = BestSplit {
-            judge,
+            evaluate,
             split: PeriodSplit { before: before.clone(), now: now.clone(), range, evidence },
         };
-        // The fault may have begun before the window. Minutes in between count neither as before
-        // nor as now.
-        for fewer in self.befores.iter().skip(1) {
-            best.try_out(evidence, fewer, now);
+        // The fault may have begun before the window. Minutes in between belong to neither period.
+        for fewer in self.baselines.iter().skip(1) {
+            best.try_split(evidence, fewer, now);
         }
         let from = self.find_beginning(&mut best);
         let to = self.find_end(from, &mut best);
         let is_part = from > 0 || to < self.parts.len();
         let found = best.split;
-        Some(if self.size > 1 && is_part { self.refine(from, to, found, judge) } else { found })
+        Some(if self.size > 1 && is_part { self.refine(from, to, found, evaluate) } else { found })
     }
 
-    /// The index of the part in which the fault begins. Earlier parts become minutes to compare
-    /// with.
+    /// The index of the part in which the fault begins. Earlier parts join the baseline.
     fn find_beginning(&self, best: &mut BestSplit<'_>) -> usize {
-        let (asked, mut found, mut before) = (best.split.evidence, 0, best.split.before.clone());
+        let (given_evidence, mut found, mut before) =
+            (best.split.evidence, 0, best.split.before.clone());
         for at in 1..self.sums.len() {
-            before.absorb(&self.sums[at - 1]);
-            if self.rests[at].minutes.len() > 1 && best.try_out(asked, &before, &self.rests[at]) {
+            before.merge(&self.sums[at - 1]);
+            if self.suffix_sums[at].minutes.len() > 1
+                && best.try_split(given_evidence, &before, &self.suffix_sums[at])
+            {
                 found = at;
                 best.split.range.0 = self.parts[at][0].0;
             }
@@ -135,10 +137,10 @@ impl<'a> ChangePointSearch<'a> {
     /// The index of the part after the one in which the fault ends.
     fn find_end(&self, from: usize, best: &mut BestSplit<'_>) -> usize {
         let (mut found, mut now) = (self.parts.len(), PeriodStats::default());
-        let (asked, before) = (best.split.evidence, best.split.before.clone());
+        let (given_evidence, before) = (best.split.evidence, best.split.before.clone());
         for at in from + 1..self.parts.len() {
-            now.absorb(&self.sums[at - 1]);
-            if now.minutes.len() > 1 && best.try_out(asked, &before, &now) {
+            now.merge(&self.sums[at - 1]);
+            if now.minutes.len() > 1 && best.try_split(given_evidence, &before, &now) {
                 found = at;
                 best.split.range.1 = self.parts[at][0].0;
             }
@@ -152,7 +154,7 @@ impl<'a> ChangePointSearch<'a> {
         from: usize,
         to: usize,
         found: PeriodSplit,
-        judge: &dyn Fn(&PeriodStats, &PeriodStats) -> f64,
+        evaluate: &dyn Fn(&PeriodStats, &PeriodStats) -> f64,
     ) -> PeriodSplit {
         let start = from.saturating_sub(1) * self.size;
         let end = ((to + 1) * self.size).min(self.window.len());
@@ -161,14 +163,14 @@ impl<'a> ChangePointSearch<'a> {
         }
         let base = [self.base, &self.window[..start]].concat();
         let closer = ChangePointSearch::new(&base, &self.window[start..end], 0, true);
-        let closer = closer.and_then(|closer| closer.run(judge));
+        let closer = closer.and_then(|closer| closer.run(evaluate));
         closer.filter(|closer| closer.evidence >= found.evidence).unwrap_or(found)
     }
 }
 
-/// Number of minutes to compare with, without those just before `start` that may already belong to
-/// the fault.
-fn without_early_minutes(base: MinuteList<'_>, start: Minute) -> usize {
+/// Number of baseline minutes, without those just before `start` that may already belong to the
+/// fault.
+fn count_baseline_minutes(base: MinuteList<'_>, start: Minute) -> usize {
     let (mut next, mut fewest) = (start, base.len());
     for (at, (minute, _)) in base.iter().enumerate().skip(1).rev() {
         if next - minute > 1 || start - minute > EARLY_MAX {
@@ -181,16 +183,16 @@ fn without_early_minutes(base: MinuteList<'_>, start: Minute) -> usize {
 
 /// The best split so far.
 struct BestSplit<'a> {
-    judge: &'a dyn Fn(&PeriodStats, &PeriodStats) -> f64,
+    evaluate: &'a dyn Fn(&PeriodStats, &PeriodStats) -> f64,
     split: PeriodSplit,
 }
 
 impl BestSplit<'_> {
-    /// Tries another split. It is accepted if it is the best so far, and clearly better than the
-    /// split with the evidence `asked`.
-    fn try_out(&mut self, asked: f64, before: &PeriodStats, now: &PeriodStats) -> bool {
-        let evidence = (self.judge)(before, now);
-        let is_better = evidence > self.split.evidence && evidence > BETTER.0 * asked + BETTER.1;
+    /// Accepts a split if it is the best so far, and clearly better than `given_evidence`.
+    fn try_split(&mut self, given_evidence: f64, before: &PeriodStats, now: &PeriodStats) -> bool {
+        let evidence = (self.evaluate)(before, now);
+        let is_better = evidence > self.split.evidence
+            && evidence > IMPROVEMENT_MIN.0 * given_evidence + IMPROVEMENT_MIN.1;
         if is_better {
             let (before, now) = (before.clone(), now.clone());
             self.split = PeriodSplit { before, now, range: self.split.range, evidence };

@@ -1,81 +1,82 @@
-//! Computes the [votes](crate::votes) of each minute from its figures.
+//! Computes the [votes](crate::votes) of each minute from its stats.
 
 use std::hint::select_unpredictable;
 
 use clew_rollup::{DurationHistogram, SeriesStats};
 
-use crate::growth::float;
+use crate::component::{ComponentEndpoints, MinuteCell};
+use crate::growth::to_f64;
 use crate::sums::{KeyedSums, Summand};
-use crate::table::{ComponentEndpoints, MinuteCell};
-use crate::votes::{SLOWEST, VoteSubject, VoteTotals, VotingMinutes};
+use crate::votes::{TAIL_RANK, VoteSubject, VoteTotals, VotingMinutes};
 
-/// The ballots of all minutes.
+/// The signals of all minutes.
 pub(crate) struct MinuteSignals {
-    of_minutes: Vec<MinuteSignal>,
+    by_minute: Vec<MinuteSignal>,
     ranks: DurationRanks,
 }
 
 impl MinuteSignals {
     pub(crate) fn new(minutes: usize) -> MinuteSignals {
         MinuteSignals {
-            of_minutes: vec![MinuteSignal::default(); minutes],
+            by_minute: vec![MinuteSignal::default(); minutes],
             ranks: DurationRanks::default(),
         }
     }
 
-    /// Adds all times at a place. Places must ascend, which sorts them by service and caller.
+    /// Adds all cells of a component. Components must be added in ascending order, which sorts them
+    /// by service and caller.
     pub(crate) fn add(
         &mut self,
-        place: u32,
+        component: u32,
         (service, caller, is_visit): ComponentEndpoints,
         times: &[MinuteCell<'_>],
     ) {
-        self.ranks.begin(times);
+        self.ranks.reset(times);
         for cell in times {
             let SeriesStats { count, errors, ref durations, .. } = *cell.stats;
-            let ballot = &mut self.of_minutes[cell.minute as usize];
+            let signal = &mut self.by_minute[cell.minute as usize];
             if errors > 0 {
-                ballot.failures.push(place, errors);
+                signal.failures.push(component, errors);
             }
             let (ranks, slowest) = self.ranks.rank_sum(durations);
             let visits = if is_visit { count } else { 0 };
-            ballot.edges.push((service, caller), EdgeLatency { count, visits, ranks, slowest });
+            signal.edges.push((service, caller), EdgeLatency { count, visits, ranks, slowest });
         }
     }
 
-    pub(crate) fn into_each(self) -> impl Iterator<Item = MinuteSignal> {
-        self.of_minutes.into_iter()
+    pub(crate) fn into_minutes(self) -> impl Iterator<Item = MinuteSignal> {
+        self.by_minute.into_iter()
     }
 }
 
-/// What a minute votes on, apart from its requests.
+/// The latencies and failures of one minute, from which its votes are computed.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct MinuteSignal {
     /// By service and caller.
     edges: KeyedSums<(u32, Option<u32>), EdgeLatency>,
-    /// By place.
+    /// By component.
     failures: KeyedSums<u32, u64>,
 }
 
 impl MinuteSignal {
     /// `requests` has the minute's requests by class.
-    pub(crate) fn poll(self, requests: &KeyedSums<u32>) -> VoteTotals {
+    pub(crate) fn into_votes(self, requests: &KeyedSums<u32>) -> VoteTotals {
         let (mut counts, mut subjects) = (Vec::new(), Vec::new());
         let mut add = |subject: VoteSubject, sum: f64| subjects.push((subject, sum));
         for (class, totals) in requests.entries() {
             counts.push((VotingMinutes::Requests, totals.count));
-            add(VoteSubject::Class(*class), float(totals.count));
-            add(VoteSubject::Failures, float(totals.errors));
+            add(VoteSubject::Class(*class), to_f64(totals.count));
+            add(VoteSubject::Failures, to_f64(totals.errors));
         }
-        for (place, errors) in self.failures.entries() {
-            add(VoteSubject::FailuresAt(*place), float(*errors));
+        for (component, errors) in self.failures.entries() {
+            add(VoteSubject::FailuresAt(*component), to_f64(*errors));
         }
         for &((service, caller), EdgeLatency { count, visits, ranks, slowest }) in
             self.edges.entries()
         {
             counts.push((VotingMinutes::Times(service, caller), count));
             add(VoteSubject::Time(service, caller), ranks);
-            add(VoteSubject::Slowest(service, caller), float(slowest));
+            add(VoteSubject::Slowest(service, caller), to_f64(slowest));
             if visits > 0 {
                 counts.extend([
                     (VotingMinutes::Visits(service), visits),
@@ -83,14 +84,14 @@ impl MinuteSignal {
                 ]);
             }
             if let Some(caller) = caller {
-                add(VoteSubject::Calls(caller, service), float(count));
+                add(VoteSubject::Calls(caller, service), to_f64(count));
             }
         }
         VoteTotals::from_minute(&KeyedSums::new(counts), &KeyedSums::new(subjects))
     }
 }
 
-/// The times of a minute in a service, or on the way to it from a caller.
+/// The latency samples of one minute in a service, or in transit to it from a caller.
 #[derive(Debug, Clone, Copy, Default)]
 struct EdgeLatency {
     count: u64,
@@ -98,7 +99,7 @@ struct EdgeLatency {
     visits: u64,
     /// The sum of their [ranks](DurationRanks).
     ranks: f64,
-    /// How many of them rank above [`SLOWEST`].
+    /// How many of them rank above [`TAIL_RANK`].
     slowest: u64,
 }
 
@@ -113,21 +114,21 @@ impl Summand for EdgeLatency {
     }
 }
 
-/// The rank of each duration among all at a place, from 0 to 1.
+/// The rank of each duration within its component, from 0 to 1.
 #[derive(Default)]
 struct DurationRanks {
     first: u16,
     /// Each bucket's midrank, doubled so that it is an integer. `highest` scales it to 0..1.
     doubled: Vec<u64>,
     highest: f64,
-    /// [`SLOWEST`] on the scale of `doubled`.
+    /// [`TAIL_RANK`] on the scale of `doubled`.
     slowest: u64,
 }
 
 impl DurationRanks {
-    /// Computes the ranks for the next place, reusing the buffer.
+    /// Computes the ranks for the next component, reusing the buffer.
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a part of a count")]
-    fn begin(&mut self, times: &[MinuteCell<'_>]) {
+    fn reset(&mut self, times: &[MinuteCell<'_>]) {
         let (first, last) =
             DurationHistogram::bucket_extent(times.iter().map(|cell| &cell.stats.durations))
                 .unwrap_or_default();
@@ -147,11 +148,11 @@ impl DurationRanks {
             *entry = below.wrapping_add(count);
             below = entry.wrapping_add(count);
         }
-        self.highest = float(below).max(1.0);
-        self.slowest = (self.highest * SLOWEST) as u64;
+        self.highest = to_f64(below).max(1.0);
+        self.slowest = (self.highest * TAIL_RANK) as u64;
     }
 
-    /// Returns the rank sum of these durations, and how many of them rank above [`SLOWEST`].
+    /// Returns the rank sum of these durations, and how many of them rank above [`TAIL_RANK`].
     fn rank_sum(&self, durations: &DurationHistogram) -> (f64, u64) {
         let (mut ranks, mut slow) = (0u128, 0u64);
         durations.for_each(|bucket, count| {
@@ -161,7 +162,7 @@ impl DurationRanks {
         });
         // Converting 128 bits at once is a function call.
         #[allow(clippy::cast_possible_truncation, reason = "both halves are used")]
-        let ranks = float((ranks >> 64) as u64) * 2f64.powi(64) + float(ranks as u64);
+        let ranks = to_f64((ranks >> 64) as u64) * 2f64.powi(64) + to_f64(ranks as u64);
         (ranks / self.highest, slow)
     }
 }

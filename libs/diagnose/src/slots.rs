@@ -1,25 +1,26 @@
-//! Decides which series matter for a question, and numbers their classes, places and services.
+//! Selects the series that a query needs, and assigns ordinals to their classes, components and
+//! services.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use clew_rollup::{CallSide, Interner, RequestClass, RollupSeries, ServiceIdentity, without_ids};
 
-use crate::table::{ANY, ComponentEndpoints, LatencyComponent};
+use crate::component::{ANY_CLASS, ComponentEndpoints, LatencyComponent};
 
-/// Where the figures of a series are added.
+/// Where the stats of a series are added.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum SeriesSlot {
     Request(u32),
-    Spent { place: u32, class: u32 },
+    Component { component: u32, class: u32 },
     Call(u32, u32),
 }
 
 impl SeriesSlot {
     pub(crate) const fn class(self) -> u32 {
         match self {
-            SeriesSlot::Request(class) | SeriesSlot::Spent { class, .. } => class,
-            SeriesSlot::Call(..) => ANY,
+            SeriesSlot::Request(class) | SeriesSlot::Component { class, .. } => class,
+            SeriesSlot::Call(..) => ANY_CLASS,
         }
     }
 }
@@ -27,12 +28,12 @@ impl SeriesSlot {
 /// All names are sorted, so that results do not depend on the order of the series.
 pub(crate) struct SeriesSlots {
     /// One for each series, or `None` if it does not matter.
-    pub(crate) of_series: Vec<Option<SeriesSlot>>,
+    pub(crate) by_series: Vec<Option<SeriesSlot>>,
     pub(crate) classes: Vec<RequestClass>,
-    pub(crate) places: Vec<LatencyComponent>,
+    pub(crate) components: Vec<LatencyComponent>,
     pub(crate) services: Vec<ServiceIdentity>,
-    /// One for each place.
-    pub(crate) ends: Vec<ComponentEndpoints>,
+    /// One for each component.
+    pub(crate) endpoints: Vec<ComponentEndpoints>,
 }
 
 impl SeriesSlots {
@@ -41,37 +42,38 @@ impl SeriesSlots {
         let (mut names, within) =
             (SeriesNameInterner::default(), service.map(|of| reachable_services(all, of)));
         let slots = Vec::from_iter(all.iter().map(|of| names.slot(of, service, within.as_ref())));
-        let (classes, class_numbers) =
+        let (classes, class_ordinals) =
             sort_and_dedup(names.classes.all().iter().map(|class| RequestClass {
                 service: Arc::clone(&class.service),
                 operation: without_ids(&class.operation).into(),
             }));
-        let places = names.places.all().iter();
-        let (places, place_numbers) =
-            sort_and_dedup(places.map(|&(service, caller, name, is_visit)| {
+        let components = names.components.all().iter();
+        let (components, component_ordinals) =
+            sort_and_dedup(components.map(|&(service, caller, name, is_visit)| {
                 let (service, caller) = (service.clone(), caller.cloned());
                 LatencyComponent { service, caller, operation: without_ids(name).into(), is_visit }
             }));
         let mut services = names.services;
-        let ends = Vec::from_iter(places.iter().map(
+        let endpoints = Vec::from_iter(components.iter().map(
             |LatencyComponent { service, caller, is_visit, .. }| {
                 (services.intern(service), caller.as_ref().map(|of| services.intern(of)), *is_visit)
             },
         ));
-        let (services, service_numbers) = sort_and_dedup(services.into_all().into_iter().cloned());
-        let class = |old: u32| class_numbers.get(old as usize).copied().unwrap_or(ANY);
-        let service = |old: u32| service_numbers[old as usize];
+        let (services, service_ordinals) = sort_and_dedup(services.into_all().into_iter().cloned());
+        let class = |old: u32| class_ordinals.get(old as usize).copied().unwrap_or(ANY_CLASS);
+        let service = |old: u32| service_ordinals[old as usize];
         let renumber = |slot| match slot {
             SeriesSlot::Request(old) => SeriesSlot::Request(class(old)),
-            SeriesSlot::Spent { place, class: old } => {
-                SeriesSlot::Spent { place: place_numbers[place as usize], class: class(old) }
-            }
+            SeriesSlot::Component { component, class: old } => SeriesSlot::Component {
+                component: component_ordinals[component as usize],
+                class: class(old),
+            },
             SeriesSlot::Call(from, to) => SeriesSlot::Call(service(from), service(to)),
         };
-        let of_series = slots.into_iter().map(|slot| slot.map(renumber)).collect();
-        let ends =
-            ends.into_iter().map(|(own, caller, is)| (service(own), caller.map(service), is));
-        SeriesSlots { of_series, classes, places, services, ends: ends.collect() }
+        let by_series = slots.into_iter().map(|slot| slot.map(renumber)).collect();
+        let endpoints =
+            endpoints.into_iter().map(|(own, caller, is)| (service(own), caller.map(service), is));
+        SeriesSlots { by_series, classes, components, services, endpoints: endpoints.collect() }
     }
 }
 
@@ -80,7 +82,7 @@ impl SeriesSlots {
 struct SeriesNameInterner<'a> {
     classes: Interner<&'a RequestClass>,
     /// The fields of a [`LatencyComponent`].
-    places: Interner<(&'a ServiceIdentity, Option<&'a ServiceIdentity>, &'a str, bool)>,
+    components: Interner<(&'a ServiceIdentity, Option<&'a ServiceIdentity>, &'a str, bool)>,
     services: Interner<&'a ServiceIdentity>,
 }
 
@@ -95,13 +97,13 @@ impl<'a> SeriesNameInterner<'a> {
         match series {
             RollupSeries::Request(class) => match service {
                 None => Some(SeriesSlot::Request(self.classes.intern(class))),
-                Some(service) if *class.service == *service => Some(SeriesSlot::Request(ANY)),
+                Some(service) if *class.service == *service => Some(SeriesSlot::Request(ANY_CLASS)),
                 Some(_) => None,
             },
             RollupSeries::Call { server, side: CallSide::Server, .. }
                 if service == Some(&*server.name) =>
             {
-                Some(SeriesSlot::Request(ANY))
+                Some(SeriesSlot::Request(ANY_CLASS))
             }
             RollupSeries::Call { client, server, side: CallSide::Client, .. }
                 if is_within(client) =>
@@ -112,7 +114,7 @@ impl<'a> SeriesNameInterner<'a> {
             RollupSeries::Own { class, service, operation } if is_within(service) => {
                 Some(self.time_slot(class, service, None, operation, true))
             }
-            // If nothing is known about the server, only the caller can be blamed.
+            // If the server is unknown, only the caller can be blamed.
             RollupSeries::Gap { class, client, server, operation }
                 if server.name.is_empty() && is_within(client) =>
             {
@@ -135,12 +137,12 @@ impl<'a> SeriesNameInterner<'a> {
         operation: &'a str,
         is_visit: bool,
     ) -> SeriesSlot {
-        let place = self.places.intern((service, caller, operation, is_visit));
-        SeriesSlot::Spent { place, class: self.classes.intern(class) }
+        let component = self.components.intern((service, caller, operation, is_visit));
+        SeriesSlot::Component { component, class: self.classes.intern(class) }
     }
 }
 
-/// The services that calls of `service` lead to, including itself.
+/// `service` and all services downstream of it.
 fn reachable_services<'a>(all: &'a [RollupSeries], service: &str) -> BTreeSet<&'a ServiceIdentity> {
     let mut calls: BTreeMap<&ServiceIdentity, Vec<&ServiceIdentity>> = BTreeMap::new();
     let mut next = Vec::new();
@@ -162,14 +164,14 @@ fn reachable_services<'a>(all: &'a [RollupSeries], service: &str) -> BTreeSet<&'
     reached
 }
 
-/// Sorts things and removes duplicates. Also returns the new position of each.
-fn sort_and_dedup<T: Ord>(things: impl Iterator<Item = T>) -> (Vec<T>, Vec<u32>) {
-    let mut things: Vec<(T, usize)> = things.zip(0..).collect();
-    things.sort_unstable();
-    let mut numbers = vec![0; things.len()];
-    for (equal, new) in things.chunk_by(|a, b| a.0 == b.0).zip(0..) {
+/// Sorts and deduplicates the items. Also returns the new position of each.
+fn sort_and_dedup<T: Ord>(items: impl Iterator<Item = T>) -> (Vec<T>, Vec<u32>) {
+    let mut items: Vec<(T, usize)> = items.zip(0..).collect();
+    items.sort_unstable();
+    let mut numbers = vec![0; items.len()];
+    for (equal, new) in items.chunk_by(|a, b| a.0 == b.0).zip(0..) {
         equal.iter().for_each(|(_, old)| numbers[*old] = new);
     }
-    things.dedup_by(|a, b| a.0 == b.0);
-    (things.into_iter().map(|(thing, _)| thing).collect(), numbers)
+    items.dedup_by(|a, b| a.0 == b.0);
+    (items.into_iter().map(|(item, _)| item).collect(), numbers)
 }

@@ -1,4 +1,4 @@
-//! Summarizes the result in one sentence, for somebody who was just woken up by an alert.
+//! Summarizes the result in one sentence, for the on-call engineer.
 
 use crate::diagnosis::{Cause, CauseKind, CauseUnit, Diagnosis, RequestChange, Symptom};
 
@@ -6,10 +6,10 @@ use crate::diagnosis::{Cause, CauseKind, CauseUnit, Diagnosis, RequestChange, Sy
 const UNCHANGED: (f64, f64) = (1.25, 1.0);
 
 /// Other causes with at least this share are mentioned as well.
-const MENTIONED: f64 = 0.25;
+const MENTIONED_SHARE_MIN: f64 = 0.25;
 
 /// Attributes with a short name for the summary.
-const THINGS: [(&str, &str); 7] = [
+const ATTRIBUTE_NOUNS: [(&str, &str); 7] = [
     ("service.version", "version"),
     ("k8s.pod.name", "pod"),
     ("service.instance.id", "instance"),
@@ -87,16 +87,16 @@ impl Cause {
             ("", status) => format!(" with \"{status}\""),
             (exception, _) => format!(" with {exception}"),
         };
-        format!("{what}{exception}{}", self.only())
+        format!("{what}{exception}{}", self.format_location())
     }
 
-    /// Where it happens, if that stands out.
-    fn only(&self) -> String {
+    /// The instance, version or other attribute value that the cause is limited to, if any.
+    fn format_location(&self) -> String {
         let Some(only) = self.found.only.first() else { return String::new() };
         let name = only.attribute.split_once('.').map_or("", |(_, name)| name);
-        let thing = THINGS.iter().find(|(known, _)| *known == name);
-        match thing {
-            Some((_, thing)) => format!(", on one {thing} ({})", only.value),
+        let item = ATTRIBUTE_NOUNS.iter().find(|(existing, _)| *existing == name);
+        match item {
+            Some((_, item)) => format!(", on one {item} ({})", only.value),
             None => format!(", mostly where {} is {}", only.attribute, only.value),
         }
     }
@@ -137,8 +137,8 @@ impl RequestChange {
 impl Diagnosis {
     /// The result as a sentence, without a full stop.
     pub fn verdict(&self) -> String {
-        let Some(first) = self.causes.first() else { return self.without_cause() };
-        let others = self.causes[1..].iter().filter(|cause| cause.share >= MENTIONED);
+        let Some(first) = self.causes.first() else { return self.verdict_without_cause() };
+        let others = self.causes[1..].iter().filter(|cause| cause.share >= MENTIONED_SHARE_MIN);
         let others: Vec<&str> = others
             .map(|cause| &*cause.service)
             .filter(|service| *service != &*first.service && *service != &*first.caller)
@@ -150,7 +150,7 @@ impl Diagnosis {
         verdict
     }
 
-    fn without_cause(&self) -> String {
+    fn verdict_without_cause(&self) -> String {
         let changed = &self.changed;
         match (changed.before, changed.now) {
             (_, None) => "there were no requests in this time".to_owned(),

@@ -1,5 +1,5 @@
-//! Sums by key, in sorted lists. The search for the beginning of a fault copies and adds them
-//! dozens of times.
+//! Sums by key, stored as sorted vectors. The change point search copies and merges them dozens of
+//! times.
 
 use clew_rollup::SeriesStats;
 
@@ -20,13 +20,13 @@ impl Summand for f64 {
     }
 }
 
-/// Figures without a histogram.
+/// The stats of a series without its histogram.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct SeriesTotals {
     pub(crate) count: u64,
     pub(crate) errors: u64,
-    /// Number of traces that they come from. A large trace can have hundreds of slow visits, which
-    /// count as one.
+    /// Number of distinct traces. A large trace can have hundreds of slow visits, which count as
+    /// one.
     pub(crate) independent: u64,
     pub(crate) nanos: u64,
 }
@@ -85,8 +85,8 @@ impl<K: Copy + Ord, V: Summand> KeyedSums<K, V> {
         }
     }
 
-    /// Only the entry of one key.
-    pub(crate) fn only(&self, key: K) -> Self {
+    /// A copy with only the entry of `key`.
+    pub(crate) fn restrict_to(&self, key: K) -> Self {
         KeyedSums(Vec::from_iter(self.get(&key).map(|value| (key, *value))))
     }
 
@@ -98,11 +98,12 @@ impl<K: Copy + Ord, V: Summand> KeyedSums<K, V> {
         self.0.binary_search_by_key(key, |(key, _)| *key).ok().map(|at| &self.0[at].1)
     }
 
-    /// Like [`KeyedSums::get`], but quicker if each key is the same as the one before, or the next one.
+    /// Like [`KeyedSums::get`], but quicker if each key is the same as the one before, or the next
+    /// one.
     pub(crate) fn cursor(&self) -> impl FnMut(K) -> Option<V> {
         let mut last = 0;
         move |key| {
-            let is_it = |at: &usize| self.0.get(*at).is_some_and(|(known, _)| *known == key);
+            let is_it = |at: &usize| self.0.get(*at).is_some_and(|(existing, _)| *existing == key);
             let search = || self.0.binary_search_by_key(&key, |(key, _)| *key).ok();
             last = (last..last + 2).find(is_it).or_else(search)?;
             Some(self.0[last].1)
@@ -127,14 +128,14 @@ impl<K: Copy + Ord, V: Summand> KeyedSums<K, V> {
         })
     }
 
-    pub(crate) fn absorb(&mut self, other: &Self) {
-        // Most keys are known already, and are added in place.
+    pub(crate) fn merge(&mut self, other: &Self) {
+        // Most keys already exist, and are updated in place.
         let (mut at, mut new) = (0, Vec::new());
         for (key, more) in &other.0 {
-            while self.0.get(at).is_some_and(|(known, _)| known < key) {
+            while self.0.get(at).is_some_and(|(existing, _)| existing < key) {
                 at += 1;
             }
-            match self.0.get_mut(at).filter(|(known, _)| known == key) {
+            match self.0.get_mut(at).filter(|(existing, _)| existing == key) {
                 Some((_, sum)) => *sum = sum.plus(*more),
                 None => new.push((at, (*key, *more))),
             }
@@ -159,7 +160,7 @@ mod tests {
         let lists: [&[u8]; 5] = [&[], &[3], &[1, 3, 5], &[0, 2, 3, 4, 8, 9], &[5, 6, 7]];
         for (one, other) in lists.into_iter().flat_map(|one| lists.map(|other| (one, other))) {
             let mut sum = sums(one);
-            sum.absorb(&sums(other));
+            sum.merge(&sums(other));
             assert_eq!(sum.entries(), sums(&[one, other].concat()).entries());
         }
     }

@@ -1,75 +1,53 @@
-//! Rollups in a form in which periods can be compared: sums over minutes, with numbers instead of
-//! names.
+//! Rollups rearranged for comparing periods: sums over minutes, with ordinals instead of names.
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use clew_rollup::{DurationHistogram, Minute, RequestClass, Rollup, SeriesStats, ServiceIdentity};
 
+use crate::component::{ComponentEndpoints, LatencyComponent, MinuteCell};
 use crate::signals::MinuteSignals;
 use crate::slots::{SeriesSlot, SeriesSlots};
 use crate::sums::{KeyedSums, SeriesTotals, Summand};
 use crate::votes::VoteTotals;
 
-/// Stands for all classes of requests.
-pub(crate) const ANY: u32 = u32::MAX;
-
-/// Where requests spend time: in a service, or on the way to one.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) struct LatencyComponent {
-    /// The service that works or is called.
-    pub(crate) service: ServiceIdentity,
-    /// The caller, for time on the way.
-    pub(crate) caller: Option<ServiceIdentity>,
-    pub(crate) operation: Arc<str>,
-    /// Whether the times are those of visits to the service.
-    pub(crate) is_visit: bool,
-}
-
-impl LatencyComponent {
-    /// Whether a service can be to blame for what happens here. For a slow call, both ends can.
-    pub(crate) fn implicates(&self, service: &ServiceIdentity) -> bool {
-        self.service == *service || self.caller.as_ref() == Some(service)
-    }
-}
-
-/// The numbers of the service and the caller of a place, and whether it is a visit.
-pub(crate) type ComponentEndpoints = (u32, Option<u32>, bool);
-
-/// The figures of some minutes.
+/// The stats of some minutes.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct PeriodStats {
     /// The [positions](MinuteCell::minute) of the minutes with data, in ascending order.
     pub(crate) minutes: Vec<u32>,
-    /// Requests by class. If the question is about one service, these are the calls of that
-    /// service.
+    /// Requests by class. If the query is restricted to one service, these are the calls to it.
     pub(crate) requests: KeyedSums<u32>,
-    /// Number of times by place and class. Their other figures are needed for few places, so they
-    /// stay in the [cells](DiagnosisTable::times_at).
+    /// Number of samples by component and class. Few components need the other stats, so those stay
+    /// in the [cells](DiagnosisTable::times_at).
     pub(crate) times: KeyedSums<(u32, u32), u64>,
     /// Whole calls, by client and server.
     pub(crate) calls: KeyedSums<(u32, u32)>,
     /// Distinguishes changes from chance.
-    pub(crate) poll: VoteTotals,
+    pub(crate) votes: VoteTotals,
 }
 
 impl PeriodStats {
-    pub(crate) fn absorb(&mut self, other: &PeriodStats) {
+    pub(crate) fn merge(&mut self, other: &PeriodStats) {
         self.minutes.extend(&other.minutes);
         self.minutes.sort_unstable();
-        self.requests.absorb(&other.requests);
-        self.times.absorb(&other.times);
-        self.calls.absorb(&other.calls);
-        self.poll.absorb(&other.poll);
+        self.requests.merge(&other.requests);
+        self.times.merge(&other.times);
+        self.calls.merge(&other.calls);
+        self.votes.merge(&other.votes);
     }
 
     /// Only the requests, and the votes on their failures.
     pub(crate) fn only_requests(&self) -> PeriodStats {
         let (minutes, requests) = (self.minutes.clone(), self.requests.clone());
-        PeriodStats { minutes, requests, poll: self.poll.only_failures(), ..PeriodStats::default() }
+        PeriodStats {
+            minutes,
+            requests,
+            votes: self.votes.only_failures(),
+            ..PeriodStats::default()
+        }
     }
 
-    /// The figures of those cells that belong to this period.
+    /// The stats of those cells that belong to this period.
     fn own_cells<'a>(
         &self,
         cells: impl IntoIterator<Item = &'a MinuteCell<'a>>,
@@ -88,7 +66,7 @@ impl PeriodStats {
             .fold(SeriesTotals::default(), SeriesTotals::plus)
     }
 
-    /// The same for their histograms.
+    /// The merged histogram of those cells that belong to this period.
     pub(crate) fn durations<'a>(
         &self,
         cells: impl IntoIterator<Item = &'a MinuteCell<'a>>,
@@ -99,7 +77,7 @@ impl PeriodStats {
 
     pub(crate) fn sum<'a>(periods: impl IntoIterator<Item = &'a PeriodStats>) -> PeriodStats {
         let mut sum = PeriodStats::default();
-        periods.into_iter().for_each(|period| sum.absorb(period));
+        periods.into_iter().for_each(|period| sum.merge(period));
         sum
     }
 
@@ -108,43 +86,40 @@ impl PeriodStats {
     }
 }
 
-/// The figures of a series in a minute.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct MinuteCell<'a> {
-    pub(crate) class: u32,
-    /// The position among the minutes of the rollup.
-    pub(crate) minute: u32,
-    pub(crate) stats: &'a SeriesStats,
-}
-
 #[derive(Debug, Default)]
 pub(crate) struct DiagnosisTable<'a> {
     pub(crate) classes: Vec<RequestClass>,
-    pub(crate) places: Vec<LatencyComponent>,
+    pub(crate) components: Vec<LatencyComponent>,
     /// Sorted.
     pub(crate) services: Vec<ServiceIdentity>,
-    /// One for each place.
-    pub(crate) ends: Vec<ComponentEndpoints>,
+    /// One for each component.
+    pub(crate) endpoints: Vec<ComponentEndpoints>,
     pub(crate) minutes: Vec<(Minute, PeriodStats)>,
     /// In the order of their slots.
     cells: Vec<MinuteCell<'a>>,
     /// Number of cells of requests, which come first.
     request_cells: usize,
-    /// Where the cells of each place begin, and where those of the last one end.
+    /// Where the cells of each component begin, and where those of the last one end.
     bounds: Vec<usize>,
-    /// Whether there are too few minutes to know [how much they usually differ](crate::votes). In
-    /// that case, individual times have to distinguish a change from chance.
+    /// Whether the baseline is too short to estimate [the variation between minutes](crate::votes).
+    /// Individual samples then have to distinguish a change from chance.
     pub(crate) has_few_minutes: bool,
 }
 
 impl<'a> DiagnosisTable<'a> {
-    /// The table of all requests, or only of what the calls of one service lead to.
+    /// The table of all requests, or only of one service and everything downstream of it.
     pub(crate) fn new(rollup: &'a Rollup, service: Option<&str>) -> DiagnosisTable<'a> {
-        let SeriesSlots { of_series, classes, places, services, ends } =
+        let SeriesSlots { by_series, classes, components, services, endpoints } =
             SeriesSlots::new(rollup.series(), service);
-        let (cells, ranges) = sort_by_slot(rollup, &of_series);
-        let mut table =
-            DiagnosisTable { classes, places, services, ends, cells, ..DiagnosisTable::default() };
+        let (cells, ranges) = sort_by_slot(rollup, &by_series);
+        let mut table = DiagnosisTable {
+            classes,
+            components,
+            services,
+            endpoints,
+            cells,
+            ..DiagnosisTable::default()
+        };
         for ((minute, cells), at) in rollup.indexed().zip(0..) {
             let (minutes, times) = (vec![at], KeyedSums::with_capacity(cells.len()));
             table.minutes.push((minute, PeriodStats { minutes, times, ..PeriodStats::default() }));
@@ -166,8 +141,8 @@ impl<'a> DiagnosisTable<'a> {
                 totals.for_each(|(at, totals)| self.minutes[at].1.requests.push(class, totals));
                 self.request_cells = range.end;
             }
-            SeriesSlot::Spent { place, .. } => {
-                self.bounds.resize(place as usize + 1, range.start);
+            SeriesSlot::Component { component, .. } => {
+                self.bounds.resize(component as usize + 1, range.start);
                 self.bounds.push(range.end);
             }
             SeriesSlot::Call(from, to) => {
@@ -176,19 +151,21 @@ impl<'a> DiagnosisTable<'a> {
         }
     }
 
-    /// Counts the times of each place, and computes the votes while its cells are still in the
-    /// caches of the CPU.
+    /// Counts the samples of each component, and computes the votes while its cells are still in
+    /// the CPU cache.
     fn add_times(&mut self) {
-        let mut ballots = MinuteSignals::new(self.minutes.len());
-        for ((place, ends), bounds) in (0..).zip(&self.ends).zip(self.bounds.windows(2)) {
+        let mut signals = MinuteSignals::new(self.minutes.len());
+        for ((component, endpoints), bounds) in
+            (0..).zip(&self.endpoints).zip(self.bounds.windows(2))
+        {
             let cells = &self.cells[bounds[0]..bounds[1]];
             for MinuteCell { class, minute, stats } in cells {
-                self.minutes[*minute as usize].1.times.push((place, *class), stats.count);
+                self.minutes[*minute as usize].1.times.push((component, *class), stats.count);
             }
-            ballots.add(place, *ends, cells);
+            signals.add(component, *endpoints, cells);
         }
-        for ((_, period), ballot) in self.minutes.iter_mut().zip(ballots.into_each()) {
-            period.poll = ballot.poll(&period.requests);
+        for ((_, period), signal) in self.minutes.iter_mut().zip(signals.into_minutes()) {
+            period.votes = signal.into_votes(&period.requests);
         }
     }
 
@@ -196,14 +173,14 @@ impl<'a> DiagnosisTable<'a> {
         &self.cells[..self.request_cells]
     }
 
-    /// The times that were spent at a place, ordered by class.
-    pub(crate) fn times_at(&self, place: u32) -> &[MinuteCell<'a>] {
-        &self.cells[self.bounds[place as usize]..self.bounds[place as usize + 1]]
+    /// The cells of a component, ordered by class.
+    pub(crate) fn times_at(&self, component: u32) -> &[MinuteCell<'a>] {
+        &self.cells[self.bounds[component as usize]..self.bounds[component as usize + 1]]
     }
 
-    /// The same for one class.
-    pub(crate) fn class_times(&self, place: u32, class: u32) -> &[MinuteCell<'a>] {
-        let all = self.times_at(place);
+    /// The cells of a component for one class.
+    pub(crate) fn class_times(&self, component: u32, class: u32) -> &[MinuteCell<'a>] {
+        let all = self.times_at(component);
         &all[all.partition_point(|of| of.class < class)
             ..all.partition_point(|of| of.class <= class)]
     }
@@ -217,7 +194,7 @@ impl<'a> DiagnosisTable<'a> {
 
     /// Whether a service sends spans itself.
     pub(crate) fn is_traced(&self, service: &ServiceIdentity) -> bool {
-        self.places.iter().any(|place| place.is_visit && place.service == *service)
+        self.components.iter().any(|component| component.is_visit && component.service == *service)
     }
 
     pub(crate) fn service_ordinal(&self, service: &ServiceIdentity) -> Option<u32> {
@@ -226,8 +203,8 @@ impl<'a> DiagnosisTable<'a> {
     }
 }
 
-/// Sorts the cells by slot, with a counting sort. Also returns where those of each series are, in
-/// the same order.
+/// Sorts the cells by slot, with a counting sort. Also returns the range of each series, in the
+/// same order.
 fn sort_by_slot<'a>(
     rollup: &'a Rollup,
     slots: &[Option<SeriesSlot>],
@@ -238,12 +215,12 @@ fn sort_by_slot<'a>(
     order.sort_unstable();
     // The class of each series that matters, and the position of its next cell.
     let (mut next, mut total) = (vec![None; slots.len()], 0);
-    let place = |(slot, series): (SeriesSlot, usize)| {
+    let allocate = |(slot, series): (SeriesSlot, usize)| {
         next[series] = Some((slot.class(), total));
         total += counts[series];
         (slot, total - counts[series]..total)
     };
-    let ranges = order.into_iter().map(place).collect();
+    let ranges = order.into_iter().map(allocate).collect();
     let mut sorted = Vec::new();
     for ((_, cells), minute) in rollup.indexed().zip(0..) {
         for (series, stats) in cells {

@@ -1,4 +1,4 @@
-//! Faults of each kind in a small shop, and minutes without any.
+//! Each kind of fault in a small simulated shop, and traffic without a fault.
 
 use clew_rollup::{
     CallSide, ConnectionType, RequestClass, Rollup, RollupSeries, SeriesStats, ServiceIdentity,
@@ -17,7 +17,7 @@ fn service(name: &str) -> ServiceIdentity {
 }
 
 /// One minute of traffic, for tests to change.
-struct Shop {
+struct ShopTraffic {
     minute: Minute,
     /// Own time of a visit in milliseconds, by service.
     own: Vec<(&'static str, u64)>,
@@ -29,9 +29,9 @@ struct Shop {
     searches: u64,
 }
 
-impl Shop {
-    fn at(minute: Minute) -> Shop {
-        Shop {
+impl ShopTraffic {
+    fn at(minute: Minute) -> ShopTraffic {
+        ShopTraffic {
             minute,
             own: vec![("web", 8), ("cart", 12), ("stock", 20), ("mail", 5)],
             gaps: vec![("web", "cart", 3, 1), ("cart", "stock", 3, 1), ("web", "mail", 3, 1)],
@@ -44,7 +44,7 @@ impl Shop {
         FAULT.contains(&self.minute)
     }
 
-    fn own_of(&mut self, service: &str) -> &mut u64 {
+    fn own_ms_mut(&mut self, service: &str) -> &mut u64 {
         &mut self.own.iter_mut().find(|(name, _)| *name == service).unwrap().1
     }
 
@@ -96,24 +96,24 @@ impl Shop {
     }
 }
 
-fn ask(change: impl Fn(&mut Shop)) -> Diagnosis {
-    ask_about(FAULT, change)
+fn diagnose_case(change: impl Fn(&mut ShopTraffic)) -> Diagnosis {
+    diagnose_window(FAULT, change)
 }
 
-fn ask_about(window: Range<Minute>, change: impl Fn(&mut Shop)) -> Diagnosis {
+fn diagnose_window(window: Range<Minute>, change: impl Fn(&mut ShopTraffic)) -> Diagnosis {
     let mut rollup = Rollup::default();
     for minute in FIRST..FAULT.end {
-        let mut shop = Shop::at(minute);
+        let mut shop = ShopTraffic::at(minute);
         change(&mut shop);
         shop.count(&mut rollup);
     }
-    let question =
+    let query =
         DiagnosisQuery { window, baseline: None, about: None, quantile: 0.99, service: None };
-    diagnose(&rollup, &question)
+    diagnose(&rollup, &query)
 }
 
 #[track_caller]
-fn check(found: &Diagnosis, kind: CauseKind, service: &str, caller: &str) {
+fn assert_first_cause(found: &Diagnosis, kind: CauseKind, service: &str, caller: &str) {
     let first = found.causes.first().unwrap_or_else(|| panic!("no cause: {}", found.verdict()));
     assert_eq!(
         (first.kind, &*first.service, &*first.caller),
@@ -124,76 +124,76 @@ fn check(found: &Diagnosis, kind: CauseKind, service: &str, caller: &str) {
 }
 
 #[test]
-fn without_a_fault_nobody_is_accused() {
-    let found = ask(|_| {});
+fn no_service_is_blamed_without_a_fault() {
+    let found = diagnose_case(|_| {});
     assert!(found.causes.is_empty(), "{found:#?}");
     assert!(found.verdict().starts_with("nothing got worse: p99 went from"), "{}", found.verdict());
 }
 
 #[test]
 fn a_slow_service_is_found_and_not_its_callers() {
-    let found = ask(|shop| {
+    let found = diagnose_case(|shop| {
         if shop.is_in_fault() {
-            *shop.own_of("stock") = 60;
+            *shop.own_ms_mut("stock") = 60;
         }
     });
-    check(&found, CauseKind::OwnTime, "stock", "");
+    assert_first_cause(&found, CauseKind::OwnTime, "stock", "");
     assert!((30.0..45.0).contains(&found.causes[0].ms_per_request), "{found:#?}");
     assert!(found.explained > 0.9, "{found:#?}");
     assert_eq!(found.verdict(), "stock itself got slower");
 }
 
 #[test]
-fn a_slow_call_is_told_from_a_slow_service() {
-    let found = ask(|shop| {
+fn a_slow_call_is_distinguished_from_a_slow_service() {
+    let found = diagnose_case(|shop| {
         if shop.is_in_fault() {
             shop.gaps[2].2 = 50;
         }
     });
-    check(&found, CauseKind::Call, "mail", "web");
+    assert_first_cause(&found, CauseKind::Call, "mail", "web");
 }
 
 #[test]
 fn repeated_calls_are_found() {
-    let found = ask(|shop| {
+    let found = diagnose_case(|shop| {
         if shop.is_in_fault() {
             shop.gaps[2].3 = 6;
         }
     });
-    check(&found, CauseKind::MoreCalls, "mail", "web");
+    assert_first_cause(&found, CauseKind::MoreCalls, "mail", "web");
     let calls = found.causes[0].each;
     assert!((0.9..1.1).contains(&calls.0) && (5.9..6.1).contains(&calls.1), "{calls:?}");
 }
 
 #[test]
 fn more_expensive_requests_are_no_fault_of_a_service() {
-    let found = ask(|shop| {
+    let found = diagnose_case(|shop| {
         if shop.is_in_fault() {
             shop.searches = 40;
         }
     });
-    check(&found, CauseKind::Mix, "web", "");
+    assert_first_cause(&found, CauseKind::Mix, "web", "");
     assert_eq!(&*found.causes[0].operation, "search");
 }
 
 #[test]
 fn failures_are_found_where_they_begin() {
-    let found = ask(|shop| {
+    let found = diagnose_case(|shop| {
         if shop.is_in_fault() {
             shop.errors = vec![("stock", 12)];
         }
     });
     assert_eq!(found.changed.about, Symptom::Errors);
-    check(&found, CauseKind::Error, "stock", "");
+    assert_first_cause(&found, CauseKind::Error, "stock", "");
     assert_eq!(found.verdict(), "stock fails in do stock");
 }
 
 #[test]
-fn the_asked_minutes_need_not_be_exact() {
+fn the_window_need_not_be_exact() {
     for window in [1_022..1_024, 1_016..1_024, 1_005..1_024] {
-        let found = ask_about(window.clone(), |shop| {
+        let found = diagnose_window(window.clone(), |shop| {
             if shop.is_in_fault() {
-                *shop.own_of("stock") = 60;
+                *shop.own_ms_mut("stock") = 60;
             }
         });
         let first = found.causes.first().unwrap_or_else(|| panic!("{window:?}: {found:#?}"));
@@ -203,30 +203,30 @@ fn the_asked_minutes_need_not_be_exact() {
 }
 
 #[test]
-fn without_data_the_answer_says_so() {
-    let verdict = |window| ask_about(window, |_| {}).verdict();
+fn the_verdict_reports_missing_data() {
+    let verdict = |window| diagnose_window(window, |_| {}).verdict();
     assert_eq!(verdict(2_000..2_010), "there were no requests in this time");
     assert_eq!(verdict(1_000..1_001), "there were no earlier requests to compare with");
 }
 
 #[test]
-fn a_service_in_question_is_compared_with_what_it_leads_to() {
+fn a_service_filter_includes_downstream_services() {
     let mut rollup = Rollup::default();
     for minute in FIRST..FAULT.end {
-        let mut shop = Shop::at(minute);
+        let mut shop = ShopTraffic::at(minute);
         if shop.is_in_fault() {
-            *shop.own_of("mail") = 50;
+            *shop.own_ms_mut("mail") = 50;
         }
         shop.count(&mut rollup);
     }
-    let ask = |service: &str| {
+    let diagnose_case = |service: &str| {
         let service = Some(service.to_owned());
-        let question =
+        let query =
             DiagnosisQuery { window: FAULT, baseline: None, about: None, quantile: 0.99, service };
-        diagnose(&rollup, &question)
+        diagnose(&rollup, &query)
     };
-    assert!(ask("cart").causes.is_empty());
-    assert_eq!(&*ask("web").causes[0].service, "mail");
-    assert_eq!(&*ask("mail").causes[0].service, "mail");
-    assert_eq!(ask("nobody").verdict(), "there were no requests in this time");
+    assert!(diagnose_case("cart").causes.is_empty());
+    assert_eq!(&*diagnose_case("web").causes[0].service, "mail");
+    assert_eq!(&*diagnose_case("mail").causes[0].service, "mail");
+    assert_eq!(diagnose_case("nobody").verdict(), "there were no requests in this time");
 }

@@ -1,12 +1,12 @@
-//! Finds out if requests got slower although nothing takes longer: because services are called more
-//! often, or because more of the requests are of an expensive kind.
+//! Detects requests that got slower although no operation did: because services are called more
+//! often, or because the mix shifted to expensive requests.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use clew_rollup::ServiceIdentity;
 
 use crate::blame::mean_ms;
-use crate::growth::{evidence_score, float, z_score};
+use crate::growth::{evidence_score, to_f64, z_score};
 use crate::table::{DiagnosisTable, PeriodStats};
 use crate::votes::VoteSubject;
 
@@ -20,16 +20,16 @@ const SHARE_MIN: f64 = 0.1;
 /// Minimum number of visits or requests in either period.
 const COUNT_MIN: u64 = 10;
 
-/// What there is more of.
+/// The kind of traffic that increased.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TrafficKind {
-    /// Calls per visit of the caller, to the place with this number.
+    /// Calls per visit of the caller, to the component with this ordinal.
     Calls(u32),
     /// Requests of the class with this number.
     Class(u32),
 }
 
-/// A place or class that got busier.
+/// A component or class that got busier.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct TrafficIncrease {
     pub(crate) what: TrafficKind,
@@ -39,7 +39,7 @@ pub(crate) struct TrafficIncrease {
     pub(crate) each: (f64, f64),
 }
 
-/// Whatever there is more of, with the strongest evidence first.
+/// All significant increases in traffic, by descending evidence.
 pub(crate) fn traffic_increases(
     table: &DiagnosisTable<'_>,
     before: &PeriodStats,
@@ -52,7 +52,7 @@ pub(crate) fn traffic_increases(
     found.extend(class_increases(before, now));
     let has_risen = |what: TrafficKind| match what {
         TrafficKind::Class(class) => risen.contains(&VoteSubject::Class(class)),
-        TrafficKind::Calls(place) => match table.ends[place as usize] {
+        TrafficKind::Calls(component) => match table.endpoints[component as usize] {
             (service, Some(caller), _) => risen.contains(&VoteSubject::Calls(caller, service)),
             _ => false,
         },
@@ -72,10 +72,10 @@ fn visits<'a>(
     period: &PeriodStats,
 ) -> BTreeMap<(u32, &'a ServiceIdentity), u64> {
     let mut visits = BTreeMap::new();
-    for ((place, class), count) in period.times.entries() {
-        let place = &table.places[*place as usize];
-        if place.is_visit {
-            *visits.entry((*class, &place.service)).or_default() += count;
+    for ((component, class), count) in period.times.entries() {
+        let component = &table.components[*component as usize];
+        if component.is_visit {
+            *visits.entry((*class, &component.service)).or_default() += count;
         }
     }
     visits
@@ -88,7 +88,7 @@ struct EdgeCalls {
     now: f64,
     /// Number of calls now if every visit of the caller made as many as before.
     expected: f64,
-    /// The place with most of the additional calls, and their number.
+    /// The component with most of the additional calls, and their number.
     most: Option<(u32, f64)>,
 }
 
@@ -99,29 +99,29 @@ fn call_increases(
     before: &PeriodStats,
     now: &PeriodStats,
 ) -> Vec<TrafficIncrease> {
-    let requests = float(now.all_requests().count.max(1));
+    let requests = to_f64(now.all_requests().count.max(1));
     let visits = (visits(table, before), visits(table, now));
     let mut callers: BTreeMap<&ServiceIdentity, (f64, f64)> = BTreeMap::new();
     for ((class, caller), count) in &visits.0 {
         if *count >= COUNT_MIN {
             let sum = callers.entry(*caller).or_default();
-            sum.0 += float(*count);
-            sum.1 += float(visits.1.get(&(*class, *caller)).copied().unwrap_or(0));
+            sum.0 += to_f64(*count);
+            sum.1 += to_f64(visits.1.get(&(*class, *caller)).copied().unwrap_or(0));
         }
     }
     let mut pairs: BTreeMap<(&ServiceIdentity, &ServiceIdentity), EdgeCalls> = BTreeMap::new();
     for ((number, class), counts) in before.times.zip_by_key(&now.times) {
-        let place = &table.places[number as usize];
-        let Some(caller) = &place.caller else { continue };
+        let component = &table.components[number as usize];
+        let Some(caller) = &component.caller else { continue };
         let visits_before = visits.0.get(&(class, caller)).copied().unwrap_or(0);
         let visits_now = visits.1.get(&(class, caller)).copied().unwrap_or(0);
         if visits_before < COUNT_MIN {
             continue;
         }
-        let [calls_before, calls_now] = counts.map(float);
-        let expected = calls_before * float(visits_now) / float(visits_before);
+        let [calls_before, calls_now] = counts.map(to_f64);
+        let expected = calls_before * to_f64(visits_now) / to_f64(visits_before);
         let more = calls_now - expected;
-        let calls = pairs.entry((caller, &place.service)).or_default();
+        let calls = pairs.entry((caller, &component.service)).or_default();
         calls.before += calls_before;
         calls.now += calls_now;
         calls.expected += expected;
@@ -132,7 +132,7 @@ fn call_increases(
     let compare =
         |((caller, service), calls): ((&ServiceIdentity, &ServiceIdentity), EdgeCalls)| {
             let (visits_before, visits_now) = callers.get(caller).copied()?;
-            if visits_now < float(COUNT_MIN) {
+            if visits_now < to_f64(COUNT_MIN) {
                 return None;
             }
             let each = (calls.expected / visits_now, calls.now / visits_now);
@@ -170,19 +170,19 @@ fn class_increases(before: &PeriodStats, now: &PeriodStats) -> Vec<TrafficIncrea
     if all_before.count < COUNT_MIN || all_now.count < COUNT_MIN {
         return Vec::new();
     }
-    let (total_before, total_now) = (float(all_before.count), float(all_now.count));
+    let (total_before, total_now) = (to_f64(all_before.count), to_f64(all_now.count));
     let usual_ms = mean_ms(&all_before);
     let mut found = Vec::new();
-    for (class, of_now) in now.requests.entries() {
-        let of_before = before.requests.get(class);
+    for (class, in_now) in now.requests.entries() {
+        let in_before = before.requests.get(class);
         let shares = (
-            of_before.map_or(0.0, |stats| float(stats.count)) / total_before,
-            float(of_now.count) / total_now,
+            in_before.map_or(0.0, |stats| to_f64(stats.count)) / total_before,
+            to_f64(in_now.count) / total_now,
         );
-        // Requests come in sessions, and not one by one.
+        // Requests come in sessions, so they are not independent: halve the sample size.
         let moved = z_score((shares.0, total_before / 2.0), (shares.1, total_now / 2.0));
         let grown = (shares.1 / shares.0.max(0.5 / total_before)).ln();
-        let class_ms = mean_ms(of_before.unwrap_or(of_now));
+        let class_ms = mean_ms(in_before.unwrap_or(in_now));
         found.push(TrafficIncrease {
             what: TrafficKind::Class(*class),
             evidence: evidence_score(moved, grown),

@@ -1,37 +1,35 @@
-//! Whether something changed by more than the usual differences between minutes.
+//! Tests whether a change exceeds the usual variation between minutes.
 //!
-//! Spans come in groups: a single large request can have hundreds of slow ones. Counting spans
-//! would mistake this for a change. So each minute has one vote, however many spans it has. What
-//! counts is the difference between the votes on both sides, compared with how much votes on the
-//! same side differ. For durations, a vote is based on ranks, so the longest ones do not outweigh
-//! others that are also long.
+//! Spans are correlated: a single large request can have hundreds of slow ones, which counting
+//! spans would mistake for a change. So each minute contributes one value, its *vote*, however many
+//! spans it has. The test compares the difference between the two periods with the variance within
+//! them. Votes on durations are based on ranks, so that extreme values do not dominate.
 
 use std::collections::BTreeSet;
 use std::mem::discriminant;
 
-use crate::growth::float;
+use crate::growth::to_f64;
 use crate::sums::{KeyedSums, Summand};
 
-/// The probability that anything of a kind stands out by chance, over all comparisons. Services are
-/// only blamed with more evidence than that.
+/// The significance level over all subjects of one kind. Blaming a service takes further evidence.
 const CHANCE: f64 = 0.1;
 
-/// A few minutes may happen to be similar. So the differences that chance alone would cause are
-/// added, as if they had been seen in this many more minutes, and multiplied by this factor,
-/// because spans come in groups.
-const ASSUMED: (f64, f64) = (3.0, 2.0);
+/// A few minutes may happen to be similar, which understates the variance. So the sampling variance
+/// is added as a prior, with the weight of this many minutes, and multiplied by this factor because
+/// spans are correlated.
+const VARIANCE_PRIOR: (f64, f64) = (3.0, 2.0);
 
-/// With only a few minutes, it is unknown how much they usually differ. Then a change must be
-/// visible in every minute, and be at least this large on average, as a rank or a share.
-const PLAIN: f64 = 0.2;
+/// A few minutes give no estimate of the variance. A change must then be visible in every minute,
+/// and be at least this large on average, as a rank or a share.
+const CLEAR_CHANGE_MIN: f64 = 0.2;
 
 /// It must also be this many standard deviations, as if all spans were independent.
-const PLAIN_DEVIATIONS: f64 = 5.0;
+const CLEAR_CHANGE_DEVIATIONS: f64 = 5.0;
 
 /// From this rank on, durations are among the slowest.
-pub(crate) const SLOWEST: f64 = 0.95;
+pub(crate) const TAIL_RANK: f64 = 0.95;
 
-/// Who votes: the minutes with any of these.
+/// Selects the minutes that vote: those with at least one of these events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum VotingMinutes {
     Requests,
@@ -39,20 +37,20 @@ pub(crate) enum VotingMinutes {
     Visits(u32),
     /// Visits to any service.
     AllVisits,
-    /// Times in a service, or on the way to it from a caller.
+    /// Latency samples in a service, or in transit to it from a caller.
     Times(u32, Option<u32>),
 }
 
-/// What the votes are about. Services, places and classes are given by their numbers.
+/// The quantity that a vote measures. Services, components and classes are given by their ordinals.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum VoteSubject {
-    /// The mean rank of the time in a service, or on the way to it from a caller.
+    /// The mean rank of the time in a service, or in transit to it from a caller.
     Time(u32, Option<u32>),
-    /// The share of these times that is among the slowest.
+    /// The share of these samples that is in the tail.
     Slowest(u32, Option<u32>),
     /// The share of requests that fail.
     Failures,
-    /// Failures at a place per visit to any service.
+    /// Failures at a component per visit to any service.
     FailuresAt(u32),
     /// Calls from the first service to the second, as a share of the calls and the visits of the
     /// caller together. So a visit with hundreds of calls does not outweigh all others.
@@ -85,7 +83,7 @@ impl VoteSubject {
     fn variance(self, mean: f64) -> f64 {
         match self {
             VoteSubject::Time(..) => 1.0 / 12.0,
-            VoteSubject::Slowest(..) => SLOWEST * (1.0 - SLOWEST),
+            VoteSubject::Slowest(..) => TAIL_RANK * (1.0 - TAIL_RANK),
             VoteSubject::Calls(..) => mean * (1.0 - mean).powi(2),
             VoteSubject::Failures | VoteSubject::FailuresAt(_) | VoteSubject::Class(_) => {
                 mean * (1.0 - mean)
@@ -160,15 +158,18 @@ pub(crate) struct VoteTotals {
 }
 
 impl VoteTotals {
-    pub(crate) fn absorb(&mut self, other: &VoteTotals) {
-        self.turnout.absorb(&other.turnout);
-        self.votes.absorb(&other.votes);
+    pub(crate) fn merge(&mut self, other: &VoteTotals) {
+        self.turnout.merge(&other.turnout);
+        self.votes.merge(&other.votes);
     }
 
     /// Only the votes on the share of requests that fail.
     pub(crate) fn only_failures(&self) -> VoteTotals {
         let subject = VoteSubject::Failures;
-        VoteTotals { turnout: self.turnout.only(subject.voters()), votes: self.votes.only(subject) }
+        VoteTotals {
+            turnout: self.turnout.restrict_to(subject.voters()),
+            votes: self.votes.restrict_to(subject),
+        }
     }
 
     /// The vote of a minute, given the number of values and their total for each subject.
@@ -176,16 +177,16 @@ impl VoteTotals {
         counts: &KeyedSums<VotingMinutes, u64>,
         subjects: &KeyedSums<VoteSubject, f64>,
     ) -> VoteTotals {
-        let mut count_of = counts.cursor();
+        let mut find_count = counts.cursor();
         let vote = |(subject, sum): &(VoteSubject, f64)| {
-            let count = count_of(subject.voters()).filter(|count| *count > 0)?;
-            let vote = subject.vote(sum / float(count));
+            let count = find_count(subject.voters()).filter(|count| *count > 0)?;
+            let vote = subject.vote(sum / to_f64(count));
             let (squares, highest, lowest) = (vote * vote, vote, vote);
             Some((*subject, VoteSums { sum: vote, squares, highest, lowest, minutes: 1.0 }))
         };
         let turnout = |(voters, count): &(VotingMinutes, u64)| {
             (*count > 0)
-                .then(|| (*voters, VoterCount { minutes: 1.0, inverse: 1.0 / float(*count) }))
+                .then(|| (*voters, VoterCount { minutes: 1.0, inverse: 1.0 / to_f64(*count) }))
         };
         VoteTotals {
             turnout: KeyedSums::new(counts.entries().iter().filter_map(turnout).collect()),
@@ -197,12 +198,12 @@ impl VoteTotals {
     pub(crate) fn risen_since(&self, before: &VoteTotals) -> BTreeSet<VoteSubject> {
         let voted = before.votes.zip_by_key(&self.votes).filter(|(_, [_, now])| now.minutes > 0.0);
         let (voted, mut risen) = (Vec::from_iter(voted), BTreeSet::new());
-        for of_a_kind in voted.chunk_by(|a, b| discriminant(&a.0) == discriminant(&b.0)) {
-            let (mut of_before, mut of_now) = (before.turnout.cursor(), self.turnout.cursor());
-            risen.extend(of_a_kind.iter().filter_map(|(subject, [earlier, now])| {
-                let earlier = SideVotes { turnout: of_before(subject.voters())?, votes: *earlier };
-                let now = SideVotes { turnout: of_now(subject.voters())?, votes: *now };
-                subject.stands_out((earlier, now), of_a_kind.len()).then_some(*subject)
+        for same_kind in voted.chunk_by(|a, b| discriminant(&a.0) == discriminant(&b.0)) {
+            let (mut in_before, mut in_now) = (before.turnout.cursor(), self.turnout.cursor());
+            risen.extend(same_kind.iter().filter_map(|(subject, [earlier, now])| {
+                let earlier = SideVotes { turnout: in_before(subject.voters())?, votes: *earlier };
+                let now = SideVotes { turnout: in_now(subject.voters())?, votes: *now };
+                subject.stands_out((earlier, now), same_kind.len()).then_some(*subject)
             }));
         }
         risen
@@ -210,19 +211,19 @@ impl VoteTotals {
 }
 
 impl VoteSubject {
-    /// Whether it rose by more than one of this many subjects would by chance.
+    /// Whether the increase is significant, after correcting for `subjects` comparisons.
     fn stands_out(self, sides @ (before, now): (SideVotes, SideVotes), subjects: usize) -> bool {
         if now.mean() <= before.mean() {
             return false;
         }
-        let tries = (1.0 + before.turnout.minutes / now.turnout.minutes) * float(subjects as u64);
+        let tries = (1.0 + before.turnout.minutes / now.turnout.minutes) * to_f64(subjects as u64);
         // Beyond x standard deviations, the probability is less than exp(-x²/2) / 2.
         let needed = (2.0 * (tries / (2.0 * CHANCE)).ln()).sqrt();
-        self.z_score(sides) >= needed || self.is_plain(sides)
+        self.z_score(sides) >= needed || self.is_clear_change(sides)
     }
 
     /// Whether the value in every one of several minutes is much higher than in any minute before.
-    fn is_plain(self, (before, now): (SideVotes, SideVotes)) -> bool {
+    fn is_clear_change(self, (before, now): (SideVotes, SideVotes)) -> bool {
         let is_unanimous = now.votes.minutes >= now.turnout.minutes
             && now.turnout.minutes > 1.0
             && now.votes.lowest > before.votes.highest;
@@ -232,7 +233,7 @@ impl VoteSubject {
         let of_side =
             |SideVotes { turnout, .. }: &SideVotes| turnout.inverse / turnout.minutes.powi(2);
         let error = (self.variance(mean) * (of_side(&before) + of_side(&now))).sqrt();
-        is_unanimous && risen >= PLAIN.max(PLAIN_DEVIATIONS * error)
+        is_unanimous && risen >= CLEAR_CHANGE_MIN.max(CLEAR_CHANGE_DEVIATIONS * error)
     }
 
     /// The increase in standard deviations.
@@ -250,21 +251,21 @@ impl VoteSubject {
         let by_chance =
             self.variance(mean) * (before.turnout.inverse + now.turnout.inverse) / minutes;
         let variance = |seen: f64, freedom: f64| {
-            let assumed = ASSUMED.0 * ASSUMED.1 * by_chance;
-            ((seen + assumed) / (freedom + ASSUMED.0)).max(by_chance)
+            let assumed = VARIANCE_PRIOR.0 * VARIANCE_PRIOR.1 * by_chance;
+            ((seen + assumed) / (freedom + VARIANCE_PRIOR.0)).max(by_chance)
         };
         let all = variance(before.squared_deviations() + now.squared_deviations(), minutes - 2.0);
         let together = all * (1.0 / counts.0 + 1.0 / counts.1);
-        // Many calm minutes before do not mean that those in question are calm.
+        // A low variance in the baseline does not imply a low variance in the window.
         let each = variance(before.squared_deviations(), counts.0 - 1.0) / counts.0
             + variance(now.squared_deviations(), counts.1 - 1.0) / counts.1;
         let error = together.max(each).sqrt().max(f64::MIN_POSITIVE);
-        student_to_normal(risen / error, minutes - 2.0 + ASSUMED.0)
+        student_to_normal(risen / error, minutes - 2.0 + VARIANCE_PRIOR.0)
     }
 }
 
-/// Converts a deviation of Student's distribution, whose variance is known from only a few minutes,
-/// to an equally improbable one of the normal distribution. This is Wallace's approximation.
+/// Converts a t statistic to the z score with the same tail probability, by Wallace's
+/// approximation.
 fn student_to_normal(deviation: f64, freedom: f64) -> f64 {
     let scale = (8.0 * freedom + 1.0) / (8.0 * freedom + 3.0);
     scale * (freedom * (deviation * deviation / freedom).ln_1p()).sqrt()
@@ -279,7 +280,7 @@ mod tests {
         for share in shares {
             let counts = KeyedSums::new(vec![(VotingMinutes::Requests, 100)]);
             let failures = KeyedSums::new(vec![(VoteSubject::Failures, share * 100.0)]);
-            sum.absorb(&VoteTotals::from_minute(&counts, &failures));
+            sum.merge(&VoteTotals::from_minute(&counts, &failures));
         }
         sum
     }
@@ -289,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn what_rises_must_stand_out_of_the_minutes_before() {
+    fn an_increase_must_exceed_the_baseline_variance() {
         let calm = [0.01, 0.03, 0.02, 0.0, 0.02, 0.01, 0.03, 0.02];
         assert!(has_risen(&calm, &[0.3, 0.28, 0.33]));
         assert!(!has_risen(&calm, &[0.02, 0.03, 0.03]));
@@ -299,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn one_odd_minute_is_no_change() {
+    fn one_outlier_minute_is_not_a_change() {
         let calm = [0.01, 0.03, 0.02, 0.0, 0.02, 0.01, 0.03, 0.02];
         assert!(!has_risen(&calm, &[0.02, 0.9, 0.01]));
     }

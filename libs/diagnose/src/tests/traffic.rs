@@ -13,10 +13,10 @@ const MINUTES: (u32, u32) = (12, 3);
 const FEW: (u32, u32) = (3, 3);
 
 /// Random numbers (SplitMix64).
-struct Dice(u64);
+struct TestRng(u64);
 
-impl Dice {
-    fn unit(&mut self) -> f64 {
+impl TestRng {
+    fn next_uniform(&mut self) -> f64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut bits = self.0;
         bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -24,20 +24,20 @@ impl Dice {
         ((bits ^ (bits >> 31)) >> 11) as f64 / (1_u64 << 53) as f64
     }
 
-    fn normal(&mut self) -> f64 {
-        let radius = (-2.0 * (1.0 - self.unit()).ln()).sqrt();
-        radius * (std::f64::consts::TAU * self.unit()).cos()
+    fn next_normal(&mut self) -> f64 {
+        let radius = (-2.0 * (1.0 - self.next_uniform()).ln()).sqrt();
+        radius * (std::f64::consts::TAU * self.next_uniform()).cos()
     }
 
-    /// One of the first `count` numbers, with low ones much more likely.
-    fn skewed(&mut self, count: usize) -> usize {
-        let unit = self.unit();
+    /// A number below `count`, with low ones much more likely.
+    fn next_skewed(&mut self, count: usize) -> usize {
+        let unit = self.next_uniform();
         (count as f64 * unit * unit * unit) as usize
     }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
-enum Wrong {
+enum InjectedFault {
     Nothing,
     /// This share of the visits takes longer.
     SlowService(f64),
@@ -50,35 +50,46 @@ const SERVICES: usize = 10;
 const CULPRIT: usize = 2;
 const DELAY: f64 = 300.0;
 
-/// Some requests of a minute, each with the visits that it leads to.
-fn minute(rollup: &mut Rollup, minute: Minute, requests: usize, wrong: Wrong, dice: &mut Dice) {
+/// Simulates the requests of one minute, each with its downstream visits.
+fn simulate_minute(
+    rollup: &mut Rollup,
+    minute: Minute,
+    requests: usize,
+    fault: InjectedFault,
+    rng: &mut TestRng,
+) {
     for _ in 0..requests {
         let class = RequestClass {
             service: "web".into(),
-            operation: format!("page {}", "abcdefghijkl".split_at(dice.skewed(12)).0).into(),
+            operation: format!("page {}", "abcdefghijkl".split_at(rng.next_skewed(12)).0).into(),
         };
-        let size = (6.0 * (1.2 * dice.normal()).exp()).min(1_000.0);
-        let whole = 40.0 * (0.9 * dice.normal()).exp() * (1.0 + size / 40.0);
+        let size = (6.0 * (1.2 * rng.next_normal()).exp()).min(1_000.0);
+        let whole = 40.0 * (0.9 * rng.next_normal()).exp() * (1.0 + size / 40.0);
         let (mut added, mut failed) = (0.0, false);
         for _ in 0..size as usize {
-            let to = 1 + dice.skewed(SERVICES - 1);
-            let from = dice.skewed(to);
+            let to = 1 + rng.next_skewed(SERVICES - 1);
+            let from = rng.next_skewed(to);
             let is_culprit = to == CULPRIT;
-            let times = if is_culprit && wrong == Wrong::Repeated { 10 } else { 1 };
+            let times = if is_culprit && fault == InjectedFault::Repeated { 10 } else { 1 };
             for _ in 0..times {
-                let call = whole * (0.02 + 0.95 * dice.unit().powi(2));
-                let (mut gap, mut own) = (call * 0.1 * dice.unit(), call * dice.unit());
-                let mut fails = dice.unit() < 0.005;
-                match wrong {
-                    Wrong::SlowService(share) if is_culprit && dice.unit() < share => own += DELAY,
-                    Wrong::SlowCall if is_culprit => gap += DELAY,
-                    Wrong::Failing if is_culprit => fails = true,
+                let call = whole * (0.02 + 0.95 * rng.next_uniform().powi(2));
+                let (mut gap, mut own) =
+                    (call * 0.1 * rng.next_uniform(), call * rng.next_uniform());
+                let mut fails = rng.next_uniform() < 0.005;
+                match fault {
+                    InjectedFault::SlowService(share)
+                        if is_culprit && rng.next_uniform() < share =>
+                    {
+                        own += DELAY
+                    }
+                    InjectedFault::SlowCall if is_culprit => gap += DELAY,
+                    InjectedFault::Failing if is_culprit => fails = true,
                     _ => {}
                 }
-                added += if is_culprit && wrong != Wrong::Nothing { DELAY } else { 0.0 };
+                added += if is_culprit && fault != InjectedFault::Nothing { DELAY } else { 0.0 };
                 failed |= fails;
                 let name = |at: usize| service(&format!("service {}", char::from(b'a' + at as u8)));
-                let operation = format!("do {}", "abcdef".split_at(dice.skewed(6)).0);
+                let operation = format!("do {}", "abcdef".split_at(rng.next_skewed(6)).0);
                 let mut count = |series: RollupSeries, ms: f64, fails: bool| {
                     rollup.stats_mut(minute, &series).count((ms * 1e6) as u64, fails, 0);
                 };
@@ -111,27 +122,32 @@ fn minute(rollup: &mut Rollup, minute: Minute, requests: usize, wrong: Wrong, di
             service: service("service a"),
             operation: "serve".into(),
         };
-        rollup.stats_mut(minute, &own).count((whole * dice.unit() * 1e6) as u64, false, 0);
+        rollup.stats_mut(minute, &own).count((whole * rng.next_uniform() * 1e6) as u64, false, 0);
         let stats = rollup.stats_mut(minute, &RollupSeries::Request(class));
         stats.count(((whole + added) * 1e6) as u64, failed, 0);
     }
 }
 
-fn ask(seed: u64, requests: usize, (before, during): (u32, u32), wrong: Wrong) -> Diagnosis {
-    let mut dice = Dice(seed << 32);
+fn diagnose_case(
+    seed: u64,
+    requests: usize,
+    (before, during): (u32, u32),
+    fault: InjectedFault,
+) -> Diagnosis {
+    let mut rng = TestRng(seed << 32);
     let mut rollup = Rollup::default();
     let window = FIRST + before..FIRST + before + during;
     for at in FIRST..window.end {
-        let wrong = if window.contains(&at) { wrong } else { Wrong::Nothing };
-        minute(&mut rollup, at, requests, wrong, &mut dice);
+        let fault = if window.contains(&at) { fault } else { InjectedFault::Nothing };
+        simulate_minute(&mut rollup, at, requests, fault, &mut rng);
     }
-    let question =
+    let query =
         DiagnosisQuery { window, baseline: None, about: None, quantile: 0.99, service: None };
-    diagnose(&rollup, &question)
+    diagnose(&rollup, &query)
 }
 
 #[test]
-fn chance_accuses_nobody() {
+fn random_noise_rarely_blames_a_service() {
     // Requests per minute, the minutes, and the number of attempts.
     for (requests, minutes, seeds) in [
         (5, MINUTES, 40),
@@ -141,7 +157,7 @@ fn chance_accuses_nobody() {
         (3, (20, 20), 20),
     ] {
         let accused: Vec<String> = (0..seeds)
-            .map(|seed| ask(seed, requests, minutes, Wrong::Nothing))
+            .map(|seed| diagnose_case(seed, requests, minutes, InjectedFault::Nothing))
             .filter(|found| !found.causes.is_empty())
             .map(|found| found.verdict())
             .collect();
@@ -152,29 +168,30 @@ fn chance_accuses_nobody() {
 
 #[test]
 fn plain_faults_are_found_with_few_minutes_to_compare_with() {
-    for (wrong, kind) in
-        [(Wrong::SlowService(1.0), CauseKind::OwnTime), (Wrong::SlowCall, CauseKind::Call)]
-    {
-        let found = ask(1, 100, FEW, wrong);
+    for (fault, kind) in [
+        (InjectedFault::SlowService(1.0), CauseKind::OwnTime),
+        (InjectedFault::SlowCall, CauseKind::Call),
+    ] {
+        let found = diagnose_case(1, 100, FEW, fault);
         let first = found.causes.first().map(|first| (first.kind, &*first.service));
-        assert_eq!(first, Some((kind, "service c")), "{wrong:?}: {}", found.verdict());
+        assert_eq!(first, Some((kind, "service c")), "{fault:?}: {}", found.verdict());
     }
 }
 
 #[test]
-fn faults_are_found_in_it() {
+fn faults_are_found_in_realistic_traffic() {
     let culprit = format!("service {}", char::from(b'a' + CULPRIT as u8));
-    for (wrong, kind) in [
-        (Wrong::SlowService(1.0), CauseKind::OwnTime),
-        (Wrong::SlowService(0.3), CauseKind::OwnTime),
-        (Wrong::SlowCall, CauseKind::Call),
-        (Wrong::Failing, CauseKind::Error),
-        (Wrong::Repeated, CauseKind::MoreCalls),
+    for (fault, kind) in [
+        (InjectedFault::SlowService(1.0), CauseKind::OwnTime),
+        (InjectedFault::SlowService(0.3), CauseKind::OwnTime),
+        (InjectedFault::SlowCall, CauseKind::Call),
+        (InjectedFault::Failing, CauseKind::Error),
+        (InjectedFault::Repeated, CauseKind::MoreCalls),
     ] {
         for seed in 0..2 {
-            let found = ask(seed, 150, MINUTES, wrong);
+            let found = diagnose_case(seed, 150, MINUTES, fault);
             let first = found.causes.first().map(|first| (first.kind, first.service.to_string()));
-            assert_eq!(first, Some((kind, culprit.clone())), "{wrong:?}: {}", found.verdict());
+            assert_eq!(first, Some((kind, culprit.clone())), "{fault:?}: {}", found.verdict());
         }
     }
 }
