@@ -1,39 +1,29 @@
-//! Finds secrets inside texts.
+//! Finds secrets inside strings.
 
 use std::ops::Range;
 
 use regex::{Regex, RegexSet};
 
+use crate::matcher::SecretMatcher;
 use crate::presets::{CARD_NUMBERS, TOKENS, URL_PASSWORDS};
 
-/// How a match of an expression leads to a secret.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum SecretMatcher {
-    /// The match is the secret or, if the expression has groups, the first group that matches.
-    Always,
-    /// The same if a function agrees.
-    Checked(fn(&str) -> bool),
-    /// The secret follows the match. A function finds it, given the text and the match.
-    Followed(fn(&str, Range<usize>) -> Option<Range<usize>>),
-}
-
-/// Hides what some expressions match.
+/// A set of regular expressions that locate secrets.
 #[derive(Debug)]
 pub(crate) struct Mask {
     patterns: Vec<(Regex, SecretMatcher)>,
-    /// All expressions together. Most texts have no secret, and one pass shows that.
+    /// All expressions as one set. Most strings have no secret, which a single pass shows.
     any: RegexSet,
-    /// Whether it also hides attributes whose names say that they are credentials.
+    /// Whether it also masks attributes that are named like credential headers.
     pub(crate) hides_headers: bool,
 }
 
 impl Mask {
-    /// Reads the name of a kind of secrets, or an expression between slashes. Also gives what
-    /// follows.
-    pub(crate) fn read(text: &str) -> Result<(Mask, &str), String> {
+    /// Parses the name of a preset, or an expression between slashes. Also returns the remaining
+    /// text.
+    pub(crate) fn parse_prefix(text: &str) -> Result<(Mask, &str), String> {
         if let Some(rest) = text.strip_prefix('/') {
             let end = rest.rfind('/').ok_or("end the expression with `/`")?;
-            let mask = Mask::compile(&[(&rest[..end], SecretMatcher::Always)])?;
+            let mask = Mask::compile(&[(&rest[..end], SecretMatcher::WholeMatch)])?;
             if mask.any.is_match("") {
                 return Err(
                     "the expression matches everywhere: it must not match an empty text".into()
@@ -58,14 +48,15 @@ impl Mask {
     fn compile(patterns: &[(&str, SecretMatcher)]) -> Result<Mask, String> {
         let compiled = patterns.iter().map(|(text, matcher)| Ok((Regex::new(text)?, *matcher)));
         Ok(Mask {
-            patterns: compiled.collect::<Result<_, _>>().map_err(describe)?,
-            any: RegexSet::new(patterns.iter().map(|(text, _)| text)).map_err(describe)?,
+            patterns: compiled.collect::<Result<_, _>>().map_err(regex_error_message)?,
+            any: RegexSet::new(patterns.iter().map(|(text, _)| text))
+                .map_err(regex_error_message)?,
             hides_headers: false,
         })
     }
 
-    /// Adds the places of secrets in `text`.
-    pub(crate) fn find(&self, text: &str, places: &mut Vec<Range<usize>>) {
+    /// Appends the byte ranges of the secrets in `text`.
+    pub(crate) fn find(&self, text: &str, secret_ranges: &mut Vec<Range<usize>>) {
         if !self.any.is_match(text) {
             return;
         }
@@ -75,17 +66,17 @@ impl Mask {
                 let Some(whole) = found.get(0) else { break };
                 let group = found.iter().skip(1).flatten().next().unwrap_or(whole);
                 let secret = match matcher {
-                    SecretMatcher::Always => Some(group.range()),
+                    SecretMatcher::WholeMatch => Some(group.range()),
                     SecretMatcher::Checked(is_secret) => {
                         is_secret(group.as_str()).then(|| group.range())
                     }
-                    SecretMatcher::Followed(find) => find(text, whole.range()),
+                    SecretMatcher::AfterMatch(find) => find(text, whole.range()),
                 };
                 if let Some(secret) = secret.filter(|secret| !secret.is_empty()) {
                     from = whole.end().max(secret.end);
-                    places.push(secret);
+                    secret_ranges.push(secret);
                 } else {
-                    // A secret may begin within what is none.
+                    // A secret may begin inside a rejected match.
                     let next = text[whole.start()..].chars().next().map_or(1, char::len_utf8);
                     from = whole.start() + next;
                 }
@@ -97,7 +88,7 @@ impl Mask {
     }
 }
 
-fn describe(error: regex::Error) -> String {
+fn regex_error_message(error: regex::Error) -> String {
     let error = error.to_string();
     let cause = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
     format!("invalid regular expression: {cause}")

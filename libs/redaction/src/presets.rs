@@ -7,41 +7,41 @@
 mod connection_string;
 mod url;
 
-use crate::mask::SecretMatcher::{self, Always, Checked, Followed};
+use crate::matcher::SecretMatcher::{self, AfterMatch, Checked, WholeMatch};
 
-/// Expressions, each with what to do about its matches.
+/// Regular expressions, each with the way to locate its secret.
 pub(crate) type PresetPatterns = &'static [(&'static str, SecretMatcher)];
 
 /// Texts that look like credentials.
 pub(crate) const TOKENS: PresetPatterns = &[
     // The value of an `Authorization` header, alone and within a longer text. Some schemes are also
     // ordinary words, as in `Token expired`.
-    (r"(?i)^\s*bearer\s+(\S+)\s*$", Always),
+    (r"(?i)^\s*bearer\s+(\S+)\s*$", WholeMatch),
     (r"(?i)^\s*(?:token|api-?key|ssws|splunk|ntlm)\s+(\S+)\s*$", Checked(is_not_a_word)),
-    (r"(?i-u)\b(?:bearer|negotiate)\s+([\w.~+/=-]{16,})", Always),
+    (r"(?i-u)\b(?:bearer|negotiate)\s+([\w.~+/=-]{16,})", WholeMatch),
     (r"(?i-u)\b(?:token|api-?key|ssws|ntlm)\s+([\w.~+/=:-]{16,})", Checked(is_not_a_word)),
-    // Words do not have capitals or digits after their first letter, as Base64 has.
-    (r"(?-u)\b(?i:basic)\s+([A-Za-z0-9+/][a-z+/]*[A-Z0-9][A-Za-z0-9+/]{5,}=*)", Always),
+    // Unlike Base64, words have no capitals or digits after their first letter.
+    (r"(?-u)\b(?i:basic)\s+([A-Za-z0-9+/][a-z+/]*[A-Z0-9][A-Za-z0-9+/]{5,}=*)", WholeMatch),
     // Headers with their names, also in JSON: schemes with parameters, other schemes, and none.
     (
         r#"(?ix-u) authorization \\?["']? \s* [:=] [\s\[\\"']*
             (?: (?:digest|oauth|hawk|signature|aws4-[\w-]+) \x20+ ((?u:[^\r\n])+)
               | (?:[a-z-]{2,20} \x20+)? ((?:\w+=["'])? (?u:[^\s\\"'])+) )"#,
-        Always,
+        WholeMatch,
     ),
     (
         r#"(?ix-u) (?: api[-_]?key | (?:access|refresh|auth|private|security)[-_]token )
             \\?["']? \s* : [\s\[\\"']* ((?u:[^\s\\"',])+)"#,
-        Always,
+        WholeMatch,
     ),
     // JSON web tokens.
-    (r"(?-u)\beyJ[\w-]{5,}\.[\w-]{5,}\.[\w-]*", Always),
-    // Tokens that can be told by how they begin.
+    (r"(?-u)\beyJ[\w-]{5,}\.[\w-]{5,}\.[\w-]*", WholeMatch),
+    // Tokens with a well-known prefix.
     (
         r"(?x-u)\b(?: gh[opsur]_\w{20,} | github_pat_\w{20,} | glpat-[\w-]{20,} | npm_\w{30,}
             | xox[a-z]-[\w-]{10,} | (?:AKIA|ASIA)[A-Z0-9]{16} | AIza[\w-]{35}
             | [rs]k_(?:live|test)_\w{16,} | clew_[\w-]{40,} )",
-        Always,
+        WholeMatch,
     ),
     // Parameters of URLs, of command lines and of log lines.
     (
@@ -49,32 +49,32 @@ pub(crate) const TOKENS: PresetPatterns = &[
             (?: (?:(?:access|refresh|id|auth|private|api)[-_]?)?token | api[-_]?key | sig
               | (?:x-amz-)?signature | x-amz-security-token )
             = ((?u:[^&;\#\s])+)"#,
-        Always,
+        WholeMatch,
     ),
-    (url::SCHEME_END, Followed(url::find_token)),
+    (url::SCHEME_END, AfterMatch(url::find_token)),
 ];
 
 /// Passwords in URLs and in connection strings.
 pub(crate) const URL_PASSWORDS: PresetPatterns = &[
-    (url::SCHEME_END, Followed(url::find_password)),
-    (url::SCHEME_END, Followed(url::find_token)),
-    (connection_string::PASSWORD_KEY, Followed(connection_string::find_password)),
+    (url::SCHEME_END, AfterMatch(url::find_password)),
+    (url::SCHEME_END, AfterMatch(url::find_token)),
+    (connection_string::PASSWORD_KEY, AfterMatch(connection_string::find_password)),
     // The MySQL driver of Go, and the JDBC driver of Oracle.
-    (r"(?-u)\w:((?u:\S)+)@(?:tcp|unix)\(", Always),
-    (r"(?i-u)jdbc:oracle:\w+:[\w$#]+/((?u:\S)+)@", Always),
+    (r"(?-u)\w:((?u:\S)+)@(?:tcp|unix)\(", WholeMatch),
+    (r"(?i-u)jdbc:oracle:\w+:[\w$#]+/((?u:\S)+)@", WholeMatch),
 ];
 
-/// Numbers with as many digits as payment cards have, together or in groups.
+/// Numbers with the length of a payment card number, with or without separators.
 pub(crate) const CARD_NUMBERS: PresetPatterns = &[(
     r"(?-u)\b(?:[2-6][0-9]{12,18}|[2-6][0-9]{3}(?:[ -][0-9]{4}){3}|3[0-9]{3}[ -][0-9]{6}[ -][0-9]{5})\b",
     Checked(is_card_number),
 )];
 
-/// How the names of attributes end that hold a header with a credential. `_` also stands for `-`.
+/// Name suffixes of attributes that hold a credential header. `_` also matches `-`.
 const CREDENTIAL_HEADERS: [&str; 5] =
     ["authorization", "api_key", "apikey", "auth_token", "private_token"];
 
-/// Whether the name of an attribute says that its value is a credential.
+/// Whether an attribute is named like a credential header.
 pub(crate) fn is_credential_header(name: &str) -> bool {
     let normalise = |byte: u8| if byte == b'-' { b'_' } else { byte.to_ascii_lowercase() };
     CREDENTIAL_HEADERS
@@ -101,7 +101,7 @@ fn is_not_a_word(text: &str) -> bool {
     !text.split(['_', '-', '.', ':', '/', '!']).all(is_word)
 }
 
-/// Whether the check digit is right (ISO/IEC 7812-1, annex B).
+/// Whether the Luhn check digit is valid (ISO/IEC 7812-1, annex B).
 fn is_card_number(text: &str) -> bool {
     let digits = text.bytes().rev().filter(u8::is_ascii_digit).map(|digit| u32::from(digit - b'0'));
     let sum: u32 = digits

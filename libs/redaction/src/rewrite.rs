@@ -14,67 +14,69 @@ use crate::presets::{find_credential_start, is_credential_header};
 use crate::rule::RedactionAction;
 use crate::rules::TenantRedactionRules;
 
-/// A rewritten request is at most so many times as long as before.
+/// A rewritten request is at most this many times as long as the original.
 pub const GROWTH_MAX: usize = 3;
 
-/// Attributes inside attributes that are looked into; those with more are rejected later.
+/// Maximum nesting depth that is redacted. Deeper values are rejected later by validation.
 const DEPTH_MAX: u32 = VALUE_DEPTH_MAX + 1;
 
-/// What stands in the place of a secret.
+/// The replacement for a secret.
 const MASKED: &str = "***";
 
-/// What stands at the end of a text that was cut.
-const CUT: &str = "…";
+/// Appended to a truncated string.
+const ELLIPSIS: &str = "…";
 
-/// Bytes of a hash that are kept: enough to tell values apart.
+/// Number of hash bytes that are kept: enough to distinguish values.
 const HASH_BYTES: usize = 8;
 
-/// The fields of an attribute.
+/// The field numbers of `KeyValue`.
 const KEY: u32 = 1;
 const VALUE: u32 = 2;
 
-/// A request without what the rules remove.
+/// A request after redaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RedactedRequest {
     /// The encoded request.
     pub body: Vec<u8>,
-    /// What was done.
     pub counts: RedactionCounts,
 }
 
-/// How often something was removed.
+/// The number of redactions by action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct RedactionCounts {
     /// Attributes that were dropped.
     pub dropped: u64,
-    /// Attributes with a hash in the place of their value.
+    /// Attributes whose value was replaced by a hash.
     pub hashed: u64,
-    /// Texts that were cut.
+    /// Strings that were truncated.
     pub cut: u64,
-    /// Parts of texts that were masked.
+    /// Substrings that were masked.
     pub masked: u64,
 }
 
 impl RedactionCounts {
-    /// Each number with the word that rules begin with.
+    /// Each count with the keyword of its rule.
     pub fn by_action(&self) -> [(&'static str, u64); 4] {
         [("drop", self.dropped), ("hash", self.hashed), ("cut", self.cut), ("mask", self.masked)]
     }
 }
 
 impl TenantRedactionRules {
-    /// The encoded request in `body` without what the rules remove; nothing if they remove nothing.
+    /// Redacts the encoded request in `body`. `None` if no rule changes it.
     pub fn apply(&self, body: &[u8]) -> Option<RedactedRequest> {
-        let mut rewriter =
-            RequestRedactor { rules: self, counts: RedactionCounts::default(), places: Vec::new() };
+        let mut rewriter = RequestRedactor {
+            rules: self,
+            counts: RedactionCounts::default(),
+            secret_ranges: Vec::new(),
+        };
         let mut out = Vec::with_capacity(body.len());
-        rewriter.message(body, OtlpMessageKind::Request, &mut out);
+        rewriter.rewrite_message(body, OtlpMessageKind::Request, &mut out);
         let counts = rewriter.counts;
         (counts != RedactionCounts::default()).then_some(RedactedRequest { body: out, counts })
     }
 }
 
-/// The messages of a request that have attributes or texts, or others that do.
+/// The OTLP messages that contain attributes or strings, directly or nested.
 #[derive(Debug, Clone, Copy)]
 enum OtlpMessageKind {
     Request,
@@ -98,22 +100,22 @@ enum FieldRole {
     Other,
 }
 
-/// What the name of an attribute means for the texts in its value.
+/// How the strings in an attribute's value are treated, based on its name.
 #[derive(Debug, Clone, Copy, Default)]
 struct TextOptions {
-    /// Only so many characters stay.
+    /// Maximum number of characters to keep.
     length: Option<usize>,
-    /// The text is a header with a credential, whatever it looks like.
+    /// The string is a credential header, whatever it looks like.
     is_credential: bool,
 }
 
 impl OtlpMessageKind {
-    fn part(self, number: u32) -> FieldRole {
+    fn field_role(self, number: u32) -> FieldRole {
         match (self, number) {
             (OtlpMessageKind::Request, 1) => FieldRole::Message(OtlpMessageKind::ResourceSpans),
             (OtlpMessageKind::ResourceSpans, 1) => FieldRole::Message(OtlpMessageKind::Resource),
             (OtlpMessageKind::Resource, 3) => FieldRole::Message(OtlpMessageKind::EntityRef),
-            // Old senders have them in field 1000.
+            // Old senders use field 1000 for scope spans.
             (OtlpMessageKind::ResourceSpans, 2 | 1_000) => {
                 FieldRole::Message(OtlpMessageKind::ScopeSpans)
             }
@@ -140,29 +142,29 @@ impl OtlpMessageKind {
 struct RequestRedactor<'r> {
     rules: &'r TenantRedactionRules,
     counts: RedactionCounts,
-    /// The secrets in the current text. It is kept for its memory.
-    places: Vec<Range<usize>>,
+    /// The secrets in the current string. A field, so that the allocation is reused.
+    secret_ranges: Vec<Range<usize>>,
 }
 
 impl RequestRedactor<'_> {
-    fn message(&mut self, raw: &[u8], message: OtlpMessageKind, out: &mut Vec<u8>) {
-        copy(raw, out, |number, content, out| {
-            match message.part(number) {
+    fn rewrite_message(&mut self, raw: &[u8], message: OtlpMessageKind, out: &mut Vec<u8>) {
+        copy_message(raw, out, |number, content, out| {
+            match message.field_role(number) {
                 FieldRole::Message(inner) => {
                     let start = begin_message(out, number);
-                    self.message(content, inner, out);
+                    self.rewrite_message(content, inner, out);
                     end_message(out, start);
                 }
-                FieldRole::Attribute => self.attribute(number, content, DEPTH_MAX, out),
-                FieldRole::Text => self.text(number, content, TextOptions::default(), out),
-                FieldRole::TraceState => self.trace_state(number, content, out),
+                FieldRole::Attribute => self.rewrite_attribute(number, content, DEPTH_MAX, out),
+                FieldRole::Text => self.rewrite_text(number, content, TextOptions::default(), out),
+                FieldRole::TraceState => self.rewrite_trace_state(number, content, out),
                 FieldRole::Other => return false,
             }
             true
         });
     }
 
-    fn attribute(&mut self, number: u32, raw: &[u8], depth_left: u32, out: &mut Vec<u8>) {
+    fn rewrite_attribute(&mut self, number: u32, raw: &[u8], depth_left: u32, out: &mut Vec<u8>) {
         let name = attribute_key(raw);
         let action = self.rules.action(&name);
         if action == Some(RedactionAction::Drop) {
@@ -177,48 +179,64 @@ impl RequestRedactor<'_> {
         };
         let hides_headers = self.rules.masks.iter().any(|mask| mask.hides_headers);
         let is_credential = hides_headers && is_credential_header(&name);
-        copy(raw, out, |number, content, out| {
+        copy_message(raw, out, |number, content, out| {
             match number {
-                KEY => self.text(number, content, TextOptions::default(), out),
+                KEY => self.rewrite_text(number, content, TextOptions::default(), out),
                 VALUE if hashed.is_some() => {}
                 VALUE => {
                     let start = begin_message(out, number);
-                    self.value(content, TextOptions { length, is_credential }, depth_left, out);
+                    self.rewrite_value(
+                        content,
+                        TextOptions { length, is_credential },
+                        depth_left,
+                        out,
+                    );
                     end_message(out, start);
                 }
                 _ => return false,
             }
             true
         });
-        if let Some(shown) = hashed {
-            self.hash(&shown, out);
+        if let Some(input) = hashed {
+            self.write_hash(&input, out);
         }
         end_message(out, start);
     }
 
     /// Writes an attribute value (`AnyValue`).
-    fn value(&mut self, raw: &[u8], options: TextOptions, depth_left: u32, out: &mut Vec<u8>) {
+    fn rewrite_value(
+        &mut self,
+        raw: &[u8],
+        options: TextOptions,
+        depth_left: u32,
+        out: &mut Vec<u8>,
+    ) {
         let Some(depth_left) = depth_left.checked_sub(1) else {
             return out.extend_from_slice(raw);
         };
-        copy(raw, out, |number, content, out| {
+        copy_message(raw, out, |number, content, out| {
             match number {
-                1 => self.text(number, content, options, out),
-                // Bytes that are a text, as the headers of messages often are.
+                1 => self.rewrite_text(number, content, options, out),
+                // Bytes that are valid UTF-8, as message headers often are.
                 7 if std::str::from_utf8(content).is_ok() => {
-                    self.text(number, content, TextOptions { length: None, ..options }, out);
+                    self.rewrite_text(
+                        number,
+                        content,
+                        TextOptions { length: None, ..options },
+                        out,
+                    );
                 }
-                // A list, and attributes inside this one.
+                // An array or a key-value list.
                 5 | 6 => {
                     let start = begin_message(out, number);
-                    copy(content, out, |inner, content, out| {
+                    copy_message(content, out, |inner, content, out| {
                         match (number, inner) {
                             (5, 1) => {
                                 let start = begin_message(out, inner);
-                                self.value(content, options, depth_left, out);
+                                self.rewrite_value(content, options, depth_left, out);
                                 end_message(out, start);
                             }
-                            (6, 1) => self.attribute(inner, content, depth_left, out),
+                            (6, 1) => self.rewrite_attribute(inner, content, depth_left, out),
                             _ => return false,
                         }
                         true
@@ -231,22 +249,22 @@ impl RequestRedactor<'_> {
         });
     }
 
-    /// Writes a text as the value of an attribute: the hash of what it was.
-    fn hash(&mut self, shown: &[u8], out: &mut Vec<u8>) {
-        let hash = hmac::sign(&self.rules.key, shown);
+    /// Writes the keyed hash of `input` as the string value of an attribute.
+    fn write_hash(&mut self, input: &[u8], out: &mut Vec<u8>) {
+        let hash = hmac::sign(&self.rules.key, input);
         let start = begin_message(out, VALUE);
         put_bytes_field(out, 1, to_hex(&hash.as_ref()[..HASH_BYTES]).as_bytes());
         end_message(out, start);
         self.counts.hashed += 1;
     }
 
-    /// Masks each member of a W3C trace state by itself, so that the list stays one.
-    fn trace_state(&mut self, number: u32, raw: &[u8], out: &mut Vec<u8>) {
+    /// Masks each member of a W3C trace state separately, so that the list stays valid.
+    fn rewrite_trace_state(&mut self, number: u32, raw: &[u8], out: &mut Vec<u8>) {
         let (text, masked_before) = (String::from_utf8_lossy(raw), self.counts.masked);
         let mut masked = String::with_capacity(text.len());
         for member in text.split(',') {
             self.find_secrets(member);
-            if self.places.is_empty() || is_sampling_state(member) {
+            if self.secret_ranges.is_empty() || is_sampling_state(member) {
                 masked.push_str(member);
             } else {
                 masked.push_str(&self.mask(member));
@@ -259,38 +277,39 @@ impl RequestRedactor<'_> {
     }
 
     fn find_secrets(&mut self, text: &str) {
-        self.places.clear();
+        self.secret_ranges.clear();
         for mask in &self.rules.masks {
-            mask.find(text, &mut self.places);
+            mask.find(text, &mut self.secret_ranges);
         }
     }
 
-    fn text(&mut self, number: u32, raw: &[u8], options: TextOptions, out: &mut Vec<u8>) {
+    fn rewrite_text(&mut self, number: u32, raw: &[u8], options: TextOptions, out: &mut Vec<u8>) {
         let TextOptions { length, is_credential } = options;
-        // What is not UTF-8 is mended later in the same way.
+        // Invalid UTF-8 is repaired later in the same way.
         let text = String::from_utf8_lossy(raw);
         self.find_secrets(&text);
         if is_credential {
             let credential = find_credential_start(&text)..text.len();
-            self.places.extend((!credential.is_empty()).then_some(credential));
+            self.secret_ranges.extend((!credential.is_empty()).then_some(credential));
         }
-        let masked = if self.places.is_empty() { text } else { Cow::Owned(self.mask(&text)) };
+        let masked =
+            if self.secret_ranges.is_empty() { text } else { Cow::Owned(self.mask(&text)) };
         let end = length.and_then(|length| masked.char_indices().nth(length));
         match end {
             Some((end, _)) => {
                 self.counts.cut += 1;
-                put_bytes_field(out, number, [&masked[..end], CUT].concat().as_bytes());
+                put_bytes_field(out, number, [&masked[..end], ELLIPSIS].concat().as_bytes());
             }
-            None if self.places.is_empty() => put_bytes_field(out, number, raw),
+            None if self.secret_ranges.is_empty() => put_bytes_field(out, number, raw),
             None => put_bytes_field(out, number, masked.as_bytes()),
         }
     }
 
-    /// The text without the secrets that were found. Those that overlap are one.
+    /// Replaces the secrets that were found. Overlapping ones are merged.
     fn mask(&mut self, text: &str) -> String {
-        self.places.sort_unstable_by_key(|place| place.start);
+        self.secret_ranges.sort_unstable_by_key(|range| range.start);
         let (mut masked, mut from) = (String::with_capacity(text.len()), 0);
-        for Range { start, end } in &self.places {
+        for Range { start, end } in &self.secret_ranges {
             if *start >= from {
                 masked.push_str(&text[from..*start]);
                 masked.push_str(MASKED);
@@ -313,8 +332,12 @@ fn is_sampling_state(member: &str) -> bool {
     member.trim().strip_prefix("ot=").is_some_and(|pairs| pairs.split(';').all(is_number))
 }
 
-/// Copies a message, except for the fields that `change` has written in another way.
-fn copy(raw: &[u8], out: &mut Vec<u8>, mut change: impl FnMut(u32, &[u8], &mut Vec<u8>) -> bool) {
+/// Copies a message, except for the fields that `change` writes itself, for which it returns true.
+fn copy_message(
+    raw: &[u8],
+    out: &mut Vec<u8>,
+    mut change: impl FnMut(u32, &[u8], &mut Vec<u8>) -> bool,
+) {
     let mut reader = ProtobufReader::new(raw);
     loop {
         let before = reader.rest();
@@ -332,7 +355,7 @@ fn copy(raw: &[u8], out: &mut Vec<u8>, mut change: impl FnMut(u32, &[u8], &mut V
     }
 }
 
-/// The name of an attribute: as everywhere, the last one if there are several.
+/// The key of an attribute. If the field is repeated, the last one wins, as usual in protobuf.
 fn attribute_key(raw: &[u8]) -> Cow<'_, str> {
     let names = ProtobufReader::new(raw).flatten().filter(|field| field.number == KEY);
     names
@@ -341,8 +364,8 @@ fn attribute_key(raw: &[u8]) -> Cow<'_, str> {
         .map_or(Cow::Borrowed(""), String::from_utf8_lossy)
 }
 
-/// What of an attribute is hashed: texts and whole numbers as people write them, so that anybody
-/// with the key can calculate it. Nothing if it has no value.
+/// The bytes of an attribute's value to hash. Strings and integers are hashed as plain text, so
+/// that anyone with the key can compute the hash. `None` if there is no value.
 fn hash_input(raw: &[u8]) -> Option<Cow<'_, [u8]>> {
     let values = ProtobufReader::new(raw).flatten().filter(|field| field.number == VALUE);
     let values = values.filter_map(|field| field.bytes().ok());

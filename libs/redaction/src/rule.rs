@@ -1,27 +1,32 @@
-//! One rule, as people write it: `drop http.request.header.authorization`.
+//! Parses one rule, such as `drop http.request.header.authorization`.
 
 use std::sync::Arc;
 
 use clew_model::TenantId;
 
 use crate::mask::Mask;
-use crate::rules::{KEY_BYTES_MIN, RULES_MAX};
 
-/// Why rules are refused.
+/// Maximum number of rules.
+pub const RULES_MAX: usize = 1_000;
+
+/// Minimum length of the hash key, in bytes.
+pub const KEY_BYTES_MIN: usize = 16;
+
+/// Why rules are rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RedactionRuleError {
-    /// A text that is not a rule.
+    /// A rule that cannot be parsed.
     #[error("invalid rule {rule:?}: {reason}")]
     Invalid {
-        /// The text.
+        /// The text of the rule.
         rule: String,
         /// What is wrong, and what to write instead.
         reason: String,
     },
-    /// More rules than anybody needs.
+    /// More than [`RULES_MAX`] rules.
     #[error("there are {0} rules, but at most {RULES_MAX} are allowed")]
     TooMany(usize),
-    /// Without a key, whoever sees a hash can try values until one fits.
+    /// The hash key is missing or too short. Unkeyed hashes can be reversed by guessing values.
     #[error(
         "rules with `hash` need a key of at least {KEY_BYTES_MIN} characters: set hash_key to the same \
          random text on every distributor"
@@ -29,49 +34,49 @@ pub enum RedactionRuleError {
     Key,
 }
 
-/// What happens to attributes of some name.
+/// What happens to an attribute whose name matches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RedactionAction {
     Drop,
     Hash,
-    /// Keeps so many characters.
+    /// Truncates strings to this many characters.
     Cut(usize),
 }
 
 /// What a rule does.
 #[derive(Debug)]
 pub(crate) enum RuleEffect {
-    /// Something with the attributes that this expression matches.
-    Named(String, RedactionAction),
-    /// Hides parts of texts.
+    /// Applies an action to attributes whose names match this regular expression.
+    Attribute(String, RedactionAction),
+    /// Masks substrings.
     Mask(Arc<Mask>),
 }
 
-/// See the [module](self).
+/// A parsed redaction rule.
 #[derive(Debug)]
 pub(crate) struct RedactionRule {
-    /// Whose spans; nothing for all.
+    /// The tenant that it applies to, or `None` for all.
     pub(crate) tenant: Option<TenantId>,
-    pub(crate) what: RuleEffect,
+    pub(crate) effect: RuleEffect,
 }
 
 impl RedactionRule {
-    /// Reads `drop NAME`, `hash NAME`, `cut NAME to LENGTH` or `mask SECRETS`, each with `for
-    /// TENANT` or not.
+    /// Parses `drop NAME`, `hash NAME`, `cut NAME to LENGTH` or `mask SECRETS`, optionally followed
+    /// by `for TENANT`.
     pub(crate) fn parse(text: &str) -> Result<RedactionRule, RedactionRuleError> {
         let text = text.trim();
-        read(text).map_err(|reason| {
+        parse_rule(text).map_err(|reason| {
             let rule = text.chars().take(200).collect();
             RedactionRuleError::Invalid { rule, reason }
         })
     }
 }
 
-fn read(text: &str) -> Result<RedactionRule, String> {
+fn parse_rule(text: &str) -> Result<RedactionRule, String> {
     let (verb, rest) = split_word(text);
-    let (what, rest) = match verb {
+    let (effect, rest) = match verb {
         "mask" => {
-            let (mask, rest) = Mask::read(rest)?;
+            let (mask, rest) = Mask::parse_prefix(rest)?;
             (RuleEffect::Mask(Arc::new(mask)), rest)
         }
         "drop" => parse_name_pattern(rest, RedactionAction::Drop)?,
@@ -98,17 +103,17 @@ fn read(text: &str) -> Result<RedactionRule, String> {
         },
         (more, _) => return Err(format!("unexpected `{more}`: only `for TENANT` can follow")),
     };
-    Ok(RedactionRule { tenant, what })
+    Ok(RedactionRule { tenant, effect })
 }
 
-/// The name of attributes, in which `*` stands for any text.
+/// Parses an attribute name pattern, in which `*` matches any text.
 fn parse_name_pattern(text: &str, action: RedactionAction) -> Result<(RuleEffect, &str), String> {
     let (name, rest) = split_word(text);
     if name.is_empty() {
         return Err("name an attribute, as in `drop http.request.header.*`".to_owned());
     }
     let expression = regex::escape(name).replace("\\*", ".*");
-    Ok((RuleEffect::Named(format!("(?is)^{expression}$"), action), rest))
+    Ok((RuleEffect::Attribute(format!("(?is)^{expression}$"), action), rest))
 }
 
 /// The first word and what follows it.

@@ -8,37 +8,33 @@ use clew_model::TenantId;
 use regex::RegexSet;
 
 use crate::mask::Mask;
-use crate::rule::{RedactionAction, RedactionRule, RedactionRuleError, RuleEffect};
+use crate::rule::{
+    KEY_BYTES_MIN, RULES_MAX, RedactionAction, RedactionRule, RedactionRuleError, RuleEffect,
+};
 
-/// The most rules that there may be.
-pub const RULES_MAX: usize = 1_000;
-
-/// The shortest key for hashes, in bytes.
-pub const KEY_BYTES_MIN: usize = 16;
-
-/// See the [module](self).
+/// The redaction rules of all tenants.
 #[derive(Debug, Default)]
 pub struct RedactionRuleSet {
     /// For tenants without rules of their own.
-    general: Option<TenantRedactionRules>,
+    default_rules: Option<TenantRedactionRules>,
     own: HashMap<TenantId, TenantRedactionRules>,
 }
 
-/// The rules that apply to a tenant: its own, and then those for all.
+/// The rules that apply to a tenant: its own first, then the default rules.
 #[derive(Debug)]
 pub struct TenantRedactionRules {
     names: RegexSet,
-    /// What to do with the attributes that each of the names matches.
+    /// The action for each pattern in `names`.
     actions: Vec<RedactionAction>,
     pub(crate) masks: Vec<Arc<Mask>>,
     pub(crate) key: hmac::Key,
 }
 
 impl RedactionRuleSet {
-    /// Reads rules, one from each text. `key` is for those with `hash`.
+    /// Parses one rule from each string. `key` is the HMAC key for `hash` rules.
     ///
     /// # Errors
-    /// [`RedactionRuleError`] for the first text that is not a rule, and for a missing key.
+    /// [`RedactionRuleError`] for the first invalid rule, or for a missing key.
     pub fn parse<T: AsRef<str>>(
         texts: &[T],
         key: &str,
@@ -48,8 +44,9 @@ impl RedactionRuleSet {
         }
         let rules = texts.iter().map(|text| RedactionRule::parse(text.as_ref()));
         let rules: Vec<RedactionRule> = rules.collect::<Result<_, _>>()?;
-        let hashes =
-            |rule: &RedactionRule| matches!(rule.what, RuleEffect::Named(_, RedactionAction::Hash));
+        let hashes = |rule: &RedactionRule| {
+            matches!(rule.effect, RuleEffect::Attribute(_, RedactionAction::Hash))
+        };
         if key.len() < KEY_BYTES_MIN && rules.iter().any(hashes) {
             return Err(RedactionRuleError::Key);
         }
@@ -57,20 +54,20 @@ impl RedactionRuleSet {
         let of = |tenant: Option<&TenantId>| {
             let own =
                 rules.iter().filter(|rule| rule.tenant.is_some() && rule.tenant.as_ref() == tenant);
-            let general = rules.iter().filter(|rule| rule.tenant.is_none());
-            TenantRedactionRules::new(own.chain(general), &key)
+            let default_rules = rules.iter().filter(|rule| rule.tenant.is_none());
+            TenantRedactionRules::new(own.chain(default_rules), &key)
         };
         let own = rules.iter().filter_map(|rule| rule.tenant.clone());
         let own = own.map(|tenant| Ok((tenant.clone(), of(Some(&tenant))?)));
         let own = own.collect::<Result<_, RedactionRuleError>>()?;
         let has_general = rules.iter().any(|rule| rule.tenant.is_none());
-        let general = has_general.then(|| of(None)).transpose()?;
-        Ok(RedactionRuleSet { general, own })
+        let default_rules = has_general.then(|| of(None)).transpose()?;
+        Ok(RedactionRuleSet { default_rules, own })
     }
 
     /// The rules that apply to a tenant, if there are any.
     pub fn for_tenant(&self, tenant: &TenantId) -> Option<&TenantRedactionRules> {
-        self.own.get(tenant).or(self.general.as_ref())
+        self.own.get(tenant).or(self.default_rules.as_ref())
     }
 }
 
@@ -81,8 +78,8 @@ impl TenantRedactionRules {
     ) -> Result<TenantRedactionRules, RedactionRuleError> {
         let (mut names, mut actions, mut masks) = (Vec::new(), Vec::new(), Vec::new());
         for rule in rules {
-            match &rule.what {
-                RuleEffect::Named(name, action) => {
+            match &rule.effect {
+                RuleEffect::Attribute(name, action) => {
                     names.push(name);
                     actions.push(*action);
                 }
@@ -96,7 +93,7 @@ impl TenantRedactionRules {
         Ok(TenantRedactionRules { names, actions, masks, key: key.clone() })
     }
 
-    /// What happens to attributes of that name. Those without a name are left alone.
+    /// The action for attributes with this name. Attributes without a name are left alone.
     pub(crate) fn action(&self, name: &str) -> Option<RedactionAction> {
         if name.is_empty() {
             return None;

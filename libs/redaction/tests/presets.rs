@@ -121,7 +121,7 @@ fn credentials_in_headers() {
 }
 
 #[test]
-fn ordinary_texts_stay() {
+fn ordinary_strings_are_not_masked() {
     for text in [
         "http://api:8080/users/jo@example.org",
         "https://example.org/@jo?mail=jo@example.org",

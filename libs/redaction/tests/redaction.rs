@@ -28,27 +28,27 @@ fn text(name: &str, value: &str) -> Value {
     json!({ "key": name, "value": { "stringValue": value } })
 }
 
-/// The attributes after some rules, compared in the encoded request.
-fn check(rules: &[&str], before: &Value, after: &Value, counts: RedactionCounts) {
+/// Compares the encoded request after redaction with the expected attributes.
+fn assert_redacted(rules: &[&str], before: &Value, after: &Value, counts: RedactionCounts) {
     let rules = RedactionRuleSet::parse(rules, KEY).unwrap();
     let redacted = rules.for_tenant(&tenant("a")).unwrap().apply(&request(before)).unwrap();
     assert_eq!(redacted.body, request(after), "{before}");
     assert_eq!(redacted.counts, counts);
 }
 
-/// What is left of a text.
+/// Redacts a single string.
 fn masked(rules: &RedactionRuleSet, before: &str) -> String {
     let body = request(&json!([text("x", before)]));
     let body =
         rules.for_tenant(&tenant("a")).unwrap().apply(&body).map_or(body, |redacted| redacted.body);
     let all = String::from_utf8_lossy(&body).into_owned();
-    // The name of the attribute, and the tags and lengths of its value, come before.
+    // Skip the attribute's name, and the tags and lengths of its value.
     let start = all.rfind("\n\u{1}x\u{12}").unwrap();
     all[start..].chars().skip(7).collect()
 }
 
 #[test]
-fn names_decide_what_happens_and_the_first_rule_counts() {
+fn the_first_rule_that_matches_a_name_applies() {
     let rules = ["cut http.url to 5", "drop HTTP.*", "hash user.*", "drop user.email"];
     let before = json!([
         text("http.url", "äöüß/123"),
@@ -67,11 +67,16 @@ fn names_decide_what_happens_and_the_first_rule_counts() {
         { "key": "user.none" },
         text("other", "http.header"),
     ]);
-    check(&rules, &before, &after, RedactionCounts { dropped: 1, hashed: 2, cut: 1, masked: 0 });
+    assert_redacted(
+        &rules,
+        &before,
+        &after,
+        RedactionCounts { dropped: 1, hashed: 2, cut: 1, masked: 0 },
+    );
 }
 
 #[test]
-fn attributes_inside_others_are_found() {
+fn nested_attributes_are_redacted() {
     let list = |values: Value| json!({ "arrayValue": { "values": values } });
     let pairs = |values: Value| json!({ "kvlistValue": { "values": values } });
     let secret = json!({ "stringValue": "Bearer abc" });
@@ -83,7 +88,7 @@ fn attributes_inside_others_are_found() {
     let after = json!([{ "key": "headers", "value": pairs(json!([
         { "key": "authorization", "value": list(json!([hidden, number])) },
     ]))}]);
-    check(
+    assert_redacted(
         &["mask tokens", "drop cookie"],
         &before,
         &after,
@@ -158,7 +163,7 @@ fn presets_find_secrets_and_leave_the_rest() {
 }
 
 #[test]
-fn rules_of_a_tenant_add_to_those_for_all() {
+fn tenant_rules_add_to_the_default_rules() {
     let rules =
         RedactionRuleSet::parse(&["drop a", "cut a to 1 for shop", "drop b for shop"], "").unwrap();
     let request = request(&json!([text("a", "xyz"), text("b", "xyz")]));
@@ -178,8 +183,8 @@ fn rules_of_a_tenant_add_to_those_for_all() {
 }
 
 #[test]
-fn wrong_rules_say_what_is_right() {
-    for (rule, told) in [
+fn errors_for_invalid_rules_name_the_fix() {
+    for (rule, expected) in [
         ("", "begin with `drop`"),
         ("remove x", "begin with `drop`"),
         ("drop", "name an attribute"),
@@ -194,7 +199,7 @@ fn wrong_rules_say_what_is_right() {
         ("mask /a*/", "matches everywhere"),
     ] {
         let error = RedactionRuleSet::parse(&[rule], KEY).unwrap_err().to_string();
-        assert!(error.contains(told), "{rule}: {error}");
+        assert!(error.contains(expected), "{rule}: {error}");
     }
     assert_eq!(RedactionRuleSet::parse(&["hash x"], "short").unwrap_err(), RedactionRuleError::Key);
     assert_eq!(
@@ -222,7 +227,7 @@ fn any_value() -> impl Strategy<Value = Value> {
     })
 }
 
-// Reading rules takes longer than using them.
+// Shared, because parsing rules takes longer than applying them.
 static SOME: LazyLock<RedactionRuleSet> = LazyLock::new(|| {
     RedactionRuleSet::parse(&["hash a*", "drop b", "cut c to 1", "mask /[a-c]/"], KEY).unwrap()
 });
@@ -235,7 +240,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(128))]
 
     #[test]
-    fn a_request_stays_one_without_what_was_removed(
+    fn a_redacted_request_is_still_valid(
         values in prop::collection::vec(("[a-c]{0,2}", any_value()), 0..6),
     ) {
         let pair = |(key, value): &(String, Value)| json!({ "key": key, "value": value });
@@ -245,7 +250,7 @@ proptest! {
             prop_assert!(redacted.body.len() <= GROWTH_MAX * body.len());
             let scan = |body: Vec<u8>| clew_model::otlp::scan(&body.into(), &ScanLimits::default()).unwrap();
             prop_assert_eq!(scan(redacted.body.clone()).spans.len(), scan(body).spans.len());
-            // Only hashes are made anew, since they are letters again.
+            // A second pass drops nothing. It may hash and mask the hashes again.
             let again = rules.apply(&redacted.body).map(|redacted| redacted.counts);
             prop_assert_eq!(again.unwrap_or_default().dropped, 0);
         }
@@ -259,7 +264,7 @@ proptest! {
     }
 
     #[test]
-    fn a_secret_is_gone_wherever_it_stands(before in "[ -~é]{0,20}", after in "[ -~é]{0,20}") {
+    fn a_secret_is_masked_at_any_position(before in "[ -~é]{0,20}", after in "[ -~é]{0,20}") {
         let secret = "ghp_0123456789abcdefghijABCDEFGHIJ012345";
         let left = masked(&TOKENS, &format!("{before} {secret} {after}"));
         prop_assert!(!left.contains(secret), "{left}");

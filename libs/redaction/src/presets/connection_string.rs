@@ -25,8 +25,8 @@ pub(super) fn find_password(text: &str, key: Range<usize>) -> Option<Range<usize
     }
 }
 
-/// Where a quoted value ends. The quote is escaped by a backslash or by doubling it. Without one,
-/// the text was truncated inside the value.
+/// The end of a quoted value, in which quotes are escaped by a backslash or by doubling. If there
+/// is no closing quote, the string was truncated inside the value.
 fn find_closing(value: &str, close: u8) -> usize {
     let (bytes, mut at) = (value.as_bytes(), 0);
     while let Some(byte) = bytes.get(at) {
@@ -39,7 +39,7 @@ fn find_closing(value: &str, close: u8) -> usize {
     bytes.len()
 }
 
-/// The length of a value without quotes. The separator before its key tells the syntax.
+/// The length of an unquoted value. The separator before its key determines the syntax.
 fn unquoted_len(before_key: &str, value: &str) -> usize {
     let is_in_key = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '-');
     let before = before_key.trim_end_matches(is_in_key).trim_end_matches([' ', '\t']);
@@ -47,7 +47,7 @@ fn unquoted_len(before_key: &str, value: &str) -> usize {
     match before.chars().next_back() {
         Some('?' | '&') => until(|c| c == '&' || c.is_whitespace()),
         Some(';') => until(|c| matches!(c, ';' | '\r' | '\n')),
-        // The first pair, or one of libpq: the separator before the next key tells.
+        // The first pair, or libpq syntax: the separator before the next key decides.
         _ => {
             let to_next_pair = &value[..until(|c| matches!(c, '=' | '\r' | '\n'))];
             let has_next_pair = value[to_next_pair.len()..].starts_with('=');

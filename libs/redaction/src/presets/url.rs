@@ -8,7 +8,7 @@ pub(super) const SCHEME_END: &str = "://";
 /// The characters that end the authority of a well-formed URL.
 const AUTHORITY_END: [char; 3] = ['/', '?', '#'];
 
-/// Schemes of the web, whose paths often have an `@`.
+/// Web schemes, whose paths often contain an `@`.
 const WEB_SCHEMES: [&str; 4] = ["http", "https", "ws", "wss"];
 
 /// Other schemes in which a user without a password is a credential.
@@ -57,7 +57,7 @@ impl<'a> UserInfo<'a> {
         let without_password = || Some(UserInfo { scheme, user: &url[..at?], password: None });
         let Some(colon) = authority.find(':') else { return without_password() };
         let (user, rest) = (&url[..colon], &url[colon + 1..]);
-        // An IPv6 address, or a drive of Windows.
+        // An IPv6 address, or a Windows drive letter.
         if user.contains('[') || scheme.eq_ignore_ascii_case("file") {
             return without_password();
         }
