@@ -1,8 +1,9 @@
 //! Measures the CPU time of metrics queries alone, on the workload of `make bench`, both as heads
-//! and as blocks. It takes a minute, so it shows quickly what a change is worth.
+//! and as blocks. It takes a minute, so it quickly shows the effect of a change.
 //!
-//! `cargo run --release -p clew-query --example metrics -- 50000 rate` (number of traces, and part
-//! of the names of the queries to measure)
+//! Arguments are the number of traces and a substring of the query names:
+//!
+//! `cargo run --release -p clew-query --example metrics -- 50000 rate`
 
 #![allow(clippy::cast_precision_loss, reason = "measured times are for reading")]
 
@@ -26,7 +27,7 @@ use clew_query::{
 use clew_runtime::Deps;
 use clew_storage::Bucket;
 
-/// That of the server: much of what a query takes goes into memory.
+/// The server's allocator, because allocation is a large part of a query's cost.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 

@@ -50,8 +50,7 @@ impl Default for QueryLimits {
 }
 
 impl QueryLimits {
-    /// Maximum number of names or values in a response to a request for `limit`, where zero means
-    /// no limit of its own.
+    /// Maximum number of names or values in a response, given the request's `limit` (0 for none).
     pub(crate) fn tags_max(&self, limit: u32) -> usize {
         match limit {
             0 => self.tags_max,
@@ -67,8 +66,7 @@ pub struct SourceFailure {
     pub error: QueryError,
 }
 
-/// A response, and the sources that are missing from it. Whoever merges responses has to tell the
-/// user.
+/// A response, and the sources that are missing from it. The root must report these to the user.
 #[derive(Debug, Clone)]
 pub struct LeafOutcome<T> {
     /// The result from the sources that could be read.
@@ -83,7 +81,6 @@ impl<T> LeafOutcome<T> {
     }
 }
 
-/// Lists the sources that failed.
 pub(crate) fn failures(
     sources: &[Arc<dyn SpanSource>],
     failed: BTreeMap<usize, QueryError>,
@@ -102,7 +99,6 @@ pub struct QueryEngine {
 }
 
 impl QueryEngine {
-    /// An engine that runs CPU-heavy work on `tasks`.
     pub fn new(tasks: TaskSpawner, limits: QueryLimits) -> QueryEngine {
         QueryEngine { tasks, limits: Arc::new(limits) }
     }
@@ -152,8 +148,8 @@ impl<'a> QueryMeter<'a> {
         Ok(())
     }
 
-    /// Records traces that were described by an index.
-    pub(crate) fn record_described(&mut self, traces: usize) {
+    /// Records traces whose results were built from an index, without decoding.
+    pub(crate) fn record_indexed_results(&mut self, traces: usize) {
         self.inspected.traces += traces as u64;
     }
 

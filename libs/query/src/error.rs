@@ -18,7 +18,7 @@ pub enum QueryError {
     /// A field of the request is invalid.
     #[error("invalid {field}: {reason}")]
     BadRequest { field: &'static str, reason: String },
-    /// The query does not fit the data: for example, it divides by zero.
+    /// Evaluation failed on the data, for example by a division by zero.
     #[error("the query failed: {0}")]
     Evaluate(#[from] EvalError),
     /// A query exceeded a limit on its work.
@@ -52,7 +52,7 @@ pub enum QueryError {
         source_name: Arc<str>,
         error: Arc<BlockError>,
     },
-    /// Stored spans cannot be parsed, although their checksum is right.
+    /// Stored spans cannot be parsed, although their checksum is valid.
     #[error("{source_name}: stored spans are damaged: {reason}")]
     Damaged {
         /// The block or head.
@@ -67,7 +67,7 @@ pub enum QueryError {
     Task(#[from] TaskError),
 }
 
-/// The [reason](ParseError::reason) of a query that has too many series.
+/// The [reason](QueryError::reason) of a query that has too many series.
 pub const TOO_MANY_SERIES: &str = "too_many_series";
 
 impl QueryError {
@@ -89,7 +89,7 @@ impl QueryError {
         }
     }
 
-    /// A stable word for programs.
+    /// A stable, machine-readable error code.
     pub const fn reason(&self) -> &'static str {
         match self {
             QueryError::TooManySeries { .. } => TOO_MANY_SERIES,
@@ -97,7 +97,7 @@ impl QueryError {
         }
     }
 
-    /// Whether the query itself is to blame, and not one of its sources.
+    /// Whether the error fails the whole query, as opposed to one of its sources.
     pub fn is_of_query(&self) -> bool {
         matches!(
             self,

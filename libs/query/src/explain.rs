@@ -58,7 +58,7 @@ impl SearchPlan {
             "gathered, and evaluated as a whole"
         };
         lines.push(format!(
-            "of the {} traces that may have spans in several places, {which} are {how}",
+            "of the {} traces that may have spans in several sources, {which} are {how}",
             selection.split.ids().len(),
         ));
         lines.push(format!(
@@ -87,7 +87,7 @@ impl MetricsPlan {
         lines.push(if self.is_local() {
             "every span is counted where it is stored".to_owned()
         } else {
-            "traces with spans in several places are gathered, and counted as a whole".to_owned()
+            "traces with spans in several sources are gathered, and counted as a whole".to_owned()
         });
         lines
     }
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn the_plan_of_a_metrics_query_says_who_counts() {
+    fn a_metrics_plan_explains_where_spans_are_counted() {
         let explain = |query: &str| {
             let request = MetricsRequest {
                 query: query.to_owned(),
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_says_what_is_looked_up_and_what_decides() {
+    fn a_search_plan_explains_lookups_and_decoding() {
         let lines = explain("{ resource.service.name = `a` } >> { status = error } | count() > 1");
         assert_eq!(
             lines[..4],

@@ -1,5 +1,5 @@
-//! One entry point for all questions that the root of a query asks a leaf, whether it reads a head
-//! or blocks.
+//! The single entry point for all requests from the root of a query to a leaf, whether that reads a
+//! head or blocks.
 
 use std::sync::Arc;
 
@@ -21,25 +21,25 @@ use crate::split::split_set::{SplitSet, encode_ids};
 const SMALL_BYTES: u64 = 4096;
 
 impl QueryEngine {
-    /// Answers a question from the sources.
+    /// Executes a leaf query on the sources.
     ///
     /// # Errors
-    /// [`QueryError`] if the question is invalid or exceeds a limit.
+    /// [`QueryError`] if the query is invalid or exceeds a limit.
     pub async fn execute(
         &self,
         sources: &[Arc<dyn SpanSource>],
-        question: Question,
+        query: Question,
     ) -> Result<LeafOutcome<Answer>, QueryError> {
-        // Boxed, because the futures of some questions are large.
-        Box::pin(self.dispatch(sources, question)).await
+        // Boxed, because the futures of some queries are large.
+        Box::pin(self.dispatch(sources, query)).await
     }
 
     async fn dispatch(
         &self,
         sources: &[Arc<dyn SpanSource>],
-        question: Question,
+        query: Question,
     ) -> Result<LeafOutcome<Answer>, QueryError> {
-        Ok(match question {
+        Ok(match query {
             Question::Search(request) => {
                 let plan = SearchPlan::from_request(&request)?;
                 self.search(sources, &plan).await?.map(Answer::Search)

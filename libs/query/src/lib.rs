@@ -1,23 +1,23 @@
 //! The query engine: runs the leaves of a query on their sources, and merges their responses.
 //!
 //! - [`SearchPlan`]: a search, parsed and compiled once, in TraceQL or as legacy tags.
-//! - [`QueryEngine`]: [search](QueryEngine::search), [fetch by ID](QueryEngine::fetch), [names](QueryEngine::tag_names)
-//!   and [values](QueryEngine::tag_values) of attributes, [metrics](QueryEngine::metrics) and
-//!   [rollups](QueryEngine::roll_up) over [`SpanSource`]s. [`QueryEngine::execute`] handles any of these
-//!   requests from another process.
+//! - [`QueryEngine`]: [search](QueryEngine::search), [fetch by ID](QueryEngine::fetch),
+//!   [names](QueryEngine::tag_names) and [values](QueryEngine::tag_values) of attributes,
+//!   [metrics](QueryEngine::metrics) and [rollups](QueryEngine::roll_up) over [`SpanSource`]s.
+//!   [`QueryEngine::execute`] handles any of these requests from another process.
 //! - [`TableSource`] (a head) and [`BlockSource`] (a block in the bucket).
 //! - [`merge_search`], [`merge_tag_names`] and [`merge_tag_values`] merge the responses of leaves
 //!   at the root.
 //!
 //! A trace that is stored in one source is evaluated there, as a whole. For traces that may have
-//! spans in several places, the set F, leaves return only the IDs. The root then asks all places
-//! what their indexes know about these traces, combines the [pieces](QueryEngine::partial_matches) and
-//! [evaluates](evaluate_split_traces) them. If that is not sufficient, it fetches the fragments from all
-//! places, [merges](merge_traces) them and [evaluates](QueryEngine::search_traces) the result. So no
-//! response depends on where spans happen to be stored, and every span counts once.
+//! spans in several sources, the [split set](SplitSet), leaves return only the IDs. The root then
+//! collects [partial matches](QueryEngine::partial_matches) from the indexes of all sources, and
+//! [evaluates](evaluate_split_traces) them. If that is not sufficient, it fetches the fragments
+//! from all sources, [merges](merge_traces) them and [evaluates](QueryEngine::search_traces) the
+//! result. So no response depends on where spans happen to be stored, and every span counts once.
 //!
-//! If a source cannot be read, the query does not fail. The [`LeafOutcome`] names the source, and the
-//! root tells the user that the response is partial.
+//! If a source cannot be read, the query does not fail. The [`LeafOutcome`] names the source, and
+//! the root tells the user that the response is partial.
 
 mod engine;
 mod error;

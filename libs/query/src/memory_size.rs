@@ -29,9 +29,9 @@ pub(crate) fn decoded_bytes(spans: u64) -> u64 {
 }
 
 /// Size of the traces in a search response.
-pub fn response_bytes(answer: &SearchResponse) -> u64 {
-    let ids = answer.split_candidates.len() as u64;
-    answer.traces.iter().map(found_bytes).sum::<u64>().saturating_add(ids)
+pub fn response_bytes(response: &SearchResponse) -> u64 {
+    let ids = response.split_candidates.len() as u64;
+    response.traces.iter().map(found_trace_bytes).sum::<u64>().saturating_add(ids)
 }
 
 pub fn traces_bytes(traces: &[Trace]) -> u64 {
@@ -39,34 +39,34 @@ pub fn traces_bytes(traces: &[Trace]) -> u64 {
     spans.map(|span| (span.bytes.len() + size_of::<SpanRecord>()) as u64).sum()
 }
 
-/// A piece consists mostly of lists of numbers, which take up more space in memory than in a
-/// message.
-pub(crate) fn piece_bytes(piece: &Piece) -> u64 {
+/// A partial match consists mostly of lists of numbers, which take up more space in memory than in
+/// a message.
+pub(crate) fn partial_match_bytes(piece: &Piece) -> u64 {
     2 * piece.encoded_len() as u64 + size_of::<Piece>() as u64
 }
 
 /// Size of an entry in a search response.
-pub(crate) fn found_bytes(found: &FoundTrace) -> u64 {
+pub(crate) fn found_trace_bytes(found: &FoundTrace) -> u64 {
     let mut bytes = size_of::<FoundTrace>() + ALLOCATION;
-    if let Some(known) = &found.metadata {
-        let texts = [&known.trace_id, &known.root_service_name, &known.root_trace_name];
+    if let Some(metadata) = &found.metadata {
+        let texts = [&metadata.trace_id, &metadata.root_service_name, &metadata.root_trace_name];
         bytes += texts.into_iter().map(string_bytes).sum::<usize>();
-        let services = known.service_stats.keys().map(string_bytes).sum::<usize>();
-        bytes += services + MAP_NODE * (1 + known.service_stats.len() / 11);
-        bytes += known.span_sets.iter().map(set_bytes).sum::<usize>();
+        let services = metadata.service_stats.keys().map(string_bytes).sum::<usize>();
+        bytes += services + MAP_NODE * (1 + metadata.service_stats.len() / 11);
+        bytes += metadata.span_sets.iter().map(spanset_bytes).sum::<usize>();
     }
     bytes as u64
 }
 
 /// Expected size of the entry for a trace with this many spans.
-pub(crate) fn expected_bytes(plan: &SearchPlan, spans: u32) -> u64 {
+pub(crate) fn estimate_result_bytes(plan: &SearchPlan, spans: u32) -> u64 {
     let fixed = size_of::<FoundTrace>() + size_of::<SpanSet>() + MAP_NODE + 8 * ALLOCATION;
     let shown = plan.spans_per_spanset().min(spans as usize);
     let span = size_of::<Span>() + 4 * ALLOCATION + plan.shown().len() * ATTRIBUTE;
     (fixed + shown.saturating_mul(span)) as u64
 }
 
-fn set_bytes(set: &SpanSet) -> usize {
+fn spanset_bytes(set: &SpanSet) -> usize {
     let span = |span: &Span| {
         size_of::<Span>()
             + string_bytes(&span.span_id)

@@ -1,10 +1,11 @@
 //! TraceQL metrics: aggregates of the spans that a query selects, over time.
 //!
-//! A leaf counts the spans of traces that are stored entirely with it, from the index alone if
-//! possible. For traces in F, it returns only the IDs of those that may count. The root gathers
-//! these traces and [counts](QueryEngine::metrics_from_traces) them as a whole. So every span counts once,
-//! wherever it is stored and however often it was sent. Partial results can be
-//! [merged](PartialMetrics::merge) in any order, and become [series](PartialMetrics::finish) at the end.
+//! A leaf counts the spans of traces that are not split, from the index alone if possible. For
+//! split traces, it returns only the IDs of those that may count. The root fetches these traces and
+//! [counts](QueryEngine::metrics_from_traces) them as a whole. So every span counts once, wherever
+//! it is stored and however often it was sent. Partial results can be
+//! [merged](PartialMetrics::merge) in any order, and become [series](PartialMetrics::finish) at the
+//! end.
 
 mod accumulator;
 mod bucket;
@@ -55,7 +56,7 @@ use crate::split::split_set::trace_ids;
 pub struct PartialMetrics {
     plan: MetricsPlan,
     counts: SpanAggregates,
-    /// Traces in F that may count.
+    /// Split traces that may count.
     pub split: Vec<TraceId>,
     told: CountedSpanIds,
     pub inspected: Inspected,
@@ -109,52 +110,52 @@ impl QueryEngine {
     ) -> Result<LeafOutcome<PartialMetrics>, QueryError> {
         let meter = Mutex::new(QueryMeter::new(&self.limits, sources));
         let mut failed = BTreeMap::new();
-        let mut measured = PartialMetrics::empty(plan);
+        let mut partial = PartialMetrics::empty(plan);
         let mut reservation = memory_budget::new_reservation();
         let range = plan.selection().range;
-        let is_asked = |at: &usize| {
+        let is_needed = |at: &usize| {
             let info = sources[*at].info();
             !plan.is_empty()
                 && (!plan.is_single_filter() || range.overlaps(info.min_time, info.max_time))
         };
-        let mut asked: Vec<usize> = (0..sources.len()).filter(is_asked).collect();
-        // Series grow more cheaply at their end.
-        asked.sort_by_key(|at| sources[*at].info().min_time);
+        let mut needed: Vec<usize> = (0..sources.len()).filter(is_needed).collect();
+        // Oldest first, because appending to a series is cheaper than prepending.
+        needed.sort_by_key(|at| sources[*at].info().min_time);
         let meter = &meter;
-        let mut answers = stream::iter(asked)
+        let mut responses = stream::iter(needed)
             .map(|at| async move {
                 (at, self.metrics_from_source(sources[at].as_ref(), plan, meter).await)
             })
             .buffer_unordered(self.limits.sources_at_once.max(1));
-        while let Some((at, answer)) = answers.next().await {
-            match answer {
+        while let Some((at, result)) = responses.next().await {
+            match result {
                 Ok(SourceMetrics { counts, split, told, .. }) => {
-                    measured.split.extend(split);
-                    measured.told.merge(told);
-                    measured.counts.merge(plan, counts)?;
-                    reservation.set(measured.bytes()).await?;
+                    partial.split.extend(split);
+                    partial.told.merge(told);
+                    partial.counts.merge(plan, counts)?;
+                    reservation.set(partial.bytes()).await?;
                 }
                 Err(error) => {
                     failed.insert(at, error.into_source_error()?);
                 }
             }
         }
-        drop(answers);
-        measured.inspected = meter.lock().snapshot();
-        Ok(LeafOutcome { response: measured, failed: failures(sources, failed) })
+        drop(responses);
+        partial.inspected = meter.lock().snapshot();
+        Ok(LeafOutcome { response: partial, failed: failures(sources, failed) })
     }
 
-    /// Runs the query on one source. Traces that its index cannot judge are decoded.
+    /// Runs the query on one source. Traces that its index cannot evaluate are decoded.
     async fn metrics_from_source(
         &self,
         source: &dyn SpanSource,
         plan: &MetricsPlan,
         meter: &Mutex<QueryMeter<'_>>,
     ) -> Result<SourceMetrics, QueryError> {
-        let mut measured = source.measure(plan).await?;
-        meter.lock().record_counted(measured.rows);
+        let mut partial = source.aggregate_metrics(plan).await?;
+        meter.lock().record_counted(partial.rows);
         let mut reservation = memory_budget::new_reservation();
-        for ordinals in measured.undecided.chunks(self.limits.batch_traces_max.max(1)) {
+        for ordinals in partial.undecided.chunks(self.limits.batch_traces_max.max(1)) {
             let traces = source.fetch(ordinals).await?;
             reservation.set(traces_bytes(&traces)).await?;
             meter.lock().record_decoded(&traces)?;
@@ -162,18 +163,18 @@ impl QueryEngine {
                 true => Vec::new(),
                 false => source.weights(&trace_ids(&traces)).await?,
             };
-            let part = self.count(traces, weights, plan, &source.info().name).await?;
-            measured.counts.merge(plan, part)?;
+            let part = self.aggregate_traces(traces, weights, plan, &source.info().name).await?;
+            partial.counts.merge(plan, part)?;
         }
-        Ok(measured)
+        Ok(partial)
     }
 
-    /// Counts whole, merged traces: the last step, for the traces in F that the root has gathered.
-    /// `weights` has the traces that stand for others, which were removed with age.
+    /// Counts whole, merged traces: the last step, for the split traces that the root has fetched.
+    /// `weights` has the weights of traces that were kept by downsampling.
     ///
     /// # Errors
-    /// [`QueryError`] if the query does not fit the data, a trace is damaged, or a limit is
-    /// exceeded.
+    /// [`QueryError`] if the query cannot be evaluated on the data, a trace is damaged, or a limit
+    /// is exceeded.
     pub async fn metrics_from_traces(
         &self,
         traces: Vec<Trace>,
@@ -185,11 +186,11 @@ impl QueryEngine {
         let name = Arc::from("gathered traces");
         let weight = |trace: &Trace| weights.get(&trace.id).copied().unwrap_or(1);
         let weights = traces.iter().map(weight).collect();
-        let counts = self.count(traces, weights, plan, &name).await?;
+        let counts = self.aggregate_traces(traces, weights, plan, &name).await?;
         Ok(PartialMetrics { counts, inspected: meter.finish(), ..PartialMetrics::empty(plan) })
     }
 
-    async fn count(
+    async fn aggregate_traces(
         &self,
         traces: Vec<Trace>,
         weights: Vec<u64>,
@@ -204,10 +205,10 @@ impl QueryEngine {
                 aggregate_trace(trace, weight, &plan, &mut counts).map_err(
                     |error| match error {
                         MetricsEvalError::Query(error) => error,
-                        MetricsEvalError::Judge(TraceEvalError::Evaluate(error)) => {
+                        MetricsEvalError::Evaluate(TraceEvalError::Evaluate(error)) => {
                             QueryError::Evaluate(error)
                         }
-                        MetricsEvalError::Judge(TraceEvalError::Damaged(error)) => {
+                        MetricsEvalError::Evaluate(TraceEvalError::Damaged(error)) => {
                             QueryError::Damaged {
                                 source_name: Arc::clone(&source),
                                 reason: error.to_string(),

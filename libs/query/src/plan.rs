@@ -35,7 +35,7 @@ pub(crate) enum TraceMatcher {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct ProjectedField {
     pub(crate) field: FieldRef,
-    /// Whether the query asks for absence, so that absence is shown too.
+    /// Whether the query compares the field with nil, in which case its absence is shown too.
     pub(crate) absence: bool,
 }
 
@@ -49,12 +49,12 @@ struct SearchPlanInner {
     max_duration: u64,
     limit: usize,
     spans_per_spanset: usize,
-    senders: SampleWeightSource,
+    weight_source: SampleWeightSource,
     empty: bool,
 }
 
 impl SearchPlan {
-    /// Parses and compiles the request, including the set F.
+    /// Parses and compiles the request, including the split set.
     ///
     /// # Errors
     /// [`QueryError`] if the request is invalid or not supported.
@@ -63,10 +63,10 @@ impl SearchPlan {
         SearchPlan::new(request, split)
     }
 
-    /// A query that is asked of single traces.
+    /// A plan for testing single traces against a query.
     ///
     /// # Errors
-    /// [`QueryError`] of kind invalid.
+    /// [`QueryError`] if the query is not a valid search.
     pub fn for_single_traces(query: &Query) -> Result<SearchPlan, QueryError> {
         let query = query.to_string();
         let request =
@@ -95,7 +95,8 @@ impl SearchPlan {
             min_duration: min,
             split,
             decisive: compiled.decisive,
-            // Only a whole trace shows that it is too long, so candidates must not be limited.
+            // Only the whole trace shows whether it exceeds the maximum duration, so candidates
+            // must not be limited.
             limit: if max == 0 { limit } else { usize::MAX },
             pipeline: compiled.pipeline,
         };
@@ -108,11 +109,11 @@ impl SearchPlan {
             max_duration: if max == 0 { u64::MAX } else { max },
             limit,
             spans_per_spanset: usize::try_from(request.spans_per_spanset).unwrap_or(usize::MAX),
-            senders: SampleWeightSource::with_attribute(&request.weight_attribute),
+            weight_source: SampleWeightSource::with_attribute(&request.weight_attribute),
         })))
     }
 
-    /// The same search without the traces in another set F, which is known only after the cut.
+    /// The same search with another split set, which is known only after the cut.
     #[must_use]
     pub fn with_split(&self, ids: impl IntoIterator<Item = TraceId>) -> SearchPlan {
         let mut selection = TraceSelection::clone(&self.0.selection);
@@ -128,7 +129,7 @@ impl SearchPlan {
             max_duration: self.0.max_duration,
             limit: self.0.limit,
             spans_per_spanset: self.0.spans_per_spanset,
-            senders: self.0.senders.clone(),
+            weight_source: self.0.weight_source.clone(),
             empty: self.0.empty,
         }))
     }
@@ -150,7 +151,6 @@ impl SearchPlan {
         self.0.limit
     }
 
-    /// The time range of the search.
     pub fn range(&self) -> TimeRange {
         self.0.selection.range
     }
@@ -163,8 +163,8 @@ impl SearchPlan {
         &self.0.selection
     }
 
-    /// A test on the field that every span passes which an index found to match, if there is one.
-    pub(crate) fn test_on(&self, field: &ScopedField) -> Option<&ValuePredicate> {
+    /// A predicate on the field that holds for every span matched by an index, if there is one.
+    pub(crate) fn predicate_for(&self, field: &ScopedField) -> Option<&ValuePredicate> {
         fn find_test<'a>(
             condition: &'a Prefilter,
             field: &ScopedField,
@@ -188,7 +188,7 @@ impl SearchPlan {
     }
 
     pub(crate) fn weight_source(&self) -> &SampleWeightSource {
-        &self.0.senders
+        &self.0.weight_source
     }
 
     pub(crate) fn matcher(&self) -> &TraceMatcher {
@@ -207,7 +207,7 @@ impl SearchPlan {
         }
     }
 
-    /// Whether split traces can be evaluated by what the indexes know about their pieces.
+    /// Whether split traces can be evaluated from partial matches, without fetching their spans.
     pub fn supports_partial_matches(&self) -> bool {
         let selection = self.selection();
         let looked_up = match self.matcher() {
@@ -218,7 +218,7 @@ impl SearchPlan {
         selection.decisive && looked_up
     }
 
-    /// Number of filters whose matches a piece lists.
+    /// Number of filters whose matches a partial match lists.
     pub(crate) fn filter_count(&self) -> usize {
         match self.matcher() {
             TraceMatcher::Filter(_) => 1,
@@ -302,8 +302,8 @@ impl CompiledSearch {
             return Err(QueryError::bad_request("q", message));
         };
         let shown = shown_fields(&query, pipeline);
-        let describable = shown.iter().all(|shown| is_of_span(&shown.field));
-        if let Some(filter) = plain_filter(pipeline) {
+        let describable = shown.iter().all(|shown| is_span_level(&shown.field));
+        if let Some(filter) = as_single_filter(pipeline) {
             let condition = prefilter(filter);
             return Ok(CompiledSearch {
                 matcher: TraceMatcher::Filter(SpanFilter::new(filter)),
@@ -316,7 +316,7 @@ impl CompiledSearch {
         }
         let pipeline = Arc::new(CompiledPipeline::new(pipeline));
         Ok(CompiledSearch {
-            fragment: pipeline.condition().fragment(pipeline.filters()),
+            fragment: pipeline.condition().fragment_condition(pipeline.filters()),
             conditions: Vec::new(),
             shown,
             decisive: describable && pipeline.is_indexed(),
@@ -327,7 +327,7 @@ impl CompiledSearch {
 }
 
 /// Whether the shown value depends only on the span itself.
-fn is_of_span(field: &FieldRef) -> bool {
+fn is_span_level(field: &FieldRef) -> bool {
     match field {
         FieldRef::Attribute { parent, .. } => !parent,
         FieldRef::Intrinsic { intrinsic, .. } => !matches!(
@@ -368,7 +368,7 @@ fn nil_compared_fields<'a>(filter: &'a FieldExpr, absent: &mut Vec<&'a FieldRef>
 }
 
 /// The filter of a query that consists of a single one, apart from `select`.
-pub(crate) fn plain_filter(pipeline: &ast::Pipeline) -> Option<&FieldExpr> {
+pub(crate) fn as_single_filter(pipeline: &ast::Pipeline) -> Option<&FieldExpr> {
     let mut stages =
         pipeline.stages.iter().filter(|stage| !matches!(stage, PipelineStage::Select(_)));
     match (stages.next(), stages.next()) {

@@ -1,10 +1,10 @@
 //! Finds the newest matching traces in the sources of one leaf, while decoding as few as possible.
 //!
-//! Sources are asked for candidates in the order of their latest time. Candidates are evaluated
-//! from the newest on, as soon as no remaining source can have a newer one, until there are enough
-//! matches. So if new blocks have enough matches, older ones are not even opened.
+//! Sources are queried for candidates in descending order of their latest time. Candidates are
+//! evaluated newest first, as soon as no remaining source can have a newer one, until there are
+//! enough matches. So if new blocks have enough matches, older ones are not even opened.
 //!
-//! For traces in F, only their IDs are returned. A whole trace starts no later than any of its
+//! For split traces, only the IDs are returned. A whole trace starts no later than any of its
 //! fragments, so fragments that are older than the last match can be skipped.
 
 pub(crate) mod merge;
@@ -24,7 +24,7 @@ use futures::stream::{self, StreamExt};
 use self::trace_match::{TraceEvalError, add_attributes, evaluate_trace, multiply_weight};
 use crate::QueryError;
 use crate::engine::{LeafOutcome, QueryEngine, QueryMeter, failures};
-use crate::memory_size::{decoded_bytes, expected_bytes, found_bytes};
+use crate::memory_size::{decoded_bytes, estimate_result_bytes, found_trace_bytes};
 use crate::plan::SearchPlan;
 use crate::select::candidates::{CandidateTrace, SelectedTraces, TraceRank};
 use crate::source::SpanSource;
@@ -33,26 +33,26 @@ use crate::split::split_set::{SplitSet, encode_ids, trace_ids};
 /// Minimum number of traces that are evaluated in the first step.
 const FIRST_BATCH: usize = 16;
 
-/// The first sources to ask have this many times more traces than requested.
-const FIRST_ASK: u64 = 16;
+/// The first wave of sources has this many times more traces than requested.
+const FIRST_WAVE_FACTOR: u64 = 16;
 
 /// Approximate maximum size in memory of the traces in one step, so that many searches can run with
 /// little memory.
 const BATCH_BYTES_MAX: u64 = 8 << 20;
 
-/// Maximum number of traces that are described in one step, without decoding them.
-const DESCRIBED_MAX: usize = 50_000;
+/// Maximum number of results that are built from indexes in one step.
+const INDEXED_RESULTS_MAX: usize = 50_000;
 
 /// Found traces by rank. Boxed, because entries are large.
 pub(crate) type RankedTraces = BTreeMap<TraceRank, Box<FoundTrace>>;
 
 impl QueryEngine {
-    /// The newest matching traces outside of F, up to the limit of the plan, and the IDs of traces
-    /// in F with a fragment here that may match.
+    /// The newest matching traces that are not split, up to the limit of the plan, and the IDs of
+    /// split traces with a fragment here that may match.
     ///
     /// # Errors
-    /// [`QueryError`] if the query fails as a whole, because it does not fit the data or exceeds a
-    /// limit. Sources that cannot be read are reported in the outcome.
+    /// [`QueryError`] if the query fails as a whole, because it cannot be evaluated on the data or
+    /// exceeds a limit. Sources that cannot be read are reported in the outcome.
     pub async fn search(
         &self,
         sources: &[Arc<dyn SpanSource>],
@@ -63,7 +63,7 @@ impl QueryEngine {
         }
         let mut leaf = LeafSearch::new(self, sources, plan);
         leaf.run().await?;
-        if !leaf.short {
+        if !leaf.needs_unlimited_pass {
             return Ok(leaf.finish());
         }
         drop(leaf);
@@ -73,11 +73,11 @@ impl QueryEngine {
         Ok(leaf.finish())
     }
 
-    /// Evaluates whole, merged traces: the last step of a search, for the traces in F that the root
-    /// has gathered from all places.
+    /// Evaluates whole, merged traces: the last step of a search, for the split traces that the
+    /// root has fetched from all sources.
     ///
     /// # Errors
-    /// [`QueryError`] if the query does not fit the data or a trace is damaged.
+    /// [`QueryError`] if the query cannot be evaluated on the data or a trace is damaged.
     pub async fn search_traces(
         &self,
         traces: Vec<Trace>,
@@ -91,7 +91,7 @@ impl QueryEngine {
 /// Evaluates whole, merged traces, and keeps the newest matches up to the limit.
 ///
 /// # Errors
-/// [`QueryError`] if the query does not fit the data or a trace is damaged.
+/// [`QueryError`] if the query cannot be evaluated on the data or a trace is damaged.
 pub fn search_traces(traces: &[Trace], plan: &SearchPlan) -> Result<SearchResponse, QueryError> {
     let mut ranked = RankedTraces::new();
     let mut response = SearchResponse::default();
@@ -103,7 +103,7 @@ pub fn search_traces(traces: &[Trace], plan: &SearchPlan) -> Result<SearchRespon
         let found = evaluate_trace(trace, plan)
             .map_err(|error| to_query_error(error, &gathered_source_name()))?;
         if let Some(found) = found {
-            drop(insert(&mut ranked, trace.id, found, plan.limit()));
+            drop(insert_ranked(&mut ranked, trace.id, found, plan.limit()));
         }
     }
     response.traces = ranked.into_values().map(|found| *found).collect();
@@ -117,11 +117,11 @@ pub(crate) fn evaluate_traces(
     plan: &SearchPlan,
     source: &Arc<str>,
 ) -> Result<Vec<FoundTrace>, QueryError> {
-    let judged = traces.iter().map(|trace| evaluate_trace(trace, plan).transpose());
-    judged.flatten().collect::<Result<_, _>>().map_err(|error| to_query_error(error, source))
+    let evaluated = traces.iter().map(|trace| evaluate_trace(trace, plan).transpose());
+    evaluated.flatten().collect::<Result<_, _>>().map_err(|error| to_query_error(error, source))
 }
 
-/// Names traces from several sources in errors.
+/// The source name that errors use for traces merged from several sources.
 fn gathered_source_name() -> Arc<str> {
     Arc::from("gathered traces")
 }
@@ -136,15 +136,15 @@ fn to_query_error(error: TraceEvalError, source: &Arc<str>) -> QueryError {
 }
 
 /// Inserts an entry, and returns the last one if there are now more than `limit`.
-pub(crate) fn insert(
+pub(crate) fn insert_ranked(
     ranked: &mut RankedTraces,
     id: TraceId,
     found: FoundTrace,
     limit: usize,
 ) -> Option<Box<FoundTrace>> {
-    let known = ranked.insert((Reverse(UnixNanos(found.start_unix_nanos)), id), Box::new(found));
+    let replaced = ranked.insert((Reverse(UnixNanos(found.start_unix_nanos)), id), Box::new(found));
     let last = (ranked.len() > limit).then(|| ranked.pop_last()).flatten();
-    last.map(|(_, found)| found).or(known)
+    last.map(|(_, found)| found).or(replaced)
 }
 
 /// A candidate that has not been evaluated. The greatest is next.
@@ -184,7 +184,7 @@ enum CandidateBatchResult {
     /// Traces to evaluate.
     Fetched(Vec<Trace>),
     /// Entries of traces that definitely match, and the number of traces requested.
-    Described { found: Vec<FoundTrace>, asked: usize },
+    Indexed { found: Vec<FoundTrace>, requested: usize },
 }
 
 /// A running search.
@@ -193,19 +193,20 @@ struct LeafSearch<'a> {
     sources: &'a [Arc<dyn SpanSource>],
     plan: &'a SearchPlan,
     meter: QueryMeter<'a>,
-    /// Sources that have not been asked, in ascending order of their latest time.
-    unasked: Vec<usize>,
+    /// Sources that have not been queried, in ascending order of their latest time.
+    unread_sources: Vec<usize>,
     waiting: BinaryHeap<PendingCandidate>,
-    /// Traces in F with fragments here that may match, and the latest possible start of each.
+    /// Split traces with fragments here that may match, and the latest possible start of each.
     split: BTreeMap<TraceId, UnixNanos>,
     /// The matching rows of each source whose index could decide.
     matches: BTreeMap<usize, Arc<RowSet>>,
-    /// The results of these indexes for the spansets of traces.
+    /// The aggregates that these indexes computed for each trace's spanset.
     attributes: BTreeMap<TraceId, Vec<KeyValue>>,
     /// Sources that returned only their newest candidates.
     cut: BTreeSet<usize>,
-    /// Whether one of these had fewer matches than candidates.
-    short: bool,
+    /// Whether one of these had fewer matches than candidates, so that the search must be repeated
+    /// without a limit.
+    needs_unlimited_pass: bool,
     ranked: RankedTraces,
     /// Size of these entries in memory.
     ranked_bytes: u64,
@@ -213,8 +214,8 @@ struct LeafSearch<'a> {
     reservation: MemoryReservation,
     failed: BTreeMap<usize, QueryError>,
     batch: usize,
-    /// Number of traces that the next sources to ask should have in total.
-    ask: u64,
+    /// Total number of traces that the next wave of sources should have.
+    wave_traces: u64,
 }
 
 impl<'a> LeafSearch<'a> {
@@ -223,26 +224,26 @@ impl<'a> LeafSearch<'a> {
         sources: &'a [Arc<dyn SpanSource>],
         plan: &'a SearchPlan,
     ) -> Self {
-        let mut unasked: Vec<usize> = (0..sources.len()).collect();
-        unasked.sort_by_key(|at| (sources[*at].info().max_time, Reverse(*at)));
+        let mut unread_sources: Vec<usize> = (0..sources.len()).collect();
+        unread_sources.sort_by_key(|at| (sources[*at].info().max_time, Reverse(*at)));
         LeafSearch {
             engine,
             sources,
             plan,
             meter: QueryMeter::new(&engine.limits, sources),
-            unasked,
+            unread_sources,
             waiting: BinaryHeap::new(),
             split: BTreeMap::new(),
             matches: BTreeMap::new(),
             attributes: BTreeMap::new(),
             cut: BTreeSet::new(),
-            short: false,
+            needs_unlimited_pass: false,
             ranked: RankedTraces::new(),
             ranked_bytes: 0,
             reservation: memory_budget::new_reservation(),
             failed: BTreeMap::new(),
             batch: plan.limit().max(FIRST_BATCH).min(engine.limits.batch_traces_max.max(1)),
-            ask: (plan.limit() as u64).saturating_mul(FIRST_ASK),
+            wave_traces: (plan.limit() as u64).saturating_mul(FIRST_WAVE_FACTOR),
         }
     }
 
@@ -262,7 +263,7 @@ impl<'a> LeafSearch<'a> {
     }
 
     /// Reserves memory for the current state, and for `more` bytes.
-    async fn make_room(&mut self, more: u64) -> Result<(), QueryError> {
+    async fn reserve_memory(&mut self, more: u64) -> Result<(), QueryError> {
         let waiting = self.waiting.len() * size_of::<PendingCandidate>();
         let split = self.split.len() * size_of::<(TraceId, UnixNanos)>();
         let kept = self.ranked_bytes.saturating_add((waiting + split) as u64);
@@ -273,13 +274,13 @@ impl<'a> LeafSearch<'a> {
     fn candidate_bytes(&self, waiting: &PendingCandidate) -> u64 {
         let spans = waiting.candidate.spans;
         if self.matches.contains_key(&waiting.source) {
-            expected_bytes(self.plan, spans)
+            estimate_result_bytes(self.plan, spans)
         } else {
             decoded_bytes(u64::from(spans))
         }
     }
 
-    /// The rank that a trace must beat to get into the response. `None` as long as there is room.
+    /// The rank that a trace must beat to get into the response. `None` until the response is full.
     fn threshold_rank(&self) -> Option<TraceRank> {
         if self.ranked.len() < self.plan.limit() {
             return None;
@@ -287,9 +288,9 @@ impl<'a> LeafSearch<'a> {
         self.ranked.last_key_value().map(|(rank, _)| *rank)
     }
 
-    /// The latest time of the sources that have not been asked.
+    /// The latest time of the sources that have not been queried.
     fn unread_time_max(&self) -> Option<UnixNanos> {
-        self.unasked.last().map(|at| self.sources[*at].info().max_time)
+        self.unread_sources.last().map(|at| self.sources[*at].info().max_time)
     }
 
     fn wants_more_sources(&self) -> bool {
@@ -302,18 +303,18 @@ impl<'a> LeafSearch<'a> {
 
     /// The newest candidates that no remaining source can beat.
     fn next_batch(&mut self) -> Vec<PendingCandidate> {
-        let (horizon, bar) = (self.unread_time_max(), self.threshold_rank());
+        let (horizon, threshold) = (self.unread_time_max(), self.threshold_rank());
         let mut batch = Vec::new();
         let (mut decoded, mut spans, mut bytes) = (0, 0u64, 0u64);
         while let Some(next) = self.waiting.peek() {
-            if bar.is_some_and(|bar| next.rank() >= bar) {
+            if threshold.is_some_and(|threshold| next.rank() >= threshold) {
                 self.waiting.clear();
                 break;
             }
             let full = decoded >= self.batch
                 || spans >= self.engine.limits.batch_spans_max
                 || bytes >= BATCH_BYTES_MAX
-                || batch.len() >= DESCRIBED_MAX.min(self.plan.limit().max(self.batch));
+                || batch.len() >= INDEXED_RESULTS_MAX.min(self.plan.limit().max(self.batch));
             if full || horizon.is_some_and(|latest| latest >= next.candidate.start) {
                 break;
             }
@@ -331,42 +332,42 @@ impl<'a> LeafSearch<'a> {
         batch
     }
 
-    /// Asks the sources with the latest times for their candidates.
+    /// Queries the next wave of sources for their candidates.
     async fn query_sources(&mut self) -> Result<(), QueryError> {
         let wave = self.engine.limits.sources_at_once.max(1);
-        let asked = self.next_sources(wave);
+        let requested = self.next_sources(wave);
         let (sources, plan) = (self.sources, self.plan);
-        let answers: Vec<(usize, Result<SelectedTraces, QueryError>)> = stream::iter(asked)
+        let responses: Vec<(usize, Result<SelectedTraces, QueryError>)> = stream::iter(requested)
             .map(|at| async move { (at, sources[at].select(plan.selection()).await) })
             .buffer_unordered(wave)
             .collect()
             .await;
-        for (source, answer) in answers {
-            match answer {
-                Ok(selected) => self.take(source, selected),
-                Err(error) => self.fail(source, error.into_source_error()?),
+        for (source, result) in responses {
+            match result {
+                Ok(selected) => self.add_candidates(source, selected),
+                Err(error) => self.record_failure(source, error.into_source_error()?),
             }
         }
-        self.make_room(0).await
+        self.reserve_memory(0).await
     }
 
-    /// The latest sources that may together have enough matches. Usually, the newest one does, and
-    /// each source that is not asked saves work. Each step covers twice as many traces.
+    /// The latest sources that may together have enough matches. Usually the newest one does, and
+    /// every skipped source saves work. Each wave covers twice as many traces as the last.
     fn next_sources(&mut self, wave: usize) -> Vec<usize> {
         let mut traces = 0u64;
         let mut count = 0;
-        for at in self.unasked.iter().rev().take(wave) {
+        for at in self.unread_sources.iter().rev().take(wave) {
             count += 1;
             traces = traces.saturating_add(self.sources[*at].info().traces);
-            if traces >= self.ask {
+            if traces >= self.wave_traces {
                 break;
             }
         }
-        self.ask = self.ask.saturating_mul(2).max(traces.saturating_mul(2));
-        self.unasked.split_off(self.unasked.len() - count)
+        self.wave_traces = self.wave_traces.saturating_mul(2).max(traces.saturating_mul(2));
+        self.unread_sources.split_off(self.unread_sources.len() - count)
     }
 
-    fn take(&mut self, source: usize, selected: SelectedTraces) {
+    fn add_candidates(&mut self, source: usize, selected: SelectedTraces) {
         self.meter.record_candidates(selected.whole.len() + selected.split.len());
         let waiting =
             selected.whole.into_iter().map(|candidate| PendingCandidate { candidate, source });
@@ -384,7 +385,7 @@ impl<'a> LeafSearch<'a> {
         }
     }
 
-    fn fail(&mut self, source: usize, error: QueryError) {
+    fn record_failure(&mut self, source: usize, error: QueryError) {
         self.failed.entry(source).or_insert(error);
     }
 
@@ -393,7 +394,7 @@ impl<'a> LeafSearch<'a> {
         batch: Vec<PendingCandidate>,
     ) -> Result<(), QueryError> {
         let more = batch.iter().map(|waiting| self.candidate_bytes(waiting)).sum();
-        self.make_room(more).await?;
+        self.reserve_memory(more).await?;
         let mut by_source: BTreeMap<usize, Vec<u32>> = BTreeMap::new();
         for waiting in batch {
             by_source.entry(waiting.source).or_default().push(waiting.candidate.ordinal);
@@ -402,10 +403,10 @@ impl<'a> LeafSearch<'a> {
         let read = |(at, ordinals): (usize, Vec<u32>)| async move {
             let read = match matches.get(&at) {
                 Some(matches) => {
-                    let found = sources[at].describe(plan, matches, &ordinals).await;
-                    found.map(|found| CandidateBatchResult::Described {
+                    let found = sources[at].build_results(plan, matches, &ordinals).await;
+                    found.map(|found| CandidateBatchResult::Indexed {
                         found,
-                        asked: ordinals.len(),
+                        requested: ordinals.len(),
                     })
                 }
                 None => sources[at].fetch(&ordinals).await.map(CandidateBatchResult::Fetched),
@@ -422,26 +423,27 @@ impl<'a> LeafSearch<'a> {
                 Ok(CandidateBatchResult::Fetched(traces)) => {
                     self.evaluate_decoded(source, traces).await?
                 }
-                Ok(CandidateBatchResult::Described { found, asked }) => {
-                    self.short |= found.len() < asked && self.cut.contains(&source);
-                    self.take_described(found);
+                Ok(CandidateBatchResult::Indexed { found, requested }) => {
+                    self.needs_unlimited_pass |=
+                        found.len() < requested && self.cut.contains(&source);
+                    self.add_indexed_results(found);
                 }
-                Err(error) => self.fail(source, error.into_source_error()?),
+                Err(error) => self.record_failure(source, error.into_source_error()?),
             }
         }
-        self.make_room(0).await
+        self.reserve_memory(0).await
     }
 
     /// Adds an entry to the response, unless there are enough better ones.
     fn admit(&mut self, id: TraceId, found: FoundTrace) {
-        self.ranked_bytes = self.ranked_bytes.saturating_add(found_bytes(&found));
-        if let Some(out) = insert(&mut self.ranked, id, found, self.plan.limit()) {
-            self.ranked_bytes = self.ranked_bytes.saturating_sub(found_bytes(&out));
+        self.ranked_bytes = self.ranked_bytes.saturating_add(found_trace_bytes(&found));
+        if let Some(out) = insert_ranked(&mut self.ranked, id, found, self.plan.limit()) {
+            self.ranked_bytes = self.ranked_bytes.saturating_sub(found_trace_bytes(&out));
         }
     }
 
-    fn take_described(&mut self, found: Vec<FoundTrace>) {
-        self.meter.record_described(found.len());
+    fn add_indexed_results(&mut self, found: Vec<FoundTrace>) {
+        self.meter.record_indexed_results(found.len());
         for mut found in found {
             if let Some(id) = TraceId::from_wire(&found.trace_id) {
                 add_attributes(&mut found, self.attributes.remove(&id));
@@ -459,7 +461,7 @@ impl<'a> LeafSearch<'a> {
         let weights = self.sources[source].weights(&trace_ids(&traces)).await;
         let weights = weights.unwrap_or_default().into_iter().chain(std::iter::repeat(1));
         let plan = self.plan.clone();
-        let judged: Vec<(TraceId, Result<Option<FoundTrace>, TraceEvalError>)> = self
+        let evaluated: Vec<(TraceId, Result<Option<FoundTrace>, TraceEvalError>)> = self
             .engine
             .tasks
             .compute(move || {
@@ -467,7 +469,7 @@ impl<'a> LeafSearch<'a> {
             })
             .await?;
         let name = &self.sources[source].info().name;
-        for ((id, found), weight) in judged.into_iter().zip(weights) {
+        for ((id, found), weight) in evaluated.into_iter().zip(weights) {
             match found {
                 Ok(None) => {}
                 Ok(Some(mut found)) => {
@@ -485,11 +487,13 @@ impl<'a> LeafSearch<'a> {
     }
 
     fn finish(self) -> LeafOutcome<SearchResponse> {
-        let bar = self.threshold_rank();
+        let threshold = self.threshold_rank();
         let split: SplitSet = self
             .split
             .iter()
-            .filter(|(id, start)| bar.is_none_or(|bar| (Reverse(**start), **id) < bar))
+            .filter(|(id, start)| {
+                threshold.is_none_or(|threshold| (Reverse(**start), **id) < threshold)
+            })
             .map(|(id, _)| *id)
             .collect();
         LeafOutcome {

@@ -2,9 +2,9 @@
 
 pub(crate) mod candidates;
 mod index;
+pub(crate) mod matching;
 mod newest;
 mod partial_match;
-pub(crate) mod passing;
 mod pipeline;
 mod row_list;
 mod rows;
@@ -18,8 +18,8 @@ use clew_traceql::SpanFilter;
 
 use self::candidates::{CandidateTrace, SelectedTraces, TimeRange, TraceSelection};
 pub(crate) use self::index::{FilterRows, RowIndex, TraceRows};
+pub(crate) use self::matching::{MatchingRows, matching_rows};
 pub(crate) use self::partial_match::{PartialMatchDraft, PartialMatchDrafts, build_drafts};
-pub(crate) use self::passing::{PassingRows, passing};
 pub(crate) use self::rows::is_unscoped;
 use self::rows::{CandidateRows, OrdinalSet, condition_rows, split_traces, whole_traces};
 
@@ -61,7 +61,7 @@ fn select_exactly(
     if rows.is_empty() {
         return Ok(SelectedTraces::default());
     }
-    let (whole, cut) = match newest::newest(index, selection, &rows) {
+    let (whole, cut) = match newest::newest_traces(index, selection, &rows) {
         Some(newest) => newest,
         None => {
             let traces = OrdinalSet::Some(index.traces_of(&rows));
@@ -99,7 +99,7 @@ fn select_exactly(
 }
 
 /// The rows that match a filter, or `None` if the index cannot decide it exactly.
-pub(crate) fn rows_passing(
+pub(crate) fn exact_filter_rows(
     index: &impl RowIndex,
     filter: &SpanFilter,
 ) -> Result<Option<RowSet>, BlockError> {
@@ -136,13 +136,14 @@ pub(crate) fn exact_rows(
     Ok(Some(rows))
 }
 
-/// At least those of the rows whose spans are outside of the range, and none within it.
+/// A superset of the rows of traces outside of the range, plus those of `rows` whose spans are
+/// outside of it. Contains no span that overlaps the range.
 fn rows_outside_range(index: &impl RowIndex, rows: &RowSet, range: TimeRange) -> RowSet {
     let (mut outside, mut partly) = (RowSet::new(), RowSet::new());
     for trace in index.traces_of(rows).iter() {
         match index.candidate(trace) {
-            Some(known) if range.start <= known.start && known.end <= range.end => {}
-            Some(known) if range.overlaps(known.start, known.end) => {
+            Some(candidate) if range.start <= candidate.start && candidate.end <= range.end => {}
+            Some(candidate) if range.overlaps(candidate.start, candidate.end) => {
                 index.add_rows(trace, &mut partly);
             }
             _ => index.add_rows(trace, &mut outside),

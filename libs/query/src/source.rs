@@ -1,4 +1,4 @@
-//! The interface between the engine and the places that store spans: blocks and heads.
+//! The interface between the engine and the sources of spans: blocks and heads.
 //!
 //! A source belongs to one tenant and does not change while a query runs. From its indexes, it
 //! finds a superset of the matching traces. It can also return whole fragments of traces, and list
@@ -47,16 +47,16 @@ pub struct SourceInfo {
     pub max_time: UnixNanos,
 }
 
-/// What one place knows about split traces.
+/// The partial matches of one source.
 #[derive(Debug, Clone, Default)]
 pub struct PartialMatches {
-    /// What its index knows, with one piece per trace.
+    /// One for each trace.
     pub pieces: Vec<Piece>,
-    /// Traces that are there, but whose index is not sufficient.
+    /// Traces that the source has, but for which its index is not sufficient.
     pub unjudged: Vec<TraceId>,
 }
 
-/// The spans of one tenant in one place: a block, or a head up to some log index.
+/// The spans of one tenant in a block, or in a head up to some log index.
 #[async_trait]
 pub trait SpanSource: Send + Sync {
     fn info(&self) -> &SourceInfo;
@@ -76,35 +76,35 @@ pub trait SpanSource: Send + Sync {
 
     /// Creates search entries for the traces with these ordinals. `matches` contains their matching
     /// rows. Traces that the plan rejects are left out.
-    async fn describe(
+    async fn build_results(
         &self,
         plan: &SearchPlan,
         matches: &Arc<RowSet>,
         ordinals: &[u32],
     ) -> Result<Vec<FoundTrace>, QueryError>;
 
-    /// What the index knows about the traces with these IDs, for a search that can be evaluated by
-    /// pieces.
-    async fn pieces(
+    /// The partial matches of the traces with these IDs. The plan must [support
+    /// them](SearchPlan::supports_partial_matches).
+    async fn partial_matches(
         &self,
         plan: &SearchPlan,
         ids: &[TraceId],
     ) -> Result<PartialMatches, QueryError>;
 
     /// Runs a metrics query, except for traces that have to be decoded.
-    async fn measure(&self, plan: &MetricsPlan) -> Result<SourceMetrics, QueryError>;
+    async fn aggregate_metrics(&self, plan: &MetricsPlan) -> Result<SourceMetrics, QueryError>;
 
     /// Counts spans, calls and requests, except for traces that have to be decoded. If nothing
     /// else can fail, the source may add its rollup to `sum` instead of returning it.
     async fn roll_up(&self, plan: &RollupPlan, sum: &RollupSum) -> Result<IndexRollup, QueryError>;
 
-    /// What rollups need of the traces with these IDs.
+    /// The span trees of the traces with these IDs, for rollups.
     async fn skeletons(&self, ids: &SplitSet) -> Result<SourceSpanTrees, QueryError>;
 
     /// The traces with these ordinals in no particular order, each merged from all its spans here.
     async fn fetch(&self, ordinals: &[u32]) -> Result<Vec<Trace>, QueryError>;
 
-    /// Number of traces that each of these stands for. Empty if that is one for all.
+    /// The downsampling weight of each trace. Empty if all are 1.
     async fn weights(&self, _ids: &[TraceId]) -> Result<Vec<u64>, QueryError> {
         Ok(Vec::new())
     }

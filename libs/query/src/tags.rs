@@ -1,7 +1,7 @@
 //! Lists names and values of attributes, for autocompletion in a query editor.
 //!
-//! Without a filter, the indexes answer, and the time range only selects sources. With a filter,
-//! the matching spans are found and decoded, newest first.
+//! Without a filter, they come from the indexes, and the time range only selects sources. With a
+//! filter, the matching spans are found and decoded, newest first.
 
 mod bounded;
 mod collect;
@@ -23,7 +23,7 @@ use futures::stream::{self, StreamExt};
 
 use self::collect::TagCollector;
 pub use self::field::TagField;
-pub(crate) use self::field::{long_value, visit_values};
+pub(crate) use self::field::{collect_long_values, visit_values};
 use self::names::TagNameSet;
 pub use self::names::merge_tag_names;
 pub use self::restriction::tag_query_needs_traces;
@@ -43,7 +43,7 @@ impl QueryEngine {
     /// The names of the attributes on the sources' spans.
     ///
     /// # Errors
-    /// [`QueryError`] if the scope is unknown or the filter does not fit the data.
+    /// [`QueryError`] if the scope is unknown or the filter cannot be evaluated on the data.
     pub async fn tag_names(
         &self,
         sources: &[Arc<dyn SpanSource>],
@@ -88,7 +88,7 @@ impl QueryEngine {
     /// The values of a field on the sources' spans.
     ///
     /// # Errors
-    /// [`QueryError`] if the field is invalid or the filter does not fit the data.
+    /// [`QueryError`] if the field is invalid or the filter cannot be evaluated on the data.
     pub async fn tag_values(
         &self,
         sources: &[Arc<dyn SpanSource>],
@@ -137,12 +137,12 @@ impl QueryEngine {
         let mut meter = QueryMeter::new(&self.limits, &[]);
         meter.record_decoded(&traces)?;
         let Some(filter) = &restriction.filter else { return Ok((set, meter.finish())) };
-        let (judge, range) = (filter.judge.clone(), restriction.range);
+        let (selector, range) = (filter.selector.clone(), restriction.range);
         let set = self.tasks.compute(move || {
             for trace in traces {
                 let summary = trace.summary();
                 if range.overlaps(summary.start, summary.end) {
-                    collect_matching(&[trace], &judge, &mut set)?;
+                    collect_matching(&[trace], &selector, &mut set)?;
                 }
             }
             Ok::<C, TraceEvalError>(set)
@@ -170,43 +170,44 @@ impl QueryEngine {
         let mut split: Vec<TraceId> = Vec::new();
         let filter = restriction.filter.as_ref();
         // A trace can overlap a time range although none of its fragments does.
-        let has_pieces = filter.is_some_and(|filter| !filter.selection.split.is_empty());
+        let has_split_traces = filter.is_some_and(|filter| !filter.selection.split.is_empty());
         let inside = (0..sources.len()).filter(|at| {
             let info = sources[*at].info();
-            has_pieces || restriction.range.overlaps(info.min_time, info.max_time)
+            has_split_traces || restriction.range.overlaps(info.min_time, info.max_time)
         });
-        let parts: Vec<_> = inside.map(|at| (at, set.fresh())).collect();
-        let mut answers =
+        let parts: Vec<_> = inside.map(|at| (at, set.empty_clone())).collect();
+        let mut responses =
             stream::iter(parts)
                 .map(|(at, part)| async move {
                     (at, collect_from_index(part, &sources[at], filter).await)
                 })
                 .buffered(self.limits.sources_at_once.max(1));
-        while let Some((at, answer)) = answers.next().await {
-            let part = match (answer, filter) {
+        while let Some((at, result)) = responses.next().await {
+            let part = match (result, filter) {
                 (Ok(None), Some(filter)) => {
                     let spans =
                         MatchingSpanScan { engine: self, source: sources[at].as_ref(), filter };
-                    let collected = spans.collect(set.fresh(), &mut meter, &mut split).await?;
+                    let collected =
+                        spans.collect(set.empty_clone(), &mut meter, &mut split).await?;
                     collected.map(Some)
                 }
-                (answer, _) => answer,
+                (result, _) => result,
             };
             match part {
-                Ok(part) => part.into_iter().for_each(|part| set.absorb(part)),
+                Ok(part) => part.into_iter().for_each(|part| set.merge_from(part)),
                 Err(error) => {
                     failed.insert(at, error.into_source_error()?);
                 }
             }
         }
-        drop(answers);
+        drop(responses);
         let split = split.into_iter().collect();
         let response = CollectedTags { set, split, inspected: meter.finish() };
         Ok(LeafOutcome { response, failed: failures(sources, failed) })
     }
 }
 
-/// The merged set, and the traces that the root has to gather.
+/// The merged set, and the traces that the root has to fetch.
 struct CollectedTags<C> {
     set: C,
     split: SplitSet,
@@ -241,8 +242,8 @@ async fn collect_from_index<C: TagCollector>(
         Some(TagFilter { indexed: false, .. }) => return Ok(None),
         filter => filter.map(|filter| &filter.selection),
     };
-    let told = part.by_index(source.as_ref(), within).await?;
-    Ok(told.then_some(part))
+    let is_complete = part.add_from_index(source.as_ref(), within).await?;
+    Ok(is_complete.then_some(part))
 }
 
 /// The spans of one source that match a filter.
@@ -281,9 +282,9 @@ impl MatchingSpanScan<'_> {
                 Err(error) => return Ok(Err(error.into_source_error()?)),
             };
             meter.record_decoded(&traces)?;
-            let judge = self.filter.judge.clone();
+            let selector = self.filter.selector.clone();
             let collected = self.engine.tasks.compute(move || {
-                let done = collect_matching(&traces, &judge, &mut set);
+                let done = collect_matching(&traces, &selector, &mut set);
                 (set, done)
             });
             let (back, done) = collected.await?;
@@ -314,14 +315,14 @@ impl MatchingSpanScan<'_> {
 
 fn collect_matching(
     traces: &[Trace],
-    judge: &TagSpanSelector,
+    selector: &TagSpanSelector,
     set: &mut impl TagCollector,
 ) -> Result<(), TraceEvalError> {
     for trace in traces {
         let view = TraceView::new(trace)?;
-        for at in judge.spans(&view)? {
+        for at in selector.spans(&view)? {
             if let Some(span) = span_values(&view, at) {
-                set.span(&span);
+                set.add_span(&span);
             }
         }
         view.check()?;

@@ -1,5 +1,5 @@
-//! Filters that an index can decide alone. For these, a search finds spans and values are listed
-//! without decoding a span.
+//! Recognizes filters that an index can decide alone, so that searches and tag value lookups need
+//! not decode spans.
 
 use clew_traceql::plan::{AttributeScope, Intrinsic, Prefilter};
 use clew_traceql::value::{CompareOp, Static};
@@ -8,7 +8,7 @@ use clew_traceql::{FieldExpr, FieldRef};
 /// Whether a row passes `condition` if and only if its span matches `filter`, provided that every
 /// lookup is exact.
 pub(crate) fn is_exact_prefilter(condition: &Prefilter, filter: &FieldExpr) -> bool {
-    // The planner may leave out conditions if there are too many. Then the numbers differ.
+    // The planner may drop conditions if there are too many, in which case the counts differ.
     count_tests(filter).is_some_and(|tests| tests > 0 && tests == count_lookups(condition))
 }
 

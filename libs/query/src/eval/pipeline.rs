@@ -1,9 +1,9 @@
 //! Searches that are more than one filter: pipelines of spanset expressions, groups and aggregates.
-//! A pipeline is compiled once, and then runs on one whole trace after the other.
+//! A pipeline is compiled once, and then runs on one whole trace at a time.
 //!
-//! A trace is a list of spans in the order of the model, behind the trait [`TraceSpans`], so the same
-//! code evaluates decoded traces and rows of an index. Every stage maps spansets to spansets, and a
-//! trace is found if any are left.
+//! The trait [`TraceSpans`] presents a trace as a list of spans in canonical order (start, span ID,
+//! kind), so the same code evaluates decoded traces and rows of an index. Every stage maps spansets
+//! to spansets, and a trace matches if any remain.
 
 mod aggregate;
 mod compile;
@@ -41,7 +41,7 @@ pub(crate) struct CompiledPipeline {
     /// Whether an index that looks up every filter exactly can run the pipeline.
     indexed: bool,
     /// Whether the result depends on relations between spans.
-    relates: bool,
+    is_structural: bool,
     result: ResultFilters,
 }
 
@@ -58,7 +58,7 @@ pub(crate) struct PipelineFilter {
     /// True for every span that the filter matches.
     pub(crate) prefilter: Prefilter,
     /// If the filter matches a span, each of these is true for some span of the trace.
-    elsewhere: Vec<Prefilter>,
+    other_span_conditions: Vec<Prefilter>,
 }
 
 #[derive(Debug)]
@@ -75,13 +75,13 @@ enum SpansetPlan {
     Filter(usize),
     Both(Box<SpansetPlan>, Box<SpansetPlan>),
     Either(Box<SpansetPlan>, Box<SpansetPlan>),
-    Related { how: StructuralOp, left: Box<SpansetPlan>, right: Box<SpansetPlan> },
+    Related { operator: StructuralOp, left: Box<SpansetPlan>, right: Box<SpansetPlan> },
     Pipeline(Vec<CompiledStage>),
 }
 
 #[derive(Debug, Clone, Copy)]
 struct StructuralOp {
-    operator: &'static str,
+    symbol: &'static str,
     relation: Relation,
     form: clew_traceql::ast::StructuralForm,
 }
@@ -135,23 +135,24 @@ pub(crate) struct Spanset {
 pub(crate) trait TraceSpans {
     fn count(&self) -> u32;
 
-    /// Those of `spans`, or of all spans, that pass the pipeline's filter with this number, in
-    /// ascending order.
-    fn passing(&self, filter: usize, spans: Option<&[u32]>) -> Result<Vec<u32>, EvalError>;
+    /// The spans that match the filter with this index, in ascending order. Only `spans` are
+    /// considered, if given.
+    fn matching_spans(&self, filter: usize, spans: Option<&[u32]>) -> Result<Vec<u32>, EvalError>;
 
-    /// The value of the pipeline's expression with this number for a span.
+    /// Evaluates the expression with this index on a span.
     fn value(&self, value: usize, span: u32) -> Result<Static, EvalError>;
 
     fn structure(&self) -> &TraceStructure;
 
-    /// The parent of a span. `None` if that is no cheaper than the whole structure.
+    /// The parent of a span. `None` if looking it up is no cheaper than building the whole
+    /// structure.
     fn parent(&self, span: u32) -> Option<SpanParent>;
 }
 
 impl PipelineFilter {
     /// If the filter matches a span, each of these is true for some span of the trace.
     pub(crate) fn other_span_conditions(&self) -> &[Prefilter] {
-        &self.elsewhere
+        &self.other_span_conditions
     }
 }
 
@@ -172,11 +173,11 @@ impl CompiledPipeline {
 
     /// Whether the result depends on relations between spans.
     pub(crate) fn is_structural(&self) -> bool {
-        self.relates
+        self.is_structural
     }
 
-    /// Filters such that every resulting span passes one of them (none if that is unknown), and
-    /// whether the result contains all spans of the trace that do.
+    /// The filters of which every resulting span matches at least one (empty if unknown), and
+    /// whether the result contains all spans that do.
     pub(crate) fn result_filters(&self) -> (&[usize], bool) {
         (&self.result.filters, self.result.all)
     }

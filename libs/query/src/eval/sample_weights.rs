@@ -1,5 +1,5 @@
-//! How many spans one stands for that its sender has sampled: by its trace state, or by an
-//! attribute that a setting names. Where a span has both, the attribute counts.
+//! Sample weights: how many spans a span represents after its sender sampled. The weight comes from
+//! the trace state or from a configured attribute, which takes precedence.
 
 use std::sync::Arc;
 
@@ -12,23 +12,23 @@ use clew_traceql::value::Static;
 
 use super::trace_view::{SpanRef, TraceView, span_values};
 
-/// Where spans say what they stand for.
+/// Where the sample weight of a span is read from.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SampleWeightSource {
     attribute: Option<Arc<str>>,
 }
 
-/// What rows stand for.
+/// The sample weights of some rows.
 #[derive(Debug, Default)]
 pub(crate) struct SampleWeights {
-    /// One for each row; empty if each stands for itself alone.
+    /// One for each row. Empty if all weights are 1.
     pub(crate) weights: Vec<f64>,
-    /// The rows of which only their spans tell.
+    /// Rows whose weight is known only after decoding their spans.
     pub(crate) unknown: RowSet,
 }
 
 impl SampleWeightSource {
-    /// They may say it in an attribute of that name; in none if the name is empty.
+    /// Also reads weights from this attribute, unless the name is empty.
     pub fn with_attribute(attribute: &str) -> SampleWeightSource {
         SampleWeightSource { attribute: (!attribute.is_empty()).then(|| Arc::from(attribute)) }
     }
@@ -37,12 +37,12 @@ impl SampleWeightSource {
         self.attribute.as_deref()
     }
 
-    /// How many traces a whole one stands for; one if it is damaged.
+    /// The weight of a whole trace, or 1 if it is damaged.
     pub fn weight_from_spans(&self, trace: &Trace) -> u64 {
         TraceView::new(trace).map_or(1, |trace| self.trace_weight(&trace))
     }
 
-    /// The same for a parsed one: as many as the span that was sampled least.
+    /// The weight of a parsed trace: the lowest weight of its spans.
     pub(crate) fn trace_weight(&self, trace: &TraceView<'_>) -> u64 {
         let spans = (0..trace.spans().len()).filter_map(|at| span_values(trace, at));
         min_weight(spans.map(|span| self.span_weight(&span)))
@@ -57,7 +57,7 @@ impl SampleWeightSource {
         weight.unwrap_or(1.0)
     }
 
-    /// What rows, which ascend, stand for.
+    /// The weights of `rows`, which must be in ascending order.
     pub(crate) fn row_weights(
         &self,
         columns: &dyn RowColumns,
@@ -90,7 +90,7 @@ impl SampleWeightSource {
         Ok(SampleWeights { weights, unknown })
     }
 
-    /// How many traces each of the given ones stands for; empty if each stands for itself alone.
+    /// The weight of each trace, given its rows. Empty if all weights are 1.
     pub(crate) fn trace_weights(
         &self,
         columns: &dyn RowColumns,
@@ -111,10 +111,10 @@ impl SampleWeightSource {
     }
 }
 
-/// The least of some weights as a whole number.
+/// The lowest weight, rounded to an integer.
 fn min_weight(weights: impl Iterator<Item = f64>) -> u64 {
     let least = weights.fold(f64::INFINITY, f64::min);
-    // The nearest one, as nobody adds these up.
+    // Trace weights are never summed, so rounding to the nearest integer adds no bias.
     if least.is_finite() { round_weight(least.round(), 0) } else { 1 }
 }
 

@@ -3,8 +3,8 @@
 use clew_model::SpanId;
 use clew_model::otlp::view::kind;
 
-/// Nested set number of a span that no root leads to.
-const CUT_OFF: i64 = 0;
+/// Nested set number of a span that is unreachable from any root.
+const UNREACHABLE: i64 = 0;
 /// The parent's left number, for a root.
 const NO_PARENT: i64 = -1;
 
@@ -27,8 +27,8 @@ pub(crate) struct ParentLink {
     pub(crate) kind: i32,
 }
 
-/// The spans of a trace as trees. Roots are spans without a parent, and the first one is numbered
-/// from 1. Spans whose ancestors did not arrive, or whose parents form a cycle, are *cut off*.
+/// The spans of a trace as trees. Roots are spans without a parent, and numbering starts at 1.
+/// Spans whose ancestors did not arrive, or whose parents form a cycle, are *unreachable*.
 #[derive(Debug)]
 pub(crate) struct TraceStructure {
     nodes: Vec<NestedSetNode>,
@@ -50,9 +50,9 @@ impl TraceStructure {
         let node = |(at, parent): (usize, &SpanParent)| NestedSetNode {
             parent: *parent,
             children: u32::try_from(children.for_span(at).len()).unwrap_or(u32::MAX),
-            left: CUT_OFF,
-            right: CUT_OFF,
-            parent_left: CUT_OFF,
+            left: UNREACHABLE,
+            right: UNREACHABLE,
+            parent_left: UNREACHABLE,
         };
         let mut nodes: Vec<NestedSetNode> = parents.iter().enumerate().map(node).collect();
         let mut number = 0;
@@ -67,17 +67,17 @@ impl TraceStructure {
         i64::from(self.nodes[at].children)
     }
 
-    /// 0 for a span that is cut off.
+    /// 0 for an unreachable span.
     pub(crate) fn left(&self, at: usize) -> i64 {
         self.nodes[at].left
     }
 
-    /// 0 for a span that is cut off.
+    /// 0 for an unreachable span.
     pub(crate) fn right(&self, at: usize) -> i64 {
         self.nodes[at].right
     }
 
-    /// The parent's left number: -1 for a root, 0 for a span that is cut off.
+    /// The parent's left number: -1 for a root, 0 for an unreachable span.
     pub(crate) fn parent_left(&self, at: usize) -> i64 {
         self.nodes[at].parent_left
     }
@@ -86,7 +86,7 @@ impl TraceStructure {
         self.nodes.get(at).map_or(SpanParent::Missing, |node| node.parent)
     }
 
-    /// The parent if it is among the spans, even if the span is cut off.
+    /// The parent if it is among the spans, even if the span is unreachable.
     pub(crate) fn parent(&self, at: usize) -> Option<usize> {
         match self.nodes.get(at)?.parent {
             SpanParent::Span(parent) => Some(parent as usize),
@@ -116,8 +116,7 @@ fn number_tree(root: usize, children: &ChildLists, nodes: &mut [NestedSetNode], 
     }
 }
 
-/// Finds the parents of spans. The rule is the same as when the model shows a trace, and when
-/// blocks are written.
+/// Finds the parents of spans, by the same rule as `clew_model` and the block writer.
 ///
 /// Two spans can have the same ID, because Zipkin reports both sides of a call under one. The
 /// server span is then the child of the client span. Children of the shared ID belong to the server
@@ -184,9 +183,9 @@ impl ChildLists {
         let mut children = vec![0; starts.last().map_or(0, |count| *count as usize)];
         for (at, parent) in (0u32..).zip(parents) {
             if let SpanParent::Span(parent) = parent {
-                let place = &mut next[*parent as usize];
-                children[*place as usize] = at;
-                *place += 1;
+                let position = &mut next[*parent as usize];
+                children[*position as usize] = at;
+                *position += 1;
             }
         }
         ChildLists { starts, children }
@@ -220,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn spans_without_a_way_to_the_root_are_cut_off() {
+    fn spans_without_a_path_to_a_root_are_unreachable() {
         let orphans = [
             span(1, 0, 1),
             span(2, 9, 1),

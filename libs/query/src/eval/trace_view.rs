@@ -63,7 +63,7 @@ impl<'a> TraceView<'a> {
 
     pub(crate) fn structure(&self) -> &TraceStructure {
         self.structure.get_or_init(|| {
-            let links: Vec<ParentLink> = self.spans.iter().map(link).collect();
+            let links: Vec<ParentLink> = self.spans.iter().map(parent_link).collect();
             let resource = |at: usize| &self.trace.spans[at].resource;
             TraceStructure::from_parents(&parents(&links, |a, b| resource(a) == resource(b)))
         })
@@ -92,7 +92,7 @@ impl<'a> TraceView<'a> {
     }
 }
 
-fn link(span: &SpanView<'_>) -> ParentLink {
+fn parent_link(span: &SpanView<'_>) -> ParentLink {
     ParentLink {
         id: span.span().map_or([0; 8], |id| id.0),
         parent: span.parent().map_or([0; 8], |id| id.0),
@@ -134,13 +134,13 @@ impl<'a> SpanRef<'_, 'a> {
         period.within(TimeInterval { start: start.0, end: end.0 })
     }
 
-    /// The attribute as it was sent. For events and links, it is that of the one at `place` or, if
-    /// that is not set, the first one with the attribute.
+    /// The attribute as it was sent. For events and links, it comes from the one at `cursor`, or
+    /// else from the first one that has it.
     pub(crate) fn raw_attribute(
         &self,
         scope: AttributeScope,
         name: &str,
-        place: EventLinkCursor,
+        cursor: EventLinkCursor,
     ) -> Option<KeyValueView<'a>> {
         let record = &self.view.trace.spans[self.at];
         match scope {
@@ -151,13 +151,13 @@ impl<'a> SpanRef<'_, 'a> {
             AttributeScope::Instrumentation => self.view.first(self.scope()?.attributes(), name),
             AttributeScope::Event => {
                 let of = |event: &EventView<'a>| self.view.first(event.attributes(), name);
-                let meant = place.event.and_then(|at| self.events().get(at)).and_then(of);
-                meant.or_else(|| self.events().iter().find_map(of))
+                let chosen = cursor.event.and_then(|at| self.events().get(at)).and_then(of);
+                chosen.or_else(|| self.events().iter().find_map(of))
             }
             AttributeScope::Link => {
                 let of = |link: &LinkView<'a>| self.view.first(link.attributes(), name);
-                let meant = place.link.and_then(|at| self.links().get(at)).and_then(of);
-                meant.or_else(|| self.links().iter().find_map(of))
+                let chosen = cursor.link.and_then(|at| self.links().get(at)).and_then(of);
+                chosen.or_else(|| self.links().iter().find_map(of))
             }
         }
     }
@@ -216,7 +216,7 @@ impl<'a> SpanRef<'_, 'a> {
         span_values(self.view, self.view.structure().parent(self.at)?)
     }
 
-    fn nested(&self, of: impl Fn(&TraceStructure, usize) -> i64) -> Option<Static> {
+    fn nested_set_value(&self, of: impl Fn(&TraceStructure, usize) -> i64) -> Option<Static> {
         Some(Static::Int(of(self.view.structure(), self.at)))
     }
 }
@@ -240,10 +240,10 @@ impl SpanValues for SpanRef<'_, '_> {
                 let parent = span.parent().map(|id| id.to_string()).unwrap_or_default();
                 Some(Static::string(&parent))
             }
-            Intrinsic::ChildCount => self.nested(TraceStructure::child_count),
-            Intrinsic::NestedSetLeft => self.nested(TraceStructure::left),
-            Intrinsic::NestedSetRight => self.nested(TraceStructure::right),
-            Intrinsic::NestedSetParent => self.nested(TraceStructure::parent_left),
+            Intrinsic::ChildCount => self.nested_set_value(TraceStructure::child_count),
+            Intrinsic::NestedSetLeft => self.nested_set_value(TraceStructure::left),
+            Intrinsic::NestedSetRight => self.nested_set_value(TraceStructure::right),
+            Intrinsic::NestedSetParent => self.nested_set_value(TraceStructure::parent_left),
             Intrinsic::TraceDuration => {
                 Some(Static::Duration(clamp(self.view.summary().duration_nanos())))
             }

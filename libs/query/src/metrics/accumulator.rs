@@ -46,7 +46,7 @@ impl FoldOp {
         }
     }
 
-    /// The result of joining a value this many times.
+    /// The result of folding the same value `times` times.
     #[inline]
     #[allow(clippy::cast_precision_loss, reason = "series are doubles")]
     pub(super) fn repeat(self, value: f64, times: u64) -> f64 {
@@ -117,12 +117,13 @@ impl GroupSeries {
         }
         let begin = self.step_index(step(used.start), fold);
         self.step_index(step(used.end - 1), fold);
-        for (known, count) in self.counts[begin..].iter_mut().zip(&counts[used.start..]) {
-            *known = known.saturating_add(*count);
+        for (existing, count) in self.counts[begin..].iter_mut().zip(&counts[used.start..]) {
+            *existing = existing.saturating_add(*count);
         }
-        for (known, value) in self.values.iter_mut().skip(begin).zip(values.iter().skip(used.start))
+        for (existing, value) in
+            self.values.iter_mut().skip(begin).zip(values.iter().skip(used.start))
         {
-            *known = fold.join(*known, *value);
+            *existing = fold.join(*existing, *value);
         }
     }
 
@@ -135,11 +136,11 @@ impl GroupSeries {
         other.sketch.into_steps().for_each(|(step, more)| self.sketch.add(step, more));
     }
 
-    /// Adds spans to a line without values.
+    /// Adds to the count of a series that has no values.
     #[inline]
     fn count(&mut self, step: u32, count: u64) {
         match self.counts.get_mut(step.wrapping_sub(self.first) as usize) {
-            Some(known) => *known = known.saturating_add(count),
+            Some(existing) => *existing = existing.saturating_add(count),
             None => self.add(step, count, 0.0, FoldOp::Count),
         }
     }
@@ -160,10 +161,10 @@ pub(super) struct SeriesLimits {
 pub(crate) struct SeriesAccumulator {
     fold: FoldOp,
     bounds: SeriesLimits,
-    /// Each with the hash of its group.
-    lines: Vec<(u64, GroupKey, GroupSeries)>,
-    /// Hashes, and positions in `lines`.
-    places: HashTable<(u64, usize)>,
+    /// The series, each with its group and the hash of that.
+    groups: Vec<(u64, GroupKey, GroupSeries)>,
+    /// Hashes, and positions in `groups`.
+    positions: HashTable<(u64, usize)>,
     cells: usize,
     /// Size of the groups' values in memory.
     names: usize,
@@ -187,14 +188,14 @@ impl SeriesAccumulator {
         SeriesAccumulator {
             fold,
             bounds,
-            lines: Vec::new(),
-            places: HashTable::new(),
+            groups: Vec::new(),
+            positions: HashTable::new(),
             cells: 0,
             names: 0,
         }
     }
 
-    /// An empty tally with the same function and limits.
+    /// An empty accumulator with the same function and limits.
     pub(super) fn empty_clone(&self) -> SeriesAccumulator {
         SeriesAccumulator::new(self.fold, self.bounds)
     }
@@ -207,13 +208,13 @@ impl SeriesAccumulator {
         self.bounds
     }
 
-    /// Makes room for this many more groups.
+    /// Reserves capacity for this many more groups.
     pub(super) fn reserve(&mut self, groups: usize) {
-        self.lines.reserve(groups);
-        self.places.reserve(groups, |(hash, _)| *hash);
+        self.groups.reserve(groups);
+        self.positions.reserve(groups, |(hash, _)| *hash);
     }
 
-    /// Changes the line of a group, which is added if necessary, and checks the limits.
+    /// Updates the series of a group, which is added if necessary, and checks the limits.
     fn update_group(
         &mut self,
         group: &[LabelValue],
@@ -229,32 +230,34 @@ impl SeriesAccumulator {
         owned: impl FnOnce() -> GroupKey,
         change: impl FnOnce(&mut GroupSeries),
     ) -> Result<(), QueryError> {
-        let is_it = |(known, at): &(u64, usize)| *known == hash && *self.lines[*at].1 == *group;
-        let at = match self.places.find(hash, is_it) {
+        let is_it =
+            |(existing, at): &(u64, usize)| *existing == hash && *self.groups[*at].1 == *group;
+        let at = match self.positions.find(hash, is_it) {
             Some((_, at)) => *at,
-            None if self.lines.len() >= self.bounds.series => {
+            None if self.groups.len() >= self.bounds.series => {
                 return Err(QueryError::TooManySeries { limit: self.bounds.series as u64 });
             }
             None => self.push(hash, owned(), GroupSeries::default()),
         };
-        let line = &mut self.lines[at].2;
-        let before = line.cells();
-        change(line);
-        self.cells = (self.cells + line.cells()).saturating_sub(before);
-        if self.cells > self.bounds.cells { self.make_room() } else { Ok(()) }
+        let series = &mut self.groups[at].2;
+        let before = series.cells();
+        change(series);
+        self.cells = (self.cells + series.cells()).saturating_sub(before);
+        if self.cells > self.bounds.cells { self.compact_sketches() } else { Ok(()) }
     }
 
-    /// Fails unless this frees a tenth of the room: with less, it would soon be needed again.
-    fn make_room(&mut self) -> Result<(), QueryError> {
-        self.lines.iter_mut().for_each(|(.., line)| line.sketch.shrink());
-        self.cells = self.lines.iter().map(|(.., line)| line.cells()).sum();
+    /// Fails unless compaction frees a tenth of the limit. With less, it would soon be needed
+    /// again.
+    fn compact_sketches(&mut self) -> Result<(), QueryError> {
+        self.groups.iter_mut().for_each(|(.., series)| series.sketch.shrink());
+        self.cells = self.groups.iter().map(|(.., series)| series.cells()).sum();
         if self.cells > self.bounds.cells - self.bounds.cells / 10 {
             return Err(QueryError::TooManySamples { limit: self.bounds.cells as u64 });
         }
         Ok(())
     }
 
-    /// Counts one span, which stands for `weight` spans.
+    /// Counts one span with a sample weight.
     pub(super) fn add(
         &mut self,
         group: &[LabelValue],
@@ -263,13 +266,13 @@ impl SeriesAccumulator {
         weight: u64,
     ) -> Result<(), QueryError> {
         let fold = self.fold;
-        self.update_group(group, |line| match fold {
+        self.update_group(group, |series| match fold {
             FoldOp::Sketch => {
                 let mut one = Distribution::default();
                 one.add(value, weight);
-                line.sketch.add(step, one);
+                series.sketch.add(step, one);
             }
-            _ => line.add(step, weight, fold.repeat(value, weight), fold),
+            _ => series.add(step, weight, fold.repeat(value, weight), fold),
         })
     }
 
@@ -279,14 +282,14 @@ impl SeriesAccumulator {
         counts: &[(u32, u64)],
     ) -> Result<(), QueryError> {
         let steps = || counts.iter().map(|(step, _)| *step);
-        self.update_group(group, |line| {
-            // A new line grows once, not with every step.
+        self.update_group(group, |series| {
+            // Allocate a new series once, instead of growing it with every step.
             if let (true, Some(first), Some(last)) =
-                (line.counts.is_empty(), steps().min(), steps().max())
+                (series.counts.is_empty(), steps().min(), steps().max())
             {
-                (line.first, line.counts) = (first, vec![0; (last - first) as usize + 1]);
+                (series.first, series.counts) = (first, vec![0; (last - first) as usize + 1]);
             }
-            counts.iter().for_each(|(step, count)| line.count(*step, *count));
+            counts.iter().for_each(|(step, count)| series.count(*step, *count));
         })
     }
 
@@ -304,8 +307,8 @@ impl SeriesAccumulator {
         else {
             return Ok(());
         };
-        self.update_group(group, |line| {
-            line.add_steps(first, from..to + 1, counts, values, fold);
+        self.update_group(group, |series| {
+            series.add_steps(first, from..to + 1, counts, values, fold);
         })
     }
 
@@ -319,21 +322,23 @@ impl SeriesAccumulator {
         if steps.peek().is_none() {
             return Ok(());
         }
-        self.update_group(group, |line| steps.for_each(|(step, more)| line.sketch.add(step, more)))
+        self.update_group(group, |series| {
+            steps.for_each(|(step, more)| series.sketch.add(step, more))
+        })
     }
 
     pub(super) fn merge(&mut self, other: SeriesAccumulator) -> Result<(), QueryError> {
-        if self.lines.is_empty() {
+        if self.groups.is_empty() {
             *self = SeriesAccumulator { bounds: self.bounds, ..other };
             return Ok(());
         }
         let fold = self.fold;
-        for (hash, group, more) in other.lines {
+        for (hash, group, more) in other.groups {
             self.update_hashed_group(
                 hash,
                 &group,
                 || Arc::clone(&group),
-                |line| line.merge(more, fold),
+                |series| series.merge(more, fold),
             )?;
         }
         Ok(())
@@ -341,42 +346,42 @@ impl SeriesAccumulator {
 
     /// Approximate size in memory.
     pub(super) fn bytes(&self) -> usize {
-        let lines = self.lines.len() * size_of::<(GroupKey, GroupSeries)>();
-        lines + self.cells * CELL_BYTES + self.names
+        let groups = self.groups.len() * size_of::<(GroupKey, GroupSeries)>();
+        groups + self.cells * CELL_BYTES + self.names
     }
 
     /// Number of groups.
     pub(super) fn len(&self) -> usize {
-        self.lines.len()
+        self.groups.len()
     }
 
-    /// Puts back the line of a group that was taken out, unless the group exists.
-    pub(super) fn restore_group(&mut self, group: GroupKey, line: GroupSeries) {
+    /// Reinserts a series that was taken out, unless its group exists.
+    pub(super) fn restore_group(&mut self, group: GroupKey, series: GroupSeries) {
         let hash = hash_group(&group);
-        if self.places.find(hash, |(_, at)| self.lines[*at].1 == group).is_none() {
-            self.push(hash, group, line);
+        if self.positions.find(hash, |(_, at)| self.groups[*at].1 == group).is_none() {
+            self.push(hash, group, series);
         }
     }
 
     /// Adds a new group, and returns its position.
-    fn push(&mut self, hash: u64, group: GroupKey, line: GroupSeries) -> usize {
-        self.cells += line.cells();
+    fn push(&mut self, hash: u64, group: GroupKey, series: GroupSeries) -> usize {
+        self.cells += series.cells();
         self.names += group_bytes(&group);
-        self.places.insert_unique(hash, (hash, self.lines.len()), |(hash, _)| *hash);
-        self.lines.push((hash, group, line));
-        self.lines.len() - 1
+        self.positions.insert_unique(hash, (hash, self.groups.len()), |(hash, _)| *hash);
+        self.groups.push((hash, group, series));
+        self.groups.len() - 1
     }
 
-    pub(super) fn lines(&self) -> impl Iterator<Item = (&GroupKey, &GroupSeries)> {
-        self.lines.iter().map(|(_, group, line)| (group, line))
+    pub(super) fn groups(&self) -> impl Iterator<Item = (&GroupKey, &GroupSeries)> {
+        self.groups.iter().map(|(_, group, series)| (group, series))
     }
 
-    pub(super) fn into_lines(self) -> impl Iterator<Item = (GroupKey, GroupSeries)> {
-        self.lines.into_iter().map(|(_, group, line)| (group, line))
+    pub(super) fn into_groups(self) -> impl Iterator<Item = (GroupKey, GroupSeries)> {
+        self.groups.into_iter().map(|(_, group, series)| (group, series))
     }
 }
 
-/// The same in all tallies of a process, so that merging them hashes nothing again.
+/// All accumulators of a process share the hasher, so that merging them needs no rehashing.
 fn hash_group(group: &[LabelValue]) -> u64 {
     static HASHER: LazyLock<DefaultHashBuilder> = LazyLock::new(DefaultHashBuilder::default);
     HASHER.hash_one(group)

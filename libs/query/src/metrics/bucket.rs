@@ -1,6 +1,6 @@
 //! The buckets of `histogram_over_time`: powers of two, each named by its upper bound, as in Tempo.
 
-/// A double has this many exponents.
+/// Number of distinct exponents of a double.
 pub(super) const EXPONENTS: usize = 1 << 11;
 const FRACTION_BITS: u32 = 52;
 
@@ -21,7 +21,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bucket_is_closed_at_the_power_of_two_that_it_is_called_by() {
+    fn a_bucket_includes_its_upper_bound() {
         for (value, bucket) in [
             (0.0, 0.0),
             (-3.0, 0.0),

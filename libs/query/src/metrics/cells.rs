@@ -13,31 +13,33 @@ pub(super) fn step_extent(steps: &[u32]) -> Option<Range<u32>> {
     (first < end).then_some(first..end)
 }
 
-/// Assigns rows to the cells of a table, with a line for each group and a column for each step.
+/// Assigns rows to the cells of a dense table of groups by steps.
 pub(super) struct GroupStepCells {
-    /// Outside of the table for rows that do not count.
-    of_rows: Vec<u32>,
+    /// The cell of each row. Out of bounds for rows that do not count.
+    row_cells: Vec<u32>,
     pub(super) steps: Range<u32>,
     size: usize,
 }
 
 impl GroupStepCells {
     pub(super) fn new(
-        mut of_rows: Vec<u32>,
+        mut row_cells: Vec<u32>,
         groups: &[u32],
         steps: Range<u32>,
         size: usize,
     ) -> GroupStepCells {
         let width = steps.end - steps.start;
-        let place = |step: &mut u32, group: u32| {
+        let assign_cell = |step: &mut u32, group: u32| {
             let cell = group.wrapping_mul(width).wrapping_add(step.wrapping_sub(steps.start));
             *step = if *step == NO_STEP { NO_STEP } else { cell };
         };
         match groups {
-            [] => of_rows.iter_mut().for_each(|step| place(step, 0)),
-            _ => of_rows.iter_mut().zip(groups).for_each(|(step, group)| place(step, *group)),
+            [] => row_cells.iter_mut().for_each(|step| assign_cell(step, 0)),
+            _ => {
+                row_cells.iter_mut().zip(groups).for_each(|(step, group)| assign_cell(step, *group))
+            }
         }
-        GroupStepCells { of_rows, steps, size }
+        GroupStepCells { row_cells, steps, size }
     }
 
     /// Calls `visit` with the cell and the index of each row that counts, and returns the table.
@@ -45,9 +47,9 @@ impl GroupStepCells {
         self.fold_into(vec![empty; self.size], visit)
     }
 
-    /// The same with a table that is already there.
+    /// Like [`Self::fold`], with an existing table.
     pub(super) fn fold_into<T>(&self, mut table: Vec<T>, visit: impl Fn(&mut T, usize)) -> Vec<T> {
-        for (at, cell) in self.of_rows.iter().enumerate() {
+        for (at, cell) in self.row_cells.iter().enumerate() {
             if let Some(cell) = table.get_mut(*cell as usize) {
                 visit(cell, at);
             }

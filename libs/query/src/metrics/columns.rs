@@ -15,35 +15,35 @@ use hashbrown::HashMap;
 
 use crate::eval::trace_view::{kind_from_code, status_from_code, to_static};
 
-/// If less than one in this many rows is selected, searching for them is quicker than a list with
-/// an entry for every row of the source.
+/// If fewer than one in this many rows are selected, binary search is cheaper than a vector with an
+/// entry for every row of the source.
 const SEARCHED_SHARE: usize = 64;
 
 /// The selected rows, in ascending order.
 #[derive(Clone, Copy)]
-pub(super) struct SelectedRows<'a> {
+pub(crate) struct SelectedRows<'a> {
     pub(super) columns: &'a dyn RowColumns,
     pub(super) rows: &'a [u32],
     /// The same rows as a set, or `None` if looking at all rows is no more work.
     pub(super) within: Option<&'a RowSet>,
 }
 
-/// Numbers distinct values in the order in which they are first seen.
+/// Assigns ordinals to distinct values, in the order in which they are first seen.
 #[derive(Debug, Default)]
 pub(super) struct ValueInterner {
     pub(super) values: Vec<LabelValue>,
-    known: HashMap<LabelValue, u32>,
+    existing: HashMap<LabelValue, u32>,
 }
 
 impl ValueInterner {
     pub(super) fn intern(&mut self, value: &Static) -> u32 {
         let value = LabelValue(value.clone());
-        if let Some(known) = self.known.get(&value) {
-            return *known;
+        if let Some(existing) = self.existing.get(&value) {
+            return *existing;
         }
         let number = u32::try_from(self.values.len()).unwrap_or(u32::MAX);
         self.values.push(value.clone());
-        self.known.insert(value, number);
+        self.existing.insert(value, number);
         number
     }
 }
@@ -126,7 +126,7 @@ impl SelectedRows<'_> {
             FieldRef::Intrinsic { intrinsic: Intrinsic::TraceDuration, .. } => {
                 let mut durations = Vec::new();
                 self.columns.visit_traces(&mut |trace, nanos, _| {
-                    put_at(&mut durations, trace, nanos as f64, f64::NAN);
+                    set_or_grow(&mut durations, trace, nanos as f64, f64::NAN);
                 })?;
                 let of = |trace: u32| durations.get(trace as usize).copied().unwrap_or(f64::NAN);
                 let traces = self.columns.traces(self.rows);
@@ -135,7 +135,7 @@ impl SelectedRows<'_> {
             FieldRef::Attribute { parent: false, scope: Some(AttributeScope::Span), name } => {
                 let field = ScopedField::Attribute(AttributeScope::Span, name.clone());
                 let number = |value: &Static| as_f64(value).unwrap_or(f64::NAN);
-                self.each_value(&field, f64::NAN, number).map(Some)
+                self.map_values(&field, f64::NAN, number).map(Some)
             }
             _ => Ok(self.dictionary_column(field)?.map(
                 |DictionaryColumn { codes, names, unknown }| {
@@ -168,8 +168,8 @@ impl SelectedRows<'_> {
             return Static::String(Arc::clone(service));
         }
         let message = self.columns.resource_message(ordinal);
-        // If a key is repeated, the first value counts. A damaged record has no values: whoever
-        // reads its spans reports the damage.
+        // If a key is repeated, the first value counts. A damaged record has no values; the damage
+        // is reported when its spans are decoded.
         let pair = resource_attributes(message).filter_map(Result::ok).find(|p| p.key == name);
         let value = pair.and_then(|pair| to_static(&pair.value).ok().flatten());
         value.filter(|value| !is_empty(value)).unwrap_or(Static::Nil)
@@ -177,7 +177,7 @@ impl SelectedRows<'_> {
 
     fn resource_codes(&self, name: &str, names: &mut ValueInterner) -> Vec<u32> {
         let mut of_resource = |ordinal| names.intern(&self.resource_value(ordinal, name));
-        // A few rows have only a few of the resources.
+        // Resolved lazily, because a few rows refer to only a few resources.
         let mut codes = vec![None; self.columns.resource_count() as usize];
         let code = |resource: u32| match codes.get_mut(resource as usize) {
             Some(code) => *code.get_or_insert_with(|| of_resource(resource)),
@@ -197,7 +197,7 @@ impl SelectedRows<'_> {
         self.columns.visit_traces(&mut |trace, _, root| {
             let root = root.map(|(name, service)| Static::string(pick(name, service)));
             let code = root.map_or(none, |root| names.intern(&root));
-            put_at(&mut codes, trace, code, none);
+            set_or_grow(&mut codes, trace, code, none);
         })?;
         let of = |trace: u32| codes.get(trace as usize).copied().unwrap_or(none);
         Ok(self.columns.traces(self.rows).into_iter().map(of).collect())
@@ -210,12 +210,12 @@ impl SelectedRows<'_> {
         none: u32,
         names: &mut ValueInterner,
     ) -> Result<(Vec<u32>, RowSet), BlockError> {
-        self.each_value(field, none, |value| names.intern(value))
+        self.map_values(field, none, |value| names.intern(value))
     }
 
     /// The value of each row, converted by `take`, and the rows whose value is known only from
     /// their decoded spans.
-    fn each_value<T: Copy>(
+    fn map_values<T: Copy>(
         &self,
         field: &ScopedField,
         none: T,
@@ -271,19 +271,19 @@ fn duration_as_f64(nanos: u64) -> f64 {
 }
 
 /// Sets an entry of a list, which grows if necessary.
-fn put_at<T: Copy>(list: &mut Vec<T>, place: u32, value: T, none: T) {
-    let place = place as usize;
-    if place >= list.len() {
-        list.resize(place + 1, none);
+fn set_or_grow<T: Copy>(list: &mut Vec<T>, position: u32, value: T, none: T) {
+    let position = position as usize;
+    if position >= list.len() {
+        list.resize(position + 1, none);
     }
-    list[place] = value;
+    list[position] = value;
 }
 
 fn is_empty(value: &Static) -> bool {
     matches!(value, Static::Array(elements) if elements.is_empty())
 }
 
-/// A column with a few fixed values, which OTLP numbers.
+/// Encodes a column of an OTLP enum with `count` variants.
 fn enum_codes(
     column: Vec<u32>,
     count: i32,

@@ -39,7 +39,8 @@ const TOP: usize = 10;
 /// Number of values that are kept per attribute until all partial results are merged.
 const VALUES_MAX: usize = 500;
 
-/// Of a longer text, only its presence is counted, because an index has only the beginning.
+/// For longer strings only the presence of the attribute is counted, because an index stores only a
+/// prefix.
 const TEXT_BYTES_MAX: usize = 256;
 
 /// The intrinsics that are compared, and their names in the response.
@@ -52,7 +53,7 @@ const INTRINSICS: [(Intrinsic, &str); 4] = [
 
 /// Which spans are selected, and how many values of each attribute are shown.
 #[derive(Debug)]
-pub(super) struct CompareSelection {
+pub(crate) struct CompareSelection {
     filter: SpanFilter,
     /// Whether an index with exact lookups can decide the filter.
     indexed: bool,
@@ -80,7 +81,7 @@ impl CompareSelection {
     }
 }
 
-/// Number of sides: the other spans come first, and then the selected ones.
+/// Number of sides: the baseline (0) and the selection (1).
 const SIDES: usize = 2;
 
 /// The group of a value. Nil stands for all spans that have the attribute.
@@ -98,8 +99,8 @@ fn attribute_label(scope: AttributeScope, name: &str) -> Static {
     Static::String(Arc::from(field.to_string()))
 }
 
-/// Whether a value is counted, and not only the presence of its attribute.
-fn is_told(value: &BorrowedValue<'_>) -> bool {
+/// Whether the value itself is counted, as opposed to only the presence of its attribute.
+fn is_countable(value: &BorrowedValue<'_>) -> bool {
     match value {
         BorrowedValue::Text(text) => text.len() <= TEXT_BYTES_MAX,
         BorrowedValue::Other(value) => !value.is_nil(),
@@ -107,7 +108,7 @@ fn is_told(value: &BorrowedValue<'_>) -> bool {
 }
 
 /// Whether an intrinsic is set. Every span has all of them, if only as an empty string.
-fn is_said(value: &BorrowedValue<'_>) -> bool {
+fn is_intrinsic_set(value: &BorrowedValue<'_>) -> bool {
     !matches!(value, BorrowedValue::Text("") | BorrowedValue::Other(Static::Nil))
 }
 
@@ -141,7 +142,9 @@ pub(super) fn compare_span(
         });
     }
     for (intrinsic, name) in INTRINSICS {
-        if let Some(value) = span.intrinsic(intrinsic).filter(|value| is_said(&value.into())) {
+        if let Some(value) =
+            span.intrinsic(intrinsic).filter(|value| is_intrinsic_set(&value.into()))
+        {
             attributes
                 .entry(LabelValue(Static::string(name)))
                 .or_default()
@@ -149,8 +152,9 @@ pub(super) fn compare_span(
         }
     }
     for (LabelValue(attribute), values) in attributes {
-        let told = values.into_iter().map(|value| value.0).filter(|value| is_told(&value.into()));
-        for value in std::iter::once(Static::Nil).chain(told) {
+        let countable =
+            values.into_iter().map(|value| value.0).filter(|value| is_countable(&value.into()));
+        for value in std::iter::once(Static::Nil).chain(countable) {
             let counted = tally.add(&value_group(&attribute, value, is_selected), step, 0.0, 1);
             counted.map_err(MetricsEvalError::Query)?;
         }

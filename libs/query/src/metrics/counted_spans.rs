@@ -1,7 +1,7 @@
 //! Reports which spans of split traces were counted, for queries that count each span on its own.
 //!
-//! All places count the spans that they have, and report their IDs. Only a span that is stored in
-//! two places was counted twice, which is rare. Then the query is repeated without the traces of
+//! Every source counts the spans that it has, and reports their IDs. Only a span that is stored in
+//! two sources is counted twice, which is rare. The query is then repeated without the traces of
 //! such spans.
 
 use std::sync::Arc;
@@ -18,10 +18,10 @@ use crate::split::split_set::{decode_ids, encode_ids};
 /// The last bytes of a span ID. Within a trace, they are nearly always unique.
 type SpanIdSuffix = [u8; 4];
 
-/// Comparing this many spans with all others is quicker than hashing them.
+/// Up to this many spans, pairwise comparison is faster than hashing.
 const COMPARED_MAX: usize = 32;
 
-/// The spans that each place has of some traces. Cheap to clone.
+/// The span IDs that each source has for some split traces. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct CountedSpanIds(Vec<Arc<CountedFragments>>);
 
@@ -65,7 +65,7 @@ impl CountedSpanIds {
         self.0.iter().map(size).sum()
     }
 
-    /// The traces with a span that is stored in several places.
+    /// The traces with a span that is stored in several sources.
     pub(super) fn double_counted_traces(&self) -> Vec<TraceId> {
         let count = self.0.iter().map(|fragments| fragments.ids.len()).sum();
         let mut all: Vec<(TraceId, &[SpanIdSuffix])> = Vec::with_capacity(count);
@@ -78,7 +78,9 @@ impl CountedSpanIds {
         all.sort_by_key(|(id, _)| u128::from_be_bytes(id.0));
         let traces = all.chunk_by_mut(|a, b| a.0 == b.0);
         let mut seen = HashSet::new();
-        traces.filter_map(|places| share_a_span(places, &mut seen).then_some(places[0].0)).collect()
+        traces
+            .filter_map(|fragments| share_a_span(fragments, &mut seen).then_some(fragments[0].0))
+            .collect()
     }
 
     pub(super) fn encode(&self) -> Option<SplitSpans> {
@@ -102,21 +104,22 @@ impl CountedSpanIds {
     }
 }
 
-/// Whether two places have the same span. Within one place, both sides of a call may share an ID.
-fn share_a_span(places: &mut [(TraceId, &[SpanIdSuffix])], seen: &mut HashSet<u32>) -> bool {
-    if let [(_, one), (_, other)] = places
+/// Whether two fragments contain the same span. Within one fragment, both sides of a call may share
+/// an ID.
+fn share_a_span(fragments: &mut [(TraceId, &[SpanIdSuffix])], seen: &mut HashSet<u32>) -> bool {
+    if let [(_, one), (_, other)] = fragments
         && one.len().min(other.len()) <= COMPARED_MAX
     {
         let (few, many) = if one.len() < other.len() { (one, other) } else { (other, one) };
         // There is no early exit, so the loop is vectorised.
         return few.iter().any(|span| many.iter().fold(false, |is, other| is | (span == other)));
     }
-    // The spans of the last place need not be remembered.
-    places.sort_unstable_by_key(|(_, spans)| spans.len());
+    // Put the largest fragment last, because its spans need not be hashed.
+    fragments.sort_unstable_by_key(|(_, spans)| spans.len());
     seen.clear();
     // After a huge trace, clearing would be slow for all the others.
     seen.shrink_to(1024);
-    places.windows(2).any(|pair| {
+    fragments.windows(2).any(|pair| {
         seen.extend(pair[0].1.iter().copied().map(u32::from_ne_bytes));
         pair[1].1.iter().any(|span| seen.contains(&u32::from_ne_bytes(*span)))
     })

@@ -9,13 +9,13 @@ use crate::QueryError;
 /// Beyond this size, the pending counts of a comparison are added up.
 const PENDING_BYTES_MAX: usize = 16 << 20;
 
-/// Aggregated spans, with some of them as examples.
+/// Aggregated spans and their exemplars.
 #[derive(Debug, Clone)]
 pub(super) struct SpanAggregates {
     pub(super) tally: SeriesAccumulator,
-    /// Counts of a comparison that are not in the tally yet.
+    /// Counts of a comparison that are not in the accumulator yet.
     pub(super) pending: PendingComparisons,
-    pub(super) examples: ExemplarSampler,
+    pub(super) exemplars: ExemplarSampler,
 }
 
 impl SpanAggregates {
@@ -23,7 +23,7 @@ impl SpanAggregates {
         SpanAggregates {
             tally: plan.new_accumulator(),
             pending: PendingComparisons::default(),
-            examples: ExemplarSampler::empty(),
+            exemplars: ExemplarSampler::empty(),
         }
     }
 
@@ -32,7 +32,7 @@ impl SpanAggregates {
         plan: &MetricsPlan,
         other: SpanAggregates,
     ) -> Result<(), QueryError> {
-        self.examples.merge(other.examples);
+        self.exemplars.merge(other.exemplars);
         self.tally.merge(other.tally)?;
         self.pending.merge(other.pending);
         if self.pending.bytes() > PENDING_BYTES_MAX {
@@ -42,7 +42,7 @@ impl SpanAggregates {
         Ok(())
     }
 
-    /// Moves all pending counts into the tally.
+    /// Moves all pending counts into the accumulator.
     pub(super) fn add_pending(&mut self, plan: &MetricsPlan) -> Result<(), QueryError> {
         for source in std::mem::take(&mut self.pending).into_sources() {
             source.add_to(&mut self.tally)?;

@@ -5,13 +5,13 @@ use crate::search::trace_match::TraceEvalError;
 
 /// Why a trace could not be counted.
 pub(super) enum MetricsEvalError {
-    Judge(TraceEvalError),
+    Evaluate(TraceEvalError),
     /// A limit of the query was exceeded.
     Query(QueryError),
 }
 
 impl<E: Into<TraceEvalError>> From<E> for MetricsEvalError {
     fn from(error: E) -> MetricsEvalError {
-        MetricsEvalError::Judge(error.into())
+        MetricsEvalError::Evaluate(error.into())
     }
 }

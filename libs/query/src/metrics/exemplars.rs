@@ -1,6 +1,5 @@
-//! Chooses example spans for series that are worth opening: slow, failed and ordinary ones from
-//! every part of the time range. The choice does not depend on the order in which partial results
-//! are merged.
+//! Chooses exemplars that are worth opening: slow, failed and ordinary spans from every bucket of
+//! the time range. The choice does not depend on the order in which partial results are merged.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, LazyLock};
@@ -19,20 +18,19 @@ use super::plan::MetricsPlan;
 use crate::eval::trace_view::status_from_code;
 use crate::select::RowIndex;
 
-/// Number of rows of a source that are considered. Looking at more would take longer than the
-/// counting itself.
-const LOOKED_AT: usize = 512;
+/// Number of rows of a source that are sampled. More would take longer than the counting itself.
+const SAMPLE_ROWS: usize = 512;
 
-/// The same for each part of the time range that a large source covers.
-const LOOKED_AT_PER_PART: usize = 32;
+/// Number of rows sampled for each time bucket that a large source covers.
+const SAMPLE_ROWS_PER_BUCKET: usize = 32;
 
 /// Divides the sample size for failed spans, because any of them makes a good exemplar.
-const FEWER_FAILED: usize = 4;
+const FAILED_SAMPLE_DIVISOR: usize = 4;
 
-/// The columns of a source with at most this many rows are quickly read.
+/// Up to this many rows, reading all columns of a source is cheap.
 const SMALL_ROWS_MAX: u32 = 16_384;
 
-/// What a span is an example of.
+/// Why a span is chosen as an exemplar.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum ExemplarKind {
     Slow,
@@ -40,24 +38,25 @@ enum ExemplarKind {
     Ordinary,
 }
 
-const SORTS: [ExemplarKind; 3] = [ExemplarKind::Slow, ExemplarKind::Failed, ExemplarKind::Ordinary];
+const EXEMPLAR_KINDS: [ExemplarKind; 3] =
+    [ExemplarKind::Slow, ExemplarKind::Failed, ExemplarKind::Ordinary];
 
 /// The properties that spans are chosen by.
 #[derive(Debug, Clone, Copy)]
 struct ExemplarFeatures {
     duration: u64,
     failed: bool,
-    /// A random number that stays the same for the same span.
+    /// A random number that is stable for a given span.
     any: u64,
 }
 
-/// Ranks examples of the same sort; the highest wins.
+/// Ranks exemplars of the same kind; the highest wins.
 type ExemplarScore = (u64, u64);
 
 impl ExemplarFeatures {
-    /// `None` if the span is not an example of this sort.
-    fn score(self, sort: ExemplarKind) -> Option<ExemplarScore> {
-        match sort {
+    /// `None` if the span does not qualify for this kind.
+    fn score(self, kind: ExemplarKind) -> Option<ExemplarScore> {
+        match kind {
             ExemplarKind::Failed if !self.failed => None,
             ExemplarKind::Slow | ExemplarKind::Failed => Some((self.duration, self.any)),
             ExemplarKind::Ordinary => Some((self.any, 0)),
@@ -65,28 +64,27 @@ impl ExemplarFeatures {
     }
 }
 
-/// The best example of each sort in every part of the time range.
+/// The best exemplar of each kind in every time bucket.
 #[derive(Debug, Clone)]
 struct ExemplarBuckets<T>(BTreeMap<(usize, ExemplarKind), (ExemplarScore, T)>);
 
 impl<T: Clone> ExemplarBuckets<T> {
-    fn offer(&mut self, part: usize, merits: ExemplarFeatures, what: &T) {
-        for sort in SORTS {
-            let Some(rank) = merits.score(sort) else { continue };
-            let known = self.0.get(&(part, sort));
-            if known.is_none_or(|(known, _)| rank > *known) {
-                self.0.insert((part, sort), (rank, what.clone()));
+    fn offer(&mut self, part: usize, features: ExemplarFeatures, candidate: &T) {
+        for kind in EXEMPLAR_KINDS {
+            let Some(rank) = features.score(kind) else { continue };
+            let current = self.0.get(&(part, kind));
+            if current.is_none_or(|(current, _)| rank > *current) {
+                self.0.insert((part, kind), (rank, candidate.clone()));
             }
         }
     }
 }
 
-/// The number of parts of the time range, which depends on how many examples are requested.
+/// The number of time buckets, which depends on how many exemplars are requested.
 fn bucket_count(plan: &MetricsPlan) -> usize {
-    (plan.exemplars() / SORTS.len()).clamp(1, plan.grid().count() as usize)
+    (plan.exemplars() / EXEMPLAR_KINDS.len()).clamp(1, plan.grid().count() as usize)
 }
 
-/// The part of the time range that a step belongs to.
 fn bucket_for_step(plan: &MetricsPlan, step: u32) -> usize {
     let part = u64::from(step) * bucket_count(plan) as u64 / u64::from(plan.grid().count());
     usize::try_from(part).unwrap_or(0)
@@ -115,18 +113,18 @@ impl ExemplarSampler {
         ExemplarSampler(ExemplarBuckets(BTreeMap::new()))
     }
 
-    /// Keeps the span if it is better than the current example.
-    pub(super) fn offer(&mut self, plan: &MetricsPlan, example: &ExemplarCandidate) {
-        let step = plan.grid().step_at(example.start);
+    /// Keeps the span if it is better than the current exemplar.
+    pub(super) fn offer(&mut self, plan: &MetricsPlan, exemplar: &ExemplarCandidate) {
+        let step = plan.grid().step_at(exemplar.start);
         if step != NO_STEP && plan.exemplars() > 0 {
-            let ExemplarCandidate { duration, status, span, .. } = *example;
+            let ExemplarCandidate { duration, status, span, .. } = *exemplar;
             // Span IDs are random.
-            let merits = ExemplarFeatures {
+            let features = ExemplarFeatures {
                 duration,
                 failed: status == status::ERROR,
                 any: u64::from_be_bytes(span),
             };
-            self.0.offer(bucket_for_step(plan, step), merits, example);
+            self.0.offer(bucket_for_step(plan, step), features, exemplar);
         }
     }
 
@@ -135,18 +133,18 @@ impl ExemplarSampler {
             *self = other;
             return;
         }
-        for (place, (rank, example)) in other.0.0 {
-            if self.0.0.get(&place).is_none_or(|(known, _)| rank > *known) {
-                self.0.0.insert(place, (rank, example));
+        for (key, (rank, exemplar)) in other.0.0 {
+            if self.0.0.get(&key).is_none_or(|(current, _)| rank > *current) {
+                self.0.0.insert(key, (rank, exemplar));
             }
         }
     }
 
-    /// Returns each span once, even if it was chosen for several sorts.
-    pub(super) fn into_each(self) -> impl Iterator<Item = ExemplarCandidate> {
+    /// Returns each span once, even if it was chosen for several kinds.
+    pub(super) fn into_exemplars(self) -> impl Iterator<Item = ExemplarCandidate> {
         let mut seen = BTreeSet::new();
-        let examples = self.0.0.into_values().map(|(_, example)| example);
-        examples.filter(move |example| seen.insert((example.trace, example.span)))
+        let exemplars = self.0.0.into_values().map(|(_, exemplar)| exemplar);
+        exemplars.filter(move |exemplar| seen.insert((exemplar.trace, exemplar.span)))
     }
 }
 
@@ -170,9 +168,9 @@ impl ExemplarCandidate {
     }
 }
 
-/// Indices of the rows that examples are chosen from: some of all rows, and some of the failed
-/// ones.
-pub(super) fn sample(
+/// Positions of the rows that exemplars are chosen from: a sample of all rows, and one of the
+/// failed rows.
+pub(super) fn sample_rows(
     index: &impl RowIndex,
     plan: &MetricsPlan,
     rows: SelectedRows<'_>,
@@ -181,64 +179,71 @@ pub(super) fn sample(
         return Vec::new();
     }
     // Rows are ordered by random IDs, so taking every nth one is a fair sample.
-    let every_nth = |wanted: usize| {
-        Vec::from_iter((0..rows.rows.len()).step_by((rows.rows.len() / wanted).max(1)))
+    let every_nth = |count_max: usize| {
+        Vec::from_iter((0..rows.rows.len()).step_by((rows.rows.len() / count_max).max(1)))
     };
     let shortlists = !plan.reads_columns() && index.row_count() > SMALL_ROWS_MAX;
     let counts_errors = plan.selects_errors() && plan.value_field().is_none();
     if shortlists && counts_errors {
-        return one_per_bucket(plan, rows, &every_nth(LOOKED_AT / FEWER_FAILED));
+        return pick_one_per_bucket(plan, rows, &every_nth(SAMPLE_ROWS / FAILED_SAMPLE_DIVISOR));
     }
-    let wanted = sample_size(index, plan);
+    let count_max = sample_size(index, plan);
     let mut samples = match plan.selects_errors() {
-        true if counts_errors => [every_nth(wanted / FEWER_FAILED), Vec::new()],
-        true => [every_nth(wanted), Vec::new()],
-        false => [every_nth(wanted), sample_failed_rows(index, rows.rows, wanted / FEWER_FAILED)],
+        true if counts_errors => [every_nth(count_max / FAILED_SAMPLE_DIVISOR), Vec::new()],
+        true => [every_nth(count_max), Vec::new()],
+        false => [
+            every_nth(count_max),
+            sample_failed_rows(index, rows.rows, count_max / FAILED_SAMPLE_DIVISOR),
+        ],
     };
     if shortlists {
         samples = samples.map(|sample| match plan.value_field() {
-            None => shortlist(plan, rows, sample),
+            None => shortlist_by_traces(plan, rows, sample),
             _ if plan.uses_quantized_durations() => shortlist_by_spans(plan, rows, &sample),
             _ => sample,
         });
     }
-    let mut places = samples.concat();
-    places.sort_unstable();
-    places.dedup();
-    places
+    let mut positions = samples.concat();
+    positions.sort_unstable();
+    positions.dedup();
+    positions
 }
 
-/// How many rows of a source are considered. A few of its traces show how many parts it covers.
+/// How many rows of a source to sample. A few of its traces show how many time buckets it covers.
 fn sample_size(index: &impl RowIndex, plan: &MetricsPlan) -> usize {
     if index.row_count() <= SMALL_ROWS_MAX {
-        return LOOKED_AT;
+        return SAMPLE_ROWS;
     }
-    let (traces, probes) = (index.trace_count(), LOOKED_AT / LOOKED_AT_PER_PART);
+    let (traces, probes) = (index.trace_count(), SAMPLE_ROWS / SAMPLE_ROWS_PER_BUCKET);
     let some = (0..traces).step_by((traces as usize / probes).max(1));
     let steps =
         some.filter_map(|at| index.candidate(at)).map(|trace| plan.grid().step_at(trace.start.0));
     let parts = steps.map(|step| (step != NO_STEP).then(|| bucket_for_step(plan, step)));
     // If some traces are outside of the time range, so is a part of the sample.
     let parts: Option<BTreeSet<usize>> = parts.collect();
-    parts.map_or(probes, |parts| parts.len().clamp(1, probes)) * LOOKED_AT_PER_PART
+    parts.map_or(probes, |parts| parts.len().clamp(1, probes)) * SAMPLE_ROWS_PER_BUCKET
 }
 
-/// Picks one failed span from the sample for each part of the time range.
-fn one_per_bucket(plan: &MetricsPlan, rows: SelectedRows<'_>, sample: &[usize]) -> Vec<usize> {
+/// Picks one failed span from the sample for each time bucket.
+fn pick_one_per_bucket(plan: &MetricsPlan, rows: SelectedRows<'_>, sample: &[usize]) -> Vec<usize> {
     let sampled: Vec<u32> = sample.iter().map(|at| rows.rows[*at]).collect();
     let steps = rows.columns.steps(&sampled, plan.grid()).into_iter().zip(sample);
     let mut firsts = vec![None; bucket_count(plan)];
     for (step, at) in steps.filter(|(step, _)| *step != NO_STEP) {
         firsts[bucket_for_step(plan, step)].get_or_insert(*at);
     }
-    let mut places = Vec::from_iter(firsts.into_iter().flatten());
-    places.sort_unstable();
-    places
+    let mut positions = Vec::from_iter(firsts.into_iter().flatten());
+    positions.sort_unstable();
+    positions
 }
 
-/// Reduces a sample to the first and the slowest trace of each part of the time range. The whole
-/// sample would need all columns of a block, which the count itself does not.
-fn shortlist(plan: &MetricsPlan, rows: SelectedRows<'_>, sample: Vec<usize>) -> Vec<usize> {
+/// Reduces a sample to the first and the slowest trace of each time bucket. The whole sample would
+/// need all columns of a block, which the count itself does not.
+fn shortlist_by_traces(
+    plan: &MetricsPlan,
+    rows: SelectedRows<'_>,
+    sample: Vec<usize>,
+) -> Vec<usize> {
     let sampled: Vec<u32> = sample.iter().map(|at| rows.rows[*at]).collect();
     let Some(periods) = rows.columns.trace_periods(&sampled) else { return sample };
     let grid = plan.grid();
@@ -247,20 +252,19 @@ fn shortlist(plan: &MetricsPlan, rows: SelectedRows<'_>, sample: Vec<usize>) -> 
             if end > grid.after() { grid.step_at(start.max(grid.after() + 1)) } else { NO_STEP };
         (step, end - start, at)
     });
-    first_and_slowest(plan, ranked)
+    pick_first_and_slowest(plan, ranked)
 }
 
-/// The same by the durations of spans, for queries that read them anyway.
+/// Like [`shortlist_by_traces`], but by span durations, for queries that read them anyway.
 fn shortlist_by_spans(plan: &MetricsPlan, rows: SelectedRows<'_>, sample: &[usize]) -> Vec<usize> {
     let sampled: Vec<u32> = sample.iter().map(|at| rows.rows[*at]).collect();
     let steps = rows.columns.steps(&sampled, plan.grid()).into_iter();
     let ranked = steps.zip(rows.columns.rough_durations(&sampled)).zip(sample);
-    first_and_slowest(plan, ranked.map(|((step, duration), at)| (step, duration, *at)))
+    pick_first_and_slowest(plan, ranked.map(|((step, duration), at)| (step, duration, *at)))
 }
 
-/// Takes the step, the duration and the index of some rows, and returns two indices for each part
-/// of the time range.
-fn first_and_slowest<D: Ord + Copy>(
+/// Given the step, duration and position of some rows, returns two positions for each time bucket.
+fn pick_first_and_slowest<D: Ord + Copy>(
     plan: &MetricsPlan,
     rows: impl Iterator<Item = (u32, D, usize)>,
 ) -> Vec<usize> {
@@ -272,37 +276,37 @@ fn first_and_slowest<D: Ord + Copy>(
     parts.into_iter().flatten().flat_map(|(first, (_, slowest))| [first, slowest]).collect()
 }
 
-/// Chooses examples from a sample of the rows. `steps` has an entry for each row, [`NO_STEP`] if it
-/// does not count. `describe` returns the value and the group of the row at an index.
+/// Chooses exemplars from a sample of the rows. `steps` has an entry for each row, [`NO_STEP`] if
+/// it does not count. `value_and_group` returns the value and the group of the row at an index.
 pub(super) fn choose_exemplars(
     index: &impl RowIndex,
     plan: &MetricsPlan,
     sample: SelectedRows<'_>,
     steps: &[u32],
-    describe: impl Fn(usize) -> (f64, Vec<LabelValue>),
+    value_and_group: impl Fn(usize) -> (f64, Vec<LabelValue>),
 ) -> ExemplarSampler {
-    let mut examples = ExemplarSampler::empty();
+    let mut exemplars = ExemplarSampler::empty();
     if plan.exemplars() == 0 {
-        return examples;
+        return exemplars;
     }
     let SelectedRows { columns, rows, .. } = sample;
     let (durations, statuses) = (columns.durations(rows), columns.statuses(rows));
     // Find the winners first: describing every row would be wasted work.
-    let mut best: Vec<[Option<(ExemplarScore, usize)>; SORTS.len()]> = Vec::new();
+    let mut best: Vec<[Option<(ExemplarScore, usize)>; EXEMPLAR_KINDS.len()]> = Vec::new();
     let facts = durations.iter().zip(&statuses).zip(steps);
     for ((at, row), ((duration, code), step)) in rows.iter().enumerate().zip(facts) {
         if *step != NO_STEP {
             let any = u64::from(*row).wrapping_mul(0x9e37_79b9_7f4a_7c15);
             let failed = *code == status::ERROR.cast_unsigned();
-            let (part, merits) = (
+            let (part, features) = (
                 bucket_for_step(plan, *step),
                 ExemplarFeatures { duration: *duration, failed, any },
             );
             if part >= best.len() {
-                best.resize(part + 1, [None; SORTS.len()]);
+                best.resize(part + 1, [None; EXEMPLAR_KINDS.len()]);
             }
-            for (known, sort) in best[part].iter_mut().zip(SORTS) {
-                *known = merits.score(sort).map(|rank| (rank, at)).max(*known);
+            for (current, kind) in best[part].iter_mut().zip(EXEMPLAR_KINDS) {
+                *current = features.score(kind).map(|rank| (rank, at)).max(*current);
             }
         }
     }
@@ -313,9 +317,9 @@ pub(super) fn choose_exemplars(
         else {
             continue;
         };
-        let (value, group) = describe(at);
+        let (value, group) = value_and_group(at);
         let resource = columns.resources(&[row]).first().copied().unwrap_or(u32::MAX);
-        let example = ExemplarCandidate {
+        let exemplar = ExemplarCandidate {
             trace,
             span,
             start,
@@ -328,12 +332,12 @@ pub(super) fn choose_exemplars(
                 _ => Arc::default(),
             },
         };
-        examples.offer(plan, &example);
+        exemplars.offer(plan, &exemplar);
     }
-    examples
+    exemplars
 }
 
-pub(super) const fn has_failed() -> FieldCondition {
+pub(super) const fn error_status_condition() -> FieldCondition {
     FieldCondition {
         field: ScopedField::Intrinsic(Intrinsic::Status),
         test: ValuePredicate::Equals(Static::Status(SpanStatus::Error)),
@@ -341,14 +345,14 @@ pub(super) const fn has_failed() -> FieldCondition {
 }
 
 /// Indices of some failed spans among the rows.
-fn sample_failed_rows(index: &impl RowIndex, rows: &[u32], wanted: usize) -> Vec<usize> {
-    // A query must not fail just because there are no examples.
-    let Ok(found) = index.lookup(&has_failed()) else { return Vec::new() };
+fn sample_failed_rows(index: &impl RowIndex, rows: &[u32], count_max: usize) -> Vec<usize> {
+    // A query must not fail just because its exemplars cannot be read.
+    let Ok(found) = index.lookup(&error_status_condition()) else { return Vec::new() };
     let count = usize::try_from(found.rows.len()).unwrap_or(usize::MAX);
-    let some = found.rows.iter().step_by((count / wanted).max(1));
-    let place = |row: u32| match rows.get(row as usize) {
+    let some = found.rows.iter().step_by((count / count_max).max(1));
+    let position = |row: u32| match rows.get(row as usize) {
         Some(there) if *there == row => Some(row as usize),
         _ => rows.binary_search(&row).ok(),
     };
-    some.filter_map(place).collect()
+    some.filter_map(position).collect()
 }

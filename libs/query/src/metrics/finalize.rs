@@ -10,7 +10,7 @@ use clew_traceql::value::Static;
 use super::accumulator::{GroupKey, GroupSeries};
 use super::counts::SpanAggregates;
 use super::exemplars::ExemplarCandidate;
-use super::plan::{MetricsPlan, is_time};
+use super::plan::{MetricsPlan, is_duration};
 use super::{PartialMetrics, compare};
 use crate::QueryError;
 
@@ -53,44 +53,48 @@ impl PartialMetrics {
     pub fn finish(self, window: u64) -> Result<Vec<StepSeries>, QueryError> {
         let PartialMetrics {
             plan,
-            counts: SpanAggregates { mut tally, pending, examples: chosen },
+            counts: SpanAggregates { mut tally, pending, exemplars: chosen },
             ..
         } = self;
         let plan = &plan;
         if let Some(selected) = plan.compare_selection() {
-            pending.put_shown(selected, &mut tally)?;
+            pending.add_top_values(selected, &mut tally)?;
             return Ok(compare::finish(tally, selected, plan.grid().count()));
         }
-        let mut examples: BTreeMap<GroupKey, Vec<ExemplarCandidate>> = BTreeMap::new();
-        for example in chosen.into_each().take(plan.exemplars()) {
-            examples.entry(Arc::clone(&example.group)).or_default().push(example);
+        let mut exemplars: BTreeMap<GroupKey, Vec<ExemplarCandidate>> = BTreeMap::new();
+        for exemplar in chosen.into_exemplars().take(plan.exemplars()) {
+            exemplars.entry(Arc::clone(&exemplar.group)).or_default().push(exemplar);
         }
-        let mut lines: BTreeMap<GroupKey, GroupSeries> = tally.into_lines().collect();
+        let mut groups: BTreeMap<GroupKey, GroupSeries> = tally.into_groups().collect();
         let query = plan.query();
         let counts =
             matches!(query.function, MetricsFunction::Rate | MetricsFunction::CountOverTime);
-        if counts && query.by.is_empty() && lines.is_empty() {
+        if counts && query.by.is_empty() && groups.is_empty() {
             // Counting nothing gives zero, not an empty result.
-            lines.insert(Arc::from([]), GroupSeries::default());
+            groups.insert(Arc::from([]), GroupSeries::default());
         }
         let finish = SeriesFinalizer { plan, unit: unit_divisor(plan), window: seconds(window) };
-        let series = |(group, line): (GroupKey, GroupSeries)| {
-            let examples = examples.remove(&group).unwrap_or_default();
-            let mut series = finish.series(&group, line);
-            // If there are several quantiles, the last one shows the examples.
+        let series = |(group, group_series): (GroupKey, GroupSeries)| {
+            let exemplars = exemplars.remove(&group).unwrap_or_default();
+            let mut series = finish.series(&group, group_series);
+            // If there are several quantiles, the last one shows the exemplars.
             if let Some(last) = series.last_mut() {
-                let shown = examples.iter().map(|each| finish.exemplar(each, last)).collect();
+                let shown = exemplars.iter().map(|each| finish.exemplar(each, last)).collect();
                 last.exemplars = shown;
             }
             series
         };
-        Ok(lines.into_iter().flat_map(series).collect())
+        Ok(groups.into_iter().flat_map(series).collect())
     }
 }
 
 /// Measured values are divided by this before they are shown.
 fn unit_divisor(plan: &MetricsPlan) -> f64 {
-    if plan.value_field().is_some_and(|measured| is_time(&measured.field)) { NANOS } else { 1.0 }
+    if plan.value_field().is_some_and(|measured| is_duration(&measured.field)) {
+        NANOS
+    } else {
+        1.0
+    }
 }
 
 #[allow(clippy::cast_precision_loss, reason = "series are doubles")]
@@ -105,14 +109,14 @@ struct SeriesFinalizer<'a> {
 }
 
 impl SeriesFinalizer<'_> {
-    fn series(&self, group: &[LabelValue], line: GroupSeries) -> Vec<StepSeries> {
+    fn series(&self, group: &[LabelValue], group_series: GroupSeries) -> Vec<StepSeries> {
         let mut labels = self.labels(group);
         if let MetricsFunction::QuantileOverTime(_, shares) = &self.plan.query().function {
-            let mut steps: Vec<_> = line.sketch.into_steps().collect();
+            let mut steps: Vec<_> = group_series.sketch.into_steps().collect();
             let of_share = |share: &f64| {
                 let mut labels = labels.clone();
                 labels.push((Arc::from(QUANTILE_LABEL), LabelValue(Static::Float(*share))));
-                let mut values = self.no_values();
+                let mut values = self.nan_values();
                 for (step, distribution) in &mut steps {
                     if let Some(value) = values.get_mut(*step as usize) {
                         *value = distribution.quantile(*share) / self.unit;
@@ -126,26 +130,26 @@ impl SeriesFinalizer<'_> {
             let name = self.plan.query().function.name();
             labels.push((Arc::from(NAME_LABEL), LabelValue(Static::string(name))));
         }
-        vec![StepSeries { labels, values: self.values(&line), exemplars: Vec::new() }]
+        vec![StepSeries { labels, values: self.values(&group_series), exemplars: Vec::new() }]
     }
 
-    /// Functions that only count have no value per span, so the example gets the value of the
+    /// Functions that only count have no value per span, so the exemplar gets the value of the
     /// series.
-    fn exemplar(&self, example: &ExemplarCandidate, series: &StepSeries) -> Exemplar {
-        let step = self.plan.grid().step_at(example.start) as usize;
+    fn exemplar(&self, exemplar: &ExemplarCandidate, series: &StepSeries) -> Exemplar {
+        let step = self.plan.grid().step_at(exemplar.start) as usize;
         let of_series = series.values.get(step).copied().unwrap_or(0.0);
         let is_measured = self.plan.value_field().is_some();
-        example.to_exemplar(if is_measured { example.value / self.unit } else { of_series })
+        exemplar.to_exemplar(if is_measured { exemplar.value / self.unit } else { of_series })
     }
 
-    fn no_values(&self) -> Vec<f64> {
+    fn nan_values(&self) -> Vec<f64> {
         vec![f64::NAN; self.plan.grid().count() as usize]
     }
 
     #[allow(clippy::cast_precision_loss, reason = "series are doubles")]
-    fn values(&self, line: &GroupSeries) -> Vec<f64> {
+    fn values(&self, group_series: &GroupSeries) -> Vec<f64> {
         let function = &self.plan.query().function;
-        let (mut values, first) = (self.no_values(), line.first as usize);
+        let (mut values, first) = (self.nan_values(), group_series.first as usize);
         let divisor = match function {
             MetricsFunction::Rate => Some(self.window),
             MetricsFunction::CountOverTime
@@ -159,14 +163,15 @@ impl SeriesFinalizer<'_> {
         };
         if let Some(divisor) = divisor {
             values.fill(0.0);
-            let places = values.iter_mut().skip(first).zip(&line.counts);
-            places.for_each(|(place, count)| *place = *count as f64 / divisor);
+            let slots = values.iter_mut().skip(first).zip(&group_series.counts);
+            slots.for_each(|(slot, count)| *slot = *count as f64 / divisor);
             return values;
         }
         let is_mean = matches!(function, MetricsFunction::AvgOverTime(_));
-        let steps = values.iter_mut().skip(first).zip(&line.counts).zip(&line.values);
-        for ((place, count), value) in steps.filter(|((_, count), _)| **count > 0) {
-            *place = value / self.unit / if is_mean { *count as f64 } else { 1.0 };
+        let steps =
+            values.iter_mut().skip(first).zip(&group_series.counts).zip(&group_series.values);
+        for ((slot, count), value) in steps.filter(|((_, count), _)| **count > 0) {
+            *slot = value / self.unit / if is_mean { *count as f64 } else { 1.0 };
         }
         values
     }

@@ -19,11 +19,11 @@ use crate::QueryError;
 use crate::eval::pipeline::CompiledPipeline;
 use crate::eval::sample_weights::{SampleWeightSource, SampleWeights};
 use crate::eval::trace_view::SpanRef;
-use crate::plan::plain_filter;
+use crate::plan::as_single_filter;
 use crate::select::candidates::{TimeRange, TraceSelection};
 use crate::split::split_set::{SplitSet, decode_ids, encode_ids};
 
-/// Rollups also have totals per hour.
+/// Minutes per hour. Rollups also store hourly totals.
 const HOUR: u32 = 60;
 
 /// A field that spans are grouped by or that is measured.
@@ -59,33 +59,33 @@ pub struct MetricsPlan {
     compiled: Arc<CompiledMetricsQuery>,
     selection: Arc<TraceSelection>,
     /// Traces whose spans are counted where they are stored, and whose span IDs are reported.
-    told: SplitSet,
+    reported_traces: SplitSet,
 }
 
 #[derive(Debug)]
 struct CompiledMetricsQuery {
     pipeline: Arc<CompiledPipeline>,
-    /// Whether the pipeline is a single filter, which judges every span on its own.
-    alone: bool,
-    /// Whether a span counts the same whatever the rest of its trace contains.
+    /// Whether the pipeline is a single filter, which evaluates every span on its own.
+    single_filter: bool,
+    /// Whether a span's contribution is independent of the rest of its trace.
     local: bool,
     query: MetricsQuery,
     by: Vec<MetricsField>,
     measured: Option<MetricsField>,
     selected: Option<CompareSelection>,
     /// The part of a block's rollup that answers the query, if one does.
-    of_rollups: Option<RollupSelection>,
+    rollup_selection: Option<RollupSelection>,
     /// Whether the filter is just `status = error`.
     selects_errors: bool,
     grid: StepGrid,
     bounds: SeriesLimits,
     exemplars: usize,
     as_stored: bool,
-    senders: SampleWeightSource,
+    weight_source: SampleWeightSource,
 }
 
 impl MetricsPlan {
-    /// Parses and compiles the request, including the set F. Its series may have `samples_max`
+    /// Parses and compiles the request, including the split set. Its series may have `samples_max`
     /// values.
     ///
     /// # Errors
@@ -108,13 +108,13 @@ impl MetricsPlan {
         let pipeline = Arc::new(CompiledPipeline::new(&query.pipeline));
         let selection = Arc::new(selection(&pipeline, grid, SplitSet::default()));
         let selected = CompareSelection::from_function(&query.function);
-        let alone = plain_filter(&query.pipeline);
+        let single_filter = as_single_filter(&query.pipeline);
         let mut fields = query.by.iter().chain(query.function.field());
         let filtered_alone =
-            alone.is_some_and(is_local) && compare_filter(&query.function).all(is_local);
+            single_filter.is_some_and(is_local) && compare_filter(&query.function).all(is_local);
         let compiled = Arc::new(CompiledMetricsQuery {
-            alone: alone.is_some(),
-            local: filtered_alone && fields.all(is_of_span),
+            single_filter: single_filter.is_some(),
+            local: filtered_alone && fields.all(is_span_level),
             by: query.by.iter().map(MetricsField::new).collect(),
             measured: query.function.field().map(MetricsField::new),
             bounds: SeriesLimits {
@@ -126,17 +126,18 @@ impl MetricsPlan {
                 cells: samples_max,
             },
             selected,
-            of_rollups: rollup_part(alone, &query.by, &query.function, grid)
+            rollup_selection: select_rollup(single_filter, &query.by, &query.function, grid)
                 .filter(|_| request.exemplars == 0 && !request.as_stored),
-            selects_errors: alone.is_some_and(|filter| filter.to_string() == "status = error"),
+            selects_errors: single_filter
+                .is_some_and(|filter| filter.to_string() == "status = error"),
             as_stored: request.as_stored,
-            senders: SampleWeightSource::with_attribute(&request.weight_attribute),
+            weight_source: SampleWeightSource::with_attribute(&request.weight_attribute),
             exemplars: usize::try_from(request.exemplars).unwrap_or(usize::MAX),
             query: *query,
             pipeline,
             grid,
         });
-        let plan = MetricsPlan { compiled, selection, told: SplitSet::default() };
+        let plan = MetricsPlan { compiled, selection, reported_traces: SplitSet::default() };
         let split = decode_ids(&request.split_ids)?;
         Ok(if request.counts_split {
             plan.reporting_span_ids(split)
@@ -145,24 +146,24 @@ impl MetricsPlan {
         })
     }
 
-    /// The same query without the traces in a set, which is known only after the cut.
+    /// The same query without the traces of the split set, which is known only after the cut.
     #[must_use]
     pub fn with_split(&self, ids: impl IntoIterator<Item = TraceId>) -> MetricsPlan {
         let split = ids.into_iter().collect();
         let selection =
             Arc::new(TraceSelection { split, ..TraceSelection::clone(&self.selection) });
-        MetricsPlan { selection, told: SplitSet::default(), ..self.clone() }
+        MetricsPlan { selection, reported_traces: SplitSet::default(), ..self.clone() }
     }
 
     /// The same query for all traces, but reporting the span IDs of those in the set. Only for
     /// queries that [count spans one by one](MetricsPlan::is_local).
     #[must_use]
     pub fn reporting_span_ids(&self, ids: impl IntoIterator<Item = TraceId>) -> MetricsPlan {
-        MetricsPlan { told: ids.into_iter().collect(), ..self.with_split([]) }
+        MetricsPlan { reported_traces: ids.into_iter().collect(), ..self.with_split([]) }
     }
 
-    /// Whether a span counts the same whatever the rest of its trace contains, so that the parts of
-    /// a trace can be counted where they are stored.
+    /// Whether a span's contribution is independent of the rest of its trace, so that fragments can
+    /// be counted where they are stored.
     pub fn is_local(&self) -> bool {
         self.compiled.local
     }
@@ -174,8 +175,8 @@ impl MetricsPlan {
 
     /// Adapts the request that the plan was made from to the plan's current set of split traces.
     pub fn request(&self, request: &MetricsRequest) -> MetricsRequest {
-        let counts_split = !self.told.is_empty();
-        let split = if counts_split { &self.told } else { &self.selection.split };
+        let counts_split = !self.reported_traces.is_empty();
+        let split = if counts_split { &self.reported_traces } else { &self.selection.split };
         MetricsRequest {
             split_ids: encode_ids(split.ids()).into(),
             counts_split,
@@ -185,14 +186,15 @@ impl MetricsPlan {
 
     /// The part of a block's rollup that answers the query, if one does.
     pub(crate) fn rollup_selection(&self) -> Option<&RollupSelection> {
-        self.compiled.of_rollups.as_ref()
+        self.compiled.rollup_selection.as_ref()
     }
 
     pub(super) fn selects_errors(&self) -> bool {
         self.compiled.selects_errors
     }
 
-    /// Whether the query needs more of all selected spans than the narrow columns of a block.
+    /// Whether the query reads wide columns of a block for all selected spans, as opposed to only
+    /// the narrow ones.
     pub(super) fn reads_columns(&self) -> bool {
         let is_wide =
             |of: &MetricsField| of.is_column() && matches!(of.field, FieldRef::Intrinsic { .. });
@@ -228,7 +230,7 @@ impl MetricsPlan {
     }
 
     pub(crate) fn reported_traces(&self) -> &SplitSet {
-        &self.told
+        &self.reported_traces
     }
 
     /// Whether no span can match, so that no source has to be read.
@@ -236,9 +238,9 @@ impl MetricsPlan {
         self.compiled.pipeline.is_never()
     }
 
-    /// Whether every span is judged on its own, so that only spans in the time range matter.
+    /// Whether every span is evaluated on its own, so that only spans in the time range matter.
     pub fn is_single_filter(&self) -> bool {
-        self.compiled.alone
+        self.compiled.single_filter
     }
 
     pub(crate) fn pipeline(&self) -> &CompiledPipeline {
@@ -270,24 +272,23 @@ impl MetricsPlan {
         &self.compiled.grid
     }
 
-    /// Whether a span counts once, even if it stands for others that were thinned out.
+    /// Whether every span counts once, regardless of its sample weight.
     pub(super) fn is_as_stored(&self) -> bool {
         self.compiled.as_stored
     }
 
-    /// Where spans say how many they stand for.
     pub(crate) fn weight_source(&self) -> &SampleWeightSource {
-        &self.compiled.senders
+        &self.compiled.weight_source
     }
 
-    /// Whether some spans may count several times. `first` is one of the rows, if there are any.
+    /// Whether some spans may have a weight above 1. `first` is one of the rows, if there are any.
     pub(super) fn is_weighted(&self, columns: &dyn RowColumns, first: &[u32]) -> bool {
-        let of_senders = || columns.has_sender_weights(self.weight_source().attribute());
-        !self.is_as_stored() && (!columns.weights(first).is_empty() || of_senders())
+        let sampling_weights = || columns.has_sender_weights(self.weight_source().attribute());
+        !self.is_as_stored() && (!columns.weights(first).is_empty() || sampling_weights())
     }
 
-    /// How many spans each row stands for (empty if each stands for itself alone), and the rows for
-    /// which only the decoded span tells. `rows` are in ascending order.
+    /// The weight of each row (empty if all are 1), and the rows whose weight is known only after
+    /// decoding. `rows` are in ascending order.
     pub(super) fn weights(
         &self,
         columns: &dyn RowColumns,
@@ -302,21 +303,22 @@ impl MetricsPlan {
             return Ok((stored, unknown));
         }
         let stored = stored.into_iter().chain(std::iter::repeat(1));
-        let of_senders = weights.into_iter().zip(columns.starts(rows));
-        let of_senders = of_senders.map(|(weight, start)| round_weight(weight, start));
-        Ok((of_senders.zip(stored).map(|(a, b)| a.saturating_mul(b)).collect(), unknown))
+        let sampling_weights = weights.into_iter().zip(columns.starts(rows));
+        let sampling_weights = sampling_weights.map(|(weight, start)| round_weight(weight, start));
+        Ok((sampling_weights.zip(stored).map(|(a, b)| a.saturating_mul(b)).collect(), unknown))
     }
 
-    /// How often a span counts whose trace stands for `weight` stored ones.
+    /// The total weight of a span, given the downsampling `weight` of its trace.
     pub(super) fn span_weight(&self, span: &SpanRef<'_, '_>, weight: u64) -> u64 {
         if self.is_as_stored() {
             return 1;
         }
-        let of_sender = round_weight(self.weight_source().span_weight(span), span.period().start);
-        of_sender.saturating_mul(weight)
+        let sampling_weight =
+            round_weight(self.weight_source().span_weight(span), span.period().start);
+        sampling_weight.saturating_mul(weight)
     }
 
-    /// Maximum number of examples.
+    /// Maximum number of exemplars.
     pub(super) fn exemplars(&self) -> usize {
         self.compiled.exemplars
     }
@@ -349,7 +351,7 @@ impl MetricsPlan {
 }
 
 /// Whether the field is a duration in nanoseconds, which series show in seconds.
-pub(super) fn is_time(field: &FieldRef) -> bool {
+pub(super) fn is_duration(field: &FieldRef) -> bool {
     let FieldRef::Intrinsic { intrinsic, .. } = field else { return false };
     matches!(
         intrinsic,
@@ -366,7 +368,7 @@ fn compare_filter(function: &MetricsFunction) -> impl Iterator<Item = &FieldExpr
 }
 
 /// Whether the value of the field depends only on the span itself.
-fn is_of_span(field: &FieldRef) -> bool {
+fn is_span_level(field: &FieldRef) -> bool {
     match field {
         FieldRef::Attribute { parent, .. } => !parent,
         FieldRef::Intrinsic { intrinsic, .. } => !intrinsic.is_trace_level(),
@@ -374,13 +376,13 @@ fn is_of_span(field: &FieldRef) -> bool {
     }
 }
 
-/// Whether a filter can judge a span without the rest of its trace. The root test can: a root has
-/// no parent ID.
+/// Whether a filter can be evaluated on a span without the rest of its trace. That includes the
+/// root test, because a root has no parent ID.
 fn is_local(filter: &FieldExpr) -> bool {
     match filter {
         FieldExpr::Compare { op: CompareOp::Lt, left, right } if is_root_test(left, right) => true,
         FieldExpr::And(terms) | FieldExpr::Or(terms) => terms.iter().all(is_local),
-        other => other.fields().iter().all(is_of_span),
+        other => other.fields().iter().all(is_span_level),
     }
 }
 
@@ -397,7 +399,7 @@ fn is_root_test(left: &FieldExpr, right: &FieldExpr) -> bool {
 fn selection(pipeline: &Arc<CompiledPipeline>, grid: StepGrid, split: SplitSet) -> TraceSelection {
     TraceSelection {
         conditions: Vec::new(),
-        fragment: pipeline.condition().fragment(pipeline.filters()),
+        fragment: pipeline.condition().fragment_condition(pipeline.filters()),
         range: TimeRange {
             start: UnixNanos(grid.after().saturating_add(1)),
             end: UnixNanos(grid.until()),
@@ -412,19 +414,20 @@ fn selection(pipeline: &Arc<CompiledPipeline>, grid: StepGrid, split: SplitSet) 
 
 /// The part of a rollup that answers the query. `None` unless the query counts spans over whole
 /// minutes, by fields that rollups have.
-fn rollup_part(
+fn select_rollup(
     filter: Option<&FieldExpr>,
     by: &[FieldRef],
     function: &MetricsFunction,
     grid: StepGrid,
 ) -> Option<RollupSelection> {
     let counts = matches!(function, MetricsFunction::Rate | MetricsFunction::CountOverTime);
-    let is_known = filter?.fields().iter().all(is_known) && by.iter().all(is_known);
+    let is_rollup_field =
+        filter?.fields().iter().all(is_rollup_field) && by.iter().all(is_rollup_field);
     let is_whole = |nanos: u64, minutes: u32| {
         nanos.is_multiple_of(MINUTE_NANOS.saturating_mul(u64::from(minutes)))
     };
     let fits = |minutes| is_whole(grid.after(), minutes) && is_whole(grid.step(), minutes);
-    if !counts || !is_known || !fits(1) {
+    if !counts || !is_rollup_field || !fits(1) {
         return None;
     }
     let minute = |nanos: u64| Minute::try_from(nanos / MINUTE_NANOS).unwrap_or(Minute::MAX);
@@ -437,7 +440,7 @@ fn rollup_part(
 }
 
 /// Whether rollups have this field.
-fn is_known(field: &FieldRef) -> bool {
+fn is_rollup_field(field: &FieldRef) -> bool {
     match field {
         FieldRef::Attribute { parent: false, scope: Some(AttributeScope::Resource), name } => {
             &**name == SERVICE_NAME

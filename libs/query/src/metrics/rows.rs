@@ -15,15 +15,15 @@ use super::columns::{DictionaryColumn, SelectedRows, ValueInterner};
 use super::compare::compare_rows;
 use super::counted_spans::CountedSpanIds;
 use super::counts::SpanAggregates;
-use super::exemplars::{choose_exemplars, has_failed, sample};
+use super::exemplars::{choose_exemplars, error_status_condition, sample_rows};
 use super::plan::MetricsPlan;
 use super::sample_buffer::SampleBuffer;
 use super::scan::NarrowColumnScan;
 use super::sketch::Distribution;
 use crate::QueryError;
-use crate::select::{PassingRows, RowIndex, passing};
+use crate::select::{MatchingRows, RowIndex, matching_rows};
 
-/// Lists for this many rows stay in the caches of the CPU.
+/// Vectors for this many rows stay in the CPU cache.
 const BATCH_ROWS: usize = 1 << 16;
 
 /// With more cells than this per row, a table costs more than looking up the group of each row.
@@ -38,7 +38,7 @@ pub struct SourceMetrics {
     pub(super) counts: SpanAggregates,
     /// Ordinals of the traces that have to be decoded. None of their spans was counted.
     pub(super) undecided: Vec<u32>,
-    /// Traces in F with spans that may count.
+    /// Split traces with spans that may count.
     pub(super) split: Vec<TraceId>,
     pub(super) told: CountedSpanIds,
     /// Number of spans that were looked at.
@@ -51,11 +51,11 @@ pub(crate) fn aggregate_source(
     plan: &MetricsPlan,
     told: CountedSpanIds,
 ) -> Result<Result<SourceMetrics, QueryError>, BlockError> {
-    let found = passing(index, plan.selection(), plan.pipeline(), plan.is_single_filter())?;
-    let PassingRows { rows, set, all, mut undecided, split } = found;
+    let found = matching_rows(index, plan.selection(), plan.pipeline(), plan.is_single_filter())?;
+    let MatchingRows { rows, set, all, mut undecided, split } = found;
     let range = plan.selection().range;
     let inside = |split: &&crate::select::candidates::CandidateTrace| {
-        // A trace that is judged as a whole may need spans outside of the steps.
+        // A trace that is evaluated as a whole may need spans outside of the steps.
         !plan.is_single_filter() || range.overlaps(split.start, split.end)
     };
     let split = split.iter().filter(inside).map(|split| split.id).collect();
@@ -92,7 +92,7 @@ pub(crate) fn aggregate_source(
     Ok(Ok(SourceMetrics { counts, undecided, split, told, rows: count }))
 }
 
-/// Asks for the posting lists that the next pass will need, so that they are read together.
+/// Requests the postings that the next pass will need, so that they are read together.
 fn prefetch_postings(index: &impl RowIndex, plan: &MetricsPlan) -> Result<(), BlockError> {
     for of in plan.by().iter().chain(plan.value_field()) {
         let field = match &of.field {
@@ -107,7 +107,7 @@ fn prefetch_postings(index: &impl RowIndex, plan: &MetricsPlan) -> Result<(), Bl
         index.columns().values(&field, Some(&RowSet::new()), &mut |_, _| {})?;
     }
     if plan.exemplars() > 0 {
-        index.lookup(&has_failed())?;
+        index.lookup(&error_status_condition())?;
     }
     Ok(())
 }
@@ -131,21 +131,21 @@ fn count_rows(
     if plan.needs_only_columns() && !plan.is_weighted(rows.columns, first) {
         return count_in_batches(index, plan, rows, counts);
     }
-    let places = sample(index, plan, rows);
-    index.require(&Vec::from_iter(places.iter().map(|at| rows.rows[*at])));
+    let positions = sample_rows(index, plan, rows);
+    index.require(&Vec::from_iter(positions.iter().map(|at| rows.rows[*at])));
     if index.lacks_parts() {
         return Ok(Some(Ok(())));
     }
-    let Some(counting) = MetricsBatch::new(index, plan, rows)? else { return Ok(None) };
-    undecided.extend_from_slice(&counting.undecided);
+    let Some(metrics_batch) = MetricsBatch::new(index, plan, rows)? else { return Ok(None) };
+    undecided.extend_from_slice(&metrics_batch.undecided);
     if plan.exemplars() > 0 {
         let (sample, steps): (Vec<u32>, Vec<u32>) =
-            places.iter().map(|at| (rows.rows[*at], counting.steps[*at])).unzip();
+            positions.iter().map(|at| (rows.rows[*at], metrics_batch.steps[*at])).unzip();
         let sample = SelectedRows { rows: &sample, ..rows };
-        let describe = |at: usize| counting.describe(places[at]);
-        counts.examples = choose_exemplars(index, plan, sample, &steps, describe);
+        let value_and_group = |at: usize| metrics_batch.value_and_group(positions[at]);
+        counts.exemplars = choose_exemplars(index, plan, sample, &steps, value_and_group);
     }
-    Ok(Some(counting.count(&mut counts.tally)))
+    Ok(Some(metrics_batch.count(&mut counts.tally)))
 }
 
 /// Columns have every value here, so no trace remains undecided.
@@ -155,21 +155,22 @@ fn count_in_batches(
     rows: SelectedRows<'_>,
     counts: &mut SpanAggregates,
 ) -> Result<Option<Result<(), QueryError>>, BlockError> {
-    let sample: Vec<u32> = sample(index, plan, rows).into_iter().map(|at| rows.rows[at]).collect();
+    let sample: Vec<u32> =
+        sample_rows(index, plan, rows).into_iter().map(|at| rows.rows[at]).collect();
     index.require(&sample);
     if index.lacks_parts() {
         return Ok(Some(Ok(())));
     }
     let sample = SelectedRows { rows: &sample, ..rows };
     let Some(of_sample) = MetricsBatch::new(index, plan, sample)? else { return Ok(None) };
-    counts.examples =
-        choose_exemplars(index, plan, sample, &of_sample.steps, |at| of_sample.describe(at));
+    counts.exemplars =
+        choose_exemplars(index, plan, sample, &of_sample.steps, |at| of_sample.value_and_group(at));
     if let Some(scan) = NarrowColumnScan::try_new(plan, rows, &counts.tally) {
         return Ok(Some(scan.count(&mut counts.tally)));
     }
     for batch in rows.rows.chunks(BATCH_ROWS) {
-        let counting = MetricsBatch::new(index, plan, SelectedRows { rows: batch, ..rows })?;
-        match counting.map(|counting| counting.count(&mut counts.tally)) {
+        let metrics_batch = MetricsBatch::new(index, plan, SelectedRows { rows: batch, ..rows })?;
+        match metrics_batch.map(|metrics_batch| metrics_batch.count(&mut counts.tally)) {
             Some(Ok(())) => {}
             failed => return Ok(failed),
         }
@@ -184,7 +185,7 @@ struct MetricsBatch {
     /// Empty if the query measures no field.
     values: Vec<f64>,
     groups: RowGroups,
-    /// Number of spans that each row stands for. Empty if that is one for all.
+    /// The weight of each row. Empty if all are 1.
     weights: Vec<u64>,
     undecided: Vec<u32>,
 }
@@ -211,13 +212,13 @@ impl MetricsBatch {
         for by in plan.by() {
             let Some(mut column) = rows.dictionary_column(&by.field)? else { return Ok(None) };
             unknown.unite(&std::mem::take(&mut column.unknown));
-            groups.divide(column);
+            groups.split_by(column);
         }
         if plan.has_buckets() {
-            groups.divide(bucket_column(&values));
+            groups.split_by(bucket_column(&values));
         }
-        let (weights, untold) = plan.weights(rows.columns, rows.rows)?;
-        unknown.unite(&untold);
+        let (weights, unknown_weights) = plan.weights(rows.columns, rows.rows)?;
+        unknown.unite(&unknown_weights);
         let undecided = exclude_undecided(index, rows.rows, &unknown, &mut steps);
         Ok(Some(MetricsBatch { steps, values, groups, weights, undecided }))
     }
@@ -231,7 +232,7 @@ impl MetricsBatch {
         let cells =
             GroupStepCells::new(std::mem::take(&mut self.steps), &self.groups.codes, steps, size);
         match tally.fold() {
-            FoldOp::Sketch => self.distribute(&cells, tally),
+            FoldOp::Sketch => self.add_distributions(&cells, tally),
             fold => self.fold(&cells, fold, tally),
         }
     }
@@ -252,8 +253,8 @@ impl MetricsBatch {
         };
         let values = match fold {
             FoldOp::Count => Vec::new(),
-            _ => cells.fold(fold.identity(), |known, at| {
-                *known = fold.join(*known, fold.repeat(self.values[at], self.weight(at)));
+            _ => cells.fold(fold.identity(), |existing, at| {
+                *existing = fold.join(*existing, fold.repeat(self.values[at], self.weight(at)));
             }),
         };
         let mut values = values.chunks(cells.steps.len());
@@ -264,7 +265,7 @@ impl MetricsBatch {
         Ok(())
     }
 
-    fn distribute(
+    fn add_distributions(
         &self,
         cells: &GroupStepCells,
         tally: &mut SeriesAccumulator,
@@ -285,7 +286,7 @@ impl MetricsBatch {
     }
 
     /// The value and the group of the row at an index.
-    fn describe(&self, at: usize) -> (f64, Vec<LabelValue>) {
+    fn value_and_group(&self, at: usize) -> (f64, Vec<LabelValue>) {
         let group = self.groups.codes.get(at).copied().unwrap_or(0);
         let value = self.values.get(at).copied().unwrap_or(0.0);
         (value, self.groups.values(group as usize))
@@ -295,7 +296,7 @@ impl MetricsBatch {
     fn add_row_by_row(&self, tally: &mut SeriesAccumulator) -> Result<(), QueryError> {
         let inside = self.steps.iter().enumerate().filter(|(_, step)| **step != NO_STEP);
         for (at, step) in inside {
-            let (value, group) = self.describe(at);
+            let (value, group) = self.value_and_group(at);
             tally.add(&group, *step, value, self.weight(at))?;
         }
         Ok(())
@@ -326,18 +327,18 @@ impl RowGroups {
     }
 
     /// Subdivides every group by the values of another column.
-    fn divide(&mut self, column: DictionaryColumn) {
+    fn split_by(&mut self, column: DictionaryColumn) {
         if self.columns.is_empty() {
             self.parts = (0..).take(column.names.values.len()).map(|code| vec![code]).collect();
             self.codes = column.codes;
         } else {
-            let mut known: FxHashMap<(u32, u32), u32> = FxHashMap::default();
+            let mut existing: FxHashMap<(u32, u32), u32> = FxHashMap::default();
             let mut parts: Vec<Vec<u32>> = Vec::new();
             let mut last = ((u32::MAX, u32::MAX), 0);
             for (group, code) in self.codes.iter_mut().zip(column.codes) {
                 let pair = (*group, code);
                 if pair != last.0 {
-                    let number = *known.entry(pair).or_insert_with(|| {
+                    let number = *existing.entry(pair).or_insert_with(|| {
                         let mut part = self.parts[pair.0 as usize].clone();
                         part.push(code);
                         parts.push(part);
@@ -357,13 +358,13 @@ impl RowGroups {
 fn bucket_column(values: &[f64]) -> DictionaryColumn {
     let mut names = ValueInterner::default();
     let mut codes: Vec<u32> = values.iter().copied().map(bucket_exponent).collect();
-    let mut known = [u32::MAX; EXPONENTS];
+    let mut existing = [u32::MAX; EXPONENTS];
     for (code, value) in codes.iter_mut().zip(values) {
-        let known = &mut known[*code as usize % EXPONENTS];
-        if *known == u32::MAX {
-            *known = names.intern(&Static::Float(histogram_bucket(*value)));
+        let existing = &mut existing[*code as usize % EXPONENTS];
+        if *existing == u32::MAX {
+            *existing = names.intern(&Static::Float(histogram_bucket(*value)));
         }
-        *code = *known;
+        *code = *existing;
     }
     DictionaryColumn { codes, names, unknown: RowSet::new() }
 }

@@ -1,13 +1,15 @@
-//! Values of a distribution that count once each, in any order.
+//! Unweighted samples of a distribution, in no particular order.
 
 use std::hint::select_unpredictable;
 
-use super::sketch::CompactBucket;
+/// A bucket number in 16 bits, relative to the bucket of 1.0. This covers zero, and positive
+/// values between 2^-256 and 2^256.
+pub(super) type CompactBucket = i16;
 
 /// Bytes of a vector register, or a multiple of that.
 const PADDED: usize = 32;
 
-/// A value is first searched near the maximum if at most one in this many is higher.
+/// A rank is first searched near the maximum if at most one in this many values is higher.
 const TAIL_SHARE: usize = 32;
 
 /// The values in wire format, so that leaves can send them without a copy.
@@ -26,7 +28,7 @@ impl SampleBuffer {
         SampleBuffer(values.as_flattened().to_vec())
     }
 
-    /// `None` if these are not whole values.
+    /// `None` if the length is not a multiple of the sample size.
     pub(super) fn from_bytes(bytes: Vec<u8>) -> Option<SampleBuffer> {
         bytes.len().is_multiple_of(size_of::<EncodedSample>()).then_some(SampleBuffer(bytes))
     }
@@ -118,14 +120,14 @@ mod tests {
             shift in 0u32..14,
             at: prop::sample::Index,
         ) {
-            let mut loose = SampleBuffer::default();
+            let mut samples = SampleBuffer::default();
             for value in &mut values {
                 *value >>= shift;
-                loose.push(*value);
+                samples.push(*value);
             }
             values.sort_unstable();
             for position in (0..values.len()).rev().take(25).chain([at.index(values.len())]) {
-                prop_assert_eq!(loose.nth(position), values[position]);
+                prop_assert_eq!(samples.nth(position), values[position]);
             }
         }
     }

@@ -1,9 +1,9 @@
-//! A quick way to count many rows, for the most common queries: counts, histograms and quantiles of
-//! durations, in total or by an attribute of resources.
+//! A fast path for the most common queries over many rows: counts, histograms and quantiles of
+//! durations, in total or by a resource attribute.
 //!
-//! Rows are read in small batches that stay in the caches of the CPU, and go straight into one
-//! table for the whole source. Cells are computed in one loop and counted in another, which is
-//! faster than doing both at once.
+//! Rows are read in small batches that stay in the CPU cache, and go straight into one table for
+//! the whole source. Cells are computed in one loop and counted in another, which is faster than
+//! doing both at once.
 
 use clew_block::{NO_STEP, QuantizedDuration, StepGrid, with_simd_dispatch};
 use clew_traceql::FieldRef;
@@ -15,8 +15,8 @@ use super::accumulator::{FoldOp, SeriesAccumulator};
 use super::columns::SelectedRows;
 use super::lanes::{LANES, LaneCounts, add_each, pad_to_lanes};
 use super::plan::MetricsPlan;
-use super::sample_buffer::{EncodedSample, SampleBuffer};
-use super::sketch::{CompactBucket, Distribution, compact_from_duration};
+use super::sample_buffer::{CompactBucket, EncodedSample, SampleBuffer};
+use super::sketch::{Distribution, compact_from_duration};
 use crate::QueryError;
 
 const BATCH_ROWS: usize = 4096;
@@ -42,7 +42,7 @@ pub(super) struct NarrowColumnScan<'a> {
 }
 
 impl<'a> NarrowColumnScan<'a> {
-    /// `None` if the query is of another kind, or there are too few rows. Each must count once.
+    /// `None` if the query is of another kind, or there are too few rows. Rows must be unweighted.
     pub(super) fn try_new(
         plan: &MetricsPlan,
         rows: SelectedRows<'a>,
@@ -92,9 +92,9 @@ impl<'a> NarrowColumnScan<'a> {
         match tally.fold() {
             FoldOp::Sketch => {
                 let mut parts = self.rows.rows.chunks(SORTED_ROWS.max(self.size() * CELLS_PER_ROW));
-                parts.try_for_each(|rows| self.distributions(rows, tally))
+                parts.try_for_each(|rows| self.count_distributions(rows, tally))
             }
-            _ if self.has_buckets => self.histograms(tally),
+            _ if self.has_buckets => self.add_histograms(tally),
             _ => {
                 let mut table = vec![LaneCounts::default(); self.size()];
                 for rows in self.rows.rows.chunks(BATCH_ROWS) {
@@ -135,7 +135,7 @@ impl<'a> NarrowColumnScan<'a> {
         )
     }
 
-    fn histograms(&self, tally: &mut SeriesAccumulator) -> Result<(), QueryError> {
+    fn add_histograms(&self, tally: &mut SeriesAccumulator) -> Result<(), QueryError> {
         let size = self.size();
         let mut table = vec![LaneCounts::default(); size * POWERS];
         #[allow(clippy::cast_possible_truncation, reason = "the size of the table is bounded")]
@@ -154,7 +154,11 @@ impl<'a> NarrowColumnScan<'a> {
     }
 
     /// Sorts the durations by cell, with a counting sort.
-    fn distributions(&self, rows: &[u32], tally: &mut SeriesAccumulator) -> Result<(), QueryError> {
+    fn count_distributions(
+        &self,
+        rows: &[u32],
+        tally: &mut SeriesAccumulator,
+    ) -> Result<(), QueryError> {
         let mut table = vec![LaneCounts::default(); self.size()];
         let count = |rows| {
             let cells = pad_to_lanes(self.cells(rows), NO_STEP);
@@ -162,7 +166,7 @@ impl<'a> NarrowColumnScan<'a> {
             cells
         };
         let cells = Vec::from_iter(rows.chunks(BATCH_ROWS).map(count));
-        // From here on, the table says where the next value is written.
+        // From here on, the table holds the next write offset of each cell.
         let mut total = 0;
         table.as_flattened_mut().iter_mut().for_each(|at| total += std::mem::replace(at, total));
         let mut sorted = vec![EncodedSample::default(); total as usize];
@@ -187,11 +191,11 @@ impl<'a> NarrowColumnScan<'a> {
 }
 
 /// Moves each cell by an offset that depends on its row. Cells outside of the table stay there.
-fn shift_cells<T: Copy>(cells: &mut [u32], of_rows: &[T], offset: impl Fn(T) -> u32) {
+fn shift_cells<T: Copy>(cells: &mut [u32], row_cells: &[T], offset: impl Fn(T) -> u32) {
     with_simd_dispatch(
         #[inline(always)]
         move || {
-            for (cell, of_row) in cells.iter_mut().zip(of_rows) {
+            for (cell, of_row) in cells.iter_mut().zip(row_cells) {
                 *cell = cell.saturating_add(offset(*of_row));
             }
         },
@@ -214,9 +218,9 @@ fn scatter(
     for (cells, values) in cells.iter().copied().zip(values.iter().copied()) {
         for lane in 0..LANES {
             if let Some(ends) = ends.get_mut(cells[lane] as usize) {
-                let place = ends[lane];
-                ends[lane] = place.wrapping_add(1);
-                sorted[place as usize] = values[lane].to_le_bytes();
+                let slot = ends[lane];
+                ends[lane] = slot.wrapping_add(1);
+                sorted[slot as usize] = values[lane].to_le_bytes();
             }
         }
     }

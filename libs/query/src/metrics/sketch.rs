@@ -11,40 +11,40 @@ use std::f64::consts::LOG10_2;
 use clew_block::QuantizedDuration;
 use clew_model::log_buckets::{FLOAT_DROPPED_BITS, float_bounds, float_bucket};
 
-use super::sample_buffer::SampleBuffer;
+use super::sample_buffer::{CompactBucket, SampleBuffer};
 
-/// Single values are counted by bucket once there are this many. Durations fall into many buckets,
-/// so compacting earlier would cost time and save little memory.
-const LOOSE_MAX: usize = 16_384;
+/// Buffered samples are compacted into bucket counts once there are this many. Durations fall into
+/// many buckets, so compacting earlier would cost time and save little memory.
+const BUFFERED_SAMPLES_MAX: usize = 16_384;
 
 /// Buckets are ordered like their values.
 pub(super) type SketchBucket = u32;
 
 pub(super) const BUCKET_MAX: SketchBucket = (1 << (64 - FLOAT_DROPPED_BITS)) - 1;
 
-/// A bucket number in 16 bits, relative to the bucket of 1.0. This covers zero, and positive
-/// values between 2^-256 and 2^256.
-pub(super) type CompactBucket = i16;
-
-const SHORT_ZERO: CompactBucket = CompactBucket::MIN;
+const COMPACT_ZERO: CompactBucket = CompactBucket::MIN;
 
 #[inline]
 fn to_compact(bucket: SketchBucket) -> Option<CompactBucket> {
     let distance =
         CompactBucket::try_from(bucket.wrapping_sub(float_bucket(1.0)).cast_signed()).ok();
     let is_zero = bucket == float_bucket(0.0);
-    if is_zero { Some(SHORT_ZERO) } else { distance.filter(|short| *short != SHORT_ZERO) }
+    if is_zero {
+        Some(COMPACT_ZERO)
+    } else {
+        distance.filter(|compact_bucket| *compact_bucket != COMPACT_ZERO)
+    }
 }
 
 #[inline]
 pub(super) fn compact_from_duration(duration: QuantizedDuration) -> CompactBucket {
-    duration.logarithm().unwrap_or(SHORT_ZERO)
+    duration.logarithm().unwrap_or(COMPACT_ZERO)
 }
 
-const fn from_compact(short: CompactBucket) -> SketchBucket {
-    match short {
-        SHORT_ZERO => float_bucket(0.0),
-        _ => float_bucket(1.0).wrapping_add_signed(short as i32),
+const fn from_compact(compact_bucket: CompactBucket) -> SketchBucket {
+    match compact_bucket {
+        COMPACT_ZERO => float_bucket(0.0),
+        _ => float_bucket(1.0).wrapping_add_signed(compact_bucket as i32),
     }
 }
 
@@ -57,7 +57,7 @@ fn representative_value(bucket: SketchBucket) -> f64 {
     let digits = (f64::from(width_exponent) * LOG10_2).ceil() as i32;
     let first_multiple = |digits: i32| match 10f64.powi(digits.abs()) {
         unit if digits >= 0 => (low / unit).ceil() * unit,
-        // Unlike a tenth, its inverse is exact.
+        // Negative powers of ten are inexact as doubles, but their inverses are exact.
         inverse => (low * inverse).ceil() / inverse,
     };
     let mut round = [digits, digits - 1].into_iter().map(first_multiple);
@@ -70,39 +70,42 @@ fn representative_value(bucket: SketchBucket) -> f64 {
 pub(super) struct Distribution {
     /// In any order. A bucket may occur repeatedly.
     pub(super) counts: Vec<(SketchBucket, u64)>,
-    /// Values that count once.
-    pub(super) loose: SampleBuffer,
+    /// Samples of weight 1.
+    pub(super) samples: SampleBuffer,
     /// Number of counts when they were last compacted.
     compacted: usize,
 }
 
 impl Distribution {
-    pub(super) const fn new(counts: Vec<(SketchBucket, u64)>, loose: SampleBuffer) -> Distribution {
-        Distribution { counts, loose, compacted: 0 }
+    pub(super) const fn new(
+        counts: Vec<(SketchBucket, u64)>,
+        samples: SampleBuffer,
+    ) -> Distribution {
+        Distribution { counts, samples, compacted: 0 }
     }
 
-    /// Adds a value that stands for `weight` values.
+    /// Adds a value with a sample weight.
     #[inline]
     pub(super) fn add(&mut self, value: f64, weight: u64) {
         let bucket = float_bucket(value);
         match (weight, to_compact(bucket)) {
-            (1, Some(short)) => self.loose.push(short),
+            (1, Some(compact_bucket)) => self.samples.push(compact_bucket),
             _ => self.counts.push((bucket, weight)),
         }
     }
 
     /// Size in memory, in counts.
     const fn cells(&self) -> usize {
-        self.counts.len() + self.loose.len().div_ceil(8)
+        self.counts.len() + self.samples.len().div_ceil(8)
     }
 
-    const fn is_crowded(&self) -> bool {
-        self.counts.len() + self.loose.len() >= LOOSE_MAX + 2 * self.compacted
+    const fn needs_compaction(&self) -> bool {
+        self.counts.len() + self.samples.len() >= BUFFERED_SAMPLES_MAX + 2 * self.compacted
     }
 
     /// Leaves one count per bucket, in ascending order.
     fn compact(&mut self) {
-        count_into(&std::mem::take(&mut self.loose), &mut self.counts);
+        append_bucket_counts(&std::mem::take(&mut self.samples), &mut self.counts);
         // A stable sort merges runs that are already sorted.
         self.counts.sort_by_key(|(bucket, _)| *bucket);
         self.counts.dedup_by(|next, kept| {
@@ -118,9 +121,9 @@ impl Distribution {
 
     /// The quantile by the nearest-rank method.
     pub(super) fn quantile(&mut self, share: f64) -> f64 {
-        if self.counts.is_empty() && self.loose.len() > 0 {
-            let below = usize::try_from(rank(share, self.loose.len() as u64) - 1).unwrap_or(0);
-            return representative_value(from_compact(self.loose.nth(below)));
+        if self.counts.is_empty() && self.samples.len() > 0 {
+            let below = usize::try_from(rank(share, self.samples.len() as u64) - 1).unwrap_or(0);
+            return representative_value(from_compact(self.samples.nth(below)));
         }
         self.compact();
         let total = self.counts.iter().map(|(_, count)| *count).fold(0, u64::saturating_add);
@@ -145,12 +148,12 @@ fn rank(share: f64, total: u64) -> u64 {
 }
 
 /// Appends the counts of values. A table counts those near the highest one, which are nearly all.
-fn count_into(loose: &SampleBuffer, counts: &mut Vec<(SketchBucket, u64)>) {
-    let Some(highest) = loose.values().max().map(from_compact) else { return };
-    let width = SketchBucket::try_from(loose.len().min(LOOSE_MAX)).unwrap_or(0);
+fn append_bucket_counts(samples: &SampleBuffer, counts: &mut Vec<(SketchBucket, u64)>) {
+    let Some(highest) = samples.values().max().map(from_compact) else { return };
+    let width = SketchBucket::try_from(samples.len().min(BUFFERED_SAMPLES_MAX)).unwrap_or(0);
     let lowest = highest.saturating_sub(width);
     let mut table = vec![0u64; width as usize + 1];
-    for bucket in loose.values().map(from_compact) {
+    for bucket in samples.values().map(from_compact) {
         match table.get_mut(bucket.wrapping_sub(lowest) as usize) {
             Some(count) => *count += 1,
             None => counts.push((bucket, 1)),
@@ -168,31 +171,31 @@ pub(super) struct QuantileSketch {
 
 impl QuantileSketch {
     pub(super) fn add(&mut self, step: u32, more: Distribution) {
-        let known = match self.steps.entry(step) {
+        let existing = match self.steps.entry(step) {
             Entry::Vacant(_) if more.cells() == 0 => return,
-            Entry::Vacant(place) => place.insert(more),
-            Entry::Occupied(known) => {
-                let known = known.into_mut();
-                self.cells -= known.cells();
-                known.counts.extend(more.counts);
-                known.loose.extend(&more.loose);
-                known
+            Entry::Vacant(slot) => slot.insert(more),
+            Entry::Occupied(existing) => {
+                let existing = existing.into_mut();
+                self.cells -= existing.cells();
+                existing.counts.extend(more.counts);
+                existing.samples.extend(&more.samples);
+                existing
             }
         };
-        if known.is_crowded() {
-            known.compact();
+        if existing.needs_compaction() {
+            existing.compact();
         }
-        self.cells += known.cells();
+        self.cells += existing.cells();
     }
 
     /// Counts values by bucket wherever that saves memory.
     pub(super) fn shrink(&mut self) {
-        for known in self.steps.values_mut() {
-            let mut compact = known.clone();
+        for existing in self.steps.values_mut() {
+            let mut compact = existing.clone();
             compact.compact();
-            if compact.cells() < known.cells() {
-                self.cells -= known.cells() - compact.cells();
-                *known = compact;
+            if compact.cells() < existing.cells() {
+                self.cells -= existing.cells() - compact.cells();
+                *existing = compact;
             }
         }
     }
@@ -231,7 +234,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn quantiles_are_less_than_a_hundredth_off_however_parts_were_merged(
+        fn quantile_error_is_below_one_percent_after_any_merge(
             parts in (2u64..4).prop_flat_map(|weights| {
                 let part = proptest::collection::vec((values(), 1..weights), 1..40);
                 proptest::collection::vec(part, 1..6)
@@ -262,7 +265,7 @@ mod tests {
         let mut sketch = QuantileSketch::default();
         for _ in 0..500 {
             sketch.add(0, distribution(&hundred));
-            assert!(sketch.cells() < LOOSE_MAX / 2);
+            assert!(sketch.cells() < BUFFERED_SAMPLES_MAX / 2);
         }
         sketch.shrink();
         assert_eq!(sketch.cells, 100);
@@ -271,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bucket_is_called_by_its_roundest_number() {
+    fn a_bucket_is_represented_by_its_roundest_value() {
         for value in [0.0, 1.0, 7.0, 200.0, 404.0, 0.25, 0.3, 0.007, 1.5, -3.0, 250_000_000.0] {
             assert_eq!(distribution(&[(value, 1)]).quantile(0.5), value);
         }

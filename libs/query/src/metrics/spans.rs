@@ -1,5 +1,4 @@
-//! Metrics of decoded traces: those that an index cannot judge, and those with parts in several
-//! places.
+//! Metrics of decoded traces: split traces, and those that an index cannot evaluate.
 
 use std::sync::Arc;
 
@@ -17,7 +16,7 @@ use super::plan::MetricsPlan;
 use crate::eval::pipeline::{DecodedTraceSpans, union_spans};
 use crate::eval::trace_view::{TraceView, span_values};
 
-/// Counts the spans of a whole, merged trace, which stands for `weight` traces.
+/// Counts the spans of a whole, merged trace that has the given downsampling `weight`.
 pub(super) fn aggregate_trace(
     trace: &Trace,
     weight: u64,
@@ -55,7 +54,7 @@ pub(super) fn aggregate_trace(
         let weight = plan.span_weight(&span, weight);
         counts.tally.add(&group, step, value, weight).map_err(MetricsEvalError::Query)?;
         if plan.exemplars() > 0 {
-            let example = ExemplarCandidate {
+            let exemplar = ExemplarCandidate {
                 trace: trace.id,
                 span: span.span().span().map_or([0; 8], |id| id.0),
                 start: span.period().start,
@@ -69,7 +68,7 @@ pub(super) fn aggregate_trace(
                     .unwrap_or_default()
                     .into(),
             };
-            counts.examples.offer(plan, &example);
+            counts.exemplars.offer(plan, &exemplar);
         }
     }
     Ok(view.check()?)

@@ -30,13 +30,13 @@ impl PartialMetrics {
     pub fn encode(mut self) -> Result<MetricsResponse, QueryError> {
         self.counts.add_pending(&self.plan)?;
         let PartialMetrics {
-            counts: SpanAggregates { tally, examples, .. },
+            counts: SpanAggregates { tally, exemplars, .. },
             split,
             told,
             inspected,
             ..
         } = self;
-        let series = tally.into_lines().map(|(group, line)| {
+        let series = tally.into_groups().map(|(group, line)| {
             let GroupSeries { first, counts, values, sketch } = line;
             MetricsSeries {
                 group: group.iter().map(|value| encode_value(&value.0)).collect(),
@@ -51,7 +51,7 @@ impl PartialMetrics {
             split_candidates: encode_ids(&split).into(),
             split_spans: told.encode(),
             inspected: Some(inspected),
-            exemplars: examples.into_each().map(encode_exemplar).collect(),
+            exemplars: exemplars.into_exemplars().map(encode_exemplar).collect(),
         })
     }
 
@@ -91,15 +91,17 @@ impl PartialMetrics {
             measured.counts.tally.add_distributions(&group, distributions)?;
         }
         for exemplar in exemplars {
-            let example = decode_exemplar(exemplar).filter(|example| example.group.len() == width);
-            measured.counts.examples.offer(plan, &example.ok_or_else(malformed_error)?);
+            let exemplar =
+                decode_exemplar(exemplar).filter(|exemplar| exemplar.group.len() == width);
+            measured.counts.exemplars.offer(plan, &exemplar.ok_or_else(malformed_error)?);
         }
         Ok(measured)
     }
 }
 
-fn encode_exemplar(example: ExemplarCandidate) -> MetricsExemplar {
-    let ExemplarCandidate { trace, span, start, duration, status, value, group, service } = example;
+fn encode_exemplar(exemplar: ExemplarCandidate) -> MetricsExemplar {
+    let ExemplarCandidate { trace, span, start, duration, status, value, group, service } =
+        exemplar;
     MetricsExemplar {
         trace_id: trace.0.to_vec().into(),
         span_id: span.to_vec().into(),
@@ -131,7 +133,7 @@ fn malformed_error() -> QueryError {
 
 fn encode_distribution((step, distribution): (u32, Distribution)) -> MetricsDistribution {
     let (buckets, counts) = distribution.counts.into_iter().unzip();
-    MetricsDistribution { step, buckets, counts, loose: distribution.loose.into_bytes().into() }
+    MetricsDistribution { step, buckets, counts, loose: distribution.samples.into_bytes().into() }
 }
 
 /// `None` if the message is malformed.

@@ -38,11 +38,11 @@ impl TagMatcher {
         let rule = match key {
             "service.name" => {
                 let field = ScopedField::Attribute(AttributeScope::Resource, Arc::from(key));
-                TagMatcher { fields: vec![field], test: contains(value)? }
+                TagMatcher { fields: vec![field], test: contains_test(value)? }
             }
-            "name" => intrinsic(Intrinsic::Name, contains(value)?),
-            "root.name" => intrinsic(Intrinsic::RootName, contains(value)?),
-            "root.service.name" => intrinsic(Intrinsic::RootService, contains(value)?),
+            "name" => intrinsic_matcher(Intrinsic::Name, contains_test(value)?),
+            "root.name" => intrinsic_matcher(Intrinsic::RootName, contains_test(value)?),
+            "root.service.name" => intrinsic_matcher(Intrinsic::RootService, contains_test(value)?),
             "status.code" => {
                 let status = SpanStatus::from_word(value).ok_or_else(|| {
                     QueryError::bad_request(
@@ -50,7 +50,10 @@ impl TagMatcher {
                         format!("unknown status.code {value}: use ok, error or unset"),
                     )
                 })?;
-                intrinsic(Intrinsic::Status, TagValueTest::OneOf(vec![Static::Status(status)]))
+                intrinsic_matcher(
+                    Intrinsic::Status,
+                    TagValueTest::OneOf(vec![Static::Status(status)]),
+                )
             }
             _ => TagMatcher {
                 fields: [AttributeScope::Span, AttributeScope::Resource]
@@ -84,31 +87,31 @@ impl TagMatcher {
                 ScopedField::Attribute(scope, name) => span.attribute(*scope, name),
                 ScopedField::Intrinsic(intrinsic) => span.intrinsic(*intrinsic),
             };
-            value.is_some_and(|value| self.test.holds(&value))
+            value.is_some_and(|value| self.test.matches(&value))
         })
     }
 }
 
 impl TagValueTest {
-    fn holds(&self, value: &Static) -> bool {
+    fn matches(&self, value: &Static) -> bool {
         match (self, value) {
             (TagValueTest::Contains(regex), Static::String(text)) => regex.is_match(text),
             (TagValueTest::Contains(_), Static::Array(elements)) => {
-                elements.iter().any(|element| self.holds(element))
+                elements.iter().any(|element| self.matches(element))
             }
             (TagValueTest::Contains(_), _) => false,
-            (TagValueTest::OneOf(wanted), value) => {
-                wanted.iter().any(|wanted| compare_any(CompareOp::Eq, value, wanted))
+            (TagValueTest::OneOf(expected), value) => {
+                expected.iter().any(|expected| compare_any(CompareOp::Eq, value, expected))
             }
         }
     }
 }
 
-fn intrinsic(intrinsic: Intrinsic, test: TagValueTest) -> TagMatcher {
+fn intrinsic_matcher(intrinsic: Intrinsic, test: TagValueTest) -> TagMatcher {
     TagMatcher { fields: vec![ScopedField::Intrinsic(intrinsic)], test }
 }
 
-fn contains(value: &str) -> Result<TagValueTest, QueryError> {
+fn contains_test(value: &str) -> Result<TagValueTest, QueryError> {
     let regex = Regex::new(&regex::escape(value))
         .map_err(|error| QueryError::bad_request("tags", error.to_string()))?;
     Ok(TagValueTest::Contains(Arc::new(regex)))

@@ -12,7 +12,7 @@ use crate::split::split_set::{SplitSet, decode_ids, encode_ids};
 
 /// The newest traces of all responses, up to the limit of the plan, sorted by start (newest first)
 /// and then by ID. If two leaves found a trace, the newer entry is kept. This only happens for
-/// traces of two tenants, because traces in two places are in F and evaluated once.
+/// traces of two tenants, because traces in two sources are in the split set and evaluated once.
 pub fn merge_search(
     responses: impl IntoIterator<Item = SearchResponse>,
     plan: &SearchPlan,
@@ -36,10 +36,10 @@ pub fn merge_search(
     };
     let mut ranks: Vec<_> = (0..found.len()).filter_map(rank).collect();
     ranks.sort_unstable();
-    let mut known = HashSet::with_capacity(ranks.len());
+    let mut seen = HashSet::with_capacity(ranks.len());
     let newest: Vec<usize> = ranks
         .into_iter()
-        .filter(|((_, id), _)| known.insert(*id))
+        .filter(|((_, id), _)| seen.insert(*id))
         .map(|(_, at)| at)
         .take(plan.limit())
         .collect();
@@ -53,7 +53,7 @@ pub fn merge_search(
     }
 }
 
-/// Merges fragments from several places into whole traces, in ascending order of their IDs.
+/// Merges fragments from several sources into whole traces, in ascending order of their IDs.
 pub fn merge_traces(fragments: impl IntoIterator<Item = Trace>) -> Vec<Trace> {
     let mut by_id: BTreeMap<TraceId, Vec<Trace>> = BTreeMap::new();
     for fragment in fragments {

@@ -23,7 +23,7 @@ const NO_ROOT: &str = "<root span not yet received>";
 /// Why a trace could not be evaluated.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum TraceEvalError {
-    /// The query does not fit the data.
+    /// The query cannot be evaluated on the data.
     #[error(transparent)]
     Evaluate(#[from] EvalError),
     #[error(transparent)]
@@ -52,7 +52,7 @@ pub(crate) fn evaluate_trace(
     let span_sets = match plan.matcher() {
         TraceMatcher::Filter(filter) => {
             let mut matched = MatchedSpans { count: 0, shown: Vec::new() };
-            for span in each_span(&view) {
+            for span in span_refs(&view) {
                 if filter.matches(&span)? {
                     matched.add(&span, plan);
                 }
@@ -72,9 +72,9 @@ pub(crate) fn evaluate_trace(
             found.iter().map(|set| shown_spanset(set, &view, plan)).collect()
         }
         TraceMatcher::Tags(rules) => {
-            let reservations =
-                rules.iter().all(|rule| each_span(&view).any(|span| rule.matches(&span)));
-            if !reservations {
+            let all_match =
+                rules.iter().all(|rule| span_refs(&view).any(|span| rule.matches(&span)));
+            if !all_match {
                 view.check()?;
                 return Ok(None);
             }
@@ -107,7 +107,7 @@ pub(crate) fn spanset_attributes(attributes: &[(Arc<str>, Static)]) -> Vec<KeyVa
     attributes.iter().map(attribute).collect()
 }
 
-/// Adds the results of an index for the only spanset of a trace, unless the evaluation already did.
+/// Sets the spanset attributes that an index computed, unless the evaluation already did.
 pub(crate) fn add_attributes(found: &mut FoundTrace, attributes: Option<Vec<KeyValue>>) {
     let set = found.metadata.as_mut().and_then(|metadata| metadata.span_sets.first_mut());
     if let (Some(set), Some(attributes)) = (set, attributes)
@@ -132,15 +132,14 @@ pub(crate) fn found_trace(summary: &TraceSummary, mut span_sets: Vec<SpanSet>) -
     }
 }
 
-/// Multiplies the number of traces that this one stands for.
+/// Multiplies the sample weight of a result.
 pub(crate) fn multiply_weight(found: &mut FoundTrace, weight: u64) {
     if let Some(metadata) = found.metadata.as_mut().filter(|_| weight > 1) {
         metadata.weight = metadata.weight.max(1).saturating_mul(weight);
     }
 }
 
-/// Says of traces that were judged by their spans how many each of them stands for, if it stands
-/// for others that were removed with age.
+/// Applies downsampling weights to results that were evaluated from fetched spans.
 pub fn multiply_weights(response: &mut SearchResponse, weights: &BTreeMap<TraceId, u64>) {
     for found in &mut response.traces {
         let id = TraceId::from_wire(&found.trace_id);
@@ -150,7 +149,7 @@ pub fn multiply_weights(response: &mut SearchResponse, weights: &BTreeMap<TraceI
     }
 }
 
-pub(crate) fn each_span<'v, 'a>(
+pub(crate) fn span_refs<'v, 'a>(
     view: &'v TraceView<'a>,
 ) -> impl Iterator<Item = SpanRef<'v, 'a>> + use<'v, 'a> {
     (0..view.spans().len()).filter_map(|at| span_values(view, at))
@@ -177,7 +176,7 @@ fn metadata(summary: &TraceSummary, span_sets: Vec<SpanSet>) -> TraceSearchMetad
         root_trace_name: summary.root_name.as_deref().unwrap_or_default().to_owned(),
         start_time_unix_nano: summary.start.0,
         duration_ms: u32::try_from(summary.duration_nanos() / 1_000_000).unwrap_or(u32::MAX),
-        // The API also wants the first spanset here. Whoever responds to the client adds it.
+        // The Tempo API also repeats the first spanset here. The API layer adds it.
         span_set: None,
         span_sets,
         service_stats: services.collect::<BTreeMap<_, _>>(),
@@ -188,7 +187,7 @@ fn metadata(summary: &TraceSummary, span_sets: Vec<SpanSet>) -> TraceSearchMetad
 /// The message for a span.
 pub(crate) fn shown_span(values: &SpanRef<'_, '_>, plan: &SearchPlan) -> Span {
     let (span, fields) = (values.span(), plan.shown());
-    let place = plan.matched_cursor(values);
+    let cursor = plan.matched_cursor(values);
     let named = fields.iter().any(|field| as_intrinsic(&field.field) == Some(Intrinsic::Name));
     Span {
         span_id: span.span().map_or_else(|| id::to_hex(span.span_id), |id: SpanId| id.to_string()),
@@ -197,7 +196,7 @@ pub(crate) fn shown_span(values: &SpanRef<'_, '_>, plan: &SearchPlan) -> Span {
         duration_nanos: span.duration_nanos(),
         attributes: fields
             .iter()
-            .filter_map(|field| shown_attribute(values, field, place))
+            .filter_map(|field| shown_attribute(values, field, cursor))
             .collect(),
     }
 }
@@ -214,15 +213,15 @@ pub(crate) fn as_intrinsic(field: &FieldRef) -> Option<Intrinsic> {
 fn shown_attribute(
     values: &SpanRef<'_, '_>,
     shown: &ProjectedField,
-    place: EventLinkCursor,
+    cursor: EventLinkCursor,
 ) -> Option<KeyValue> {
     let value = match &shown.field {
         FieldRef::Parent => return None,
         FieldRef::Attribute { parent: true, scope, name } => {
-            attribute(&values.parent()?, *scope, name, place)
+            attribute(&values.parent()?, *scope, name, cursor)
         }
-        FieldRef::Attribute { scope, name, .. } => attribute(values, *scope, name, place),
-        FieldRef::Intrinsic { intrinsic, .. } => shown_intrinsic(values, *intrinsic, place),
+        FieldRef::Attribute { scope, name, .. } => attribute(values, *scope, name, cursor),
+        FieldRef::Intrinsic { intrinsic, .. } => shown_intrinsic(values, *intrinsic, cursor),
     };
     shown_value(shown, value)
 }
@@ -244,10 +243,10 @@ fn attribute(
     values: &SpanRef<'_, '_>,
     scope: Option<AttributeScope>,
     name: &str,
-    place: EventLinkCursor,
+    cursor: EventLinkCursor,
 ) -> Option<AnyValue> {
     let of = |scope| {
-        let pair = values.raw_attribute(scope, name, place)?;
+        let pair = values.raw_attribute(scope, name, cursor)?;
         any_value_message(&pair.value).ok().filter(|message| message.value.is_some())
     };
     if let Some(scope) = scope {
@@ -269,7 +268,7 @@ fn is_empty(value: &Static) -> bool {
 fn shown_intrinsic(
     values: &SpanRef<'_, '_>,
     intrinsic: Intrinsic,
-    place: EventLinkCursor,
+    cursor: EventLinkCursor,
 ) -> Option<AnyValue> {
     let value = match intrinsic {
         Intrinsic::Name
@@ -280,10 +279,10 @@ fn shown_intrinsic(
         | Intrinsic::RootName
         | Intrinsic::RootService => return None,
         Intrinsic::EventName | Intrinsic::EventTimeSinceStart => {
-            values.event_intrinsic(place.event.unwrap_or(0), intrinsic)?
+            values.event_intrinsic(cursor.event.unwrap_or(0), intrinsic)?
         }
         Intrinsic::LinkTraceId | Intrinsic::LinkSpanId => {
-            values.link_intrinsic(place.link.unwrap_or(0), intrinsic)?
+            values.link_intrinsic(cursor.link.unwrap_or(0), intrinsic)?
         }
         of_span => values.intrinsic(of_span)?,
     };

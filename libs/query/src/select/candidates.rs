@@ -37,7 +37,7 @@ impl TimeRange {
 /// A trace of a source, or the fragment that is stored there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CandidateTrace {
-    /// Its number in this source.
+    /// Its ordinal in this source.
     pub ordinal: u32,
     pub id: TraceId,
     /// The earliest start of its spans here.
@@ -63,7 +63,7 @@ pub(crate) type TraceRank = (Reverse<UnixNanos>, TraceId);
 pub struct TraceSelection {
     /// For traces that are not split, each of these must match some span.
     pub conditions: Vec<Prefilter>,
-    /// For split traces, this must match some span in at least one of the places.
+    /// For split traces, this must match some span in at least one of the sources.
     pub fragment: Prefilter,
     /// Traces that are not split must overlap this range.
     pub range: TimeRange,

@@ -6,7 +6,7 @@ use clew_traceql::plan::FieldCondition;
 use super::candidates::CandidateTrace;
 use crate::eval::structure::SpanParent;
 
-/// What this needs from the index of a source.
+/// The index of a source, as searches and metrics queries use it.
 pub(crate) trait RowIndex {
     /// The rows that may match a condition.
     fn lookup(&self, condition: &FieldCondition) -> Result<LookupResult, BlockError>;
@@ -47,16 +47,16 @@ pub(crate) trait RowIndex {
 
     fn columns(&self) -> Box<dyn RowColumns + '_>;
 
-    /// Announces that the columns of these rows, which ascend, will be needed.
+    /// Declares that the columns of these rows, in ascending order, will be needed.
     fn require(&self, _rows: &[u32]) {}
 
-    /// Whether a part of the index has to be read first. The result will be discarded, so all that
-    /// is worth doing is to [announce](RowIndex::require) what else is needed.
+    /// Whether a part of the index has to be loaded first. The current result will be discarded, so
+    /// the only useful work is to [declare](RowIndex::require) what else is needed.
     fn lacks_parts(&self) -> bool {
         false
     }
 
-    /// Traces that must not be shown any more.
+    /// The ordinals of deleted traces.
     fn hidden(&self) -> Vec<u32> {
         Vec::new()
     }
@@ -88,17 +88,17 @@ pub(crate) trait RowIndex {
 pub(crate) trait TraceRows {
     fn count(&self) -> u32;
 
-    fn row(&self, place: u32) -> u32;
+    fn row(&self, position: u32) -> u32;
 
     /// The positions of the spans with any of the rows, in ascending order.
-    fn places(&self, rows: &FilterRows) -> Vec<u32>;
+    fn matching_positions(&self, rows: &FilterRows) -> Vec<u32>;
 
-    fn span_id(&self, place: u32) -> Option<[u8; 8]>;
+    fn span_id(&self, position: u32) -> Option<[u8; 8]>;
 
-    fn parent(&self, place: u32) -> SpanParent;
+    fn parent(&self, position: u32) -> SpanParent;
 
     /// The ID of a missing parent, if the index has it.
-    fn absent_parent(&self, place: u32) -> Option<[u8; 8]>;
+    fn absent_parent(&self, position: u32) -> Option<[u8; 8]>;
 }
 
 /// The rows that match a filter, for many small lookups. If the rows of a trace are scattered,

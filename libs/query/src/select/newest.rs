@@ -15,7 +15,7 @@ const ROWS_PER_TRACE: u64 = 64;
 
 /// The newest traces, up to the limit of `selection`, and whether any were left out. `None` if it
 /// is no slower to go through all rows.
-pub(super) fn newest(
+pub(super) fn newest_traces(
     index: &impl RowIndex,
     selection: &TraceSelection,
     rows: &RowSet,
@@ -36,11 +36,11 @@ pub(super) fn newest(
     let mut best: BTreeMap<TraceRank, CandidateTrace> = BTreeMap::new();
     let mut left_out = false;
     // Checking a row costs more here, so give up after as many rows as the set has.
-    let mut looks = rows.len();
+    let mut row_budget = rows.len();
     for (step, bound) in bounds.iter().enumerate().rev() {
-        let bar = best.last_key_value().map(|(rank, _)| *rank);
-        let bar = bar.filter(|_| best.len() >= selection.limit);
-        if bar.is_some_and(|(Reverse(start), _)| start.0 > *bound) {
+        let threshold = best.last_key_value().map(|(rank, _)| *rank);
+        let threshold = threshold.filter(|_| best.len() >= selection.limit);
+        if threshold.is_some_and(|(Reverse(start), _)| start.0 > *bound) {
             return Some((best.into_values().collect(), true));
         }
         let first = u32::try_from(step).ok()?.checked_mul(NEWEST_STEP)?;
@@ -48,12 +48,14 @@ pub(super) fn newest(
         for ordinal in (first..end).rev() {
             let Some(candidate) = index.candidate(ordinal) else { continue };
             let rank = (Reverse(candidate.start), candidate.id);
-            if !may_match(selection, &candidate) || bar.is_some_and(|bar| rank > bar) {
+            if !may_match(selection, &candidate)
+                || threshold.is_some_and(|threshold| rank > threshold)
+            {
                 // A trace that ranks too low may match, so count it as left out.
-                left_out |= bar.is_some();
+                left_out |= threshold.is_some();
                 continue;
             }
-            looks = looks.checked_sub(u64::from(candidate.spans))?;
+            row_budget = row_budget.checked_sub(u64::from(candidate.spans))?;
             if index.has_row(ordinal, rows) {
                 best.insert(rank, candidate);
                 if best.len() > selection.limit {
@@ -80,12 +82,12 @@ mod tests {
     use crate::select::candidates::TimeRange;
 
     /// Traces by ordinal: the start, and whether one of the two rows is in the set.
-    struct Traces {
+    struct FakeIndex {
         traces: Vec<(u64, bool)>,
         newest_starts: Vec<u64>,
     }
 
-    impl RowIndex for Traces {
+    impl RowIndex for FakeIndex {
         fn lookup(&self, _: &FieldCondition) -> Result<LookupResult, BlockError> {
             unreachable!("the rows are given")
         }
@@ -161,7 +163,7 @@ mod tests {
     proptest! {
         /// Starts roughly follow the ordinals, as they do if traces arrive when they happen.
         #[test]
-        fn they_are_the_newest_of_all(
+        fn early_termination_finds_the_newest_traces(
             jitters in prop::collection::vec((0u64..3_000, prop::bool::weighted(0.8)), 1..1_500),
             limit in 1usize..6,
         ) {
@@ -175,11 +177,11 @@ mod tests {
                 .collect();
             let matching = (0u32..).zip(&traces).filter(|(_, (_, matches))| *matches);
             let rows: RowSet = matching.map(|(ordinal, _)| ordinal * 2 + 1).collect();
-            let index = Traces { traces, newest_starts };
+            let index = FakeIndex { traces, newest_starts };
             let all = (0..index.trace_count()).filter(|ordinal| index.has_row(*ordinal, &rows));
             let mut all: Vec<CandidateTrace> = all.filter_map(|o| index.candidate(o)).collect();
             all.sort_by_key(|candidate| (Reverse(candidate.start), candidate.id));
-            if let Some((found, left_out)) = newest(&index, &selection(limit), &rows) {
+            if let Some((found, left_out)) = newest_traces(&index, &selection(limit), &rows) {
                 prop_assert!(left_out || all.len() <= limit);
                 all.truncate(limit);
                 prop_assert_eq!(found, all);

@@ -1,4 +1,4 @@
-//! Creates pieces of split traces: what the index of one source knows about its part of a trace.
+//! Builds partial matches: what the index of one source knows about its fragment of a split trace.
 
 use clew_block::{BlockError, RowSet};
 use clew_model::TraceId;
@@ -13,10 +13,10 @@ use crate::eval::structure::SpanParent;
 use crate::plan::{SearchPlan, TraceMatcher};
 
 /// Minimum number of spans to prepare if it is unknown which matching spans come first. If the
-/// response shows others, the trace is gathered.
+/// response needs others, the trace is fetched.
 const SHOWN_MIN: usize = 16;
 
-/// A piece that still lacks some fields.
+/// A partial match that still lacks some fields.
 pub(crate) struct PartialMatchDraft {
     /// The ordinal of the trace in the source.
     pub(crate) ordinal: u32,
@@ -26,7 +26,7 @@ pub(crate) struct PartialMatchDraft {
     pub(crate) shown: Vec<(u32, u32)>,
 }
 
-/// What one source knows about split traces.
+/// The draft partial matches of one source.
 #[derive(Default)]
 pub(crate) struct PartialMatchDrafts {
     pub(crate) pieces: Vec<PartialMatchDraft>,
@@ -34,13 +34,13 @@ pub(crate) struct PartialMatchDrafts {
     pub(crate) unjudged: Vec<TraceId>,
 }
 
-/// Creates the pieces of the traces that the source has.
+/// Builds drafts for those of the traces that the source has.
 pub(crate) fn build_drafts(
     index: &impl RowIndex,
     plan: &SearchPlan,
     ids: &[TraceId],
 ) -> Result<PartialMatchDrafts, BlockError> {
-    let mut cut = PartialMatchDrafts::default();
+    let mut drafts = PartialMatchDrafts::default();
     let found: Vec<(TraceId, u32)> =
         ids.iter().filter_map(|id| Some((*id, index.find(id)?))).collect();
     let mut within = RowSet::new();
@@ -49,22 +49,22 @@ pub(crate) fn build_drafts(
     let filters = if found.is_empty() { None } else { filter_rows(index, plan, within)? };
     index.require(&rows);
     if index.lacks_parts() {
-        return Ok(cut);
+        return Ok(drafts);
     }
     let Some(filters) = filters else {
-        cut.unjudged.extend(found.into_iter().map(|(id, _)| id));
-        return Ok(cut);
+        drafts.unjudged.extend(found.into_iter().map(|(id, _)| id));
+        return Ok(drafts);
     };
     for (id, ordinal) in found {
         let piece = index
             .trace_rows(ordinal)
             .and_then(|rows| build_draft(index, rows.as_ref(), plan, &filters, id));
         match piece {
-            Some((piece, shown)) => cut.pieces.push(PartialMatchDraft { ordinal, piece, shown }),
-            None => cut.unjudged.push(id),
+            Some((piece, shown)) => drafts.pieces.push(PartialMatchDraft { ordinal, piece, shown }),
+            None => drafts.unjudged.push(id),
         }
     }
-    Ok(cut)
+    Ok(drafts)
 }
 
 /// The rows that match each filter of the search (`None` for all), if the index can look up all
@@ -89,8 +89,8 @@ fn filter_rows(
     }
 }
 
-/// The piece of one trace, with the positions and rows of the spans that may be shown. `None` if
-/// the index is not sufficient.
+/// The partial match of one trace, with the positions and rows of the spans that may be shown.
+/// `None` if the index is not sufficient.
 fn build_draft(
     index: &impl RowIndex,
     rows: &dyn TraceRows,
@@ -102,16 +102,16 @@ fn build_draft(
     let mut piece = Piece { trace_id: id.0.to_vec().into(), ..Piece::default() };
     let mut span_ids = Vec::with_capacity(count as usize * 8);
     let mut absent = Vec::new();
-    for place in 0..count {
-        let (start, end) = index.start_end(rows.row(place))?;
-        span_ids.extend_from_slice(&rows.span_id(place)?);
+    for position in 0..count {
+        let (start, end) = index.start_end(rows.row(position))?;
+        span_ids.extend_from_slice(&rows.span_id(position)?);
         piece.starts.push(start);
         piece.durations.push(end.saturating_sub(start));
         if plan.is_structural() {
-            piece.parents.push(match rows.parent(place) {
+            piece.parents.push(match rows.parent(position) {
                 SpanParent::Root => 0,
                 SpanParent::Missing => {
-                    absent.extend_from_slice(&rows.absent_parent(place)?);
+                    absent.extend_from_slice(&rows.absent_parent(position)?);
                     1
                 }
                 SpanParent::Span(parent) => parent.checked_add(2)?,
@@ -124,37 +124,37 @@ fn build_draft(
         .iter()
         .map(|filter| match filter {
             None => Passing { all: true, spans: Vec::new() },
-            Some(filter) => Passing { all: false, spans: rows.places(filter) },
+            Some(filter) => Passing { all: false, spans: rows.matching_positions(filter) },
         })
         .collect();
     let shown = shown_positions(&piece, plan, count);
-    Some((piece, shown.into_iter().map(|place| (place, rows.row(place))).collect()))
+    Some((piece, shown.into_iter().map(|position| (position, rows.row(position))).collect()))
 }
 
 /// The positions of the spans that may be shown, in ascending order.
 fn shown_positions(piece: &Piece, plan: &SearchPlan, count: u32) -> Vec<u32> {
     let (filters, first) = plan.shown_filters();
-    let mut places: Vec<u32> = Vec::new();
+    let mut positions: Vec<u32> = Vec::new();
     for passing in filters.iter().filter_map(|filter| piece.passing.get(*filter)) {
         if passing.all {
-            places = (0..count).collect();
+            positions = (0..count).collect();
             break;
         }
-        places.extend_from_slice(&passing.spans);
+        positions.extend_from_slice(&passing.spans);
     }
-    places.sort_unstable();
-    places.dedup();
+    positions.sort_unstable();
+    positions.dedup();
     let most = plan.spans_per_spanset();
     let most = if first { most } else { most.max(SHOWN_MIN) };
-    if places.len() > most {
-        // The order of a trace's spans in the model.
+    if positions.len() > most {
+        // The canonical order of a trace's spans.
         let ids = piece.span_ids.as_chunks::<8>().0;
-        places.sort_unstable_by_key(|place| {
-            let at = *place as usize;
-            (piece.starts.get(at).copied(), ids.get(at).copied(), *place)
+        positions.sort_unstable_by_key(|position| {
+            let at = *position as usize;
+            (piece.starts.get(at).copied(), ids.get(at).copied(), *position)
         });
-        places.truncate(most);
-        places.sort_unstable();
+        positions.truncate(most);
+        positions.sort_unstable();
     }
-    places
+    positions
 }

@@ -89,31 +89,31 @@ pub(super) fn result_rows(
 pub(super) struct FilterLookups<'a, I> {
     index: &'a I,
     pipeline: &'a CompiledPipeline,
-    known: BTreeMap<usize, CandidateRows>,
+    by_filter: BTreeMap<usize, CandidateRows>,
 }
 
 impl<'a, I: RowIndex> FilterLookups<'a, I> {
     pub(super) fn new(index: &'a I, pipeline: &'a CompiledPipeline) -> FilterLookups<'a, I> {
-        FilterLookups { index, pipeline, known: BTreeMap::new() }
+        FilterLookups { index, pipeline, by_filter: BTreeMap::new() }
     }
 
     /// The rows that may match a filter.
     pub(super) fn take(mut self, filter: usize) -> Result<OrdinalSet, BlockError> {
         self.rows(filter)?;
-        Ok(self.known.remove(&filter).map_or(OrdinalSet::All, |found| found.set))
+        Ok(self.by_filter.remove(&filter).map_or(OrdinalSet::All, |found| found.set))
     }
 
     pub(super) fn rows(&mut self, filter: usize) -> Result<&CandidateRows, BlockError> {
-        if !self.known.contains_key(&filter) {
+        if !self.by_filter.contains_key(&filter) {
             let leaf = &self.pipeline.filters()[filter];
             let found = if leaf.filter.is_always() {
                 CandidateRows { set: OrdinalSet::All, exact: true }
             } else {
                 condition_rows(self.index, &leaf.prefilter)?
             };
-            self.known.insert(filter, found);
+            self.by_filter.insert(filter, found);
         }
-        Ok(&self.known[&filter])
+        Ok(&self.by_filter[&filter])
     }
 
     pub(super) fn traces(&mut self, condition: &TraceCondition) -> Result<OrdinalSet, BlockError> {
@@ -161,7 +161,7 @@ impl<'a, I: RowIndex> FilterLookups<'a, I> {
         }
         let index = self.index;
         let rows = |found: CandidateRows| found.set.into_filter(index);
-        Ok(Some(self.known.into_values().map(rows).collect()))
+        Ok(Some(self.by_filter.into_values().map(rows).collect()))
     }
 }
 
@@ -172,7 +172,7 @@ fn rows_to_traces(index: &impl RowIndex, rows: &OrdinalSet) -> OrdinalSet {
     }
 }
 
-/// What is known about the candidates so far.
+/// The results for the candidates evaluated so far.
 #[derive(Default)]
 struct CandidateVerdicts {
     /// Candidates that match, and those that have to be decoded.
@@ -218,12 +218,12 @@ impl<I: RowIndex> TraceSpans for IndexedTraceSpans<'_, I> {
         self.rows.count()
     }
 
-    fn passing(&self, filter: usize, spans: Option<&[u32]>) -> Result<Vec<u32>, EvalError> {
+    fn matching_spans(&self, filter: usize, spans: Option<&[u32]>) -> Result<Vec<u32>, EvalError> {
         Ok(match (self.filters.get(filter), spans) {
             (None, _) => Vec::new(),
             (Some(None), Some(spans)) => spans.to_vec(),
             (Some(None), None) => (0..self.count()).collect(),
-            (Some(Some(rows)), None) => self.rows.places(rows),
+            (Some(Some(rows)), None) => self.rows.matching_positions(rows),
             (Some(Some(rows)), Some(spans)) => {
                 let passes = |span: &u32| rows.contains(self.rows.row(*span));
                 spans.iter().copied().filter(passes).collect()
@@ -240,7 +240,7 @@ impl<I: RowIndex> TraceSpans for IndexedTraceSpans<'_, I> {
     fn structure(&self) -> &TraceStructure {
         self.structure.get_or_init(|| {
             let parents: Vec<SpanParent> =
-                (0..self.count()).map(|place| self.rows.parent(place)).collect();
+                (0..self.count()).map(|position| self.rows.parent(position)).collect();
             TraceStructure::from_parents(&parents)
         })
     }

@@ -1,4 +1,4 @@
-//! A list of rows. Many queries select all rows of a source, and writing their numbers would take
+//! A list of rows. Many queries select all rows of a source, and materializing that list would take
 //! up to a tenth of the query's time. So all such lists are prefixes of a shared one.
 
 use std::ops::Deref;
@@ -16,7 +16,7 @@ static SHARED: Mutex<Option<Arc<[u32]>>> = Mutex::new(None);
 #[derive(Debug)]
 pub(crate) enum RowList {
     Own(Vec<u32>),
-    /// This many numbers of a shared list.
+    /// A prefix of this length of the shared list.
     First(usize, Arc<[u32]>),
 }
 

@@ -36,7 +36,7 @@ impl OrdinalSet {
     }
 }
 
-/// Whether the start and duration of a trace that is only here allow it to match.
+/// Whether a trace is not split, and its time range and duration allow it to match.
 pub(super) fn may_match(selection: &TraceSelection, candidate: &CandidateTrace) -> bool {
     selection.range.overlaps(candidate.start, candidate.end)
         && candidate.end.0.saturating_sub(candidate.start.0) >= selection.min_duration
@@ -149,7 +149,7 @@ pub(super) fn rows_for_all_conditions(
         let found = condition_rows(index, part)?;
         all.set = all.set.intersect(found.set);
         all.exact &= found.exact;
-        // While parts are missing, the other conditions have to ask for theirs.
+        // While index parts are missing, continue so that the other conditions request theirs.
         if all.set.is_empty() && !index.lacks_parts() {
             all.exact = true;
             break;
@@ -168,8 +168,8 @@ fn is_scan(part: &Prefilter) -> bool {
     )
 }
 
-/// Whether these are the two places to look up an unscoped attribute. They are always adjacent,
-/// also within a larger list of alternatives.
+/// Whether these are the span and resource lookups of one unscoped attribute. They are always
+/// adjacent, even within a longer list of alternatives.
 pub(crate) fn is_unscoped(span: &Prefilter, resource: &Prefilter) -> bool {
     match (span, resource) {
         (Prefilter::Condition(a), Prefilter::Condition(b)) => match (&a.field, &b.field) {

@@ -15,6 +15,7 @@ mod rows;
 mod search_results;
 mod span_trees;
 mod verified;
+mod verified_rows;
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -38,7 +39,7 @@ use crate::rollup::{IndexRollup, RollupPlan, RollupSum, SourceSpanTrees, roll_up
 use crate::select::candidates::{SelectedTraces, TraceSelection};
 use crate::select::{exact_rows, select};
 use crate::source::{PartialMatches, SourceInfo, SpanSource};
-use crate::tags::{TagField, long_value};
+use crate::tags::{TagField, collect_long_values};
 use crate::{QueryError, SplitSet};
 
 /// Maximum number of values of one field that are read from the pages of a block.
@@ -93,33 +94,37 @@ impl SpanSource for BlockSource {
         self.look_up(&index, chosen).await
     }
 
-    async fn describe(
+    async fn build_results(
         &self,
         plan: &SearchPlan,
         matches: &Arc<RowSet>,
         ordinals: &[u32],
     ) -> Result<Vec<FoundTrace>, QueryError> {
-        self.describe_traces(plan, matches, ordinals).await
+        self.read_search_results(plan, matches, ordinals).await
     }
 
-    async fn pieces(
+    async fn partial_matches(
         &self,
         plan: &SearchPlan,
         ids: &[TraceId],
     ) -> Result<PartialMatches, QueryError> {
-        self.partial_matches(plan, ids).await
+        self.read_partial_matches(plan, ids).await
     }
 
-    async fn measure(&self, plan: &MetricsPlan) -> Result<SourceMetrics, QueryError> {
+    async fn aggregate_metrics(&self, plan: &MetricsPlan) -> Result<SourceMetrics, QueryError> {
         if let Some(stored) = self.metrics_from_rollup(plan).await? {
             return Ok(stored);
         }
         let index = self.borrow_index().await?;
         let verified = self.verify_texts(&index, plan.selection()).await?;
         let (plan, deleted) = (plan.clone(), Arc::clone(&self.block.deleted));
-        let told = self.counted_span_ids(&index, &plan).await?;
+        let counted_spans = self.counted_span_ids(&index, &plan).await?;
         let measured = move |index: &BlockSearcher| {
-            aggregate_source(&VerifiedIndex::new(index, &verified, &deleted), &plan, told.clone())
+            aggregate_source(
+                &VerifiedIndex::new(index, &verified, &deleted),
+                &plan,
+                counted_spans.clone(),
+            )
         };
         self.look_up(&index, measured).await?
     }
@@ -239,7 +244,7 @@ impl BlockSource {
             next = rows.first_at_or_after(entry.first_row.saturating_add(entry.rows.max(1)));
         }
         for page in wanted {
-            // A response has room for fewer values, so the caller truncates the list.
+            // A response holds fewer values than this, so the caller truncates the list anyway.
             if values.len() >= VALUES_MAX {
                 return Ok(());
             }
@@ -280,7 +285,7 @@ fn values_in_page(
         if let Some(span) = page.span(row, block.records())? {
             // Only the span matters: its values do not depend on the trace ID.
             let trace = Trace { id: TraceId([0; 16]), spans: vec![span] };
-            long_value(&trace, field, values);
+            collect_long_values(&trace, field, values);
         }
     }
     Ok(())

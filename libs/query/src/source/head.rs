@@ -22,11 +22,11 @@ use crate::search::evaluate_traces;
 use crate::select::candidates::{CandidateTrace, SelectedTraces, TraceSelection};
 use crate::select::{FilterRows, RowIndex, TraceRows, build_drafts, exact_rows, select};
 use crate::source::{PartialMatches, SourceInfo, SourceKind, SpanSource};
-use crate::tags::{TagField, long_value};
+use crate::tags::{TagField, collect_long_values};
 use crate::{QueryError, SplitSet};
 
-/// The rows of a span table below a limit. A trace can be in several tables of a shard. Whoever
-/// fills them marks it as split in each.
+/// The rows of a span table below a limit. A trace can be in several tables of a shard; the
+/// ingester marks it as split in each.
 #[derive(Clone)]
 pub struct TableSource {
     info: SourceInfo,
@@ -49,7 +49,7 @@ impl TableHandle {
         }
     }
 
-    /// For short reads on async threads. They pass a writer that is waiting for a long query.
+    /// For short reads on async threads. They bypass a writer that is waiting for a long query.
     fn peek<R>(&self, read: impl FnOnce(&SpanTable) -> R) -> R {
         match self {
             TableHandle::Sealed(table) => read(table),
@@ -179,18 +179,20 @@ impl RowIndex for TableSnapshot<'_> {
         if rows.windows(2).any(|pair| same_id(pair) && pair[0].kind == pair[1].kind) {
             return None;
         }
-        // If both sides of a call have the same ID, the order of the model decides which one is the
-        // parent.
-        let facts = |row: &RowSortKey| table.row_summary(row.row);
-        rows.sort_by_cached_key(|row| (facts(row).map(|facts| facts.start), row.id, row.kind));
-        let facts: Vec<RowSummary> = rows.iter().map(facts).collect::<Option<_>>()?;
-        let link = |facts: &RowSummary| ParentLink {
-            id: facts.span_id,
-            parent: facts.parent_id,
-            kind: facts.kind,
+        // If both sides of a call have the same ID, the canonical span order decides which one is
+        // the parent.
+        let summary = |row: &RowSortKey| table.row_summary(row.row);
+        rows.sort_by_cached_key(|row| {
+            (summary(row).map(|summary| summary.start), row.id, row.kind)
+        });
+        let summaries: Vec<RowSummary> = rows.iter().map(summary).collect::<Option<_>>()?;
+        let link = |summary: &RowSummary| ParentLink {
+            id: summary.span_id,
+            parent: summary.parent_id,
+            kind: summary.kind,
         };
-        let links: Vec<ParentLink> = facts.iter().map(link).collect();
-        let parents = Some(parents(&links, |a, b| facts[a].resource == facts[b].resource));
+        let links: Vec<ParentLink> = summaries.iter().map(link).collect();
+        let parents = Some(parents(&links, |a, b| summaries[a].resource == summaries[b].resource));
         Some(Box::new(TableTrace { table, rows, parents }))
     }
 
@@ -199,7 +201,7 @@ impl RowIndex for TableSnapshot<'_> {
     }
 
     fn span_id(&self, row: u32) -> Option<[u8; 8]> {
-        self.table.row_summary(row).map(|facts| facts.span_id)
+        self.table.row_summary(row).map(|summary| summary.span_id)
     }
 
     fn start_end(&self, row: u32) -> Option<(u64, u64)> {
@@ -217,7 +219,7 @@ struct RowSortKey {
     row: u32,
 }
 
-/// A trace of a table: sorted by span ID, or in the order of the model with parents.
+/// A trace of a table: sorted by span ID, or in canonical order with precomputed parents.
 struct TableTrace<'a> {
     table: &'a SpanTable,
     rows: Vec<RowSortKey>,
@@ -225,8 +227,8 @@ struct TableTrace<'a> {
 }
 
 impl TableTrace<'_> {
-    fn facts(&self, place: u32) -> Option<RowSummary> {
-        self.table.row_summary(self.rows.get(place as usize)?.row)
+    fn row_summary_at(&self, position: u32) -> Option<RowSummary> {
+        self.table.row_summary(self.rows.get(position as usize)?.row)
     }
 }
 
@@ -235,27 +237,27 @@ impl TraceRows for TableTrace<'_> {
         u32::try_from(self.rows.len()).unwrap_or(u32::MAX)
     }
 
-    fn row(&self, place: u32) -> u32 {
-        self.rows.get(place as usize).map_or(u32::MAX, |row| row.row)
+    fn row(&self, position: u32) -> u32 {
+        self.rows.get(position as usize).map_or(u32::MAX, |row| row.row)
     }
 
-    fn places(&self, rows: &FilterRows) -> Vec<u32> {
+    fn matching_positions(&self, rows: &FilterRows) -> Vec<u32> {
         let passes = |(at, row): (u32, &RowSortKey)| rows.contains(row.row).then_some(at);
         (0u32..).zip(&self.rows).filter_map(passes).collect()
     }
 
-    fn parent(&self, place: u32) -> SpanParent {
+    fn parent(&self, position: u32) -> SpanParent {
         if let Some(parents) = &self.parents {
-            return parents.get(place as usize).copied().unwrap_or(SpanParent::Missing);
+            return parents.get(position as usize).copied().unwrap_or(SpanParent::Missing);
         }
-        let Some(facts) = self.facts(place) else { return SpanParent::Missing };
-        if facts.is_root {
+        let Some(summary) = self.row_summary_at(position) else { return SpanParent::Missing };
+        if summary.is_root {
             return SpanParent::Root;
         }
-        if facts.parent_id == facts.span_id {
+        if summary.parent_id == summary.span_id {
             return SpanParent::Missing;
         }
-        let parent = u64::from_be_bytes(facts.parent_id);
+        let parent = u64::from_be_bytes(summary.parent_id);
         let found = self.rows.binary_search_by_key(&parent, |row| row.id);
         found
             .ok()
@@ -263,12 +265,12 @@ impl TraceRows for TableTrace<'_> {
             .map_or(SpanParent::Missing, SpanParent::Span)
     }
 
-    fn span_id(&self, place: u32) -> Option<[u8; 8]> {
-        self.rows.get(place as usize).map(|row| row.id.to_be_bytes())
+    fn span_id(&self, position: u32) -> Option<[u8; 8]> {
+        self.rows.get(position as usize).map(|row| row.id.to_be_bytes())
     }
 
-    fn absent_parent(&self, place: u32) -> Option<[u8; 8]> {
-        self.facts(place).map(|facts| facts.parent_id)
+    fn absent_parent(&self, position: u32) -> Option<[u8; 8]> {
+        self.row_summary_at(position).map(|summary| summary.parent_id)
     }
 }
 
@@ -293,7 +295,7 @@ impl SpanSource for TableSource {
         .await
     }
 
-    async fn describe(
+    async fn build_results(
         &self,
         plan: &SearchPlan,
         matches: &Arc<RowSet>,
@@ -303,40 +305,41 @@ impl SpanSource for TableSource {
         let name = Arc::clone(&self.info.name);
         let done = self
             .compute(move |table, rows_max| {
-                let described =
-                    search_results::describe(table, rows_max, &plan, &matches, &ordinals)?;
+                let results =
+                    search_results::build_results(table, rows_max, &plan, &matches, &ordinals)?;
                 let fetch = |ordinal: &u32| Trace::merge([table.fetch(*ordinal, rows_max)?]);
-                let traces: Vec<Trace> = described.versions.iter().filter_map(fetch).collect();
-                Ok((described.entries, evaluate_traces(&traces, &plan, &name)))
+                let traces: Vec<Trace> = results.with_duplicates.iter().filter_map(fetch).collect();
+                Ok((results.entries, evaluate_traces(&traces, &plan, &name)))
             })
             .await?;
-        let (mut entries, judged) = done;
-        entries.append(&mut judged?);
+        let (mut entries, evaluated) = done;
+        entries.append(&mut evaluated?);
         Ok(entries)
     }
 
-    async fn pieces(
+    async fn partial_matches(
         &self,
         plan: &SearchPlan,
         ids: &[TraceId],
     ) -> Result<PartialMatches, QueryError> {
         let (plan, ids) = (plan.clone(), ids.to_vec());
         self.compute(move |table, rows_max| {
-            let cut = build_drafts(&TableSnapshot { table, rows_max }, &plan, &ids)?;
-            let pieces = search_results::build_partial_matches(table, rows_max, &plan, cut.pieces)?;
-            Ok(PartialMatches { pieces, unjudged: cut.unjudged })
+            let snapshot = build_drafts(&TableSnapshot { table, rows_max }, &plan, &ids)?;
+            let pieces =
+                search_results::build_partial_matches(table, rows_max, &plan, snapshot.pieces)?;
+            Ok(PartialMatches { pieces, unjudged: snapshot.unjudged })
         })
         .await
     }
 
-    async fn measure(&self, plan: &MetricsPlan) -> Result<SourceMetrics, QueryError> {
+    async fn aggregate_metrics(&self, plan: &MetricsPlan) -> Result<SourceMetrics, QueryError> {
         let plan = plan.clone();
         self.compute(move |table, rows_max| {
-            let cut = TableSnapshot { table, rows_max };
+            let snapshot = TableSnapshot { table, rows_max };
             aggregate_source(
-                &cut,
+                &snapshot,
                 &plan,
-                CountedSpanIds::from_source(&cut, plan.reported_traces().ids()),
+                CountedSpanIds::from_source(&snapshot, plan.reported_traces().ids()),
             )
         })
         .await?
@@ -359,22 +362,22 @@ impl SpanSource for TableSource {
     async fn find(&self, ids: &[TraceId]) -> Result<Vec<Option<u32>>, QueryError> {
         let ids = ids.to_vec();
         self.compute(move |table, rows_max| {
-            let cut = TableSnapshot { table, rows_max };
-            Ok(ids.iter().map(|id| cut.find(id)).collect())
+            let snapshot = TableSnapshot { table, rows_max };
+            Ok(ids.iter().map(|id| snapshot.find(id)).collect())
         })
         .await
     }
 
     async fn split_ids(&self) -> Result<Vec<TraceId>, QueryError> {
-        // This is part of a cut, which the root only waits for briefly.
+        // This is part of a cut, for which the root has a short timeout.
         let urgent = TableSource { tasks: self.tasks.urgent(), ..self.clone() };
         urgent
             .compute(|table, rows_max| {
-                let cut = TableSnapshot { table, rows_max };
+                let snapshot = TableSnapshot { table, rows_max };
                 let mut ids: Vec<TraceId> = table
                     .split_traces()
                     .iter()
-                    .filter_map(|ordinal| cut.candidate(*ordinal))
+                    .filter_map(|ordinal| snapshot.candidate(*ordinal))
                     .map(|candidate| candidate.id)
                     .collect();
                 ids.sort_unstable();
@@ -419,7 +422,7 @@ impl SpanSource for TableSource {
                 for row in end.long_values.iter() {
                     let id = table.trace_of_row(row).and_then(|trace| table.trace_id(trace));
                     if let (Some(span), Some(id)) = (table.span(row), id) {
-                        long_value(&Trace { id, spans: vec![span] }, field, &mut values);
+                        collect_long_values(&Trace { id, spans: vec![span] }, field, &mut values);
                     }
                 }
             }

@@ -12,23 +12,23 @@ use futures::stream::{self, StreamExt};
 use super::split_set::{SplitSet, decode_ids, encode_ids, trace_ids};
 use crate::QueryError;
 use crate::engine::{LeafOutcome, QueryEngine, QueryMeter, failures, trace_bytes};
-use crate::memory_size::{piece_bytes, traces_bytes};
+use crate::memory_size::{partial_match_bytes, traces_bytes};
 use crate::plan::SearchPlan;
 use crate::search::merge::merge_traces;
 use crate::source::SpanSource;
 
-/// Traces that were looked up by ID, and what this read.
+/// The result of a fetch by ID, and its read statistics.
 #[derive(Debug, Clone, Default)]
 pub struct FetchedTraces {
     /// The traces, merged from all sources, in ascending order of their IDs.
     pub traces: Vec<Trace>,
-    /// Pieces of traces, if the request asked for them.
+    /// Partial matches of traces, if the request asked for them.
     pub pieces: Vec<Piece>,
-    /// Skeletons, if the request asked for them.
+    /// Span trees, if the request asked for them.
     pub skeletons: Vec<Arc<SpanTrees>>,
-    /// Traces of which a source has spans, but could not create a piece or skeleton.
+    /// Traces of which a source has spans, but could not create a partial match or span tree.
     pub unjudged: Vec<TraceId>,
-    /// The number of traces that each trace stands for, if others were removed with age.
+    /// The weights of traces that were kept by downsampling.
     pub weights: BTreeMap<TraceId, u64>,
     pub inspected: Inspected,
 }
@@ -76,20 +76,21 @@ fn parse_weight(message: &TraceWeight) -> Option<(TraceId, u64)> {
     Some((TraceId::from_wire(&message.trace_id)?, message.weight))
 }
 
-/// Adds what another place says of traces. One that has only late spans of a trace does not know.
+/// Merges the weights from another source. The maximum wins, because a source with only late spans
+/// of a trace does not know its weight.
 pub fn add_weights(
     weights: &mut BTreeMap<TraceId, u64>,
     more: impl IntoIterator<Item = (TraceId, u64)>,
 ) {
     for (id, weight) in more {
-        let known = weights.entry(id).or_insert(weight);
-        *known = weight.max(*known);
+        let current = weights.entry(id).or_insert(weight);
+        *current = weight.max(*current);
     }
 }
 
 /// Approximate size in memory.
 pub fn fetched_bytes(fetched: &FetchedTraces) -> u64 {
-    let pieces = fetched.pieces.iter().map(piece_bytes).sum::<u64>();
+    let pieces = fetched.pieces.iter().map(partial_match_bytes).sum::<u64>();
     let skeletons = fetched.skeletons.iter().map(|of_source| of_source.bytes() as u64).sum();
     traces_bytes(&fetched.traces).saturating_add(pieces).saturating_add(skeletons)
 }
@@ -172,7 +173,7 @@ impl QueryEngine {
     }
 }
 
-/// The traces of a source, and how many those stand for that stand for others.
+/// The fragments in a source, and those of their downsampling weights that are above 1.
 async fn fetch_from_source(
     source: &dyn SpanSource,
     ids: &[TraceId],

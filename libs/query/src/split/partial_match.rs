@@ -1,9 +1,9 @@
-//! Evaluates split traces from the indexes: combines what the indexes of all places know about a
-//! trace, and evaluates it like the rows of a single place. No span has to be read.
+//! Evaluates split traces without reading spans: joins the partial matches from all sources, and
+//! evaluates the result like the rows of a single source.
 //!
-//! This gives up unless the result is certain. If an index does not know enough, or two pieces do
-//! not fit together (the same span in both, or two roots), the trace is left to the caller, who
-//! gathers and merges its spans.
+//! This gives up unless the result is certain. If an index is not sufficient, or two partial
+//! matches conflict (the same span in both, or two roots), the trace is left to the caller, which
+//! fetches and merges its spans.
 
 mod joined;
 
@@ -24,15 +24,15 @@ use super::split_set::SplitSet;
 use crate::QueryError;
 use crate::engine::{LeafOutcome, QueryEngine, QueryMeter, failures};
 use crate::eval::pipeline::Spanset;
-use crate::memory_size::piece_bytes;
+use crate::memory_size::partial_match_bytes;
 use crate::plan::{SearchPlan, TraceMatcher};
 use crate::search::trace_match::{found_trace, multiply_weight, spanset_attributes};
-use crate::search::{RankedTraces, insert};
+use crate::search::{RankedTraces, insert_ranked};
 use crate::source::{PartialMatches, SpanSource};
 
 impl QueryEngine {
-    /// Asks the indexes of the sources about the traces with these IDs, for a search that can be
-    /// [evaluated by pieces](SearchPlan::supports_partial_matches).
+    /// Collects the partial matches of the traces with these IDs, for a search that [supports
+    /// them](SearchPlan::supports_partial_matches).
     ///
     /// # Errors
     /// [`QueryError::TooMuch`] if the limit on fetched bytes is exceeded. Sources that cannot be
@@ -52,13 +52,13 @@ impl QueryEngine {
         let mut reservation = clew_runtime::memory_budget::new_reservation();
         {
             let wanted = ids.ids();
-            let mut told = stream::iter(0..sources.len())
-                .map(|at| async move { (at, sources[at].pieces(plan, wanted).await) })
+            let mut result = stream::iter(0..sources.len())
+                .map(|at| async move { (at, sources[at].partial_matches(plan, wanted).await) })
                 .buffer_unordered(self.limits.sources_at_once.max(1));
-            while let Some((at, told)) = told.next().await {
-                match told {
+            while let Some((at, result)) = result.next().await {
+                match result {
                     Ok(PartialMatches { pieces, unjudged }) => {
-                        reservation.grow(pieces.iter().map(piece_bytes).sum()).await?;
+                        reservation.grow(pieces.iter().map(partial_match_bytes).sum()).await?;
                         bytes += pieces.iter().map(Message::encoded_len).sum::<usize>();
                         fetched.pieces.extend(pieces);
                         fetched.unjudged.extend(unjudged);
@@ -72,14 +72,14 @@ impl QueryEngine {
                 }
             }
         }
-        meter.record_described(fetched.pieces.len());
+        meter.record_indexed_results(fetched.pieces.len());
         fetched.inspected = meter.finish();
         Ok(LeafOutcome { response: fetched, failed: failures(sources, failed) })
     }
 }
 
-/// Evaluates traces, given all of their pieces. Returns the newest ones that match, up to the limit
-/// of the search, and the traces whose pieces are not sufficient.
+/// Evaluates traces, given all of their partial matches. Returns the newest ones that match, up to
+/// the limit of the search, and the traces whose partial matches are not sufficient.
 pub fn evaluate_split_traces(
     mut pieces: Vec<Piece>,
     plan: &SearchPlan,
@@ -97,7 +97,7 @@ pub fn evaluate_split_traces(
         match evaluate_split_trace(id, of_trace, plan) {
             None => unjudged.push(id),
             Some(None) => {}
-            Some(Some(found)) => drop(insert(&mut ranked, id, found, plan.limit())),
+            Some(Some(found)) => drop(insert_ranked(&mut ranked, id, found, plan.limit())),
         }
     }
     let response = SearchResponse {
@@ -108,7 +108,8 @@ pub fn evaluate_split_traces(
     (response, unjudged)
 }
 
-/// The entry of a trace, if it matches. The outer `None` means that the pieces are not sufficient.
+/// The entry of a trace, if it matches. The outer `None` means that the partial matches are not
+/// sufficient.
 fn evaluate_split_trace(
     id: TraceId,
     pieces: &[Piece],
@@ -123,7 +124,7 @@ fn evaluate_split_trace(
     }
     let sets = match plan.matcher() {
         TraceMatcher::Filter(_) => {
-            let spans = joined.passing_filter(0);
+            let spans = joined.filter_matches(0);
             if spans.is_empty() {
                 return Some(None);
             }
@@ -139,7 +140,7 @@ fn evaluate_split_trace(
     let shown = sets.iter().map(|set| shown_spanset(set, &joined, pieces, plan));
     let shown = shown.collect::<Option<Vec<_>>>()?;
     let mut found = found_trace(&summary, shown);
-    // What came late says nothing of those that were removed.
+    // Spans that arrived after downsampling have no weight, so the maximum is right.
     multiply_weight(&mut found, pieces.iter().map(|piece| piece.weight).max().unwrap_or(1));
     multiply_weight(&mut found, pieces.iter().map(|piece| piece.sender_weight).min().unwrap_or(1));
     Some(Some(found))
@@ -166,7 +167,7 @@ fn shown_spanset(
     })
 }
 
-/// Adds what one place knows about the trace as a whole.
+/// Adds the root and the service stats of one fragment.
 pub(crate) fn attach_summary(piece: &mut Piece, summary: &TraceSummary) {
     let text = |text: &str| text.to_owned();
     piece.root = summary
@@ -182,8 +183,8 @@ pub(crate) fn attach_summary(piece: &mut Piece, summary: &TraceSummary) {
     piece.services = summary.services.iter().map(service).collect();
 }
 
-/// The summary of the whole trace. `None` if several pieces have a root, because then the spans
-/// decide which one counts.
+/// The summary of the whole trace. `None` if several partial matches have a root, because then the
+/// spans decide which one counts.
 fn merge_summaries(id: TraceId, pieces: &[Piece], joined: &JoinedTrace) -> Option<TraceSummary> {
     let mut roots = pieces.iter().filter_map(|piece| piece.root.as_ref());
     let root = roots.next();

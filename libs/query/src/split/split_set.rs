@@ -1,5 +1,4 @@
-//! Lists of trace IDs in messages, 16 bytes per ID, and the set F of traces that may have spans in
-//! several places.
+//! The split set, and the wire format of trace ID lists: 16 bytes per ID.
 
 use std::sync::Arc;
 
@@ -34,7 +33,7 @@ pub fn decode_ids(bytes: &[u8]) -> Result<Vec<TraceId>, QueryError> {
     Ok(ids.iter().map(|id| TraceId(*id)).collect())
 }
 
-/// The set F: traces that may have spans in several places. Cheap to clone.
+/// The traces that may have spans in several sources. Cheap to clone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SplitSet(Arc<[TraceId]>);
 
@@ -50,7 +49,7 @@ const fn id_sort_key(id: &TraceId) -> u128 {
 }
 
 impl SplitSet {
-    /// Whether the trace may have spans in several places.
+    /// Whether the trace may have spans in several sources.
     pub fn contains(&self, id: &TraceId) -> bool {
         self.0.binary_search_by_key(&id_sort_key(id), id_sort_key).is_ok()
     }

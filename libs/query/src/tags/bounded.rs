@@ -62,9 +62,9 @@ impl<T: Ord + SizedEntry> BoundedSet<T> {
         }
     }
 
-    /// Whether the limits of the set removed members that a response to `limit` (0 for all) has
-    /// room for.
-    pub(super) fn is_cut(&self, limit: u32) -> bool {
+    /// Whether the set's own limits dropped members that the request's `limit` (0 for none) would
+    /// have allowed.
+    pub(super) fn is_truncated(&self, limit: u32) -> bool {
         self.ceiling.is_some() && (limit == 0 || self.members.len() < limit as usize)
     }
 
@@ -97,7 +97,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_kept_is_the_prefix_that_fits(
+        fn the_longest_prefix_that_fits_is_kept(
             parts in prop::collection::vec(prop::collection::vec("[a-c]{0,6}", 0..12), 0..4),
             count_max in 0usize..10,
             bytes_max in 0u64..30,
@@ -108,8 +108,8 @@ mod tests {
             let mut one = BoundedSet::new(count_max, bytes_max);
             parts.iter().flatten().cloned().for_each(|member| one.insert(member));
             let limit = u32::try_from(count_max).unwrap();
-            prop_assert_eq!(one.is_cut(0), expected.len() < all.len());
-            prop_assert_eq!(limit > 0 && one.is_cut(limit), expected.len() < all.len().min(count_max));
+            prop_assert_eq!(one.is_truncated(0), expected.len() < all.len());
+            prop_assert_eq!(limit > 0 && one.is_truncated(limit), expected.len() < all.len().min(count_max));
             prop_assert_eq!(one.into_members().collect::<Vec<_>>(), &expected[..]);
 
             let mut joined = BoundedSet::new(count_max, bytes_max);

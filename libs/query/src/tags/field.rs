@@ -10,7 +10,7 @@ use clew_traceql::value::Static;
 
 use crate::QueryError;
 use crate::eval::trace_view::{SpanRef, TraceView, to_static};
-use crate::search::trace_match::each_span;
+use crate::search::trace_match::span_refs;
 
 /// A field as the user wrote it. `.a` stands for the attribute of the span and of the resource.
 #[derive(Debug, Clone, PartialEq)]
@@ -37,13 +37,13 @@ impl TagField {
         }
     }
 
-    pub(crate) fn is_of_parent(&self) -> bool {
+    pub(crate) fn is_parent_field(&self) -> bool {
         self.0.is_parent()
     }
 
     /// Whether the value depends on other spans of the trace.
-    pub(crate) fn is_of_trace(&self) -> bool {
-        self.is_of_parent()
+    pub(crate) fn is_trace_level(&self) -> bool {
+        self.is_parent_field()
             || matches!(&self.0, FieldRef::Intrinsic { intrinsic, .. } if intrinsic.is_trace_level())
     }
 
@@ -96,10 +96,10 @@ pub(crate) fn visit_values(
 }
 
 /// The values of a field in a trace with one span, for values that are too long for an index.
-pub(crate) fn long_value(trace: &Trace, field: &ScopedField, values: &mut Vec<Static>) {
+pub(crate) fn collect_long_values(trace: &Trace, field: &ScopedField, values: &mut Vec<Static>) {
     // There is nothing to suggest from damaged bytes. They are reported when the trace is read.
     if let Ok(view) = TraceView::new(trace) {
-        for span in each_span(&view) {
+        for span in span_refs(&view) {
             visit_values(&span, field, &mut |value| values.push(value));
         }
     }

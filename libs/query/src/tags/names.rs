@@ -19,7 +19,7 @@ use crate::source::SpanSource;
 /// The first names of each scope that fit.
 #[derive(Debug, Clone)]
 pub(super) struct TagNameSet {
-    wanted: Option<AttributeScope>,
+    scope_filter: Option<AttributeScope>,
     /// Requested number of names per scope, or 0 for all.
     limit: u32,
     empty: BoundedSet<Arc<str>>,
@@ -34,12 +34,12 @@ impl SizedEntry for Arc<str> {
 
 impl TagNameSet {
     pub(super) fn new(
-        wanted: Option<AttributeScope>,
+        scope_filter: Option<AttributeScope>,
         limit: u32,
         limits: &QueryLimits,
     ) -> TagNameSet {
         let empty = BoundedSet::new(limits.tags_max(limit), limits.tags_bytes_max);
-        TagNameSet { wanted, limit, empty, names: BTreeMap::new() }
+        TagNameSet { scope_filter, limit, empty, names: BTreeMap::new() }
     }
 
     pub(super) fn insert(&mut self, scope: AttributeScope, name: &str) {
@@ -48,7 +48,7 @@ impl TagNameSet {
     }
 
     pub(super) fn into_response(mut self, inspected: Inspected) -> TagNamesResponse {
-        let cut = self.names.values().any(|names| names.is_cut(self.limit));
+        let cut = self.names.values().any(|names| names.is_truncated(self.limit));
         let scopes = AttributeScope::ALL.into_iter().filter_map(|scope| {
             let names = self.names.remove(&scope).filter(|names| !names.is_empty())?;
             let tags = names.into_members().map(|name| name.to_string()).collect();
@@ -65,8 +65,8 @@ impl TagNameSet {
 
 #[async_trait]
 impl TagCollector for TagNameSet {
-    /// An index lists the names of all its rows, not of some.
-    async fn by_index(
+    /// An index can list the names of all its rows, but not of a subset.
+    async fn add_from_index(
         &mut self,
         source: &dyn SpanSource,
         within: Option<&Arc<TraceSelection>>,
@@ -74,26 +74,26 @@ impl TagCollector for TagNameSet {
         if within.is_some() {
             return Ok(false);
         }
-        for (scope, name) in source.tag_names(self.wanted).await? {
+        for (scope, name) in source.tag_names(self.scope_filter).await? {
             self.insert(scope, &name);
         }
         Ok(true)
     }
 
-    fn span(&mut self, span: &SpanRef<'_, '_>) {
+    fn add_span(&mut self, span: &SpanRef<'_, '_>) {
         for scope in AttributeScope::ALL {
-            if self.wanted.is_none_or(|wanted| wanted == scope) {
+            if self.scope_filter.is_none_or(|scope_filter| scope_filter == scope) {
                 span.each_attribute(scope, &mut |pair| self.insert(scope, pair.key));
             }
         }
     }
 
-    fn fresh(&self) -> TagNameSet {
-        let TagNameSet { wanted, limit, ref empty, .. } = *self;
-        TagNameSet { wanted, limit, empty: empty.empty_clone(), names: BTreeMap::new() }
+    fn empty_clone(&self) -> TagNameSet {
+        let TagNameSet { scope_filter, limit, ref empty, .. } = *self;
+        TagNameSet { scope_filter, limit, empty: empty.empty_clone(), names: BTreeMap::new() }
     }
 
-    fn absorb(&mut self, other: TagNameSet) {
+    fn merge_from(&mut self, other: TagNameSet) {
         for (scope, names) in other.names {
             self.names.entry(scope).or_insert_with(|| self.empty.empty_clone()).merge(names);
         }

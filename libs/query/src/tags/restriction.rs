@@ -6,7 +6,7 @@
 //!
 //! Parsing is lenient, because editors send queries that the user is still typing. A single filter
 //! is evaluated span by span, wherever the spans are stored. Everything else is evaluated on whole
-//! traces, so traces that may have spans in several places are left to the root. The same applies
+//! traces, so traces that may have spans in several sources are left to the root. The same applies
 //! if the requested field is a property of the whole trace, such as the name of its root.
 
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use clew_traceql::{EvalError, FieldExpr, FieldRef, parse, parse_unfinished, tag_
 use crate::eval::index_filter::is_exact_prefilter;
 use crate::eval::pipeline::{CompiledPipeline, DecodedTraceSpans};
 use crate::eval::trace_view::{TraceView, span_values};
-use crate::plan::plain_filter;
+use crate::plan::as_single_filter;
 use crate::select::candidates::{TimeRange, TraceSelection};
 use crate::split::split_set::SplitSet;
 use crate::tags::TagField;
@@ -33,7 +33,7 @@ pub(super) struct TagRestriction {
 
 /// The query of a tag request.
 pub(super) struct TagFilter {
-    pub(super) judge: TagSpanSelector,
+    pub(super) selector: TagSpanSelector,
     pub(super) selection: Arc<TraceSelection>,
     /// Whether an index can decide it, if all its lookups are exact.
     pub(super) indexed: bool,
@@ -42,7 +42,7 @@ pub(super) struct TagFilter {
 /// How to select the spans of a trace.
 #[derive(Clone)]
 pub(super) enum TagSpanSelector {
-    /// Each span is judged on its own, including whether it is in the time range.
+    /// Each span is evaluated on its own, including whether it is in the time range.
     Filter(Arc<SpanFilter>, TimeRange),
     Pipeline(Arc<CompiledPipeline>),
 }
@@ -55,7 +55,7 @@ enum TagQuery {
 }
 
 impl TagQuery {
-    /// `whole` says that the requested field is a property of the whole trace.
+    /// `whole` is set if the requested field is a property of the whole trace.
     fn parse(query: &str, whole: bool) -> TagQuery {
         let of_filter = |filter: Option<FieldExpr>| match filter {
             None => TagQuery::Everything,
@@ -71,11 +71,11 @@ impl TagQuery {
             Ok(QueryBody::Metrics(MetricsExpr::Query(query))) => query.pipeline,
             Ok(QueryBody::Metrics(_)) | Err(_) => return TagQuery::Everything,
         };
-        if pipeline.stages.iter().all(takes_everything) {
+        if pipeline.stages.iter().all(matches_all_spans) {
             return TagQuery::Everything;
         }
-        match plain_filter(&pipeline) {
-            Some(filter) if !filter.fields().iter().any(needs_trace) => {
+        match as_single_filter(&pipeline) {
+            Some(filter) if !filter.fields().iter().any(needs_whole_trace) => {
                 of_filter(tag_filter(query))
             }
             _ => TagQuery::Traces(pipeline),
@@ -84,26 +84,26 @@ impl TagQuery {
 }
 
 /// Whether every span passes a stage, whatever its trace.
-fn takes_everything(stage: &PipelineStage) -> bool {
-    fn every_span(spansets: &SpansetExpr) -> bool {
+fn matches_all_spans(stage: &PipelineStage) -> bool {
+    fn is_match_all(spansets: &SpansetExpr) -> bool {
         match spansets {
             SpansetExpr::Filter(filter) => *filter == FieldExpr::TRUE,
             SpansetExpr::Binary { op: SpansetOp::And | SpansetOp::Or, left, right } => {
-                every_span(left) && every_span(right)
+                is_match_all(left) && is_match_all(right)
             }
             SpansetExpr::Binary { .. } => false,
-            SpansetExpr::Pipeline(pipeline) => pipeline.stages.iter().all(takes_everything),
+            SpansetExpr::Pipeline(pipeline) => pipeline.stages.iter().all(matches_all_spans),
         }
     }
     match stage {
-        PipelineStage::Spanset(spansets) => every_span(spansets),
+        PipelineStage::Spanset(spansets) => is_match_all(spansets),
         PipelineStage::Select(_) => true,
         PipelineStage::By(_) | PipelineStage::Coalesce | PipelineStage::Scalar(_) => false,
     }
 }
 
 /// Whether the value of the field depends on other spans of the trace.
-fn needs_trace(field: &FieldRef) -> bool {
+fn needs_whole_trace(field: &FieldRef) -> bool {
     match field {
         FieldRef::Intrinsic { intrinsic, .. } => intrinsic.is_trace_level(),
         FieldRef::Attribute { parent, .. } => *parent,
@@ -112,13 +112,13 @@ fn needs_trace(field: &FieldRef) -> bool {
 }
 
 /// Whether the query of a tag request is evaluated on whole traces, so that those with spans in
-/// several places have to be gathered. `field` is the one whose values are requested, if any.
+/// several sources have to be fetched. `field` is the one whose values are requested, if any.
 pub fn tag_query_needs_traces(query: &str, field: Option<&TagField>) -> bool {
-    matches!(TagQuery::parse(query, is_of_trace(field)), TagQuery::Traces(_))
+    matches!(TagQuery::parse(query, is_trace_level(field)), TagQuery::Traces(_))
 }
 
-fn is_of_trace(field: Option<&TagField>) -> bool {
-    field.is_some_and(TagField::is_of_trace)
+fn is_trace_level(field: Option<&TagField>) -> bool {
+    field.is_some_and(TagField::is_trace_level)
 }
 
 impl TagRestriction {
@@ -142,23 +142,23 @@ impl TagRestriction {
                 pipeline,
             })
         };
-        let filter = match TagQuery::parse(query, is_of_trace(field)) {
+        let filter = match TagQuery::parse(query, is_trace_level(field)) {
             TagQuery::Everything => None,
             TagQuery::Spans(filter) => {
                 let condition = prefilter(&filter);
                 let none = SplitSet::default();
                 Some(TagFilter {
                     indexed: is_exact_prefilter(&condition, &filter),
-                    judge: TagSpanSelector::Filter(Arc::new(SpanFilter::new(&filter)), range),
+                    selector: TagSpanSelector::Filter(Arc::new(SpanFilter::new(&filter)), range),
                     selection: selection(vec![condition.clone()], condition, none, None),
                 })
             }
             TagQuery::Traces(pipeline) => {
                 let pipeline = Arc::new(CompiledPipeline::new(&pipeline));
-                let fragment = pipeline.condition().fragment(pipeline.filters());
+                let fragment = pipeline.condition().fragment_condition(pipeline.filters());
                 Some(TagFilter {
                     indexed: false,
-                    judge: TagSpanSelector::Pipeline(Arc::clone(&pipeline)),
+                    selector: TagSpanSelector::Pipeline(Arc::clone(&pipeline)),
                     selection: selection(Vec::new(), fragment, split, Some(pipeline)),
                 })
             }
@@ -196,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_depends_on_other_spans_needs_whole_traces() {
+    fn queries_across_spans_need_whole_traces() {
         for query in [
             "{} >> {}",
             "{ .a } | count() > 1",
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_said_of_whole_traces_needs_them_unless_nothing_is_left_out() {
+    fn trace_level_fields_need_whole_traces_if_filtered() {
         let root_name = TagField::parse("rootName").unwrap();
         for (query, needs) in [("{ .a = 1 }", true), ("{ .a = 1 && .b = }", true), ("{}", false)] {
             assert_eq!(tag_query_needs_traces(query, Some(&root_name)), needs, "{query}");

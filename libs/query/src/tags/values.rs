@@ -97,8 +97,8 @@ impl TypedTagValue {
     }
 }
 
-/// Formats a double like Tempo, and as a valid literal in a query: the shortest form in Go, with a
-/// point or an exponent.
+/// Formats a double as Tempo does, and as a valid TraceQL literal: Go's shortest form, with a
+/// decimal point or an exponent.
 fn float_text(number: f64) -> String {
     let scientific = format!("{number:e}");
     let (digits, exponent) = scientific.split_once('e').unwrap_or((&scientific, "0"));
@@ -123,7 +123,7 @@ impl SizedEntry for TypedTagValue {
 pub(super) struct TagValueSet {
     /// The field, or `None` when responses are merged.
     field: Option<TagField>,
-    places: Arc<[ScopedField]>,
+    scoped_fields: Arc<[ScopedField]>,
     /// Requested number of values, or 0 for all.
     limit: u32,
     values: BoundedSet<TypedTagValue>,
@@ -138,13 +138,13 @@ impl TagValueSet {
     ) -> TagValueSet {
         let bytes_max = if bytes_max == 0 { limits.tags_bytes_max } else { bytes_max };
         let values = BoundedSet::new(limits.tags_max(limit), bytes_max);
-        let places = field.as_ref().map(TagField::fields).unwrap_or_default().into();
-        TagValueSet { field, places, limit, values }
+        let scoped_fields = field.as_ref().map(TagField::fields).unwrap_or_default().into();
+        TagValueSet { field, scoped_fields, limit, values }
     }
 
     pub(super) fn insert(&mut self, value: &Static) {
         // Intrinsics always exist, so an empty one has no meaning.
-        let of_intrinsic = matches!(*self.places, [ScopedField::Intrinsic(_)]);
+        let of_intrinsic = matches!(*self.scoped_fields, [ScopedField::Intrinsic(_)]);
         if of_intrinsic && matches!(value, Static::String(text) if text.is_empty()) {
             return;
         }
@@ -155,7 +155,7 @@ impl TagValueSet {
 
     pub(super) fn into_response(self, inspected: Inspected) -> TagValuesResponse {
         TagValuesResponse {
-            cut: self.values.is_cut(self.limit),
+            cut: self.values.is_truncated(self.limit),
             values: self.values.into_members().map(TypedTagValue::into_message).collect(),
             inspected: Some(inspected),
             ..TagValuesResponse::default()
@@ -165,7 +165,7 @@ impl TagValueSet {
 
 #[async_trait]
 impl TagCollector for TagValueSet {
-    async fn by_index(
+    async fn add_from_index(
         &mut self,
         source: &dyn SpanSource,
         within: Option<&Arc<TraceSelection>>,
@@ -176,11 +176,11 @@ impl TagCollector for TagValueSet {
         Ok(true)
     }
 
-    fn span(&mut self, span: &SpanRef<'_, '_>) {
-        let places = Arc::clone(&self.places);
-        let of_parent = self.field.as_ref().is_some_and(TagField::is_of_parent);
+    fn add_span(&mut self, span: &SpanRef<'_, '_>) {
+        let scoped_fields = Arc::clone(&self.scoped_fields);
+        let of_parent = self.field.as_ref().is_some_and(TagField::is_parent_field);
         let mut collect = |span: &SpanRef<'_, '_>| {
-            places
+            scoped_fields
                 .iter()
                 .for_each(|field| visit_values(span, field, &mut |value| self.insert(&value)));
         };
@@ -190,16 +190,16 @@ impl TagCollector for TagValueSet {
         }
     }
 
-    fn fresh(&self) -> TagValueSet {
+    fn empty_clone(&self) -> TagValueSet {
         TagValueSet {
             field: self.field.clone(),
-            places: Arc::clone(&self.places),
+            scoped_fields: Arc::clone(&self.scoped_fields),
             limit: self.limit,
             values: self.values.empty_clone(),
         }
     }
 
-    fn absorb(&mut self, other: TagValueSet) {
+    fn merge_from(&mut self, other: TagValueSet) {
         self.values.merge(other.values);
     }
 }
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_written_is_not_suggested() {
+    fn non_finite_floats_are_not_suggested() {
         for number in [f64::NAN, f64::INFINITY, f64::NEG_INFINITY] {
             assert_eq!(suggested(Static::Float(number)), None);
             let message = ValueMessage { r#type: "float".to_owned(), value: number.to_string() };

@@ -18,18 +18,21 @@ pub struct SpanAlignment {
     pub of_compare: Vec<Option<usize>>,
 }
 
-/// Numbers each combination of service, name and kind, across both traces.
-type OperationInterner = usize;
+/// Identifies a combination of service, name and kind, across both traces.
+type OperationId = usize;
 
 /// Stands for the missing parent of a root.
 const TOP: usize = usize::MAX;
 
 impl SpanAlignment {
     pub fn new(base: &TraceOutline, compare: &TraceOutline) -> SpanAlignment {
-        let mut known = HashMap::new();
-        let (of_base, of_compare) = (identities(base, &mut known), identities(compare, &mut known));
-        let mut below: HashMap<(usize, OperationInterner), VecDeque<usize>> = HashMap::new();
-        let mut anywhere: HashMap<OperationInterner, VecDeque<usize>> = HashMap::new();
+        let mut operation_ids = HashMap::new();
+        let (of_base, of_compare) = (
+            operation_ids_by_span(base, &mut operation_ids),
+            operation_ids_by_span(compare, &mut operation_ids),
+        );
+        let mut below: HashMap<(usize, OperationId), VecDeque<usize>> = HashMap::new();
+        let mut anywhere: HashMap<OperationId, VecDeque<usize>> = HashMap::new();
         for (at, identity) in of_base.iter().enumerate() {
             below.entry((parent(base, at), *identity)).or_default().push_back(at);
             anywhere.entry(*identity).or_default().push_back(at);
@@ -43,14 +46,16 @@ impl SpanAlignment {
                 if matches.of_compare[at].is_some() {
                     continue;
                 }
-                let place = match parent(compare, at) {
+                let base_parent = match parent(compare, at) {
                     TOP => Some(TOP),
                     parent => matches.of_compare[parent],
                 };
-                let near = place.and_then(|place| below.get_mut(&(place, *identity)));
-                let mut found = near.and_then(|found| matches.next(found));
+                let near =
+                    base_parent.and_then(|base_parent| below.get_mut(&(base_parent, *identity)));
+                let mut found = near.and_then(|found| matches.pop_unmatched(found));
                 if found.is_none() && is_anywhere {
-                    found = anywhere.get_mut(identity).and_then(|found| matches.next(found));
+                    found =
+                        anywhere.get_mut(identity).and_then(|found| matches.pop_unmatched(found));
                 }
                 if let Some(found) = found {
                     matches.of_compare[at] = Some(found);
@@ -62,7 +67,7 @@ impl SpanAlignment {
     }
 
     /// The next candidate without a match.
-    fn next(&self, candidates: &mut VecDeque<usize>) -> Option<usize> {
+    fn pop_unmatched(&self, candidates: &mut VecDeque<usize>) -> Option<usize> {
         while let Some(at) = candidates.pop_front() {
             if self.of_base[at].is_none() {
                 return Some(at);
@@ -76,15 +81,15 @@ fn parent(outline: &TraceOutline, at: usize) -> usize {
     usize::try_from(outline.parent[at]).unwrap_or(TOP)
 }
 
-fn identities<'a>(
+fn operation_ids_by_span<'a>(
     outline: &'a TraceOutline,
-    known: &mut HashMap<(&'a str, &'a str, i32), OperationInterner>,
-) -> Vec<OperationInterner> {
+    operation_ids: &mut HashMap<(&'a str, &'a str, i32), OperationId>,
+) -> Vec<OperationId> {
     let identity = |at| {
         let service = outline.services[outline.service[at] as usize].as_str();
         let name = outline.names[outline.name[at] as usize].as_str();
-        let next = known.len();
-        *known.entry((service, name, outline.kind[at])).or_insert(next)
+        let next = operation_ids.len();
+        *operation_ids.entry((service, name, outline.kind[at])).or_insert(next)
     };
     (0..outline.id.len()).map(identity).collect()
 }
@@ -126,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_span_in_between_is_the_only_new_one() {
+    fn an_inserted_span_is_the_only_unmatched_one() {
         let base = [("root", -1), ("a", 0), ("b", 1)];
         let with_proxy = [("root", -1), ("proxy", 0), ("a", 1), ("b", 2)];
         assert_eq!(matched(&base, &with_proxy), [Some(0), None, Some(1), Some(2)]);

@@ -25,7 +25,7 @@ const ELSEWHERE: i64 = -2;
 /// Part of a trace, or all of it. Times are in nanoseconds since `start`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TraceOutline {
-    /// Start of the whole trace, in nanoseconds since 1970.
+    /// Start of the whole trace, in Unix nanoseconds.
     pub start: u64,
     /// Duration of the whole trace.
     pub duration: u64,
@@ -44,9 +44,9 @@ pub struct TraceOutline {
     pub hidden: Vec<u32>,
     pub service: Vec<u32>,
     pub name: Vec<u32>,
-    /// The kind, as a number of OTLP.
+    /// The OTLP span kind.
     pub kind: Vec<i32>,
-    /// The status code, as a number of OTLP.
+    /// The OTLP status code.
     pub status: Vec<i32>,
     pub begin: Vec<u64>,
     pub length: Vec<u64>,
@@ -97,21 +97,21 @@ impl TraceOutline {
     }
 }
 
-/// Numbers repeated strings.
+/// Interns repeated strings.
 #[derive(Default)]
 struct OutlineStringTable {
     list: Vec<String>,
-    known: HashMap<String, u32>,
+    ordinals: HashMap<String, u32>,
 }
 
 impl OutlineStringTable {
     fn intern(&mut self, name: &str) -> u32 {
-        if let Some(number) = self.known.get(name) {
+        if let Some(number) = self.ordinals.get(name) {
             return *number;
         }
         let number = u32::try_from(self.list.len()).unwrap_or(NONE);
         self.list.push(name.to_owned());
-        self.known.insert(name.to_owned(), number);
+        self.ordinals.insert(name.to_owned(), number);
         number
     }
 }
@@ -120,7 +120,7 @@ impl OutlineStringTable {
 struct OutlineBuilder {
     limit: usize,
     /// The service of each resource, which is read once: it may have thousands of attributes.
-    service_of: HashMap<*const ResourceRecord, u32>,
+    resource_services: HashMap<*const ResourceRecord, u32>,
     services: OutlineStringTable,
     names: OutlineStringTable,
 }
@@ -140,7 +140,7 @@ impl OutlineBuilder {
         let since = |time: u64| time.saturating_sub(outline.start);
         let resource = &view.trace().spans[at].resource;
         let read = || self.services.intern(resource.service_name().unwrap_or_default());
-        let service = *self.service_of.entry(Arc::as_ptr(resource)).or_insert_with(read);
+        let service = *self.resource_services.entry(Arc::as_ptr(resource)).or_insert_with(read);
         outline.place.push(at);
         outline.id.push(span.span().unwrap_or(SpanId([0; 8])));
         outline.parent.push(parent);
@@ -202,15 +202,15 @@ impl SpanForest {
         }
         let is_root = |at: &&usize| view.structure().parent(**at).is_none();
         forest.roots = order.iter().filter(is_root).copied().collect();
-        let reached = forest.by_level(&forest.roots);
+        let reached = forest.breadth_first(&forest.roots);
         if reached.len() < count {
-            forest.open_circles(view, &order, &reached);
+            forest.break_cycles(view, &order, &reached);
         }
         forest
     }
 
     /// Breaks each cycle, and makes its first span a root.
-    fn open_circles(&mut self, view: &TraceView<'_>, order: &[usize], reached: &[usize]) {
+    fn break_cycles(&mut self, view: &TraceView<'_>, order: &[usize], reached: &[usize]) {
         let mut seen = vec![false; order.len()];
         reached.iter().for_each(|at| seen[*at] = true);
         for at in order {
@@ -221,7 +221,7 @@ impl SpanForest {
                 self.unlink(parent, *at);
             }
             self.roots.push(*at);
-            for below in self.by_level(&[*at]) {
+            for below in self.breadth_first(&[*at]) {
                 seen[below] = true;
             }
         }
@@ -245,7 +245,7 @@ impl SpanForest {
     }
 
     /// All spans from `tops` down, level by level.
-    fn by_level(&self, tops: &[usize]) -> Vec<usize> {
+    fn breadth_first(&self, tops: &[usize]) -> Vec<usize> {
         let mut found = tops.to_vec();
         let mut next = 0;
         while let Some(at) = found.get(next).copied() {
@@ -258,7 +258,7 @@ impl SpanForest {
     /// For each span, its position, that of its parent, and the number of hidden spans below it, in
     /// depth-first order.
     fn rows(&self, tops: &[usize], limit: usize) -> Vec<(usize, i64, u32)> {
-        let all = self.by_level(tops);
+        let all = self.breadth_first(tops);
         let kept = all.len().min(limit);
         let mut is_kept = vec![false; self.first_child.len()];
         all[..kept].iter().for_each(|at| is_kept[*at] = true);
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_large_trace_the_top_comes_first_and_the_rest_by_itself() {
+    fn a_large_trace_is_truncated_and_subtrees_load_separately() {
         let spans = [(1, 0, 1), (2, 1, 2), (3, 2, 3), (4, 3, 4), (5, 1, 5), (6, 5, 6)];
         let trace = trace(&spans);
         let top = TraceOutline::new(&trace, None, 3).unwrap();
@@ -361,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn spans_that_no_root_leads_to_are_there_once() {
+    fn unreachable_spans_appear_once() {
         let lost = [(1, 0, 1), (2, 9, 2), (3, 2, 3), (4, 5, 4), (5, 4, 5), (6, 6, 6)];
         let outline = TraceOutline::new(&trace(&lost), None, 10).unwrap();
         let expected = [(1, -1, 0), (2, -2, 0), (3, 1, 0), (6, -2, 0), (4, -2, 0), (5, 4, 0)];

@@ -1,5 +1,5 @@
-//! Filters a single trace that is requested by ID: keeps the matching spans, and those that show
-//! where the matches are in the trace.
+//! Filters a single trace that is requested by ID: keeps the matching spans and, for context, their
+//! ancestors and descendants.
 
 use std::collections::VecDeque;
 
@@ -34,7 +34,7 @@ impl SpanPruner {
         let query = clew_traceql::parse(query)?;
         let plain = "must be one filter in braces, without pipelines, operators and metrics";
         let filter = query.as_filter().ok_or_else(|| QueryError::bad_request("q", plain))?;
-        if let Some(field) = filter.fields().iter().find(|field| is_of_trace(field)) {
+        if let Some(field) = filter.fields().iter().find(|field| is_trace_level(field)) {
             let reason = format!("{field} is about the whole trace and cannot be used here");
             return Err(QueryError::bad_request("q", reason));
         }
@@ -49,7 +49,7 @@ impl SpanPruner {
     /// Removes the other spans of a whole trace, and returns their number.
     ///
     /// # Errors
-    /// [`QueryError`] if the filter does not fit the data or the trace is damaged.
+    /// [`QueryError`] if the filter cannot be evaluated on the data or the trace is damaged.
     pub fn apply(&self, trace: &mut Trace) -> Result<usize, QueryError> {
         let kept = self.kept_spans(trace).map_err(|error| match error {
             TraceEvalError::Evaluate(error) => QueryError::Evaluate(error),
@@ -82,7 +82,7 @@ impl SpanPruner {
 }
 
 /// The number of generations to go, as a countdown.
-fn hops(bound: Option<u32>) -> u64 {
+fn hop_limit(bound: Option<u32>) -> u64 {
     bound.map_or(u64::MAX, u64::from)
 }
 
@@ -92,11 +92,11 @@ fn add_ancestors(
     structure: &TraceStructure,
     bound: Option<u32>,
 ) {
-    // The remaining generations when each span was visited. With fewer left, there is no need to go
-    // there again.
+    // The remaining generations when each span was visited. A later visit with fewer can be
+    // skipped.
     let mut left: Vec<Option<u64>> = vec![None; kept.len()];
     for at in (0..matches.len()).filter(|at| matches[*at]) {
-        let (mut at, mut rest) = (at, hops(bound));
+        let (mut at, mut rest) = (at, hop_limit(bound));
         while let Some(more) = rest.checked_sub(1)
             && let Some(parent) = structure.parent(at)
             && left[parent].is_none_or(|passed| passed < more)
@@ -125,7 +125,7 @@ fn add_descendants(
     }
     let mut seen = matches.to_vec();
     let mut next: VecDeque<(usize, u64)> =
-        (0..matches.len()).filter(|at| matches[*at]).map(|at| (at, hops(bound))).collect();
+        (0..matches.len()).filter(|at| matches[*at]).map(|at| (at, hop_limit(bound))).collect();
     // Breadth-first, so every span is reached with the most generations left.
     while let Some((at, rest)) = next.pop_front() {
         let Some(rest) = rest.checked_sub(1) else { continue };
@@ -139,7 +139,7 @@ fn add_descendants(
 }
 
 /// Whether a field is the same for the whole trace, or changes when spans are removed.
-fn is_of_trace(field: &FieldRef) -> bool {
+fn is_trace_level(field: &FieldRef) -> bool {
     match field {
         FieldRef::Intrinsic { intrinsic: Intrinsic::ChildCount, .. } => false,
         FieldRef::Intrinsic { intrinsic: Intrinsic::TraceId, .. } => true,
@@ -162,7 +162,7 @@ mod tests {
         TraceStructure::from_parents(&parents(&links, |_, _| true))
     }
 
-    fn around(at: usize, up: Option<u32>, down: Option<u32>) -> Vec<usize> {
+    fn kept_around(at: usize, up: Option<u32>, down: Option<u32>) -> Vec<usize> {
         let matches: Vec<bool> = (1..6).map(|id| id == at).collect();
         let mut kept = matches.clone();
         add_ancestors(&mut kept, &matches, &tree(), up);
@@ -172,12 +172,12 @@ mod tests {
 
     #[test]
     fn hops_are_counted_from_the_matches() {
-        assert_eq!(around(3, Some(0), Some(0)), [3]);
-        assert_eq!(around(3, Some(1), Some(0)), [2, 3]);
-        assert_eq!(around(4, None, Some(0)), [1, 2, 3, 4]);
-        assert_eq!(around(1, None, Some(1)), [1, 2, 5]);
-        assert_eq!(around(1, None, Some(2)), [1, 2, 3, 5]);
-        assert_eq!(around(1, Some(0), None), [1, 2, 3, 4, 5]);
+        assert_eq!(kept_around(3, Some(0), Some(0)), [3]);
+        assert_eq!(kept_around(3, Some(1), Some(0)), [2, 3]);
+        assert_eq!(kept_around(4, None, Some(0)), [1, 2, 3, 4]);
+        assert_eq!(kept_around(1, None, Some(1)), [1, 2, 5]);
+        assert_eq!(kept_around(1, None, Some(2)), [1, 2, 3, 5]);
+        assert_eq!(kept_around(1, Some(0), None), [1, 2, 3, 4, 5]);
     }
 
     #[test]

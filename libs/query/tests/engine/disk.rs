@@ -1,4 +1,4 @@
-//! What a reader finds in the disk cache, after it or the previous process has read the bucket.
+//! The disk cache as seen by a block reader, across restarts and with corruption.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use clew_storage::{Bucket, BucketOperation};
 use super::failures::{ids, plan, table};
 use super::world::put_block;
 
-struct World {
+struct DiskFixture {
     folder: tempfile::TempDir,
     deps: Deps,
     faults: FaultPlan,
@@ -28,19 +28,19 @@ struct World {
 
 /// The results of a process, and how much it read from the bucket.
 #[derive(Debug, PartialEq, Eq)]
-struct Answers {
+struct QueryResults {
     found: Vec<u8>,
     traces: usize,
     reads: u64,
 }
 
-impl World {
-    async fn with(table: &SpanTable) -> World {
+impl DiskFixture {
+    async fn with(table: &SpanTable) -> DiskFixture {
         let deps = Deps::system(2);
         let faults = FaultPlan::new();
         let bucket = Bucket::memory(&deps).with_faults(&faults, &deps.clock);
         let block = put_block(&bucket, "block", table).await;
-        World { folder: tempfile::tempdir().unwrap(), deps, faults, bucket, block }
+        DiskFixture { folder: tempfile::tempdir().unwrap(), deps, faults, bucket, block }
     }
 
     /// Opens the source like a process that has just started.
@@ -58,7 +58,7 @@ impl World {
     }
 
     /// Runs a search and a look-up by ID in a new process, which then ends.
-    async fn answers(&self) -> Answers {
+    async fn run_queries(&self) -> QueryResults {
         let engine = QueryEngine::new(self.deps.tasks.clone(), QueryLimits::default());
         let sources = [self.start()];
         let found = engine.search(&sources, &plan("{ name != `` }", 5)).await.unwrap();
@@ -70,7 +70,7 @@ impl World {
         let fetched = engine.fetch(&sources, &wanted).await.unwrap();
         assert!(fetched.failed.is_empty(), "{:?}", fetched.failed);
         self.deps.tasks.finish().await;
-        Answers {
+        QueryResults {
             found: ids(&found.response),
             traces: Trace::decode(&fetched.response.traces).unwrap().len(),
             reads: sources[0].reads(),
@@ -90,48 +90,48 @@ fn files(folder: &Path) -> Vec<std::path::PathBuf> {
 }
 
 #[tokio::test]
-async fn a_new_process_reads_nothing_again() {
-    let world = World::with(&table(1..120, false)).await;
-    let first = world.answers().await;
+async fn a_restarted_process_reads_from_the_disk_cache() {
+    let fixture = DiskFixture::with(&table(1..120, false)).await;
+    let first = fixture.run_queries().await;
     assert_eq!(first.found, [119, 118, 117, 116, 115]);
     assert_eq!(first.traces, 1);
     assert!(first.reads > 0, "{first:?}");
-    let second = world.answers().await;
-    assert_eq!(second, Answers { reads: 0, ..first });
+    let second = fixture.run_queries().await;
+    assert_eq!(second, QueryResults { reads: 0, ..first });
 }
 
 #[tokio::test]
-async fn damage_of_the_disk_costs_reads_and_changes_no_answer() {
-    let world = World::with(&table(1..120, false)).await;
-    let first = world.answers().await;
-    for file in files(world.folder.path()) {
+async fn a_corrupt_disk_cache_costs_reads_but_changes_no_result() {
+    let fixture = DiskFixture::with(&table(1..120, false)).await;
+    let first = fixture.run_queries().await;
+    for file in files(fixture.folder.path()) {
         let mut bytes = std::fs::read(&file).unwrap();
         let last = bytes.len() - 1;
         bytes[last] ^= 0x55;
         std::fs::write(&file, bytes).unwrap();
     }
-    assert_eq!(world.answers().await, first);
-    assert_eq!(world.answers().await, Answers { reads: 0, ..first });
+    assert_eq!(fixture.run_queries().await, first);
+    assert_eq!(fixture.run_queries().await, QueryResults { reads: 0, ..first });
 }
 
 #[tokio::test]
-async fn damage_of_the_bucket_does_not_live_on() {
+async fn corrupt_reads_are_not_cached() {
     // The tail is read first, then the trace table, and then all parts of the index together.
     for sound in 0..3 {
-        let world = World::with(&table(1..120, false)).await;
+        let fixture = DiskFixture::with(&table(1..120, false)).await;
         for _ in 0..sound {
-            world.faults.inject(BucketOperation::Get, StorageFault::Stall(Duration::ZERO));
+            fixture.faults.inject(BucketOperation::Get, StorageFault::Stall(Duration::ZERO));
         }
-        world.faults.inject(BucketOperation::Get, StorageFault::Garble);
-        let engine = QueryEngine::new(world.deps.tasks.clone(), QueryLimits::default());
-        let sources = [world.start()];
+        fixture.faults.inject(BucketOperation::Get, StorageFault::Garble);
+        let engine = QueryEngine::new(fixture.deps.tasks.clone(), QueryLimits::default());
+        let sources = [fixture.start()];
         let found = engine.search(&sources, &plan("{ name != `` }", 5)).await.unwrap();
         // It is read again immediately.
         assert!(found.failed.is_empty(), "{sound}: {:?}", found.failed);
         assert_eq!(found.response.traces.len(), 5);
-        assert_eq!(world.faults.pending(), 0);
-        world.deps.tasks.finish().await;
+        assert_eq!(fixture.faults.pending(), 0);
+        fixture.deps.tasks.finish().await;
         drop(sources);
-        assert_eq!(world.answers().await.found, [119, 118, 117, 116, 115]);
+        assert_eq!(fixture.run_queries().await.found, [119, 118, 117, 116, 115]);
     }
 }

@@ -1,4 +1,4 @@
-//! What is read, what is not, and what happens if reading fails.
+//! Which reads a query makes, and what happens if they fail.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -20,18 +20,18 @@ use clew_traceql::plan::AttributeScope;
 use clew_traceql::value::Static;
 
 use super::run;
-use super::spans::{Resource, SpanModel, TraceModel, Val, encode, later_span};
+use super::spans::{AttributeValue, Resource, SpanModel, TraceModel, encode, later_span};
 use super::world::put_block;
 
-/// Counts reads, and passes everything on.
-struct Counted {
+/// Wraps a source and counts the calls to it.
+struct CountingSource {
     inner: Arc<dyn SpanSource>,
     selects: AtomicUsize,
     fetched: AtomicUsize,
 }
 
 #[async_trait]
-impl SpanSource for Counted {
+impl SpanSource for CountingSource {
     fn info(&self) -> &SourceInfo {
         self.inner.info()
     }
@@ -45,26 +45,26 @@ impl SpanSource for Counted {
         self.inner.select(selection).await
     }
 
-    async fn describe(
+    async fn build_results(
         &self,
         plan: &SearchPlan,
         matches: &Arc<RowSet>,
         ordinals: &[u32],
     ) -> Result<Vec<FoundTrace>, QueryError> {
         self.fetched.fetch_add(ordinals.len(), Ordering::Relaxed);
-        self.inner.describe(plan, matches, ordinals).await
+        self.inner.build_results(plan, matches, ordinals).await
     }
 
-    async fn pieces(
+    async fn partial_matches(
         &self,
         plan: &SearchPlan,
         ids: &[TraceId],
     ) -> Result<PartialMatches, QueryError> {
-        self.inner.pieces(plan, ids).await
+        self.inner.partial_matches(plan, ids).await
     }
 
-    async fn measure(&self, plan: &MetricsPlan) -> Result<SourceMetrics, QueryError> {
-        self.inner.measure(plan).await
+    async fn aggregate_metrics(&self, plan: &MetricsPlan) -> Result<SourceMetrics, QueryError> {
+        self.inner.aggregate_metrics(plan).await
     }
 
     async fn roll_up(&self, plan: &RollupPlan, sum: &RollupSum) -> Result<IndexRollup, QueryError> {
@@ -118,26 +118,26 @@ pub fn table(ids: impl IntoIterator<Item = u8>, mark: bool) -> SpanTable {
     table
 }
 
-struct Setup {
+struct EngineFixture {
     bucket: Bucket,
     reader: BlockReader,
     engine: QueryEngine,
 }
 
-fn setup() -> Setup {
+fn setup() -> EngineFixture {
     setup_with(BlockCache::new(1 << 20))
 }
 
-fn setup_with(cache: BlockCache) -> Setup {
+fn setup_with(cache: BlockCache) -> EngineFixture {
     let deps = Deps::system(2);
     let bucket = Bucket::memory(&deps);
     let reader = BlockReader::new(bucket.clone(), cache, deps.tasks.clone());
     let limits = QueryLimits { sources_at_once: 1, ..QueryLimits::default() };
-    Setup { bucket, reader, engine: QueryEngine::new(deps.tasks, limits) }
+    EngineFixture { bucket, reader, engine: QueryEngine::new(deps.tasks, limits) }
 }
 
-fn counted(source: impl SpanSource + 'static) -> Arc<Counted> {
-    Arc::new(Counted {
+fn counting_source(source: impl SpanSource + 'static) -> Arc<CountingSource> {
+    Arc::new(CountingSource {
         inner: Arc::new(source),
         selects: AtomicUsize::new(0),
         fetched: AtomicUsize::new(0),
@@ -149,7 +149,7 @@ pub fn plan(query: &str, limit: u32) -> SearchPlan {
     SearchPlan::from_request(&request).unwrap()
 }
 
-fn dynamic(sources: &[Arc<Counted>]) -> Vec<Arc<dyn SpanSource>> {
+fn as_sources(sources: &[Arc<CountingSource>]) -> Vec<Arc<dyn SpanSource>> {
     sources.iter().map(|source| Arc::clone(source) as Arc<dyn SpanSource>).collect()
 }
 
@@ -160,13 +160,13 @@ pub fn ids(response: &clew_proto::query::v1::SearchResponse) -> Vec<u8> {
 #[test]
 fn old_blocks_are_not_opened_when_new_ones_have_enough() {
     run(async {
-        let Setup { bucket, reader, engine } = setup();
+        let EngineFixture { bucket, reader, engine } = setup();
         let old = put_block(&bucket, "old", &table(1..40, false)).await;
         let new = put_block(&bucket, "new", &table(50..150, false)).await;
-        let sources = [counted(reader.source(old)), counted(reader.source(new))];
-        let outcome = engine.search(&dynamic(&sources), &plan("{}", 3)).await.unwrap();
+        let sources = [counting_source(reader.source(old)), counting_source(reader.source(new))];
+        let outcome = engine.search(&as_sources(&sources), &plan("{}", 3)).await.unwrap();
         assert_eq!(ids(&outcome.response), [149, 148, 147]);
-        let counts = |source: &Counted| {
+        let counts = |source: &CountingSource| {
             (source.selects.load(Ordering::Relaxed), source.fetched.load(Ordering::Relaxed))
         };
         assert_eq!((counts(&sources[0]), sources[0].reads()), ((0, 0), 0));
@@ -176,7 +176,7 @@ fn old_blocks_are_not_opened_when_new_ones_have_enough() {
 
         // If the new source does not have enough matches, the old one is searched as well.
         let outcome =
-            engine.search(&dynamic(&sources), &plan("{ name != nil }", 120)).await.unwrap();
+            engine.search(&as_sources(&sources), &plan("{ name != nil }", 120)).await.unwrap();
         assert_eq!(ids(&outcome.response).len(), 120);
         assert_eq!(ids(&outcome.response)[99..102], [50, 39, 38]);
     });
@@ -185,14 +185,18 @@ fn old_blocks_are_not_opened_when_new_ones_have_enough() {
 #[test]
 fn a_spans_own_value_hides_that_of_its_resource_also_among_alternatives() {
     run(async {
-        let Setup { bucket, reader, engine } = setup();
-        let resource = Resource { a: Some(Val::Int(0)), ..later_span().resource };
-        let span =
-            SpanModel { id: 1, a: Some(Val::Text("y".to_owned())), resource, ..later_span() };
+        let EngineFixture { bucket, reader, engine } = setup();
+        let resource = Resource { a: Some(AttributeValue::Int(0)), ..later_span().resource };
+        let span = SpanModel {
+            id: 1,
+            a: Some(AttributeValue::Text("y".to_owned())),
+            resource,
+            ..later_span()
+        };
         let trace = TraceModel { id: 1, spans: vec![span] };
         let mut table = SpanTable::new(3);
         table.push(&encode(&trace, &trace.spans[0])).unwrap();
-        let sources = [counted(reader.source(put_block(&bucket, "block", &table).await))];
+        let sources = [counting_source(reader.source(put_block(&bucket, "block", &table).await))];
         for (query, expected) in [
             ("{ .a >= 0 }", &[][..]),
             ("{ .a >= 0 || .b < 2 }", &[]),
@@ -200,21 +204,21 @@ fn a_spans_own_value_hides_that_of_its_resource_also_among_alternatives() {
             ("{ .a = `y` || .b < 2 }", &[1]),
             ("{ resource.a >= 0 || .b < 2 }", &[1]),
         ] {
-            let outcome = engine.search(&dynamic(&sources), &plan(query, 5)).await.unwrap();
+            let outcome = engine.search(&as_sources(&sources), &plan(query, 5)).await.unwrap();
             assert_eq!(ids(&outcome.response), expected, "{query}");
         }
     });
 }
 
 #[test]
-fn fragments_too_old_for_the_answer_are_not_named() {
+fn fragments_too_old_for_the_response_are_not_candidates() {
     run(async {
-        let Setup { bucket, reader, engine } = setup();
+        let EngineFixture { bucket, reader, engine } = setup();
         let block = put_block(&bucket, "block", &table(1..40, false)).await;
-        let sources = [counted(reader.source(block))];
+        let sources = [counting_source(reader.source(block))];
         let split = [35u8, 30].map(|id| TraceId([id; 16]));
         let plan = plan("{}", 5).with_split(split);
-        let outcome = engine.search(&dynamic(&sources), &plan).await.unwrap();
+        let outcome = engine.search(&as_sources(&sources), &plan).await.unwrap();
         assert_eq!(ids(&outcome.response), [39, 38, 37, 36, 34]);
         let named = decode_ids(&outcome.response.split_candidates).unwrap();
         assert_eq!(named, [TraceId([35; 16])]);
@@ -224,7 +228,7 @@ fn fragments_too_old_for_the_answer_are_not_named() {
 #[test]
 fn traces_of_one_start_are_ordered_by_id_over_all_sources() {
     run(async {
-        let Setup { bucket, reader, engine } = setup();
+        let EngineFixture { bucket, reader, engine } = setup();
         // Blocks that end as early as possible.
         let span = SpanModel { id: 1, duration: 0, ..later_span() };
         let mut sources = Vec::new();
@@ -234,17 +238,17 @@ fn traces_of_one_start_are_ordered_by_id_over_all_sources() {
             table.push(&encode(&trace, &span)).unwrap();
             let block = put_block(&bucket, &format!("block-{id}"), &table).await;
             assert_eq!(block.place.max_time.0, span.start);
-            sources.push(counted(reader.source(block)));
+            sources.push(counting_source(reader.source(block)));
         }
-        let outcome = engine.search(&dynamic(&sources), &plan("{}", 2)).await.unwrap();
+        let outcome = engine.search(&as_sources(&sources), &plan("{}", 2)).await.unwrap();
         assert_eq!(ids(&outcome.response), [3, 6]);
     });
 }
 
 #[test]
-fn what_was_read_once_is_not_read_again() {
+fn a_second_fetch_is_served_from_the_cache() {
     run(async {
-        let Setup { bucket, reader, engine } = setup();
+        let EngineFixture { bucket, reader, engine } = setup();
         let block = put_block(&bucket, "block", &table(1..40, false)).await;
         let request = FetchRequest {
             trace_ids: encode_ids(&[TraceId([7; 16])]).into(),
@@ -252,8 +256,8 @@ fn what_was_read_once_is_not_read_again() {
         };
         let mut reads = Vec::new();
         for _ in 0..2 {
-            let sources = [counted(reader.source(block.clone()))];
-            let outcome = engine.fetch(&dynamic(&sources), &request).await.unwrap();
+            let sources = [counting_source(reader.source(block.clone()))];
+            let outcome = engine.fetch(&as_sources(&sources), &request).await.unwrap();
             let traces = Trace::decode(&outcome.response.traces).unwrap();
             assert_eq!((traces.len(), traces[0].id), (1, TraceId([7; 16])));
             reads.push(outcome.response.inspected.unwrap().reads);
@@ -263,12 +267,12 @@ fn what_was_read_once_is_not_read_again() {
     });
 }
 
-/// Searches, fetches all traces eight times, and searches again. Returns the number of reads of each
-/// fetch, and of the last search.
+/// Searches, fetches all traces eight times, and searches again. Returns the number of reads of
+/// each fetch, and of the last search.
 async fn reads_of_pages_and_index(cache: &BlockCache) -> (Vec<u64>, u64) {
-    let Setup { bucket, reader, engine } = setup_with(cache.clone());
+    let EngineFixture { bucket, reader, engine } = setup_with(cache.clone());
     let block = put_block(&bucket, "block", &table(1..200, false)).await;
-    let sources = dynamic(&[counted(reader.source(block))]);
+    let sources = as_sources(&[counting_source(reader.source(block))]);
     let all: Vec<_> = (1..200).map(|id| TraceId([id; 16])).collect();
     let all = FetchRequest { trace_ids: encode_ids(&all).into(), ..Default::default() };
     let none = plan("{ name = `never` }", 5);
@@ -283,7 +287,7 @@ async fn reads_of_pages_and_index(cache: &BlockCache) -> (Vec<u64>, u64) {
 }
 
 #[test]
-fn pages_do_not_drive_out_indexes() {
+fn pages_do_not_evict_indexes() {
     run(async {
         let ample = BlockCache::new(1 << 30);
         reads_of_pages_and_index(&ample).await;
@@ -297,7 +301,7 @@ fn pages_do_not_drive_out_indexes() {
 #[test]
 fn split_ids_cost_no_read_when_the_catalog_knows_of_none() {
     run(async {
-        let Setup { bucket, reader, .. } = setup();
+        let EngineFixture { bucket, reader, .. } = setup();
         let source = reader.source(put_block(&bucket, "none", &table(1..9, false)).await);
         assert_eq!((source.split_ids().await.unwrap().len(), source.reads()), (0, 0));
         let source = reader.source(put_block(&bucket, "all", &table(1..9, true)).await);
@@ -308,9 +312,9 @@ fn split_ids_cost_no_read_when_the_catalog_knows_of_none() {
 #[test]
 fn a_search_of_a_small_block_costs_three_reads() {
     run(async {
-        let Setup { bucket, reader, engine } = setup();
+        let EngineFixture { bucket, reader, engine } = setup();
         let block = put_block(&bucket, "block", &table(1..9, false)).await;
-        let sources = dynamic(&[counted(reader.source(block))]);
+        let sources = as_sources(&[counting_source(reader.source(block))]);
         let found = engine.search(&sources, &plan("{ name = `never` }", 5)).await.unwrap();
         // The tail, the traces, and all sections of the index together.
         assert_eq!(found.response.inspected.unwrap().reads, 3);
@@ -320,7 +324,7 @@ fn a_search_of_a_small_block_costs_three_reads() {
 #[test]
 fn a_catalog_that_knows_a_shorter_tail_costs_one_more_read() {
     run(async {
-        let Setup { bucket, reader, .. } = setup();
+        let EngineFixture { bucket, reader, .. } = setup();
         let block = put_block(&bucket, "block", &table(1..9, true)).await;
         let source = reader.source(BlockLocation {
             place: TenantBlock { tail_length: 30, ..block.place },
@@ -333,9 +337,9 @@ fn a_catalog_that_knows_a_shorter_tail_costs_one_more_read() {
 }
 
 #[test]
-fn a_damaged_block_is_named_and_the_others_answer() {
+fn a_corrupt_block_is_reported_and_the_others_are_searched() {
     run(async {
-        let Setup { bucket, reader, engine } = setup();
+        let EngineFixture { bucket, reader, engine } = setup();
         let good = put_block(&bucket, "good", &table(50..60, false)).await;
         let block = put_block(&bucket, "old", &table(1..9, false)).await;
         let object =
@@ -350,9 +354,11 @@ fn a_damaged_block_is_named_and_the_others_answer() {
             let key = format!("damaged-{at}");
             bucket.put_new(&key, damaged.into()).await.unwrap();
             let damaged = BlockLocation { object: Arc::from(key.as_str()), ..block.clone() };
-            let sources =
-                [counted(reader.source(good.clone())), counted(reader.source(damaged.clone()))];
-            let outcome = engine.search(&dynamic(&sources), &plan("{}", 100)).await.unwrap();
+            let sources = [
+                counting_source(reader.source(good.clone())),
+                counting_source(reader.source(damaged.clone())),
+            ];
+            let outcome = engine.search(&as_sources(&sources), &plan("{}", 100)).await.unwrap();
             let [failure] = &outcome.failed[..] else { panic!("byte {at}: {:?}", outcome.failed) };
             assert_eq!(failure.error.kind(), ErrorKind::Corrupt, "byte {at}: {}", failure.error);
             assert_eq!(&*failure.source, format!("{key}@{}", block.place.offset));
@@ -362,7 +368,7 @@ fn a_damaged_block_is_named_and_the_others_answer() {
     });
 }
 
-/// Reads everything.
+/// A fault that changes nothing, to let a read pass.
 const NO_FAULT: StorageFault = StorageFault::Truncate(usize::MAX);
 
 /// A reader with empty caches over a bucket with faulty reads.
@@ -373,9 +379,9 @@ fn faulty_reader(bucket: &Bucket, plan: &FaultPlan) -> BlockReader {
 }
 
 #[test]
-fn a_read_that_was_garbled_once_is_made_again() {
+fn a_corrupt_read_is_retried_once() {
     run(async {
-        let Setup { bucket, engine, .. } = setup();
+        let EngineFixture { bucket, engine, .. } = setup();
         let block = put_block(&bucket, "block", &table(1..9, true)).await;
         let all: Vec<TraceId> = (1..9).map(|id| TraceId([id; 16])).collect();
         let mut garbled = 0;
@@ -418,9 +424,9 @@ fn a_read_that_was_garbled_once_is_made_again() {
 }
 
 #[test]
-fn another_block_in_the_place_of_one_is_damage() {
+fn a_block_that_differs_from_the_catalog_is_corrupt() {
     run(async {
-        let Setup { bucket, reader, engine } = setup();
+        let EngineFixture { bucket, reader, engine } = setup();
         let one = put_block(&bucket, "one", &table(1..9, false)).await;
         let other = put_block(&bucket, "other", &table(11..19, false)).await;
         assert_eq!((one.place.traces, one.place.spans), (other.place.traces, other.place.spans));
@@ -440,7 +446,7 @@ fn another_block_in_the_place_of_one_is_damage() {
 #[test]
 fn a_missing_object_is_named_in_every_kind_of_query() {
     run(async {
-        let Setup { bucket, reader, engine } = setup();
+        let EngineFixture { bucket, reader, engine } = setup();
         let block = put_block(&bucket, "block", &table(1..9, true)).await;
         let gone = BlockLocation { object: Arc::from("gone"), ..block };
         let sources: Vec<Arc<dyn SpanSource>> = vec![Arc::new(reader.source(gone))];
@@ -459,7 +465,7 @@ fn a_missing_object_is_named_in_every_kind_of_query() {
 #[test]
 fn a_fetch_is_bounded() {
     run(async {
-        let Setup { bucket, reader, engine } = setup();
+        let EngineFixture { bucket, reader, engine } = setup();
         let limits = QueryLimits { fetched_bytes_max: 10, ..engine.limits().clone() };
         let engine = QueryEngine::new(Deps::system(1).tasks, limits);
         let block = put_block(&bucket, "block", &table(1..9, true)).await;
@@ -472,7 +478,7 @@ fn a_fetch_is_bounded() {
 #[test]
 fn queries_can_be_run_on_any_thread() {
     fn check<T: Send>(_: &T) {}
-    let Setup { engine, .. } = setup();
+    let EngineFixture { engine, .. } = setup();
     let sources = Vec::new();
     let plan = plan("{}", 1);
     check(&engine.search(&sources, &plan));

@@ -83,8 +83,8 @@ fn every_span_of_a_large_source_counts_once() {
                 let all = series(&engine, source, query).await;
                 let sum = |step: usize| all.iter().map(|each| each.values[step]).sum::<f64>();
                 assert_eq!([0, 1, 2, 3].map(sum), counts, "{query}");
-                let examples = all.iter().flat_map(|each| &each.exemplars);
-                let labels = examples.flat_map(|example| &example.labels);
+                let exemplars = all.iter().flat_map(|each| &each.exemplars);
+                let labels = exemplars.flat_map(|exemplar| &exemplar.labels);
                 assert!(labels.filter(|(_, value)| &*value.text() == "error").count() >= 4);
             }
             let slow = series(&engine, source, "{} | quantile_over_time(duration, .895)").await;
@@ -100,7 +100,7 @@ fn counts_of_errors_have_an_exemplar_in_every_part_of_the_range() {
         for source in &sources {
             let all = series(&engine, source, "{ status = error } | count_over_time()").await;
             assert_eq!(all[0].values, [35.0, 35.0, 36.0, 34.0]);
-            let starts = || all[0].exemplars.iter().map(|example| example.start);
+            let starts = || all[0].exemplars.iter().map(|exemplar| exemplar.start);
             assert!(starts().all(|start| (start - 1) % 1_000 == 7), "all have failed");
             assert_eq!(Vec::from_iter(starts().map(|start| (start - 1) / STEP)), [0, 1, 2, 3]);
         }

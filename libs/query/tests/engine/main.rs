@@ -6,14 +6,14 @@
 mod disk;
 mod failures;
 mod filters;
+mod high_cardinality;
 mod large;
 mod metrics;
-mod pieces;
+mod partial_matches;
 mod pipelines;
-mod rare;
+mod responses;
 mod rollups;
 mod search;
-mod shapes;
 mod spans;
 mod tags;
 mod world;

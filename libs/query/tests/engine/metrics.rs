@@ -11,15 +11,15 @@ use clew_traceql::series::{LabelValue, SeriesLabels, StepSeries};
 use clew_traceql::value::{SpanKind, SpanStatus, Static};
 use proptest::prelude::*;
 
-use super::filters::value_of;
-use super::pipelines::{Stages, shown, stages, static_of};
+use super::filters::field_value;
+use super::pipelines::{PipelineModel, format_value, stages, to_static};
 use super::run;
 use super::search::tight;
-use super::spans::{SpanModel, TraceModel, Val};
+use super::spans::{AttributeValue, SpanModel, TraceModel};
 use super::world::{Layout, World, layouts};
 
 #[derive(Debug, Clone)]
-enum Function {
+enum FunctionModel {
     Count(&'static str),
     /// A function over time, and the field that it measures.
     Fold(&'static str, &'static str),
@@ -27,35 +27,37 @@ enum Function {
     Histogram(&'static str),
 }
 
-impl Function {
+impl FunctionModel {
     fn text(&self) -> String {
         match self {
-            Function::Count(name) => format!("{name}()"),
-            Function::Fold(name, field) => format!("{name}_over_time({field})"),
-            Function::Quantile(field, share) => format!("quantile_over_time({field}, {share:?})"),
-            Function::Histogram(field) => format!("histogram_over_time({field})"),
+            FunctionModel::Count(name) => format!("{name}()"),
+            FunctionModel::Fold(name, field) => format!("{name}_over_time({field})"),
+            FunctionModel::Quantile(field, share) => {
+                format!("quantile_over_time({field}, {share:?})")
+            }
+            FunctionModel::Histogram(field) => format!("histogram_over_time({field})"),
         }
     }
 
     fn field(&self) -> Option<&'static str> {
         match self {
-            Function::Count(_) => None,
-            Function::Fold(_, field)
-            | Function::Quantile(field, _)
-            | Function::Histogram(field) => Some(field),
+            FunctionModel::Count(_) => None,
+            FunctionModel::Fold(_, field)
+            | FunctionModel::Quantile(field, _)
+            | FunctionModel::Histogram(field) => Some(field),
         }
     }
 }
 
-fn functions() -> impl Strategy<Value = Function> {
+fn functions() -> impl Strategy<Value = FunctionModel> {
     let field = || prop::sample::select(vec!["duration", "span.b", ".a", "traceDuration"]);
     let fold = prop::sample::select(vec!["min", "max", "avg", "sum"]);
     let share = prop::sample::select(vec![0.0, 0.5, 0.9, 1.0]);
     prop_oneof![
-        3 => prop::sample::select(vec!["rate", "count_over_time"]).prop_map(Function::Count),
-        3 => (fold, field()).prop_map(|(fold, field)| Function::Fold(fold, field)),
-        2 => (field(), share).prop_map(|(field, share)| Function::Quantile(field, share)),
-        1 => field().prop_map(Function::Histogram),
+        3 => prop::sample::select(vec!["rate", "count_over_time"]).prop_map(FunctionModel::Count),
+        3 => (fold, field()).prop_map(|(fold, field)| FunctionModel::Fold(fold, field)),
+        2 => (field(), share).prop_map(|(field, share)| FunctionModel::Quantile(field, share)),
+        1 => field().prop_map(FunctionModel::Histogram),
     ]
 }
 
@@ -73,11 +75,11 @@ const GROUPS: [&str; 11] = [
     "parent.a",
 ];
 
-fn status_of(span: &SpanModel) -> Static {
+fn span_status(span: &SpanModel) -> Static {
     Static::Status([SpanStatus::Unset, SpanStatus::Ok, SpanStatus::Error][span.status as usize])
 }
 
-fn kind_of(span: &SpanModel) -> Static {
+fn span_kind(span: &SpanModel) -> Static {
     let kinds = [SpanKind::Unspecified, SpanKind::Internal, SpanKind::Server];
     let more = [SpanKind::Client, SpanKind::Producer, SpanKind::Consumer];
     Static::Kind([kinds, more].concat()[span.kind as usize])
@@ -85,18 +87,18 @@ fn kind_of(span: &SpanModel) -> Static {
 
 fn group_value(field: &str, trace: &TraceModel, span: &SpanModel) -> Static {
     match field {
-        "status" => status_of(span),
-        "kind" => kind_of(span),
-        field => value_of(field, trace, span).map_or(Static::Nil, |value| static_of(&value)),
+        "status" => span_status(span),
+        "kind" => span_kind(span),
+        field => field_value(field, trace, span).map_or(Static::Nil, |value| to_static(&value)),
     }
 }
 
 /// The value of a field, and its unit.
-fn number(field: &str, trace: &TraceModel, span: &SpanModel) -> Option<(f64, f64)> {
+fn numeric_value(field: &str, trace: &TraceModel, span: &SpanModel) -> Option<(f64, f64)> {
     match field {
         "duration" => Some((span.duration as f64, 1e9)),
         "traceDuration" => Some(((trace.end() - trace.start()) as f64, 1e9)),
-        field => match value_of(field, trace, span).map(|value| static_of(&value)) {
+        field => match field_value(field, trace, span).map(|value| to_static(&value)) {
             Some(Static::Int(number)) => Some((number as f64, 1.0)),
             _ => None,
         },
@@ -104,22 +106,22 @@ fn number(field: &str, trace: &TraceModel, span: &SpanModel) -> Option<(f64, f64
 }
 
 /// Values by step for each set of labels.
-type Expected = BTreeMap<String, Vec<Option<f64>>>;
+type ExpectedSeries = BTreeMap<String, Vec<Option<f64>>>;
 
 #[derive(Debug, Clone)]
-struct Query {
-    stages: Stages,
-    function: Function,
+struct MetricsQueryModel {
+    stages: PipelineModel,
+    function: FunctionModel,
     by: Vec<&'static str>,
     after: u64,
     step: u64,
     steps: u32,
-    /// Whether spans count once, whatever they stand for; if not, an attribute may say that.
+    /// If set, every span counts once. Otherwise, `attribute` may hold its weight.
     as_stored: bool,
     attribute: &'static str,
 }
 
-impl Query {
+impl MetricsQueryModel {
     fn text(&self) -> String {
         let by = match self.by.as_slice() {
             [] => String::new(),
@@ -131,14 +133,14 @@ impl Query {
     fn labels(&self, trace: &TraceModel, span: &SpanModel) -> Vec<String> {
         let values = self.by.iter().map(|field| (field, group_value(field, trace, span)));
         let present = values.filter(|(_, value)| !value.is_nil());
-        present.map(|(field, value)| format!("{field}={}", shown(&value))).collect()
+        present.map(|(field, value)| format!("{field}={}", format_value(&value))).collect()
     }
 
     /// The spans that count, each with its value and the unit of that.
-    fn counted<'a>(&self, trace: &'a TraceModel) -> Vec<(&'a SpanModel, (f64, f64))> {
+    fn counted_spans<'a>(&self, trace: &'a TraceModel) -> Vec<(&'a SpanModel, (f64, f64))> {
         let until = self.after + self.step * u64::from(self.steps);
         let value = |span| match self.function.field() {
-            Some(field) => number(field, trace, span),
+            Some(field) => numeric_value(field, trace, span),
             None => Some((0.0, 1.0)),
         };
         let spans = self.stages.spans(trace).into_iter();
@@ -146,12 +148,12 @@ impl Query {
         inside.filter_map(|span| Some((span, value(span)?))).collect()
     }
 
-    fn expected(&self, layout: &Layout) -> Expected {
+    fn expected(&self, layout: &Layout) -> ExpectedSeries {
         let mut found: BTreeMap<Vec<String>, Vec<Vec<(f64, f64)>>> = BTreeMap::new();
         for trace in &layout.traces {
-            for (span, value) in self.counted(trace) {
+            for (span, value) in self.counted_spans(trace) {
                 let mut labels = self.labels(trace, span);
-                if let Function::Histogram(_) = self.function {
+                if let FunctionModel::Histogram(_) = self.function {
                     let mut bucket = if value.0 > 0.0 { 1.0 } else { 0.0 };
                     while bucket < value.0 {
                         bucket *= 2.0;
@@ -165,7 +167,7 @@ impl Query {
                 values.extend((0..times).map(|_| value));
             }
         }
-        let counts = matches!(self.function, Function::Count(_));
+        let counts = matches!(self.function, FunctionModel::Count(_));
         if counts && self.by.is_empty() && found.is_empty() {
             found.insert(Vec::new(), vec![Vec::new(); self.steps as usize]);
         }
@@ -174,7 +176,7 @@ impl Query {
                 labels.push(format!("{}=text nil", self.by[0]));
             }
             match &self.function {
-                Function::Quantile(_, share) => labels.push(format!("p=float {share}")),
+                FunctionModel::Quantile(_, share) => labels.push(format!("p=float {share}")),
                 _ if labels.is_empty() => {
                     let name = self.function.text();
                     labels.push(format!("__name__=text {}", name.split('(').next().unwrap()));
@@ -193,13 +195,13 @@ impl Query {
         let count = numbers.len() as f64;
         let (sum, some) = (numbers.iter().sum::<f64>(), (!numbers.is_empty()).then_some(()));
         match self.function {
-            Function::Count("rate") => Some(count / (self.step as f64 / 1e9)),
-            Function::Count(_) | Function::Histogram(_) => Some(count),
-            Function::Fold("min", _) => numbers.first().map(|number| number / unit),
-            Function::Fold("max", _) => numbers.last().map(|number| number / unit),
-            Function::Fold("sum", _) => some.map(|()| sum / unit),
-            Function::Fold(..) => some.map(|()| sum / unit / count),
-            Function::Quantile(_, share) => {
+            FunctionModel::Count("rate") => Some(count / (self.step as f64 / 1e9)),
+            FunctionModel::Count(_) | FunctionModel::Histogram(_) => Some(count),
+            FunctionModel::Fold("min", _) => numbers.first().map(|number| number / unit),
+            FunctionModel::Fold("max", _) => numbers.last().map(|number| number / unit),
+            FunctionModel::Fold("sum", _) => some.map(|()| sum / unit),
+            FunctionModel::Fold(..) => some.map(|()| sum / unit / count),
+            FunctionModel::Quantile(_, share) => {
                 let rank = (share * count).ceil().max(1.0) as usize;
                 numbers.get(rank - 1).map(|number| number / unit)
             }
@@ -208,21 +210,23 @@ impl Query {
 }
 
 /// The labels of a series or an exemplar as text.
-fn text_of(labels: &SeriesLabels) -> Vec<String> {
-    labels.iter().map(|(name, value)| format!("{name}={}", shown(&value.0))).collect()
+fn to_text(labels: &SeriesLabels) -> Vec<String> {
+    labels.iter().map(|(name, value)| format!("{name}={}", format_value(&value.0))).collect()
 }
 
 /// Exemplars are spans that count, under the labels of their series. They include the slowest one,
 /// and a failed one if there are any.
-fn check_exemplars(query: &Query, wanted: u32, layout: &Layout, series: &[StepSeries]) {
+fn check_exemplars(query: &MetricsQueryModel, wanted: u32, layout: &Layout, series: &[StepSeries]) {
     let traces = layout.traces.iter();
     let counted: Vec<(&TraceModel, &SpanModel)> = traces
-        .flat_map(|trace| query.counted(trace).into_iter().map(move |(span, _)| (trace, span)))
+        .flat_map(|trace| {
+            query.counted_spans(trace).into_iter().map(move |(span, _)| (trace, span))
+        })
         .collect();
     let mut shown = Vec::new();
     for series in series {
         for exemplar in &series.exemplars {
-            let labels = text_of(&exemplar.labels);
+            let labels = to_text(&exemplar.labels);
             let is_it = |(trace, span): &&(&TraceModel, &SpanModel)| {
                 let trace_id = format!("trace:id=text {}", format!("{:02x}", trace.id).repeat(16));
                 let span_id = format!("span:id=text {}", format!("{:02x}", span.id).repeat(8));
@@ -231,7 +235,7 @@ fn check_exemplars(query: &Query, wanted: u32, layout: &Layout, series: &[StepSe
             let (trace, span) = counted.iter().find(is_it).unwrap();
             assert_eq!(exemplar.start, span.start);
             let own = query.labels(trace, span);
-            assert!(text_of(&series.labels).starts_with(&own), "{own:?} in {:?}", series.labels);
+            assert!(to_text(&series.labels).starts_with(&own), "{own:?} in {:?}", series.labels);
             shown.push(*span);
         }
     }
@@ -253,14 +257,14 @@ prop_compose! {
         steps in 1u32..6,
         as_stored: bool,
         attribute in prop::sample::select(vec!["", "b"]),
-    ) -> Query {
-        Query { stages, function, by, after, step, steps, as_stored, attribute }
+    ) -> MetricsQueryModel {
+        MetricsQueryModel { stages, function, by, after, step, steps, as_stored, attribute }
     }
 }
 
-fn found(series: Vec<StepSeries>) -> Expected {
+fn to_expected_series(series: Vec<StepSeries>) -> ExpectedSeries {
     let series = series.into_iter().map(|series| {
-        let labels = text_of(&series.labels);
+        let labels = to_text(&series.labels);
         let value = |value: f64| value.is_finite().then_some(value);
         (labels.join(" "), series.values.into_iter().map(value).collect())
     });
@@ -268,8 +272,8 @@ fn found(series: Vec<StepSeries>) -> Expected {
 }
 
 /// Quantiles may be off by 1 %. Everything else is exact except for rounding.
-fn is_near(function: &Function, found: Option<f64>, expected: Option<f64>) -> bool {
-    let share = if matches!(function, Function::Quantile(..)) { 0.01 } else { 1e-12 };
+fn is_near(function: &FunctionModel, found: Option<f64>, expected: Option<f64>) -> bool {
+    let share = if matches!(function, FunctionModel::Quantile(..)) { 0.01 } else { 1e-12 };
     match (found, expected) {
         (Some(found), Some(expected)) => (found - expected).abs() <= expected.abs() * share,
         (found, expected) => found.is_none() && expected.is_none(),
@@ -280,7 +284,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 1000, ..ProptestConfig::default() })]
 
     #[test]
-    fn every_span_counts_once_wherever_it_lies(
+    fn every_span_counts_once_in_any_layout(
         layout in layouts(),
         query in queries(),
         exemplars in 0u32..9,
@@ -302,8 +306,8 @@ proptest! {
             World::build(&layout, limits).await.metrics(&request).await.unwrap()
         });
         check_exemplars(&query, exemplars, &layout, &series);
-        let (found, expected) = (found(series), query.expected(&layout));
-        let names = |side: &Expected| side.keys().cloned().collect::<Vec<_>>();
+        let (found, expected) = (to_expected_series(series), query.expected(&layout));
+        let names = |side: &ExpectedSeries| side.keys().cloned().collect::<Vec<_>>();
         prop_assert_eq!(names(&found), names(&expected), "{}", request.query);
         for (labels, values) in &found {
             let pairs = values.iter().zip(&expected[labels]);
@@ -316,11 +320,11 @@ proptest! {
 }
 
 /// The selection of a comparison as text and as a function.
-type Selecting = (&'static str, fn(&TraceModel, &SpanModel) -> bool);
+type CompareCase = (&'static str, fn(&TraceModel, &SpanModel) -> bool);
 
-const SELECTING: [Selecting; 8] = [
+const COMPARE_CASES: [CompareCase; 8] = [
     ("status = error", |_, span| span.status == 2),
-    ("span.b = 1", |_, span| span.b == Some(Val::Int(1))),
+    ("span.b = 1", |_, span| span.b == Some(AttributeValue::Int(1))),
     ("duration > 10ns || name = `x`", |_, span| span.duration > 10 || span.name == "x"),
     ("name =~ `x.*`", |_, span| span.name.starts_with('x')),
     ("nestedSetParent < 0", |_, span| span.parent == 0),
@@ -330,14 +334,16 @@ const SELECTING: [Selecting; 8] = [
 ];
 
 /// The names and values of a span that a comparison counts, with each element of an array.
-fn compared(span: &SpanModel) -> Vec<(&'static str, Vec<String>)> {
-    let values = |value: &Option<Val>| match value.as_ref().map(static_of)? {
-        Static::Array(elements) => Some(elements.iter().map(shown).collect::<Vec<_>>()),
-        scalar => Some(vec![shown(&scalar)]),
+fn compared_attributes(span: &SpanModel) -> Vec<(&'static str, Vec<String>)> {
+    let values = |value: &Option<AttributeValue>| match value.as_ref().map(to_static)? {
+        Static::Array(elements) => Some(elements.iter().map(format_value).collect::<Vec<_>>()),
+        scalar => Some(vec![format_value(&scalar)]),
     };
-    let service = span.resource.service.clone().map(Val::Text);
-    let mut found =
-        vec![("status", vec![shown(&status_of(span))]), ("kind", vec![shown(&kind_of(span))])];
+    let service = span.resource.service.clone().map(AttributeValue::Text);
+    let mut found = vec![
+        ("status", vec![format_value(&span_status(span))]),
+        ("kind", vec![format_value(&span_kind(span))]),
+    ];
     found.extend((!span.name.is_empty()).then(|| ("name", vec![format!("text {}", span.name)])));
     found.extend(values(&span.a).map(|values| ("span.a", values)));
     found.extend(values(&span.b).map(|values| ("span.b", values)));
@@ -356,7 +362,7 @@ proptest! {
     #[test]
     fn a_comparison_counts_every_value_on_both_sides(
         layout in layouts(),
-        (selecting, selects) in prop::sample::select(SELECTING.to_vec()),
+        (selecting, selects) in prop::sample::select(COMPARE_CASES.to_vec()),
         window in prop::option::of((1u64..50, 50u64..120)),
         top in 1usize..4,
         (after, step) in (0u64..60, 1u64..50),
@@ -369,13 +375,13 @@ proptest! {
             steps: 3,
             ..MetricsRequest::default()
         };
-        let mut expected: Expected = BTreeMap::new();
+        let mut expected: ExpectedSeries = BTreeMap::new();
         for trace in &layout.traces {
             let inside = |span: &&SpanModel| span.start > after && span.start <= after + 3 * step;
             for span in trace.spans.iter().filter(inside) {
                 let inside = window.is_none_or(|(from, to)| (from..to).contains(&span.start));
                 let side = if inside && selects(trace, span) { "selection" } else { "baseline" };
-                for (name, values) in compared(span) {
+                for (name, values) in compared_attributes(span) {
                     let values = values.iter().map(|value| format!("{side} {name}={value}"));
                     for labels in values.chain([format!("{side}_total {name}=text nil")]) {
                         let counts = expected.entry(format!("__meta_type=text {labels}"));
@@ -392,8 +398,8 @@ proptest! {
             let few = world.metrics(&MetricsRequest { query, ..request.clone() }).await.unwrap();
             (world.metrics(&request).await.unwrap(), few)
         });
-        prop_assert_eq!(found(few), found(most_frequent(&series, top)), "{}", request.query);
-        prop_assert_eq!(found(series), expected, "{}", request.query);
+        prop_assert_eq!(to_expected_series(few), to_expected_series(most_frequent(&series, top)), "{}", request.query);
+        prop_assert_eq!(to_expected_series(series), expected, "{}", request.query);
     }
 }
 

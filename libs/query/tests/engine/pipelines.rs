@@ -9,30 +9,30 @@ use clew_query::QueryLimits;
 use clew_traceql::value::Static;
 use proptest::prelude::*;
 
-use super::filters::{Expr, filters, parent_of};
+use super::filters::{FilterModel, filters, find_parent};
 use super::run;
 use super::search::{requests, tight};
-use super::spans::{SpanModel, TraceModel, Val};
+use super::spans::{AttributeValue, SpanModel, TraceModel};
 use super::world::{Layout, World, layouts};
 
 #[derive(Debug, Clone)]
-enum Sets {
-    Filter(Expr),
-    Binary(&'static str, Box<Sets>, Box<Sets>),
-    Pipeline(Vec<Step>),
+enum SpansetModel {
+    Filter(FilterModel),
+    Binary(&'static str, Box<SpansetModel>, Box<SpansetModel>),
+    Pipeline(Vec<StageModel>),
 }
 
 #[derive(Debug, Clone)]
-enum Step {
-    Sets(Sets),
-    Compare(Scalar, &'static str, Scalar),
+enum StageModel {
+    SpansetModel(SpansetModel),
+    Compare(ScalarModel, &'static str, ScalarModel),
     By(&'static str),
     Coalesce,
     Select(&'static str),
 }
 
 #[derive(Debug, Clone)]
-enum Scalar {
+enum ScalarModel {
     Count,
     /// An aggregate of `duration`.
     Duration(&'static str),
@@ -43,69 +43,73 @@ enum Scalar {
     /// `max(duration) - min(duration)`
     Spread,
     /// `({ filter } | count())`
-    CountOf(Box<Expr>),
+    CountOf(Box<FilterModel>),
 }
 
 const STRUCTURAL: [&str; 15] =
     [">>", "<<", ">", "<", "~", "!>>", "!<<", "!>", "!<", "!~", "&>>", "&<<", "&>", "&<", "&~"];
 
-impl Sets {
+impl SpansetModel {
     fn text(&self) -> String {
         match self {
-            Sets::Filter(filter) => format!("{{ {} }}", filter.text()),
-            Sets::Binary(op, left, right) => format!("({}) {op} ({})", left.text(), right.text()),
-            Sets::Pipeline(steps) => format!("({})", text_of(steps)),
+            SpansetModel::Filter(filter) => format!("{{ {} }}", filter.text()),
+            SpansetModel::Binary(op, left, right) => {
+                format!("({}) {op} ({})", left.text(), right.text())
+            }
+            SpansetModel::Pipeline(steps) => format!("({})", to_text(steps)),
         }
     }
 }
 
-fn text_of(steps: &[Step]) -> String {
-    let text = |step: &Step| match step {
-        Step::Sets(sets) => sets.text(),
-        Step::Compare(left, op, right) => format!("{} {op} {}", left.text(), right.text()),
-        Step::By(field) => format!("by({field})"),
-        Step::Coalesce => "coalesce()".to_owned(),
-        Step::Select(field) => format!("select({field})"),
+fn to_text(steps: &[StageModel]) -> String {
+    let text = |step: &StageModel| match step {
+        StageModel::SpansetModel(sets) => sets.text(),
+        StageModel::Compare(left, op, right) => format!("{} {op} {}", left.text(), right.text()),
+        StageModel::By(field) => format!("by({field})"),
+        StageModel::Coalesce => "coalesce()".to_owned(),
+        StageModel::Select(field) => format!("select({field})"),
     };
     steps.iter().map(text).collect::<Vec<_>>().join(" | ")
 }
 
-impl Scalar {
+impl ScalarModel {
     fn text(&self) -> String {
         match self {
-            Scalar::Count => "count()".to_owned(),
-            Scalar::Duration(function) => format!("{function}(duration)"),
-            Scalar::Number(function) => format!("{function}(span.b)"),
-            Scalar::Nanos(nanos) => format!("{nanos}ns"),
-            Scalar::Int(number) => number.to_string(),
-            Scalar::Spread => "max(duration) - min(duration)".to_owned(),
-            Scalar::CountOf(filter) => format!("({{ {} }} | count())", filter.text()),
+            ScalarModel::Count => "count()".to_owned(),
+            ScalarModel::Duration(function) => format!("{function}(duration)"),
+            ScalarModel::Number(function) => format!("{function}(span.b)"),
+            ScalarModel::Nanos(nanos) => format!("{nanos}ns"),
+            ScalarModel::Int(number) => number.to_string(),
+            ScalarModel::Spread => "max(duration) - min(duration)".to_owned(),
+            ScalarModel::CountOf(filter) => format!("({{ {} }} | count())", filter.text()),
         }
     }
 }
 
 /// Positions of spans in their trace in ascending order, and the attributes of the spanset.
 #[derive(Debug, Clone, PartialEq)]
-struct Set {
+struct ExpectedSpanset {
     spans: Vec<usize>,
-    said: Vec<(String, String)>,
+    attributes: Vec<(String, String)>,
 }
 
 fn nil_or<T>(value: Option<T>, wrap: impl Fn(T) -> Static) -> Static {
     value.map_or(Static::Nil, wrap)
 }
 
-pub fn static_of(value: &Val) -> Static {
+pub fn to_static(value: &AttributeValue) -> Static {
     match value {
-        Val::Text(text) => Static::string(text),
-        Val::Int(number) => Static::Int(*number),
-        Val::Truth(truth) => Static::Bool(*truth),
-        Val::Texts(texts) => Static::Array(texts.iter().map(|text| Static::string(text)).collect()),
+        AttributeValue::Text(text) => Static::string(text),
+        AttributeValue::Int(number) => Static::Int(*number),
+        AttributeValue::Truth(truth) => Static::Bool(*truth),
+        AttributeValue::Texts(texts) => {
+            Static::Array(texts.iter().map(|text| Static::string(text)).collect())
+        }
     }
 }
 
 /// Formats a value like a response.
-pub fn shown(value: &Static) -> String {
+pub fn format_value(value: &Static) -> String {
     match value {
         Static::String(text) => format!("text {text}"),
         Static::Int(number) => format!("int {number}"),
@@ -115,15 +119,15 @@ pub fn shown(value: &Static) -> String {
     }
 }
 
-struct Naive<'a>(&'a TraceModel);
+struct ReferenceEvaluator<'a>(&'a TraceModel);
 
-impl Naive<'_> {
+impl ReferenceEvaluator<'_> {
     fn span(&self, at: usize) -> &SpanModel {
         &self.0.spans[at]
     }
 
     fn parent(&self, at: usize) -> Option<usize> {
-        let parent = parent_of(self.0, self.span(at))?;
+        let parent = find_parent(self.0, self.span(at))?;
         self.0.spans.iter().position(|span| span.id == parent.id)
     }
 
@@ -142,7 +146,7 @@ impl Naive<'_> {
     }
 
     /// Whether `b` has the relation to `a`: for example, is its descendant.
-    fn is(&self, relation: &str, a: usize, b: usize) -> bool {
+    fn is_related(&self, relation: &str, a: usize, b: usize) -> bool {
         let (Some(above_a), Some(above_b)) = (self.ancestors(a), self.ancestors(b)) else {
             return false;
         };
@@ -156,17 +160,17 @@ impl Naive<'_> {
         }
     }
 
-    fn sets(&self, sets: &Sets, of: &Set) -> Vec<Set> {
+    fn sets(&self, sets: &SpansetModel, of: &ExpectedSpanset) -> Vec<ExpectedSpanset> {
         match sets {
-            Sets::Filter(filter) => {
+            SpansetModel::Filter(filter) => {
                 let passes = |at: &usize| filter.matches(self.0, self.span(*at));
                 let spans: Vec<usize> = of.spans.iter().copied().filter(passes).collect();
-                kept(spans, of)
+                non_empty_spanset(spans, of)
             }
-            Sets::Pipeline(steps) => self.steps(steps, vec![of.clone()]),
-            Sets::Binary(op, left, right) => {
-                let left = united(&self.sets(left, of));
-                let right = united(&self.sets(right, of));
+            SpansetModel::Pipeline(steps) => self.steps(steps, vec![of.clone()]),
+            SpansetModel::Binary(op, left, right) => {
+                let left = union_spans(&self.sets(left, of));
+                let right = union_spans(&self.sets(right, of));
                 let (form, relation) = match op.strip_prefix('!') {
                     Some(relation) => ('!', relation),
                     None => match op.strip_prefix('&').filter(|rest| *rest != "&") {
@@ -184,10 +188,12 @@ impl Naive<'_> {
                         .collect(),
                     _ => {
                         let on_right = |b: usize| {
-                            right.contains(&b) && left.iter().any(|a| self.is(relation, *a, b))
+                            right.contains(&b)
+                                && left.iter().any(|a| self.is_related(relation, *a, b))
                         };
                         let on_left = |a: usize| {
-                            left.contains(&a) && right.iter().any(|b| self.is(relation, a, *b))
+                            left.contains(&a)
+                                && right.iter().any(|b| self.is_related(relation, a, *b))
                         };
                         let wanted = |at: &usize| match form {
                             '!' => right.contains(at) && !on_right(*at),
@@ -197,72 +203,82 @@ impl Naive<'_> {
                         of.spans.iter().copied().filter(wanted).collect()
                     }
                 };
-                kept(spans, of)
+                non_empty_spanset(spans, of)
             }
         }
     }
 
-    fn steps(&self, steps: &[Step], mut sets: Vec<Set>) -> Vec<Set> {
+    fn steps(&self, steps: &[StageModel], mut sets: Vec<ExpectedSpanset>) -> Vec<ExpectedSpanset> {
         for step in steps {
             sets = match step {
-                Step::Sets(expr) => sets.iter().flat_map(|set| self.sets(expr, set)).collect(),
-                Step::Compare(left, op, right) => {
+                StageModel::SpansetModel(expr) => {
+                    sets.iter().flat_map(|set| self.sets(expr, set)).collect()
+                }
+                StageModel::Compare(left, op, right) => {
                     sets.iter().filter_map(|set| self.compare(left, op, right, set)).collect()
                 }
-                Step::By(field) => sets.iter().flat_map(|set| self.by(field, set)).collect(),
-                Step::Coalesce if sets.is_empty() => Vec::new(),
-                Step::Coalesce => vec![Set { spans: united(&sets), said: Vec::new() }],
-                Step::Select(_) => sets,
+                StageModel::By(field) => sets.iter().flat_map(|set| self.by(field, set)).collect(),
+                StageModel::Coalesce if sets.is_empty() => Vec::new(),
+                StageModel::Coalesce => {
+                    vec![ExpectedSpanset { spans: union_spans(&sets), attributes: Vec::new() }]
+                }
+                StageModel::Select(_) => sets,
             };
         }
         sets
     }
 
-    fn by(&self, field: &str, set: &Set) -> Vec<Set> {
-        let mut groups: Vec<(Static, Set)> = Vec::new();
+    fn by(&self, field: &str, set: &ExpectedSpanset) -> Vec<ExpectedSpanset> {
+        let mut groups: Vec<(Static, ExpectedSpanset)> = Vec::new();
         for at in &set.spans {
             let span = self.span(*at);
             let value = match field {
                 "name" => Static::string(&span.name),
-                "span.a" => nil_or(span.a.as_ref(), static_of),
+                "span.a" => nil_or(span.a.as_ref(), to_static),
                 "resource.service.name" => {
                     nil_or(span.resource.service.as_ref(), |text| Static::string(text))
                 }
                 other => unreachable!("{other}"),
             };
-            let place = groups.iter().position(|(known, _)| *known == value);
-            let place = place.unwrap_or_else(|| {
-                let mut said = set.said.clone();
-                said.push((format!("by({field})"), shown(&value)));
-                groups.push((value, Set { spans: Vec::new(), said }));
+            let position = groups.iter().position(|(known, _)| *known == value);
+            let position = position.unwrap_or_else(|| {
+                let mut attributes = set.attributes.clone();
+                attributes.push((format!("by({field})"), format_value(&value)));
+                groups.push((value, ExpectedSpanset { spans: Vec::new(), attributes }));
                 groups.len() - 1
             });
-            groups[place].1.spans.push(*at);
+            groups[position].1.spans.push(*at);
         }
         groups.into_iter().map(|(_, set)| set).collect()
     }
 
-    fn compare(&self, left: &Scalar, op: &str, right: &Scalar, set: &Set) -> Option<Set> {
-        let mut said = set.said.clone();
+    fn compare(
+        &self,
+        left: &ScalarModel,
+        op: &str,
+        right: &ScalarModel,
+        set: &ExpectedSpanset,
+    ) -> Option<ExpectedSpanset> {
+        let mut attributes = set.attributes.clone();
         let mut whole = false;
         let mut found = Vec::new();
         let mut values = Vec::new();
         for side in [left, right] {
-            let (spans, parts): (Vec<usize>, Vec<(String, Scalar)>) = match side {
-                Scalar::Nanos(number) | Scalar::Int(number) => {
+            let (spans, parts): (Vec<usize>, Vec<(String, ScalarModel)>) = match side {
+                ScalarModel::Nanos(number) | ScalarModel::Int(number) => {
                     values.push(Some(*number as f64));
                     continue;
                 }
-                Scalar::CountOf(filter) => {
+                ScalarModel::CountOf(filter) => {
                     let passes = |at: &usize| filter.matches(self.0, self.span(*at));
                     let spans: Vec<usize> = set.spans.iter().copied().filter(passes).collect();
                     found.extend(spans.iter().copied());
-                    (spans, vec![(printed(side), Scalar::Count)])
+                    (spans, vec![(canonical_text(side), ScalarModel::Count)])
                 }
-                Scalar::Spread => {
+                ScalarModel::Spread => {
                     whole = true;
                     let part = |function: &'static str| {
-                        (format!("{function}(duration)"), Scalar::Duration(function))
+                        (format!("{function}(duration)"), ScalarModel::Duration(function))
                     };
                     (set.spans.clone(), vec![part("max"), part("min")])
                 }
@@ -274,9 +290,9 @@ impl Naive<'_> {
             let mut numbers = Vec::new();
             for (label, part) in parts {
                 let value = self.aggregate(&part, &spans);
-                match said.iter_mut().find(|(known, _)| *known == label) {
-                    Some(known) => known.1 = shown(&value),
-                    None => said.push((label, shown(&value))),
+                match attributes.iter_mut().find(|(known, _)| *known == label) {
+                    Some(known) => known.1 = format_value(&value),
+                    None => attributes.push((label, format_value(&value))),
                 }
                 numbers.push(match value {
                     Static::Int(number) | Static::Duration(number) => Some(number as f64),
@@ -301,24 +317,24 @@ impl Naive<'_> {
         found.sort_unstable();
         found.dedup();
         let spans = if whole { set.spans.clone() } else { found };
-        (holds && !spans.is_empty()).then_some(Set { spans, said })
+        (holds && !spans.is_empty()).then_some(ExpectedSpanset { spans, attributes })
     }
 
-    fn aggregate(&self, scalar: &Scalar, spans: &[usize]) -> Static {
+    fn aggregate(&self, scalar: &ScalarModel, spans: &[usize]) -> Static {
         let (function, numbers): (&str, Vec<i64>) = match scalar {
-            Scalar::Duration(function) => {
+            ScalarModel::Duration(function) => {
                 (function, spans.iter().map(|at| self.span(*at).duration as i64).collect())
             }
-            Scalar::Number(function) => {
+            ScalarModel::Number(function) => {
                 let number = |at: &usize| match self.span(*at).b {
-                    Some(Val::Int(number)) => Some(number),
+                    Some(AttributeValue::Int(number)) => Some(number),
                     _ => None,
                 };
                 (function, spans.iter().filter_map(number).collect())
             }
             _ => return Static::Int(spans.len() as i64),
         };
-        let duration = matches!(scalar, Scalar::Duration(_));
+        let duration = matches!(scalar, ScalarModel::Duration(_));
         let unit =
             |number: i64| if duration { Static::Duration(number) } else { Static::Int(number) };
         if numbers.is_empty() {
@@ -337,33 +353,37 @@ impl Naive<'_> {
 }
 
 /// Formats a scalar like the printer.
-fn printed(scalar: &Scalar) -> String {
+fn canonical_text(scalar: &ScalarModel) -> String {
     let query = clew_traceql::parse(&format!("{} > 0", scalar.text())).unwrap().to_string();
     query.trim_end_matches(" > 0").to_owned()
 }
 
-fn kept(spans: Vec<usize>, of: &Set) -> Vec<Set> {
-    if spans.is_empty() { Vec::new() } else { vec![Set { spans, said: of.said.clone() }] }
+fn non_empty_spanset(spans: Vec<usize>, of: &ExpectedSpanset) -> Vec<ExpectedSpanset> {
+    if spans.is_empty() {
+        Vec::new()
+    } else {
+        vec![ExpectedSpanset { spans, attributes: of.attributes.clone() }]
+    }
 }
 
-fn united(sets: &[Set]) -> Vec<usize> {
+fn union_spans(sets: &[ExpectedSpanset]) -> Vec<usize> {
     let mut spans: Vec<usize> = sets.iter().flat_map(|set| set.spans.clone()).collect();
     spans.sort_unstable();
     spans.dedup();
     spans
 }
 
-fn sets_of(depth: u32) -> BoxedStrategy<Sets> {
+fn spansets(depth: u32) -> BoxedStrategy<SpansetModel> {
     // Often filters that an index can decide alone, so that both code paths are tested.
     let simple = prop_oneof![
         2 => prop::sample::select(vec!["x", "y"])
-            .prop_map(|word| Expr::Test("resource.service.name", "=", Val::Text(word.to_owned()))),
-        2 => (0u8..3).prop_map(Expr::Status),
+            .prop_map(|word| FilterModel::Test("resource.service.name", "=", AttributeValue::Text(word.to_owned()))),
+        2 => (0u8..3).prop_map(FilterModel::Status),
         1 => prop::sample::select(vec!["x", "y"])
-            .prop_map(|word| Expr::Test("name", "=", Val::Text(word.to_owned()))),
-        1 => Just(Expr::Constant(true)),
+            .prop_map(|word| FilterModel::Test("name", "=", AttributeValue::Text(word.to_owned()))),
+        1 => Just(FilterModel::Constant(true)),
     ];
-    let filter = prop_oneof![3 => simple, 1 => filters()].prop_map(Sets::Filter);
+    let filter = prop_oneof![3 => simple, 1 => filters()].prop_map(SpansetModel::Filter);
     if depth == 0 {
         return filter.boxed();
     }
@@ -371,42 +391,42 @@ fn sets_of(depth: u32) -> BoxedStrategy<Sets> {
         1 => prop::sample::select(vec!["&&", "||"]),
         3 => prop::sample::select(STRUCTURAL.to_vec()),
     ];
-    let inner = || sets_of(depth - 1);
+    let inner = || spansets(depth - 1);
     prop_oneof![
         2 => filter,
         4 => (op, inner(), inner())
-            .prop_map(|(op, left, right)| Sets::Binary(op, Box::new(left), Box::new(right))),
+            .prop_map(|(op, left, right)| SpansetModel::Binary(op, Box::new(left), Box::new(right))),
         1 => (inner(), prop::collection::vec(step(depth - 1, false), 1..3)).prop_map(
             |(first, rest)| {
-                Sets::Pipeline([Step::Sets(first)].into_iter().chain(rest).collect())
+                SpansetModel::Pipeline([StageModel::SpansetModel(first)].into_iter().chain(rest).collect())
             }
         ),
     ]
     .boxed()
 }
 
-fn step(depth: u32, groups: bool) -> BoxedStrategy<Step> {
+fn step(depth: u32, groups: bool) -> BoxedStrategy<StageModel> {
     let op = || prop::sample::select(vec![">", "<=", "=", "!="]);
     let function = || prop::sample::select(vec!["min", "max", "avg", "sum"]);
     let spans = prop_oneof![
-        3 => (op(), 0i64..4).prop_map(|(op, n)| Step::Compare(Scalar::Count, op, Scalar::Int(n))),
+        3 => (op(), 0i64..4).prop_map(|(op, n)| StageModel::Compare(ScalarModel::Count, op, ScalarModel::Int(n))),
         2 => (function(), op(), 0i64..40)
-            .prop_map(|(f, op, n)| Step::Compare(Scalar::Duration(f), op, Scalar::Nanos(n))),
+            .prop_map(|(f, op, n)| StageModel::Compare(ScalarModel::Duration(f), op, ScalarModel::Nanos(n))),
         2 => (function(), op(), 0i64..4)
-            .prop_map(|(f, op, n)| Step::Compare(Scalar::Number(f), op, Scalar::Int(n))),
+            .prop_map(|(f, op, n)| StageModel::Compare(ScalarModel::Number(f), op, ScalarModel::Int(n))),
         1 => (op(), 0i64..20)
-            .prop_map(|(op, n)| Step::Compare(Scalar::Spread, op, Scalar::Nanos(n))),
-        1 => op().prop_map(|op| Step::Compare(Scalar::Count, op, Scalar::Number("avg"))),
-        1 => (op(), 0i64..3).prop_map(|(op, n)| Step::Compare(Scalar::Int(n), op, Scalar::Count)),
+            .prop_map(|(op, n)| StageModel::Compare(ScalarModel::Spread, op, ScalarModel::Nanos(n))),
+        1 => op().prop_map(|op| StageModel::Compare(ScalarModel::Count, op, ScalarModel::Number("avg"))),
+        1 => (op(), 0i64..3).prop_map(|(op, n)| StageModel::Compare(ScalarModel::Int(n), op, ScalarModel::Count)),
         2 => (filters(), op(), filters()).prop_map(|(a, op, b)| {
-            Step::Compare(Scalar::CountOf(Box::new(a)), op, Scalar::CountOf(Box::new(b)))
+            StageModel::Compare(ScalarModel::CountOf(Box::new(a)), op, ScalarModel::CountOf(Box::new(b)))
         }),
     ];
-    let other = prop_oneof![Just(Step::Coalesce), Just(Step::Select("span.a"))];
-    let by =
-        prop::sample::select(vec!["name", "span.a", "resource.service.name"]).prop_map(Step::By);
+    let other = prop_oneof![Just(StageModel::Coalesce), Just(StageModel::Select("span.a"))];
+    let by = prop::sample::select(vec!["name", "span.a", "resource.service.name"])
+        .prop_map(StageModel::By);
     prop_oneof![
-        3 => sets_of(depth).prop_map(Step::Sets),
+        3 => spansets(depth).prop_map(StageModel::SpansetModel),
         4 => spans,
         1 => other,
         if groups { 3 } else { 0 } => by,
@@ -416,36 +436,38 @@ fn step(depth: u32, groups: bool) -> BoxedStrategy<Step> {
 
 /// Stages that select spans.
 #[derive(Debug, Clone)]
-pub struct Stages(Vec<Step>);
+pub struct PipelineModel(Vec<StageModel>);
 
-impl Stages {
+impl PipelineModel {
     pub fn text(&self) -> String {
-        text_of(&self.0)
+        to_text(&self.0)
     }
 
     /// The distinct spans of a trace that are left.
     pub fn spans<'a>(&self, trace: &'a TraceModel) -> Vec<&'a SpanModel> {
-        let all = Set { spans: (0..trace.spans.len()).collect(), said: Vec::new() };
-        let left = united(&Naive(trace).steps(&self.0, vec![all]));
+        let all =
+            ExpectedSpanset { spans: (0..trace.spans.len()).collect(), attributes: Vec::new() };
+        let left = union_spans(&ReferenceEvaluator(trace).steps(&self.0, vec![all]));
         left.into_iter().map(|at| &trace.spans[at]).collect()
     }
 }
 
-pub fn stages() -> impl Strategy<Value = Stages> {
-    let one = sets_of(0).prop_map(|sets| vec![Step::Sets(sets)]);
-    prop_oneof![one, pipelines()].prop_map(Stages)
+pub fn stages() -> impl Strategy<Value = PipelineModel> {
+    let one = spansets(0).prop_map(|sets| vec![StageModel::SpansetModel(sets)]);
+    prop_oneof![one, pipelines()].prop_map(PipelineModel)
 }
 
-fn pipelines() -> impl Strategy<Value = Vec<Step>> {
-    (sets_of(2), prop::collection::vec(step(1, true), 0..4))
-        .prop_map(|(first, rest)| [Step::Sets(first)].into_iter().chain(rest).collect())
+fn pipelines() -> impl Strategy<Value = Vec<StageModel>> {
+    (spansets(2), prop::collection::vec(step(1, true), 0..4)).prop_map(|(first, rest)| {
+        [StageModel::SpansetModel(first)].into_iter().chain(rest).collect()
+    })
 }
 
 /// The trace, and for each spanset the number of matches, the IDs of the shown spans, and its
 /// attributes.
-type Entry = (u8, Vec<(u32, Vec<String>, Vec<(String, String)>)>);
+type SpansetsEntry = (u8, Vec<(u32, Vec<String>, Vec<(String, String)>)>);
 
-fn expected(layout: &Layout, request: &SearchRequest, steps: &[Step]) -> Vec<Entry> {
+fn expected(layout: &Layout, request: &SearchRequest, steps: &[StageModel]) -> Vec<SpansetsEntry> {
     let or_all = |bound: u64| if bound == 0 { u64::MAX } else { bound };
     let (end, max) = (or_all(request.end_unix_nanos), or_all(request.max_duration_nanos));
     let mut found = Vec::new();
@@ -455,15 +477,16 @@ fn expected(layout: &Layout, request: &SearchRequest, steps: &[Step]) -> Vec<Ent
         if !inside || !(request.min_duration_nanos..=max).contains(&duration) {
             continue;
         }
-        let all = Set { spans: (0..trace.spans.len()).collect(), said: Vec::new() };
-        let sets = Naive(trace).steps(steps, vec![all]);
+        let all =
+            ExpectedSpanset { spans: (0..trace.spans.len()).collect(), attributes: Vec::new() };
+        let sets = ReferenceEvaluator(trace).steps(steps, vec![all]);
         if sets.is_empty() {
             continue;
         }
-        let shown = |set: Set| {
+        let shown = |set: ExpectedSpanset| {
             let ids = set.spans.iter().take(request.spans_per_spanset as usize);
             let ids = ids.map(|at| format!("{:02x}", trace.spans[*at].id).repeat(8)).collect();
-            (u32::try_from(set.spans.len()).unwrap(), ids, set.said)
+            (u32::try_from(set.spans.len()).unwrap(), ids, set.attributes)
         };
         let rank = (std::cmp::Reverse(trace.start()), trace.id);
         found.push((rank, (trace.id, sets.into_iter().map(shown).collect())));
@@ -473,10 +496,10 @@ fn expected(layout: &Layout, request: &SearchRequest, steps: &[Step]) -> Vec<Ent
     found.into_iter().map(|(_, entry)| entry).collect()
 }
 
-fn entry(found: &FoundTrace) -> Entry {
+fn entry(found: &FoundTrace) -> SpansetsEntry {
     use clew_proto::common::v1::any_value::Value;
-    let said = |set: &SpanSet| {
-        let said = |pair: &clew_proto::common::v1::KeyValue| {
+    let attributes = |set: &SpanSet| {
+        let attributes = |pair: &clew_proto::common::v1::KeyValue| {
             let value = match pair.value.as_ref().unwrap().value.as_ref().unwrap() {
                 Value::StringValue(text) => format!("text {text}"),
                 Value::IntValue(number) => format!("int {number}"),
@@ -486,10 +509,10 @@ fn entry(found: &FoundTrace) -> Entry {
             };
             (pair.key.clone(), value)
         };
-        set.attributes.iter().map(said).collect()
+        set.attributes.iter().map(attributes).collect()
     };
     let set = |set: &SpanSet| {
-        (set.matched, set.spans.iter().map(|span| span.span_id.clone()).collect(), said(set))
+        (set.matched, set.spans.iter().map(|span| span.span_id.clone()).collect(), attributes(set))
     };
     (found.trace_id[0], found.metadata.as_ref().unwrap().span_sets.iter().map(set).collect())
 }
@@ -498,19 +521,19 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 600, ..ProptestConfig::default() })]
 
     #[test]
-    fn pipelines_find_exactly_what_they_should(
+    fn pipelines_agree_with_the_model(
         layout in layouts(),
         steps in pipelines(),
         request in requests(),
         small_steps: bool,
     ) {
-        let query = text_of(&steps);
+        let query = to_text(&steps);
         let request = SearchRequest { query: query.clone(), ..request };
         let limits = if small_steps { tight() } else { QueryLimits::default() };
         let found = run(async {
             World::build(&layout, limits).await.search(&request).await.unwrap()
         });
-        let found: Vec<Entry> = found.traces.iter().map(entry).collect();
+        let found: Vec<SpansetsEntry> = found.traces.iter().map(entry).collect();
         prop_assert_eq!(found, expected(&layout, &request, &steps), "{}", query);
     }
 }

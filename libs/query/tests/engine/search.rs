@@ -4,14 +4,14 @@ use clew_proto::query::v1::{FoundTrace, SearchRequest, SearchResponse};
 use clew_query::QueryLimits;
 use proptest::prelude::*;
 
-use super::filters::{Expr, filters};
+use super::filters::{FilterModel, filters};
 use super::run;
-use super::spans::{SpanModel, TraceModel, Val};
+use super::spans::{AttributeValue, SpanModel, TraceModel};
 use super::world::{Layout, World, layouts};
 
 /// The parts of a found trace that tests compare.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Entry {
+pub struct TraceEntry {
     id: u8,
     start: u64,
     duration_ms: u32,
@@ -38,7 +38,7 @@ fn expected(
     request: &SearchRequest,
     matches: impl Fn(&TraceModel) -> Option<Vec<&SpanModel>>,
     spansets: bool,
-) -> Vec<Entry> {
+) -> Vec<TraceEntry> {
     let end = if request.end_unix_nanos == 0 { u64::MAX } else { request.end_unix_nanos };
     let max = match request.max_duration_nanos {
         0 => u64::MAX,
@@ -54,7 +54,7 @@ fn expected(
         let Some(spans) = matches(trace) else { continue };
         let shown = spans.iter().take(request.spans_per_spanset as usize);
         let ids = shown.map(|span| format!("{:02x}", span.id).repeat(8)).collect();
-        entries.push(Entry {
+        entries.push(TraceEntry {
             id: trace.id,
             start: trace.start(),
             duration_ms: 0,
@@ -83,13 +83,13 @@ fn services(trace: &TraceModel) -> Vec<(String, u32, u32)> {
     services.into_iter().map(|(name, (spans, errors))| (name, spans, errors)).collect()
 }
 
-fn entry(found: &FoundTrace) -> Entry {
+fn entry(found: &FoundTrace) -> TraceEntry {
     let metadata = found.metadata.as_ref().unwrap();
     assert_eq!(metadata.start_time_unix_nano, found.start_unix_nanos);
     assert_eq!(metadata.span_set, None);
     let id = found.trace_id[0];
     assert_eq!(metadata.trace_id, format!("{id:02x}").repeat(16).trim_start_matches('0'));
-    Entry {
+    TraceEntry {
         id,
         start: found.start_unix_nanos,
         duration_ms: metadata.duration_ms,
@@ -108,7 +108,7 @@ fn entry(found: &FoundTrace) -> Entry {
     }
 }
 
-fn answer(layout: &Layout, request: &SearchRequest, limits: QueryLimits) -> Vec<Entry> {
+fn run_search(layout: &Layout, request: &SearchRequest, limits: QueryLimits) -> Vec<TraceEntry> {
     let response: SearchResponse =
         run(async { World::build(layout, limits).await.search(request).await.unwrap() });
     response.traces.iter().map(entry).collect()
@@ -137,7 +137,7 @@ prop_compose! {
     }
 }
 
-fn matching<'a>(filter: &Expr, trace: &'a TraceModel) -> Option<Vec<&'a SpanModel>> {
+fn matching<'a>(filter: &FilterModel, trace: &'a TraceModel) -> Option<Vec<&'a SpanModel>> {
     let spans: Vec<_> = trace.spans.iter().filter(|span| filter.matches(trace, span)).collect();
     (!spans.is_empty()).then_some(spans)
 }
@@ -146,7 +146,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
 
     #[test]
-    fn filters_find_exactly_what_they_should(
+    fn filters_agree_with_the_model(
         layout in layouts(),
         filter in filters(),
         request in requests(),
@@ -155,7 +155,7 @@ proptest! {
         let request = SearchRequest { query: format!("{{ {} }}", filter.text()), ..request };
         let limits = if small_steps { tight() } else { QueryLimits::default() };
         let expected = expected(&layout, &request, |trace| matching(&filter, trace), true);
-        prop_assert_eq!(answer(&layout, &request, limits), expected, "{}", request.query);
+        prop_assert_eq!(run_search(&layout, &request, limits), expected, "{}", request.query);
     }
 
     #[test]
@@ -181,18 +181,18 @@ proptest! {
             tags.iter().all(|(key, value)| trace.spans.iter().any(|span| tag(trace, span, key, value)))
         };
         let expected = expected(&layout, &request, |trace| holds(trace).then(Vec::new), false);
-        prop_assert_eq!(answer(&layout, &request, QueryLimits::default()), expected);
+        prop_assert_eq!(run_search(&layout, &request, QueryLimits::default()), expected);
     }
 }
 
 fn tag(trace: &TraceModel, span: &SpanModel, key: &str, wanted: &str) -> bool {
     let root = trace.root();
     let service = |span: &SpanModel| span.resource.service.clone().unwrap_or_default();
-    let equal = |value: &Option<Val>| match value {
-        Some(Val::Text(text)) => text == wanted,
-        Some(Val::Int(number)) => number.to_string() == wanted,
-        Some(Val::Truth(truth)) => truth.to_string() == wanted,
-        Some(Val::Texts(texts)) => texts.iter().any(|text| text == wanted),
+    let equal = |value: &Option<AttributeValue>| match value {
+        Some(AttributeValue::Text(text)) => text == wanted,
+        Some(AttributeValue::Int(number)) => number.to_string() == wanted,
+        Some(AttributeValue::Truth(truth)) => truth.to_string() == wanted,
+        Some(AttributeValue::Texts(texts)) => texts.iter().any(|text| text == wanted),
         None => false,
     };
     match key {

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 /// Attribute values.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Val {
+pub enum AttributeValue {
     Text(String),
     Int(i64),
     Truth(bool),
@@ -16,7 +16,7 @@ pub enum Val {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Resource {
     pub service: Option<String>,
-    pub a: Option<Val>,
+    pub a: Option<AttributeValue>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -35,19 +35,21 @@ pub struct SpanModel {
     pub start: u64,
     pub duration: u64,
     pub name: String,
-    pub a: Option<Val>,
-    pub b: Option<Val>,
+    pub a: Option<AttributeValue>,
+    pub b: Option<AttributeValue>,
     pub resource: Resource,
     pub events: Vec<Event>,
-    /// How many spans this one stands for, as its trace state says; 0 if that says nothing.
+    /// The sample weight in its trace state, or 0 if there is none.
     pub weight: u64,
 }
 
 impl SpanModel {
-    /// How many spans this one stands for, also by an attribute, if one is named for that.
+    /// The sample weight, from `attribute` if that names one.
     pub fn weight(&self, attribute: &str) -> u64 {
         match &self.b {
-            Some(Val::Int(weight)) if attribute == "b" => u64::try_from(*weight).unwrap().max(1),
+            Some(AttributeValue::Int(weight)) if attribute == "b" => {
+                u64::try_from(*weight).unwrap().max(1)
+            }
             _ => self.weight.max(1),
         }
     }
@@ -69,7 +71,7 @@ impl TraceModel {
         self.spans.iter().map(|span| span.start + span.duration).max().unwrap()
     }
 
-    /// How many traces this one stands for.
+    /// The sample weight of the trace.
     pub fn weight(&self, attribute: &str) -> u64 {
         self.spans.iter().map(|span| span.weight(attribute)).min().unwrap()
     }
@@ -83,12 +85,12 @@ fn word() -> impl Strategy<Value = String> {
     prop::sample::select(vec!["x", "y", "xy", ""]).prop_map(str::to_owned)
 }
 
-fn value() -> impl Strategy<Value = Val> {
+fn value() -> impl Strategy<Value = AttributeValue> {
     prop_oneof![
-        4 => word().prop_map(Val::Text),
-        3 => (0i64..4).prop_map(Val::Int),
-        1 => any::<bool>().prop_map(Val::Truth),
-        1 => prop::collection::vec(word(), 1..3).prop_map(Val::Texts),
+        4 => word().prop_map(AttributeValue::Text),
+        3 => (0i64..4).prop_map(AttributeValue::Int),
+        1 => any::<bool>().prop_map(AttributeValue::Truth),
+        1 => prop::collection::vec(word(), 1..3).prop_map(AttributeValue::Texts),
     ]
 }
 
@@ -147,16 +149,16 @@ pub fn traces() -> impl Strategy<Value = Vec<TraceModel>> {
     })
 }
 
-fn any_value(value: &Val) -> Vec<u8> {
+fn any_value(value: &AttributeValue) -> Vec<u8> {
     let mut raw = Vec::new();
     match value {
-        Val::Text(text) => put_bytes_field(&mut raw, 1, text.as_bytes()),
-        Val::Truth(truth) => put_varint_field(&mut raw, 2, u64::from(*truth)),
-        Val::Int(number) => put_varint_field(&mut raw, 3, number.cast_unsigned()),
-        Val::Texts(texts) => {
+        AttributeValue::Text(text) => put_bytes_field(&mut raw, 1, text.as_bytes()),
+        AttributeValue::Truth(truth) => put_varint_field(&mut raw, 2, u64::from(*truth)),
+        AttributeValue::Int(number) => put_varint_field(&mut raw, 3, number.cast_unsigned()),
+        AttributeValue::Texts(texts) => {
             let mut array = Vec::new();
             for text in texts {
-                put_bytes_field(&mut array, 1, &any_value(&Val::Text(text.clone())));
+                put_bytes_field(&mut array, 1, &any_value(&AttributeValue::Text(text.clone())));
             }
             put_bytes_field(&mut raw, 5, &array);
         }
@@ -164,7 +166,7 @@ fn any_value(value: &Val) -> Vec<u8> {
     raw
 }
 
-fn put_attribute(out: &mut Vec<u8>, field: u32, key: &str, value: &Val) {
+fn put_attribute(out: &mut Vec<u8>, field: u32, key: &str, value: &AttributeValue) {
     let mut pair = Vec::new();
     put_bytes_field(&mut pair, 1, key.as_bytes());
     put_bytes_field(&mut pair, 2, &any_value(value));
@@ -196,7 +198,7 @@ pub fn encode(trace: &TraceModel, span: &SpanModel) -> Bytes {
         let mut message = Vec::new();
         put_bytes_field(&mut message, 2, event.name.as_bytes());
         if let Some(e) = &event.e {
-            put_attribute(&mut message, 3, "e", &Val::Text(e.clone()));
+            put_attribute(&mut message, 3, "e", &AttributeValue::Text(e.clone()));
         }
         put_bytes_field(&mut raw, 11, &message);
     }
@@ -206,7 +208,7 @@ pub fn encode(trace: &TraceModel, span: &SpanModel) -> Bytes {
 
     let mut resource = Vec::new();
     if let Some(service) = &span.resource.service {
-        put_attribute(&mut resource, 1, "service.name", &Val::Text(service.clone()));
+        put_attribute(&mut resource, 1, "service.name", &AttributeValue::Text(service.clone()));
     }
     if let Some(a) = &span.resource.a {
         put_attribute(&mut resource, 1, "a", a);
@@ -232,7 +234,7 @@ pub fn later_span() -> SpanModel {
         start: 1,
         duration: 1000,
         name: "later".to_owned(),
-        a: Some(Val::Text("later".to_owned())),
+        a: Some(AttributeValue::Text("later".to_owned())),
         b: None,
         resource: Resource { service: Some("later".to_owned()), a: None },
         events: Vec::new(),

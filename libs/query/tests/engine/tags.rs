@@ -8,43 +8,47 @@ use clew_query::{
 };
 use proptest::prelude::*;
 
-use super::filters::{Expr, filters};
+use super::filters::{FilterModel, filters};
 use super::run;
-use super::spans::{SpanModel, TraceModel, Val};
+use super::spans::{AttributeValue, SpanModel, TraceModel};
 use super::world::{Layout, World, layouts};
 
 const KINDS: [&str; 6] = ["unspecified", "internal", "server", "client", "producer", "consumer"];
 const STATUSES: [&str; 3] = ["unset", "ok", "error"];
 
 /// A value in a response, with its sort key.
-type Shown = (u8, i64, String, &'static str);
+type SortableTagValue = (u8, i64, String, &'static str);
 
-fn keyword(word: &str) -> Shown {
+fn keyword(word: &str) -> SortableTagValue {
     (0, 0, word.to_owned(), "keyword")
 }
 
-fn scalar(value: &Val) -> Vec<Shown> {
+fn scalar(value: &AttributeValue) -> Vec<SortableTagValue> {
     match value {
-        Val::Text(text) => vec![(1, 0, text.clone(), "string")],
-        Val::Int(number) => vec![(2, *number, number.to_string(), "int")],
-        Val::Truth(truth) => vec![(4, i64::from(*truth), truth.to_string(), "bool")],
-        Val::Texts(texts) => texts.iter().map(|text| (1, 0, text.clone(), "string")).collect(),
+        AttributeValue::Text(text) => vec![(1, 0, text.clone(), "string")],
+        AttributeValue::Int(number) => vec![(2, *number, number.to_string(), "int")],
+        AttributeValue::Truth(truth) => vec![(4, i64::from(*truth), truth.to_string(), "bool")],
+        AttributeValue::Texts(texts) => {
+            texts.iter().map(|text| (1, 0, text.clone(), "string")).collect()
+        }
     }
 }
 
-fn values(field: &str, trace: &TraceModel, span: &SpanModel) -> Vec<Shown> {
-    let of = |value: &Option<Val>| value.as_ref().map(scalar).unwrap_or_default();
+fn values(field: &str, trace: &TraceModel, span: &SpanModel) -> Vec<SortableTagValue> {
+    let of = |value: &Option<AttributeValue>| value.as_ref().map(scalar).unwrap_or_default();
     let text = |text: &str| match text {
         "" => Vec::new(),
-        text => scalar(&Val::Text(text.to_owned())),
+        text => scalar(&AttributeValue::Text(text.to_owned())),
     };
     match field {
         "span.a" => of(&span.a),
         ".a" => [of(&span.a), of(&span.resource.a)].concat(),
-        "resource.service.name" => of(&span.resource.service.clone().map(Val::Text)),
-        "event.e" => {
-            span.events.iter().flat_map(|event| of(&event.e.clone().map(Val::Text))).collect()
-        }
+        "resource.service.name" => of(&span.resource.service.clone().map(AttributeValue::Text)),
+        "event.e" => span
+            .events
+            .iter()
+            .flat_map(|event| of(&event.e.clone().map(AttributeValue::Text)))
+            .collect(),
         "event:name" => span.events.iter().flat_map(|event| text(&event.name)).collect(),
         "name" => text(&span.name),
         "status" => vec![keyword(STATUSES[usize::from(span.status)])],
@@ -60,21 +64,22 @@ fn values(field: &str, trace: &TraceModel, span: &SpanModel) -> Vec<Shown> {
     }
 }
 
-fn query(filter: &Expr) -> String {
+fn query(filter: &FilterModel) -> String {
     format!("{{ {} }}", filter.text())
 }
 
 /// The fragments that a request looks at, with the spans that count.
-fn counted<'a>(
+fn selected_spans<'a>(
     layout: &'a Layout,
-    filter: Option<&'a Expr>,
+    filter: Option<&'a FilterModel>,
     field: Option<&str>,
     range: (u64, u64),
 ) -> Vec<(TraceModel, SpanModel)> {
     let inside = |start: u64, end: u64| start <= range.1 && end >= range.0;
     let mut counted = Vec::new();
     let field = field.map(|field| TagField::parse(field).unwrap());
-    let needs_traces = |filter: &&Expr| tag_query_needs_traces(&query(filter), field.as_ref());
+    let needs_traces =
+        |filter: &&FilterModel| tag_query_needs_traces(&query(filter), field.as_ref());
     if let Some(filter) = filter.filter(needs_traces) {
         // Whatever depends on other spans is evaluated on the whole trace.
         for trace in layout.traces.iter().filter(|trace| inside(trace.start(), trace.end())) {
@@ -96,9 +101,9 @@ fn counted<'a>(
         }
         return counted;
     }
-    for place in 0..layout.places.len() {
-        if layout.bounds(place).is_some_and(|(start, end)| inside(start, end)) {
-            for fragment in layout.fragments(place) {
+    for source in 0..layout.source_models.len() {
+        if layout.bounds(source).is_some_and(|(start, end)| inside(start, end)) {
+            for fragment in layout.fragments(source) {
                 let spans = fragment.spans.clone();
                 counted.extend(spans.into_iter().map(|span| (fragment.clone(), span)));
             }
@@ -124,8 +129,8 @@ proptest! {
         range in ranges(),
         limit in 0u32..5,
     ) {
-        let spans = counted(&layout, filter.as_ref(), Some(field), range);
-        let expected: BTreeSet<Shown> =
+        let spans = selected_spans(&layout, filter.as_ref(), Some(field), range);
+        let expected: BTreeSet<SortableTagValue> =
             spans.iter().flat_map(|(trace, span)| values(field, trace, span)).collect();
         let limit_or_all = if limit == 0 { usize::MAX } else { limit as usize };
         let expected: Vec<(String, String)> = expected
@@ -145,16 +150,16 @@ proptest! {
             let world = World::build(&layout, QueryLimits::default()).await;
             let split_ids = encode_ids(&world.split().await).into();
             let request = TagValuesRequest { split_ids, ..request.clone() };
-            let (mut answers, mut split) = (Vec::new(), Vec::new());
+            let (mut responses, mut split) = (Vec::new(), Vec::new());
             for sources in &world.leaves {
                 let outcome = world.engine.tag_values(sources, &request).await.unwrap();
                 assert!(outcome.failed.is_empty(), "{:?}", outcome.failed);
                 split.extend_from_slice(&outcome.response.split_candidates);
-                answers.push(outcome.response);
+                responses.push(outcome.response);
             }
             let whole = world.gather(&split).await;
-            answers.push(world.engine.tag_values_from_traces(whole, &request).await.unwrap());
-            merge_tag_values(answers, limit, 0)
+            responses.push(world.engine.tag_values_from_traces(whole, &request).await.unwrap());
+            merge_tag_values(responses, limit, 0)
         });
         let found: Vec<(String, String)> =
             response.values.into_iter().map(|value| (value.r#type, value.value)).collect();
@@ -169,7 +174,7 @@ proptest! {
         range in ranges(),
     ) {
         let mut expected = BTreeSet::new();
-        for (_, span) in counted(&layout, filter.as_ref(), None, range) {
+        for (_, span) in selected_spans(&layout, filter.as_ref(), None, range) {
             let has = |there: bool, scope: &'static str, name: &'static str| {
                 there.then_some((scope, name))
             };
@@ -191,16 +196,16 @@ proptest! {
             let world = World::build(&layout, QueryLimits::default()).await;
             let split_ids = encode_ids(&world.split().await).into();
             let request = TagNamesRequest { split_ids, ..request.clone() };
-            let (mut answers, mut split) = (Vec::new(), Vec::new());
+            let (mut responses, mut split) = (Vec::new(), Vec::new());
             for sources in &world.leaves {
                 let outcome = world.engine.tag_names(sources, &request).await.unwrap();
                 assert!(outcome.failed.is_empty(), "{:?}", outcome.failed);
                 split.extend_from_slice(&outcome.response.split_candidates);
-                answers.push(outcome.response);
+                responses.push(outcome.response);
             }
             let whole = world.gather(&split).await;
-            answers.push(world.engine.tag_names_from_traces(whole, &request).await.unwrap());
-            merge_tag_names(answers, 0)
+            responses.push(world.engine.tag_names_from_traces(whole, &request).await.unwrap());
+            merge_tag_names(responses, 0)
         });
         let mut found = BTreeSet::new();
         for scope in &response.scopes {

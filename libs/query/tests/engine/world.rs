@@ -1,4 +1,5 @@
-//! Scatters the spans of some traces over heads and blocks, with a small root that asks leaves.
+//! Scatters the spans of some traces over heads and blocks, with a minimal root that queries
+//! leaves.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -28,7 +29,7 @@ use proptest::prelude::*;
 use super::spans::{SpanModel, TraceModel, encode, traces};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place {
+pub enum SourceModel {
     Sealed,
     Active,
     Block,
@@ -36,28 +37,29 @@ pub enum Place {
     Merged,
 }
 
-/// Traces, places, and how often each span is stored where.
+/// Traces, sources, and how often each span is stored where.
 #[derive(Debug, Clone)]
 pub struct Layout {
     pub traces: Vec<TraceModel>,
-    pub places: Vec<(Place, usize)>,
-    /// For each trace and span, the number of copies in each place.
+    pub source_models: Vec<(SourceModel, usize)>,
+    /// For each trace and span, the number of copies in each source.
     copies: Vec<Vec<Vec<u8>>>,
     /// Whether blocks have rollups, except for one. Those of earlier releases have none.
     pub rollups: bool,
 }
 
-/// Number of leaves that the places are spread over.
+/// Number of leaves that the sources are spread over.
 const LEAVES: usize = 2;
 
 pub fn layouts() -> impl Strategy<Value = Layout> {
-    let place = vec![Place::Sealed, Place::Active, Place::Block, Place::Merged];
-    let place = prop::sample::select(place);
-    let places = prop::collection::vec((place, 0..LEAVES), 1..5);
-    (traces(), places).prop_flat_map(|(traces, places)| {
-        let count = places.len();
-        // Most spans are stored once, at the home of their trace. The others are anywhere, some of
-        // them twice.
+    let source =
+        vec![SourceModel::Sealed, SourceModel::Active, SourceModel::Block, SourceModel::Merged];
+    let source = prop::sample::select(source);
+    let source_models = prop::collection::vec((source, 0..LEAVES), 1..5);
+    (traces(), source_models).prop_flat_map(|(traces, source_models)| {
+        let count = source_models.len();
+        // Most spans are stored once, in the home source of their trace. The others are anywhere,
+        // some of them twice.
         let stray = prop_oneof![4 => Just(0u8), 2 => Just(1), 1 => Just(2)];
         let stray = prop::collection::vec(stray, count);
         let copies: Vec<_> = traces
@@ -66,49 +68,47 @@ pub fn layouts() -> impl Strategy<Value = Layout> {
                 let stays = prop::bool::weighted(0.6);
                 (0..count, prop::collection::vec((stays, stray.clone()), trace.spans.len()))
                     .prop_map(move |(home, spans)| {
-                        let place = |(stays, stray): (bool, Vec<u8>)| {
+                        let source = |(stays, stray): (bool, Vec<u8>)| {
                             let mut copies = if stays { vec![0; count] } else { stray };
                             if copies.iter().all(|copies| *copies == 0) {
                                 copies[home] = 1;
                             }
                             copies
                         };
-                        spans.into_iter().map(place).collect::<Vec<_>>()
+                        spans.into_iter().map(source).collect::<Vec<_>>()
                     })
             })
             .collect();
-        (Just(traces), Just(places), copies).prop_map(|(traces, places, copies)| Layout {
-            traces,
-            places,
-            copies,
-            rollups: true,
+        (Just(traces), Just(source_models), copies).prop_map(|(traces, source_models, copies)| {
+            Layout { traces, source_models, copies, rollups: true }
         })
     })
 }
 
 impl Layout {
-    /// The spans in a place, trace by trace. Spans that were sent twice are listed twice.
-    fn spans_in(&self, place: usize) -> Vec<(&TraceModel, &SpanModel)> {
+    /// The spans in a source, trace by trace. Spans that were sent twice are listed twice.
+    fn spans_in(&self, source: usize) -> Vec<(&TraceModel, &SpanModel)> {
         let mut found = Vec::new();
         for (trace, copies) in self.traces.iter().zip(&self.copies) {
             for (span, copies) in trace.spans.iter().zip(copies) {
-                found.extend((0..copies[place]).map(|_| (trace, span)));
+                found.extend((0..copies[source]).map(|_| (trace, span)));
             }
         }
         found
     }
 
-    /// Whether an earlier place has a span of the trace. Then the fragment here is marked as split.
-    fn is_split(&self, trace: &TraceModel, place: usize) -> bool {
+    /// Whether an earlier source has a span of the trace. Then the fragment here is marked as
+    /// split.
+    fn is_split(&self, trace: &TraceModel, source: usize) -> bool {
         let at = self.traces.iter().position(|other| other.id == trace.id).unwrap();
-        self.copies[at].iter().any(|copies| copies[..place].iter().any(|copies| *copies > 0))
+        self.copies[at].iter().any(|copies| copies[..source].iter().any(|copies| *copies > 0))
     }
 
-    /// The fragments of all traces in a place.
-    pub fn fragments(&self, place: usize) -> Vec<TraceModel> {
+    /// The fragments of all traces in a source.
+    pub fn fragments(&self, source: usize) -> Vec<TraceModel> {
         let mut fragments = Vec::new();
         for (trace, copies) in self.traces.iter().zip(&self.copies) {
-            let here = trace.spans.iter().zip(copies).filter(|(_, copies)| copies[place] > 0);
+            let here = trace.spans.iter().zip(copies).filter(|(_, copies)| copies[source] > 0);
             let spans: Vec<SpanModel> = here.map(|(span, _)| span.clone()).collect();
             if !spans.is_empty() {
                 fragments.push(TraceModel { id: trace.id, spans });
@@ -117,30 +117,30 @@ impl Layout {
         fragments
     }
 
-    /// The time range that a place reports. An active head includes the spans after the cut, which
-    /// can have any time here. `None` for an empty place.
-    pub fn bounds(&self, place: usize) -> Option<(u64, u64)> {
-        if self.places[place].0 == Place::Active {
+    /// The time range that a source reports. An active head includes the spans after the cut, which
+    /// can have any time here. `None` for an empty source.
+    pub fn bounds(&self, source: usize) -> Option<(u64, u64)> {
+        if self.source_models[source].0 == SourceModel::Active {
             return Some((0, u64::MAX));
         }
-        let fragments = self.fragments(place);
+        let fragments = self.fragments(source);
         let start = fragments.iter().map(TraceModel::start).min()?;
         Some((start, fragments.iter().map(TraceModel::end).max()?))
     }
 
-    fn table(&self, place: usize) -> SpanTable {
-        self.table_of(place, |_| true)
+    fn table(&self, source: usize) -> SpanTable {
+        self.filtered_table(source, |_| true)
     }
 
-    /// A table of some spans in a place, selected by their numbers.
-    fn table_of(&self, place: usize, takes: impl Fn(usize) -> bool) -> SpanTable {
+    /// A table of some spans in a source, selected by their numbers.
+    fn filtered_table(&self, source: usize, takes: impl Fn(usize) -> bool) -> SpanTable {
         let mut table = SpanTable::new(7);
-        let spans = self.spans_in(place).into_iter().enumerate();
+        let spans = self.spans_in(source).into_iter().enumerate();
         for (_, (trace, span)) in spans.filter(|(at, _)| takes(*at)) {
             let pushed = table.push(&encode(trace, span)).unwrap();
             assert_eq!(pushed.rejected, 0);
             for ordinal in pushed.new_traces {
-                if self.is_split(trace, place) {
+                if self.is_split(trace, source) {
                     table.mark_split(ordinal);
                 }
             }
@@ -164,35 +164,36 @@ impl World {
         let reader = |cache_bytes| {
             BlockReader::new(bucket.clone(), BlockCache::new(cache_bytes), tasks.clone())
         };
-        // Indexes are read whole or in parts. For the latter, the cache may have no room.
+        // Indexes are read whole or in parts, and one reader has a cache that holds nothing.
         let in_parts = |reader: BlockReader| reader.with_parts_above(0);
         let readers = [in_parts(reader(1)), reader(1 << 20), in_parts(reader(1 << 20))];
         let mut leaves: Vec<Vec<Arc<dyn SpanSource>>> = vec![Vec::new(); LEAVES];
         let mut all = Vec::new();
-        for (at, (place, leaf)) in layout.places.iter().enumerate() {
+        for (at, (model, leaf)) in layout.source_models.iter().enumerate() {
             let mut table = layout.table(at);
             let rows = table.row_count();
-            let name = format!("place {at}");
+            let name = format!("source {at}");
             let has_rollup = layout.rollups && at != 1;
-            let source: Arc<dyn SpanSource> = match place {
-                Place::Sealed => {
+            let source: Arc<dyn SpanSource> = match model {
+                SourceModel::Sealed => {
                     Arc::new(TableSource::sealed(&name, Arc::new(table), rows, tasks.clone()))
                 }
-                Place::Active => {
-                    later_spans(&mut table);
+                SourceModel::Active => {
+                    push_spans_after_cut(&mut table);
                     let table = Arc::new(RwLock::new(table));
                     Arc::new(TableSource::active(&name, table, rows, tasks.clone()))
                 }
-                Place::Block | Place::Merged if rows == 0 => continue,
-                Place::Block => {
+                SourceModel::Block | SourceModel::Merged if rows == 0 => continue,
+                SourceModel::Block => {
                     let writer = if has_rollup { "new" } else { "old" };
                     let block = put_block(&bucket, &format!("block-{at}-{writer}"), &table).await;
                     Arc::new(readers[at % readers.len()].source(block))
                 }
-                Place::Merged => {
-                    let halves = [0, 1].map(|half| layout.table_of(at, |span| span % 2 == half));
+                SourceModel::Merged => {
+                    let halves =
+                        [0, 1].map(|half| layout.filtered_table(at, |span| span % 2 == half));
                     let halves = halves.iter().filter(|half| half.row_count() > 0);
-                    let merged = merged(halves, has_rollup);
+                    let merged = merge_blocks(halves, has_rollup);
                     let block = put_bytes(&bucket, &format!("block-{at}"), &merged).await;
                     Arc::new(readers[at % readers.len()].source(block))
                 }
@@ -203,7 +204,7 @@ impl World {
         World { engine: QueryEngine::new(tasks, limits), leaves, all }
     }
 
-    /// The set F.
+    /// The split set.
     pub async fn split(&self) -> BTreeSet<TraceId> {
         let mut split = BTreeSet::new();
         for source in &self.all {
@@ -223,19 +224,19 @@ impl World {
     /// Searches like the root of a query.
     pub async fn search(&self, request: &SearchRequest) -> Result<SearchResponse, QueryError> {
         let plan = SearchPlan::from_request(request)?.with_split(self.split().await);
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         for sources in &self.leaves {
             let outcome = self.engine.search(sources, &plan).await?;
             assert!(outcome.failed.is_empty(), "{:?}", outcome.failed);
-            answers.push(outcome.response);
+            responses.push(outcome.response);
         }
-        let merged = merge_search(answers, &plan);
+        let merged = merge_search(responses, &plan);
         let candidates = decode_ids(&merged.split_candidates)?;
         let traces = self.gather(&merged.split_candidates).await;
         let whole = self.engine.search_traces(traces, &plan).await?;
         if plan.supports_partial_matches() {
-            let judged = self.judge_by_pieces(request, &plan, &candidates).await?;
-            assert_eq!(judged, whole.traces, "judged by pieces and by spans");
+            let evaluated = self.evaluate_partial_matches(request, &plan, &candidates).await?;
+            assert_eq!(evaluated, whole.traces, "judged by pieces and by spans");
         }
         Ok(merge_search([merged, whole], &plan))
     }
@@ -244,13 +245,13 @@ impl World {
     pub async fn metrics(&self, request: &MetricsRequest) -> Result<Vec<StepSeries>, QueryError> {
         let (plan, split) = (MetricsPlan::from_request(request, 1_000_000)?, self.split().await);
         let mut measured = if plan.is_local() {
-            let measured = self.measured(&plan.reporting_span_ids(split)).await?;
+            let measured = self.leaf_metrics(&plan.reporting_span_ids(split)).await?;
             match measured.double_counted_traces() {
                 repeated if repeated.is_empty() => measured,
-                repeated => self.measured(&plan.with_split(repeated)).await?,
+                repeated => self.leaf_metrics(&plan.with_split(repeated)).await?,
             }
         } else {
-            self.measured(&plan.with_split(split)).await?
+            self.leaf_metrics(&plan.with_split(split)).await?
         };
         let split: BTreeSet<TraceId> = std::mem::take(&mut measured.split).into_iter().collect();
         let traces = self.gather(&encode_ids(&split)).await;
@@ -258,7 +259,7 @@ impl World {
         measured.finish(request.step_nanos)
     }
 
-    async fn measured(&self, plan: &MetricsPlan) -> Result<PartialMetrics, QueryError> {
+    async fn leaf_metrics(&self, plan: &MetricsPlan) -> Result<PartialMetrics, QueryError> {
         let mut measured = PartialMetrics::empty(plan);
         for (at, sources) in self.leaves.iter().enumerate() {
             let outcome = self.engine.metrics(sources, plan).await?;
@@ -293,8 +294,8 @@ impl World {
         sum.rollup
     }
 
-    /// Evaluates pieces, and gathers the traces for which these are not sufficient.
-    async fn judge_by_pieces(
+    /// Evaluates partial matches, and gathers the traces for which these are not sufficient.
+    async fn evaluate_partial_matches(
         &self,
         request: &SearchRequest,
         plan: &SearchPlan,
@@ -305,25 +306,25 @@ impl World {
             judge: Some(request.clone()),
             ..FetchRequest::default()
         };
-        let told = self.engine.fetch(&self.all, &wanted).await?;
-        assert!(told.failed.is_empty(), "{:?}", told.failed);
+        let partial = self.engine.fetch(&self.all, &wanted).await?;
+        assert!(partial.failed.is_empty(), "{:?}", partial.failed);
         let FetchedTraces { mut pieces, unjudged, traces, .. } =
-            FetchedTraces::decode(told.response)?;
+            FetchedTraces::decode(partial.response)?;
         assert!(traces.is_empty());
         let mut rest: BTreeSet<TraceId> = unjudged.into_iter().collect();
         pieces.retain(|piece| {
             TraceId::from_wire(&piece.trace_id).is_some_and(|id| !rest.contains(&id))
         });
-        let (judged, untold) = evaluate_split_traces(pieces, plan);
-        rest.extend(untold);
+        let (evaluated, undecided) = evaluate_split_traces(pieces, plan);
+        rest.extend(undecided);
         let traces = self.gather(&encode_ids(&rest)).await;
         let whole = self.engine.search_traces(traces, plan).await?;
-        Ok(merge_search([judged, whole], plan).traces)
+        Ok(merge_search([evaluated, whole], plan).traces)
     }
 }
 
 /// Spans that arrive after the cut, both of new traces and of existing ones.
-fn later_spans(table: &mut SpanTable) {
+fn push_spans_after_cut(table: &mut SpanTable) {
     for id in [1u8, 2, 3, 201, 202] {
         let mut spans = super::spans::later_span();
         spans.id = 77;
@@ -332,7 +333,7 @@ fn later_spans(table: &mut SpanTable) {
     }
 }
 
-/// Small pages, so that there are several. Some skeletons are stored, and some are not.
+/// Small pages, so that there are several. Some span trees are stored, and some are not.
 fn options(rollup: bool) -> BlockOptions {
     BlockOptions { page_bytes: 150, rollup, open_percent_max: 100, ..BlockOptions::default() }
 }
@@ -346,14 +347,14 @@ pub fn meta() -> BlockMeta {
     }
 }
 
-fn block_of(table: &SpanTable, rollup: bool) -> Vec<u8> {
+fn encode_block(table: &SpanTable, rollup: bool) -> Vec<u8> {
     let rows = TablePrefix { table, rows_max: table.row_count() };
     write_block(&[rows], &options(rollup), meta()).unwrap()
 }
 
 /// Merges the blocks of some tables like the compactor.
-fn merged<'a>(tables: impl Iterator<Item = &'a SpanTable>, rollup: bool) -> Vec<u8> {
-    let blocks: Vec<Bytes> = tables.map(|table| block_of(table, rollup).into()).collect();
+fn merge_blocks<'a>(tables: impl Iterator<Item = &'a SpanTable>, rollup: bool) -> Vec<u8> {
+    let blocks: Vec<Bytes> = tables.map(|table| encode_block(table, rollup).into()).collect();
     let slice = |block: &Bytes, range: &Range<u64>| {
         block.slice(usize::try_from(range.start).unwrap()..usize::try_from(range.end).unwrap())
     };
@@ -368,13 +369,14 @@ fn merged<'a>(tables: impl Iterator<Item = &'a SpanTable>, rollup: bool) -> Vec<
                 writer.push_merged(&merged, marks).unwrap();
             }
             MergeStep::Pages(wanted) => {
-                for place in wanted {
-                    let (bytes, block) = (&blocks[place.input], merge.block(place.input).unwrap());
-                    let entry = &block.pages().entries()[place.page];
+                for address in wanted {
+                    let (bytes, block) =
+                        (&blocks[address.input], merge.block(address.input).unwrap());
+                    let entry = &block.pages().entries()[address.page];
                     let (packed, columns) =
                         (slice(bytes, &entry.bytes), slice(bytes, &entry.columns));
-                    let page = block.page(place.page, &packed, &columns).unwrap();
-                    merge.supply(place.input, page, |_, _| true).unwrap();
+                    let page = block.page(address.page, &packed, &columns).unwrap();
+                    merge.supply(address.input, page, |_, _| true).unwrap();
                 }
             }
         }

@@ -9,14 +9,14 @@ use clew_traceql::value::{CompareOp, Static, compare};
 
 use super::{AggregateFunction, CompiledAggregate, Spanset, TraceSpans};
 
-/// What the scalars of one comparison were computed from.
+/// The inputs from which the scalars of one comparison were computed.
 #[derive(Default)]
 pub(super) struct ScalarInputs {
     /// Aggregates with their values.
     pub(super) attributes: Vec<(Arc<str>, Static)>,
     /// Whether an aggregate used the current spanset itself.
     pub(super) whole: bool,
-    /// What pipelines found in the current spanset.
+    /// The spansets that nested pipelines returned.
     pub(super) found: Vec<Spanset>,
 }
 
@@ -25,16 +25,16 @@ pub(super) fn aggregate(
     of: &CompiledAggregate,
     spans: &[u32],
     trace: &dyn TraceSpans,
-    tally: &mut ScalarInputs,
+    inputs: &mut ScalarInputs,
 ) -> Result<Static, EvalError> {
     let value = match of.function {
         AggregateFunction::Count => Static::Int(i64::try_from(spans.len()).unwrap_or(i64::MAX)),
-        AggregateFunction::Min(value) => extreme(CompareOp::Lt, value, spans, trace)?,
-        AggregateFunction::Max(value) => extreme(CompareOp::Gt, value, spans, trace)?,
+        AggregateFunction::Min(value) => min_or_max(CompareOp::Lt, value, spans, trace)?,
+        AggregateFunction::Max(value) => min_or_max(CompareOp::Gt, value, spans, trace)?,
         AggregateFunction::Sum(value) => sum(value, spans, trace)?.0,
         AggregateFunction::Avg(value) => average(sum(value, spans, trace)?),
     };
-    tally.attributes.push((Arc::clone(&of.label), value.clone()));
+    inputs.attributes.push((Arc::clone(&of.label), value.clone()));
     Ok(value)
 }
 
@@ -46,8 +46,8 @@ fn is_number(value: &Static) -> bool {
     }
 }
 
-/// The smallest or largest value. Of equal ones, the first.
-fn extreme(
+/// The smallest or largest value. The first one wins a tie.
+fn min_or_max(
     better: CompareOp,
     value: usize,
     spans: &[u32],

@@ -20,10 +20,10 @@ impl CompiledPipeline {
     pub(crate) fn new(pipeline: &ast::Pipeline) -> CompiledPipeline {
         let mut compiler = PipelineCompiler { indexed: true, ..PipelineCompiler::default() };
         let stages = compiler.stages(pipeline);
-        let PipelineCompiler { filters, values, indexed, relates } = compiler;
+        let PipelineCompiler { filters, values, indexed, is_structural } = compiler;
         let condition = condition::stages_condition(&stages, &filters);
         let result = ResultFilters::from_stages(&stages);
-        CompiledPipeline { stages, filters, values, condition, indexed, relates, result }
+        CompiledPipeline { stages, filters, values, condition, indexed, is_structural, result }
     }
 
     /// Whether it can never match.
@@ -37,7 +37,7 @@ struct PipelineCompiler {
     filters: Vec<PipelineFilter>,
     values: Vec<SpanExpression>,
     indexed: bool,
-    relates: bool,
+    is_structural: bool,
 }
 
 impl PipelineCompiler {
@@ -79,9 +79,9 @@ impl PipelineCompiler {
                     SpansetOp::And => SpansetPlan::Both(left, right),
                     SpansetOp::Or => SpansetPlan::Either(left, right),
                     SpansetOp::Structural(relation, form) => {
-                        self.relates = true;
-                        let how = StructuralOp { operator: op.as_str(), relation, form };
-                        SpansetPlan::Related { how, left, right }
+                        self.is_structural = true;
+                        let operator = StructuralOp { symbol: op.as_str(), relation, form };
+                        SpansetPlan::Related { operator, left, right }
                     }
                 }
             }
@@ -90,10 +90,11 @@ impl PipelineCompiler {
 
     fn filter(&mut self, expr: &FieldExpr) -> usize {
         let filter = SpanFilter::new(expr);
-        let known = filter.prefilter();
-        self.indexed &= filter.is_always() || filter.is_never() || is_exact_prefilter(&known, expr);
-        let elsewhere = condition::parent_conditions(expr);
-        self.filters.push(PipelineFilter { filter, prefilter: known, elsewhere });
+        let prefilter = filter.prefilter();
+        self.indexed &=
+            filter.is_always() || filter.is_never() || is_exact_prefilter(&prefilter, expr);
+        let other_span_conditions = condition::parent_conditions(expr);
+        self.filters.push(PipelineFilter { filter, prefilter, other_span_conditions });
         self.filters.len() - 1
     }
 

@@ -57,10 +57,10 @@ impl TraceCondition {
         }
     }
 
-    /// A filter that some span of every matching trace passes, wherever it is stored. If there are
-    /// several, it is the one that probably matches the fewest spans. All places must be asked the
-    /// same.
-    pub(crate) fn fragment(&self, filters: &[PipelineFilter]) -> Prefilter {
+    /// A prefilter that some span of every matching trace passes, in whichever fragment. Of
+    /// several, this picks the most selective. The choice is deterministic, because all sources
+    /// must use the same one.
+    pub(crate) fn fragment_condition(&self, filters: &[PipelineFilter]) -> Prefilter {
         match self {
             TraceCondition::All => Prefilter::All,
             TraceCondition::None => Prefilter::None,
@@ -68,11 +68,11 @@ impl TraceCondition {
                 .get(*filter)
                 .map_or(Prefilter::All, |leaf| fragment_prefilter(&leaf.prefilter)),
             TraceCondition::And(parts) => {
-                let parts = parts.iter().map(|part| part.fragment(filters));
-                parts.min_by_key(breadth).unwrap_or(Prefilter::All)
+                let parts = parts.iter().map(|part| part.fragment_condition(filters));
+                parts.min_by_key(estimate_breadth).unwrap_or(Prefilter::All)
             }
             TraceCondition::Or(parts) => {
-                Prefilter::or(parts.iter().map(|part| part.fragment(filters)))
+                Prefilter::or(parts.iter().map(|part| part.fragment_condition(filters)))
             }
         }
     }
@@ -106,7 +106,7 @@ pub(crate) fn fragment_prefilter(condition: &Prefilter) -> Prefilter {
 }
 
 /// A rough estimate of the number of matching spans.
-fn breadth(prefilter: &Prefilter) -> u8 {
+fn estimate_breadth(prefilter: &Prefilter) -> u8 {
     match prefilter {
         Prefilter::None => 0,
         Prefilter::Condition(FieldCondition { field, test }) => match (field, test) {
@@ -118,8 +118,8 @@ fn breadth(prefilter: &Prefilter) -> u8 {
             (_, ValuePredicate::StringRange(..) | ValuePredicate::NumberRange(..)) => 4,
             (_, ValuePredicate::Matches(_)) => 2,
         },
-        Prefilter::And(parts) => parts.iter().map(breadth).min().unwrap_or(u8::MAX),
-        Prefilter::Or(parts) => parts.iter().map(breadth).max().unwrap_or(0),
+        Prefilter::And(parts) => parts.iter().map(estimate_breadth).min().unwrap_or(u8::MAX),
+        Prefilter::Or(parts) => parts.iter().map(estimate_breadth).max().unwrap_or(0),
         Prefilter::All => u8::MAX,
     }
 }
@@ -139,7 +139,7 @@ fn spansets_condition(spansets: &SpansetPlan, filters: &[PipelineFilter]) -> Tra
     match spansets {
         SpansetPlan::Filter(filter) => match filters.get(*filter) {
             Some(leaf) if leaf.prefilter.is_none() => TraceCondition::None,
-            Some(leaf) if leaf.prefilter.is_all() && leaf.elsewhere.is_empty() => {
+            Some(leaf) if leaf.prefilter.is_all() && leaf.other_span_conditions.is_empty() => {
                 TraceCondition::All
             }
             _ => TraceCondition::Has(*filter),
@@ -152,7 +152,7 @@ fn spansets_condition(spansets: &SpansetPlan, filters: &[PipelineFilter]) -> Tra
             spansets_condition(left, filters),
             spansets_condition(right, filters),
         ]),
-        SpansetPlan::Related { how, left, right } => match how.form {
+        SpansetPlan::Related { operator, left, right } => match operator.form {
             StructuralForm::Plain | StructuralForm::Union => TraceCondition::and([
                 spansets_condition(left, filters),
                 spansets_condition(right, filters),
@@ -210,13 +210,14 @@ pub(super) fn parent_conditions(filter: &FieldExpr) -> Vec<Prefilter> {
         let fields = term.fields();
         !fields.is_empty() && fields.iter().all(FieldRef::is_parent)
     };
-    let known = terms.iter().filter(of_parent).map(|term| prefilter(&as_own(term)));
-    known.filter(|known| !known.is_all()).collect()
+    let existing =
+        terms.iter().filter(of_parent).map(|term| prefilter(&without_parent_scope(term)));
+    existing.filter(|existing| !existing.is_all()).collect()
 }
 
 /// Replaces all fields of the parent with those of the span itself.
-fn as_own(expr: &FieldExpr) -> FieldExpr {
-    let boxed = |expr: &FieldExpr| Box::new(as_own(expr));
+fn without_parent_scope(expr: &FieldExpr) -> FieldExpr {
+    let boxed = |expr: &FieldExpr| Box::new(without_parent_scope(expr));
     match expr {
         FieldExpr::Literal(value) => FieldExpr::Literal(value.clone()),
         FieldExpr::Field(FieldRef::Attribute { scope, name, .. }) => {
@@ -238,7 +239,7 @@ fn as_own(expr: &FieldExpr) -> FieldExpr {
         FieldExpr::Match { negated, value, pattern } => {
             FieldExpr::Match { negated: *negated, value: boxed(value), pattern: pattern.clone() }
         }
-        FieldExpr::And(terms) => FieldExpr::And(terms.iter().map(as_own).collect()),
-        FieldExpr::Or(terms) => FieldExpr::Or(terms.iter().map(as_own).collect()),
+        FieldExpr::And(terms) => FieldExpr::And(terms.iter().map(without_parent_scope).collect()),
+        FieldExpr::Or(terms) => FieldExpr::Or(terms.iter().map(without_parent_scope).collect()),
     }
 }

@@ -17,7 +17,7 @@ impl TraceSpans for DecodedTraceSpans<'_, '_, '_> {
         u32::try_from(self.view.spans().len()).unwrap_or(u32::MAX)
     }
 
-    fn passing(&self, filter: usize, spans: Option<&[u32]>) -> Result<Vec<u32>, EvalError> {
+    fn matching_spans(&self, filter: usize, spans: Option<&[u32]>) -> Result<Vec<u32>, EvalError> {
         let all: Vec<u32>;
         let spans = match spans {
             Some(spans) => spans,

@@ -40,9 +40,9 @@ fn spansets_filters(spansets: &SpansetPlan) -> Option<ResultFilters> {
             let filters = [left.filters, right.filters].concat();
             Some(ResultFilters { filters, all: left.all && right.all })
         }
-        SpansetPlan::Related { how, left, right } => {
+        SpansetPlan::Related { operator, left, right } => {
             let mut filters = spansets_filters(right)?.filters;
-            if how.form == StructuralForm::Union {
+            if operator.form == StructuralForm::Union {
                 filters.append(&mut spansets_filters(left)?.filters);
             }
             Some(ResultFilters { filters, all: false })

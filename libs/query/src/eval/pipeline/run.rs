@@ -19,7 +19,7 @@ impl CompiledPipeline {
     /// The resulting spansets. Empty if the trace does not match.
     ///
     /// # Errors
-    /// [`EvalError`] if the query does not fit the data.
+    /// [`EvalError`] if the query cannot be evaluated on the data.
     pub(crate) fn run(&self, trace: &dyn TraceSpans) -> Result<Vec<Spanset>, EvalError> {
         if trace.count() == 0 {
             return Ok(Vec::new());
@@ -34,12 +34,10 @@ impl CompiledPipeline {
     }
 }
 
-/// All spans of a trace.
 fn all_spans(trace: &dyn TraceSpans) -> Spanset {
     Spanset { spans: (0..trace.count()).collect(), attributes: Vec::new() }
 }
 
-/// Runs stages on spansets.
 pub(super) fn run_stages(
     stages: &[CompiledStage],
     mut sets: Vec<Spanset>,
@@ -85,7 +83,8 @@ fn apply(
 ) -> Result<Vec<Spanset>, EvalError> {
     let (left, right) = match spansets {
         SpansetPlan::Filter(filter) => {
-            let spans = trace.passing(*filter, within.as_ref().map(|set| set.spans.as_slice()))?;
+            let spans =
+                trace.matching_spans(*filter, within.as_ref().map(|set| set.spans.as_slice()))?;
             let attributes = within.map(|set| set.attributes).unwrap_or_default();
             return Ok(non_empty(Spanset { spans, attributes }));
         }
@@ -103,13 +102,13 @@ fn apply(
     }
     let mut right = apply(right, within.clone(), trace)?;
     let spans = match spansets {
-        SpansetPlan::Related { how, .. } => {
+        SpansetPlan::Related { operator, .. } => {
             if left.len() > 1 || right.len() > 1 {
-                return Err(EvalError::SeveralSpansets { operator: how.operator });
+                return Err(EvalError::SeveralSpansets { operator: operator.symbol });
             }
             let spans = |sets: &mut Vec<Spanset>| sets.pop().map_or(Vec::new(), |set| set.spans);
             let (left, right) = (spans(&mut left), spans(&mut right));
-            apply_structural_op(*how, &left, right, trace)
+            apply_structural_op(*operator, &left, right, trace)
         }
         SpansetPlan::Both(..) if right.is_empty() => Vec::new(),
         _ => {
@@ -145,18 +144,18 @@ fn compare(
     mut set: Spanset,
     trace: &dyn TraceSpans,
 ) -> Result<Option<Spanset>, EvalError> {
-    let mut tally = ScalarInputs::default();
-    let left = evaluate_scalar(&filter.left, &set, trace, &mut tally)?;
-    let right = evaluate_scalar(&filter.right, &set, trace, &mut tally)?;
+    let mut inputs = ScalarInputs::default();
+    let left = evaluate_scalar(&filter.left, &set, trace, &mut inputs)?;
+    let right = evaluate_scalar(&filter.right, &set, trace, &mut inputs)?;
     if !compare_any(filter.op, &left, &right) {
         return Ok(None);
     }
-    if !tally.whole {
-        set.spans = union_spans(&tally.found);
+    if !inputs.whole {
+        set.spans = union_spans(&inputs.found);
     }
-    for (label, value) in tally.attributes {
-        match set.attributes.iter_mut().find(|(known, _)| *known == label) {
-            Some((_, known)) => *known = value,
+    for (label, value) in inputs.attributes {
+        match set.attributes.iter_mut().find(|(existing, _)| *existing == label) {
+            Some((_, existing)) => *existing = value,
             None => set.attributes.push((label, value)),
         }
     }
@@ -168,23 +167,23 @@ fn evaluate_scalar(
     of: &ScalarPlan,
     set: &Spanset,
     trace: &dyn TraceSpans,
-    tally: &mut ScalarInputs,
+    inputs: &mut ScalarInputs,
 ) -> Result<Static, EvalError> {
     match of {
         ScalarPlan::Literal(value) => Ok(value.clone()),
         ScalarPlan::Aggregate(of) => {
-            tally.whole = true;
-            aggregate(of, &set.spans, trace, tally)
+            inputs.whole = true;
+            aggregate(of, &set.spans, trace, inputs)
         }
         ScalarPlan::Pipeline(inner, of) => {
             let mut found = run_stages(inner, vec![set.clone()], trace)?;
-            let value = aggregate(of, &union_spans(&found), trace, tally)?;
-            tally.found.append(&mut found);
+            let value = aggregate(of, &union_spans(&found), trace, inputs)?;
+            inputs.found.append(&mut found);
             Ok(value)
         }
         ScalarPlan::Arithmetic { op, left, right } => {
-            let left = evaluate_scalar(left, set, trace, tally)?;
-            calculate(*op, &left, &evaluate_scalar(right, set, trace, tally)?)
+            let left = evaluate_scalar(left, set, trace, inputs)?;
+            calculate(*op, &left, &evaluate_scalar(right, set, trace, inputs)?)
         }
     }
 }
@@ -198,11 +197,11 @@ fn group_by(
 ) -> Result<Vec<Spanset>, EvalError> {
     let mut groups: Vec<Spanset> = Vec::new();
     for set in sets {
-        let mut places: HashMap<String, usize> = HashMap::new();
+        let mut group_positions: HashMap<String, usize> = HashMap::new();
         for span in &set.spans {
             let value = trace.value(value, *span)?;
-            let place = match places.entry(group_key(&value)) {
-                Entry::Occupied(known) => *known.get(),
+            let position = match group_positions.entry(group_key(&value)) {
+                Entry::Occupied(existing) => *existing.get(),
                 Entry::Vacant(new) => {
                     if groups.len() >= SPANSETS_MAX {
                         return Err(EvalError::TooManySpansets { limit: SPANSETS_MAX });
@@ -213,7 +212,7 @@ fn group_by(
                     *new.insert(groups.len() - 1)
                 }
             };
-            groups[place].spans.push(*span);
+            groups[position].spans.push(*span);
         }
     }
     Ok(groups)

@@ -1,8 +1,9 @@
 //! Structural operators on two lists of spans. They use nested sets, so the work depends on the
 //! length of the lists, not on the size of the trace.
 //!
-//! Spans that no root leads to have no position in the tree, and no relations. A negated operator
-//! keeps the spans on its right that are not related to any on its left, which includes these.
+//! Spans that are unreachable from a root have no position in the tree, and no relations. A negated
+//! operator keeps the spans on its right that are not related to any on its left, which includes
+//! unreachable ones.
 
 use std::collections::HashMap;
 
@@ -13,42 +14,42 @@ use crate::eval::structure::{SpanParent, TraceStructure};
 
 /// If less than one span in this many is on the right, it is cheaper to walk up from each than to
 /// compute the whole structure.
-const CLIMBED_SHARE: usize = 3;
+const ANCESTOR_WALK_SHARE: usize = 3;
 
 /// The result of `left op right`, in ascending order.
 pub(super) fn apply_structural_op(
-    how: StructuralOp,
+    operator: StructuralOp,
     left: &[u32],
     mut right: Vec<u32>,
     trace: &dyn TraceSpans,
 ) -> Vec<u32> {
-    let upwards = matches!(how.relation, Relation::Descendant | Relation::Child);
-    let few = right.len() < trace.count() as usize / CLIMBED_SHARE;
+    let upwards = matches!(operator.relation, Relation::Descendant | Relation::Child);
+    let few = right.len() < trace.count() as usize / ANCESTOR_WALK_SHARE;
     if upwards
         && few
-        && how.form != StructuralForm::Union
-        && walk_ancestors(how, left, &mut right, trace)
+        && operator.form != StructuralForm::Union
+        && walk_ancestors(operator, left, &mut right, trace)
     {
         return right;
     }
     let structure = trace.structure();
-    match how.form {
+    match operator.form {
         StructuralForm::Plain => {
-            let among = RelativeLookup::new(left, how.relation, structure);
-            right.retain(|span| among.has_relative_of(*span));
+            let among = RelativeLookup::new(left, operator.relation, structure);
+            right.retain(|span| among.has_relative(*span));
             right
         }
         StructuralForm::Negated => {
-            let among = RelativeLookup::new(left, how.relation, structure);
-            right.retain(|span| !among.has_relative_of(*span));
+            let among = RelativeLookup::new(left, operator.relation, structure);
+            right.retain(|span| !among.has_relative(*span));
             right
         }
         StructuralForm::Union => {
-            let of_left = RelativeLookup::new(left, how.relation, structure);
-            let of_right = RelativeLookup::new(&right, inverse(how.relation), structure);
+            let in_left = RelativeLookup::new(left, operator.relation, structure);
+            let in_right = RelativeLookup::new(&right, inverse(operator.relation), structure);
             let mut both: Vec<u32> =
-                left.iter().copied().filter(|span| of_right.has_relative_of(*span)).collect();
-            right.retain(|span| of_left.has_relative_of(*span));
+                left.iter().copied().filter(|span| in_right.has_relative(*span)).collect();
+            right.retain(|span| in_left.has_relative(*span));
             both.append(&mut right);
             both.sort_unstable();
             both.dedup();
@@ -60,12 +61,12 @@ pub(super) fn apply_structural_op(
 /// Evaluates the operator by walking up from each span in `right`. Returns false if parents cannot
 /// be looked up one by one.
 fn walk_ancestors(
-    how: StructuralOp,
+    operator: StructuralOp,
     left: &[u32],
     right: &mut Vec<u32>,
     trace: &dyn TraceSpans,
 ) -> bool {
-    let mut known: HashMap<u32, AncestorState> = HashMap::new();
+    let mut visited: HashMap<u32, AncestorState> = HashMap::new();
     let mut path = Vec::new();
     let is_left = |span: u32| left.binary_search(&span).is_ok();
     if right.first().is_some_and(|span| trace.parent(*span).is_none()) {
@@ -77,10 +78,10 @@ fn walk_ancestors(
         // Stop at a root, a missing parent, or a span that was visited before. Spans in a cycle
         // have no root.
         let mut above = loop {
-            if let Some(above) = known.get(&at) {
+            if let Some(above) = visited.get(&at) {
                 break *above;
             }
-            known.insert(at, AncestorState::default());
+            visited.insert(at, AncestorState::default());
             path.push(at);
             match trace.parent(at) {
                 Some(SpanParent::Span(next)) => at = next,
@@ -90,25 +91,25 @@ fn walk_ancestors(
         };
         while let Some(span) = path.pop() {
             above.left |= is_left(span);
-            known.insert(span, above);
+            visited.insert(span, above);
         }
         above.connected
-            && match how.relation {
+            && match operator.relation {
                 Relation::Child => is_left(parent),
                 _ => above.left,
             }
     };
-    let negated = how.form == StructuralForm::Negated;
+    let negated = operator.form == StructuralForm::Negated;
     right.retain(|span| is_related(*span) != negated);
     true
 }
 
-/// What is known about a span and its ancestors.
+/// The memoized result of walking up from a span.
 #[derive(Clone, Copy, Default)]
 struct AncestorState {
-    /// Whether they lead to a root.
+    /// Whether its ancestors lead to a root.
     connected: bool,
-    /// Whether any of them is on the left.
+    /// Whether the span or an ancestor is in the left operand.
     left: bool,
 }
 
@@ -123,7 +124,7 @@ const fn inverse(relation: Relation) -> Relation {
     }
 }
 
-/// Spans to look up relatives in.
+/// An index over one operand, to test whether a span is related to any of its spans.
 struct RelativeLookup<'a> {
     structure: &'a TraceStructure,
     relation: Relation,
@@ -168,7 +169,7 @@ impl<'a> RelativeLookup<'a> {
     }
 
     /// Whether `span` is related to any of the spans.
-    fn has_relative_of(&self, span: u32) -> bool {
+    fn has_relative(&self, span: u32) -> bool {
         let at = span as usize;
         let (left, right) = (self.structure.left(at), self.structure.right(at));
         if left <= 0 {

@@ -10,7 +10,7 @@ use clew_block::BorrowedValue;
 
 use super::counter::{CellCounts, CompareCellId};
 use super::value::{BufferedValue, CompareValue};
-use super::{SIDES, VALUES_MAX, is_told};
+use super::{SIDES, VALUES_MAX, is_countable};
 
 /// If there are too many values to keep all, this many are kept for each one that is shown.
 const KEPT_PER_SHOWN: usize = 10;
@@ -22,7 +22,7 @@ pub(super) struct AttributeCounts {
     rankings: [TopValues; SIDES],
     /// The counts of all values, concatenated.
     counts: Vec<(CompareCellId, u32)>,
-    /// The same for their texts.
+    /// The strings of all values, concatenated.
     texts: String,
     /// Number of values per side that are kept once there are too many.
     kept: usize,
@@ -31,14 +31,14 @@ pub(super) struct AttributeCounts {
 
 #[derive(Debug, Default)]
 struct TopValues {
-    /// Each with its number of spans on this side, and the place of its counts.
+    /// Each value with its number of spans on this side, and its range in `counts`.
     values: Vec<(u64, BufferedValue, Range<usize>)>,
     /// Values on this many spans or fewer are no longer kept.
     least: u64,
 }
 
 impl TopValues {
-    fn keep(&mut self, count: usize) {
+    fn keep_top(&mut self, count: usize) {
         if self.values.len() > count {
             let most_first = |(spans, ..): &(u64, _, _)| Reverse(*spans);
             self.least = self.values.select_nth_unstable_by_key(count, most_first).1.0;
@@ -56,7 +56,7 @@ impl AttributeCounts {
 
     /// Whether a value on this many spans of a side may be among those that are kept.
     #[inline]
-    pub(super) const fn wants(&self, side: usize, spans: u64) -> bool {
+    pub(super) const fn may_keep(&self, side: usize, spans: u64) -> bool {
         spans > self.rankings[side].least
     }
 
@@ -67,30 +67,30 @@ impl AttributeCounts {
         spans: [u64; SIDES],
         counts: &CellCounts,
     ) {
-        let is_wanted = (0..SIDES).any(|side| self.wants(side, spans[side]));
-        let Some(value) = is_wanted.then(value).flatten().filter(is_told) else { return };
+        let is_wanted = (0..SIDES).any(|side| self.may_keep(side, spans[side]));
+        let Some(value) = is_wanted.then(value).flatten().filter(is_countable) else { return };
         let value = BufferedValue::new(value, &mut self.texts);
-        let place = self.counts.len()..self.counts.len() + counts.len();
+        let count_range = self.counts.len()..self.counts.len() + counts.len();
         self.counts.extend_from_slice(counts);
         for (ranking, spans) in self.rankings.iter_mut().zip(spans) {
             if spans > ranking.least {
-                ranking.values.push((spans, value.clone(), place.clone()));
+                ranking.values.push((spans, value.clone(), count_range.clone()));
                 self.has_too_many |= ranking.values.len() > VALUES_MAX;
                 if self.has_too_many && ranking.values.len() >= 2 * self.kept {
-                    ranking.keep(self.kept);
+                    ranking.keep_top(self.kept);
                 }
             }
         }
     }
 
-    /// Returns a copy without the values that are not kept, and starts over. The memory is reused
-    /// for the next attribute. `all` has the counts of all spans with this one.
+    /// Returns the retained values and resets `self`, whose buffers are reused for the next
+    /// attribute. `all` has the counts of all spans with this attribute.
     pub(super) fn take(&mut self, all: Vec<(CompareCellId, u32)>) -> AttributeCounts {
         let has_too_many = std::mem::take(&mut self.has_too_many);
         let mut taken = AttributeCounts { all, has_too_many, ..AttributeCounts::default() };
         for (ranking, copy) in self.rankings.iter_mut().zip(&mut taken.rankings) {
             if has_too_many {
-                ranking.keep(self.kept);
+                ranking.keep_top(self.kept);
             }
             copy.values = ranking.values.drain(..).collect();
             ranking.least = 0;
@@ -108,12 +108,14 @@ impl AttributeCounts {
     /// Copies the counts and texts that the rankings refer to.
     fn copy_kept(&mut self, from: &AttributeCounts) {
         let values = self.rankings.iter().flat_map(|ranking| &ranking.values);
-        self.counts.reserve_exact(values.map(|(.., place)| place.len()).sum());
-        for (_, value, place) in self.rankings.iter_mut().flat_map(|ranking| &mut ranking.values) {
+        self.counts.reserve_exact(values.map(|(.., count_range)| count_range.len()).sum());
+        for (_, value, count_range) in
+            self.rankings.iter_mut().flat_map(|ranking| &mut ranking.values)
+        {
             value.move_text(&from.texts, &mut self.texts);
             let begin = self.counts.len();
-            self.counts.extend_from_slice(&from.counts[place.clone()]);
-            *place = begin..self.counts.len();
+            self.counts.extend_from_slice(&from.counts[count_range.clone()]);
+            *count_range = begin..self.counts.len();
         }
     }
 
@@ -123,8 +125,8 @@ impl AttributeCounts {
         side: usize,
     ) -> impl ExactSizeIterator<Item = (CompareValue<'_>, u64, &CellCounts)> {
         let values = self.rankings[side].values.iter();
-        values.map(|(spans, value, place)| {
-            (value.get(&self.texts), *spans, &self.counts[place.clone()])
+        values.map(|(spans, value, count_range)| {
+            (value.get(&self.texts), *spans, &self.counts[count_range.clone()])
         })
     }
 
@@ -151,7 +153,7 @@ mod tests {
             attribute.add(&|| Some(BorrowedValue::Other(Static::Int(user.into()))), spans, &counts);
         }
         let (attribute, next) = (attribute.take(Vec::new()), attribute);
-        assert!(next.wants(0, 1) && next.values(0).len() == 0 && !next.has_too_many);
+        assert!(next.may_keep(0, 1) && next.values(0).len() == 0 && !next.has_too_many);
         let counts = |side, user| {
             let found =
                 attribute.values(side).find(|(value, ..)| value.to_static() == Static::Int(user));

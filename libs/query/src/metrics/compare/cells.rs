@@ -40,7 +40,7 @@ pub(super) struct CompareCells {
 }
 
 impl CompareCells {
-    /// `steps` has an entry for each of the rows. `None` if they are too far apart.
+    /// `steps` has an entry for each row. `None` if the steps cover too wide a range.
     pub(super) fn new(
         rows: SelectedRows<'_>,
         steps: &[u32],
@@ -53,12 +53,12 @@ impl CompareCells {
             let cell = if *step == NO_STEP { NO_STEP } else { step.wrapping_sub(extent.start) };
             CompareCellId::try_from(cell).unwrap_or(NO_CELL)
         };
-        let mut of_rows = rows.scatter_to_rows(steps.iter().map(cell).collect(), NO_CELL);
+        let mut row_cells = rows.scatter_to_rows(steps.iter().map(cell).collect(), NO_CELL);
         for row in selected {
-            of_rows[*row as usize] = of_rows[*row as usize].saturating_add(width);
+            row_cells[*row as usize] = row_cells[*row as usize].saturating_add(width);
         }
         let size = 2 * usize::from(width);
-        let (counter, all) = (CellCounter::new(of_rows, size), vec![0; size]);
+        let (counter, all) = (CellCounter::new(row_cells, size), vec![0; size]);
         Some(CompareCells {
             layout: CompareCellLayout { first: extent.start, width },
             counter,
@@ -79,9 +79,9 @@ impl CompareCells {
         found: &mut AttributeCounts,
     ) {
         match rows {
-            ValueRows::List(list) if !found.wants(0, list.len() as u64) => {
+            ValueRows::List(list) if !found.may_keep(0, list.len() as u64) => {
                 let selected = self.add_to_all(list);
-                if found.wants(1, selected) {
+                if found.may_keep(1, selected) {
                     self.counter.count(rows);
                     found.add(value, [0, selected], self.counter.counts());
                 }
@@ -115,7 +115,8 @@ impl CompareCells {
         let (mut all, mut selected) = (0u64, 0u64);
         for (cell, count) in self.counter.counts() {
             let (total, more) = (&mut self.all[usize::from(*cell)], u64::from(*count));
-            // With several values per row, this may wrap around. Then it is not used.
+            // With several values per row this may wrap around, but the total is not used in that
+            // case.
             *total = total.wrapping_add(*count);
             all = all.wrapping_add(more);
             selected = selected.wrapping_add(if *cell < self.layout.width { 0 } else { more });

@@ -7,7 +7,7 @@ use clew_block::{RowBitmap, RowSegments, ValueRows};
 
 use crate::metrics::lanes::{LANES, LaneCounts, add_each};
 
-/// Short, so that the cells of all rows stay in the caches of the CPU.
+/// 16 bits, so that the cells of all rows stay in the CPU cache.
 pub(super) type CompareCellId = u16;
 
 /// For rows that do not count.
@@ -16,16 +16,16 @@ pub(super) const NO_CELL: CompareCellId = CompareCellId::MAX;
 /// Cells that are not empty, each with its number of rows.
 pub(super) type CellCounts = [(CompareCellId, u32)];
 
-/// Segments are only made for a bitmap with at least one in this many rows.
+/// Segments are only built for a bitmap that has at least one in this many rows.
 const DENSE: usize = 16;
 
 pub(super) struct CellCounter {
     /// The cell of every row of the source, padded to whole words of [`RowBitmap`].
-    of_rows: Vec<CompareCellId>,
+    row_cells: Vec<CompareCellId>,
     segments: OnceCell<Option<RowSegments>>,
     /// The number of rows in each cell.
     totals: Vec<u32>,
-    /// Only used during a count. Otherwise, all are zero.
+    /// Scratch space. All zero between counts.
     lanes: Vec<LaneCounts>,
     /// The first `used` entries are the result: cells, and their counts.
     counts: Vec<(CompareCellId, u32)>,
@@ -33,23 +33,23 @@ pub(super) struct CellCounter {
 }
 
 impl CellCounter {
-    pub(super) fn new(mut of_rows: Vec<CompareCellId>, cells: usize) -> CellCounter {
-        of_rows.resize(of_rows.len().next_multiple_of(64), NO_CELL);
+    pub(super) fn new(mut row_cells: Vec<CompareCellId>, cells: usize) -> CellCounter {
+        row_cells.resize(row_cells.len().next_multiple_of(64), NO_CELL);
         let mut lanes = vec![LaneCounts::default(); cells];
-        add_each(&of_rows, usize::from, &mut lanes);
+        add_each(&row_cells, usize::from, &mut lanes);
         let totals = lanes.iter_mut().map(|of| std::mem::take(of).into_iter().sum()).collect();
         let (segments, counts) = (OnceCell::new(), vec![(0, 0); cells + 1]);
-        CellCounter { of_rows, segments, totals, lanes, counts, used: 0 }
+        CellCounter { row_cells, segments, totals, lanes, counts, used: 0 }
     }
 
     #[inline]
     pub(super) fn cell(&self, row: u32) -> CompareCellId {
-        self.of_rows.get(row as usize).copied().unwrap_or(NO_CELL)
+        self.row_cells.get(row as usize).copied().unwrap_or(NO_CELL)
     }
 
     /// The cell of every row.
     pub(super) fn cells(&self) -> &[CompareCellId] {
-        &self.of_rows
+        &self.row_cells
     }
 
     /// The result of the last count.
@@ -63,7 +63,7 @@ impl CellCounter {
             ValueRows::List(rows) if rows.len() <= self.lanes.len() => self.count_few(rows),
             ValueRows::Bits(rows) => self.count_bits(rows),
             _ => {
-                rows.for_each_batch(&mut |rows| add_rows(rows, &self.of_rows, &mut self.lanes));
+                rows.for_each_batch(&mut |rows| add_rows(rows, &self.row_cells, &mut self.lanes));
                 self.take_lanes(|_, count| count);
             }
         }
@@ -71,26 +71,26 @@ impl CellCounter {
 
     /// Counts by segment, row by row, or via the complement, whichever is cheapest.
     fn count_bits(&mut self, rows: &RowBitmap) {
-        let others = self.of_rows.len().saturating_sub(rows.len());
+        let others = self.row_cells.len().saturating_sub(rows.len());
         let fewest = rows.len().min(others);
-        let segments = (fewest * DENSE >= self.of_rows.len()).then(|| {
-            self.segments.get_or_init(|| RowSegments::from_row_cells(&self.of_rows)).as_ref()
+        let segments = (fewest * DENSE >= self.row_cells.len()).then(|| {
+            self.segments.get_or_init(|| RowSegments::from_row_cells(&self.row_cells)).as_ref()
         });
         match segments.flatten().filter(|segments| segments.count() < 2 * fewest) {
             Some(segments) => segments.add(rows, &mut self.lanes),
             None if others < rows.len() => {
-                add_bits(&rows.complement(self.of_rows.len()), &self.of_rows, &mut self.lanes);
+                add_bits(&rows.complement(self.row_cells.len()), &self.row_cells, &mut self.lanes);
                 return self.take_lanes(|total, others| total - others);
             }
-            None => add_bits(rows, &self.of_rows, &mut self.lanes),
+            None => add_bits(rows, &self.row_cells, &mut self.lanes),
         }
         self.take_lanes(|_, count| count);
     }
 
     fn count_few(&mut self, rows: &[u32]) {
-        let of_rows = std::mem::take(&mut self.of_rows);
-        self.sum(rows.iter().filter_map(|row| Some((*of_rows.get(*row as usize)?, 1))));
-        self.of_rows = of_rows;
+        let row_cells = std::mem::take(&mut self.row_cells);
+        self.sum(rows.iter().filter_map(|row| Some((*row_cells.get(*row as usize)?, 1))));
+        self.row_cells = row_cells;
     }
 
     /// Adds up counts by cell. The work does not depend on the number of cells.
@@ -129,21 +129,21 @@ pub(super) fn used_cells(counts: &[u32]) -> Vec<(CompareCellId, u32)> {
 }
 
 #[inline(never)]
-fn add_rows(rows: &[u32], of_rows: &[CompareCellId], lanes: &mut [LaneCounts]) {
+fn add_rows(rows: &[u32], row_cells: &[CompareCellId], lanes: &mut [LaneCounts]) {
     #[cold]
-    const fn beyond() -> usize {
+    const fn out_of_bounds() -> usize {
         usize::MAX
     }
     add_each(
         rows,
-        |row| of_rows.get(row as usize).map_or_else(beyond, |cell| (*cell).into()),
+        |row| row_cells.get(row as usize).map_or_else(out_of_bounds, |cell| (*cell).into()),
         lanes,
     );
 }
 
 #[inline(never)]
-fn add_bits(rows: &RowBitmap, of_rows: &[CompareCellId], lanes: &mut [LaneCounts]) {
-    for (mut word, cells) in rows.words().iter().copied().zip(of_rows.as_chunks::<64>().0) {
+fn add_bits(rows: &RowBitmap, row_cells: &[CompareCellId], lanes: &mut [LaneCounts]) {
+    for (mut word, cells) in rows.words().iter().copied().zip(row_cells.as_chunks::<64>().0) {
         while word != 0 {
             let at = word.trailing_zeros() as usize;
             if let Some(lanes) = lanes.get_mut(usize::from(cells[at])) {
@@ -167,15 +167,15 @@ mod tests {
     proptest! {
         #[test]
         fn few_many_and_most_rows_are_counted_alike(
-            of_rows in vec(prop_oneof![9 => 0u16..30, 1 => Just(NO_CELL)], 100..160),
+            row_cells in vec(prop_oneof![9 => 0u16..30, 1 => Just(NO_CELL)], 100..160),
             run in 1usize..20,
             values in vec(btree_set(0u32..200, 0..190), 1..5),
         ) {
-            let of_rows = Vec::from_iter((0..of_rows.len()).map(|row| of_rows[row / run]));
-            let mut counter = CellCounter::new(of_rows.clone(), 26);
+            let row_cells = Vec::from_iter((0..row_cells.len()).map(|row| row_cells[row / run]));
+            let mut counter = CellCounter::new(row_cells.clone(), 26);
             for rows in values {
                 let (rows, mut right) = (Vec::from_iter(rows), BTreeMap::new());
-                let cells = rows.iter().filter_map(|row| of_rows.get(*row as usize));
+                let cells = rows.iter().filter_map(|row| row_cells.get(*row as usize));
                 for cell in cells.filter(|cell| **cell < 26) {
                     *right.entry(*cell).or_default() += 1;
                 }

@@ -18,25 +18,25 @@ const TOO_MANY: &str = "__too_many_values__";
 /// A comparison with more groups than this is pruned while partial results are merged.
 const GROUPS_MAX: usize = 100_000;
 
-/// Lines by attribute and side (selected or not).
+/// Series by attribute and side (selected or not).
 type CompareSeriesMap = BTreeMap<(LabelValue, LabelValue), Vec<(GroupKey, GroupSeries)>>;
 
-pub(super) fn span_count(line: &GroupSeries) -> u64 {
-    line.counts.iter().sum()
+pub(super) fn span_count(group_series: &GroupSeries) -> u64 {
+    group_series.counts.iter().sum()
 }
 
-/// Separates lines of values from totals and markers, which are returned second.
+/// Separates the series of values from totals and overflow markers, which are returned second.
 fn partition_values(
-    lines: impl Iterator<Item = (GroupKey, GroupSeries)>,
+    groups: impl Iterator<Item = (GroupKey, GroupSeries)>,
 ) -> (CompareSeriesMap, Vec<(GroupKey, GroupSeries)>) {
     let (mut values, mut others) = (HashMap::<_, Vec<_>>::new(), Vec::new());
-    for (group, line) in lines {
+    for (group, group_series) in groups {
         match &*group {
             [attribute, value, side] if !value.0.is_nil() => {
                 let key = (attribute.clone(), side.clone());
-                values.entry(key).or_default().push((group, line));
+                values.entry(key).or_default().push((group, group_series));
             }
-            _ => others.push((group, line)),
+            _ => others.push((group, group_series)),
         }
     }
     (values.into_iter().collect(), others)
@@ -44,8 +44,10 @@ fn partition_values(
 
 /// Keeps the most frequent values; ties go to the smaller value. Returns whether any were dropped.
 fn keep_top(values: &mut Vec<(GroupKey, GroupSeries)>, count: usize) -> bool {
-    let mut ranked: Vec<_> =
-        values.drain(..).map(|(group, line)| (span_count(&line), group, line)).collect();
+    let mut ranked: Vec<_> = values
+        .drain(..)
+        .map(|(group, group_series)| (span_count(&group_series), group, group_series))
+        .collect();
     let order = |a: &(u64, GroupKey, GroupSeries), b: &(u64, GroupKey, GroupSeries)| {
         (Reverse(a.0), &a.1[1]).cmp(&(Reverse(b.0), &b.1[1]))
     };
@@ -55,58 +57,63 @@ fn keep_top(values: &mut Vec<(GroupKey, GroupSeries)>, count: usize) -> bool {
         ranked.truncate(count);
     }
     ranked.sort_unstable_by(order);
-    values.extend(ranked.into_iter().map(|(_, group, line)| (group, line)));
+    values.extend(ranked.into_iter().map(|(_, group, group_series)| (group, group_series)));
     left_out
 }
 
 /// Drops rare values if there are too many groups.
-pub(in crate::metrics) fn prune(tally: SeriesAccumulator) -> SeriesAccumulator {
+pub(crate) fn prune(tally: SeriesAccumulator) -> SeriesAccumulator {
     if tally.len() <= GROUPS_MAX {
         return tally;
     }
     let mut pruned = tally.empty_clone();
-    let (values, mut kept) = partition_values(tally.into_lines());
+    let (values, mut kept) = partition_values(tally.into_groups());
     for ((attribute, _), mut values) in values {
         if keep_top(&mut values, VALUES_MAX) {
             let group = super::overflow_group(&attribute.0);
-            let line = GroupSeries { counts: vec![1], ..GroupSeries::default() };
-            kept.push((Arc::from(group), line));
+            let group_series = GroupSeries { counts: vec![1], ..GroupSeries::default() };
+            kept.push((Arc::from(group), group_series));
         }
         kept.append(&mut values);
     }
-    kept.into_iter().for_each(|(group, line)| pruned.restore_group(group, line));
+    kept.into_iter().for_each(|(group, group_series)| pruned.restore_group(group, group_series));
     pruned
 }
 
-pub(in crate::metrics) fn finish(
+pub(crate) fn finish(
     tally: SeriesAccumulator,
     selected: &CompareSelection,
     steps: u32,
 ) -> Vec<StepSeries> {
-    let (values, others) = partition_values(tally.into_lines());
+    let (values, others) = partition_values(tally.into_groups());
     let mut too_many: BTreeSet<LabelValue> = BTreeSet::new();
     let mut series = Vec::new();
-    let mut show = |kind: &str, attribute: &LabelValue, value: &LabelValue, line: &GroupSeries| {
-        let label = |name: &str, value: &LabelValue| (Arc::from(name), value.clone());
-        let name = attribute.text();
-        let kind = LabelValue(Static::string(kind));
-        let labels: SeriesLabels = vec![label(TYPE_LABEL, &kind), label(&name, value)];
-        series.push(StepSeries { labels, values: counts(line, steps), exemplars: Vec::new() });
-    };
+    let mut show =
+        |kind: &str, attribute: &LabelValue, value: &LabelValue, group_series: &GroupSeries| {
+            let label = |name: &str, value: &LabelValue| (Arc::from(name), value.clone());
+            let name = attribute.text();
+            let kind = LabelValue(Static::string(kind));
+            let labels: SeriesLabels = vec![label(TYPE_LABEL, &kind), label(&name, value)];
+            series.push(StepSeries {
+                labels,
+                values: step_counts(group_series, steps),
+                exemplars: Vec::new(),
+            });
+        };
     for ((attribute, side), mut values) in values {
         if keep_top(&mut values, selected.top) {
             too_many.insert(attribute.clone());
         }
         let kind = if side.0 == Static::Bool(true) { "selection" } else { "baseline" };
-        for (group, line) in values {
-            show(kind, &attribute, &group[1], &line);
+        for (group, group_series) in values {
+            show(kind, &attribute, &group[1], &group_series);
         }
     }
-    for (group, line) in others {
+    for (group, group_series) in others {
         let [attribute, value, side] = &*group else { continue };
         match side.0 {
-            Static::Bool(true) => show("selection_total", attribute, value, &line),
-            Static::Bool(false) => show("baseline_total", attribute, value, &line),
+            Static::Bool(true) => show("selection_total", attribute, value, &group_series),
+            Static::Bool(false) => show("baseline_total", attribute, value, &group_series),
             _ => {
                 too_many.insert(attribute.clone());
             }
@@ -122,9 +129,9 @@ pub(in crate::metrics) fn finish(
 }
 
 #[allow(clippy::cast_precision_loss, reason = "series are doubles")]
-fn counts(line: &GroupSeries, steps: u32) -> Vec<f64> {
+fn step_counts(group_series: &GroupSeries, steps: u32) -> Vec<f64> {
     let mut values = vec![0.0; steps as usize];
-    let places = values.iter_mut().skip(line.first as usize);
-    places.zip(&line.counts).for_each(|(place, count)| *place = *count as f64);
+    let slots = values.iter_mut().skip(group_series.first as usize);
+    slots.zip(&group_series.counts).for_each(|(slot, count)| *slot = *count as f64);
     values
 }

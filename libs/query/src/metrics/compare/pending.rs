@@ -1,5 +1,5 @@
-//! The counts of sources that have not been added up yet. A response shows only a few values of
-//! each attribute. Their totals tell which ones, so the steps of all others are never added.
+//! Per-source counts that have not been merged yet. A response shows only the top values of each
+//! attribute. The totals determine these, so the per-step counts of all others are never merged.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -22,14 +22,14 @@ const SOURCES_RESERVED: usize = 16;
 
 /// Cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub(in crate::metrics) struct PendingComparisons {
+pub(crate) struct PendingComparisons {
     sources: Vec<Arc<SourceComparison>>,
     bytes: usize,
 }
 
 /// The attributes of one source, by name.
 #[derive(Debug)]
-pub(in crate::metrics) struct SourceComparison {
+pub(crate) struct SourceComparison {
     layout: CompareCellLayout,
     attributes: Vec<(LabelValue, AttributeCounts)>,
 }
@@ -44,15 +44,15 @@ struct ValueCandidates<'a> {
 
 #[derive(Default)]
 struct ValueCandidate {
-    /// Includes those that are in the tally already.
+    /// Includes spans that are already in the accumulator.
     spans: u64,
     /// The position of its last counts.
     last: Option<usize>,
 }
 
 impl ValueCandidates<'_> {
-    /// Growing would hash all values again, so the first source makes room for those of others.
-    fn make_room(&mut self, values: usize, sources: usize) {
+    /// Growing would rehash all values, so the first source reserves capacity for the others.
+    fn reserve(&mut self, values: usize, sources: usize) {
         if self.counts.is_empty() {
             self.by_value.reserve(values * sources.min(SOURCES_RESERVED));
             self.counts.reserve(values * sources.min(SOURCES_RESERVED));
@@ -74,23 +74,23 @@ impl PendingComparisons {
         }
     }
 
-    pub(in crate::metrics) fn merge(&mut self, other: PendingComparisons) {
+    pub(crate) fn merge(&mut self, other: PendingComparisons) {
         self.sources.extend(other.sources);
         self.bytes += other.bytes;
     }
 
     /// Approximate size in memory.
-    pub(in crate::metrics) const fn bytes(&self) -> usize {
+    pub(crate) const fn bytes(&self) -> usize {
         self.bytes
     }
 
-    pub(in crate::metrics) fn into_sources(self) -> Vec<Arc<SourceComparison>> {
+    pub(crate) fn into_sources(self) -> Vec<Arc<SourceComparison>> {
         self.sources
     }
 
-    /// Adds the totals to the tally, and the values that a response shows. Other values that the
-    /// tally has stay incomplete, so they still rank below these.
-    pub(in crate::metrics) fn put_shown(
+    /// Adds the totals and the top values to the accumulator. Its other values stay incomplete, so
+    /// they still rank below these.
+    pub(crate) fn add_top_values(
         &self,
         selected: &CompareSelection,
         tally: &mut SeriesAccumulator,
@@ -98,10 +98,10 @@ impl PendingComparisons {
         if self.sources.is_empty() {
             return Ok(());
         }
-        let known =
-            Vec::from_iter(tally.lines().map(|(of, line)| (Arc::clone(of), span_count(line))));
+        let group_totals =
+            Vec::from_iter(tally.groups().map(|(of, line)| (Arc::clone(of), span_count(line))));
         let mut steps = Vec::new();
-        for ((name, side), ValueCandidates { by_value, counts }) in self.candidates(&known) {
+        for ((name, side), ValueCandidates { by_value, counts }) in self.candidates(&group_totals) {
             let mut ranked = Vec::from_iter(by_value);
             if ranked.len() > selected.top {
                 ranked.select_nth_unstable_by_key(selected.top, |(value, candidate)| {
@@ -117,16 +117,17 @@ impl PendingComparisons {
                 tally.add_counts(&value_group(&name.0, value.to_static(), side == 1), &steps)?;
             }
         }
-        self.sources.iter().try_for_each(|source| source.put_totals(tally))
+        self.sources.iter().try_for_each(|source| source.add_totals(tally))
     }
 
-    /// All values by attribute and side. `known` has the groups of the tally, with their spans.
+    /// All values by attribute and side. `group_totals` has the groups of the accumulator, with
+    /// their spans.
     fn candidates<'a>(
         &'a self,
-        known: &'a [(Arc<[LabelValue]>, u64)],
+        group_totals: &'a [(Arc<[LabelValue]>, u64)],
     ) -> HashMap<(&'a LabelValue, usize), ValueCandidates<'a>> {
         let mut all: HashMap<_, ValueCandidates<'_>> = HashMap::new();
-        for (group, spans) in known {
+        for (group, spans) in group_totals {
             if let [name, value, LabelValue(Static::Bool(is_selected))] = &**group
                 && !value.0.is_nil()
             {
@@ -139,7 +140,7 @@ impl PendingComparisons {
             for (name, attribute) in attributes {
                 for side in 0..SIDES {
                     let candidates = all.entry((name, side)).or_default();
-                    candidates.make_room(attribute.values(side).len(), self.sources.len());
+                    candidates.reserve(attribute.values(side).len(), self.sources.len());
                     for (value, spans, counts) in attribute.values(side) {
                         let candidate = candidates.by_value.entry(value).or_default();
                         candidate.spans = candidate.spans.saturating_add(spans);
@@ -154,11 +155,8 @@ impl PendingComparisons {
 }
 
 impl SourceComparison {
-    /// Adds everything to the tally.
-    pub(in crate::metrics) fn add_to(
-        &self,
-        tally: &mut SeriesAccumulator,
-    ) -> Result<(), QueryError> {
+    /// Adds everything to the accumulator.
+    pub(crate) fn add_to(&self, tally: &mut SeriesAccumulator) -> Result<(), QueryError> {
         for (name, attribute) in &self.attributes {
             for side in 0..SIDES {
                 for (value, _, counts) in attribute.values(side) {
@@ -167,11 +165,11 @@ impl SourceComparison {
                 }
             }
         }
-        self.put_totals(tally)
+        self.add_totals(tally)
     }
 
     /// Adds the number of spans with each attribute, and marks those with too many values.
-    fn put_totals(&self, tally: &mut SeriesAccumulator) -> Result<(), QueryError> {
+    fn add_totals(&self, tally: &mut SeriesAccumulator) -> Result<(), QueryError> {
         for (LabelValue(name), attribute) in &self.attributes {
             if attribute.has_too_many {
                 tally.add_counts(&overflow_group(name), &[(0, 1)])?;

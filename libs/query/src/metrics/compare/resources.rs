@@ -26,13 +26,13 @@ struct ResourceAttributeCounts<'a> {
     by_value: BTreeMap<LabelValue, Vec<&'a CellCounts>>,
 }
 
-/// Counts the values of all resource attributes. `found` is working memory.
+/// Counts the values of all resource attributes. `found` is scratch space.
 pub(super) fn count_resource_attributes(
     cells: &mut CompareCells,
     rows: SelectedRows<'_>,
     found: &mut AttributeCounts,
 ) -> Vec<(Static, AttributeCounts)> {
-    let counts = by_resource(cells, rows);
+    let counts = count_by_resource(cells, rows);
     let mut attributes: BTreeMap<&str, ResourceAttributeCounts<'_>> = BTreeMap::new();
     for (ordinal, counts) in (0..).zip(&counts).filter(|(_, counts)| !counts.is_empty()) {
         let pairs = resource_attributes(rows.columns.resource_message(ordinal));
@@ -43,19 +43,19 @@ pub(super) fn count_resource_attributes(
                 continue;
             }
             having.any_value.push(counts);
-            for value in distinct(to_static(&pair.value).ok().flatten()) {
+            for value in distinct_values(to_static(&pair.value).ok().flatten()) {
                 having.by_value.entry(value).or_default().push(counts);
             }
         }
     }
     let count = |(name, having)| {
-        (attribute_label(AttributeScope::Resource, name), count(cells, having, found))
+        (attribute_label(AttributeScope::Resource, name), count_attribute(cells, having, found))
     };
     attributes.into_iter().map(count).collect()
 }
 
 /// A value, or the distinct elements of an array.
-fn distinct(value: Option<Static>) -> Vec<LabelValue> {
+fn distinct_values(value: Option<Static>) -> Vec<LabelValue> {
     let mut each: Vec<LabelValue> = match value {
         Some(Static::Array(elements)) => elements.into_iter().map(LabelValue).collect(),
         scalar => scalar.map(LabelValue).into_iter().collect(),
@@ -65,7 +65,7 @@ fn distinct(value: Option<Static>) -> Vec<LabelValue> {
     each
 }
 
-fn count(
+fn count_attribute(
     cells: &mut CompareCells,
     having: ResourceAttributeCounts<'_>,
     found: &mut AttributeCounts,
@@ -81,17 +81,20 @@ fn count(
     found.take(cells.take_all())
 }
 
-fn by_resource(cells: &CompareCells, rows: SelectedRows<'_>) -> Vec<Vec<(CompareCellId, u32)>> {
+fn count_by_resource(
+    cells: &CompareCells,
+    rows: SelectedRows<'_>,
+) -> Vec<Vec<(CompareCellId, u32)>> {
     let (count, size) = (rows.columns.resource_count() as usize, cells.size());
-    let (resources, of_rows) = (rows.columns.resources(rows.rows), cells.counter.cells());
-    let place = |(resource, row): (&u32, &u32)| (*resource as usize, of_rows[*row as usize]);
-    let placed = resources.iter().zip(rows.rows).map(place);
-    let counted = placed.filter(|(resource, cell)| *resource < count && usize::from(*cell) < size);
+    let (resources, row_cells) = (rows.columns.resources(rows.rows), cells.counter.cells());
+    let locate = |(resource, row): (&u32, &u32)| (*resource as usize, row_cells[*row as usize]);
+    let located = resources.iter().zip(rows.rows).map(locate);
+    let counted = located.filter(|(resource, cell)| *resource < count && usize::from(*cell) < size);
     if count.saturating_mul(size) <= TABLE_MAX {
         let mut table = vec![0u32; count * size];
         for (resource, cell) in counted {
-            let known = &mut table[resource.wrapping_mul(size).wrapping_add(cell.into())];
-            *known = known.wrapping_add(1);
+            let total = &mut table[resource.wrapping_mul(size).wrapping_add(cell.into())];
+            *total = total.wrapping_add(1);
         }
         return table.chunks(size).map(used_cells).collect();
     }

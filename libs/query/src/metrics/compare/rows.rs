@@ -9,15 +9,15 @@ use super::attribute::AttributeCounts;
 use super::cells::CompareCells;
 use super::pending::PendingComparisons;
 use super::resources::count_resource_attributes;
-use super::{CompareSelection, INTRINSICS, attribute_label, is_said};
+use super::{CompareSelection, INTRINSICS, attribute_label, is_intrinsic_set};
 use crate::metrics::columns::SelectedRows;
-use crate::select::{RowIndex, rows_passing};
+use crate::select::{RowIndex, exact_filter_rows};
 
-/// If less than one in this many rows counts, it pays to skip the others.
+/// If fewer than one in this many rows count, it pays to skip the others.
 const FEW: usize = 8;
 
 /// Counts the attributes of a source's rows, or returns `None` if its index is not sufficient.
-pub(in crate::metrics) fn compare_rows(
+pub(crate) fn compare_rows(
     index: &impl RowIndex,
     selected: &CompareSelection,
     rows: SelectedRows<'_>,
@@ -61,13 +61,13 @@ fn rows_in_range(rows: &[u32], steps: &[u32]) -> Vec<u32> {
     rows.iter().zip(steps).filter(|(_, step)| **step != NO_STEP).map(|(row, _)| *row).collect()
 }
 
-/// The rows of the selected spans, or `None` if the index cannot tell.
+/// The rows of the selected spans, or `None` if the index cannot decide.
 fn selected_rows(
     index: &impl RowIndex,
     selected: &CompareSelection,
     rows: SelectedRows<'_>,
 ) -> Result<Option<Vec<u32>>, BlockError> {
-    let passing = if selected.indexed { rows_passing(index, &selected.filter)? } else { None };
+    let passing = if selected.indexed { exact_filter_rows(index, &selected.filter)? } else { None };
     let Some(passing) = passing else { return Ok(None) };
     let passing = rows.within.map(|within| passing.intersection(within)).unwrap_or(passing);
     let passing = passing.to_vec();
@@ -79,7 +79,7 @@ fn selected_rows(
     Ok(Some(rows_in_range(&passing, &steps)))
 }
 
-/// Counts the values of a span attribute or an intrinsic. `found` is working memory.
+/// Counts the values of a span attribute or an intrinsic. `found` is scratch space.
 fn count_field(
     cells: &mut CompareCells,
     rows: SelectedRows<'_>,
@@ -91,7 +91,7 @@ fn count_field(
     // In a head, the spans of a short time range are close to each other.
     let extent = rows.within.map_or(0..0, RowSet::extent);
     let several = rows.columns.each_value(field, &mut |value, rows| match (rows, within) {
-        _ if is_intrinsic && value().is_some_and(|value| !is_said(&value)) => {}
+        _ if is_intrinsic && value().is_some_and(|value| !is_intrinsic_set(&value)) => {}
         (ValueRows::Bits(rows), Some(within)) => {
             cells.add(value, ValueRows::Bits(&rows.intersection(within)), found);
         }

@@ -1,5 +1,5 @@
-//! The candidates of a comparison. A source has thousands, and few of them are shown, so their
-//! texts share one buffer instead of having an allocation each.
+//! Candidate values of a comparison. A source has thousands and few are shown, so their strings
+//! share one buffer instead of being allocated one by one.
 
 use std::cmp::Ordering;
 use std::ops::Range;
@@ -8,7 +8,7 @@ use clew_block::BorrowedValue;
 use clew_traceql::series::LabelValue;
 use clew_traceql::value::Static;
 
-/// A value that refers to a buffer of texts.
+/// A value whose string is stored in a shared buffer.
 #[derive(Debug, Clone)]
 pub(super) enum BufferedValue {
     Text(Range<usize>),
@@ -41,7 +41,7 @@ impl BufferedValue {
     }
 }
 
-/// Compares like an [`LabelValue`] value.
+/// A borrowed value that is ordered like a [`LabelValue`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum CompareValue<'a> {
     Text(&'a str),

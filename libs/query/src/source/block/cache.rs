@@ -16,7 +16,7 @@ use futures::lock::Mutex as WaitingMutex;
 use parking_lot::{Mutex, RwLock};
 
 use self::store::{CachePriority, CacheStore};
-use super::verified::VerifiedRows;
+use super::verified_rows::VerifiedRows;
 use crate::metrics::CountedSpanIds;
 use crate::rollup::SourceSpanTrees;
 use crate::{QueryError, SplitSet};
@@ -24,7 +24,7 @@ use crate::{QueryError, SplitSet};
 /// Approximate overhead of an entry.
 const ENTRY_BYTES: usize = 256;
 
-/// One step of a query may replace one part in this many of a full cache.
+/// One step of a query may replace at most 1/n of a full cache.
 const SCAN_SHARE: u64 = 16;
 
 /// Which part of a block an entry contains.
@@ -38,18 +38,18 @@ pub(super) enum CachedPartKind {
     Page(u32),
     Rollup,
     /// The span IDs of some traces, by a hash of their IDs.
-    Told(u64),
-    /// The same for their skeletons.
+    CountedSpans(u64),
+    /// The span trees of some traces, by a hash of their IDs.
     Skeletons(u64),
-    /// The block's stored skeletons that queries have asked for.
+    /// Those of the block's stored span trees that queries have requested.
     OpenSkeletons,
-    /// The rows of a rare text, by a hash of it and its attribute.
+    /// The rows of a rare string, by a hash of it and its attribute.
     Text(u64),
 }
 
 impl CachedPartKind {
-    /// What a byte of this part saves, compared with other parts: how much work it takes to read
-    /// it again, and how many queries need it.
+    /// The value of caching a byte of this part, from the cost of reloading it and how many queries
+    /// need it.
     const fn priority(self) -> CachePriority {
         let factor = match self {
             CachedPartKind::Index(IndexPart::Columns(_) | IndexPart::Numbers) => 1,
@@ -62,7 +62,7 @@ impl CachedPartKind {
             ) => 8,
             CachedPartKind::Search
             | CachedPartKind::Traces
-            | CachedPartKind::Told(_)
+            | CachedPartKind::CountedSpans(_)
             | CachedPartKind::Text(_)
             | CachedPartKind::Index(_) => 64,
             CachedPartKind::Block => 256,
@@ -98,7 +98,7 @@ pub(super) enum CachedPart {
     Page(Arc<SpanPage>),
     /// Decompressed, but not parsed.
     Section(Bytes),
-    Told(Arc<[TraceId]>, CountedSpanIds),
+    CountedSpans(Arc<[TraceId]>, CountedSpanIds),
     Text(VerifiedRows),
     OpenSkeletons(SplitSet, Arc<SpanTrees>),
     Skeletons(Arc<[TraceId]>, SourceSpanTrees),
@@ -111,39 +111,42 @@ pub(super) struct BlockCacheEntry {
     pub(super) bytes: usize,
 }
 
-/// The result for a part that is being created. Whoever holds the lock creates it.
+/// The result of a load in flight. The holder of the lock performs the load.
 type SingleFlightResult = Arc<WaitingMutex<Option<Result<BlockCacheEntry, QueryError>>>>;
 
 /// The block cache of a process. Cheap to clone.
 #[derive(Clone)]
 pub struct BlockCache {
     store: Arc<RwLock<CacheStore<BlockCacheKey, CachedPart>>>,
-    /// Parts that are being created.
-    making: Arc<Mutex<HashMap<BlockCacheKey, SingleFlightResult>>>,
+    /// Parts that are being loaded.
+    in_flight: Arc<Mutex<HashMap<BlockCacheKey, SingleFlightResult>>>,
 }
 
-/// One of the tasks that wait for a part. The last one to finish removes the entry from `making`.
+/// One of the tasks that wait for a part. The last one to finish removes the entry from
+/// `in_flight`.
 struct SingleFlightGuard<'a> {
     cache: &'a BlockCache,
     key: &'a BlockCacheKey,
-    made: SingleFlightResult,
+    shared_result: SingleFlightResult,
 }
 
 impl<'a> SingleFlightGuard<'a> {
     fn begin(cache: &'a BlockCache, key: &'a BlockCacheKey) -> SingleFlightGuard<'a> {
-        let made = Arc::clone(cache.making.lock().entry(key.clone()).or_default());
-        SingleFlightGuard { cache, key, made }
+        let shared_result = Arc::clone(cache.in_flight.lock().entry(key.clone()).or_default());
+        SingleFlightGuard { cache, key, shared_result }
     }
 }
 
 impl Drop for SingleFlightGuard<'_> {
     fn drop(&mut self) {
-        let mut making = self.cache.making.lock();
-        let is_ours = making.get(self.key).is_some_and(|made| Arc::ptr_eq(made, &self.made));
+        let mut in_flight = self.cache.in_flight.lock();
+        let is_ours = in_flight
+            .get(self.key)
+            .is_some_and(|shared_result| Arc::ptr_eq(shared_result, &self.shared_result));
         // One reference is ours and one is in the map. New ones can only come from the map, which
         // is locked.
-        if is_ours && Arc::strong_count(&self.made) == 2 {
-            making.remove(self.key);
+        if is_ours && Arc::strong_count(&self.shared_result) == 2 {
+            in_flight.remove(self.key);
         }
     }
 }
@@ -153,7 +156,7 @@ impl BlockCache {
     pub fn new(bytes_max: u64) -> BlockCache {
         BlockCache {
             store: Arc::new(RwLock::new(CacheStore::new(bytes_max))),
-            making: Arc::default(),
+            in_flight: Arc::default(),
         }
     }
 
@@ -162,8 +165,8 @@ impl BlockCache {
         self.store.read().bytes()
     }
 
-    /// Whether one more small part of `bytes` is worth caching. `added` counts those of one query. A
-    /// scan that does not fit would only replace its own parts, and pay for copying them.
+    /// Whether one more small part of `bytes` is worth caching. `added` counts those of one query.
+    /// A scan that does not fit would only replace its own parts, and pay for copying them.
     pub(super) fn admits(&self, bytes: usize, added: &AtomicU64) -> bool {
         let (store, bytes) = (self.store.read(), bytes.saturating_add(ENTRY_BYTES) as u64);
         let free = store.bytes_max() - store.bytes();
@@ -177,8 +180,9 @@ impl BlockCache {
 
     /// Adds an entry, unless it is too large.
     pub(super) fn insert(&self, key: BlockCacheKey, entry: BlockCacheEntry) {
-        let (bytes, worth) = (entry.bytes.saturating_add(ENTRY_BYTES) as u64, key.part.priority());
-        let evicted = self.store.write().insert(key, entry.cached, bytes, worth);
+        let (bytes, priority) =
+            (entry.bytes.saturating_add(ENTRY_BYTES) as u64, key.part.priority());
+        let evicted = self.store.write().insert(key, entry.cached, bytes, priority);
         // Freeing takes time, so it happens after the lock was released.
         drop(evicted);
     }
@@ -190,29 +194,28 @@ impl BlockCache {
         self.insert(key, entry);
     }
 
-    /// Returns the entry, or creates it with `make`. Others that need it in the meantime wait and
-    /// share the result, even if it is an error. If the task that creates it is cancelled, the next
-    /// one takes over.
-    pub(super) async fn get_or_make(
+    /// Returns the entry, or loads it with `load`. Concurrent callers wait and share the result,
+    /// even if it is an error. If the loading task is cancelled, the next one takes over.
+    pub(super) async fn get_or_load(
         &self,
         key: BlockCacheKey,
-        make: impl Future<Output = Result<BlockCacheEntry, QueryError>> + Send,
+        load: impl Future<Output = Result<BlockCacheEntry, QueryError>> + Send,
     ) -> Result<CachedPart, QueryError> {
         if let Some(cached) = self.get(&key) {
             return Ok(cached);
         }
-        let wanting = SingleFlightGuard::begin(self, &key);
-        let mut made = wanting.made.lock().await;
-        if let Some(result) = &*made {
+        let guard = SingleFlightGuard::begin(self, &key);
+        let mut shared_result = guard.shared_result.lock().await;
+        if let Some(result) = &*shared_result {
             return result.clone().map(|entry| entry.cached);
         }
-        let result = make.await;
+        let result = load.await;
         if let Ok(entry) = &result {
             self.insert(key.clone(), entry.clone());
         }
         // From now on, others find it in the cache, or try again.
-        self.making.lock().remove(&key);
-        made.insert(result).clone().map(|entry| entry.cached)
+        self.in_flight.lock().remove(&key);
+        shared_result.insert(result).clone().map(|entry| entry.cached)
     }
 }
 
@@ -249,7 +252,7 @@ mod tests {
     }
 
     /// Lets other tasks run first, and counts the calls.
-    async fn make(
+    async fn load(
         count: &AtomicUsize,
         result: Result<BlockCacheEntry, QueryError>,
     ) -> Result<BlockCacheEntry, QueryError> {
@@ -259,35 +262,35 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_wants_a_part_meanwhile_shares_what_comes_of_it() {
+    async fn concurrent_loads_of_a_part_share_one_result() {
         let error = QueryError::bad_request("query", "for a test");
         for result in [Ok(entry()), Err(error)] {
             let (cache, count) = (BlockCache::new(1 << 20), AtomicUsize::new(0));
-            let want = || cache.get_or_make(key(), make(&count, result.clone()));
-            let (one, other) = join(want(), want()).await;
+            let get = || cache.get_or_load(key(), load(&count, result.clone()));
+            let (one, other) = join(get(), get()).await;
             assert_eq!((one.is_ok(), other.is_ok()), (result.is_ok(), result.is_ok()));
             assert_eq!(count.load(Ordering::Relaxed), 1);
-            assert!(cache.making.lock().is_empty());
+            assert!(cache.in_flight.lock().is_empty());
             // A cached entry is not created again, and an error is not cached.
-            assert_eq!(want().await.is_ok(), result.is_ok());
+            assert_eq!(get().await.is_ok(), result.is_ok());
             assert_eq!(count.load(Ordering::Relaxed), if result.is_ok() { 1 } else { 2 });
         }
     }
 
     #[tokio::test]
-    async fn if_the_maker_goes_away_the_next_one_makes_it() {
+    async fn a_waiter_takes_over_a_cancelled_load() {
         let (cache, count) = (BlockCache::new(1 << 20), AtomicUsize::new(0));
-        let mut gone = Box::pin(cache.get_or_make(key(), pending()));
+        let mut gone = Box::pin(cache.get_or_load(key(), pending()));
         assert!(futures::poll!(gone.as_mut()).is_pending());
-        let mut waits = Box::pin(cache.get_or_make(key(), make(&count, Ok(entry()))));
+        let mut waits = Box::pin(cache.get_or_load(key(), load(&count, Ok(entry()))));
         assert!(futures::poll!(waits.as_mut()).is_pending());
         drop(gone);
         assert!(waits.await.is_ok());
         assert_eq!(count.load(Ordering::Relaxed), 1);
         let mut alone =
-            Box::pin(cache.get_or_make(BlockCacheKey { offset: 1, ..key() }, pending()));
+            Box::pin(cache.get_or_load(BlockCacheKey { offset: 1, ..key() }, pending()));
         assert!(futures::poll!(alone.as_mut()).is_pending());
         drop(alone);
-        assert!(cache.making.lock().is_empty());
+        assert!(cache.in_flight.lock().is_empty());
     }
 }

@@ -1,5 +1,5 @@
-//! The span IDs that a block has of split traces. They are spread over all of its columns, and are
-//! the same for all metrics queries, so they are cached on their own.
+//! The span IDs of split traces in a block. They are spread over all of its columns, and are the
+//! same for all metrics queries, so they are cached separately.
 
 use std::hash::BuildHasher;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use super::reader::BlockSource;
 use crate::metrics::{CountedSpanIds, MetricsPlan};
 use crate::{QueryError, SplitSet};
 
-/// This many IDs are quickly tested, without leaving the async thread.
+/// Up to this many IDs are tested against the filter directly on the async thread.
 const FILTERED_MAX: u64 = 10_000;
 
 impl BlockSource {
@@ -28,25 +28,25 @@ impl BlockSource {
             return Ok(CountedSpanIds::default());
         }
         let (part, ids) =
-            (CachedPartKind::Told(FxBuildHasher.hash_one(&ids)), Arc::<[_]>::from(ids));
-        if let Some(CachedPart::Told(of, told)) = self.cached(part)
+            (CachedPartKind::CountedSpans(FxBuildHasher.hash_one(&ids)), Arc::<[_]>::from(ids));
+        if let Some(CachedPart::CountedSpans(of, counted_spans)) = self.cached(part)
             && of == ids
         {
-            return Ok(told);
+            return Ok(counted_spans);
         }
         let wanted = Arc::clone(&ids);
-        let told = self
+        let counted_spans = self
             .look_up(index, move |index| Ok(CountedSpanIds::from_source(index, &wanted)))
             .await?;
-        let bytes = told.bytes() + size_of_val(&*ids);
+        let bytes = counted_spans.bytes() + size_of_val(&*ids);
         self.cache_part(
             part,
-            BlockCacheEntry { cached: CachedPart::Told(ids, told.clone()), bytes },
+            BlockCacheEntry { cached: CachedPart::CountedSpans(ids, counted_spans.clone()), bytes },
         );
-        Ok(told)
+        Ok(counted_spans)
     }
 
-    /// At least those of the traces that are in the block. The work depends on the shorter list.
+    /// A superset of those traces that are in the block. The work depends on the shorter list.
     async fn possibly_present(
         &self,
         index: &BorrowedIndex,

@@ -56,15 +56,15 @@ const DISK_BLOCK_BYTES: u64 = 4_096;
 /// limits the memory for the list of files.
 const FILES_MAX: u64 = 500_000;
 
-/// Maximum number of times in a row that the index is asked to evict entries.
+/// Maximum number of consecutive eviction passes.
 const PASSES_MAX: usize = 1_000;
 
-/// A section may take up at most one part in this many of the cache.
+/// A section may take up at most 1/n of the cache.
 const SECTION_SHARE: u64 = 8;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DiskCacheOptions {
-    /// The folder, which no other process uses.
+    /// The cache directory, which no other process uses.
     pub folder: PathBuf,
     /// Maximum total size of the files.
     pub bytes_max: u64,
@@ -83,7 +83,7 @@ struct DiskCacheInner {
     /// before its file is removed.
     index: Cache<Arc<str>, DiskCacheEntry>,
     /// Names that were evicted, and whose files have to be removed.
-    doomed: Arc<Mutex<Vec<Arc<str>>>>,
+    evicted_files: Arc<Mutex<Vec<Arc<str>>>>,
     reads: TaskSpawner,
     writes: TaskSpawner,
     clock: Clock,
@@ -145,31 +145,31 @@ impl DiskCacheMetrics {
 }
 
 impl DiskCache {
-    /// Opens the folder and lists the files in it. This reads from disk, so call it at start-up.
+    /// Opens the directory and lists the files in it. This reads from disk, so call it at start-up.
     ///
     /// # Errors
-    /// Errors of the file system, or if another process uses the folder.
+    /// Errors of the file system, or if another process uses the directory.
     pub fn open(options: DiskCacheOptions, deps: &Deps) -> io::Result<DiskCache> {
         let files = CacheDirectory::open(&options.folder)?;
-        let doomed = Arc::<Mutex<Vec<Arc<str>>>>::default();
-        let let_go = {
-            let doomed = Arc::clone(&doomed);
+        let evicted_files = Arc::<Mutex<Vec<Arc<str>>>>::default();
+        let on_eviction = {
+            let evicted_files = Arc::clone(&evicted_files);
             move |name: Arc<Arc<str>>, _: DiskCacheEntry, cause: RemovalCause| {
                 // A section that is written again has the same file name.
                 if cause != RemovalCause::Replaced {
-                    doomed.lock().push((*name).clone());
+                    evicted_files.lock().push((*name).clone());
                 }
             }
         };
         let index = Cache::builder()
             .max_capacity(options.bytes_max)
-            .weigher(|_: &Arc<str>, kept: &DiskCacheEntry| kept.weight)
-            .eviction_listener(let_go)
+            .weigher(|_: &Arc<str>, entry: &DiskCacheEntry| entry.weight)
+            .eviction_listener(on_eviction)
             .build();
         let inner = DiskCacheInner {
             files,
             index,
-            doomed,
+            evicted_files,
             reads: deps.tasks.limited(READS_AT_ONCE),
             writes: deps.tasks.limited(WRITES_AT_ONCE),
             clock: deps.clock.clone(),
@@ -200,8 +200,8 @@ impl DiskCache {
             inner.metrics.read("paused");
             return None;
         }
-        let kept = inner.index.get(&name).filter(|kept| !inner.is_old(kept));
-        if kept.is_none() {
+        let entry = inner.index.get(&name).filter(|entry| !inner.is_old(entry));
+        if entry.is_none() {
             inner.metrics.read("miss");
             return None;
         }
@@ -315,13 +315,13 @@ impl DiskCacheInner {
         }
         // The entry may have been evicted, and its file removed, before the file was written.
         if !self.index.contains_key(name) {
-            self.doomed.lock().push(Arc::clone(name));
+            self.evicted_files.lock().push(Arc::clone(name));
         }
         self.evict();
     }
 
     fn remove_old(&self) {
-        let old = self.index.iter().filter(|(_, kept)| self.is_old(kept));
+        let old = self.index.iter().filter(|(_, entry)| self.is_old(entry));
         let old: Vec<Arc<str>> = old.map(|(name, _)| (*name).clone()).collect();
         old.iter().for_each(|name| self.index.invalidate(name));
         self.evict();
@@ -337,9 +337,9 @@ impl DiskCacheInner {
             }
             self.index.run_pending_tasks();
         }
-        let doomed = std::mem::take(&mut *self.doomed.lock());
+        let evicted_files = std::mem::take(&mut *self.evicted_files.lock());
         // If the section has been added again, the file belongs to the new entry.
-        for name in doomed.iter().filter(|name| !self.index.contains_key(*name)) {
+        for name in evicted_files.iter().filter(|name| !self.index.contains_key(*name)) {
             if let Err(error) = self.files.remove(name) {
                 tracing::warn!(
                     section = %name,
@@ -366,8 +366,8 @@ impl DiskCacheInner {
         blocks.max(self.options.bytes_max / FILES_MAX)
     }
 
-    fn is_old(&self, kept: &DiskCacheEntry) -> bool {
-        let age = self.clock.now_unix().0.saturating_sub(kept.written_at.0);
+    fn is_old(&self, entry: &DiskCacheEntry) -> bool {
+        let age = self.clock.now_unix().0.saturating_sub(entry.written_at.0);
         Duration::from_nanos(age) > self.options.age_max
     }
 }

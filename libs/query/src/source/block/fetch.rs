@@ -7,7 +7,9 @@ use std::sync::Arc;
 use clew_block::Block;
 use clew_model::{Trace, TraceId};
 
-use super::pages::{decode_groups, first_trace_page, ordinal_in_page, trace_in_page, trace_pages};
+use super::pages::{
+    first_trace_page, group_for_decoding, ordinal_in_page, trace_in_page, trace_pages,
+};
 use super::reader::BlockSource;
 use crate::QueryError;
 
@@ -18,7 +20,7 @@ impl BlockSource {
         let first = |ordinal: &u32| Some((*ordinal, first_trace_page(block.pages(), *ordinal)?));
         let firsts: Vec<(u32, usize)> = ordinals.iter().filter_map(first).collect();
         let mut traces = Vec::with_capacity(ordinals.len());
-        for group in decode_groups(&firsts.iter().map(|(_, page)| *page).collect()) {
+        for group in group_for_decoding(&firsts.iter().map(|(_, page)| *page).collect()) {
             let of_group = firsts.iter().filter(|(_, page)| group.contains(page)).copied();
             traces.append(&mut self.fetch_group(&block, of_group.collect(), group).await?);
         }
@@ -37,7 +39,7 @@ impl BlockSource {
         };
         let firsts: Vec<Option<usize>> = ids.iter().map(first_page).collect();
         let mut found = vec![None; ids.len()];
-        for group in decode_groups(&firsts.iter().flatten().copied().collect()) {
+        for group in group_for_decoding(&firsts.iter().flatten().copied().collect()) {
             let _room = self.reserve_for_pages(&block, &group).await?;
             let pages = self.pages(&block, group).await?;
             for ((id, number), found) in ids.iter().zip(&firsts).zip(&mut found) {

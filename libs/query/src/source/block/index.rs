@@ -47,13 +47,14 @@ impl PartCache for CachedParts {
 impl BlockSource {
     pub(super) async fn borrow_index(&self) -> Result<BorrowedIndex, QueryError> {
         let block = self.open_block().await?;
-        let shelf = || CachedParts {
+        let part_cache = || CachedParts {
             cache: self.reader.cache.clone(),
             object: Arc::clone(&self.block.object),
             offset: self.block.place.offset,
         };
         let is_large = index_length(&block) > self.reader.whole_max;
-        let search = match is_large.then(|| block.search_in_parts(Arc::new(shelf()))).flatten() {
+        let search = match is_large.then(|| block.search_in_parts(Arc::new(part_cache()))).flatten()
+        {
             Some(search) => Arc::new(search),
             None => self.whole_index(&block).await?,
         };
@@ -126,7 +127,7 @@ impl BlockSource {
         Ok(BlockCacheEntry { bytes: opened.memory_bytes(), cached: CachedPart::Index(opened) })
     }
 
-    /// Reads and verifies small parts, and caches as many as the query may.
+    /// Reads and verifies small parts, and caches as many as the query's share of the cache allows.
     async fn read_parts(
         &self,
         block: &Arc<Block>,

@@ -33,7 +33,7 @@ const PAGES_AT_ONCE: usize = 32;
 pub(super) type DecodedPages = BTreeMap<usize, Arc<SpanPage>>;
 
 /// Splits `numbers` into groups of pages that are decoded together.
-pub(super) fn decode_groups(numbers: &BTreeSet<usize>) -> Vec<BTreeSet<usize>> {
+pub(super) fn group_for_decoding(numbers: &BTreeSet<usize>) -> Vec<BTreeSet<usize>> {
     let numbers: Vec<usize> = numbers.iter().copied().collect();
     numbers.chunks(PAGES_AT_ONCE).map(|group| group.iter().copied().collect()).collect()
 }

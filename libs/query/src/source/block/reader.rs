@@ -110,7 +110,7 @@ pub struct BlockSource {
 }
 
 impl BlockSource {
-    /// Runs work on bytes of this block that takes longer than half a millisecond.
+    /// Runs CPU-heavy work (over half a millisecond) off the async threads.
     pub(super) async fn compute<R: Send + 'static>(
         &self,
         work: impl FnOnce() -> Result<R, BlockError> + Send + 'static,
@@ -145,14 +145,15 @@ impl BlockSource {
         part: CachedPartKind,
         make: impl Future<Output = Result<BlockCacheEntry, QueryError>> + Send,
     ) -> Result<CachedPart, QueryError> {
-        self.reader.cache.get_or_make(self.key(part), make).await
+        self.reader.cache.get_or_load(self.key(part), make).await
     }
 
     pub(super) fn is_deleted(&self, id: &TraceId) -> bool {
         self.block.deleted.binary_search(id).is_ok()
     }
 
-    /// Cannot happen: each part is cached under its own key.
+    /// The error for a cache entry of the wrong kind. Unreachable, because each part has its own
+    /// key.
     pub(super) fn wrong_part_error(&self) -> QueryError {
         self.corrupt("cache", "the wrong part was cached under this key")
     }

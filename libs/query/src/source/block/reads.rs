@@ -1,7 +1,7 @@
-//! Reads bytes of a block from the disk cache or the bucket. Neither are verified yet. Bytes from
-//! the bucket are cached on disk once they are. If verification fails, they are read once more from
-//! the bucket, because a single transfer may be faulty. Only if that fails as well, the block
-//! counts as damaged.
+//! Reads bytes of a block from the disk cache or the bucket. The caller verifies them, and only
+//! then are bytes from the bucket cached on disk. If verification fails, they are read once more
+//! from the bucket, because a single transfer may be faulty. The block counts as damaged only if
+//! that fails too.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -73,16 +73,16 @@ impl BlockSource {
             }
             _ => vec![None; ranges.len()],
         };
-        let places = ranges.iter().map(|range| self.object_range(range));
-        let places = places.collect::<Result<Vec<_>, _>>()?;
-        let missing = on_disk.iter().zip(&places).filter(|(bytes, _)| bytes.is_none());
+        let object_ranges = ranges.iter().map(|range| self.object_range(range));
+        let object_ranges = object_ranges.collect::<Result<Vec<_>, _>>()?;
+        let missing = on_disk.iter().zip(&object_ranges).filter(|(bytes, _)| bytes.is_none());
         let missing: Vec<Range<u64>> = missing.map(|(_, place)| place.clone()).collect();
-        let mut fetched = self.fetch_places(&missing).await?.into_iter();
+        let mut fetched = self.fetch_ranges(&missing).await?.into_iter();
         let section = |(bytes, place): (Option<Bytes>, Range<u64>)| match bytes {
             Some(bytes) => Some(UnverifiedBytes { bytes, fetched: None }),
             None => fetched.next().map(|bytes| UnverifiedBytes { bytes, fetched: Some(place) }),
         };
-        Ok(on_disk.into_iter().zip(places).map_while(section).collect())
+        Ok(on_disk.into_iter().zip(object_ranges).map_while(section).collect())
     }
 
     /// Reads two ranges of the block from the bucket, in one request if they are close to each
@@ -93,18 +93,18 @@ impl BlockSource {
         other: &Range<u64>,
     ) -> Result<(Bytes, Bytes), QueryError> {
         let bytes =
-            self.fetch_places(&[self.object_range(one)?, self.object_range(other)?]).await?;
+            self.fetch_ranges(&[self.object_range(one)?, self.object_range(other)?]).await?;
         let mut bytes = bytes.into_iter();
         Ok((bytes.next().unwrap_or_default(), bytes.next().unwrap_or_default()))
     }
 
     /// Reads ranges of the object.
-    async fn fetch_places(&self, places: &[Range<u64>]) -> Result<Vec<Bytes>, QueryError> {
-        for read in self.reader.bucket.reads_for(places) {
+    async fn fetch_ranges(&self, object_ranges: &[Range<u64>]) -> Result<Vec<Bytes>, QueryError> {
+        for read in self.reader.bucket.reads_for(object_ranges) {
             self.reads.fetch_add(1, Ordering::Relaxed);
             self.read_bytes.fetch_add(read.end - read.start, Ordering::Relaxed);
         }
-        let fetched = self.reader.bucket.get_ranges(&self.block.object, places).await;
+        let fetched = self.reader.bucket.get_ranges(&self.block.object, object_ranges).await;
         fetched.map_err(|error| QueryError::Storage {
             source_name: Arc::clone(&self.info.name),
             error: Arc::new(error),

@@ -54,7 +54,7 @@ impl RowIndex for BlockSearcher {
         Box::new(self)
     }
 
-    /// A block contains every span once, in the order of the model.
+    /// A block contains every span once, in canonical order.
     fn trace_rows(&self, ordinal: u32) -> Option<Box<dyn TraceRows + '_>> {
         let rows = self.traces().get(ordinal)?.rows();
         Some(Box::new(BlockTrace { index: self, rows }))
@@ -92,16 +92,16 @@ impl TraceRows for BlockTrace<'_> {
         self.rows.end.saturating_sub(self.rows.start)
     }
 
-    fn row(&self, place: u32) -> u32 {
-        self.rows.start.saturating_add(place)
+    fn row(&self, position: u32) -> u32 {
+        self.rows.start.saturating_add(position)
     }
 
-    fn places(&self, rows: &FilterRows) -> Vec<u32> {
+    fn matching_positions(&self, rows: &FilterRows) -> Vec<u32> {
         rows.range(self.rows.clone()).map(|row| row - self.rows.start).collect()
     }
 
-    fn parent(&self, place: u32) -> SpanParent {
-        match BlockSearcher::columns(self.index).parent(self.row(place)) {
+    fn parent(&self, position: u32) -> SpanParent {
+        match BlockSearcher::columns(self.index).parent(self.row(position)) {
             Some(clew_block::ParentLocation::Root) => SpanParent::Root,
             // A damaged column must not lead to rows of another trace.
             Some(clew_block::ParentLocation::Row(row)) if self.rows.contains(&row) => {
@@ -111,11 +111,11 @@ impl TraceRows for BlockTrace<'_> {
         }
     }
 
-    fn span_id(&self, place: u32) -> Option<[u8; 8]> {
-        BlockSearcher::columns(self.index).span_id(self.row(place))
+    fn span_id(&self, position: u32) -> Option<[u8; 8]> {
+        BlockSearcher::columns(self.index).span_id(self.row(position))
     }
 
-    fn absent_parent(&self, place: u32) -> Option<[u8; 8]> {
-        BlockSearcher::columns(self.index).absent_parent(self.row(place))
+    fn absent_parent(&self, position: u32) -> Option<[u8; 8]> {
+        BlockSearcher::columns(self.index).absent_parent(self.row(position))
     }
 }

@@ -1,7 +1,7 @@
 //! Creates the entries of a search response from the index of a block. The trace table describes
 //! the trace, and the columns and the dictionary describe its spans. Pages are read only for values
-//! of shown spans that the index does not have. Pieces of split traces are created the same way,
-//! but never read pages.
+//! of shown spans that the index does not have. Partial matches of split traces are created the
+//! same way, but never read pages.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -19,9 +19,10 @@ use clew_traceql::FieldRef;
 use clew_traceql::plan::{AttributeScope, Intrinsic, ScopedField};
 use clew_traceql::value::Static;
 
-use super::pages::{DecodedPages, decode_groups};
+use super::pages::{DecodedPages, group_for_decoding};
 use super::reader::BlockSource;
-use super::verified::{VerifiedIndex, VerifiedRows};
+use super::verified::VerifiedIndex;
+use super::verified_rows::VerifiedRows;
 use crate::QueryError;
 use crate::eval::trace_view::{
     TraceView, any_value_message, kind_from_code, span_values, status_from_code,
@@ -34,13 +35,13 @@ use crate::select::{PartialMatchDraft, PartialMatchDrafts, build_drafts};
 use crate::source::PartialMatches;
 use crate::split::partial_match::attach_summary;
 
-/// What the values of shown spans come from.
+/// The inputs from which the values of shown spans are looked up.
 #[derive(Clone, Copy)]
 struct ShownValueSource<'a> {
     block: &'a Block,
     index: &'a BlockSearcher,
     plan: &'a SearchPlan,
-    /// Rare texts of the query, which the index does not have.
+    /// Rare strings of the query, which the index does not have.
     texts: &'a [VerifiedRows],
 }
 
@@ -50,13 +51,13 @@ struct MatchedTraceRows {
     matched: u32,
     /// The range of its shown rows in the list of all shown rows.
     shown: Range<usize>,
-    /// How many traces this one stands for.
+    /// The sample weight of the trace.
     weight: u64,
 }
 
 /// Entries with the values that the index has.
 struct IndexedResults {
-    outlines: Vec<MatchedTraceRows>,
+    traces: Vec<MatchedTraceRows>,
     /// The rows to show, in ascending order.
     rows: Vec<u32>,
     /// The spans to show, in the order of their rows.
@@ -66,7 +67,7 @@ struct IndexedResults {
 }
 
 impl BlockSource {
-    pub(super) async fn describe_traces(
+    pub(super) async fn read_search_results(
         &self,
         plan: &SearchPlan,
         matches: &Arc<RowSet>,
@@ -78,39 +79,39 @@ impl BlockSource {
             let (block, plan) = (Arc::clone(&block), plan.clone());
             let (matches, ordinals) = (Arc::clone(matches), ordinals.to_vec());
             move |index: &BlockSearcher| {
-                let described = describe(
+                let results = build_results(
                     ShownValueSource { block: &block, index, plan: &plan, texts: &texts },
                     &matches,
                     ordinals.clone(),
                 )?;
-                Ok(if described.unknown.is_empty() && !index.is_missing_parts() {
-                    Ok(described.into_entries(index))
+                Ok(if results.unknown.is_empty() && !index.is_missing_parts() {
+                    Ok(results.into_entries(index))
                 } else {
-                    Err(described)
+                    Err(results)
                 })
             }
         };
-        let mut described = match self.look_up(&index, work).await? {
+        let mut results = match self.look_up(&index, work).await? {
             Ok(entries) => return Ok(entries),
-            Err(described) => described,
+            Err(results) => results,
         };
         let page_of = |row| block.pages().page_of_row(row);
-        let wanted: BTreeSet<usize> = described.unknown.iter().filter_map(page_of).collect();
-        for group in decode_groups(&wanted) {
+        let wanted: BTreeSet<usize> = results.unknown.iter().filter_map(page_of).collect();
+        for group in group_for_decoding(&wanted) {
             let _room = self.reserve_for_pages(&block, &group).await?;
             let pages = self.pages(&block, group).await?;
             let (block, plan) = (Arc::clone(&block), plan.clone());
             let read = move || {
-                described.read_spans(&block, &pages, &plan)?;
-                Ok(described)
+                results.read_spans(&block, &pages, &plan)?;
+                Ok(results)
             };
-            described = self.compute(read).await?;
+            results = self.compute(read).await?;
         }
-        // The traces were looked at before, so the parts that this needs are loaded.
-        self.compute(move || Ok(described.into_entries(&index.search))).await
+        // These traces were accessed above, so the index parts that this needs are loaded.
+        self.compute(move || Ok(results.into_entries(&index.search))).await
     }
 
-    pub(super) async fn partial_matches(
+    pub(super) async fn read_partial_matches(
         &self,
         plan: &SearchPlan,
         ids: &[TraceId],
@@ -125,23 +126,24 @@ impl BlockSource {
         let verified = self.verify_texts(&index, plan.selection()).await?;
         let (deleted, plan) = (Arc::clone(&self.block.deleted), plan.clone());
         let work = move |index: &BlockSearcher| {
-            let cut = build_drafts(&VerifiedIndex::new(index, &verified, &deleted), &plan, &ids)?;
+            let drafts =
+                build_drafts(&VerifiedIndex::new(index, &verified, &deleted), &plan, &ids)?;
             build_partial_matches(
                 ShownValueSource { block: &block, index, plan: &plan, texts: &verified.texts },
-                cut,
+                drafts,
             )
         };
         self.look_up(&index, work).await
     }
 }
 
-fn describe(
-    showing @ ShownValueSource { index, plan, .. }: ShownValueSource<'_>,
+fn build_results(
+    source @ ShownValueSource { index, plan, .. }: ShownValueSource<'_>,
     matches: &RowSet,
     mut ordinals: Vec<u32>,
 ) -> Result<IndexedResults, BlockError> {
     ordinals.sort_unstable();
-    let mut outlines = Vec::with_capacity(ordinals.len());
+    let mut traces = Vec::with_capacity(ordinals.len());
     let mut rows: Vec<u32> = Vec::new();
     for ordinal in ordinals {
         let Some(trace) = index.traces().get(ordinal) else { continue };
@@ -156,19 +158,18 @@ fn describe(
             }
         }
         let weight = index.traces().weight(ordinal);
-        outlines.push(MatchedTraceRows { ordinal, matched, shown: first..rows.len(), weight });
+        traces.push(MatchedTraceRows { ordinal, matched, shown: first..rows.len(), weight });
     }
-    let ordinals = outlines.iter().map(|outline| outline.ordinal);
-    let of_senders = sender_weights(index, plan, ordinals)?;
-    for (outline, weight) in outlines.iter_mut().zip(of_senders) {
-        outline.weight = outline.weight.saturating_mul(weight);
+    let ordinals = traces.iter().map(|matched_trace| matched_trace.ordinal);
+    let sampling_weights = sender_weights(index, plan, ordinals)?;
+    for (matched_trace, weight) in traces.iter_mut().zip(sampling_weights) {
+        matched_trace.weight = matched_trace.weight.saturating_mul(weight);
     }
-    let (spans, unknown) = shown_rows(showing, &rows)?;
-    Ok(IndexedResults { outlines, rows, spans, unknown })
+    let (spans, unknown) = shown_rows(source, &rows)?;
+    Ok(IndexedResults { traces, rows, spans, unknown })
 }
 
-/// How many traces each of these stands for that were never sent; nothing if each stands for
-/// itself.
+/// The weight of each trace from sampling by its sender. Empty if all are 1.
 fn sender_weights(
     index: &BlockSearcher,
     plan: &SearchPlan,
@@ -182,7 +183,7 @@ fn sender_weights(
 /// Builds the spans of some rows, which are in ascending order, and returns the rows that have to
 /// be read from pages.
 fn shown_rows(
-    showing @ ShownValueSource { index, plan, .. }: ShownValueSource<'_>,
+    source @ ShownValueSource { index, plan, .. }: ShownValueSource<'_>,
     rows: &[u32],
 ) -> Result<(Vec<Option<Span>>, RowSet), BlockError> {
     index.columns().require(rows);
@@ -191,51 +192,54 @@ fn shown_rows(
     let mut values: Vec<ShownFieldValues> = plan
         .shown()
         .iter()
-        .map(|shown| ShownFieldValues::look_up_field(shown, showing, rows, &set, &mut unknown))
+        .map(|shown| ShownFieldValues::look_up_field(shown, source, rows, &set, &mut unknown))
         .collect::<Result<_, _>>()?;
     if index.is_missing_parts() {
         return Ok((Vec::new(), RowSet::new()));
     }
     let mut spans: Vec<Option<Span>> = Vec::with_capacity(rows.len());
     for (at, row) in rows.iter().enumerate() {
-        let known = unknown.is_empty() || !unknown.contains(*row);
-        spans.push(known.then(|| shown_row(index, plan.shown(), &mut values, at, *row)));
+        let existing = unknown.is_empty() || !unknown.contains(*row);
+        spans.push(existing.then(|| shown_row(index, plan.shown(), &mut values, at, *row)));
     }
     Ok((spans, unknown))
 }
 
-/// Creates pieces of split traces, with the block's summary of each trace and the spans that may be
-/// shown.
+/// Creates partial matches of split traces, with the block's summary of each trace and the spans
+/// that may be shown.
 fn build_partial_matches(
-    showing @ ShownValueSource { index, plan, .. }: ShownValueSource<'_>,
-    mut cut: PartialMatchDrafts,
+    source @ ShownValueSource { index, plan, .. }: ShownValueSource<'_>,
+    mut drafts: PartialMatchDrafts,
 ) -> Result<PartialMatches, BlockError> {
     // Rows are in the order of their traces' ordinals.
-    cut.pieces.sort_unstable_by_key(|piece| piece.ordinal);
+    drafts.pieces.sort_unstable_by_key(|piece| piece.ordinal);
     let rows: Vec<u32> =
-        cut.pieces.iter().flat_map(|piece| piece.shown.iter().map(|(_, row)| *row)).collect();
-    let (spans, _) = shown_rows(showing, &rows)?;
+        drafts.pieces.iter().flat_map(|piece| piece.shown.iter().map(|(_, row)| *row)).collect();
+    let (spans, _) = shown_rows(source, &rows)?;
     let mut spans = spans.into_iter();
-    let of_senders = sender_weights(index, plan, cut.pieces.iter().map(|piece| piece.ordinal))?;
-    let mut of_senders = of_senders.into_iter().chain(std::iter::repeat(1));
-    let mut told =
-        PartialMatches { pieces: Vec::with_capacity(cut.pieces.len()), unjudged: cut.unjudged };
-    for PartialMatchDraft { ordinal, mut piece, shown } in cut.pieces {
+    let sampling_weights =
+        sender_weights(index, plan, drafts.pieces.iter().map(|piece| piece.ordinal))?;
+    let mut sampling_weights = sampling_weights.into_iter().chain(std::iter::repeat(1));
+    let mut matches = PartialMatches {
+        pieces: Vec::with_capacity(drafts.pieces.len()),
+        unjudged: drafts.unjudged,
+    };
+    for PartialMatchDraft { ordinal, mut piece, shown } in drafts.pieces {
         let of_piece = spans.by_ref().take(shown.len());
-        // Spans that would have to be read are left out. If one has to be shown, the trace is
-        // gathered instead.
+        // Spans that would need a page read are left out. If one has to be shown, the trace is
+        // fetched instead.
         let shown = shown
             .iter()
             .zip(of_piece)
             .filter_map(|((place, _), span)| Some(ShownSpan { place: *place, span: Some(span?) }));
         piece.shown = shown.collect();
-        let of_senders = of_senders.next().unwrap_or(1);
+        let sampling_weights = sampling_weights.next().unwrap_or(1);
         let Some(trace) = index.traces().get(ordinal) else { continue };
         attach_summary(&mut piece, &trace.summary());
-        (piece.weight, piece.sender_weight) = (index.traces().weight(ordinal), of_senders);
-        told.pieces.push(piece);
+        (piece.weight, piece.sender_weight) = (index.traces().weight(ordinal), sampling_weights);
+        matches.pieces.push(piece);
     }
-    Ok(told)
+    Ok(matches)
 }
 
 /// The values that rows show for one field, in the order of the rows.
@@ -251,7 +255,7 @@ impl ShownFieldValues {
     /// not in the index are added to `unknown`.
     fn look_up_field(
         shown: &ProjectedField,
-        showing @ ShownValueSource { block, index, .. }: ShownValueSource<'_>,
+        source @ ShownValueSource { block, index, .. }: ShownValueSource<'_>,
         rows: &[u32],
         set: &RowSet,
         unknown: &mut RowSet,
@@ -272,15 +276,13 @@ impl ShownFieldValues {
                 return Ok(ShownFieldValues::Nothing);
             }
             FieldRef::Intrinsic { intrinsic, .. } => {
-                return ShownFieldValues::look_up_intrinsic(
-                    *intrinsic, showing, rows, set, unknown,
-                );
+                return ShownFieldValues::look_up_intrinsic(*intrinsic, source, rows, set, unknown);
             }
         };
         let mut values = vec![None; rows.len()];
         if on_span {
             let field = ScopedField::Attribute(AttributeScope::Span, Arc::from(&**name));
-            look_up(showing, &field, rows, set, &mut values, unknown)?;
+            look_up(source, &field, rows, set, &mut values, unknown)?;
         }
         if on_resource && !index.is_missing_parts() {
             add_resource_values(block, index, name, rows, &mut values);
@@ -290,7 +292,7 @@ impl ShownFieldValues {
 
     fn look_up_intrinsic(
         intrinsic: Intrinsic,
-        showing: ShownValueSource<'_>,
+        source: ShownValueSource<'_>,
         rows: &[u32],
         set: &RowSet,
         unknown: &mut RowSet,
@@ -305,11 +307,11 @@ impl ShownFieldValues {
             Intrinsic::Name => {
                 let mut names = vec![None; rows.len()];
                 let field = ScopedField::Intrinsic(Intrinsic::Name);
-                look_up(showing, &field, rows, set, &mut names, unknown)?;
+                look_up(source, &field, rows, set, &mut names, unknown)?;
                 Ok(ShownFieldValues::Names(names))
             }
             Intrinsic::Status | Intrinsic::Kind => {
-                let columns = showing.index.columns();
+                let columns = source.index.columns();
                 let word = |row: &u32| -> Option<AnyValue> {
                     Some(to_any_value(&match intrinsic {
                         Intrinsic::Kind => Static::Kind(kind_from_code(columns.kind(*row)?.into())),
@@ -336,17 +338,17 @@ fn look_up(
     unknown: &mut RowSet,
 ) -> Result<(), BlockError> {
     let (mut rest, mut zeros) = (set.clone(), RowSet::new());
-    let is_of_field = |known: &&VerifiedRows| matches!(field, ScopedField::Attribute(_, name) if *name == known.name);
-    for known in texts.iter().filter(is_of_field) {
-        for at in known.rows.iter().filter_map(|row| rows.binary_search(row).ok()) {
-            values[at] = Some(to_any_value(&Static::String(Arc::clone(&known.text))));
+    let is_of_field = |existing: &&VerifiedRows| matches!(field, ScopedField::Attribute(_, name) if *name == existing.name);
+    for existing in texts.iter().filter(is_of_field) {
+        for at in existing.rows.iter().filter_map(|row| rows.binary_search(row).ok()) {
+            values[at] = Some(to_any_value(&Static::String(Arc::clone(&existing.text))));
         }
-        rest.subtract(&RowSet::from_ascending(&known.rows));
+        rest.subtract(&RowSet::from_ascending(&existing.rows));
     }
     if rest.is_empty() {
         return Ok(());
     }
-    let others = index.row_values(field, &rest, plan.test_on(field), &mut |row, value| {
+    let others = index.row_values(field, &rest, plan.predicate_for(field), &mut |row, value| {
         // The index does not distinguish between 0 and -0.
         if matches!(value, Static::Float(0.0)) {
             zeros.insert(row);
@@ -367,10 +369,10 @@ fn add_resource_values(
     rows: &[u32],
     values: &mut [Option<AnyValue>],
 ) {
-    let mut known: BTreeMap<u32, Option<AnyValue>> = BTreeMap::new();
+    let mut existing: BTreeMap<u32, Option<AnyValue>> = BTreeMap::new();
     for (row, value) in rows.iter().zip(values).filter(|(_, value)| value.is_none()) {
         let Some(ordinal) = index.columns().resource(*row) else { continue };
-        let of_resource = known.entry(ordinal).or_insert_with(|| {
+        let of_resource = existing.entry(ordinal).or_insert_with(|| {
             let resource = block.records().resources.get(ordinal as usize)?;
             let mut pairs = resource_attributes(&resource.bytes).map_while(Result::ok);
             let message = any_value_message(&pairs.find(|pair| pair.key == name)?.value).ok()?;
@@ -433,14 +435,14 @@ impl IndexedResults {
     }
 
     fn into_entries(mut self, index: &BlockSearcher) -> Vec<FoundTrace> {
-        let mut entries = Vec::with_capacity(self.outlines.len());
-        for outline in &self.outlines {
-            let Some(trace) = index.traces().get(outline.ordinal) else { continue };
-            let shown = self.spans.get_mut(outline.shown.clone()).unwrap_or_default();
+        let mut entries = Vec::with_capacity(self.traces.len());
+        for matched_trace in &self.traces {
+            let Some(trace) = index.traces().get(matched_trace.ordinal) else { continue };
+            let shown = self.spans.get_mut(matched_trace.shown.clone()).unwrap_or_default();
             let spans = shown.iter_mut().filter_map(Option::take).collect();
-            let set = SpanSet { spans, matched: outline.matched, attributes: Vec::new() };
+            let set = SpanSet { spans, matched: matched_trace.matched, attributes: Vec::new() };
             let mut entry = found_trace(&trace.summary(), vec![set]);
-            multiply_weight(&mut entry, outline.weight);
+            multiply_weight(&mut entry, matched_trace.weight);
             entries.push(entry);
         }
         entries

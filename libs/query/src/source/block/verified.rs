@@ -1,5 +1,5 @@
-//! Makes lookups of rare texts exact. For these, the index of a block only knows the pages that may
-//! contain them, so the pages are read. The result is cached, because several steps of a search
+//! Makes lookups of rare strings exact. For these, the index of a block only knows the pages that
+//! may contain them, so the pages are read. The result is cached, because several steps of a search
 //! need it, and it is much smaller than the pages.
 
 use std::collections::BTreeSet;
@@ -17,18 +17,19 @@ use rustc_hash::FxBuildHasher;
 use super::cache::{BlockCacheEntry, CachedPart, CachedPartKind};
 use super::index::BorrowedIndex;
 use super::reader::BlockSource;
+use super::verified_rows::VerifiedRows;
 use crate::QueryError;
 use crate::select::candidates::{CandidateTrace, TraceSelection};
 use crate::select::{RowIndex, TraceRows};
 
-/// Maximum number of pages that are read for one selection. If there are more, traces are judged
+/// Maximum number of pages that are read for one selection. If there are more, traces are evaluated
 /// one by one.
 const PAGES_MAX: usize = 32;
 
 /// Maximum number of lookups that one operation remembers.
 const VALUES_MAX: usize = 16;
 
-/// An index that finds the rows of some rare texts exactly.
+/// An index that finds the rows of some rare strings exactly.
 pub(super) struct VerifiedIndex<'a> {
     index: &'a BlockSearcher,
     known: &'a VerifiedRowsCache,
@@ -36,20 +37,12 @@ pub(super) struct VerifiedIndex<'a> {
     deleted: &'a [TraceId],
 }
 
-/// The rows with a certain text.
-#[derive(Debug, Clone)]
-pub(super) struct VerifiedRows {
-    pub(super) name: Arc<str>,
-    pub(super) text: Arc<str>,
-    pub(super) rows: Vec<u32>,
-}
-
-/// What one operation has found out about the rows of a block.
+/// The lookups that one operation has verified or repeated in a block.
 #[derive(Default)]
 pub(super) struct VerifiedRowsCache {
     pub(super) texts: Vec<VerifiedRows>,
-    /// Lookups of single values. Work that lacked a part of the index starts again, and need not
-    /// repeat them.
+    /// Lookups of single values. Work that lacked a part of the index is restarted, and reuses
+    /// them.
     values: Mutex<Vec<(ScopedField, LabelValue, LookupResult)>>,
 }
 
@@ -57,29 +50,30 @@ pub(super) struct VerifiedRowsCache {
 type TextsToVerify = Vec<(VerifiedRows, Vec<usize>)>;
 
 impl BlockSource {
-    /// Finds the rows of the rare texts in a selection, by reading the pages that may contain them.
+    /// Finds the rows of the rare strings in a selection, by reading the pages that may contain
+    /// them.
     pub(super) async fn verify_texts(
         &self,
         index: &BorrowedIndex,
         selection: &TraceSelection,
     ) -> Result<VerifiedRowsCache, QueryError> {
-        let mut wanted = loop {
-            let wanted = wanted_texts(&index.search, selection);
+        let mut to_verify = loop {
+            let to_verify = texts_to_verify(&index.search, selection);
             let absent = index.search.take_absent();
             if absent.is_empty() {
-                break wanted;
+                break to_verify;
             }
             self.load_parts(index, absent).await?;
         };
         let mut known = VerifiedRowsCache::default();
-        wanted.retain(|(text, _)| match self.cached(text.part()) {
+        to_verify.retain(|(text, _)| match self.cached(text.part()) {
             Some(CachedPart::Text(cached)) if cached.is_for(&text.name, &text.text) => {
                 known.texts.push(cached);
                 false
             }
             _ => true,
         });
-        for text in self.read_texts(wanted).await? {
+        for text in self.read_texts(to_verify).await? {
             let bytes = text.name.len() + text.text.len() + size_of_val(&*text.rows);
             self.cache_part(
                 text.part(),
@@ -90,9 +84,9 @@ impl BlockSource {
         Ok(known)
     }
 
-    async fn read_texts(&self, wanted: TextsToVerify) -> Result<Vec<VerifiedRows>, QueryError> {
+    async fn read_texts(&self, to_verify: TextsToVerify) -> Result<Vec<VerifiedRows>, QueryError> {
         let numbers: BTreeSet<usize> =
-            wanted.iter().flat_map(|(_, pages)| pages).copied().collect();
+            to_verify.iter().flat_map(|(_, pages)| pages).copied().collect();
         if numbers.is_empty() || numbers.len() > PAGES_MAX {
             return Ok(Vec::new());
         }
@@ -100,7 +94,7 @@ impl BlockSource {
         let _room = self.reserve_for_pages(&block, &numbers).await?;
         let pages = self.pages(&block, numbers).await?;
         let verify = move || {
-            let verified = wanted.into_iter().map(|(mut verified, mut numbers)| {
+            let verified = to_verify.into_iter().map(|(mut verified, mut numbers)| {
                 numbers.sort_unstable();
                 for page in numbers.iter().filter_map(|number| pages.get(number)) {
                     let (name, text) = (&verified.name, &verified.text);
@@ -115,22 +109,22 @@ impl BlockSource {
     }
 }
 
-fn wanted_texts(index: &BlockSearcher, selection: &TraceSelection) -> TextsToVerify {
-    let mut wanted = TextsToVerify::new();
+fn texts_to_verify(index: &BlockSearcher, selection: &TraceSelection) -> TextsToVerify {
+    let mut to_verify = TextsToVerify::new();
     let filters = selection.pipeline.iter().flat_map(|pipeline| pipeline.filters());
     let of_filters = filters.map(|leaf| &leaf.prefilter);
     for condition in selection.conditions.iter().chain([&selection.fragment]).chain(of_filters) {
         visit_conditions(condition, &mut |condition| {
             let Some((name, text)) = attribute_and_text(condition) else { return };
             let pages = index.pages_to_verify(condition);
-            let is_known = wanted.iter().any(|(known, _)| known.is_for(name, text));
-            if !pages.is_empty() && !is_known {
+            let is_duplicate = to_verify.iter().any(|(known, _)| known.is_for(name, text));
+            if !pages.is_empty() && !is_duplicate {
                 let (name, text) = (Arc::clone(name), Arc::clone(text));
-                wanted.push((VerifiedRows { name, text, rows: Vec::new() }, pages));
+                to_verify.push((VerifiedRows { name, text, rows: Vec::new() }, pages));
             }
         });
     }
-    wanted
+    to_verify
 }
 
 impl<'a> VerifiedIndex<'a> {

@@ -24,50 +24,49 @@ use crate::split::partial_match::attach_summary;
 #[derive(Default)]
 pub(super) struct HeadResults {
     pub(super) entries: Vec<FoundTrace>,
-    pub(super) versions: Vec<u32>,
+    pub(super) with_duplicates: Vec<u32>,
 }
 
 /// Describes traces of a table up to some row.
-pub(super) fn describe(
+pub(super) fn build_results(
     table: &SpanTable,
     rows_max: u32,
     plan: &SearchPlan,
     matches: &RowSet,
     ordinals: &[u32],
 ) -> Result<HeadResults, BlockError> {
-    let mut described = HeadResults::default();
+    let mut results = HeadResults::default();
     let mut of_entries = Vec::new();
-    let mut tally = TraceSummaryBuilder::new(table);
+    let mut builder = TraceSummaryBuilder::new(table);
     for &ordinal in ordinals {
         let Some(id) = table.trace_id(ordinal) else { continue };
-        tally.count(ordinal, rows_max, matches);
-        if tally.has_versions() {
-            described.versions.push(ordinal);
+        builder.count(ordinal, rows_max, matches);
+        if builder.has_duplicate_spans() {
+            results.with_duplicates.push(ordinal);
             continue;
         }
-        if !plan.admits_duration(tally.period.nanos()) {
+        if !plan.admits_duration(builder.period.nanos()) {
             continue;
         }
-        let summary = tally.summary(id);
+        let summary = builder.summary(id);
         let mut set = SpanSet {
-            matched: u32::try_from(tally.matched.len()).unwrap_or(u32::MAX),
+            matched: u32::try_from(builder.matched.len()).unwrap_or(u32::MAX),
             ..SpanSet::default()
         };
-        for row in tally.first_matches(plan.spans_per_spanset()) {
+        for row in builder.first_matches(plan.spans_per_spanset()) {
             set.spans.extend(shown_row(table, row, plan)?);
         }
-        described.entries.push(found_trace(&summary, vec![set]));
+        results.entries.push(found_trace(&summary, vec![set]));
         of_entries.push(ordinal);
     }
     let weights = sender_weights(table, rows_max, plan, &of_entries)?;
-    for (entry, weight) in described.entries.iter_mut().zip(weights) {
+    for (entry, weight) in results.entries.iter_mut().zip(weights) {
         multiply_weight(entry, weight);
     }
-    Ok(described)
+    Ok(results)
 }
 
-/// How many traces each of these stands for that were never sent; nothing if each stands for
-/// itself.
+/// The weight of each trace from sampling by its sender. Empty if all are 1.
 fn sender_weights(
     table: &SpanTable,
     rows_max: u32,
@@ -78,26 +77,26 @@ fn sender_weights(
     plan.weight_source().trace_weights(&table.columns(rows_max), ordinals.iter().map(rows))
 }
 
-/// Creates pieces of split traces, with the table's summary of each trace and the spans that may be
-/// shown.
+/// Creates partial matches of split traces, with the table's summary of each trace and the spans
+/// that may be shown.
 pub(super) fn build_partial_matches(
     table: &SpanTable,
     rows_max: u32,
     plan: &SearchPlan,
-    cut: Vec<PartialMatchDraft>,
+    drafts: Vec<PartialMatchDraft>,
 ) -> Result<Vec<Piece>, BlockError> {
-    let mut tally = TraceSummaryBuilder::new(table);
-    let mut pieces = Vec::with_capacity(cut.len());
-    let ordinals: Vec<u32> = cut.iter().map(|piece| piece.ordinal).collect();
+    let mut builder = TraceSummaryBuilder::new(table);
+    let mut pieces = Vec::with_capacity(drafts.len());
+    let ordinals: Vec<u32> = drafts.iter().map(|piece| piece.ordinal).collect();
     let weights = sender_weights(table, rows_max, plan, &ordinals)?;
     let mut weights = weights.into_iter().chain(std::iter::repeat(1));
-    for PartialMatchDraft { ordinal, mut piece, shown: places } in cut {
+    for PartialMatchDraft { ordinal, mut piece, shown: shown_rows } in drafts {
         let weight = weights.next().unwrap_or(1);
         let Some(id) = table.trace_id(ordinal) else { continue };
-        tally.count(ordinal, rows_max, &RowSet::new());
-        attach_summary(&mut piece, &tally.summary(id));
+        builder.count(ordinal, rows_max, &RowSet::new());
+        attach_summary(&mut piece, &builder.summary(id));
         piece.sender_weight = weight;
-        for (place, row) in places {
+        for (place, row) in shown_rows {
             piece.shown.push(Shown { place, span: shown_row(table, row, plan)? });
         }
         pieces.push(piece);
@@ -105,10 +104,10 @@ pub(super) fn build_partial_matches(
     Ok(pieces)
 }
 
-/// The order of a trace's spans in the model: start, span ID, kind.
+/// The canonical order of a trace's spans: start, span ID, kind.
 type SpanOrder = (u64, [u8; 8], i32);
 
-/// Adds up the rows of one trace. The lists are reused for the next trace.
+/// Summarizes the rows of one trace. Its buffers are reused for the next trace.
 struct TraceSummaryBuilder<'a> {
     table: &'a SpanTable,
     services: ServiceInterner,
@@ -150,11 +149,13 @@ impl<'a> TraceSummaryBuilder<'a> {
     fn count(&mut self, ordinal: u32, rows_max: u32, matches: &RowSet) {
         self.clear();
         for row in self.table.rows_of_trace(ordinal, rows_max) {
-            let Some(facts) = self.table.row_summary(row) else { continue };
-            self.period = self.period.covering(TimeInterval { start: facts.start, end: facts.end });
-            self.ids.push((u64::from_be_bytes(facts.span_id), facts.kind));
-            let order = (facts.start, facts.span_id, facts.kind);
-            if facts.is_root
+            let Some(row_summary) = self.table.row_summary(row) else { continue };
+            self.period = self
+                .period
+                .covering(TimeInterval { start: row_summary.start, end: row_summary.end });
+            self.ids.push((u64::from_be_bytes(row_summary.span_id), row_summary.kind));
+            let order = (row_summary.start, row_summary.span_id, row_summary.kind);
+            if row_summary.is_root
                 && let Some(rank) = self.table.root_rank(row)
                 && self.root.is_none_or(|(best, _)| rank < best)
             {
@@ -163,12 +164,12 @@ impl<'a> TraceSummaryBuilder<'a> {
             if matches.contains(row) {
                 self.matched.push((order, row));
             }
-            self.count_service(&facts);
+            self.count_service(&row_summary);
         }
     }
 
-    fn count_service(&mut self, facts: &RowSummary) {
-        let service = self.services.for_resource(self.table, facts.resource);
+    fn count_service(&mut self, row_summary: &RowSummary) {
+        let service = self.services.for_resource(self.table, row_summary.resource);
         let at = service as usize;
         if at >= self.counts.len() {
             self.counts.resize(at + 1, (0, 0));
@@ -178,11 +179,11 @@ impl<'a> TraceSummaryBuilder<'a> {
             self.counted.push(service);
         }
         *spans = spans.saturating_add(1);
-        *errors = errors.saturating_add(u32::from(facts.status == status::ERROR));
+        *errors = errors.saturating_add(u32::from(row_summary.status == status::ERROR));
     }
 
     /// Whether there are several versions of a span.
-    fn has_versions(&mut self) -> bool {
+    fn has_duplicate_spans(&mut self) -> bool {
         self.ids.sort_unstable();
         self.ids.windows(2).any(|pair| pair[0] == pair[1])
     }

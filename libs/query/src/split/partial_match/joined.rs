@@ -1,4 +1,4 @@
-//! Combines the pieces of a trace into the spans of a pipeline.
+//! Combines the partial matches of a trace into the spans of a pipeline.
 
 use std::cell::OnceCell;
 
@@ -12,17 +12,18 @@ use crate::eval::pipeline::TraceSpans;
 use crate::eval::structure::{SpanParent, TraceStructure};
 use crate::plan::SearchPlan;
 
-/// The code of a parent that is not in the piece. Greater codes are positions in the piece.
+/// The code of a parent that is not in the partial match. Greater codes are positions in the
+/// partial match.
 const ABSENT: u32 = 1;
 
-/// The spans of all pieces, in the order of the model.
+/// The spans of all partial matches, in canonical order.
 pub(super) struct JoinedTrace {
     spans: Vec<JoinedSpan>,
     /// For each filter, the spans that pass in ascending order, or `None` if all do.
     passing: Vec<Option<Vec<u32>>>,
     /// The period of the trace.
     period: TimeInterval,
-    /// All are missing if the search does not need the relations between spans.
+    /// All are [`SpanParent::Missing`] if the search is not structural.
     parents: Vec<SpanParent>,
     structure: OnceCell<TraceStructure>,
 }
@@ -32,19 +33,19 @@ struct JoinedSpan {
     start: u64,
     id: [u8; 8],
     piece: usize,
-    place: u32,
+    position: u32,
     duration: u64,
 }
 
 impl JoinedSpan {
-    /// The period of the span. Unknown if no span of its piece has a time.
+    /// The period of the span. Unknown if no span of its partial match has a time.
     fn period(&self) -> TimeInterval {
         TimeInterval { start: self.start, end: self.start.saturating_add(self.duration) }
     }
 }
 
 impl JoinedTrace {
-    /// `None` if the pieces are not sufficient or malformed.
+    /// `None` if the partial matches are not sufficient or malformed.
     pub(super) fn from_pieces(pieces: &[Piece], plan: &SearchPlan) -> Option<JoinedTrace> {
         let mut spans: Vec<JoinedSpan> = Vec::new();
         for (at, piece) in pieces.iter().enumerate() {
@@ -57,27 +58,28 @@ impl JoinedTrace {
                 return None;
             }
             let values = ids.iter().zip(&piece.starts).zip(&piece.durations);
-            spans.extend((0..).zip(values).map(|(place, ((id, start), duration))| JoinedSpan {
+            spans.extend((0..).zip(values).map(|(position, ((id, start), duration))| JoinedSpan {
                 start: *start,
                 id: *id,
                 piece: at,
-                place,
+                position,
                 duration: *duration,
             }));
         }
         let periods = spans.iter().map(JoinedSpan::period);
         let period = periods.fold(TimeInterval::default(), TimeInterval::covering);
         // The sort is stable: it keeps the order of two spans with the same ID, which are from the
-        // same piece.
+        // same partial match.
         spans.sort_by_key(|span| (span.period().within(period).start, span.id));
-        let places = JoinedPositions::from_spans(&spans, pieces);
+        let positions = JoinedPositions::from_spans(&spans, pieces);
         let ids = SpanIdIndex::from_spans(&spans)?;
         let parents = if plan.is_structural() {
-            parents(&spans, pieces, &places, &ids)?
+            resolve_parents(&spans, pieces, &positions, &ids)?
         } else {
             vec![SpanParent::Missing; spans.len()]
         };
-        let passing = (0..plan.filter_count()).map(|filter| passing(pieces, filter, &places));
+        let passing =
+            (0..plan.filter_count()).map(|filter| join_filter_matches(pieces, filter, &positions));
         Some(JoinedTrace {
             passing: passing.collect::<Option<_>>()?,
             period,
@@ -95,13 +97,13 @@ impl JoinedTrace {
         self.period
     }
 
-    /// The piece that a span is from, and its position there.
+    /// The partial match that a span is from, and its position there.
     pub(super) fn origin(&self, span: u32) -> Option<(usize, u32)> {
-        self.spans.get(span as usize).map(|span| (span.piece, span.place))
+        self.spans.get(span as usize).map(|span| (span.piece, span.position))
     }
 
     /// The spans that pass a filter, in ascending order.
-    pub(super) fn passing_filter(&self, filter: usize) -> Vec<u32> {
+    pub(super) fn filter_matches(&self, filter: usize) -> Vec<u32> {
         match self.passing.get(filter) {
             None => Vec::new(),
             Some(None) => (0..self.len()).collect(),
@@ -110,21 +112,21 @@ impl JoinedTrace {
     }
 }
 
-/// The new position of each span of each piece.
+/// The new position of each span of each partial match.
 struct JoinedPositions(Vec<Vec<u32>>);
 
 impl JoinedPositions {
     fn from_spans(spans: &[JoinedSpan], pieces: &[Piece]) -> JoinedPositions {
-        let mut places: Vec<Vec<u32>> =
+        let mut positions: Vec<Vec<u32>> =
             pieces.iter().map(|piece| vec![0; piece.starts.len()]).collect();
         for (at, span) in (0..).zip(spans) {
-            places[span.piece][span.place as usize] = at;
+            positions[span.piece][span.position as usize] = at;
         }
-        JoinedPositions(places)
+        JoinedPositions(positions)
     }
 
-    fn get(&self, piece: usize, place: u32) -> Option<u32> {
-        self.0.get(piece)?.get(place as usize).copied()
+    fn get(&self, piece: usize, position: u32) -> Option<u32> {
+        self.0.get(piece)?.get(position as usize).copied()
     }
 }
 
@@ -133,15 +135,15 @@ struct SpanIdIndex(Vec<([u8; 8], u32)>);
 
 /// The result of looking up an ID.
 enum SpanIdMatch {
-    Nobody,
+    NotFound,
     One(u32),
-    /// Two spans of the same piece: both sides of a call.
+    /// Two spans of the same partial match: both sides of a call.
     Several,
 }
 
 impl SpanIdIndex {
-    /// `None` if two pieces contain the same ID: either two versions of one span, or the two sides
-    /// of a call.
+    /// `None` if two partial matches contain the same ID: either two versions of one span, or the
+    /// two sides of a call.
     fn from_spans(spans: &[JoinedSpan]) -> Option<SpanIdIndex> {
         let mut ids: Vec<([u8; 8], u32)> =
             (0..).zip(spans).map(|(at, span): (u32, _)| (span.id, at)).collect();
@@ -156,17 +158,17 @@ impl SpanIdIndex {
         let from = self.0.partition_point(|(other, _)| other < id);
         let mut found = self.0[from..].iter().take_while(|(other, _)| other == id);
         match (found.next(), found.next()) {
-            (None, _) => SpanIdMatch::Nobody,
+            (None, _) => SpanIdMatch::NotFound,
             (Some((_, at)), None) => SpanIdMatch::One(*at),
             (Some(_), Some(_)) => SpanIdMatch::Several,
         }
     }
 }
 
-fn parents(
+fn resolve_parents(
     spans: &[JoinedSpan],
     pieces: &[Piece],
-    places: &JoinedPositions,
+    positions: &JoinedPositions,
     ids: &SpanIdIndex,
 ) -> Option<Vec<SpanParent>> {
     let mut parents = vec![SpanParent::Missing; spans.len()];
@@ -175,14 +177,14 @@ fn parents(
             return None;
         }
         let mut absent = piece.absent_parents.as_chunks::<8>().0.iter();
-        for (place, coded) in (0..).zip(&piece.parents) {
-            let span = places.get(at, place)?;
+        for (position, coded) in (0..).zip(&piece.parents) {
+            let span = positions.get(at, position)?;
             parents[span as usize] = match coded.checked_sub(ABSENT) {
                 None => SpanParent::Root,
                 Some(0) => {
                     let id = absent.next()?;
                     match ids.find(id) {
-                        SpanIdMatch::Nobody => SpanParent::Missing,
+                        SpanIdMatch::NotFound => SpanParent::Missing,
                         // A span cannot be its own parent.
                         _ if *id == spans[span as usize].id => SpanParent::Missing,
                         SpanIdMatch::One(parent) => SpanParent::Span(parent),
@@ -190,7 +192,7 @@ fn parents(
                         SpanIdMatch::Several => return None,
                     }
                 }
-                Some(parent) => SpanParent::Span(places.get(at, parent - 1)?),
+                Some(parent) => SpanParent::Span(positions.get(at, parent - 1)?),
             };
         }
     }
@@ -198,8 +200,12 @@ fn parents(
 }
 
 /// The spans that pass a filter, in ascending order. The inner `None` stands for all spans, the
-/// outer one for malformed pieces.
-fn passing(pieces: &[Piece], filter: usize, places: &JoinedPositions) -> Option<Option<Vec<u32>>> {
+/// outer one for malformed partial matches.
+fn join_filter_matches(
+    pieces: &[Piece],
+    filter: usize,
+    positions: &JoinedPositions,
+) -> Option<Option<Vec<u32>>> {
     let of_pieces = pieces.iter().map(|piece| piece.passing.get(filter));
     let of_pieces: Vec<&Passing> = of_pieces.collect::<Option<_>>()?;
     if of_pieces.iter().all(|passing| passing.all) {
@@ -208,11 +214,11 @@ fn passing(pieces: &[Piece], filter: usize, places: &JoinedPositions) -> Option<
     let mut spans = Vec::new();
     for (at, passing) in of_pieces.iter().enumerate() {
         if passing.all {
-            spans.extend(places.0.get(at)?);
+            spans.extend(positions.0.get(at)?);
             continue;
         }
-        for place in &passing.spans {
-            spans.push(places.get(at, *place)?);
+        for position in &passing.spans {
+            spans.push(positions.get(at, *position)?);
         }
     }
     spans.sort_unstable();
@@ -225,8 +231,8 @@ impl TraceSpans for JoinedTrace {
         self.len()
     }
 
-    fn passing(&self, filter: usize, spans: Option<&[u32]>) -> Result<Vec<u32>, EvalError> {
-        let Some(spans) = spans else { return Ok(self.passing_filter(filter)) };
+    fn matching_spans(&self, filter: usize, spans: Option<&[u32]>) -> Result<Vec<u32>, EvalError> {
+        let Some(spans) = spans else { return Ok(self.filter_matches(filter)) };
         Ok(match self.passing.get(filter) {
             None => Vec::new(),
             Some(None) => spans.to_vec(),

@@ -1,8 +1,8 @@
-//! A map of limited size that evicts the entries that are least worth keeping.
+//! A size-limited map with sampled, priority-weighted eviction.
 //!
-//! To make room, it looks at a few entries, and evicts the one that has been idle for longest in
-//! relation to its worth and to how often it was used. So a scan of cheap entries does not evict
-//! valuable ones, and valuable ones still go once nobody needs them.
+//! To free space, it samples a few entries and evicts the one with the longest idle time relative
+//! to its priority and use count. So a scan of cheap entries does not evict valuable ones, and
+//! valuable ones are still evicted once they are idle.
 
 use std::hash::Hash;
 use std::sync::atomic::AtomicU64;
@@ -13,14 +13,14 @@ use hashbrown::HashMap;
 /// Number of entries that are compared for an eviction.
 const CANDIDATES: usize = 8;
 
-/// Further uses do not protect an entry any longer.
+/// The use count saturates at this value.
 const USES_MAX: u64 = 16;
 
-/// One in this many new entries starts with all uses. If a repeated scan does not fit, these are
-/// still there the next time. Otherwise, each entry would go just before it is needed.
-const FAVOURED: usize = 8;
+/// One in this many new entries starts with the maximum use count, so that a repeated scan larger
+/// than the cache still has hits. Otherwise, each entry would be evicted just before it is needed.
+const PROTECTED_ONE_IN: usize = 8;
 
-/// Expendable entries go first while they take more than one part in this many of the room.
+/// Expendable entries are evicted first while they take more than 1/n of the capacity.
 const EXPENDABLE_SHARE: u64 = 4;
 
 #[derive(Debug, Clone, Copy)]
@@ -35,10 +35,10 @@ pub(super) struct CacheStore<K, V> {
     bytes: u64,
     expendable_bytes: u64,
     slots: Vec<CacheSlot<K, V>>,
-    places: HashMap<K, usize>,
-    /// Time is measured in offered bytes, so that simulations can be repeated.
+    positions: HashMap<K, usize>,
+    /// A logical clock that counts offered bytes, so that simulations are deterministic.
     now: u64,
-    /// The state of a fixed sequence of scattered numbers.
+    /// The state of a deterministic RNG.
     sequence: u64,
 }
 
@@ -46,15 +46,23 @@ struct CacheSlot<K, V> {
     key: K,
     value: V,
     bytes: u64,
-    worth: CachePriority,
+    priority: CachePriority,
     used_at: AtomicU64,
     uses: AtomicU64,
 }
 
 impl<K: Clone + Eq + Hash, V> CacheStore<K, V> {
     pub(super) fn new(bytes_max: u64) -> CacheStore<K, V> {
-        let (slots, places) = (Vec::new(), HashMap::new());
-        CacheStore { bytes_max, bytes: 0, expendable_bytes: 0, slots, places, now: 0, sequence: 0 }
+        let (slots, positions) = (Vec::new(), HashMap::new());
+        CacheStore {
+            bytes_max,
+            bytes: 0,
+            expendable_bytes: 0,
+            slots,
+            positions,
+            now: 0,
+            sequence: 0,
+        }
     }
 
     pub(super) const fn bytes(&self) -> u64 {
@@ -66,70 +74,77 @@ impl<K: Clone + Eq + Hash, V> CacheStore<K, V> {
     }
 
     pub(super) fn get(&self, key: &K) -> Option<&V> {
-        let slot = &self.slots[*self.places.get(key)?];
+        let slot = &self.slots[*self.positions.get(key)?];
         // If two readers race, one use is lost, which does no harm.
         slot.uses.store(USES_MAX.min(slot.uses.load(Relaxed) + 1), Relaxed);
         slot.used_at.store(self.now, Relaxed);
         Some(&slot.value)
     }
 
-    /// Adds an entry, unless its key is known, it would take more than half of the room, or better
-    /// entries are in the way. Returns what was evicted.
-    pub(super) fn insert(&mut self, key: K, value: V, bytes: u64, worth: CachePriority) -> Vec<V> {
+    /// Adds an entry, unless its key exists, it would take more than half of the capacity, or it
+    /// would evict a protected entry. Returns the evicted values.
+    pub(super) fn insert(
+        &mut self,
+        key: K,
+        value: V,
+        bytes: u64,
+        priority: CachePriority,
+    ) -> Vec<V> {
         let mut evicted = Vec::new();
-        if bytes > self.bytes_max / 2 || self.places.contains_key(&key) {
+        if bytes > self.bytes_max / 2 || self.positions.contains_key(&key) {
             return evicted;
         }
         while bytes > self.bytes_max - self.bytes {
-            let at = self.victim();
-            if self.is_protected(at, worth) {
+            let at = self.pick_victim();
+            if self.is_protected(at, priority) {
                 self.now += bytes;
                 return evicted;
             }
             evicted.push(self.evict(at));
         }
-        let uses = if self.random_below(FAVOURED) == 0 { USES_MAX } else { 1 };
+        let uses = if self.random_below(PROTECTED_ONE_IN) == 0 { USES_MAX } else { 1 };
         let (used_at, uses) = (AtomicU64::new(self.now), AtomicU64::new(uses));
-        self.places.insert(key.clone(), self.slots.len());
-        self.slots.push(CacheSlot { key, value, bytes, worth, used_at, uses });
+        self.positions.insert(key.clone(), self.slots.len());
+        self.slots.push(CacheSlot { key, value, bytes, priority, used_at, uses });
         self.bytes += bytes;
-        self.expendable_bytes += bytes * u64::from(worth.is_expendable);
+        self.expendable_bytes += bytes * u64::from(priority.is_expendable);
         self.now += bytes;
         evicted
     }
 
     pub(super) fn remove(&mut self, key: &K) -> Option<V> {
-        let at = *self.places.get(key)?;
+        let at = *self.positions.get(key)?;
         Some(self.evict(at))
     }
 
     /// Whether an entry is worth more than a new one, and still in use.
     fn is_protected(&self, at: usize, new: CachePriority) -> bool {
-        let CacheSlot { worth, used_at, .. } = &self.slots[at];
+        let CacheSlot { priority, used_at, .. } = &self.slots[at];
         let is_used = self.now - used_at.load(Relaxed) < self.bytes_max / 2;
-        is_used && !worth.is_expendable && worth.factor > new.factor
+        is_used && !priority.is_expendable && priority.factor > new.factor
     }
 
-    /// There must be an entry.
-    fn victim(&mut self) -> usize {
+    /// Picks the slot to evict. The store must not be empty.
+    fn pick_victim(&mut self) -> usize {
         let candidates = [self.slots.len(); CANDIDATES].map(|count| self.random_below(count));
         let are_too_many = self.expendable_bytes > self.bytes_max / EXPENDABLE_SHARE;
         let staleness = |at: &usize| {
-            let CacheSlot { worth, used_at, uses, .. } = &self.slots[*at];
+            let CacheSlot { priority, used_at, uses, .. } = &self.slots[*at];
             let idle = self.now - used_at.load(Relaxed);
-            (are_too_many && worth.is_expendable, idle / (worth.factor * uses.load(Relaxed)))
+            (are_too_many && priority.is_expendable, idle / (priority.factor * uses.load(Relaxed)))
         };
         candidates.into_iter().max_by_key(staleness).unwrap_or(0)
     }
 
     fn evict(&mut self, at: usize) -> V {
         let slot = self.slots.swap_remove(at);
-        self.places.remove(&slot.key);
-        if let Some(moved) = self.slots.get(at).and_then(|moved| self.places.get_mut(&moved.key)) {
+        self.positions.remove(&slot.key);
+        if let Some(moved) = self.slots.get(at).and_then(|moved| self.positions.get_mut(&moved.key))
+        {
             *moved = at;
         }
         self.bytes -= slot.bytes;
-        self.expendable_bytes -= slot.bytes * u64::from(slot.worth.is_expendable);
+        self.expendable_bytes -= slot.bytes * u64::from(slot.priority.is_expendable);
         slot.value
     }
 
@@ -148,7 +163,7 @@ mod tests {
 
     const BYTES: u64 = 10_000;
 
-    /// Room for a thousand entries.
+    /// A store with capacity for a thousand entries.
     fn store() -> CacheStore<u32, u32> {
         CacheStore::new(1_000 * BYTES)
     }
@@ -173,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn valuable_entries_that_fill_the_room_stay_while_they_are_used() {
+    fn valuable_entries_in_use_stay_in_a_full_cache() {
         let mut store = store();
         scan(&mut store, 0..1_000, 64);
         for round in 1..20 {
@@ -183,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn valuable_entries_go_when_nobody_needs_them() {
+    fn idle_valuable_entries_are_evicted() {
         let mut store = store();
         scan(&mut store, 0..1_000, 64);
         let hits: Vec<_> = (0..30).map(|_| scan(&mut store, 1_000..1_500, 1)).collect();

@@ -25,7 +25,7 @@ const HEADER_BYTES: usize = 8 + 4 + 8;
 /// need some of them.
 const NAME_BYTES_MAX: usize = 220;
 
-/// The process locks this file while it uses the folder.
+/// The process locks this file while it uses the directory.
 const LOCK: &str = "lock";
 
 /// Occurs only in the names of files that are being written.
@@ -46,7 +46,7 @@ pub(super) struct RecoveredFile {
     pub(super) written_at: UnixNanos,
 }
 
-/// The folder. No other process uses it while this exists.
+/// The cache directory, locked against other processes for the lifetime of this value.
 pub(super) struct CacheDirectory {
     root: PathBuf,
     unfinished: AtomicU64,
@@ -77,7 +77,8 @@ fn checksum(name: &str, bytes: &[u8]) -> u32 {
 }
 
 impl CacheDirectory {
-    /// Opens the folder, which is created if necessary. Only the user of the process may read it.
+    /// Opens the directory, which is created if necessary. Only the user of the process may read
+    /// it.
     pub(super) fn open(root: &Path) -> io::Result<CacheDirectory> {
         DirBuilder::new().recursive(true).mode(0o700).create(root)?;
         let lock =
@@ -89,7 +90,7 @@ impl CacheDirectory {
         Ok(CacheDirectory { root: root.to_owned(), unfinished: AtomicU64::new(0), _lock: lock })
     }
 
-    /// Files are spread over 256 folders.
+    /// Files are spread over 256 subdirectories.
     fn subdirectory(&self, name: &str) -> PathBuf {
         self.root.join(format!("{:02x}", crc32c::crc32c(name.as_bytes()) & 0xff))
     }
@@ -98,8 +99,8 @@ impl CacheDirectory {
     /// are left alone.
     pub(super) fn scan(&self, found: &mut dyn FnMut(RecoveredFile)) -> io::Result<()> {
         for number in 0..=0xff_u8 {
-            let folder = self.root.join(format!("{number:02x}"));
-            let entries = match fs::read_dir(&folder) {
+            let directory = self.root.join(format!("{number:02x}"));
+            let entries = match fs::read_dir(&directory) {
                 Ok(entries) => entries,
                 Err(error) if is_missing(&error) => continue,
                 Err(error) => return Err(error),
@@ -109,7 +110,7 @@ impl CacheDirectory {
                 let name = entry.file_name();
                 let Some(name) = name.to_str() else { continue };
                 let section = name.split(UNFINISHED).next().unwrap_or(name);
-                if section_length(section).is_none() || self.subdirectory(section) != folder {
+                if section_length(section).is_none() || self.subdirectory(section) != directory {
                     continue;
                 }
                 let metadata = entry.metadata()?;
@@ -126,11 +127,11 @@ impl CacheDirectory {
     }
 
     pub(super) fn write(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
-        let folder = self.subdirectory(name);
+        let directory = self.subdirectory(name);
         let count = self.unfinished.fetch_add(1, Ordering::Relaxed);
-        let unfinished = folder.join(format!("{name}{UNFINISHED}{count:x}"));
-        let written = write_new(&folder, &unfinished, name, bytes)
-            .and_then(|()| fs::rename(&unfinished, folder.join(name)));
+        let unfinished = directory.join(format!("{name}{UNFINISHED}{count:x}"));
+        let written = write_new(&directory, &unfinished, name, bytes)
+            .and_then(|()| fs::rename(&unfinished, directory.join(name)));
         if written.is_err() {
             // On a full disk, every byte counts. If this fails, the next start removes the file.
             let _ = fs::remove_file(&unfinished);
@@ -176,11 +177,11 @@ fn header(name: &str, bytes: &[u8]) -> [u8; HEADER_BYTES] {
     header
 }
 
-fn write_new(folder: &Path, path: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
+fn write_new(directory: &Path, path: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
     let open = || File::options().write(true).create_new(true).open(path);
     let mut file = match open() {
         Err(error) if is_missing(&error) => {
-            DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
+            DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
             open()?
         }
         opened => opened?,
@@ -207,8 +208,8 @@ mod tests {
 
     #[test]
     fn what_is_written_is_read_back() {
-        let folder = tempfile::tempdir().unwrap();
-        let files = CacheDirectory::open(&folder.path().join("deep/cache")).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let files = CacheDirectory::open(&directory.path().join("deep/cache")).unwrap();
         let name = file_name(OBJECT, &(10..15)).unwrap();
         assert_eq!(&*name, "compacted+00001+7-00ff.clew@10-15");
         assert!(matches!(files.read(&name), Err(CacheReadError::Gone)));
@@ -224,8 +225,8 @@ mod tests {
 
     #[test]
     fn every_changed_byte_is_noticed() {
-        let folder = tempfile::tempdir().unwrap();
-        let files = CacheDirectory::open(folder.path()).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let files = CacheDirectory::open(directory.path()).unwrap();
         let (name, other) = (file_name(OBJECT, &(0..5)), file_name(OBJECT, &(5..10)));
         let (name, other) = (name.unwrap(), other.unwrap());
         files.write(&name, b"spans").unwrap();
@@ -248,15 +249,16 @@ mod tests {
     }
 
     #[test]
-    fn a_scan_removes_what_was_not_finished_and_nothing_that_is_not_the_caches() {
-        let folder = tempfile::tempdir().unwrap();
-        let files = CacheDirectory::open(folder.path()).unwrap();
+    fn a_scan_removes_unfinished_files_and_keeps_foreign_ones() {
+        let directory = tempfile::tempdir().unwrap();
+        let files = CacheDirectory::open(directory.path()).unwrap();
         let [whole, short] = [0..5, 5..10].map(|range| file_name(OBJECT, &range).unwrap());
         files.write(&whole, b"spans").unwrap();
         files.write(&short, b"spans").unwrap();
         fs::write(files.subdirectory(&short).join(&*short), b"sp").unwrap();
         let unfinished = files.subdirectory(&whole).join(format!("{whole}~7"));
-        let foreign = [folder.path().join("notes"), files.subdirectory(&whole).join("holiday.jpg")];
+        let foreign =
+            [directory.path().join("notes"), files.subdirectory(&whole).join("holiday.jpg")];
         for path in foreign.iter().chain([&unfinished]) {
             fs::write(path, b"x").unwrap();
         }
@@ -266,12 +268,12 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_has_one_user() {
-        let folder = tempfile::tempdir().unwrap();
-        let files = CacheDirectory::open(folder.path()).unwrap();
-        let error = CacheDirectory::open(folder.path()).err().unwrap();
+    fn a_directory_is_locked_by_one_process() {
+        let directory = tempfile::tempdir().unwrap();
+        let files = CacheDirectory::open(directory.path()).unwrap();
+        let error = CacheDirectory::open(directory.path()).err().unwrap();
         assert_eq!(error.to_string(), "another process is using it");
         drop(files);
-        assert!(CacheDirectory::open(folder.path()).is_ok());
+        assert!(CacheDirectory::open(directory.path()).is_ok());
     }
 }

@@ -9,25 +9,25 @@ use super::*;
 
 const OBJECT: &str = "compacted/00001/7-00ff.clew";
 
-struct World {
+struct Fixture {
     folder: tempfile::TempDir,
     time: ManualTime,
 }
 
-/// A cache in the folder of a `World`.
-struct Opened {
+/// A cache in the directory of a [`Fixture`].
+struct OpenedCache {
     deps: Deps,
     cache: DiskCache,
 }
 
-impl World {
-    fn new() -> World {
+impl Fixture {
+    fn new() -> Fixture {
         let time = ManualTime::at(UnixNanos::from_seconds(1));
-        World { folder: tempfile::tempdir().unwrap(), time }
+        Fixture { folder: tempfile::tempdir().unwrap(), time }
     }
 
     /// Opens the cache like a process that has just started.
-    fn open(&self, bytes_max: u64) -> Opened {
+    fn open(&self, bytes_max: u64) -> OpenedCache {
         let deps = Deps { clock: self.time.clock(), ..Deps::system(2) };
         let options = DiskCacheOptions {
             folder: self.folder.path().join("cache"),
@@ -35,7 +35,7 @@ impl World {
             age_max: Duration::from_secs(3_600),
         };
         let cache = DiskCache::open(options, &deps).unwrap();
-        Opened { deps, cache }
+        OpenedCache { deps, cache }
     }
 
     /// The files of sections with their sizes.
@@ -49,7 +49,7 @@ impl World {
             for file in std::fs::read_dir(folder).unwrap() {
                 let file = file.unwrap();
                 match file.metadata() {
-                    Ok(known) => files.push((file.path(), known.len())),
+                    Ok(metadata) => files.push((file.path(), metadata.len())),
                     // Another thread may have just removed it.
                     Err(error) => assert_eq!(error.kind(), io::ErrorKind::NotFound),
                 }
@@ -59,14 +59,14 @@ impl World {
     }
 }
 
-impl Opened {
+impl OpenedCache {
     /// Caches a section and waits until it is written.
     async fn put(&self, range: Range<u64>, bytes: Bytes) {
         self.cache.put(OBJECT, &range, bytes);
         self.deps.tasks.finish().await;
     }
 
-    fn metric(&self, line: &str) -> bool {
+    fn has_metric(&self, line: &str) -> bool {
         let line = format!("clew_querier_disk_cache_{line}");
         self.deps.metrics.render().unwrap().lines().any(|l| l == line)
     }
@@ -78,47 +78,47 @@ fn body(length: usize) -> Bytes {
 
 #[tokio::test]
 async fn sections_outlive_the_process() {
-    let world = World::new();
-    let first = world.open(1 << 20);
+    let fixture = Fixture::new();
+    let first = fixture.open(1 << 20);
     assert_eq!(first.cache.get(OBJECT, &(10..15)).await, None);
     first.put(10..15, Bytes::from_static(b"spans")).await;
     assert_eq!(first.cache.get(OBJECT, &(10..15)).await.unwrap(), "spans");
-    assert!(first.metric("reads_total{outcome=\"hit\"} 1"));
-    assert!(first.metric("reads_total{outcome=\"miss\"} 1"));
-    assert!(first.metric("read_bytes_total 5") && first.metric("written_bytes_total 5"));
+    assert!(first.has_metric("reads_total{outcome=\"hit\"} 1"));
+    assert!(first.has_metric("reads_total{outcome=\"miss\"} 1"));
+    assert!(first.has_metric("read_bytes_total 5") && first.has_metric("written_bytes_total 5"));
     drop(first);
-    let second = world.open(1 << 20);
-    assert!(second.metric("bytes 4096") && second.metric("files 1"));
+    let second = fixture.open(1 << 20);
+    assert!(second.has_metric("bytes 4096") && second.has_metric("files 1"));
     assert_eq!(second.cache.get(OBJECT, &(10..15)).await.unwrap(), "spans");
     assert_eq!(second.cache.get(OBJECT, &(10..14)).await, None);
     assert_eq!(second.cache.get("compacted/00001/8-00ff.clew", &(10..15)).await, None);
 }
 
 #[tokio::test]
-async fn damage_is_a_miss_and_goes() {
-    let world = World::new();
-    let opened = world.open(1 << 20);
+async fn a_corrupt_file_is_a_miss_and_is_removed() {
+    let fixture = Fixture::new();
+    let opened = fixture.open(1 << 20);
     opened.put(0..5, Bytes::from_static(b"spans")).await;
-    let path = world.files()[0].0.clone();
+    let path = fixture.files()[0].0.clone();
     let mut whole = std::fs::read(&path).unwrap();
     *whole.last_mut().unwrap() ^= 1;
     std::fs::write(&path, whole).unwrap();
     assert_eq!(opened.cache.get(OBJECT, &(0..5)).await, None);
-    assert!(opened.metric("reads_total{outcome=\"damaged\"} 1"));
-    assert!(!path.exists() && opened.metric("files 0"));
+    assert!(opened.has_metric("reads_total{outcome=\"damaged\"} 1"));
+    assert!(!path.exists() && opened.has_metric("files 0"));
     opened.put(0..5, Bytes::from_static(b"spans")).await;
     assert_eq!(opened.cache.get(OBJECT, &(0..5)).await.unwrap(), "spans");
     // Somebody removed the file.
     std::fs::remove_file(&path).unwrap();
     assert_eq!(opened.cache.get(OBJECT, &(0..5)).await, None);
-    assert!(opened.metric("files 0"));
+    assert!(opened.has_metric("files 0"));
 }
 
 #[tokio::test]
-async fn the_bound_holds_and_what_is_used_stays() {
-    let world = World::new();
+async fn eviction_keeps_the_size_limit_and_hot_sections() {
+    let fixture = Fixture::new();
     let bytes_max = 16 * 8_192;
-    let opened = world.open(bytes_max);
+    let opened = fixture.open(bytes_max);
     let range = |at: u64| at * 8_000..(at + 1) * 8_000;
     opened.put(range(0), body(8_000)).await;
     for at in 1..100 {
@@ -126,28 +126,28 @@ async fn the_bound_holds_and_what_is_used_stays() {
             assert_eq!(opened.cache.get(OBJECT, &range(0)).await, Some(body(8_000)), "{at}");
         }
         opened.put(range(at), body(8_000)).await;
-        let files = world.files();
+        let files = fixture.files();
         let taken: u64 = files.iter().map(|(_, length)| length.div_ceil(4_096) * 4_096).sum();
         assert!(taken <= bytes_max && files.len() <= 16, "{taken} bytes in {} files", files.len());
     }
-    assert!(opened.metric("files 16") && opened.metric("bytes 131072"));
+    assert!(opened.has_metric("files 16") && opened.has_metric("bytes 131072"));
     drop(opened);
     // Reopen it with a lower limit.
-    let opened = world.open(bytes_max / 2);
-    assert_eq!(world.files().len(), 8);
-    assert!(opened.metric("files 8"));
+    let opened = fixture.open(bytes_max / 2);
+    assert_eq!(fixture.files().len(), 8);
+    assert!(opened.has_metric("files 8"));
 }
 
 #[tokio::test]
 async fn a_section_must_leave_room_for_others() {
-    let world = World::new();
-    let opened = world.open(1 << 20);
+    let fixture = Fixture::new();
+    let opened = fixture.open(1 << 20);
     opened.put(0..200_000, body(200_000)).await;
-    assert_eq!(world.files(), []);
-    assert!(opened.metric("unwritten_total{reason=\"large\"} 1"));
+    assert_eq!(fixture.files(), []);
+    assert!(opened.has_metric("unwritten_total{reason=\"large\"} 1"));
 }
 
-/// Simulates a full disk: no file can be created in any folder.
+/// Simulates a full disk: no file can be created in any directory.
 fn refuse_writes(root: &Path) {
     for number in 0..=0xff {
         std::fs::write(root.join(format!("{number:02x}")), b"no folder").unwrap();
@@ -155,31 +155,33 @@ fn refuse_writes(root: &Path) {
 }
 
 #[tokio::test]
-async fn a_disk_that_takes_nothing_is_left_alone_for_a_while() {
-    let world = World::new();
-    let opened = world.open(1 << 20);
-    refuse_writes(&world.folder.path().join("cache"));
+async fn a_failed_write_pauses_the_cache() {
+    let fixture = Fixture::new();
+    let opened = fixture.open(1 << 20);
+    refuse_writes(&fixture.folder.path().join("cache"));
     opened.put(0..5, Bytes::from_static(b"spans")).await;
-    assert!(opened.metric("unwritten_total{reason=\"failed\"} 1") && opened.metric("files 0"));
+    assert!(
+        opened.has_metric("unwritten_total{reason=\"failed\"} 1") && opened.has_metric("files 0")
+    );
     assert_eq!(opened.cache.get(OBJECT, &(0..5)).await, None);
-    assert!(opened.metric("reads_total{outcome=\"paused\"} 1"));
+    assert!(opened.has_metric("reads_total{outcome=\"paused\"} 1"));
     opened.put(0..5, Bytes::from_static(b"spans")).await;
-    assert!(opened.metric("unwritten_total{reason=\"paused\"} 1"));
+    assert!(opened.has_metric("unwritten_total{reason=\"paused\"} 1"));
     for number in 0..=0xff {
-        std::fs::remove_file(world.folder.path().join(format!("cache/{number:02x}"))).unwrap();
+        std::fs::remove_file(fixture.folder.path().join(format!("cache/{number:02x}"))).unwrap();
     }
-    world.time.advance(PAUSE);
+    fixture.time.advance(PAUSE);
     opened.put(0..5, Bytes::from_static(b"spans")).await;
     assert_eq!(opened.cache.get(OBJECT, &(0..5)).await.unwrap(), "spans");
 }
 
 #[tokio::test]
 async fn a_disk_that_hangs_is_not_waited_for() {
-    let world = World::new();
-    let opened = world.open(1 << 20);
+    let fixture = Fixture::new();
+    let opened = fixture.open(1 << 20);
     opened.put(0..5, Bytes::from_static(b"spans")).await;
     // Opening the file blocks until somebody writes to it.
-    let path = world.files()[0].0.clone();
+    let path = fixture.files()[0].0.clone();
     std::fs::remove_file(&path).unwrap();
     assert!(std::process::Command::new("mkfifo").arg(&path).status().unwrap().success());
     let mut read = Box::pin(opened.cache.get(OBJECT, &(0..5)));
@@ -187,26 +189,26 @@ async fn a_disk_that_hangs_is_not_waited_for() {
         assert!(futures::poll!(&mut read).is_pending());
         tokio::task::yield_now().await;
     }
-    world.time.advance(READ_TIME_MAX);
+    fixture.time.advance(READ_TIME_MAX);
     assert_eq!(read.await, None);
-    assert!(opened.metric("reads_total{outcome=\"slow\"} 1"));
+    assert!(opened.has_metric("reads_total{outcome=\"slow\"} 1"));
     assert_eq!(opened.cache.get(OBJECT, &(0..5)).await, None);
-    assert!(opened.metric("reads_total{outcome=\"paused\"} 1"));
+    assert!(opened.has_metric("reads_total{outcome=\"paused\"} 1"));
     drop(std::fs::File::options().write(true).open(&path).unwrap());
     opened.deps.tasks.finish().await;
-    world.time.advance(PAUSE);
+    fixture.time.advance(PAUSE);
     opened.put(0..5, Bytes::from_static(b"spans")).await;
     assert_eq!(opened.cache.get(OBJECT, &(0..5)).await.unwrap(), "spans");
 }
 
 #[tokio::test]
 async fn old_sections_are_removed() {
-    let world = World::new();
-    let opened = world.open(1 << 20);
+    let fixture = Fixture::new();
+    let opened = fixture.open(1 << 20);
     opened.put(0..5, Bytes::from_static(b"spans")).await;
-    world.time.advance(Duration::from_secs(3_000));
+    fixture.time.advance(Duration::from_secs(3_000));
     opened.put(5..10, Bytes::from_static(b"newer")).await;
-    world.time.advance(Duration::from_secs(601));
+    fixture.time.advance(Duration::from_secs(601));
     assert_eq!(opened.cache.get(OBJECT, &(0..5)).await, None);
     assert_eq!(opened.cache.get(OBJECT, &(5..10)).await.unwrap(), "newer");
     let stop = StopToken::new();
@@ -215,9 +217,9 @@ async fn old_sections_are_removed() {
         Box::pin(async move { cache.run(stop).await })
     };
     assert!(futures::poll!(&mut upkeep).is_pending());
-    assert_eq!(world.files().len(), 2);
-    world.time.advance(UPKEEP_INTERVAL);
-    while world.files().len() > 1 {
+    assert_eq!(fixture.files().len(), 2);
+    fixture.time.advance(UPKEEP_INTERVAL);
+    while fixture.files().len() > 1 {
         assert!(futures::poll!(&mut upkeep).is_pending());
         tokio::task::yield_now().await;
     }
@@ -225,21 +227,21 @@ async fn old_sections_are_removed() {
     upkeep.await;
     drop(opened);
     // The files have the time of writing, which is decades after this clock's time.
-    let later = World { time: ManualTime::at(UnixNanos(u64::MAX)), ..world };
+    let later = Fixture { time: ManualTime::at(UnixNanos(u64::MAX)), ..fixture };
     later.open(1 << 20);
     assert_eq!(later.files(), []);
 }
 
 #[tokio::test]
-async fn what_waits_to_be_written_is_bounded() {
-    let world = World::new();
-    let opened = world.open(1 << 40);
+async fn the_write_queue_is_bounded() {
+    let fixture = Fixture::new();
+    let opened = fixture.open(1 << 40);
     // Nothing is written yet, because this test has one thread and does not wait.
     let section = body(1 << 20);
     for at in 0..40_u64 {
         opened.cache.put(OBJECT, &(at << 20..(at + 1) << 20), section.clone());
     }
-    assert!(opened.metric("unwritten_total{reason=\"busy\"} 7"));
+    assert!(opened.has_metric("unwritten_total{reason=\"busy\"} 7"));
     opened.deps.tasks.finish().await;
-    assert_eq!(world.files().len(), 33);
+    assert_eq!(fixture.files().len(), 33);
 }

@@ -16,7 +16,7 @@ use proptest::prelude::*;
 
 use super::failures::plan;
 use super::run;
-use super::spans::{Resource, SpanModel, TraceModel, Val, encode, later_span};
+use super::spans::{AttributeValue, Resource, SpanModel, TraceModel, encode, later_span};
 use super::world::put_block;
 
 const TRACE: u8 = 7;
@@ -29,7 +29,7 @@ fn span(id: u8, parent: u8, service: &str, status: u8) -> SpanModel {
         start: u64::from(id) * 10,
         duration: u64::from(id),
         name: format!("span {id}"),
-        a: Some(Val::Int(i64::from(id))),
+        a: Some(AttributeValue::Int(i64::from(id))),
         resource: Resource { service: Some(service.to_owned()), a: None },
         ..later_span()
     }
@@ -47,13 +47,13 @@ fn table(spans: Vec<SpanModel>) -> SpanTable {
 }
 
 /// A trace in two blocks and a head.
-struct Scattered {
+struct SplitTraceFixture {
     engine: QueryEngine,
     sources: Vec<Arc<dyn SpanSource>>,
 }
 
-impl Scattered {
-    async fn build(blocks: [Vec<SpanModel>; 2], head: Vec<SpanModel>) -> Scattered {
+impl SplitTraceFixture {
+    async fn build(blocks: [Vec<SpanModel>; 2], head: Vec<SpanModel>) -> SplitTraceFixture {
         let deps = Deps::system(2);
         let bucket = Bucket::memory(&deps);
         let tasks = deps.tasks;
@@ -66,13 +66,13 @@ impl Scattered {
         let table = table(head);
         let rows = table.row_count();
         sources.push(Arc::new(TableSource::sealed("head", Arc::new(table), rows, tasks.clone())));
-        Scattered { engine: QueryEngine::new(tasks, QueryLimits::default()), sources }
+        SplitTraceFixture { engine: QueryEngine::new(tasks, QueryLimits::default()), sources }
     }
 
-    async fn pieces(&self, plan: &SearchPlan) -> (Vec<Piece>, Vec<TraceId>) {
-        let told = self.engine.partial_matches(&self.sources, plan, &[id()]).await.unwrap();
-        assert!(told.failed.is_empty(), "{:?}", told.failed);
-        (told.response.pieces, told.response.unjudged)
+    async fn partial_matches(&self, plan: &SearchPlan) -> (Vec<Piece>, Vec<TraceId>) {
+        let partial = self.engine.partial_matches(&self.sources, plan, &[id()]).await.unwrap();
+        assert!(partial.failed.is_empty(), "{:?}", partial.failed);
+        (partial.response.pieces, partial.response.unjudged)
     }
 }
 
@@ -80,8 +80,8 @@ fn id() -> TraceId {
     TraceId([TRACE; 16])
 }
 
-fn shop() -> Scattered {
-    run(Scattered::build(
+fn shop() -> SplitTraceFixture {
+    run(SplitTraceFixture::build(
         [
             vec![span(1, 0, "shop", 0), span(2, 1, "cart", 0)],
             vec![span(3, 2, "db", 2), span(4, 3, "db", 0), span(9, 8, "gone", 2)],
@@ -91,7 +91,7 @@ fn shop() -> Scattered {
 }
 
 #[test]
-fn what_indexes_tell_is_what_the_spans_say() {
+fn partial_matches_agree_with_decoded_spans() {
     let shop = shop();
     run(async {
         for (query, found) in [
@@ -113,66 +113,66 @@ fn what_indexes_tell_is_what_the_spans_say() {
         ] {
             let plan = plan(query, 20);
             assert!(plan.supports_partial_matches(), "{query}");
-            let (pieces, unjudged) = shop.pieces(&plan).await;
+            let (pieces, unjudged) = shop.partial_matches(&plan).await;
             assert_eq!((pieces.len(), unjudged.len()), (3, 0), "{query}");
-            let (told, untold) = evaluate_split_traces(pieces, &plan);
-            assert_eq!(untold, [], "{query}");
+            let (partial, undecided) = evaluate_split_traces(pieces, &plan);
+            assert_eq!(undecided, [], "{query}");
             let whole = shop.engine.fetch_traces(&shop.sources, &[id()]).await.unwrap();
             let traces = whole.response.traces;
             let whole = shop.engine.search_traces(traces, &plan).await.unwrap();
-            assert_eq!(told.traces, whole.traces, "{query}");
-            assert_eq!(told.traces.len(), usize::from(found), "{query}");
+            assert_eq!(partial.traces, whole.traces, "{query}");
+            assert_eq!(partial.traces.len(), usize::from(found), "{query}");
         }
     });
 }
 
 #[test]
-fn blocks_read_no_page_for_their_pieces() {
+fn partial_matches_read_no_pages() {
     let shop = shop();
     run(async {
         let plan = plan("{ resource.service.name = `shop` } >> { status = error }", 20);
         let before: u64 = shop.sources.iter().map(|source| source.reads()).sum();
-        shop.pieces(&plan).await;
+        shop.partial_matches(&plan).await;
         let read: u64 = shop.sources.iter().map(|source| source.reads()).sum();
         // Of each block, only its tail, its trace table and its index are read.
         assert!(read - before <= 6, "{} reads", read - before);
-        let (pieces, _) = shop.pieces(&plan).await;
+        let (pieces, _) = shop.partial_matches(&plan).await;
         assert_eq!(shop.sources.iter().map(|source| source.reads()).sum::<u64>(), read);
         assert_eq!(pieces.len(), 3);
     });
 }
 
 #[test]
-fn what_cannot_be_told_for_certain_is_left_to_the_spans() {
+fn ambiguous_partial_matches_fall_back_to_decoding() {
     let query = "{ resource.service.name = `shop` } >> { status = error }";
-    let two_versions = Scattered::build(
+    let two_versions = SplitTraceFixture::build(
         [vec![span(1, 0, "shop", 0)], vec![span(2, 1, "db", 2)]],
         vec![SpanModel { status: 0, ..span(2, 1, "db", 0) }],
     );
-    let two_roots = Scattered::build(
+    let two_roots = SplitTraceFixture::build(
         [vec![span(1, 0, "shop", 0)], vec![span(2, 0, "shop", 0)]],
         vec![span(3, 2, "db", 2)],
     );
     // Both sides of a call with the same ID, and a child of it elsewhere.
     let client = SpanModel { kind: 3, ..span(2, 1, "shop", 0) };
     let server = SpanModel { kind: 2, ..span(2, 1, "db", 0) };
-    let shared = Scattered::build(
+    let shared = SplitTraceFixture::build(
         [vec![span(1, 0, "shop", 0)], vec![client, server]],
         vec![span(3, 2, "db", 2)],
     );
     run(async {
         let plan = plan(query, 20);
         for scattered in [two_versions.await, two_roots.await, shared.await] {
-            let (pieces, unjudged) = scattered.pieces(&plan).await;
+            let (pieces, unjudged) = scattered.partial_matches(&plan).await;
             assert_eq!((pieces.len(), unjudged.len()), (3, 0));
-            let (told, untold) = evaluate_split_traces(pieces, &plan);
-            assert_eq!((told.traces.len(), untold), (0, vec![id()]));
+            let (partial, undecided) = evaluate_split_traces(pieces, &plan);
+            assert_eq!((partial.traces.len(), undecided), (0, vec![id()]));
         }
     });
 }
 
 #[test]
-fn searches_that_indexes_do_not_decide_take_no_pieces() {
+fn inexact_searches_do_not_use_partial_matches() {
     for query in
         ["{ } | by(name)", "{ span.a != 3 }", "{ trace:rootName = `x` }", "{ event:name = `x` }"]
     {
@@ -180,9 +180,9 @@ fn searches_that_indexes_do_not_decide_take_no_pieces() {
     }
 }
 
-/// A change to a piece that makes it wrong.
+/// A change that makes a partial match malformed.
 #[derive(Debug, Clone)]
-enum Lie {
+enum Corruption {
     Parents(Vec<u32>),
     Absent(Vec<u8>),
     Ids(Vec<u8>),
@@ -192,47 +192,47 @@ enum Lie {
     Shown(Vec<u32>),
 }
 
-fn lies() -> impl Strategy<Value = (usize, Lie)> {
+fn corruptions() -> impl Strategy<Value = (usize, Corruption)> {
     let place = || prop_oneof![0u32..6, any::<u32>()];
     let places = move || prop::collection::vec(place(), 0..5);
-    let lie = prop_oneof![
-        places().prop_map(Lie::Parents),
-        prop::collection::vec(any::<u8>(), 0..20).prop_map(Lie::Absent),
-        prop::collection::vec(0u8..4, 0..40).prop_map(Lie::Ids),
-        prop::collection::vec(any::<u64>(), 0..4).prop_map(Lie::Starts),
-        prop::collection::vec(any::<u64>(), 0..4).prop_map(Lie::Durations),
-        prop::collection::vec((any::<bool>(), places()), 0..4).prop_map(Lie::Passing),
-        places().prop_map(Lie::Shown),
+    let corruption = prop_oneof![
+        places().prop_map(Corruption::Parents),
+        prop::collection::vec(any::<u8>(), 0..20).prop_map(Corruption::Absent),
+        prop::collection::vec(0u8..4, 0..40).prop_map(Corruption::Ids),
+        prop::collection::vec(any::<u64>(), 0..4).prop_map(Corruption::Starts),
+        prop::collection::vec(any::<u64>(), 0..4).prop_map(Corruption::Durations),
+        prop::collection::vec((any::<bool>(), places()), 0..4).prop_map(Corruption::Passing),
+        places().prop_map(Corruption::Shown),
     ];
-    (0usize..3, lie)
+    (0usize..3, corruption)
 }
 
 proptest! {
-    /// Pieces from another release, or damaged on the way, must never stop the root.
+    /// Partial matches from another release, or corrupted in transit, must never crash the root.
     #[test]
-    fn no_piece_makes_the_root_panic(lies in prop::collection::vec(lies(), 1..4)) {
+    fn corrupt_partial_matches_do_not_panic(corruptions in prop::collection::vec(corruptions(), 1..4)) {
         let shop = shop();
         let plan = plan("{ resource.service.name = `shop` } >> { status = error }", 20);
-        let (mut pieces, _) = run(shop.pieces(&plan));
-        for (at, lie) in lies {
+        let (mut pieces, _) = run(shop.partial_matches(&plan));
+        for (at, corruption) in corruptions {
             let piece = &mut pieces[at];
-            match lie {
-                Lie::Parents(parents) => piece.parents = parents,
-                Lie::Absent(ids) => piece.absent_parents = ids.into(),
-                Lie::Ids(ids) => piece.span_ids = ids.into(),
-                Lie::Starts(starts) => piece.starts = starts,
-                Lie::Durations(durations) => piece.durations = durations,
-                Lie::Passing(passing) => {
+            match corruption {
+                Corruption::Parents(parents) => piece.parents = parents,
+                Corruption::Absent(ids) => piece.absent_parents = ids.into(),
+                Corruption::Ids(ids) => piece.span_ids = ids.into(),
+                Corruption::Starts(starts) => piece.starts = starts,
+                Corruption::Durations(durations) => piece.durations = durations,
+                Corruption::Passing(passing) => {
                     let passing = passing.into_iter();
                     piece.passing = passing.map(|(all, spans)| Passing { all, spans }).collect();
                 }
-                Lie::Shown(places) => {
+                Corruption::Shown(places) => {
                     let places = places.into_iter();
                     piece.shown = places.map(|place| Shown { place, span: None }).collect();
                 }
             }
         }
-        let (told, untold) = evaluate_split_traces(pieces, &plan);
-        prop_assert!(told.traces.len() + untold.len() <= 1);
+        let (partial, undecided) = evaluate_split_traces(pieces, &plan);
+        prop_assert!(partial.traces.len() + undecided.len() <= 1);
     }
 }

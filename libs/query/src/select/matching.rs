@@ -14,10 +14,10 @@ use crate::eval::pipeline::CompiledPipeline;
 /// The spans of a source that a pipeline returns. Traces that may have spans elsewhere are only in
 /// `split`.
 #[derive(Debug, Default)]
-pub(crate) struct PassingRows {
+pub(crate) struct MatchingRows {
     /// The rows of these spans, in ascending order.
     pub(crate) rows: RowList,
-    /// The same as a set, if that is at hand.
+    /// The same rows as a set, if one is available.
     pub(crate) set: Option<RowSet>,
     /// Whether these are nearly all rows of the source.
     pub(crate) all: bool,
@@ -27,19 +27,18 @@ pub(crate) struct PassingRows {
     pub(crate) split: Vec<CandidateTrace>,
 }
 
-/// Runs the pipeline of the selection. `alone` says that it is a single filter, which judges every
-/// span on its own.
-pub(crate) fn passing(
+/// Runs the pipeline of the selection. A single filter is evaluated span by span.
+pub(crate) fn matching_rows(
     index: &impl RowIndex,
     selection: &TraceSelection,
     pipeline: &CompiledPipeline,
-    alone: bool,
-) -> Result<PassingRows, BlockError> {
+    is_single_filter: bool,
+) -> Result<MatchingRows, BlockError> {
     let split = split_traces(index, selection)?;
     let mut lookups = FilterLookups::new(index, pipeline);
-    if alone && pipeline.is_indexed() && lookups.rows(0)?.exact {
+    if is_single_filter && pipeline.is_indexed() && lookups.rows(0)?.exact {
         let set = lookups.take(0)?;
-        return Ok(PassingRows { split, ..filter_rows(index, selection, set) });
+        return Ok(MatchingRows { split, ..filter_rows(index, selection, set) });
     }
     let traces = lookups.traces(pipeline.condition())?;
     let (mut rows, mut undecided) = (Vec::new(), Vec::new());
@@ -65,11 +64,11 @@ pub(crate) fn passing(
         }
     }
     rows.sort_unstable();
-    Ok(PassingRows { rows: RowList::Own(rows), undecided, split, ..PassingRows::default() })
+    Ok(MatchingRows { rows: RowList::Own(rows), undecided, split, ..MatchingRows::default() })
 }
 
 /// The rows that match a single filter, except those of traces that have to be evaluated elsewhere.
-fn filter_rows(index: &impl RowIndex, selection: &TraceSelection, set: OrdinalSet) -> PassingRows {
+fn filter_rows(index: &impl RowIndex, selection: &TraceSelection, set: OrdinalSet) -> MatchingRows {
     let (mut elsewhere, mut undecided) = (index.hidden(), Vec::new());
     elsewhere.extend(selection.split.ids().iter().filter_map(|id| index.find(id)));
     elsewhere.sort_unstable();
@@ -84,23 +83,23 @@ fn filter_rows(index: &impl RowIndex, selection: &TraceSelection, set: OrdinalSe
         }
     }
     undecided.sort_unstable();
-    let mut gone = RowSet::new();
+    let mut excluded = RowSet::new();
     for trace in elsewhere.iter().chain(index.repeated()) {
-        index.add_rows(*trace, &mut gone);
+        index.add_rows(*trace, &mut excluded);
     }
     let count = index.row_count();
     let (rows, set, all) = match set {
-        OrdinalSet::All if gone.is_empty() => (RowList::all(count), None, true),
+        OrdinalSet::All if excluded.is_empty() => (RowList::all(count), None, true),
         OrdinalSet::All => {
             let mut rows = RowSet::from_range(0..count);
-            rows.subtract(&gone);
+            rows.subtract(&excluded);
             (RowList::Own(rows.to_vec()), Some(rows), true)
         }
         OrdinalSet::Some(mut rows) => {
-            rows.subtract(&gone);
+            rows.subtract(&excluded);
             let all = rows.len() * 2 > u64::from(count);
             (RowList::Own(rows.to_vec()), Some(rows), all)
         }
     };
-    PassingRows { rows, set, all, undecided, split: Vec::new() }
+    MatchingRows { rows, set, all, undecided, split: Vec::new() }
 }

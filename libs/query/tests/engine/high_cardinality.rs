@@ -1,5 +1,5 @@
-//! Metrics of values that are so numerous that indexes have no lists for them, and of strings that
-//! are too long for an index.
+//! Metrics of values that are too numerous to have postings, and of strings that are too long for
+//! an index.
 
 use std::sync::Arc;
 
@@ -14,14 +14,15 @@ use clew_storage::Bucket;
 use clew_traceql::series::StepSeries;
 
 use super::run;
-use super::spans::{SpanModel, TraceModel, Val, encode, later_span};
+use super::spans::{AttributeValue, SpanModel, TraceModel, encode, later_span};
 use super::world::put_block;
 
 const TRACES: u8 = 40;
 const SPANS: u8 = 200;
 const ALL: usize = TRACES as usize * SPANS as usize;
 
-/// Each span has a string of its own, and every 40th is long. `b` maps a unique number to its other value.
+/// Each span has a unique string, and every 40th is long. `b` computes `span.b` from the span's
+/// unique number.
 fn table(b: fn(i64) -> i64) -> SpanTable {
     let mut table = SpanTable::new(3);
     for trace in 1..=TRACES {
@@ -33,8 +34,8 @@ fn table(b: fn(i64) -> i64) -> SpanTable {
                 parent: id - 1,
                 kind: 2 + id % 2,
                 start: 10,
-                a: Some(Val::Text(format!("{long}{number}"))),
-                b: Some(Val::Int(b(number))),
+                a: Some(AttributeValue::Text(format!("{long}{number}"))),
+                b: Some(AttributeValue::Int(b(number))),
                 ..later_span()
             };
             let trace = TraceModel { id: trace, spans: vec![span] };
@@ -88,35 +89,35 @@ fn numbers_that_repeat_among_many_others_rank_first() {
 }
 
 #[test]
-fn values_that_an_index_does_not_hold_are_counted_all_the_same() {
+fn unindexed_values_are_counted() {
     run(async {
         let (engine, sources) = sources(table(|number| number)).await;
         let first = f64::from(SPANS) + 1.0;
         let last = f64::from(SPANS) * (f64::from(TRACES) + 1.0);
         for source in sources {
             let name = Arc::clone(&source.info().name);
-            let ask = |query: &'static str| series(Arc::clone(&source), &engine, query);
-            let by_text = ask("{ } | count_over_time() by (span.a)").await;
+            let run_query = |query: &'static str| series(Arc::clone(&source), &engine, query);
+            let by_text = run_query("{ } | count_over_time() by (span.a)").await;
             assert_eq!(by_text.len(), ALL, "{name}");
             assert!(by_text.iter().all(|series| series.values == [1.0]), "{name}");
-            let by_number = ask("{ kind = client } | count_over_time() by (span.b)").await;
+            let by_number = run_query("{ kind = client } | count_over_time() by (span.b)").await;
             assert_eq!(by_number.len(), ALL / 2, "{name}");
-            let of_text = ask("{ span.a = `1234` } | sum_over_time(span.b)").await;
+            let of_text = run_query("{ span.a = `1234` } | sum_over_time(span.b)").await;
             assert_eq!(of_text[0].values, [1234.0], "{name}");
             for (query, value) in [
                 ("{ } | min_over_time(span.b)", first),
                 ("{ } | max_over_time(span.b)", last),
                 ("{ } | avg_over_time(span.b)", f64::midpoint(first, last)),
             ] {
-                assert_eq!(ask(query).await[0].values, [value], "{name}: {query}");
+                assert_eq!(run_query(query).await[0].values, [value], "{name}: {query}");
             }
-            let compared = ask("{ } | compare({ span.b > 4000 })").await;
+            let compared = run_query("{ } | compare({ span.b > 4000 })").await;
             let total = |side: &str| {
                 let is_it = |series: &&StepSeries| {
                     let labels = series.labels.iter();
-                    let said: Vec<_> =
+                    let attributes: Vec<_> =
                         labels.map(|(name, value)| (&**name, value.text())).collect();
-                    said == [("__meta_type", side.into()), ("span.a", "nil".into())]
+                    attributes == [("__meta_type", side.into()), ("span.a", "nil".into())]
                 };
                 compared.iter().find(is_it).unwrap().values[0]
             };

@@ -13,7 +13,7 @@ use clew_query::{
 use clew_runtime::TaskSpawner;
 
 use super::run;
-use super::spans::{Event, Resource, SpanModel, TraceModel, Val, encode};
+use super::spans::{AttributeValue, Event, Resource, SpanModel, TraceModel, encode};
 
 fn span(id: u8) -> SpanModel {
     SpanModel {
@@ -24,9 +24,12 @@ fn span(id: u8) -> SpanModel {
         start: 5_000_000 * u64::from(id),
         duration: 7_000_000,
         name: format!("op{id}"),
-        a: Some(Val::Int(id.into())),
+        a: Some(AttributeValue::Int(id.into())),
         b: None,
-        resource: Resource { service: Some("shop".to_owned()), a: Some(Val::Text("r".to_owned())) },
+        resource: Resource {
+            service: Some("shop".to_owned()),
+            a: Some(AttributeValue::Text("r".to_owned())),
+        },
         events: vec![Event { name: "e1".to_owned(), e: Some("x".to_owned()) }],
         weight: 0,
     }
@@ -89,7 +92,7 @@ fn spans_show_what_the_query_mentions() {
     let stats = &metadata.service_stats["shop"];
     assert_eq!((stats.span_count, stats.error_count), (2, 2));
     let [set] = &metadata.span_sets[..] else { panic!("{:?}", metadata.span_sets) };
-    assert_eq!(metadata.span_set, None, "whoever answers a client repeats the set");
+    assert_eq!(metadata.span_set, None, "the API layer repeats the set");
     assert_eq!(set.matched, 2);
     let shown = &set.spans[0];
     assert_eq!((shown.span_id.as_str(), shown.name.as_str()), ("0202020202020202", "op2"));
@@ -112,7 +115,7 @@ fn spans_show_what_the_query_mentions() {
 }
 
 #[test]
-fn a_fragment_is_a_candidate_by_what_it_alone_can_tell() {
+fn trace_level_conditions_do_not_exclude_fragments() {
     let child = TraceModel { id: 9, spans: vec![span(2)] };
     let root = SpanModel { parent: 0, name: "root".to_owned(), ..span(1) };
     let root = TraceModel { id: 9, spans: vec![root] };
@@ -126,8 +129,8 @@ fn a_fragment_is_a_candidate_by_what_it_alone_can_tell() {
         let ids = decode_ids(&outcome.response.split_candidates).unwrap();
         assert_eq!(ids, [TraceId([9; 16])]);
         let gathered = engine.fetch_traces(&sources, &ids).await.unwrap();
-        let judged = engine.search_traces(gathered.response.traces, &plan).await.unwrap();
-        assert_eq!(judged.traces[0].metadata.as_ref().unwrap().root_trace_name, "root");
+        let evaluated = engine.search_traces(gathered.response.traces, &plan).await.unwrap();
+        assert_eq!(evaluated.traces[0].metadata.as_ref().unwrap().root_trace_name, "root");
     });
 }
 
@@ -184,7 +187,10 @@ fn requests_that_cannot_be_run_say_why() {
 
 #[test]
 fn a_query_that_does_not_fit_the_data_fails() {
-    let traces = [TraceModel { id: 9, spans: vec![SpanModel { b: Some(Val::Int(0)), ..span(2) }] }];
+    let traces = [TraceModel {
+        id: 9,
+        spans: vec![SpanModel { b: Some(AttributeValue::Int(0)), ..span(2) }],
+    }];
     let error = search("{ 1 / span.b > 0 }", &traces).unwrap_err();
     assert!(matches!(error, QueryError::Evaluate(_)), "{error}");
     assert_eq!(error.kind(), ErrorKind::Invalid);
@@ -213,7 +219,7 @@ fn values(tag: &str, bytes_max: u64, traces: &[TraceModel]) -> Result<Vec<String
 fn tag_values_are_whole_and_bounded_by_bytes() {
     let long = "y".repeat(1000);
     let with = |id, text: &str| {
-        let a = Some(Val::Text(text.to_owned()));
+        let a = Some(AttributeValue::Text(text.to_owned()));
         TraceModel { id, spans: vec![SpanModel { a, ..span(2) }] }
     };
     let traces = [with(1, "bb"), with(2, "a"), with(3, &long)];
@@ -223,7 +229,7 @@ fn tag_values_are_whole_and_bounded_by_bytes() {
 }
 
 #[test]
-fn what_is_no_field_has_no_values() {
+fn invalid_and_unlistable_fields_have_no_values() {
     for tag in ["", "span", "trace:name", ".a = 1", ".a != nil } || { .b"] {
         let error = values(tag, 0, &[]).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Invalid, "{tag}: {error}");
@@ -247,19 +253,19 @@ fn tree() -> TraceModel {
 }
 
 #[test]
-fn groups_and_aggregates_are_said_of_each_spanset() {
+fn each_spanset_shows_its_groups_and_aggregates() {
     let query =
         "{} | by(resource.service.name) | count() >= 1 | avg(duration) > 1ms | max(span.a) > 0";
     let found = search(query, &[tree()]).unwrap();
     let sets = &found[0].span_sets;
-    let said = |at: usize| -> Vec<(&str, Value)> {
+    let attributes = |at: usize| -> Vec<(&str, Value)> {
         let value =
             |pair: &clew_proto::common::v1::KeyValue| pair.value.clone().unwrap().value.unwrap();
         sets[at].attributes.iter().map(|pair| (pair.key.as_str(), value(pair))).collect()
     };
     assert_eq!(sets.iter().map(|set| set.matched).collect::<Vec<_>>(), [1, 1, 2]);
     assert_eq!(
-        said(2),
+        attributes(2),
         [
             ("by(resource.service.name)", text("nil")),
             ("count()", Value::IntValue(2)),
@@ -267,7 +273,7 @@ fn groups_and_aggregates_are_said_of_each_spanset() {
             ("max(span.a)", Value::IntValue(4)),
         ]
     );
-    assert_eq!(said(0)[0], ("by(resource.service.name)", text("web")));
+    assert_eq!(attributes(0)[0], ("by(resource.service.name)", text("web")));
 }
 
 #[test]
@@ -309,7 +315,7 @@ fn division_by_zero_in_a_scalar_fails_and_nil_compares_with_nothing() {
 }
 
 #[test]
-fn what_can_never_hold_reads_nothing() {
+fn unsatisfiable_queries_have_empty_plans() {
     for query in
         ["{ false } >> {}", "{} && { false }", "{} | { 1 = 2 }", "({ false } | count()) >= 0"]
     {
