@@ -1,8 +1,8 @@
 //! What `mask tokens`, `mask url-passwords` and `mask card-numbers` look for.
 //!
-//! The expressions use ASCII classes (`-u`): secrets are ASCII, and Unicode word boundaries make the
-//! regex engine many times slower. Where a text is ambiguous, too much is masked rather than too
-//! little.
+//! The expressions use ASCII classes (`-u`): secrets are ASCII, and Unicode word boundaries make
+//! the regex engine many times slower. Where a text is ambiguous, too much is masked rather than
+//! too little.
 
 mod connection_string;
 mod url;

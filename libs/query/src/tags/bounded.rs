@@ -109,7 +109,8 @@ mod tests {
             parts.iter().flatten().cloned().for_each(|member| one.insert(member));
             let limit = u32::try_from(count_max).unwrap();
             prop_assert_eq!(one.is_truncated(0), expected.len() < all.len());
-            prop_assert_eq!(limit > 0 && one.is_truncated(limit), expected.len() < all.len().min(count_max));
+            let is_truncated = limit > 0 && one.is_truncated(limit);
+            prop_assert_eq!(is_truncated, expected.len() < all.len().min(count_max));
             prop_assert_eq!(one.into_members().collect::<Vec<_>>(), &expected[..]);
 
             let mut joined = BoundedSet::new(count_max, bytes_max);

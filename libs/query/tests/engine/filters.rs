@@ -176,12 +176,20 @@ fn leaf() -> impl Strategy<Value = FilterModel> {
     ]);
     prop_oneof![
         6 => (text_field, prop::sample::select(vec!["=", "!=", "<", ">="]), word())
-            .prop_map(|(field, op, value)| FilterModel::Test(field, op, AttributeValue::Text(value))),
+            .prop_map(|(field, op, value)| {
+                FilterModel::Test(field, op, AttributeValue::Text(value))
+            }),
         3 => (attribute(), prop::sample::select(vec!["=", "!=", "<", ">="]), 0i64..4)
-            .prop_map(|(field, op, value)| FilterModel::Test(field, op, AttributeValue::Int(value))),
+            .prop_map(|(field, op, value)| {
+                FilterModel::Test(field, op, AttributeValue::Int(value))
+            }),
         1 => (attribute(), prop::sample::select(vec!["=", "!="]), any::<bool>())
-            .prop_map(|(field, op, value)| FilterModel::Test(field, op, AttributeValue::Truth(value))),
-        2 => (attribute(), any::<bool>()).prop_map(|(field, present)| FilterModel::Nil(field, present)),
+            .prop_map(|(field, op, value)| {
+                FilterModel::Test(field, op, AttributeValue::Truth(value))
+            }),
+        2 => (attribute(), any::<bool>()).prop_map(|(field, present)| {
+            FilterModel::Nil(field, present)
+        }),
         1 => (0u8..3).prop_map(FilterModel::Status),
         1 => (0u8..6).prop_map(FilterModel::Kind),
         1 => (prop::sample::select(vec!["<", ">="]), 0u64..30)
@@ -196,7 +204,9 @@ fn trace_level_filters() -> impl Strategy<Value = FilterModel> {
     let word = prop::sample::select(vec!["x", "y", ""]).prop_map(str::to_owned);
     let field = prop::sample::select(vec!["rootName", "rootServiceName"]);
     prop_oneof![
-        2 => (field, word).prop_map(|(field, word)| FilterModel::Test(field, "=", AttributeValue::Text(word))),
+        2 => (field, word).prop_map(|(field, word)| {
+            FilterModel::Test(field, "=", AttributeValue::Text(word))
+        }),
         1 => (10u64..90).prop_map(FilterModel::TraceDuration),
     ]
 }

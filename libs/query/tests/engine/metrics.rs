@@ -398,7 +398,8 @@ proptest! {
             let few = world.metrics(&MetricsRequest { query, ..request.clone() }).await.unwrap();
             (world.metrics(&request).await.unwrap(), few)
         });
-        prop_assert_eq!(to_expected_series(few), to_expected_series(most_frequent(&series, top)), "{}", request.query);
+        let truncated = to_expected_series(most_frequent(&series, top));
+        prop_assert_eq!(to_expected_series(few), truncated, "{}", request.query);
         prop_assert_eq!(to_expected_series(series), expected, "{}", request.query);
     }
 }

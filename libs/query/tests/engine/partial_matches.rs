@@ -210,7 +210,9 @@ fn corruptions() -> impl Strategy<Value = (usize, Corruption)> {
 proptest! {
     /// Partial matches from another release, or corrupted in transit, must never crash the root.
     #[test]
-    fn corrupt_partial_matches_do_not_panic(corruptions in prop::collection::vec(corruptions(), 1..4)) {
+    fn corrupt_partial_matches_do_not_panic(
+        corruptions in prop::collection::vec(corruptions(), 1..4),
+    ) {
         let shop = shop();
         let plan = plan("{ resource.service.name = `shop` } >> { status = error }", 20);
         let (mut pieces, _) = run(shop.partial_matches(&plan));

@@ -24,7 +24,7 @@ enum SpansetModel {
 
 #[derive(Debug, Clone)]
 enum StageModel {
-    SpansetModel(SpansetModel),
+    Spansets(SpansetModel),
     Compare(ScalarModel, &'static str, ScalarModel),
     By(&'static str),
     Coalesce,
@@ -63,7 +63,7 @@ impl SpansetModel {
 
 fn to_text(steps: &[StageModel]) -> String {
     let text = |step: &StageModel| match step {
-        StageModel::SpansetModel(sets) => sets.text(),
+        StageModel::Spansets(sets) => sets.text(),
         StageModel::Compare(left, op, right) => format!("{} {op} {}", left.text(), right.text()),
         StageModel::By(field) => format!("by({field})"),
         StageModel::Coalesce => "coalesce()".to_owned(),
@@ -211,7 +211,7 @@ impl ReferenceEvaluator<'_> {
     fn steps(&self, steps: &[StageModel], mut sets: Vec<ExpectedSpanset>) -> Vec<ExpectedSpanset> {
         for step in steps {
             sets = match step {
-                StageModel::SpansetModel(expr) => {
+                StageModel::Spansets(expr) => {
                     sets.iter().flat_map(|set| self.sets(expr, set)).collect()
                 }
                 StageModel::Compare(left, op, right) => {
@@ -377,7 +377,9 @@ fn spansets(depth: u32) -> BoxedStrategy<SpansetModel> {
     // Often filters that an index can decide alone, so that both code paths are tested.
     let simple = prop_oneof![
         2 => prop::sample::select(vec!["x", "y"])
-            .prop_map(|word| FilterModel::Test("resource.service.name", "=", AttributeValue::Text(word.to_owned()))),
+            .prop_map(|word| {
+                FilterModel::Test("resource.service.name", "=", AttributeValue::Text(word.to_owned()))
+            }),
         2 => (0u8..3).prop_map(FilterModel::Status),
         1 => prop::sample::select(vec!["x", "y"])
             .prop_map(|word| FilterModel::Test("name", "=", AttributeValue::Text(word.to_owned()))),
@@ -395,10 +397,13 @@ fn spansets(depth: u32) -> BoxedStrategy<SpansetModel> {
     prop_oneof![
         2 => filter,
         4 => (op, inner(), inner())
-            .prop_map(|(op, left, right)| SpansetModel::Binary(op, Box::new(left), Box::new(right))),
+            .prop_map(|(op, left, right)| {
+                SpansetModel::Binary(op, Box::new(left), Box::new(right))
+            }),
         1 => (inner(), prop::collection::vec(step(depth - 1, false), 1..3)).prop_map(
             |(first, rest)| {
-                SpansetModel::Pipeline([StageModel::SpansetModel(first)].into_iter().chain(rest).collect())
+                let stages = [StageModel::Spansets(first)].into_iter().chain(rest);
+                SpansetModel::Pipeline(stages.collect())
             }
         ),
     ]
@@ -409,24 +414,37 @@ fn step(depth: u32, groups: bool) -> BoxedStrategy<StageModel> {
     let op = || prop::sample::select(vec![">", "<=", "=", "!="]);
     let function = || prop::sample::select(vec!["min", "max", "avg", "sum"]);
     let spans = prop_oneof![
-        3 => (op(), 0i64..4).prop_map(|(op, n)| StageModel::Compare(ScalarModel::Count, op, ScalarModel::Int(n))),
+        3 => (op(), 0i64..4).prop_map(|(op, n)| {
+            StageModel::Compare(ScalarModel::Count, op, ScalarModel::Int(n))
+        }),
         2 => (function(), op(), 0i64..40)
-            .prop_map(|(f, op, n)| StageModel::Compare(ScalarModel::Duration(f), op, ScalarModel::Nanos(n))),
+            .prop_map(|(f, op, n)| {
+                StageModel::Compare(ScalarModel::Duration(f), op, ScalarModel::Nanos(n))
+            }),
         2 => (function(), op(), 0i64..4)
-            .prop_map(|(f, op, n)| StageModel::Compare(ScalarModel::Number(f), op, ScalarModel::Int(n))),
+            .prop_map(|(f, op, n)| {
+                StageModel::Compare(ScalarModel::Number(f), op, ScalarModel::Int(n))
+            }),
         1 => (op(), 0i64..20)
-            .prop_map(|(op, n)| StageModel::Compare(ScalarModel::Spread, op, ScalarModel::Nanos(n))),
-        1 => op().prop_map(|op| StageModel::Compare(ScalarModel::Count, op, ScalarModel::Number("avg"))),
-        1 => (op(), 0i64..3).prop_map(|(op, n)| StageModel::Compare(ScalarModel::Int(n), op, ScalarModel::Count)),
+            .prop_map(|(op, n)| {
+                StageModel::Compare(ScalarModel::Spread, op, ScalarModel::Nanos(n))
+            }),
+        1 => op().prop_map(|op| {
+            StageModel::Compare(ScalarModel::Count, op, ScalarModel::Number("avg"))
+        }),
+        1 => (op(), 0i64..3).prop_map(|(op, n)| {
+            StageModel::Compare(ScalarModel::Int(n), op, ScalarModel::Count)
+        }),
         2 => (filters(), op(), filters()).prop_map(|(a, op, b)| {
-            StageModel::Compare(ScalarModel::CountOf(Box::new(a)), op, ScalarModel::CountOf(Box::new(b)))
+            let count = |filter| ScalarModel::CountOf(Box::new(filter));
+            StageModel::Compare(count(a), op, count(b))
         }),
     ];
     let other = prop_oneof![Just(StageModel::Coalesce), Just(StageModel::Select("span.a"))];
     let by = prop::sample::select(vec!["name", "span.a", "resource.service.name"])
         .prop_map(StageModel::By);
     prop_oneof![
-        3 => spansets(depth).prop_map(StageModel::SpansetModel),
+        3 => spansets(depth).prop_map(StageModel::Spansets),
         4 => spans,
         1 => other,
         if groups { 3 } else { 0 } => by,
@@ -453,14 +471,13 @@ impl PipelineModel {
 }
 
 pub fn stages() -> impl Strategy<Value = PipelineModel> {
-    let one = spansets(0).prop_map(|sets| vec![StageModel::SpansetModel(sets)]);
+    let one = spansets(0).prop_map(|sets| vec![StageModel::Spansets(sets)]);
     prop_oneof![one, pipelines()].prop_map(PipelineModel)
 }
 
 fn pipelines() -> impl Strategy<Value = Vec<StageModel>> {
-    (spansets(2), prop::collection::vec(step(1, true), 0..4)).prop_map(|(first, rest)| {
-        [StageModel::SpansetModel(first)].into_iter().chain(rest).collect()
-    })
+    (spansets(2), prop::collection::vec(step(1, true), 0..4))
+        .prop_map(|(first, rest)| [StageModel::Spansets(first)].into_iter().chain(rest).collect())
 }
 
 /// The trace, and for each spanset the number of matches, the IDs of the shown spans, and its

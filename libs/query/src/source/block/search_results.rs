@@ -338,7 +338,7 @@ fn look_up(
     unknown: &mut RowSet,
 ) -> Result<(), BlockError> {
     let (mut rest, mut zeros) = (set.clone(), RowSet::new());
-    let is_of_field = |existing: &&VerifiedRows| matches!(field, ScopedField::Attribute(_, name) if *name == existing.name);
+    let is_of_field = |text: &&VerifiedRows| matches!(field, ScopedField::Attribute(_, name) if *name == text.name);
     for existing in texts.iter().filter(is_of_field) {
         for at in existing.rows.iter().filter_map(|row| rows.binary_search(row).ok()) {
             values[at] = Some(to_any_value(&Static::String(Arc::clone(&existing.text))));
