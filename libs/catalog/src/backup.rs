@@ -41,7 +41,7 @@ const RANDOM_DIGITS: usize = 16;
 pub struct BackupKey {
     /// The catalog's revision.
     pub revision: u64,
-    /// Tells apart backups of one revision.
+    /// Distinguishes backups of the same revision.
     pub random: u64,
 }
 
@@ -49,7 +49,7 @@ impl BackupKey {
     /// The prefix of all backups, for listing. Objects below it are never orphans.
     pub const PREFIX: &'static str = PREFIX;
 
-    /// Parses exactly what [`std::fmt::Display`] prints; nothing for any other text.
+    /// Parses exactly what [`std::fmt::Display`] prints; `None` for any other text.
     pub fn parse(text: &str) -> Option<BackupKey> {
         let name = text.strip_prefix(PREFIX)?.strip_suffix(SUFFIX)?;
         let (revision, random) = name.split_once('-')?;
@@ -68,7 +68,7 @@ impl std::fmt::Display for BackupKey {
     }
 }
 
-/// What a backup says of itself.
+/// The metadata at the start of a backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackupSummary {
     pub cluster: ClusterId,
@@ -77,7 +77,7 @@ pub struct BackupSummary {
     pub revision: u64,
     /// When it was taken.
     pub at: UnixNanos,
-    /// How many objects are live in it.
+    /// Number of live objects.
     pub objects: u64,
     /// The open logs with their watermarks, by shard.
     pub watermarks: Vec<(ShardId, Incarnation, LogPosition)>,
@@ -100,17 +100,15 @@ messages! {
     }
 }
 
-/// A catalog as it was, with what the backup says of it.
+/// A decoded backup.
 #[derive(Debug, Clone)]
 pub struct CatalogBackup {
-    /// What it says of itself.
     pub summary: BackupSummary,
-    /// The catalog.
     pub state: CatalogState,
 }
 
 impl CatalogBackup {
-    /// The backup of `state`, taken at `at`; nothing before there is a cluster.
+    /// Encodes a backup of `state`, taken at `at`. `None` if the cluster does not exist yet.
     pub fn encode(state: &CatalogState, at: UnixNanos) -> Option<Vec<u8>> {
         let cluster = state.cluster()?;
         let encoded = state.encode();
@@ -135,7 +133,7 @@ impl CatalogBackup {
         Some(bytes)
     }
 
-    /// The backup in `bytes`, verified.
+    /// Decodes a backup and verifies its hashes.
     ///
     /// # Errors
     /// [`CatalogDecodeError`] if they are not a complete backup, or come from a later release.
@@ -201,7 +199,7 @@ mod tests {
         assert_eq!(summary, backup.summary);
         assert_eq!((summary.revision, summary.at), (5, UnixNanos(11)));
         assert_eq!(CatalogBackup::encode(&CatalogState::new(), UnixNanos(11)), None);
-        // What is pinned: magic, and that a summary comes first.
+        // The magic bytes are part of the stored format.
         assert_eq!(&bytes[..8], b"ClewCat1");
         assert!(matches!(
             CatalogBackup::decode(head),

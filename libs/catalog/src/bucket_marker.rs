@@ -1,9 +1,9 @@
-//! The object that says which cluster a bucket belongs to. Nothing else in a bucket does: if a
-//! volume is not mounted, the folder below is as empty as the bucket of a new cluster.
+//! The object that records which cluster owns a bucket. Nothing else can show that: the mount point
+//! of an unmounted volume is as empty as the bucket of a new cluster.
 
 use crate::ids::ClusterId;
 
-/// What the object begins with, before the id.
+/// The text before the cluster ID.
 const HEAD: &str = "clew cluster 1 ";
 
 /// A note for people who find the object. It also makes the object much longer than the part that
@@ -21,10 +21,10 @@ impl BucketMarker {
     /// The name of the object.
     pub const KEY: &'static str = "cluster/owner";
 
-    /// Below this name nodes write for a moment, to see what the store can do.
+    /// The prefix of temporary objects with which nodes probe the capabilities of the store.
     pub const TRIALS: &'static str = "cluster/trial";
 
-    /// How many of its first bytes say all of it.
+    /// Number of leading bytes that are enough to decode the marker.
     pub const HEAD_BYTES: u64 = 47;
 
     /// The object's content: the same bytes for the same cluster, whoever writes them.
@@ -32,13 +32,13 @@ impl BucketMarker {
         format!("{HEAD}{}{NOTE}", self.cluster).into_bytes()
     }
 
-    /// The mark that starts with `head`; nothing if it is not a mark, or has a later format.
+    /// Decodes the marker from its first bytes. `None` if it is not a marker or has a later format.
     pub fn decode(head: &[u8]) -> Option<BucketMarker> {
         let id = std::str::from_utf8(head).ok()?.strip_prefix(HEAD)?.get(..32)?;
         ClusterId::parse(id).map(|cluster| BucketMarker { cluster })
     }
 
-    /// Whether an object with this name is the mark, or was written to test the store.
+    /// Whether `name` is the marker or a probe object.
     pub fn is_about_bucket(name: &str) -> bool {
         let trial = name.strip_prefix(BucketMarker::TRIALS);
         name == BucketMarker::KEY || trial.is_some_and(|rest| rest.starts_with('/'))
@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn the_same_cluster_writes_the_same_bytes() {
-        // Nodes of several releases write it beside each other: it must not change.
+        // Nodes of different releases write the marker concurrently, so it must not change.
         let text =
             String::from_utf8(BucketMarker { cluster: ClusterId([1; 16]) }.encode()).unwrap();
         let note = "This bucket belongs to the Clew cluster with this id. Its nodes write to no other \

@@ -15,38 +15,37 @@ use crate::shard::ShardView;
 /// How many changes are remembered.
 const CHANGES_MAX: usize = 8_192;
 
-/// One change of what queries see.
+/// A change that is visible to queries.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CatalogChange {
     /// The revision that made it.
     pub revision: u64,
-    /// What changed.
     pub kind: ChangeKind,
 }
 
-/// What changed.
+/// The payload of a [`CatalogChange`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ChangeKind {
     /// A flushed object was registered, and its shard's watermark moved to its end.
     ObjectAdded(Arc<ObjectMeta>),
     /// A block was found damaged.
     BlockQuarantined(QuarantinedBlock),
-    /// A block that was quarantined is whole: it is read again.
+    /// A quarantined block turned out to be intact, and is read again.
     QuarantineLifted { object: Arc<ObjectMeta>, tenant: TenantId },
     /// A shard's log was opened; a previous incarnation is closed.
     ShardOpened(ShardView),
     /// The shard map has a new generation.
     GenerationAdded(Generation),
-    /// Objects are read no longer, and others are, or have another description.
+    /// Objects were removed, added, or got new metadata.
     ObjectsReplaced {
-        /// Those that are not read any more.
+        /// Objects that are no longer read.
         gone: Vec<ObjectKey>,
-        /// Those that are read from now on, or otherwise than before.
+        /// Objects that are new or whose metadata changed.
         added: Vec<Arc<ObjectMeta>>,
     },
-    /// Traces were deleted, or are physically gone by now.
+    /// A deletion was requested, updated or completed.
     DeletionChanged(Arc<Deletion>),
-    /// These are all gaps now.
+    /// The new list of all data gaps.
     GapsChanged(Vec<DataGap>),
 }
 
@@ -59,7 +58,7 @@ pub(crate) struct ChangeLog {
 }
 
 impl ChangeLog {
-    /// A list that remembers nothing up to `floor`.
+    /// An empty log that covers the revisions after `floor`.
     pub(crate) fn starting_after(floor: u64) -> ChangeLog {
         ChangeLog { floor, changes: VecDeque::new() }
     }

@@ -1,4 +1,4 @@
-//! What several clocks say together. A single clock may be wrong by any amount, so no single clock
+//! Majority agreement between clocks. A single clock may be wrong by any amount, so no single clock
 //! decides anything.
 
 use std::time::Duration;
@@ -8,7 +8,7 @@ use clew_model::UnixNanos;
 /// Clocks with a smaller difference agree with each other.
 pub const CLOCKS_APART_MAX: Duration = Duration::from_secs(60);
 
-/// The time on which most of these clocks agree, all read at the same moment. Nothing if there is
+/// The time on which most of these clocks agree, all read at the same moment. `None` if there is
 /// only one clock, or no majority.
 ///
 /// It is the median, the lower one of two.

@@ -1,4 +1,4 @@
-//! The commands that change the catalog, each a typed request with a typed answer.
+//! The commands that change the catalog. Each is a typed request with a typed response.
 
 use std::time::Duration;
 
@@ -31,15 +31,15 @@ pub const COMMAND_VERSION: u32 = 1;
 /// The largest encoded command, in bytes.
 pub const COMMAND_BYTES_MAX: usize = 16 << 20;
 
-/// A request with a typed answer, so that all ways to propose a command have the same types.
+/// A request with a typed response, shared by all ways to propose a command.
 pub trait CatalogRequest {
-    /// What a caller gets.
+    /// The response that the caller gets.
     type Answer;
 
     /// The command to propose.
     fn into_command(self) -> CatalogCommand;
 
-    /// The answer in an outcome of such a command.
+    /// Extracts the response from the outcome of this command.
     ///
     /// # Errors
     /// The [`CommandError`] in the outcome, or [`CommandError::Mismatched`] for the outcome of
@@ -50,7 +50,7 @@ pub trait CatalogRequest {
 /// Creates the cluster with its first map generation. Repeating it changes nothing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreateCluster {
-    /// The cluster's id, chosen at random.
+    /// The cluster's ID, chosen at random.
     pub cluster: ClusterId,
     /// How many shards the first map generation has.
     pub shard_count: u32,
@@ -59,7 +59,6 @@ pub struct CreateCluster {
 /// Registers a node and what it runs; repeated as its heartbeat.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegisterNode {
-    /// Its name.
     pub node: NodeId,
     /// Where its internal RPC listens, as `host:port`.
     pub addr: String,
@@ -74,11 +73,11 @@ pub struct RegisterNode {
     pub features: FeatureRange,
 }
 
-/// Asks for the replica id of a disk. The same disk gets the same id; it moves with the disk to
+/// Asks for the replica ID of a disk. The same disk gets the same ID; it moves with the disk to
 /// another node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IssueReplicaId {
-    /// The data directory, by the random id stored in it.
+    /// The data directory, by the random ID stored in it.
     pub disk: DiskId,
     /// The node it is attached to, registered before.
     pub node: NodeId,
@@ -95,10 +94,10 @@ pub struct OpenShardLog {
     pub shard: ShardId,
     /// The replicas the log starts with, all issued before.
     pub replicas: Vec<ReplicaId>,
-    /// The incarnation that the caller believes to be open; nothing for a shard that never had a
+    /// The incarnation that the caller believes to be open; `None` for a shard that never had a
     /// log.
     pub replaces: Option<Incarnation>,
-    /// Identifies this attempt over its retries.
+    /// Idempotency key.
     pub request: RequestId,
 }
 
@@ -116,7 +115,7 @@ pub struct QuarantineBlock {
     pub object: ObjectKey,
     /// The tenant of the damaged block.
     pub tenant: TenantId,
-    /// What is wrong, for the operator; cut to 512 bytes.
+    /// The reason, for the operator. Truncated to 512 bytes.
     pub reason: String,
 }
 
@@ -163,39 +162,38 @@ pub struct AcceptGap {
     pub incarnation: Incarnation,
 }
 
-/// Forgets gaps: queries do not name them any more.
+/// Removes recorded gaps, so that queries no longer report them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ForgetGaps {
-    /// Those of this shard; nothing for all.
+    /// The shard whose gaps are removed; `None` for all shards.
     pub shard: Option<ShardId>,
 }
 
-/// Decides which replicas hold a shard's log from now on; its leader changes the members to that.
+/// Assigns the log of a shard to replicas. Its leader then changes the membership to match.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PlaceShard {
     pub shard: ShardId,
     /// The incarnation of its log.
     pub incarnation: Incarnation,
-    /// Where it is placed in the eyes of the proposer.
+    /// The current placement that the proposer expects.
     pub from: Vec<ReplicaId>,
-    /// Where it shall be, the one that shall lead first.
+    /// The new placement, with the preferred leader first.
     pub to: Vec<ReplicaId>,
 }
 
-/// Says what an operator wants of a node.
+/// Sets the desired state of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SetNodeState {
     pub node: NodeId,
-    /// What is wanted.
     pub state: NodeState,
 }
 
 /// Begins a new map generation with the shards 0 to `shard_count` - 1.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AddGeneration {
-    /// The newest generation in the eyes of the proposer.
+    /// The generation that the proposer expects to be the newest.
     pub after: u64,
-    /// How many shards it has; not fewer than there are.
+    /// Number of shards. It cannot shrink.
     pub shard_count: u32,
 }
 
@@ -205,31 +203,29 @@ pub struct AddGeneration {
 pub struct BeginJob {
     /// The objects to merge, all of one shard.
     pub inputs: Vec<ObjectKey>,
-    /// The level of what it makes, at least 1.
+    /// The level of the outputs, at least 1.
     pub level: u32,
-    /// Who does it, for people.
+    /// The name of the worker, for display.
     pub worker: String,
-    /// Identifies this attempt over its retries.
+    /// Idempotency key.
     pub request: RequestId,
-    /// When another may take over.
+    /// When the lease on the job expires.
     pub expires_at: UnixNanos,
 }
 
-/// Tells that a job goes on.
+/// Extends the lease on a job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RenewJob {
     pub job: JobId,
-    /// When another may take over.
+    /// When the lease on the job expires.
     pub expires_at: UnixNanos,
 }
 
-/// What a job left out because of a deletion.
+/// How much a job removed for one deletion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DeletionCounts {
     pub deletion: DeletionId,
-    /// Traces left out.
     pub traces: u64,
-    /// Spans left out.
     pub spans: u64,
 }
 
@@ -237,24 +233,24 @@ pub struct DeletionCounts {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommitJob {
     pub job: JobId,
-    /// What it made, already in the bucket.
+    /// The outputs, already uploaded.
     pub outputs: Vec<ObjectMeta>,
     /// Inputs that stay as they are, because no deletion that the job knew of affects them.
     pub kept: Vec<ObjectKey>,
-    /// What it left out.
+    /// What the job removed, by deletion.
     pub removed: Vec<DeletionCounts>,
-    /// The age for which it thinned out traces; zero if it did not.
+    /// The age for which sampling rules were applied; zero if none were.
     pub sampled: Duration,
 }
 
-/// What a worker holds against an object.
+/// A job failure that a worker attributes to one of its inputs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InputFailure {
     /// The object, an input of the job.
     pub object: ObjectKey,
-    /// How much it counts.
+    /// Added to the failure count of the object.
     pub count: u32,
-    /// What happened; cut to 512 bytes.
+    /// Truncated to 512 bytes.
     pub reason: String,
 }
 
@@ -262,7 +258,7 @@ pub struct InputFailure {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AbandonJob {
     pub job: JobId,
-    /// The objects that are to blame.
+    /// The inputs that caused the failure.
     pub strikes: Vec<InputFailure>,
 }
 
@@ -272,7 +268,7 @@ pub struct Unpark {
     pub objects: Vec<ObjectKey>,
 }
 
-/// Takes objects or single blocks out of the catalog: their time is over.
+/// Removes expired objects or single blocks from the catalog.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DropBlocks {
     /// Whole objects.
@@ -281,7 +277,7 @@ pub struct DropBlocks {
     pub blocks: Vec<(ObjectKey, TenantId)>,
 }
 
-/// Tells that the bytes of dead objects are gone from the bucket.
+/// Confirms that dead objects were deleted from the bucket.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfirmDeleted {
     pub objects: Vec<ObjectKey>,
@@ -291,12 +287,12 @@ pub struct ConfirmDeleted {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeleteTraces {
     pub tenant: TenantId,
-    /// Which, at most [`crate::DELETION_TRACES_MAX`].
+    /// At most [`crate::DELETION_TRACES_MAX`].
     pub ids: Vec<TraceId>,
     /// How they were chosen, for the record. It ends up in logs and backups, so it must not contain
     /// the values that were searched for.
     pub query: String,
-    /// Identifies this attempt over its retries.
+    /// Idempotency key.
     pub request: RequestId,
 }
 
@@ -308,7 +304,7 @@ pub struct DeleteSeries {
     /// Hashes of the names, at most [`crate::DELETION_NAMES_MAX`]. The names themselves would stay
     /// in logs and backups.
     pub name_hashes: Vec<u64>,
-    /// Identifies this attempt over its retries.
+    /// Idempotency key.
     pub request: RequestId,
 }
 
@@ -316,18 +312,18 @@ pub struct DeleteSeries {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RemoveTenant {
     pub tenant: TenantId,
-    /// Identifies this attempt over its retries.
+    /// Idempotency key.
     pub request: RequestId,
 }
 
-/// Sets the retention of a tenant, or removes its own settings if all are missing.
+/// Sets the retention overrides of a tenant, or removes them if no field is set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SetTenant {
     pub tenant: TenantId,
     pub settings: TenantSettings,
 }
 
-/// Sets the limits of a tenant, or removes its own ones if all are missing.
+/// Sets the limit overrides of a tenant, or removes them if no field is set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LimitTenant {
     pub tenant: TenantId,
@@ -342,8 +338,7 @@ pub struct SetSlo {
     pub document: String,
 }
 
-/// Sets the sampling rules of a tenant, in the place of those in settings; without any, settings
-/// apply again.
+/// Overrides the configured sampling rules of a tenant. `None` removes the override.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SetSampling {
     pub tenant: TenantId,
@@ -364,16 +359,16 @@ pub struct ForgetNode {
     pub node: NodeId,
 }
 
-/// Takes a duty that nobody else has at the moment, or keeps it.
+/// Acquires a lease that no other node holds, or renews it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HoldDuty {
-    /// Its name.
+    /// The name of the lease.
     pub duty: String,
-    /// Who takes care of it.
+    /// The node that requests it.
     pub node: NodeId,
-    /// For how long from now on; nothing gives it back.
+    /// The duration from now; zero releases the lease.
     pub time: Duration,
-    /// How far it has got. The catalog keeps the furthest.
+    /// The progress of the holder. The catalog keeps the maximum.
     pub progress: u64,
 }
 

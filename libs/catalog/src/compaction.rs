@@ -16,36 +16,36 @@ use crate::key::ObjectKey;
 use crate::object::ObjectMeta;
 use crate::sampling::TenantSampling;
 
-/// The most objects that one job merges.
+/// Maximum number of objects that one job merges.
 pub const JOB_INPUTS_MAX: usize = 256;
 
 /// The longest lease of a job.
 pub const LEASE_MAX: Duration = Duration::from_secs(3_600);
 
-/// With this many strikes, compaction skips an object, because trying again does not help.
+/// The failure count at which compaction skips an object, because retrying does not help.
 pub const STRIKES_MAX: u32 = 12;
 
-/// The strikes for an object that caused a merge to fail.
+/// Added to the failure count of an object that caused a merge to fail.
 pub const STRIKES_OF_FAILURE: u32 = 4;
 
-/// The strikes for all inputs of a merge whose compactor stopped responding, because any of them
+/// Added to the failure count of every input when a compactor stops responding, because any of them
 /// may be the cause.
 pub const STRIKES_OF_SILENCE: u32 = 1;
 
-/// A compaction under way.
+/// A compaction in progress.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CompactionJob {
-    /// Names it, and fences off earlier attempts.
+    /// Also the fencing token against earlier attempts.
     pub job: JobId,
-    /// Who does it, for people.
+    /// The name of the worker, for display.
     pub worker: String,
     /// The request that began it.
     pub request: RequestId,
     /// The shard of all its inputs.
     pub shard: ShardId,
-    /// The level of what it makes.
+    /// The level of the outputs.
     pub level: u32,
-    /// What it merges, ascending.
+    /// Sorted by key.
     pub inputs: Vec<ObjectKey>,
     /// Past this time another job may take its inputs.
     pub expires_at: UnixNanos,
@@ -54,25 +54,25 @@ pub struct CompactionJob {
 /// An object that is no longer read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeadObject {
-    /// What it was when it died.
+    /// Its last metadata.
     pub object: Arc<ObjectMeta>,
-    /// When it died.
+    /// When it was marked dead.
     pub at: UnixNanos,
 }
 
-/// What went wrong with an object so far.
+/// The compaction failures that are attributed to an object.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FailureCount {
-    /// How much; [`STRIKES_MAX`] parks it.
+    /// The weighted number of failures. At [`STRIKES_MAX`], the object is parked.
     pub count: u32,
-    /// What the last worker said.
+    /// The reason for the last failure.
     pub reason: String,
-    /// When.
+    /// The time of the last failure.
     pub at: UnixNanos,
 }
 
 impl FailureCount {
-    /// Whether compactions leave the object alone.
+    /// Whether compaction skips the object.
     pub fn is_parked(&self) -> bool {
         self.count >= STRIKES_MAX
     }
@@ -81,23 +81,23 @@ impl FailureCount {
 /// How long spans are kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Retention {
-    /// Spans that arrived longer ago are dropped; nothing keeps them for ever.
+    /// Spans that arrived longer ago are dropped. `None` keeps them forever.
     pub age: Option<Duration>,
-    /// Maximum bytes in the bucket; the oldest blocks are deleted first. Nothing for no limit.
+    /// Maximum bytes in the bucket; the oldest blocks are deleted first. `None` for no limit.
     pub bytes: Option<u64>,
 }
 
-/// What a tenant has of its own; what is missing is as for all.
+/// The retention overrides of a tenant. Unset fields use the default.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct TenantSettings {
-    /// As [`Retention::age`]; zero keeps spans for ever.
+    /// As [`Retention::age`]; zero keeps spans forever.
     pub age: Option<Duration>,
     /// Like [`Retention::bytes`]; zero means no limit.
     pub bytes: Option<u64>,
 }
 
 impl TenantSettings {
-    /// The tenant's retention, where `default` is that of all.
+    /// The effective retention: these overrides on top of `default`.
     pub fn retention(&self, default: Retention) -> Retention {
         let age = match self.age {
             None => default.age,
@@ -111,30 +111,29 @@ impl TenantSettings {
     }
 }
 
-/// Everything that whoever merges the objects of a job has to know.
+/// Everything that a compactor needs to run a job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JobSpec {
     pub job: JobId,
     /// The shard of its inputs.
     pub shard: ShardId,
-    /// The level of what it makes.
+    /// The level of the outputs.
     pub level: u32,
     /// When the lease ends, unless it is renewed.
     pub expires_at: UnixNanos,
-    /// What it merges, ascending by key.
+    /// Sorted by key.
     pub inputs: Vec<Arc<ObjectMeta>>,
-    /// Deletions that concern one of the inputs or more.
+    /// Deletions that apply to at least one input.
     pub deletions: Vec<Arc<Deletion>>,
-    /// For each tenant of the inputs, in the same order: the time before which its spans have
-    /// expired, and its retention.
+    /// The retention and sampling parameters of each tenant in the inputs, sorted by tenant.
     pub tenants: Vec<TenantJobSpec>,
-    /// Other objects that may have spans of the traces in the inputs. Nothing if there are too
-    /// many; then all marks of split traces stay.
+    /// Other objects that may have spans of the traces in the inputs. `None` if there are too many;
+    /// then all marks of split traces stay.
     pub neighbours: Option<Vec<Arc<ObjectMeta>>>,
-    /// How old the youngest spans are, if rules may remove traces of that age; else zero.
+    /// The age of the youngest spans, or zero if the job must not sample.
     pub age: Duration,
-    /// Other objects that may have parts of the traces that rules judge, or may have had some, of
-    /// this shard and of others. Nothing if that is not known; then no trace goes.
+    /// Other objects, of any shard, that may have or have had fragments of the traces that the
+    /// sampling rules evaluate. `None` if unknown; then no trace is removed.
     pub around: Option<Vec<Arc<ObjectMeta>>>,
     /// The objects in `around` from which jobs that began earlier may be removing traces, ascending.
     pub contended: Vec<ObjectKey>,
@@ -143,7 +142,7 @@ pub struct JobSpec {
     pub stale_watermark: Option<u64>,
 }
 
-/// What a job has to know of a tenant.
+/// The per-tenant part of a [`JobSpec`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TenantJobSpec {
     pub tenant: TenantId,
@@ -153,7 +152,7 @@ pub struct TenantJobSpec {
     /// Its sampling rules, if they were set by API.
     pub sampling: Option<TenantSampling>,
     /// The objects in [`JobSpec::around`] that are yet to be sampled for the age that the inputs
-    /// have reached, ascending. They will lose the rest of the traces that this job removes. Nothing
+    /// have reached, ascending. They will lose the rest of the traces that this job removes. `None`
     /// if there may be compactors that do not do that.
     pub pending: Option<Vec<ObjectKey>>,
     /// How many shards have its spans from the same day as the inputs. They share its budget. Zero

@@ -1,4 +1,4 @@
-//! Deletions: traces and series that nobody may see any more, and the record of what was deleted.
+//! Deletion requests for traces, series and tenants, and their audit records.
 
 use std::sync::Arc;
 
@@ -6,13 +6,13 @@ use clew_model::{TenantId, TraceId, UnixNanos};
 
 use crate::ids::{DeletionId, RequestId};
 
-/// The most traces that one deletion names.
+/// Maximum number of traces that one deletion names.
 pub const DELETION_TRACES_MAX: usize = 100_000;
 
-/// The most names in one deletion of series.
+/// Maximum number of names in one deletion of series.
 pub const DELETION_NAMES_MAX: usize = 100;
 
-/// The longest text of a query in the record of a deletion, in bytes.
+/// Maximum length of the text of a query in the record of a deletion, in bytes.
 pub const DELETION_QUERY_BYTES_MAX: usize = 128 << 10;
 
 /// What is deleted.
@@ -28,27 +28,26 @@ pub enum DeletionScope {
     Tenant,
 }
 
-/// A deletion and what became of it.
+/// A deletion request and its progress.
 ///
 /// It applies to older objects only, so spans that arrive later stay, even those of a deleted
-/// trace. Whoever requests a deletion flushes the heads first, so that such objects contain
-/// everything that was acknowledged.
+/// trace. The requester flushes the heads first, so that these objects contain everything that was
+/// acknowledged.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Deletion {
-    /// Names it; also the revision before which objects are concerned.
+    /// Also a revision: the deletion applies to objects of lower revisions.
     pub id: DeletionId,
-    /// The request that asked for it.
+    /// Idempotency key.
     pub request: RequestId,
     pub tenant: TenantId,
-    /// Which.
     pub scope: DeletionScope,
-    /// How the traces were chosen, for people: a query without its values, or nothing.
+    /// The query that selected the traces, with its values masked. May be empty.
     pub query: String,
-    /// How many traces it was for, or how many names of series.
+    /// Number of trace IDs or series names in the request.
     pub named: u64,
-    /// When it was asked for.
+    /// When it was requested.
     pub at: UnixNanos,
-    /// When the last byte was gone.
+    /// When the last byte was removed from the bucket.
     pub done_at: Option<UnixNanos>,
     /// The number of traces removed from objects so far. A trace in two objects counts twice.
     pub traces: u64,
@@ -57,12 +56,12 @@ pub struct Deletion {
 }
 
 impl Deletion {
-    /// Whether it concerns an object of this revision.
+    /// Whether it is pending and applies to an object of this revision.
     pub fn applies_to(&self, revision: u64) -> bool {
         self.done_at.is_none() && revision < self.id.0
     }
 
-    /// The traces it names, ascending.
+    /// The IDs of the deleted traces, ascending.
     pub fn ids(&self) -> &[TraceId] {
         match &self.scope {
             DeletionScope::Traces(ids) => ids,

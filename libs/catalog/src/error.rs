@@ -1,4 +1,4 @@
-//! Why encoded catalog data was refused.
+//! Errors from decoding catalog data.
 
 use clew_model::ErrorKind;
 use clew_model::wire::WireError;
@@ -6,7 +6,7 @@ use clew_model::wire::WireError;
 /// These bytes are not a snapshot, view, list of changes or outcome of a catalog.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CatalogDecodeError {
-    /// Not the encoding of such a message.
+    /// Invalid protobuf.
     #[error("cannot decode the catalog")]
     Malformed,
     /// Written by a later release in a way this one would misread.
@@ -15,13 +15,13 @@ pub enum CatalogDecodeError {
     /// A value that the catalog never writes.
     #[error("the catalog is inconsistent: {what}")]
     Inconsistent {
-        /// Which value.
+        /// The name of the value.
         what: &'static str,
     },
 }
 
 impl CatalogDecodeError {
-    /// What the caller should do about it.
+    /// The category of the error, which decides whether to retry.
     pub fn kind(&self) -> ErrorKind {
         match self {
             CatalogDecodeError::Unsupported { .. } => ErrorKind::Internal,

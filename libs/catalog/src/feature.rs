@@ -11,15 +11,15 @@
 //! | 1 | what there was before there were levels |
 //! | 2 | nodes that do not support the cluster's level are refused; [`crate::ForgetNode`], [`crate::Unpark`] |
 //! | 3 | [`crate::LiftQuarantine`], and damaged blocks in objects that compactions write anew |
-//! | 4 | one request for everything that a query asks of heads and blocks; objects that keep rollups alone; [`crate::HoldDuty`]; traces that are thinned out with age; [`crate::LimitTenant`]; [`crate::SetSlo`]; [`crate::RecordSlo`]; [`crate::SetSampling`]; flushes fill gaps |
-//! | 5 | sampling judges traces with parts in several blocks; [`crate::ResumeRetention`]; [`crate::DeleteSeries`]; the queries in the records of earlier deletions are erased |
+//! | 4 | one request foreverything that a query asks of heads and blocks; objects that keep rollups alone; [`crate::HoldDuty`]; traces that are sampled by age; [`crate::LimitTenant`]; [`crate::SetSlo`]; [`crate::RecordSlo`]; [`crate::SetSampling`]; flushes fill gaps |
+//! | 5 | sampling evaluates traces with parts in several blocks; [`crate::ResumeRetention`]; [`crate::DeleteSeries`]; the queries in the records of earlier deletions are erased |
 
-/// A feature level; they are counted from 1.
+/// A feature level, starting at 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FeatureLevel(pub u32);
 
 impl FeatureLevel {
-    /// The level of every cluster at first.
+    /// The initial level of every cluster.
     pub const FIRST: FeatureLevel = FeatureLevel(1);
     /// Nodes of other levels are refused, and nodes can be forgotten.
     pub const LEVELS_ARE_KEPT: FeatureLevel = FeatureLevel(2);
@@ -29,17 +29,17 @@ impl FeatureLevel {
     pub const LEAVES_ARE_ASKED_ALIKE: FeatureLevel = FeatureLevel(4);
     /// Rollups are kept after their spans have expired.
     pub const ROLLUPS_STAY: FeatureLevel = FeatureLevel(4);
-    /// There are [duties](crate::HoldDuty).
+    /// Nodes can hold [leases](crate::HoldDuty).
     pub const DUTIES_ARE_HELD: FeatureLevel = FeatureLevel(4);
-    /// Compactions thin out traces with age.
+    /// Compactions sample traces by age.
     pub const TRACES_ARE_SAMPLED: FeatureLevel = FeatureLevel(4);
     /// Every compactor removes the rest of a trace of which another job has removed a part.
     pub const SAMPLING_ACROSS_BLOCKS: FeatureLevel = FeatureLevel(5);
-    /// Tenants have limits of their own.
+    /// Tenants can have limit overrides.
     pub const TENANTS_ARE_LIMITED: FeatureLevel = FeatureLevel(4);
     /// SLOs can be set by API.
     pub const SLOS_ARE_SET: FeatureLevel = FeatureLevel(4);
-    /// The catalog keeps what was counted for SLOs.
+    /// The catalog stores the request counts of SLOs.
     pub const SLOS_ARE_RECORDED: FeatureLevel = FeatureLevel(4);
     /// Sampling rules can be set by API.
     pub const SAMPLING_IS_SET: FeatureLevel = FeatureLevel(4);
@@ -68,9 +68,7 @@ impl std::fmt::Display for FeatureLevel {
 /// The levels that a release supports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct FeatureRange {
-    /// The lowest.
     pub oldest: FeatureLevel,
-    /// The highest.
     pub newest: FeatureLevel,
 }
 

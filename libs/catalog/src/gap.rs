@@ -12,7 +12,7 @@ use crate::key::ObjectKey;
 /// Maximum number of gaps in the catalog. Beyond it, the last one stands for all others.
 pub const GAPS_MAX: usize = 4_096;
 
-/// Something that is gone.
+/// A log range or an object whose spans are lost.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DataGap {
     pub shard: ShardId,
@@ -22,7 +22,7 @@ pub struct DataGap {
     pub from: u64,
     /// The last entry.
     pub through: u64,
-    /// The object that is gone, where only that is known.
+    /// The lost object, if its key is known.
     pub object: Option<ObjectKey>,
     /// The earliest start that a span in it may have.
     pub min_time: UnixNanos,

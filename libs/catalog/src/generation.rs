@@ -6,7 +6,7 @@ use std::time::Duration;
 use clew_model::UnixNanos;
 use clew_ring::{MapGeneration, ShardMap};
 
-/// A generation of the shard map and when it began.
+/// A generation of the shard map, with its creation time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Generation {
     /// Its shards.

@@ -1,16 +1,16 @@
-//! The identifiers the catalog hands out or keeps, and positions in a shard's log.
+//! The identifiers in the catalog, and positions in the log of a shard.
 
 use clew_model::id::{from_hex, to_hex};
 
-/// A cluster, chosen at random when it is created.
+/// The ID of a cluster, chosen at random when it is created.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ClusterId(pub [u8; 16]);
 
-/// A data folder. The ID is random and is stored in the folder when it is first used.
+/// The ID of a data directory: random, and stored in the directory on first use.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct DiskId(pub [u8; 16]);
 
-/// An attempt to do something once: a random ID that stays the same over retries.
+/// An idempotency key: a random ID that stays the same across retries.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct RequestId(pub [u8; 16]);
 
@@ -51,7 +51,7 @@ pub struct ReplicaId(pub u64);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct JobId(pub u64);
 
-/// A deletion, by the revision at which it was asked for: it covers what was registered before.
+/// The revision at which a deletion was requested. It covers what was registered before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct DeletionId(pub u64);
 

@@ -16,16 +16,15 @@ pub enum InvariantViolation {
     #[error("{first} and {second} contain the same log entries of shard {shard}")]
     Overlap {
         shard: ShardId,
-        /// The one that begins earlier.
+        /// The flush that starts earlier.
         first: ObjectKey,
-        /// The one that begins before the first ends.
+        /// The flush that starts before `first` ends.
         second: ObjectKey,
     },
     /// A flush holds entries that the watermark says are not in objects yet.
     #[error("{object} has log entries above the watermark of shard {shard}, {watermark}")]
     BeyondWatermark {
         shard: ShardId,
-        /// The flush.
         object: ObjectKey,
         /// The log index through which everything is in objects.
         watermark: u64,
@@ -33,8 +32,7 @@ pub enum InvariantViolation {
 }
 
 impl CatalogView {
-    /// What is wrong in the open logs of the shards, according to the flushes in this view. Merged
-    /// flushes are not checked.
+    /// Checks the flushes of the open shard logs in this view. Merged flushes are not checked.
     pub fn invariant_violations(&self) -> Vec<InvariantViolation> {
         let mut flushes: BTreeMap<ObjectKey, &ObjectMeta> = BTreeMap::new();
         for (object, _) in self.tenants().flat_map(|tenant| self.blocks(tenant)) {

@@ -1,5 +1,4 @@
-//! Object keys: names in the bucket that tell who wrote an object, and whether the catalog may ever
-//! refer to it.
+//! Object keys. A key shows who wrote the object, and whether the catalog may ever refer to it.
 
 use clew_ring::{SHARDS_MAX, ShardId};
 
@@ -16,7 +15,7 @@ const RANDOM_DIGITS: usize = 16;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("not an object key: '{}'", key.escape_debug())]
 pub struct ObjectKeyError {
-    /// The text, cut to its first characters.
+    /// The text, truncated.
     pub key: String,
 }
 
@@ -30,7 +29,7 @@ pub struct FlushKey {
     pub incarnation: Incarnation,
     /// The last log index whose spans it holds.
     pub through: u64,
-    /// Tells apart the objects of several leaders or attempts.
+    /// Distinguishes the objects of several leaders or attempts.
     pub random: u64,
 }
 
@@ -41,7 +40,7 @@ pub struct CompactedKey {
     pub shard: ShardId,
     /// The job, which is the only one that can ever register it.
     pub job: JobId,
-    /// Tells apart the objects of one job.
+    /// Distinguishes the outputs of one job.
     pub random: u64,
 }
 
@@ -97,7 +96,7 @@ impl ObjectKey {
         }
     }
 
-    /// The incarnation of the log that the object was flushed from; nothing for a compacted one.
+    /// The incarnation of the log that the object was flushed from; `None` for a compacted one.
     pub fn incarnation(&self) -> Option<Incarnation> {
         match self {
             ObjectKey::Flush(flush) => Some(flush.incarnation),
@@ -105,8 +104,8 @@ impl ObjectKey {
         }
     }
 
-    /// The incarnation and the last entry of the log that the object was flushed from; nothing for
-    /// a compacted one.
+    /// The incarnation and the last entry of the log that the object was flushed from; `None` for a
+    /// compacted one.
     pub fn flushed(&self) -> Option<(Incarnation, u64)> {
         match self {
             ObjectKey::Flush(flush) => Some((flush.incarnation, flush.through)),
@@ -153,7 +152,7 @@ fn parse_random(digits: &str) -> Option<u64> {
     is_random.then(|| u64::from_str_radix(digits, 16).ok()).flatten()
 }
 
-/// `digits` if it is that many decimal digits.
+/// Returns `digits` if it has exactly `count` decimal digits.
 fn parse_fixed_width(digits: &str, count: usize) -> Option<&str> {
     (digits.len() == count && digits.bytes().all(|b| b.is_ascii_digit())).then_some(digits)
 }

@@ -1,29 +1,27 @@
-//! Duties: what one node at a time takes care of for the whole cluster, such as sending metrics
-//! elsewhere.
+//! Leases for cluster-wide tasks that only one node may run at a time, such as remote write.
 //!
-//! Whoever holds a duty tells how far it has got, so that the next one goes on from there.
+//! The holder reports its progress, so that the next holder can continue from there.
 
 use std::time::Duration;
 
 use clew_model::UnixNanos;
 use clew_ring::NodeId;
 
-/// The most duties that there are.
+/// Maximum number of leases.
 pub const DUTIES_MAX: usize = 10_000;
 
-/// The longest name of a duty, in bytes.
+/// Maximum length of a lease name, in bytes.
 pub const DUTY_NAME_BYTES_MAX: usize = 256;
 
-/// The longest time for which a duty is held at once.
+/// Maximum duration of one acquisition or renewal.
 pub const DUTY_TIME_MAX: Duration = Duration::from_secs(3_600);
 
-/// A duty and who has it.
+/// A lease and its holder.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lease {
-    /// The node that takes care of it.
     pub holder: NodeId,
-    /// When another may take it.
+    /// When it expires.
     pub until: UnixNanos,
-    /// How far it has got; what that means is up to the duty.
+    /// The progress of the task, in a unit that the task defines.
     pub progress: u64,
 }

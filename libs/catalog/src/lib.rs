@@ -1,4 +1,4 @@
-//! The memory of the cluster as a pure state machine: members, the shard map, every object in the
+//! The metadata of the cluster as a pure state machine: members, the shard map, every object in the
 //! bucket, and how far each shard is flushed.
 //!
 //! Only [`CatalogState::apply`] changes a [`CatalogState`]. It takes [`CatalogCommand`]s in the order of a replicated
@@ -16,7 +16,7 @@
 //! - The flushed objects of an incarnation cover its log from the start to the watermark, without
 //!   overlaps, and without gaps except those that an operator has accepted ([`DataGap`]). The watermark
 //!   of an incarnation never falls.
-//! - An incarnation and a replica id are issued once.
+//! - An incarnation and a replica ID are issued once.
 //! - The index of a tenant contains an object if and only if the object has a block of the tenant
 //!   that is not quarantined.
 //! - An object is live, dead, or unknown. The command that makes the outputs of a compaction live

@@ -1,21 +1,21 @@
-//! What single tenants may send and ask for. Every process of a cluster follows it with the
-//! topology, so a new limit applies at once and everywhere.
+//! Per-tenant ingest and query limits. They are part of the topology, so a new limit applies at
+//! once in every process.
 
 use std::time::Duration;
 
-/// The most tenants with limits of their own: every process keeps all of them in memory.
+/// Maximum number of tenants with limit overrides. Every process keeps all of them in memory.
 pub const LIMITED_TENANTS_MAX: usize = 10_000;
 
-/// The limits of a tenant. The settings apply to what is missing; zero means no limit.
+/// The limit overrides of a tenant. Unset fields use the settings; zero means no limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct TenantLimits {
     /// OTLP bytes per second, for each distributor.
     pub rate_bytes: Option<u64>,
-    /// OTLP bytes at once, above the rate. Never zero.
+    /// The burst size in OTLP bytes. Never zero.
     pub burst_bytes: Option<u64>,
     /// Spans per second, for each distributor.
     pub rate_spans: Option<u64>,
-    /// Spans at once, above the rate. Never zero.
+    /// The burst size in spans. Never zero.
     pub burst_spans: Option<u64>,
     /// The longest time range of a search.
     pub search_range_max: Option<Duration>,

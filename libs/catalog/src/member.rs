@@ -35,10 +35,10 @@ impl RoleSet {
     }
 }
 
-/// What an operator wants of a node.
+/// The state that an operator has requested for a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum NodeState {
-    /// It takes part.
+    /// The node can be assigned replicas.
     #[default]
     Active,
     /// Its replicas move to other nodes, so that it can be taken away.
@@ -48,7 +48,6 @@ pub enum NodeState {
 /// A node as it last registered.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeInfo {
-    /// Its name.
     pub node: NodeId,
     /// Where its internal RPC listens, as `host:port`.
     pub addr: String,
@@ -62,17 +61,16 @@ pub struct NodeInfo {
     pub first_seen: UnixNanos,
     /// When it last registered.
     pub last_seen: UnixNanos,
-    /// What an operator wants of it.
     pub state: NodeState,
     /// The replica of the disk that it uses now, if it has one.
     pub replica: Option<ReplicaId>,
 }
 
-/// A replica id and where its disk is.
+/// A replica ID and where its disk is.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaInfo {
     pub replica: ReplicaId,
-    /// The disk it belongs to for ever.
+    /// The disk it belongs to forever.
     pub disk: DiskId,
     /// The node the disk was last attached to.
     pub node: NodeId,

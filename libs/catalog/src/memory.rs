@@ -15,10 +15,9 @@ pub struct MemoryCatalog {
     state: Arc<Mutex<CatalogState>>,
 }
 
-/// The answer to a request and the revision at which it was given.
+/// A response, with the revision of its command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RevisionedResponse<T> {
-    /// The revision that the command became.
     pub revision: u64,
     pub answer: T,
 }

@@ -1,5 +1,4 @@
-//! What the catalog knows about an object: its place in its shard's log and its directory of tenant
-//! blocks.
+//! Object metadata: the log range that an object covers, and the directory of its tenant blocks.
 
 pub use clew_model::TenantBlock;
 use clew_model::{TenantId, UnixNanos};
@@ -8,26 +7,26 @@ use clew_ring::ShardId;
 use crate::ids::{Incarnation, LogPosition};
 use crate::key::ObjectKey;
 
-/// The most tenants that one object may pack.
+/// Maximum number of tenants that one object may pack.
 pub const OBJECT_TENANTS_MAX: usize = 65_536;
 
 /// The largest object, in bytes.
 pub const OBJECT_BYTES_MAX: u64 = 1 << 40;
 
-/// The highest level.
+/// The highest compaction level.
 pub const LEVEL_MAX: u32 = 8;
 
-/// The level of objects that keep the rollups of spans whose time is over, and no spans.
+/// The level of objects that contain only the rollups of expired spans.
 pub const ROLLUP_LEVEL: u32 = LEVEL_MAX + 1;
 
-/// An object of the catalog.
+/// The metadata of an object in the bucket.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ObjectMeta {
     /// Its name in the bucket.
     pub key: ObjectKey,
     /// Its size in bytes.
     pub size: u64,
-    /// A flushed one holds the spans of its shard's log after this index.
+    /// A flushed object contains the log entries after this index.
     pub from: u64,
     /// Log index of the last entry whose spans a flushed object contains.
     pub through: LogPosition,
@@ -37,14 +36,14 @@ pub struct ObjectMeta {
     pub created_at: UnixNanos,
     /// When the latest flush in it was registered. The catalog decides this.
     pub data_at: UnixNanos,
-    /// Later deletions affect what is in it: the revision at which a flushed object was registered,
-    /// or at which the job of a merged object began. The catalog decides this.
+    /// The revision at which a flushed object was registered, or at which the job of a merged
+    /// object began. Later deletions apply to the object. Set by the catalog.
     pub revision: u64,
     /// Its blocks, sorted by tenant, one for each.
     pub tenants: Vec<TenantBlock>,
 }
 
-/// Why the description of an object is refused.
+/// Why the metadata of an object is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ObjectError {
     /// A flush that claims to be a compaction, or the reverse.
@@ -73,13 +72,12 @@ pub enum ObjectError {
     /// More than [`OBJECT_TENANTS_MAX`] tenants.
     #[error("the object has {count} tenants, but at most {OBJECT_TENANTS_MAX} are allowed")]
     TooManyTenants {
-        /// How many.
         count: usize,
     },
     /// Tenants out of order or listed twice.
     #[error("the tenants of the object are not sorted and unique: '{tenant}'")]
     Unsorted {
-        /// The first tenant at a wrong place.
+        /// The first tenant that is out of order.
         tenant: TenantId,
     },
     /// A block outside the object or a tail outside its block.
@@ -96,7 +94,7 @@ impl ObjectMeta {
         self.key.shard()
     }
 
-    /// The incarnation of the log it was flushed from; nothing for a compacted one.
+    /// The incarnation of the log it was flushed from; `None` for a compacted one.
     pub fn incarnation(&self) -> Option<Incarnation> {
         self.key.incarnation()
     }
@@ -107,7 +105,7 @@ impl ObjectMeta {
         self.tenants.get(at)
     }
 
-    /// Checks that the description is consistent in itself.
+    /// Checks that the metadata is self-consistent.
     ///
     /// # Errors
     /// The first [`ObjectError`] found.
@@ -139,7 +137,7 @@ impl ObjectMeta {
         self.tenants.iter().fold(0, |sum, block| sum.saturating_add(block.spans))
     }
 
-    /// Whether it holds rollups of spans whose time is over, and no spans.
+    /// Whether it contains only the rollups of expired spans.
     pub const fn keeps_rollups(&self) -> bool {
         self.level == ROLLUP_LEVEL
     }
@@ -176,7 +174,6 @@ impl ObjectMeta {
 pub struct QuarantinedBlock {
     pub object: ObjectKey,
     pub tenant: TenantId,
-    /// What is wrong with it.
     pub reason: String,
     /// When it was reported.
     pub at: UnixNanos,

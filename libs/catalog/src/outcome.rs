@@ -1,12 +1,11 @@
-//! The results of commands: a typed answer for each kind, and the reasons why a command was
-//! refused.
+//! The outcomes of commands: one type for each kind, and the reasons for refusing a command.
 
 use clew_model::ErrorKind;
 
 use crate::feature::FeatureLevel;
 use crate::ids::{ClusterId, DeletionId, Incarnation, JobId, LogPosition, ReplicaId};
 
-/// The answer to [`crate::CreateCluster`].
+/// The outcome of [`crate::CreateCluster`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClusterOutcome {
     /// The cluster exists from now on, with map generation 1.
@@ -20,7 +19,7 @@ pub enum ClusterOutcome {
     },
 }
 
-/// The answer to [`crate::OpenShardLog`].
+/// The outcome of [`crate::OpenShardLog`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum OpenOutcome {
     /// The log is open under this incarnation; a previous one is closed.
@@ -33,7 +32,7 @@ pub enum OpenOutcome {
         /// The incarnation issued then.
         incarnation: Incarnation,
     },
-    /// Another incarnation is open than the one the request wants to replace.
+    /// The open incarnation is not the one that the request replaces.
     Conflict {
         /// The open one, if any.
         current: Option<Incarnation>,
@@ -42,7 +41,7 @@ pub enum OpenOutcome {
     UnknownShard,
 }
 
-/// The answer to [`crate::CommitFlush`].
+/// The outcome of [`crate::CommitFlush`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FlushOutcome {
     /// The object is registered and the watermark is at its end.
@@ -69,7 +68,7 @@ pub enum FlushOutcome {
     },
 }
 
-/// The answer to [`crate::QuarantineBlock`].
+/// The outcome of [`crate::QuarantineBlock`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum QuarantineOutcome {
     /// Queries leave the block out from now on and say so.
@@ -80,7 +79,7 @@ pub enum QuarantineOutcome {
     UnknownBlock,
 }
 
-/// The answer to [`crate::LiftQuarantine`].
+/// The outcome of [`crate::LiftQuarantine`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LiftOutcome {
     /// Queries read the block again from now on.
@@ -89,34 +88,34 @@ pub enum LiftOutcome {
     NotQuarantined,
 }
 
-/// The answer to [`crate::NoteLead`].
+/// The outcome of [`crate::NoteLead`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LeadOutcome {
-    /// The catalog knows it from now on, or did already.
+    /// The leadership is recorded, or already was.
     Noted,
-    /// The catalog knows later news.
+    /// The catalog has a more recent report.
     Stale,
     /// No such log is open.
     Closed,
 }
 
-/// The answer to [`crate::PlaceShard`].
+/// The outcome of [`crate::PlaceShard`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PlaceOutcome {
-    /// The shard is placed there from now on, or was already.
+    /// The placement is recorded, or already was.
     Placed,
-    /// It is placed otherwise than the proposer thought.
+    /// The current placement is not the one that the proposer expected.
     Conflict,
     /// No such log is open.
     Closed,
 }
 
-/// The answer to [`crate::ClaimLog`].
+/// The outcome of [`crate::ClaimLog`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClaimOutcome {
-    /// It is the shard's open log from now on, or was already.
+    /// The log is now the open log of the shard, or already was.
     Claimed,
-    /// The shard goes on under another incarnation: the log is over.
+    /// The shard has moved on to another incarnation.
     Closed {
         /// The open one.
         current: Incarnation,
@@ -125,80 +124,77 @@ pub enum ClaimOutcome {
     UnknownShard,
 }
 
-/// The answer to [`crate::AcceptGap`] and [`crate::ForgetGaps`].
+/// The outcome of [`crate::AcceptGap`] and [`crate::ForgetGaps`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum GapOutcome {
-    /// The gap is in the record, or the gaps are out of it.
+    /// The gap was recorded, or the gaps were removed.
     Done,
-    /// There is none.
+    /// There is no such gap.
     None,
 }
 
-/// The answer to commands about compactions.
+/// The outcome of commands about compactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum JobOutcome {
-    /// Of [`crate::BeginJob`]: it runs.
+    /// For [`crate::BeginJob`]: the job is running.
     Begun { job: JobId },
-    /// Of [`crate::RenewJob`].
+    /// For [`crate::RenewJob`].
     Renewed,
-    /// Of [`crate::CommitJob`]: queries read what it made, from now on or already.
+    /// For [`crate::CommitJob`]: queries read the outputs. Also the outcome of a repeated commit.
     Committed,
-    /// Of [`crate::AbandonJob`].
+    /// For [`crate::AbandonJob`].
     Abandoned,
     /// For all of them: an input is not live, another job has it, or the job ended earlier. The
     /// outputs are dead.
     Superseded,
 }
 
-/// The answer to [`crate::DeleteTraces`] and [`crate::RemoveTenant`].
+/// The outcome of [`crate::DeleteTraces`] and [`crate::RemoveTenant`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DeletionOutcome {
     /// No query that begins from now on sees what is deleted.
     Accepted {
-        /// Names the deletion.
         deletion: DeletionId,
     },
 }
 
-/// The answer to [`crate::AddGeneration`].
+/// The outcome of [`crate::AddGeneration`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum GenerationOutcome {
     /// The generation exists from now on.
     Added {
-        /// Its number.
         generation: u64,
     },
-    /// Just this generation was added before.
+    /// The same generation was already added.
     AlreadyAdded {
-        /// Its number.
         generation: u64,
     },
-    /// Another generation is the newest than the proposer thought.
+    /// The newest generation is not the one that the proposer expected.
     Conflict { newest: u64 },
 }
 
-/// The answer to [`crate::ForgetNode`].
+/// The outcome of [`crate::ForgetNode`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ForgetOutcome {
-    /// The catalog does not know it any more.
+    /// The node was removed from the catalog.
     Forgotten,
     /// A shard has a replica there, or may still need it.
     HoldsReplicas,
 }
 
-/// The answer to [`crate::HoldDuty`].
+/// The outcome of [`crate::HoldDuty`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DutyOutcome {
-    /// The node has it.
+    /// The requesting node holds the lease.
     Held {
-        /// How far it has got.
+        /// The highest progress reported so far.
         progress: u64,
     },
-    /// Another node has it.
+    /// Another node holds the lease.
     Taken,
 }
 
-/// Why a command changed nothing, for every kind of command.
+/// Why a command changed nothing, forevery kind of command.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
     /// A command of a later release, or of a later version.
@@ -222,7 +218,6 @@ pub enum CommandError {
     /// A command whose content can never be accepted.
     #[error("invalid command: {reason}")]
     Invalid {
-        /// What is wrong with it.
         reason: String,
     },
     /// A command before [`crate::CreateCluster`].
@@ -231,15 +226,14 @@ pub enum CommandError {
     /// A node that never registered.
     #[error("the node is not registered")]
     UnknownNode,
-    /// A replica id that was never issued.
+    /// A replica ID that was never issued.
     #[error("unknown replica: {replica}")]
     UnknownReplica { replica: ReplicaId },
-    /// A bound of the catalog is reached.
+    /// A limit of the catalog is reached.
     #[error("the catalog is full: it can hold at most {limit} {what}")]
     Full {
-        /// What there is too much of.
+        /// The name of the limited resource.
         what: String,
-        /// The bound.
         limit: u64,
     },
     /// A log entry at or below the catalog's revision.
@@ -248,13 +242,13 @@ pub enum CommandError {
         /// The catalog's revision.
         revision: u64,
     },
-    /// The answer to another kind of command.
+    /// The outcome belongs to another kind of command.
     #[error("the result belongs to another command")]
     Mismatched,
 }
 
 impl CommandError {
-    /// What the caller should do about it.
+    /// The category of the error, which decides whether to retry.
     pub fn kind(&self) -> ErrorKind {
         match self {
             CommandError::Unsupported { .. }
@@ -268,54 +262,54 @@ impl CommandError {
     }
 }
 
-/// What became of a command.
+/// The result of applying a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CommandOutcome {
-    /// Of [`crate::CreateCluster`].
+    /// For [`crate::CreateCluster`].
     Cluster(ClusterOutcome),
-    /// Of [`crate::RegisterNode`].
+    /// For [`crate::RegisterNode`].
     NodeRegistered,
-    /// Of [`crate::IssueReplicaId`]: the one replica id of the disk.
+    /// For [`crate::IssueReplicaId`]: the one replica ID of the disk.
     Replica(ReplicaId),
-    /// Of [`crate::OpenShardLog`].
+    /// For [`crate::OpenShardLog`].
     Open(OpenOutcome),
-    /// Of [`crate::CommitFlush`].
+    /// For [`crate::CommitFlush`].
     Flush(FlushOutcome),
-    /// Of [`crate::QuarantineBlock`].
+    /// For [`crate::QuarantineBlock`].
     Quarantine(QuarantineOutcome),
-    /// Of [`crate::NoteLead`].
+    /// For [`crate::NoteLead`].
     Lead(LeadOutcome),
-    /// Of [`crate::PlaceShard`].
+    /// For [`crate::PlaceShard`].
     Place(PlaceOutcome),
-    /// Of [`crate::SetNodeState`].
+    /// For [`crate::SetNodeState`].
     NodeStateSet,
-    /// Of [`crate::AddGeneration`].
+    /// For [`crate::AddGeneration`].
     Generation(GenerationOutcome),
-    /// Of the commands about compactions.
+    /// For the commands about compactions.
     Job(JobOutcome),
-    /// Of [`crate::DropBlocks`] and [`crate::ConfirmDeleted`].
+    /// For [`crate::DropBlocks`] and [`crate::ConfirmDeleted`].
     Dropped,
-    /// Of [`crate::DeleteTraces`] and [`crate::RemoveTenant`].
+    /// For [`crate::DeleteTraces`] and [`crate::RemoveTenant`].
     Deletion(DeletionOutcome),
-    /// Of [`crate::SetTenant`], [`crate::LimitTenant`], [`crate::SetSlo`], [`crate::RecordSlo`]
+    /// For [`crate::SetTenant`], [`crate::LimitTenant`], [`crate::SetSlo`], [`crate::RecordSlo`]
     /// and [`crate::SetSampling`].
     TenantSet,
-    /// Of [`crate::RaiseFeatureLevel`]: the level that the cluster has.
+    /// For [`crate::RaiseFeatureLevel`]: the level that the cluster has.
     FeatureLevel(FeatureLevel),
-    /// Of [`crate::ForgetNode`].
+    /// For [`crate::ForgetNode`].
     Forget(ForgetOutcome),
-    /// Of [`crate::ClaimLog`].
+    /// For [`crate::ClaimLog`].
     Claim(ClaimOutcome),
-    /// Of [`crate::AcceptGap`] and [`crate::ForgetGaps`].
+    /// For [`crate::AcceptGap`] and [`crate::ForgetGaps`].
     Gap(GapOutcome),
-    /// Of [`crate::Unpark`]: so many of the objects had strikes.
+    /// For [`crate::Unpark`]: the number of objects whose failure count was reset.
     Unparked(u64),
-    /// Of [`crate::LiftQuarantine`].
+    /// For [`crate::LiftQuarantine`].
     Lift(LiftOutcome),
-    /// Of [`crate::HoldDuty`].
+    /// For [`crate::HoldDuty`].
     Duty(DutyOutcome),
     /// Retention and sampling run.
     RetentionResumed,
-    /// Of any command: nothing changed.
+    /// For any command: nothing changed.
     Refused(CommandError),
 }

@@ -1,4 +1,4 @@
-//! Where shards should be: the next commands that bring the cluster closer to that.
+//! Shard placement: plans the next commands that move the cluster towards the desired placement.
 //!
 //! This is a pure function of the topology and of the nodes that are up. So tests need no cluster,
 //! and a new leader of the metastore continues where the last one stopped.
@@ -31,10 +31,10 @@ use crate::member::{NodeInfo, NodeState, RoleSet};
 use crate::shard::ShardPlacement;
 use crate::topology::Topology;
 
-/// Replicas of a shard, if there are nodes for them.
+/// The replication factor, if there are enough nodes.
 pub(crate) const REPLICAS: usize = 3;
 
-/// Shards that move at the same time.
+/// Maximum number of shards that move at the same time.
 const MOVES_MAX: usize = 4;
 
 /// The commands to propose now; none if everything is where it should be. `alive` are the nodes
@@ -69,13 +69,13 @@ pub fn plan_placements(topology: &Topology, alive: &BTreeSet<NodeId>) -> Vec<Cat
     commands
 }
 
-/// What the plan goes by.
+/// The inputs of one round of placement planning.
 struct PlacementPlanner<'a> {
     topology: &'a Topology,
     /// The nodes that can take replicas.
     candidates: Vec<CandidateNode>,
     replica_of: BTreeMap<NodeId, ReplicaId>,
-    /// The replicas on disks that are attached to a node that takes part, alive or not.
+    /// The replicas on active ingesters, whether these are up or not.
     kept: BTreeSet<ReplicaId>,
     alive: BTreeSet<ReplicaId>,
 }
@@ -127,7 +127,7 @@ impl<'a> PlacementPlanner<'a> {
         replicas
     }
 
-    /// Puts the replica that should lead first, in every shard.
+    /// Balances leaders, by moving the preferred leader of each shard to the front of its list.
     fn spread_leaders(&self, wanted: &mut BTreeMap<ShardId, Vec<ReplicaId>>) {
         let fair = wanted.len().div_ceil(self.candidates.len().max(1));
         let mut leads: BTreeMap<ReplicaId, usize> = BTreeMap::new();
@@ -165,7 +165,7 @@ impl<'a> PlacementPlanner<'a> {
     }
 
     fn open(&self, shard: ShardId, replicas: Vec<ReplicaId>) -> CatalogCommand {
-        // Names the attempt: the same state gives the same, and two states never do.
+        // A deterministic idempotency key: equal for equal states, and different otherwise.
         let mut request = [0; 16];
         request[..4].copy_from_slice(&shard.0.to_be_bytes());
         request[8..].copy_from_slice(&self.topology.revision.to_be_bytes());

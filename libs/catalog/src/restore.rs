@@ -42,13 +42,13 @@ use crate::state::{CatalogState, ObjectLiveness, RetentionPause};
 /// How far revisions jump: more than any catalog uses between two backups.
 const REVISION_LEAP: u64 = 1 << 32;
 
-/// How far incarnations and replica ids leap.
+/// How far incarnations and replica IDs jump.
 const ID_LEAP: u64 = 1 << 20;
 
-/// What a catalog without any backup begins with.
+/// Parameters for rebuilding a catalog without a backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RebuildOptions {
-    /// The cluster's new id.
+    /// The cluster's new ID.
     pub cluster: ClusterId,
     /// How many shards it always had, if the operator knows.
     pub shard_count: Option<u32>,
@@ -57,7 +57,7 @@ pub struct RebuildOptions {
 /// A restored catalog.
 #[derive(Debug, Clone)]
 pub struct RestoredCatalog {
-    /// It, to begin a metastore with.
+    /// The state with which a new metastore starts.
     pub state: CatalogState,
     /// What was done, and what is missing.
     pub report: RestoreReport,
@@ -102,7 +102,7 @@ pub fn restore(
     restoring.finish(report)
 }
 
-/// The state of a cluster of which nothing is known but its objects.
+/// The initial state for a rebuild without a backup.
 fn initial_state(
     rebuilding: RebuildOptions,
     listing: &BucketListing,
@@ -141,11 +141,11 @@ fn shards_seen(listing: &BucketListing) -> u32 {
     listing.present.iter().map(|key| key.shard().0 + 1).max().unwrap_or(0)
 }
 
-/// What is known of one log.
+/// The reconstructed state of one shard log.
 struct RestoredLog<'a> {
     /// Flushes that are read from now on.
     flushes: Vec<&'a crate::DiscoveredObject>,
-    /// Entries in objects, joined, ascending.
+    /// The log ranges that objects cover, coalesced and ascending.
     covered: Vec<(u64, u64)>,
     /// Entries that should be in objects, and are not.
     holes: Vec<(u64, u64)>,
@@ -162,7 +162,7 @@ struct CatalogRestorer<'a> {
 }
 
 impl<'a> CatalogRestorer<'a> {
-    /// Goes on behind everything that the lost catalog may have issued.
+    /// Moves all counters past every ID that the lost catalog may have issued.
     fn skip_issued_ids(&mut self) {
         let state = &mut self.state;
         let job = |key: &ObjectKey| match key {
@@ -176,7 +176,7 @@ impl<'a> CatalogRestorer<'a> {
         state.incarnation = state.incarnation.saturating_add(1);
         let replicas = state.replica_disks.last_key_value().map_or(0, |(replica, _)| replica.0);
         state.replica_floor = state.replica_floor.max(replicas).saturating_add(ID_LEAP);
-        // Whoever works at a job of the lost catalog is told that it is over.
+        // Workers on jobs of the lost catalog will find them superseded.
         state.jobs.clear();
         state.busy.clear();
         state.finished.clear();
@@ -219,8 +219,8 @@ impl<'a> CatalogRestorer<'a> {
             let flushes = ranges::choose_flushes(flushes, &fixed);
             let chosen = flushes.iter().map(|f| (f.object.from, f.object.through.index));
             let covered = ranges::coalesce(fixed.iter().copied().chain(chosen).collect());
-            // The backup knows which logs it calls closed. Without a backup, the oldest entries
-            // have expired.
+            // Logs that were closed in the backup have no holes to report. Without a backup, the
+            // oldest entries are assumed to have expired.
             let is_new = place.1.0 > self.state.last_incarnation;
             let start = match (self.is_rebuilt, open.is_some() || is_new) {
                 (true, _) => covered.first().map(|(from, _)| *from),
@@ -283,7 +283,7 @@ impl<'a> CatalogRestorer<'a> {
         }
     }
 
-    /// Lists the objects that the backup lacks.
+    /// Registers the objects that the backup lacks.
     fn adopt(
         &mut self,
         verdict: &MergeResolution<'_>,
@@ -316,8 +316,8 @@ impl<'a> CatalogRestorer<'a> {
         report.left = self.listing.found.len().saturating_sub(adopted.len()) as u64;
     }
 
-    /// Gives every shard of the map a log: the latest one of which there is any trace, starting
-    /// after the entries in objects.
+    /// Opens a log for every shard: the latest known incarnation, with its watermark after the
+    /// entries in objects.
     fn open(&mut self, logs: &RestoredLogs<'_>, report: &mut RestoreReport) {
         let shards = self.state.generations.iter().flat_map(|generation| generation.map.shards());
         let shards: BTreeSet<ShardId> = shards.map(|shard| shard.shard).collect();

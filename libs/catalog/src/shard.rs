@@ -9,16 +9,16 @@ use crate::ids::{Incarnation, LogPosition, ReplicaId, RequestId};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShardLog {
     pub incarnation: Incarnation,
-    /// Everything up to and with this entry is in registered objects.
+    /// Everything up to and including this entry is in registered objects.
     pub watermark: LogPosition,
     /// The replicas it started with.
     pub replicas: Vec<ReplicaId>,
     /// When it was opened.
     pub opened_at: UnixNanos,
     pub opened_by: RequestId,
-    /// The replicas that shall hold it now, the one that shall lead first.
+    /// The assigned replicas, with the preferred leader first.
     pub placed: Vec<ReplicaId>,
-    /// Who leads it and who its members are, as last heard; nothing before it began.
+    /// The last reported leader and members; `None` before the first report.
     pub lead: Option<ShardLeadership>,
     /// Nobody has led it since the catalog was restored, so its location is unknown.
     pub awaits: bool,
@@ -27,27 +27,27 @@ pub struct ShardLog {
     pub ahead: Option<LogPosition>,
 }
 
-/// Who leads a shard's log, and its members, as the leader told.
+/// The leader and the members of a shard's log, as reported by the leader.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ShardLeadership {
     pub term: u64,
     pub leader: ReplicaId,
-    /// Where in the log the members were decided.
+    /// The log index of the membership entry.
     pub members_index: u64,
     /// The replicas that vote.
     pub voters: Vec<ReplicaId>,
-    /// Those that receive the log without a vote.
+    /// The replicas that receive the log without voting.
     pub learners: Vec<ReplicaId>,
 }
 
 impl ShardLeadership {
-    /// What makes one piece of news later than another.
+    /// A key that orders reports from older to newer.
     pub(crate) fn recency(&self) -> (u64, u64) {
         (self.term, self.members_index)
     }
 }
 
-/// A shard with an open log.
+/// The assigned replicas and the leadership of a shard with an open log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShardPlacement {
     pub shard: ShardId,
@@ -55,9 +55,9 @@ pub struct ShardPlacement {
     pub incarnation: Incarnation,
     /// The replicas the log starts with.
     pub first: Vec<ReplicaId>,
-    /// The replicas that shall hold it, the one that shall lead first.
+    /// The assigned replicas, with the preferred leader first.
     pub placed: Vec<ReplicaId>,
-    /// Who leads it; nothing before it began.
+    /// The last reported leader and members; `None` before the first report.
     pub lead: Option<ShardLeadership>,
     /// The catalog was restored, and nobody has led the log since. Every node with a replica opens
     /// it, nobody creates a new one, and nobody removes one.
@@ -74,7 +74,7 @@ impl ShardPlacement {
         member || self.placed.contains(&replica)
     }
 
-    /// Whether the members are those that are wanted.
+    /// Whether the actual membership matches the assigned replicas.
     pub fn is_settled(&self) -> bool {
         self.lead.as_ref().is_some_and(|lead| {
             lead.learners.is_empty()

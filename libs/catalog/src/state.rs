@@ -1,4 +1,4 @@
-//! The catalog itself: what a log of commands adds up to.
+//! The state of the catalog: the result of applying a log of commands.
 //!
 //! [`CatalogState::apply`] depends on the state and the command alone, so every replica that has applied
 //! the same log holds the same state, byte for byte in [`CatalogState::encode`].
@@ -51,10 +51,10 @@ pub use slos::{SLO_BYTES_MAX, SLO_NAME_BYTES_MAX, SLOS_MAX, TENANT_SLOS_MAX};
 /// The blocks of each tenant, by object.
 pub(crate) type TenantObjects = BTreeMap<TenantId, BTreeMap<ObjectKey, Arc<ObjectMeta>>>;
 
-/// What may still become of an object found in the bucket.
+/// Whether an object in the bucket is, or may become, part of the catalog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ObjectLiveness {
-    /// The catalog refers to it, be it as dead.
+    /// The catalog lists it, as live or dead.
     Registered,
     /// It may be registered later, or this catalog is older than the object.
     MayRegister,
@@ -62,7 +62,7 @@ pub enum ObjectLiveness {
     Dead,
 }
 
-/// The catalog's state. Grows by [`CatalogState::apply`] only.
+/// The state of the catalog. Only [`CatalogState::apply`] changes it.
 #[derive(Debug, Clone, Default)]
 pub struct CatalogState {
     pub(crate) revision: u64,
@@ -80,39 +80,39 @@ pub struct CatalogState {
     pub(crate) shards: BTreeMap<ShardId, ShardLog>,
     pub(crate) objects: BTreeMap<ObjectKey, Arc<ObjectMeta>>,
     pub(crate) quarantined: BTreeMap<(TenantId, ObjectKey), QuarantinedBlock>,
-    /// Compactions under way.
+    /// Compactions in progress.
     pub(crate) jobs: BTreeMap<JobId, CompactionJob>,
     /// The last jobs that were committed, oldest first.
     pub(crate) finished: VecDeque<JobId>,
     /// Objects whose bytes still have to be deleted.
     pub(crate) dead: BTreeMap<ObjectKey, DeadObject>,
-    /// What compactions hold against live objects.
+    /// The compaction failures of live objects.
     pub(crate) strikes: BTreeMap<ObjectKey, FailureCount>,
-    /// The age for which the traces of live objects were thinned out last.
+    /// The age for which each live object was last sampled.
     pub(crate) sampled: BTreeMap<ObjectKey, Duration>,
-    /// What tenants have of their own.
+    /// Per-tenant retention overrides.
     pub(crate) settings: BTreeMap<TenantId, TenantSettings>,
-    /// Deletions under way, and the record of those that are done.
+    /// Deletions in progress, and the record of those that are done.
     pub(crate) deletions: BTreeMap<DeletionId, Arc<Deletion>>,
     /// The last revision at which objects or blocks were dropped.
     pub(crate) dropped_at: u64,
     /// New replica IDs are above this number. IDs below it may have been issued after the backup
     /// from which the catalog was restored.
     pub(crate) replica_floor: u64,
-    /// What is gone, sorted.
+    /// Lost data, sorted.
     pub(crate) gaps: Vec<DataGap>,
     /// The history of the shard map is unknown, so traces may be in shards that no generation
     /// names.
     pub(crate) map_guessed: bool,
-    /// What one node at a time takes care of.
+    /// Leases, by name.
     pub(crate) duties: BTreeMap<String, Lease>,
-    /// The limits that tenants have of their own.
+    /// Per-tenant limit overrides.
     pub(crate) limits: BTreeMap<TenantId, TenantLimits>,
     /// The documents of SLOs, by tenant and name.
     pub(crate) slos: BTreeMap<(TenantId, String), String>,
-    /// What was counted for SLOs, by tenant and key.
+    /// The request counts of SLOs, by tenant and key.
     pub(crate) slo_records: BTreeMap<(TenantId, u64), SloRecord>,
-    /// The sampling rules that tenants have of their own.
+    /// Per-tenant sampling rules.
     pub(crate) sampling: BTreeMap<TenantId, VersionedSampling>,
     /// Set by a restore, and cleared by an operator.
     pub(crate) retention_pause: Option<RetentionPause>,
@@ -193,8 +193,7 @@ impl CatalogState {
             CatalogCommand::ResumeRetention(_) => Ok(self.resume_retention()),
             CatalogCommand::DeleteSeries(command) => self.delete_series(command),
         };
-        // A leader that was replaced without knowing it must not keep everyone busy who watches the
-        // catalog.
+        // Reports from a deposed leader must not wake every watcher of the topology.
         let is_old_news =
             matches!(result, Ok(CommandOutcome::Lead(LeadOutcome::Stale | LeadOutcome::Closed)));
         if moves && result.is_ok() && !is_old_news {
@@ -237,7 +236,7 @@ impl CatalogState {
         self.revision
     }
 
-    /// The latest time that any proposer has told.
+    /// The latest timestamp of any command.
     pub fn now(&self) -> UnixNanos {
         self.now
     }
@@ -302,8 +301,7 @@ impl CatalogState {
     }
 
     /// The flushed objects that hold exactly the entries in (`after`, `through`] of a shard's log,
-    /// in order; nothing if either is not the border of a flush, or an object between was
-    /// compacted.
+    /// in order; `None` if either is not the border of a flush, or an object between was compacted.
     pub fn flushes(
         &self,
         shard: ShardId,
@@ -357,17 +355,17 @@ impl CatalogState {
         self.dead.values()
     }
 
-    /// Compactions under way, by id.
+    /// Compactions in progress, by ID.
     pub fn jobs(&self) -> impl ExactSizeIterator<Item = &CompactionJob> {
         self.jobs.values()
     }
 
-    /// Deletions under way and done, oldest first.
+    /// Deletions in progress and done, oldest first.
     pub fn deletions(&self) -> impl DoubleEndedIterator<Item = &Arc<Deletion>> {
         self.deletions.values()
     }
 
-    /// What compactions hold against live objects.
+    /// The compaction failures of live objects.
     pub fn failure_counts(&self) -> impl Iterator<Item = (&ObjectKey, &FailureCount)> {
         self.strikes.iter()
     }
@@ -379,12 +377,12 @@ impl CatalogState {
             .filter_map(move |quarantine| Some((quarantine, self.objects.get(&quarantine.object)?)))
     }
 
-    /// What a tenant has of its own.
+    /// The retention overrides of a tenant.
     pub fn settings(&self, tenant: &TenantId) -> TenantSettings {
         self.settings.get(tenant).copied().unwrap_or_default()
     }
 
-    /// The tenants that have settings of their own, by name.
+    /// The tenants with retention overrides, sorted.
     pub fn tenant_settings(&self) -> impl Iterator<Item = (&TenantId, &TenantSettings)> {
         self.settings.iter()
     }
@@ -398,7 +396,7 @@ impl CatalogState {
         }
     }
 
-    /// What may still become of an object of that key.
+    /// Whether the object with this key is, or may become, part of the catalog.
     ///
     /// This is only right if the object was seen in the bucket before this state was read, and if
     /// the catalog was not restored.
@@ -448,8 +446,8 @@ impl CatalogState {
         self.gaps.first().map(ToString::to_string)
     }
 
-    /// The changes after `revision`, oldest first. Nothing if the catalog does not remember that
-    /// far back, or has not got that far yet; get a new view in these cases.
+    /// The changes after `revision`, oldest first. `None` if the catalog does not remember that far
+    /// back, or has not got that far yet; get a new view in these cases.
     pub fn changes_since(&self, revision: u64) -> Option<Vec<CatalogChange>> {
         if revision > self.revision {
             return None;

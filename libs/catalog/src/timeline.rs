@@ -1,4 +1,4 @@
-//! How much time has really passed since a stamp of the catalog.
+//! Measures how much time has really passed since a timestamp of the catalog.
 //!
 //! Everything that deletes data (retention, grace periods, leases, deletions) waits for time to
 //! pass. The difference of two readings of a wall clock does not show that, because a clock can be
@@ -21,40 +21,40 @@ use crate::error::CatalogDecodeError;
 /// Smaller differences are not jumps.
 const SLACK: u64 = CLOCKS_APART_MAX.as_secs() * 1_000_000_000;
 
-/// The most jumps remembered; the oldest are taken together.
+/// Maximum number of remembered jumps. The oldest are merged.
 const MARKS_MAX: usize = 256;
 
-/// Tells how long ago something was stamped.
+/// Computes the age of a timestamp.
 pub trait AgeSource: Copy {
-    /// The time that has passed since `stamp`, zero if that is still to come.
+    /// The time since `stamp`; zero if it is in the future.
     fn age(self, stamp: UnixNanos) -> Duration;
 }
 
-/// The plain difference, for those who have a clock that cannot be wrong.
+/// The plain difference, for callers that trust their clock.
 impl AgeSource for UnixNanos {
     fn age(self, stamp: UnixNanos) -> Duration {
         self.since(stamp)
     }
 }
 
-/// See the [module](self). Time is in nanoseconds and starts where the first timestamps do, so
-/// without any jump, count and timestamps are the same.
+/// A monotonic count of elapsed time, related to the timestamps of the catalog. It is in
+/// nanoseconds and starts at the first timestamp, so without clock jumps the two are equal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Timeline {
-    /// The count now.
+    /// The current count.
     passed: u64,
-    /// The latest stamp that was looked at.
+    /// The latest observed timestamp.
     latest: UnixNanos,
     /// Where timestamps jumped, ascending. After each jump, they run with the count until the next
     /// one.
     marks: Vec<TimelineMark>,
     /// The last time on which several clocks agreed, and the count by then.
     agreed: Option<TimelineMark>,
-    /// Since when it is not known how long nothing ran.
+    /// Set while the length of a downtime is unconfirmed.
     doubt: Option<TimelineDoubt>,
 }
 
-/// This stamp was given, or this time told, when the count was at `passed`.
+/// A timestamp, and the count at the time it was observed.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 struct TimelineMark {
     #[prost(fixed64, tag = "1")]
@@ -63,15 +63,15 @@ struct TimelineMark {
     passed: u64,
 }
 
-/// The end of the last stretch that was counted whole.
+/// The state at the start of a downtime of unconfirmed length.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 struct TimelineDoubt {
-    /// The latest stamp by then.
+    /// The latest timestamp at that point.
     #[prost(fixed64, tag = "1")]
     latest: u64,
     #[prost(fixed64, tag = "2")]
     passed: u64,
-    /// What a right clock would have said then.
+    /// What a correct clock would have shown at that point.
     #[prost(fixed64, tag = "3")]
     clock: u64,
 }
@@ -102,7 +102,7 @@ impl Timeline {
         timeline
     }
 
-    /// Goes on after a time in which nothing ran here.
+    /// Resumes counting after a downtime.
     pub fn resume(&mut self) {
         let (latest, passed) = (self.latest.0, self.passed);
         // Timestamps that ran too slowly must not make the clock seem behind, or add time that has
@@ -119,12 +119,12 @@ impl Timeline {
         });
     }
 
-    /// Counts time that a clock has measured which nobody can set.
+    /// Adds time that was measured with a monotonic clock.
     pub fn advance(&mut self, by: Duration) {
         self.passed = self.passed.saturating_add(nanos(by));
     }
 
-    /// Tells the latest stamp of the catalog, after a command has changed it.
+    /// Observes the latest timestamp of the catalog, after a command has changed it.
     pub fn observe_stamp(&mut self, latest: UnixNanos) {
         // After a start, the log is applied again, with timestamps that were already counted.
         if latest < self.latest {
@@ -154,7 +154,7 @@ impl Timeline {
         self.agreed = Some(TimelineMark { stamp: clock.0, passed: self.passed });
     }
 
-    /// The stamp that comes now if stamps go on as they did. No two are the same.
+    /// The next timestamp, extrapolated from earlier ones. Timestamps are unique.
     pub fn next_stamp(&self) -> UnixNanos {
         let last = self.marks.last().copied().unwrap_or_default();
         self.later(last.stamp.saturating_add(self.passed.saturating_sub(last.passed)))
@@ -197,7 +197,8 @@ impl Timeline {
         self.mark_after(self.latest.0, self.passed);
     }
 
-    /// Notes that the count was at `passed` at least when the next stamp after this one was given.
+    /// Records that the count was at least `passed` when the next timestamp after `stamp` was
+    /// issued.
     fn mark_after(&mut self, stamp: u64, passed: u64) {
         let stamp = stamp.saturating_add(1);
         match self.marks.binary_search_by_key(&stamp, |mark| mark.stamp) {
@@ -206,20 +207,20 @@ impl Timeline {
         }
     }
 
-    /// The count when `stamp` was given, if there was no jump after the last mark before it.
+    /// The count when `stamp` was issued, assuming no jump since the preceding mark.
     fn count_at_stamp(&self, stamp: u64) -> u64 {
         let next = self.marks.partition_point(|mark| mark.stamp <= stamp);
         let mark = next.checked_sub(1).map(|last| self.marks[last]).unwrap_or_default();
         mark.passed.saturating_add(stamp - mark.stamp)
     }
 
-    /// The timeline as bytes, for the disk.
+    /// Encodes the timeline, for the disk.
     pub fn encode(&self) -> Vec<u8> {
         let Timeline { passed, latest, marks, agreed, doubt } = self.clone();
         TimelineMessage { passed, latest: latest.0, marks, agreed, doubt }.encode_to_vec()
     }
 
-    /// The timeline in `bytes`.
+    /// Decodes the timeline.
     ///
     /// # Errors
     /// [`CatalogDecodeError`] when they are not the encoding of a timeline.

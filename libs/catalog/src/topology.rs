@@ -14,7 +14,7 @@ use crate::limits::TenantLimits;
 use crate::member::{NodeInfo, ReplicaInfo};
 use crate::shard::ShardPlacement;
 
-/// See the [module](self).
+/// A snapshot of the nodes, shard placements and tenant limits of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Topology {
     /// The last revision that may have changed it.
@@ -31,7 +31,7 @@ pub struct Topology {
     pub generations: Vec<Generation>,
     /// The shards with an open log.
     pub shards: BTreeMap<ShardId, ShardPlacement>,
-    /// The tenants with limits of their own.
+    /// The tenants with limit overrides.
     pub limits: BTreeMap<TenantId, TenantLimits>,
 }
 
@@ -60,7 +60,7 @@ impl Topology {
         self.generations.iter().rev().find(ready).or(self.generations.first())
     }
 
-    /// The limits that a tenant has of its own.
+    /// The limit overrides of a tenant.
     pub fn tenant_limits(&self, tenant: &TenantId) -> TenantLimits {
         self.limits.get(tenant).copied().unwrap_or_default()
     }

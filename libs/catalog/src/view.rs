@@ -29,11 +29,11 @@ pub struct CatalogView {
     pub generations: Vec<Generation>,
     /// The shards with an open log.
     pub shards: BTreeMap<ShardId, ShardView>,
-    /// The tenants it covers; nothing for all.
+    /// The tenants it covers; `None` for all.
     pub(crate) scope: Option<BTreeSet<TenantId>>,
     pub(crate) objects: TenantObjects,
     pub(crate) quarantined: BTreeMap<(TenantId, ObjectKey), QuarantinedBlock>,
-    /// The deletions under way.
+    /// The deletions in progress.
     pub(crate) deletions: BTreeMap<DeletionId, Arc<Deletion>>,
     /// Lost data of any tenant. Queries that may be affected are partial.
     pub gaps: Vec<DataGap>,
@@ -46,7 +46,7 @@ pub struct CatalogView {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ClusterMembers {
     pub revision: u64,
-    /// The latest time the catalog was told.
+    /// The latest timestamp in the catalog.
     pub now: UnixNanos,
     /// The nodes that ever registered, by name.
     pub nodes: Vec<NodeInfo>,
@@ -160,7 +160,7 @@ impl CatalogView {
         later.map(|(_, deletion)| deletion).find(|d| d.tenant == *tenant).map(|d| d.id)
     }
 
-    /// The deletions under way that the view covers, oldest first.
+    /// The deletions in progress that the view covers, oldest first.
     pub fn deletions(&self) -> impl Iterator<Item = &Arc<Deletion>> {
         self.deletions.values()
     }

@@ -1,5 +1,5 @@
-//! The laws of compaction, retention and deletion under arbitrary interleavings: what is live at
-//! any moment holds everything that was flushed and not dropped, once.
+//! Property tests of compaction, retention and deletion: under any interleaving, the live objects
+//! contain everything that was flushed and not dropped, exactly once.
 #![allow(clippy::unwrap_used, reason = "a test stops at what it did not expect")]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,12 +34,12 @@ fn options() -> CompactionOptions {
     }
 }
 
-/// What one flush brought of one tenant: the smallest thing that can be lost or doubled.
+/// The data of one tenant in one flush: the smallest unit that can be lost or duplicated.
 type Piece = (u64, TenantId);
 
 /// The catalog, and what is really in each object.
 struct World {
-    /// When spans began and ended, if not just before they came.
+    /// Overrides the span timestamps, which are otherwise just before their arrival.
     spans_at: Option<u64>,
     state: CatalogState,
     time: u64,
@@ -182,7 +182,7 @@ impl World {
         }
     }
 
-    /// What an honest worker registers, though it may come too late.
+    /// Commits the correct outputs of a job, whose lease may have expired.
     fn commit(&mut self, which: usize) {
         if self.jobs.is_empty() {
             return;
@@ -349,7 +349,7 @@ proptest! {
     }
 }
 
-/// A world with so many flushes of all tenants.
+/// A cluster with `count` flushes of all tenants.
 fn flushed(count: u64) -> World {
     let mut world = World::new();
     for _ in 0..count {
@@ -442,7 +442,7 @@ fn a_poisonous_object_is_left_alone() {
     world.begin(10);
     assert!(world.jobs[0].inputs.iter().all(|input| input.key != poison));
     world.check();
-    // Somebody has restored it: it is merged again, and a failure counts from the beginning.
+    // After a repair, the object is merged again and its failure count starts at zero.
     world.apply(RaiseFeatureLevel { to: FeatureLevel::LEVELS_ARE_KEPT });
     let unpark = Unpark { objects: vec![poison] };
     assert_eq!(world.apply(unpark.clone()), 1);
@@ -642,7 +642,7 @@ fn merged_objects_are_sampled_once_for_each_age() {
         assert_eq!(world.apply(commit), JobOutcome::Committed);
     }
     assert_eq!((plan(&world, 11), plan(&world, 80).is_some()), (None, true));
-    // New rules are for older traces, too.
+    // New rules also apply to older traces.
     let sampling = TenantSampling { ages: vec![hours(3)], ..TenantSampling::default() };
     let set = |sampling| SetSampling { tenant: tenant(0), sampling: Some(sampling) };
     world.apply(set(sampling));

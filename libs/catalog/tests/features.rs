@@ -1,5 +1,5 @@
-//! The laws of feature levels: they only rise, what needs a higher one changes nothing, and
-//! replicas of releases before and after a level agree as long as it is not reached.
+//! Property tests of feature levels: they only rise, commands above the level change nothing, and
+//! old and new releases agree until the level is reached.
 #![allow(clippy::unwrap_used, reason = "a test stops at what it did not expect")]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -68,7 +68,7 @@ fn apply(state: &mut CatalogState, command: &CatalogCommand) -> CommandOutcome {
     state.apply(index, &command.encode(UnixNanos(index)))
 }
 
-/// A command as a release sees it that does not know it.
+/// Applies a command that this release does not know.
 fn apply_unknown(state: &mut CatalogState) -> CommandOutcome {
     let mut bytes = vec![8, 1, 17];
     bytes.extend(u64::MAX.to_le_bytes());
@@ -246,11 +246,11 @@ fn a_duty_has_one_holder_at_a_time() {
     let taken = CommandOutcome::Duty(DutyOutcome::Taken);
     assert_eq!(hold(100, 1, 45, 7), held(7));
     assert_eq!(hold(120, 2, 45, 0), taken);
-    // Whoever has it keeps it; progress is never lost.
+    // The holder can renew the lease, and progress never decreases.
     assert_eq!(hold(130, 1, 45, 3), held(7));
     assert_eq!(hold(174, 2, 45, 9), taken);
     assert_eq!(hold(175, 2, 45, 0), held(7));
-    // It can be given back.
+    // A lease can be released.
     assert_eq!(hold(176, 2, 0, 8), held(8));
     assert_eq!(hold(176, 1, 45, 0), held(8));
     assert!(matches!(hold(177, 1, 9_999, 0), CommandOutcome::Refused(_)));
@@ -363,7 +363,7 @@ fn sampling_rules_stay_until_they_or_their_tenant_are_removed() {
         "{too_early:?}"
     );
     apply(&mut state, &raise(4));
-    // None at all is something else than those of the settings.
+    // An empty list of rules is an override too, and differs from having none.
     for sampling in [rules("keep all"), TenantSampling::default()] {
         assert_eq!(apply(&mut state, &set(Some(sampling.clone()))), CommandOutcome::TenantSet);
         assert_eq!(known(&state), [sampling]);
@@ -420,7 +420,7 @@ fn records_of_slos_are_bounded_and_go_with_their_tenant() {
         apply(&mut state, &record(999, 1)),
         CommandOutcome::Refused(CommandError::Full { .. })
     ));
-    // Later, one that is no longer written gives way.
+    // Later, a record that is no longer written is evicted.
     for key in [0, 999] {
         let later = record(key, 1).encode(UnixNanos::from_seconds(2_000_000_000));
         assert_eq!(state.apply(state.revision() + 1, &later), CommandOutcome::TenantSet);

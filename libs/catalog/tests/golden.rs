@@ -1,4 +1,4 @@
-//! Encodings that other releases have written: they must be read for ever, and written alike.
+//! Golden files: what earlier releases wrote must stay readable, and be written identically.
 //!
 //! `CLEW_UPDATE_GOLDEN=1` writes the files anew. A file of a released version must not change.
 #![allow(clippy::unwrap_used, reason = "a test stops at what it did not expect")]
@@ -97,7 +97,7 @@ fn history() -> Vec<(UnixNanos, CatalogCommand)> {
     commands.into_iter().zip(0..).map(|(c, at)| (UnixNanos(start + at), c)).collect()
 }
 
-/// What becomes of objects. The jobs are named by the revisions at which they begin.
+/// Commands for the life cycle of objects. Job IDs are the revisions at which the jobs begin.
 fn life(object: &dyn Fn(u64, u64, u64) -> ObjectMeta) -> Vec<CatalogCommand> {
     let (anvil, bellows) = (TenantId::parse("anvil").unwrap(), TenantId::parse("bellows").unwrap());
     let second = ObjectKey::flush(ShardId(1), Incarnation(1), 1_800, 0xbeef);
@@ -191,7 +191,7 @@ fn life(object: &dyn Fn(u64, u64, u64) -> ObjectMeta) -> Vec<CatalogCommand> {
     ]
 }
 
-/// What there is since feature level 2.
+/// The commands of feature level 2.
 fn since_level_2() -> Vec<(UnixNanos, CatalogCommand)> {
     let (kept, gone) = ("ingester-0", "querier-9");
     let register = |name: &str, roles| {
@@ -220,7 +220,7 @@ fn since_level_2() -> Vec<(UnixNanos, CatalogCommand)> {
     commands.into_iter().zip(0..).map(|(c, at)| (UnixNanos(start + at), c)).collect()
 }
 
-/// What there is since feature level 3.
+/// The commands of feature level 3.
 fn since_level_3() -> Vec<(UnixNanos, CatalogCommand)> {
     let damaged = ObjectKey::flush(ShardId(1), Incarnation(1), 1_800, 0xbeef);
     let tenant = TenantId::parse("anvil").unwrap();
@@ -237,7 +237,7 @@ fn since_level_3() -> Vec<(UnixNanos, CatalogCommand)> {
     commands.into_iter().zip(0..).map(|(c, at)| (UnixNanos(start + at), c)).collect()
 }
 
-/// What there is since feature level 4.
+/// The commands of feature level 4.
 fn since_level_4() -> Vec<(UnixNanos, CatalogCommand)> {
     let to = FeatureLevel::LEAVES_ARE_ASKED_ALIKE;
     let commands = vec![
@@ -287,7 +287,7 @@ fn since_level_4() -> Vec<(UnixNanos, CatalogCommand)> {
     commands.into_iter().zip(0..).map(|(c, at)| (UnixNanos(start + at), c)).collect()
 }
 
-/// What there is since feature level 5.
+/// The commands of feature level 5.
 fn since_level_5() -> Vec<(UnixNanos, CatalogCommand)> {
     let commands = vec![
         CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel { to: FeatureLevel::SERIES_DELETION }),
@@ -302,7 +302,7 @@ fn since_level_5() -> Vec<(UnixNanos, CatalogCommand)> {
     commands.into_iter().zip(0..).map(|(c, at)| (UnixNanos(start + at), c)).collect()
 }
 
-/// What history adds up to.
+/// The state after applying `history`.
 fn state_after(history: &[(UnixNanos, CatalogCommand)]) -> CatalogState {
     let mut state = CatalogState::new();
     for ((at, command), index) in history.iter().zip(1..) {
@@ -390,8 +390,8 @@ fn answers_are_written_as_ever() {
     assert_eq!(golden("answers-level-3.hex", &answers), answers);
 }
 
-/// The message with fields that no release knows yet, in itself and in the messages in it that the
-/// paths lead to (`10.1` is field 1 of field 10).
+/// Adds unknown fields to a message and to the nested messages at `paths` (`10.1` is field 1 of
+/// field 10).
 fn grown(message: &[u8], paths: &[&str]) -> Vec<u8> {
     use clew_model::wire::{
         ProtobufReader, WireValue, put_bytes_field, put_fixed32_field, put_fixed64_field,

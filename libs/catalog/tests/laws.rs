@@ -1,4 +1,4 @@
-//! The laws of the catalog under arbitrary command sequences.
+//! Property tests of the catalog under arbitrary command sequences.
 #![allow(clippy::unwrap_used, reason = "a test stops at what it did not expect")]
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,5 +1,5 @@
-//! A catalog that is lost in the middle of its life comes back from a backup and the bucket, or
-//! from the bucket alone: every span is read, and once, or what is missing is named.
+//! Restores a lost catalog from a backup and the bucket, or from the bucket alone. Every span must
+//! be read exactly once, or be reported as missing.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test stops at what it did not expect")]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,11 +13,11 @@ const SHARDS: u32 = 2;
 /// An entry of a log.
 type Entry = (ShardId, Incarnation, u64);
 
-/// An object in the bucket as its bytes tell.
+/// An object in the simulated bucket.
 #[derive(Debug, Clone)]
 struct Stored {
     found: DiscoveredObject,
-    /// What is in it.
+    /// The log entries in it.
     entries: BTreeSet<Entry>,
 }
 
@@ -80,8 +80,8 @@ impl World {
         self.bucket.insert(object.key, Stored { found, entries });
     }
 
-    /// A leader flushes so many entries; one that was passed over may have put an object into the
-    /// bucket that is never registered.
+    /// Flushes `length` entries. If `orphan` is not zero, a deposed leader first uploads an object
+    /// of that length, which is never registered.
     fn flush(&mut self, shard: ShardId, length: u64, orphan: u64) {
         let log = self.state.shard_log(shard).unwrap().clone();
         let from = log.watermark.index;
@@ -116,7 +116,7 @@ impl World {
         }
     }
 
-    /// A compaction of some objects of a shard that gets as far as `how`.
+    /// Compacts some objects of a shard, up to the stage `how`.
     fn merge(&mut self, shard: ShardId, count: usize, outputs: u64, how: Merging) {
         let of_shard = self.state.objects().filter(|object| object.shard() == shard);
         let inputs: Vec<ObjectKey> = of_shard.map(|object| object.key).take(count).collect();
@@ -204,7 +204,7 @@ impl World {
         self.state.objects().last().unwrap().key
     }
 
-    /// What can never be registered is taken out of the bucket, as compactors do now and then.
+    /// Deletes the objects that can never be registered, as compactors do periodically.
     fn collect_orphans(&mut self) {
         let state = &self.state;
         self.bucket.retain(|key, _| state.liveness(key) != ObjectLiveness::Dead);
@@ -262,12 +262,12 @@ fn block(spans: u64) -> TenantBlock {
 /// How far a compaction gets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Merging {
-    /// Its last object is never put.
+    /// The last output is never uploaded.
     Dies,
-    /// Everything is put, nothing is committed.
+    /// All outputs are uploaded, but the job is not committed.
     Stops,
     Commits,
-    /// What it replaced is deleted, too.
+    /// The job is committed, and its inputs are deleted.
     Deletes,
 }
 
@@ -333,7 +333,7 @@ fn check_watermarks(world: &World, restored: &RestoredCatalog) -> Result<(), Tes
         if log.incarnation == lost.incarnation {
             prop_assert!(log.watermark.index >= lost.watermark.index);
         } else {
-            // It has flushed nothing yet: its leader tells of it.
+            // The new log has flushed nothing yet, so only its leader can report it.
             prop_assert_eq!(lost.watermark.index, 0);
         }
     }
@@ -349,12 +349,12 @@ proptest! {
         let restored = world.restored();
         check_reads(&world, &restored)?;
         check_watermarks(&world, &restored)?;
-        // It is a catalog like any other, and behind everything that was issued.
+        // The result is a valid catalog, with counters above everything that was issued.
         let again = CatalogState::decode(&restored.state.encode()).unwrap();
         prop_assert_eq!(&again, &restored.state);
         prop_assert!(again.revision() > world.state.revision());
         prop_assert!(again.incarnation() > world.state.incarnation());
-        // Only flushes behind the watermark may still come.
+        // Only flushes above the watermark may still be registered.
         for found in world.listing(Some(&again)).found {
             let is_flush = matches!(found.object.key, ObjectKey::Flush(_));
             prop_assert!(is_flush, "{}", found.object.key);
@@ -382,7 +382,7 @@ proptest! {
             world.flush(ShardId(0), *length, 0);
         }
         let keys: Vec<ObjectKey> = world.bucket.keys().copied().collect();
-        // The last one alone would not be missed here: then the shard's log is ahead, and tells.
+        // The bucket cannot show that the last flush is missing; only the shard's log can.
         let gone = gone.index(keys.len() - 1);
         let lost = world.bucket.remove(&keys[gone]).unwrap().found.object;
         let restored = world.restored();
@@ -433,8 +433,8 @@ fn a_life_without_accidents_leaves_no_doubt() {
         }
         world.merge(ShardId(0), 2, 2, Merging::Deletes);
         world.merge(ShardId(1), 3, 1, Merging::Commits);
-        // A worker dies each round, and its job is done again. What it left is collected once it
-        // cannot be registered any more; until then what was done again tells that it was in vain.
+        // In each round a worker dies and its job is repeated. Until its outputs are collected, the
+        // repeated job shows that they were never committed.
         world.merge(ShardId(1), 2, 2, Merging::Dies);
         leaves_no_doubt(&world);
         world.collect_orphans();
@@ -465,7 +465,7 @@ fn objects_of_a_job_in_vain_are_doubtful_once_nothing_tells_what_came_of_its_inp
     assert!(restored.report.needs_consent());
 }
 
-/// Why what is left of a job can be doubtful though nothing went wrong: two lives leave the same.
+/// A job can be doubtful although nothing was lost: two histories leave the same objects.
 #[test]
 fn what_a_dead_worker_left_looks_like_what_was_not_merged_on() {
     let life = |dies: bool| {
@@ -474,12 +474,12 @@ fn what_a_dead_worker_left_looks_like_what_was_not_merged_on() {
         world.flush(ShardId(0), 4, 0);
         if dies {
             world.merge(ShardId(0), 1, 2, Merging::Dies);
-            // Nothing, at the revision at which the other life commits.
+            // A no-op, at the revision at which the other history commits.
             world.apply(CatalogCommand::ForgetGaps(ForgetGaps { shard: None }));
         } else {
             world.merge(ShardId(0), 1, 2, Merging::Commits);
         }
-        // Of what the job made the last object is merged on, or its input once more.
+        // Merges the last output of the job, or else its input once more.
         let again = world.last_object();
         world.merge_these(ShardId(0), vec![again], 1, Merging::Commits);
         let again = world.last_object();
@@ -500,13 +500,13 @@ fn what_a_dead_worker_left_looks_like_what_was_not_merged_on() {
     }
     let once = merged_on.read(&merged_on.restored().state);
     assert!(once.values().all(|count| *count == 1));
-    // Once it is collected there is no doubt.
+    // Collecting the orphan removes the ambiguity.
     let mut collected = in_vain;
     collected.collect_orphans();
     assert!(!collected.restored().report.needs_consent());
 }
 
-/// A life in which an object of the backup was merged by way of one that is gone, too.
+/// A history in which an object of the backup was merged through a deleted intermediate.
 fn merged_unseen(outputs: u64) -> World {
     let mut world = World::new();
     world.flush(ShardId(0), 6, 0);
@@ -531,11 +531,11 @@ fn an_object_that_was_merged_by_way_of_one_that_is_gone_is_not_missed() {
 #[test]
 fn an_object_that_is_gone_is_missed_though_another_of_its_job_was_merged_on() {
     let mut world = merged_unseen(2);
-    // One of the job's two went into what is read, the other is lost.
+    // One of the two outputs of the job was merged again, and the other is lost.
     let backup = world.backup.clone().unwrap();
     world.bucket.retain(|key, _| backup.object(key).is_none());
     let restored = world.restored();
-    // Which of them cannot be told.
+    // It is unknown which one, so both are reported.
     assert_eq!(restored.report.gaps.len(), 2, "{}", restored.report);
 }
 
@@ -547,7 +547,7 @@ fn an_object_that_is_gone_is_missed_though_others_that_came_later_were_merged() 
     world.flush(ShardId(0), 3, 0);
     world.backup = Some(world.state.clone());
     let lost = world.last_object();
-    // What the backup has flushed, and what came after it, by way of an object that is gone.
+    // Merges flushes from before and after the backup through a deleted intermediate.
     world.flush(ShardId(0), 5, 0);
     world.merge(ShardId(0), 2, 1, Merging::Commits);
     let made = world.last_object();
@@ -735,7 +735,7 @@ fn logs_disks_and_shards_that_the_backup_does_not_know_are_taken_up() {
     assert!(state.view(&[]).map_guessed);
     assert_eq!(state.shard_log(ShardId(3)).unwrap().watermark.index, 4);
     assert_eq!(state.shard_log(ShardId(2)).unwrap().incarnation, Incarnation(0));
-    // A disk keeps the id of its logs; another one does not get it.
+    // A disk keeps the ID of its logs; another one does not get it.
     let refused = propose(&mut state, issue(disk, Some(ReplicaId(1))));
     assert!(
         matches!(refused, CommandOutcome::Refused(CommandError::Invalid { .. })),
@@ -747,7 +747,7 @@ fn logs_disks_and_shards_that_the_backup_does_not_know_are_taken_up() {
         panic!("no replica")
     };
     assert!(fresh.0 > 1_000, "{fresh} may have been issued after the backup");
-    // A later log is taken up, an earlier one and one that cannot be are not.
+    // A later log is accepted. An earlier one and an impossible one are refused.
     let claim = |shard: u32, incarnation: u64| {
         let (shard, incarnation) = (ShardId(shard), Incarnation(incarnation));
         CatalogCommand::ClaimLog(ClaimLog { shard, incarnation, replica: ReplicaId(2) })
@@ -761,7 +761,7 @@ fn logs_disks_and_shards_that_the_backup_does_not_know_are_taken_up() {
     let unknown = CommandOutcome::Claim(ClaimOutcome::UnknownShard);
     assert_eq!(propose(&mut state, claim(1, u64::MAX)), unknown);
     assert_eq!(propose(&mut state, claim(9, 1)), unknown);
-    // Once it is led it stays what it is.
+    // Once the shard has a leader, its log can no longer be replaced by a claim.
     note_lead(&mut state, ShardId(1), LogPosition::default());
     let closed = propose(&mut state, claim(1, 5));
     assert!(matches!(closed, CommandOutcome::Claim(ClaimOutcome::Closed { .. })), "{closed:?}");

@@ -34,7 +34,7 @@ impl ApplyError {
         }
     }
 
-    /// The problem to report, with the code `refused` if the catalog refused the command.
+    /// Converts to a service error, with the reason `refused` if the catalog refused the command.
     pub fn into_problem(self, refused: &'static str) -> ServiceError {
         match self {
             ApplyError::Metastore(problem) => problem,
@@ -85,7 +85,7 @@ impl MetastoreClient {
     /// Like [`apply`](Self::apply), but also returns the revision of the catalog after the command.
     ///
     /// # Errors
-    /// The same.
+    /// As for [`apply`](Self::apply).
     pub async fn apply_at<R: CatalogRequest>(
         &self,
         request: R,
@@ -125,7 +125,7 @@ impl MetastoreClient {
         CatalogView::decode(&self.read(request).await?.view).map_err(decode_error)
     }
 
-    /// The objects flushed from the log of a shard `within` the last time, oldest first. The
+    /// The objects flushed from the log of a shard in the last `within`, oldest first. The
     /// metastore measures the time.
     ///
     /// # Errors
@@ -149,7 +149,7 @@ impl MetastoreClient {
         objects.collect::<Result<_, _>>().map_err(decode_error)
     }
 
-    /// Waits for the response of the metastore to any call, but not forever.
+    /// Runs any call to the metastore with the timeout of this client.
     ///
     /// # Errors
     /// [`ServiceError`] if the call fails or takes too long.

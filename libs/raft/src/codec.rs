@@ -71,7 +71,7 @@ pub(crate) struct MemberMsg {
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct MembershipMsg {
-    /// More than one while the voters change.
+    /// More than one during joint consensus.
     #[prost(message, repeated, tag = "1")]
     configs: Vec<VotersMsg>,
     /// Voters and learners.
@@ -122,7 +122,7 @@ pub(crate) struct SnapshotMetaMsg {
 pub(crate) fn frame(message: &impl Message) -> Vec<u8> {
     let mut record = Vec::with_capacity(FRAME_HEAD_BYTES + message.encoded_len());
     record.extend_from_slice(&[FRAME_VERSION, 0, 0, 0, 0]);
-    // Encoding into a vector can not run out of room, so the result carries nothing.
+    // Encoding into a `Vec` cannot fail.
     let _ = message.encode(&mut record);
     let crc = crc32c::crc32c(&record[FRAME_HEAD_BYTES..]);
     record[1..FRAME_HEAD_BYTES].copy_from_slice(&crc.to_le_bytes());
@@ -384,7 +384,7 @@ pub(crate) mod tests {
         );
     }
 
-    /// The bytes of version 1; they must open for ever.
+    /// The bytes of version 1, which must stay readable.
     #[test]
     fn the_format_is_pinned() {
         let entry = RaftEntry {

@@ -1,4 +1,4 @@
-//! What can go wrong in a replicated group, and what its caller should do about it.
+//! The errors of raft groups.
 
 use clew_model::ErrorKind;
 
@@ -6,8 +6,9 @@ use crate::ids::{GroupId, LogId, NodeAddr, ReplicaId};
 
 /// Why a call to a group, its log store or its host failed.
 ///
-/// A failed proposal is *unknown*, not undone: it may still be committed later. Only after
-/// [`RaftGroupError::Overloaded`], [`RaftGroupError::TooLarge`] or [`RaftGroupError::Invalid`] was it never made.
+/// After a failed proposal, the outcome is *unknown*: it may still be committed later. Only
+/// [`RaftGroupError::Overloaded`], [`RaftGroupError::TooLarge`] and [`RaftGroupError::Invalid`]
+/// guarantee that it was never proposed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RaftGroupError {
     /// Another replica leads, or none is known to.
@@ -20,10 +21,10 @@ pub enum RaftGroupError {
     /// A majority did not confirm this leader in time.
     #[error("no majority confirmed the leader of {group}")]
     NoQuorum { group: GroupId },
-    /// The time allowed ran out after the proposal was handed over.
+    /// The proposal was submitted, but timed out.
     #[error("it is not known yet whether {group} has committed the proposal")]
     Unconfirmed { group: GroupId },
-    /// The time allowed ran out before there was room for the proposal: it was not made.
+    /// The call timed out while waiting for a permit, so nothing was proposed.
     #[error("too many proposals are waiting in {group}")]
     Overloaded { group: GroupId },
     /// The payload is above the limit of one entry.
@@ -37,20 +38,19 @@ pub enum RaftGroupError {
     /// The arguments contradict the group's state or each other.
     #[error("invalid request: {0}")]
     Invalid(String),
-    /// The entries asked for were purged; replay from `up_to`.
+    /// The requested entries were purged; continue after `up_to`.
     #[error("the log is purged up to {up_to}")]
     Purged {
         /// The last purged entry.
         up_to: LogId,
     },
-    /// A change of members is under way, or contradicts the members there are.
+    /// A membership change is in progress, or the request contradicts the current membership.
     #[error("cannot change the members now: {0}")]
     Members(String),
     /// This process has no open replica of the group.
     #[error("this node does not run the group {0}")]
     NotOpen(GroupId),
-    /// A replica that was removed and came back was asked for its vote, or to lead, before it had
-    /// its log again.
+    /// A replica that was removed and added again was asked to vote or lead before it caught up.
     #[error(
         "the replica of {0} on this node is still restoring its log, so it neither votes nor leads"
     )]
@@ -62,7 +62,7 @@ pub enum RaftGroupError {
     #[error("this node has another replica of {group}: wanted {wanted}, found {found}")]
     WrongReplica {
         group: GroupId,
-        /// The replica that was asked for.
+        /// The requested replica.
         wanted: ReplicaId,
         /// The replica that is here.
         found: ReplicaId,
@@ -72,14 +72,13 @@ pub enum RaftGroupError {
     Unreachable {
         /// The peer.
         target: NodeAddr,
-        /// The transport's words.
+        /// The error message of the transport.
         reason: String,
     },
     /// The replica has stopped, on request or by a failure.
     #[error("the replica of {group} has stopped: {reason}")]
     Stopped {
         group: GroupId,
-        /// Why.
         reason: String,
     },
     /// A write or sync failed, and nothing is written any more. The process has to exit, because
@@ -94,10 +93,9 @@ pub enum RaftGroupError {
     Corrupt {
         /// Which record.
         what: &'static str,
-        /// What is wrong with it.
         reason: String,
     },
-    /// The state is one that this process must not go on from.
+    /// This process cannot continue with the stored state.
     #[error("{0}")]
     Unable(String),
     /// Reading the database, or opening it, failed.
@@ -113,7 +111,7 @@ fn leader_text(leader: &Option<(ReplicaId, NodeAddr)>) -> String {
 }
 
 impl RaftGroupError {
-    /// What the caller should do.
+    /// The category of the error, which decides whether to retry.
     pub fn kind(&self) -> ErrorKind {
         match self {
             RaftGroupError::NotLeader { .. }

@@ -1,17 +1,17 @@
-//! How a replica ends.
+//! The reasons why a replica stops.
 
 use openraft::error::Fatal;
 
 use crate::ids::GroupId;
 
-/// What openraft 0.9.25 says (`EntryPayloadCommand::Replicate` in its `raft_core.rs`) when
-/// [`ReplicaExit::Superseded`] happens.
+/// The error text of openraft 0.9.25 (`Command::Replicate` in its `raft_core.rs`) for
+/// [`ReplicaExit::Superseded`].
 const CHANNEL_CLOSED: &str = "replication channel closed";
 
-/// What a write to the log says after the process has closed it.
+/// The error text of a write after the process has closed the log.
 const LOG_CLOSED: &str = "the log store is closed";
 
-/// How a replica has ended.
+/// Why a replica has stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReplicaExit {
     Closed,
@@ -19,7 +19,7 @@ pub enum ReplicaExit {
     /// sends to this replica is already gone, and openraft ends the leader with an error, although
     /// it was about to step down anyway.
     Superseded,
-    /// There was an error in it: of its disk, its state machine, or its code.
+    /// Its disk, its state machine or its code failed.
     Failed,
 }
 
@@ -29,18 +29,18 @@ impl ReplicaExit {
             Err(Fatal::StorageError(error)) if error.to_string().contains(CHANNEL_CLOSED) => {
                 ReplicaExit::Superseded
             }
-            // The process is ending, and was faster than its replicas.
+            // The process is shutting down, and closed the log before its replicas.
             Err(Fatal::StorageError(error)) if error.to_string().contains(LOG_CLOSED) => {
                 ReplicaExit::Closed
             }
-            // A task that panicked could not say anything.
+            // A task that panicked leaves the state at `Ok`.
             Ok(()) | Err(Fatal::StorageError(_) | Fatal::Panicked) => ReplicaExit::Failed,
             Err(Fatal::Stopped) => ReplicaExit::Closed,
         }
     }
 }
 
-/// Reports an end that nobody asked for.
+/// Logs an unexpected exit.
 pub(crate) fn log_end(group: GroupId, state: &Result<(), Fatal<u64>>) {
     let reason = state.as_ref().err().map_or("its task panicked".to_owned(), ToString::to_string);
     match ReplicaExit::from_result(state) {

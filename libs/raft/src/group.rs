@@ -34,12 +34,11 @@ pub struct RaftGroup<S> {
 /// A handle to this process's replica of a shard.
 pub type ShardGroup = RaftGroup<ShardState>;
 
-/// What a committed command gave.
+/// The result of a committed proposal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ProposalResult<R> {
-    /// Where the command stands in the log.
     pub log_id: LogId,
-    /// What applying it gave.
+    /// The response of the state machine.
     pub response: R,
 }
 
@@ -81,7 +80,7 @@ impl<S> RaftGroup<S> {
         self.member.leadership()
     }
 
-    /// How this replica has ended; `None` while it runs. Its disk is in the same state as after a
+    /// Why this replica has stopped; `None` while it runs. Its disk is in the same state as after a
     /// crash, so the replica can be opened again.
     pub fn exit_reason(&self) -> Option<ReplicaExit> {
         self.member.exit_reason()
@@ -103,12 +102,11 @@ impl<S> RaftGroup<S> {
         self.member.read_index().await
     }
 
-    /// Committed entries behind `from_exclusive` in order without gaps: as many as fit into
-    /// `bytes_max` and at least one; none if there are none yet. Start with 0: entry 0 never
-    /// carries data.
+    /// The committed entries after `from_exclusive`, in order and without gaps: as many as fit into
+    /// `bytes_max`, but at least one if there are any. Start with 0: entry 0 never carries data.
     ///
     /// # Errors
-    /// [`RaftGroupError::Purged`] if entries behind `from_exclusive` are purged; go on from there.
+    /// [`RaftGroupError::Purged`] if entries after `from_exclusive` were purged.
     pub async fn read_committed(
         &self,
         from_exclusive: u64,
@@ -117,7 +115,7 @@ impl<S> RaftGroup<S> {
         self.member.read_committed(from_exclusive, bytes_max).await
     }
 
-    /// The id of the committed entry at `index`, if this replica still has it.
+    /// The ID of the committed entry at `index`, if this replica still has it.
     ///
     /// # Errors
     /// [`RaftGroupError::Stopped`], [`RaftGroupError::Database`].
@@ -148,7 +146,7 @@ impl<S> RaftGroup<S> {
         self.member.log.purged().map(LogId::from)
     }
 
-    /// The members in force here.
+    /// The effective membership on this replica.
     pub fn members(&self) -> GroupMembers {
         self.member.members()
     }
@@ -157,7 +155,8 @@ impl<S> RaftGroup<S> {
     /// it has nearly caught up. Call on the leader.
     ///
     /// # Errors
-    /// [`RaftGroupError::Members`] if a change is under way; as [`RaftGroup::read_index`] otherwise.
+    /// [`RaftGroupError::Members`] if a change is in progress; as [`RaftGroup::read_index`]
+    /// otherwise.
     pub async fn add_learner(
         &self,
         replica: ReplicaId,
@@ -174,8 +173,8 @@ impl<S> RaftGroup<S> {
         self.member.remove_learner(replica).await
     }
 
-    /// Makes exactly these replicas the voters, through a joint majority. They must be voters or
-    /// learners; voters that are not among them leave the group. Call on the leader.
+    /// Makes exactly these replicas the voters, through joint consensus. They must be voters or
+    /// learners; other voters leave the group. Call on the leader.
     ///
     /// # Errors
     /// As [`RaftGroup::add_learner`].
@@ -183,9 +182,9 @@ impl<S> RaftGroup<S> {
         self.member.set_voters(voters).await
     }
 
-    /// Hands the leadership to another voter, for `timeout` at most. Meanwhile, for about a second,
-    /// proposals wait, and then get [`RaftGroupError::NotLeader`]. Nothing is lost if it fails; this replica
-    /// may then continue to lead.
+    /// Transfers leadership to another voter, within `timeout`. Meanwhile, for about a second,
+    /// proposals wait, and then get [`RaftGroupError::NotLeader`]. Nothing is lost if it fails;
+    /// this replica may then continue to lead.
     ///
     /// # Errors
     /// [`RaftGroupError::NotLeader`] if this replica does not lead, [`RaftGroupError::Members`] if the other one has
@@ -207,12 +206,12 @@ impl<S> RaftGroup<S> {
         self.member.wait_applied(index).await
     }
 
-    /// Whether this replica runs for leader when it hears of none.
+    /// Sets whether this replica starts an election when it hears from no leader.
     pub fn set_elections(&self, on: bool) {
         self.member.set_elections(on);
     }
 
-    /// Whether the group has begun here: it has a log or has voted.
+    /// Whether this replica is initialized: it has a log or has voted.
     ///
     /// # Errors
     /// [`RaftGroupError::Stopped`].
@@ -220,10 +219,10 @@ impl<S> RaftGroup<S> {
         self.member.raft.is_initialized().await.map_err(|fatal| self.member.fatal(&fatal))
     }
 
-    /// Makes the first members of a new group. Only one replica of it may, and only once.
+    /// Writes the first membership of a new group. Only one replica may do so, and only once.
     ///
     /// # Errors
-    /// [`RaftGroupError::Members`] if the group has begun, or this replica is not among `voters`.
+    /// [`RaftGroupError::Members`] if the group is initialized, or this replica is not in `voters`.
     pub async fn initialize(
         &self,
         voters: BTreeMap<ReplicaId, NodeAddr>,
@@ -231,8 +230,8 @@ impl<S> RaftGroup<S> {
         self.member.initialize(voters).await
     }
 
-    /// Runs for leader, if this replica votes. For a planned hand-over the leader turns its
-    /// heartbeats off for a lease before.
+    /// Starts an election, if this replica is a voter. For a leader transfer, the leader first
+    /// pauses its heartbeats for one lease.
     ///
     /// # Errors
     /// [`RaftGroupError::LogMissing`], [`RaftGroupError::Stopped`].
@@ -240,12 +239,12 @@ impl<S> RaftGroup<S> {
         self.member.elect().await
     }
 
-    /// Turns this replica's heartbeats, while it leads, off or on.
+    /// Enables or disables the heartbeats that this replica sends as leader.
     pub fn set_heartbeats(&self, on: bool) {
         self.member.raft.runtime_config().heartbeat(on);
     }
 
-    /// Where this replica stands.
+    /// The current status of this replica.
     pub fn status(&self) -> GroupStatus {
         self.member.status()
     }
@@ -260,8 +259,8 @@ impl<S> RaftGroup<S> {
 }
 
 impl<S: StateMachine> RaftGroup<S> {
-    /// Proposes a command and waits until it is committed and applied on this replica, for
-    /// `timeout` at most. A failed call is unknown, not undone: see [`RaftGroupError`].
+    /// Proposes a command and waits up to `timeout` until it is committed and applied on this
+    /// replica. A failed call may still take effect: see [`RaftGroupError`].
     ///
     /// # Errors
     /// [`RaftGroupError::NotLeader`], [`RaftGroupError::Unconfirmed`], [`RaftGroupError::Overloaded`], [`RaftGroupError::TooLarge`],
@@ -277,16 +276,16 @@ impl<S: StateMachine> RaftGroup<S> {
         Ok(ProposalResult { log_id, response })
     }
 
-    /// Looks at the state as applied here; call [`RaftGroup::read_index`] before for the latest. Keep
-    /// it short: applying waits.
+    /// Reads the locally applied state. Call [`RaftGroup::read_index`] first for a linearizable
+    /// read. Keep the closure short, because it blocks applying.
     pub fn with_state<R>(&self, look: impl FnOnce(&S) -> R) -> R {
         look(&self.state.read())
     }
 }
 
 impl RaftGroup<ShardState> {
-    /// Appends a payload to the shard's log and waits until it is committed, for `timeout` at most.
-    /// A failed call is unknown, not undone: see [`RaftGroupError`].
+    /// Appends a payload to the shard's log and waits up to `timeout` until it is committed. A
+    /// failed call may still take effect: see [`RaftGroupError`].
     ///
     /// # Errors
     /// As [`RaftGroup::propose`].
@@ -323,15 +322,15 @@ impl RaftGroup<ShardState> {
         })
     }
 
-    /// The last entry that is in registered objects, as far as it is applied here. Purged is never
+    /// The last entry that is in registered objects, as applied here. The log is never purged
     /// beyond it.
     pub fn watermark(&self) -> Option<LogId> {
         self.state.read().watermark()
     }
 }
 
-/// Makes openraft build the snapshot at each new watermark, behind which it purges. Ends when the
-/// replica stops.
+/// Makes openraft build a snapshot at each new watermark, which triggers the purge. Returns when
+/// the replica stops.
 pub(crate) async fn purge_behind_watermark(
     raft: Raft,
     mut watermark: watch::Receiver<Option<LogId>>,

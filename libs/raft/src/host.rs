@@ -25,18 +25,18 @@ use crate::store::LogStore;
 use crate::transport::{PeerClientFactory, Transport};
 use crate::types::{Raft, Types};
 
-/// The limits and times of a group. The same on every replica.
+/// The limits and timeouts of a group. They must be the same on every replica.
 #[derive(Debug, Clone)]
 pub struct GroupOptions {
-    /// How often a leader shows that it is alive; also the limit of one exchange with a replica.
+    /// The heartbeat interval, which is also the timeout of one exchange with a replica.
     pub heartbeat: Duration,
-    /// The shortest time without a leader before a replica runs for it.
+    /// Minimum election timeout.
     pub election_min: Duration,
-    /// The longest such time; drawn once per replica and start.
+    /// Maximum election timeout. The actual one is chosen once per replica and start.
     pub election_max: Duration,
-    /// One payload, in bytes.
+    /// Maximum size of a payload.
     pub payload_bytes_max: usize,
-    /// Proposals on their way at the same time; more wait, then are refused.
+    /// Maximum number of proposals in flight. Others wait, and are refused when they time out.
     pub proposals_max: usize,
     /// The newest entries kept in memory, in bytes.
     pub tail_bytes_max: usize,
@@ -44,7 +44,7 @@ pub struct GroupOptions {
     pub replicate_bytes_max: usize,
     /// Entries between two snapshots of a [`StateMachine`]. Shards take none by themselves.
     pub snapshot_entries: u64,
-    /// Entries a [`StateMachine`]'s group keeps behind a snapshot, so that a replica that was away
+    /// Entries a [`StateMachine`]'s group keeps before a snapshot, so that a replica that was away
     /// for a moment does not need the whole state.
     pub kept_entries: u64,
     /// A snapshot received from another replica, in bytes.
@@ -69,9 +69,10 @@ impl Default for GroupOptions {
 }
 
 impl GroupOptions {
-    /// A leader may show that it is alive no more often than this.
+    /// The shortest allowed heartbeat interval.
     pub const HEARTBEAT_MIN: Duration = Duration::from_millis(20);
-    /// And no less often: whoever waits for a leader, or hands over, waits for a few seconds.
+    /// The longest allowed one, because callers wait only a few seconds for an election or
+    /// transfer.
     pub const HEARTBEAT_MAX: Duration = Duration::from_millis(500);
 
     /// The timing of a group for this interval of heartbeats. A replica starts an election if it
@@ -86,7 +87,7 @@ impl GroupOptions {
         }
     }
 
-    /// What is wrong with such a heartbeat.
+    /// An error message if the heartbeat interval is out of range.
     pub fn heartbeat_error(heartbeat: Duration) -> Option<String> {
         let allowed = GroupOptions::HEARTBEAT_MIN..=GroupOptions::HEARTBEAT_MAX;
         (!allowed.contains(&heartbeat)).then(|| {
@@ -105,7 +106,6 @@ pub struct GroupSpec {
     /// the same list. Ignored if the replica has a log already, or was removed once. Without it a
     /// new replica waits to be added.
     pub bootstrap: Option<BTreeMap<ReplicaId, NodeAddr>>,
-    /// Limits and times.
     pub options: GroupOptions,
 }
 
@@ -116,7 +116,7 @@ pub(crate) struct ReplicaRegistry {
 }
 
 enum ReplicaSlot {
-    /// Taken by an `open` on its way.
+    /// Reserved by an `open` in progress.
     Opening,
     Open(Arc<Replica>),
 }
@@ -149,7 +149,7 @@ impl ReplicaRegistry {
     }
 }
 
-/// A group's place in the registry while it opens; freed if that fails or is abandoned.
+/// Reserves the slot of a group while it opens, and frees it on failure or cancellation.
 struct ReplicaSlotGuard {
     registry: Arc<ReplicaRegistry>,
     group: GroupId,
@@ -259,7 +259,7 @@ impl RaftHost {
         Ok(RaftGroup::new(member, state, Arc::downgrade(&self.registry)))
     }
 
-    /// Closes a replica that was not opened to the end, so that it can be opened again.
+    /// Closes a replica that failed to join, so that it can be opened again.
     async fn close_on_error(
         &self,
         member: &Arc<Replica>,
@@ -296,7 +296,7 @@ impl RaftHost {
     ) -> Result<Arc<Replica>, RaftGroupError> {
         let (group, options) = (spec.group, &spec.options);
         let removed = self.store.removed(group)?.filter(|removed| removed.replica == spec.replica);
-        // The member begins to run once it has its log back.
+        // Elections are enabled once a re-added replica has caught up.
         let config = Config { enable_elect: removed.is_none(), ..config };
         let config =
             config.validate().map_err(|error| RaftGroupError::Invalid(error.to_string()))?;
@@ -329,7 +329,7 @@ impl RaftHost {
         Ok(Replica::new(parts, &self.deps))
     }
 
-    /// Makes a new group's first membership, and a lone voter lead without waiting for a timer.
+    /// Initializes a new group, and elects a single voter without waiting for the election timeout.
     async fn join(&self, spec: &GroupSpec, member: &Arc<Replica>) -> Result<(), RaftGroupError> {
         let is_begun = member.raft.is_initialized().await.map_err(|fatal| member.fatal(&fatal))?;
         let is_new = !is_begun && !member.was_removed();
@@ -346,14 +346,15 @@ impl RaftHost {
             }
         }
         let voters: BTreeSet<ReplicaId> = member.members().voters.into_keys().collect();
-        // One that has not got its log back may have been the only one once.
+        // A replica that has not caught up may only see an old membership with itself as the only
+        // voter.
         if voters == BTreeSet::from([spec.replica]) && member.has_its_log() {
             member.elect().await?;
         }
         Ok(())
     }
 
-    /// Answers a request that a peer's [`Transport`] has brought.
+    /// Handles a request from the [`Transport`] of a peer.
     ///
     /// # Errors
     /// [`RaftGroupError::NotOpen`], [`RaftGroupError::WrongReplica`], [`RaftGroupError::LogMissing`], [`RaftGroupError::Corrupt`],
@@ -367,8 +368,8 @@ impl RaftHost {
     /// return to its group. Until its log is complete again, it neither votes nor leads.
     ///
     /// # Errors
-    /// [`RaftGroupError::AlreadyOpen`]; [`RaftGroupError::Corrupt`] if it can not be told how far the log went, which
-    /// then stays; [`RaftGroupError::StoreFailed`].
+    /// [`RaftGroupError::AlreadyOpen`]; [`RaftGroupError::Corrupt`] if it cannot be told how far
+    /// the log went, which then stays; [`RaftGroupError::StoreFailed`].
     pub async fn remove(&self, group: GroupId) -> Result<(), RaftGroupError> {
         // Held so that nobody opens the group meanwhile.
         let _place = self.registry.reserve(group)?;
@@ -406,7 +407,7 @@ fn config(spec: &GroupSpec) -> Config {
         election_timeout_max: millis(spec.options.election_max),
         install_snapshot_timeout: 30_000,
         max_payload_entries: 256,
-        // How near a new replica must come before `add_learner` returns.
+        // The lag at which `add_learner` considers a learner caught up.
         replication_lag_threshold: 64,
         purge_batch_size: 1,
         snapshot_max_chunk_size: 1 << 20,

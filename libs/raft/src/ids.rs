@@ -1,5 +1,5 @@
-//! The names this crate gives to groups, replicas, nodes and log entries, free of openraft's types,
-//! so that nothing above it depends on the consensus library.
+//! IDs of groups, replicas, nodes and log entries. They do not use openraft's types, so that no
+//! other crate depends on the consensus library.
 
 use std::fmt;
 
@@ -31,7 +31,7 @@ impl GroupId {
         GroupId::Shard { shard, incarnation }
     }
 
-    /// The fixed encoding used in keys and on the wire; its byte order is the order of ids.
+    /// The fixed encoding used in keys and on the wire; its byte order is the order of IDs.
     pub fn to_bytes(self) -> [u8; GroupId::ENCODED_BYTES] {
         let (kind, shard, incarnation) = match self {
             GroupId::Metastore => (1, 0, 0),
@@ -44,7 +44,7 @@ impl GroupId {
         bytes
     }
 
-    /// The id encoded by [`GroupId::to_bytes`], or `None` if the bytes are not one.
+    /// The ID encoded by [`GroupId::to_bytes`], or `None` if the bytes are not one.
     pub fn from_bytes(bytes: &[u8]) -> Option<GroupId> {
         let bytes: [u8; GroupId::ENCODED_BYTES] = bytes.try_into().ok()?;
         let [kind, s0, s1, s2, s3, incarnation @ ..] = bytes;
@@ -88,10 +88,10 @@ impl fmt::Display for NodeAddr {
     }
 }
 
-/// The full name of a log entry: which leader proposed it, in which term, and where it stands.
+/// The full ID of a log entry: its term, its leader and its index.
 ///
-/// Two committed entries of one group at the same index have the same id. The order is the order
-/// of the log.
+/// Two committed entries of one group at the same index have the same ID. The order is the order of
+/// the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct LogId {
     /// The term of the leader that proposed the entry.

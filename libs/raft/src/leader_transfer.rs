@@ -1,6 +1,6 @@
-//! A planned change of leader, which openraft does not support. Followers refuse to vote as long as
-//! the lease of the leader runs, so the leader stays silent for that long, and then the other
-//! replica starts an election.
+//! Leader transfer, which openraft does not support. Followers refuse to vote during the lease of
+//! the leader, so the leader pauses its heartbeats for that long, and then the target starts an
+//! election.
 //!
 //! Proposals wait meanwhile. Otherwise, the other replica would be behind when it starts the
 //! election, and each append would renew the lease. If anything fails in between, the group is in
@@ -16,16 +16,16 @@ use crate::ids::{NodeAddr, ReplicaId};
 use crate::replica::Replica;
 use crate::wire::{RaftCall, RaftRequest, RaftResponse};
 
-/// The times of a group that a hand-over goes by.
+/// The timing of a leader transfer.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct LeaderTransferTimeouts {
-    /// Between two attempts of the other replica.
+    /// The interval between two election attempts of the target.
     pub(crate) heartbeat: Duration,
     /// How long followers refuse to vote after they heard from the leader.
     pub(crate) lease: Duration,
 }
 
-/// Turns heartbeats on again when the attempt is over, also when it is abandoned.
+/// Enables heartbeats again when the transfer ends or is cancelled.
 struct HeartbeatPauseGuard<'a>(&'a Replica);
 
 impl<'a> HeartbeatPauseGuard<'a> {
@@ -54,7 +54,7 @@ impl Replica {
         if !self.leadership().borrow().is_leader {
             return Err(RaftGroupError::NotLeader { group: self.group, leader: None });
         }
-        // Asked before anything waits: it may be away, or about to go.
+        // Check before blocking any proposals: the target may be down or shutting down.
         if self.request_campaign(&addr, to, false).await != Some(true) {
             return Err(RaftGroupError::Members(format!("{to} cannot take over now")));
         }
@@ -65,7 +65,7 @@ impl Replica {
     }
 
     async fn step_aside(&self, to: ReplicaId, addr: &NodeAddr) -> Result<(), RaftGroupError> {
-        // Behind it new proposals wait; those before it are committed or given up.
+        // Taking all permits waits for the proposals in flight, and blocks new ones.
         let all = u32::try_from(self.proposals_max).unwrap_or(u32::MAX);
         let paused = self.admission.acquire_many(all).await;
         let _paused = paused.map_err(|_| self.stopped("the replica was closed"))?;
@@ -87,7 +87,8 @@ impl Replica {
         }
     }
 
-    /// Asks the other replica to run, or whether it would; nothing if it does not answer.
+    /// Asks the target to start an election `now`, or only whether it would. `None` if it does not
+    /// respond.
     async fn request_campaign(&self, addr: &NodeAddr, to: ReplicaId, now: bool) -> Option<bool> {
         let request = RaftRequest { to, call: RaftCall::Lead { now } }.encode();
         let sent = self.transport.send(addr, self.group, request);

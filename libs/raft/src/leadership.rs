@@ -1,4 +1,4 @@
-//! Who leads a group, as one of its replicas has heard.
+//! The leader of a group, as one of its replicas sees it.
 
 use openraft::metrics::RaftServerMetrics;
 use tokio::sync::watch;

@@ -12,12 +12,12 @@
 //! - What [`RaftGroup::propose`] or [`RaftGroup::append`] returned successfully is synced on a majority of
 //!   the voters.
 //! - In every replica: purged ≤ watermark ≤ applied ≤ committed. A purge and its marker are one
-//!   write, and the state behind it is durable before.
+//!   write, and the state that covers it is durable first.
 //! - Every write to the database goes through one queue into one write-ahead log, so that after a
 //!   crash what was written later never survives what was written earlier.
 //! - The first failed write or sync stops all writes ([`LogStore::failed`]); the process must end.
 //!
-//! A failed call is unknown, not undone, except where [`RaftGroupError`] says so.
+//! A failed call may still take effect, unless [`RaftGroupError`] says otherwise.
 
 mod codec;
 mod error;

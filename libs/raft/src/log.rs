@@ -20,7 +20,7 @@ use crate::store::keys::{self, MetaKey};
 use crate::store::{LogStore, SyncMode, WriteOp};
 use crate::types::{RaftEntry, RaftLogId, RaftVote, StorageError, StorageIOError, Types};
 
-/// How much of a log is held and sent at once.
+/// Size limits for caching and replicating a log.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct LogLimits {
     /// The newest entries kept in memory, in bytes; one is kept in any case.
@@ -218,7 +218,7 @@ impl GroupLog {
 
     /// Deletes the entries up to `upto`; the marker and the deletion are one write.
     async fn purge(self: &Arc<Self>, upto: RaftLogId) -> Result<(), RaftGroupError> {
-        // Before the write, so that a reader who finds nothing knows why.
+        // Updated before the write, so that a reader who finds no entry sees that it was purged.
         let purged = {
             let mut state = self.state.lock();
             let purged = state.purged;
@@ -277,26 +277,26 @@ fn decode(key: &[u8], value: &[u8]) -> Result<RaftEntry, RaftGroupError> {
     Ok(entry)
 }
 
-/// What openraft's core owns: the log, and when it may purge.
+/// The log storage that openraft's core owns.
 pub(crate) struct LogStorage {
     log: Arc<GroupLog>,
     gate: Option<watch::Receiver<u64>>,
     committed: CommittedIdStorage,
 }
 
-/// Whether the id of the last committed entry is kept on disk.
+/// Whether the ID of the last committed entry is kept on disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CommittedIdStorage {
-    /// The state machine starts from an old snapshot and replays up to it.
+    /// The state machine starts from an old snapshot, and replays up to the committed ID.
     Kept,
-    /// The state machine persists where it is.
+    /// The state machine persists its own applied index.
     NotNeeded,
 }
 
 impl LogStorage {
-    /// `gate` is the index the state machine has reached durably. openraft starts to purge behind
-    /// a snapshot it receives before that is installed; a crash in between would leave a log that
-    /// starts after the state machine's end.
+    /// `gate` is the index that the state machine has reached durably. Purges wait for it, because
+    /// openraft starts to purge before a received snapshot is installed. A crash in between would
+    /// leave a log that starts after the end of the state machine.
     pub(crate) fn new(
         log: Arc<GroupLog>,
         gate: Option<watch::Receiver<u64>>,

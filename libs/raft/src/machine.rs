@@ -1,5 +1,5 @@
-//! State machines that live in memory and are persisted as snapshots: the contract of their owner,
-//! and openraft's storage contract on top of it.
+//! In-memory state machines that are persisted as snapshots: the trait that users implement, and
+//! its adapter to openraft.
 
 use std::io::Cursor;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::types::{
     StorageIOError, StoredMembership, Types,
 };
 
-/// What a group replicates into, on every replica the same.
+/// A deterministic state machine that a group replicates.
 pub trait StateMachine: Send + Sync + 'static {
     /// What the proposer of a command gets when it is applied.
     type Response: Send + Sync + 'static;
@@ -47,7 +47,7 @@ pub trait StateMachine: Send + Sync + 'static {
     }
 }
 
-/// A [`StateMachine`] under openraft's control.
+/// Adapts a [`StateMachine`] to openraft.
 pub(crate) struct StateMachineAdapter<S> {
     store: Arc<LogStore>,
     group: GroupId,
@@ -60,7 +60,7 @@ pub(crate) struct StateMachineAdapter<S> {
 }
 
 impl<S: StateMachine> StateMachineAdapter<S> {
-    /// Loads the last snapshot into `state`; openraft replays the log behind it.
+    /// Loads the last snapshot into `state`. openraft then replays the rest of the log.
     pub(crate) async fn open(
         store: Arc<LogStore>,
         group: GroupId,
@@ -135,7 +135,7 @@ impl<S: StateMachine> RaftStateMachine<Types> for StateMachineAdapter<S> {
         replies
     }
 
-    /// The state is taken here, between two applies; what is left to the builder is the disk.
+    /// Serializes the state here, between two applies. The builder only writes it to disk.
     async fn get_snapshot_builder(&mut self) -> MachineSnapshotBuilder {
         let state = Arc::clone(&self.state);
         let meta = SnapshotMeta {

@@ -1,5 +1,5 @@
-//! One replica of one group as its process sees it, whatever it replicates into: proposing,
-//! confirming leadership, reading the committed log, changing members.
+//! The local replica of a group, independent of its state machine: proposals, read indexes, reads
+//! of the committed log, and membership changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -35,9 +35,9 @@ const UNHEARD_MAX: Duration = Duration::from_secs(3);
 /// The members of a group.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct GroupMembers {
-    /// Where in the log they were decided; later changes stand higher.
+    /// The log index of the membership entry.
     pub index: u64,
-    /// The term in which they were.
+    /// The term of that entry.
     pub term: u64,
     /// The replicas that vote.
     pub voters: BTreeMap<ReplicaId, NodeAddr>,
@@ -49,19 +49,18 @@ pub struct GroupMembers {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommittedEntry {
     pub log_id: LogId,
-    /// The payload that was proposed; `None` for entries the group makes for itself.
+    /// The proposed payload; `None` for internal entries.
     pub data: Option<Bytes>,
 }
 
-/// Where a replica stands, for `/status` and metrics.
+/// The status of a replica, for `/status` and metrics.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupStatus {
     pub group: GroupId,
     pub replica: ReplicaId,
-    /// Who leads.
     pub leadership: Leadership,
-    /// On the leader: whether a majority has heard of it lately. One that is cut off is not told
-    /// that it leads no more.
+    /// On the leader: whether a majority has acknowledged it recently. A partitioned leader does
+    /// not learn that it was deposed.
     pub is_heard: bool,
     /// The last entry in this replica's log.
     pub last_index: Option<u64>,
@@ -86,16 +85,16 @@ pub(crate) struct Replica {
     pub(crate) proposals_max: usize,
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) times: LeaderTransferTimeouts,
-    /// Whether this replica may run for leader. Locked while openraft is told.
+    /// Whether this replica may start elections. Locked while openraft is reconfigured.
     elections: Mutex<bool>,
-    /// Set if it was removed from this disk once, and is back.
+    /// Set if the replica was removed from this disk before, and has been added again.
     removed: Option<RemovedReplica>,
     payload_bytes_max: usize,
     snapshot_bytes_max: u64,
     rounds: ReadRounds,
 }
 
-/// What a [`Replica`] is made of.
+/// The arguments of [`Replica::new`].
 pub(crate) struct ReplicaParts {
     pub(crate) group: GroupId,
     pub(crate) replica: ReplicaId,
@@ -156,9 +155,9 @@ impl Replica {
         self.removed.is_some()
     }
 
-    /// Whether it has everything that it had when it was removed, and so may vote and lead.
-    /// Majorities were counted with its log. As long as the log is shorter, its vote could outvote
-    /// such a majority.
+    /// Whether the log is as long as it was when the replica was removed, so that it may vote and
+    /// lead. Its old log counted towards majorities. With a shorter one, it could elect a leader
+    /// that lacks committed entries.
     pub(crate) fn has_its_log(&self) -> bool {
         self.removed.is_none_or(|removed| self.log.last() >= removed.last)
     }
@@ -230,7 +229,8 @@ impl Replica {
         Ok(index)
     }
 
-    /// Keeps reads waiting: confirming leadership renews the lease that a hand-over waits for.
+    /// Blocks reads, because confirming leadership renews the lease that a leader transfer waits
+    /// out.
     pub(crate) async fn pause_reads(&self) -> impl Sized + '_ {
         self.rounds.ended.lock().await
     }
@@ -265,11 +265,11 @@ impl Replica {
             return Ok(Vec::new());
         }
         self.check_not_purged(from_exclusive)?;
-        // Entry 0 is the first membership, so nothing is missed by starting behind it.
+        // Entry 0 is the first membership, so nothing is missed by starting after it.
         let first = from_exclusive + 1;
         let entries = self.log.entries(first, upto + 1, Some(bytes_max)).await?;
         if entries.first().map(|entry| entry.log_id.index) != Some(first) {
-            // It was there when we looked: a purge came in between, or the log is damaged.
+            // Either a purge has run since the check above, or the log is damaged.
             self.check_not_purged(from_exclusive)?;
             return Err(RaftGroupError::corrupt("log", format!("entry {first} is missing")));
         }
@@ -285,7 +285,7 @@ impl Replica {
         }
     }
 
-    /// The id of the committed entry at `index`, if it is still in the log.
+    /// The ID of the committed entry at `index`, if it is still in the log.
     pub(crate) async fn committed_id(&self, index: u64) -> Result<Option<LogId>, RaftGroupError> {
         if index > *self.applied.borrow() {
             return Ok(None);
@@ -317,8 +317,8 @@ impl Replica {
         addr: NodeAddr,
     ) -> Result<(), RaftGroupError> {
         self.map_membership_result(self.raft.add_learner(id.0, addr, true).await)?;
-        // openraft is content with one that is near. A replica that was removed once votes when it
-        // has what it had; that ends before the entry that adds it.
+        // openraft returns once the learner is close. A re-added replica votes only when it has its
+        // old log again, which ends before the entry that adds it, so wait for that entry.
         let added = self.members().index;
         let mut metrics = self.raft.metrics();
         let has_it = |all: &BTreeMap<u64, Option<RaftLogId>>| {
@@ -389,7 +389,7 @@ impl Replica {
         }
     }
 
-    /// Answers a request of another replica of the group.
+    /// Handles a request from another replica of the group.
     pub(crate) async fn handle(&self, request: Bytes) -> Result<Bytes, RaftGroupError> {
         let RaftRequest { to, call } = RaftRequest::decode(request)?;
         if to != self.replica {
@@ -485,15 +485,15 @@ fn committed_entry(entry: RaftEntry) -> CommittedEntry {
     CommittedEntry { log_id: entry.log_id.into(), data }
 }
 
-/// A proposal that openraft has taken. Its place stays taken until the outcome is known, also when
-/// the proposer leaves before, so that abandoned proposals can not pile up.
+/// A proposal that openraft has accepted. It keeps its permit until the outcome is known, even if
+/// the caller is cancelled, so that abandoned proposals cannot pile up.
 struct PendingProposal {
     outcome: Option<oneshot::Receiver<ClientWriteResult<Types>>>,
     admission: Option<OwnedSemaphorePermit>,
 }
 
 impl PendingProposal {
-    /// Nothing if the replica stops before.
+    /// `None` if the replica stops first.
     async fn outcome(mut self) -> Option<ClientWriteResult<Types>> {
         let result = self.outcome.as_mut()?.await;
         self.outcome = None;
@@ -512,11 +512,11 @@ impl Drop for PendingProposal {
     }
 }
 
-/// Lets a replica that was removed and is back run for leader, once it has its log.
+/// Enables elections on a re-added replica once it has caught up.
 async fn run_when_log_is_back(raft: Raft, member: Weak<Replica>) {
     let mut log = raft.data_metrics();
     loop {
-        // Seen before the log is looked at: what comes later wakes this again.
+        // Marked before the check, so that any later change wakes this loop.
         log.mark_unchanged();
         let Some(member) = member.upgrade() else { return };
         if member.has_its_log() {

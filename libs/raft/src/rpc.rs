@@ -1,5 +1,5 @@
-//! The transport between processes: `clew.raft.v1.RaftService` on the internal port, over the one
-//! connection there is to each of them.
+//! The transport between processes: `clew.raft.v1.RaftService` on the internal port, over the
+//! shared connection to each peer.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,6 +1,5 @@
-//! The few places where this crate starts work by itself: the log's writer thread, reads of the
-//! database off the async threads, and the tasks that watch a group; and what openraft starts,
-//! waits by and draws lots with. In a simulation all of it belongs to the simulated process.
+//! Threads and tasks: the log writer, blocking reads of the database, and the runtime and RNG of
+//! openraft. In a simulation, all of them belong to the simulated process.
 
 use std::time::Duration;
 
@@ -10,7 +9,7 @@ use rand_core::RngCore;
 
 use crate::error::RaftGroupError;
 
-/// Starts the log's writer: a thread of its own, since it spends its life in synced writes.
+/// Starts a dedicated thread for the log writer, which blocks on syncs most of the time.
 #[cfg(feature = "rocksdb")]
 #[allow(clippy::disallowed_methods, reason = "one thread per process that only writes and syncs")]
 pub(crate) fn start_thread(
@@ -23,8 +22,8 @@ pub(crate) fn start_thread(
     })
 }
 
-/// Runs a read of the database on a blocking thread; in a simulation here and now. Not on the
-/// shared compute pool: an index build there must not delay replication.
+/// Runs a database read on a blocking thread, or inline in a simulation. It avoids the shared
+/// compute pool, where an index build could delay replication.
 #[allow(clippy::disallowed_methods, reason = "replication must not queue behind heavy work")]
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, RaftGroupError> + Send + 'static,
@@ -38,16 +37,16 @@ pub(crate) async fn blocking<T: Send + 'static>(
     }
 }
 
-/// Goes on with `future` after its caller has left. Outside of a runtime it is dropped, which is
-/// right for what is cleaned up here: the groups are gone then, too.
+/// Runs `future` in the background. Without a runtime it is dropped, which is fine because the
+/// groups are gone then, too.
 pub(crate) fn detach(future: impl Future<Output = ()> + Send + 'static) {
     if tokio::runtime::Handle::try_current().is_ok() {
         drop(process::spawn(future));
     }
 }
 
-/// What openraft runs on: tokio, but for tasks, which belong to the process of the task that starts
-/// them, and for chance, which is the process's.
+/// The runtime of openraft: tokio, except that tasks and randomness belong to the current process,
+/// which may be simulated.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct RaftRuntime;
 
@@ -107,7 +106,7 @@ impl AsyncRuntime for RaftRuntime {
     }
 }
 
-/// Chance for openraft, which draws an election timeout once per replica and start.
+/// The RNG with which openraft chooses an election timeout, once per replica and start.
 pub(crate) struct ElectionRng(Rng);
 
 impl RngCore for ElectionRng {

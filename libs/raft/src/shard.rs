@@ -28,7 +28,7 @@ use crate::types::{
     StorageIOError, StoredMembership, Types,
 };
 
-/// Where a replica of a shard stands.
+/// The applied index, watermark and memberships of a shard replica.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ShardState {
     applied: Option<RaftLogId>,
@@ -139,7 +139,7 @@ impl ShardState {
     }
 }
 
-/// A shard's state under openraft's control.
+/// Adapts a [`ShardState`] to openraft.
 pub(crate) struct ShardMachine {
     store: Arc<LogStore>,
     group: GroupId,

@@ -44,7 +44,7 @@ use crate::runtime;
 /// The sizes of the log database. The defaults keep an idle process small.
 #[derive(Debug, Clone)]
 pub struct LogOptions {
-    /// What is written before it leaves memory for a file, in bytes, per column family.
+    /// The size of the memtable of each column family.
     pub write_buffer_bytes: usize,
     /// The write buffers of all column families together, in bytes.
     pub write_buffers_bytes_max: usize,
@@ -92,8 +92,8 @@ impl LogStore {
     /// Opens the database in `path`, or makes it, and starts its writer.
     ///
     /// # Errors
-    /// [`RaftGroupError::Corrupt`] if synced data is damaged, [`RaftGroupError::Database`] if it can not be opened
-    /// (it may be open in another process).
+    /// [`RaftGroupError::Corrupt`] if synced data is damaged, [`RaftGroupError::Database`] if it
+    /// cannot be opened (it may be open in another process).
     #[cfg(feature = "rocksdb")]
     pub fn open(
         path: &Path,
@@ -129,7 +129,7 @@ impl LogStore {
             #[cfg(test)]
             fail_next_write: std::sync::atomic::AtomicBool::new(false),
         });
-        // Not bounded: each group has a few writes on their way at most, and waits for them.
+        // Unbounded, because each group has only a few writes in flight and waits for them.
         let (queue, jobs) = mpsc::unbounded_channel();
         let queue = Mutex::new(Some(queue));
         (Arc::new(LogStore { inner, queue, writer: Mutex::new(None) }), jobs)
@@ -212,7 +212,7 @@ impl LogStore {
         self.read(|disk| disk.get(keys::META, &keys::meta_key(group, record)))
     }
 
-    /// Drops everything of a group that is not open but what is `kept`, in one write.
+    /// Atomically deletes all data of a closed group, and writes the records in `kept`.
     async fn drop_group(&self, group: GroupId, kept: Vec<WriteOp>) -> Result<(), RaftGroupError> {
         let (start, end) = keys::group_range(group);
         let ranges = keys::FAMILIES.map(|family| WriteOp::DeleteRange {

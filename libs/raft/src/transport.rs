@@ -2,10 +2,10 @@
 //! on top of it.
 //!
 //! openraft gives an append the time of one heartbeat interval, and then sends it again. An entry
-//! that takes longer, because it is large or the link or the other disk is slow, would be sent for
-//! ever and never arrive. So an append continues after openraft has given up on it, and the next
-//! one waits for its result ([`PeerClient::append_entries`]). In the meantime, an empty append tells the
-//! follower that the leader is alive.
+//! that takes longer, because it is large or the link or the other disk is slow, would be sent
+//! forever and never arrive. So an append continues after openraft has given up on it, and the next
+//! one waits for its result ([`PeerClient::append_entries`]). In the meantime, an empty append
+//! tells the follower that the leader is alive.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,15 +27,15 @@ use crate::runtime;
 use crate::types::{RaftLogId, RaftVote, Types};
 use crate::wire::{RaftCall, RaftRequest, RaftResponse};
 
-/// How long to leave a peer alone that did not answer: one heartbeat, so that its return is noticed
-/// before an election.
+/// The backoff after a failed call: one heartbeat, so that the peer is reached again before it
+/// starts an election.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// Moves a request of one group to a node and brings back the answer of its
+/// Sends a request of one group to a node, and returns the response of its
 /// [`RaftHost::handle`](crate::RaftHost::handle). Calls are dropped when they take too long.
 #[async_trait]
 pub trait Transport: Send + Sync + 'static {
-    /// Sends one request and waits for the answer.
+    /// Sends one request and waits for the response.
     ///
     /// # Errors
     /// [`RaftGroupError::Unreachable`], or what the other side returned.
@@ -81,17 +81,16 @@ impl RaftNetworkFactory<Types> for PeerClientFactory {
     }
 }
 
-/// One other replica.
+/// The client for one peer replica.
 pub(crate) struct PeerClient {
     transport: Arc<dyn Transport>,
     group: GroupId,
     replica: ReplicaId,
     addr: NodeAddr,
-    /// An append with entries that was not answered yet.
+    /// An append with entries that has no response yet.
     sending: Option<InFlightAppend>,
 }
 
-/// An append on its way.
 struct InFlightAppend {
     vote: RaftVote,
     previous: Option<RaftLogId>,
@@ -100,7 +99,7 @@ struct InFlightAppend {
 }
 
 impl InFlightAppend {
-    /// Whether its answer says something about this request.
+    /// Whether the response to this append also applies to `request`.
     fn covers_request(&self, request: &AppendEntriesRequest<Types>) -> bool {
         self.vote == request.vote && self.previous == request.prev_log_id
     }
@@ -114,20 +113,20 @@ impl PeerClient {
         RaftResponse::decode(self.transport.send(&self.addr, self.group, request).await?)
     }
 
-    /// Begins a call that goes on when nobody waits for it any more.
+    /// Starts a call that continues even if the receiver is dropped.
     fn begin(&self, call: RaftCall) -> oneshot::Receiver<Result<RaftResponse, RaftGroupError>> {
         let request = RaftRequest { to: self.replica, call }.encode();
         let (transport, addr, group) = (self.transport.clone(), self.addr.clone(), self.group);
         let (done, answer) = oneshot::channel();
         runtime::detach(async move {
             let sent = transport.send(&addr, group, request).await;
-            // Whoever gave up on it for good needs no answer.
+            // The receiver may have been dropped.
             let _ = done.send(sent.and_then(RaftResponse::decode));
         });
         answer
     }
 
-    /// Waits for an append; when dropped before, it goes on.
+    /// Waits for the append in flight, which continues if this future is dropped.
     async fn wait(&mut self) -> Option<(Option<RaftLogId>, Result<RaftResponse, RaftGroupError>)> {
         let sending = self.sending.as_mut()?;
         let answer = (&mut sending.answer).await;

@@ -42,7 +42,7 @@ pub(crate) enum EntryPayloadCommand {
     Flushed(LogId),
 }
 
-/// The state machine's answer, its type erased on the way through openraft.
+/// The state machine's response, its type erased on the way through openraft.
 pub(crate) struct ApplyResponse(Option<Box<dyn Any + Send + Sync>>);
 
 impl ApplyResponse {

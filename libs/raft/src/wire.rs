@@ -32,7 +32,7 @@ pub(crate) enum RaftCall {
     Append(AppendEntriesRequest<Types>),
     Vote(VoteRequest<u64>),
     Snapshot(InstallSnapshotRequest<Types>),
-    /// Run for leader `now`, since the one there was steps aside, or say whether you would.
+    /// Leader transfer: asks the replica to start an election `now`, or only whether it would.
     Lead {
         now: bool,
     },
@@ -42,7 +42,7 @@ pub(crate) enum RaftResponse {
     Append(AppendEntriesResponse<u64>),
     Vote(VoteResponse<u64>),
     Snapshot(Result<InstallSnapshotResponse<u64>, InstallSnapshotError>),
-    /// Whether this replica runs for leader when asked.
+    /// Whether this replica agrees to start an election.
     Willing(bool),
 }
 
@@ -289,8 +289,7 @@ impl RaftResponse {
     }
 }
 
-/// Splits openraft's answer to a snapshot chunk into what the sender must hear and what stops the
-/// replica.
+/// Separates the errors of a snapshot chunk that go to the sender from fatal ones.
 #[allow(clippy::result_large_err, reason = "openraft's own error, turned into ours right away")]
 pub(crate) fn snapshot_response(
     result: Result<InstallSnapshotResponse<u64>, RaftError<u64, InstallSnapshotError>>,
@@ -309,7 +308,7 @@ fn vote(msg: Option<VoteMsg>) -> Result<RaftVote, RaftGroupError> {
 fn encode(msg: &impl Message) -> Bytes {
     let mut bytes = Vec::with_capacity(1 + msg.encoded_len());
     bytes.push(WIRE_VERSION);
-    // Encoding into a vector can not run out of room, so the result carries nothing.
+    // Encoding into a `Vec` cannot fail.
     let _ = msg.encode(&mut bytes);
     Bytes::from(bytes)
 }

@@ -5,7 +5,7 @@
 //! finaliser of MurmurHash3. `hash(seed, bytes)` starts with `h = mix(seed + GOLDEN)`; for each
 //! full word of eight bytes, `h = mix(h ^ word) + GOLDEN`; the last one to seven bytes, if any,
 //! form one more word padded with zeros on the right; the result is `mix(h ^ length)`. It is not
-//! keyed and gives no protection against chosen inputs: whoever chooses trace ids can choose their
+//! keyed and gives no protection against chosen inputs: a sender can choose trace IDs to pick their
 //! shard.
 
 const GOLDEN: u64 = 0x9e37_79b9_7f4a_7c15;

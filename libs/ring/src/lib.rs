@@ -9,8 +9,8 @@
 //! - [`MapGeneration`]: the shards that exist from some point on. A cluster has one or several live
 //!   generations ([`ShardMap`]); writers use the newest, readers the union.
 //! - [`Ring`]: a generation prepared for quick look-ups; [`Ring::tenant`] gives the part of it that
-//!   a tenant uses, and [`TenantRing::candidate_shards`] the places of a trace.
-//! - [`ReplicaPlacer`]: the live nodes prepared for the question which of them hold a shard.
+//!   a tenant uses, and [`TenantRing::candidate_shards`] the shards of a trace.
+//! - [`ReplicaPlacer`]: the live nodes prepared for placing the replicas of shards.
 
 pub mod hash;
 mod map;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-/// The most shards a cluster can have; shard numbers are below it, and print in five digits.
+/// Maximum number of shards a cluster can have; shard numbers are below it, and print in five
+/// digits.
 pub const SHARDS_MAX: u32 = 16_384;
 
 /// The number of a shard, from 0.

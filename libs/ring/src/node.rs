@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-/// The longest node id, in bytes.
+/// Maximum length of the node ID, in bytes.
 pub const NODE_ID_BYTES_MAX: usize = 128;
 
 /// Why a text is not a node ID.
@@ -30,7 +30,7 @@ pub enum NodeIdError {
 pub struct NodeId(Arc<str>);
 
 impl NodeId {
-    /// Checks and wraps a node id.
+    /// Checks and wraps a node ID.
     ///
     /// # Errors
     /// [`NodeIdError`] when it is empty, too long or has other characters than letters, digits and
@@ -49,7 +49,6 @@ impl NodeId {
         }
     }
 
-    /// The id as text.
     pub fn as_str(&self) -> &str {
         &self.0
     }

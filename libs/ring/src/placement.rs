@@ -22,7 +22,6 @@ const SHARD_SEED: u64 = 0x636c_6577_2d73_6864;
 /// A node that can hold replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CandidateNode {
-    /// Its name.
     pub node: NodeId,
     /// Its failure zone; empty when unknown.
     pub zone: String,
@@ -30,14 +29,14 @@ pub struct CandidateNode {
     pub capacity: u32,
 }
 
-/// The live nodes prepared for placing many shards.
+/// A hash ring of the live nodes, for placing the replicas of many shards.
 #[derive(Debug)]
 pub struct ReplicaPlacer<'a> {
     ring: StaticHashRing<'a, RingKey, &'a CandidateNode, RingPoints>,
 }
 
 impl<'a> ReplicaPlacer<'a> {
-    /// Prepares these nodes; of several with one name the first counts.
+    /// Builds the ring. Of several nodes with the same name, the first counts.
     pub fn new(nodes: &'a [CandidateNode]) -> ReplicaPlacer<'a> {
         let largest = nodes.iter().map(|node| u64::from(node.capacity)).max().unwrap_or(1).max(1);
         let quantity = |node: &CandidateNode| {

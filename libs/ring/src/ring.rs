@@ -8,7 +8,7 @@ use crate::hash::hash;
 use crate::map::{MapGeneration, MapShard, ShardId};
 use crate::table::RingTable;
 
-/// How many places a trace has, shards permitting: its home and two fallbacks.
+/// Number of candidate shards of a trace, if there are enough: its home and two fallbacks.
 const PLACES: usize = 3;
 
 const TENANT_SEED: u64 = 0x636c_6577_2d74_6e74;
@@ -67,10 +67,9 @@ impl Ring {
         &self.map
     }
 
-    /// The places of a tenant that owns `shard_count` shards; 0 or at least as many as there are
-    /// means all.
+    /// The ring of a tenant that uses `shard_count` shards. 0, or more than there are, means all.
     ///
-    /// With all shards this is cheap; else it builds a table for the tenant's shards, so keep it.
+    /// This is cheap for all shards. Otherwise it builds a table, so cache the result.
     pub fn tenant(&self, tenant: &TenantId, shard_count: usize) -> TenantRing {
         let seed = hash(TENANT_SEED, tenant.as_str().as_bytes());
         let shards = self.map.shards();
@@ -88,7 +87,7 @@ impl Ring {
         TenantRing { seed, table, shards: shards.into() }
     }
 
-    /// The places of one trace, for a caller that looks up one: see [`Ring::tenant`] for many.
+    /// The candidate shards of one trace. Use [`Ring::tenant`] for many look-ups.
     pub fn candidate_shards(
         &self,
         tenant: &TenantId,
@@ -100,7 +99,7 @@ impl Ring {
 }
 
 impl TenantRing {
-    /// The places of a trace. Does not allocate; a few tens of nanoseconds.
+    /// The candidate shards of a trace. Does not allocate, and takes a few tens of nanoseconds.
     pub fn candidate_shards(&self, trace: TraceId) -> CandidateShards {
         let item = hash(self.seed, &trace.0);
         CandidateShards::new(self.table.get(item).unwrap_or([ShardId(0); PLACES]))

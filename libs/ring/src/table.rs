@@ -19,7 +19,7 @@ const POINTS: usize = 256;
 /// How many shards after the first are looked at for fallbacks of another group.
 const LOOK_AHEAD: usize = 16;
 
-/// Keeps the words of ring keys apart from those of other hashes.
+/// Separates the hashes of ring points from other hashes.
 const POINT_SEED: u64 = 0x636c_6577_2d72_6e67;
 
 /// The shards of an arc, the first one its owner. At most 3, unused ones repeat the owner.
@@ -118,7 +118,7 @@ impl RingTable {
         RingTable { starts, ends, arcs, shift }
     }
 
-    /// The shards of the item with this hash, in order; nothing for a table without shards.
+    /// The shards of the item with this hash, in order; `None` for a table without shards.
     pub(crate) fn get(&self, item: u64) -> Option<ArcShards> {
         // Past the last point the ring starts again.
         self.arcs.get(self.arc_index(item)?).or_else(|| self.arcs.first()).copied()
@@ -132,7 +132,7 @@ impl RingTable {
         owners.filter(|owner| seen.insert(*owner)).take(count).collect()
     }
 
-    /// The number of the arc that the hash lies on; one too many past the last point.
+    /// The index of the arc with this hash; the number of arcs if it is past the last point.
     fn arc_index(&self, item: u64) -> Option<usize> {
         let top = usize::try_from(item >> self.shift).ok()?;
         let mut arc = usize::try_from(*self.starts.get(top)?).ok()?;
@@ -145,7 +145,7 @@ impl RingTable {
 
 fn arc(ring: &ShardRing<'_>, end: u64, extra: &[MapShard]) -> ArcShards {
     let candidates = ring.calc_candidates(&RingKey(end)).map(|node| node.value).take(LOOK_AHEAD);
-    // Each candidate costs the ring time, so no more are asked for than are needed.
+    // Candidates are expensive to compute, so they are consumed lazily.
     let mut candidates = candidates.chain(extra.iter().copied());
     let Some(home) = candidates.next() else { return [ShardId(0); 3] };
     let mut chosen = vec![home];

@@ -1,4 +1,4 @@
-//! What placement promises: the same answers for ever, balance, and little movement.
+//! The guarantees of placement: stable results across releases, balance, and little movement.
 #![allow(clippy::unwrap_used, reason = "a test stops at what it did not expect")]
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -23,34 +23,34 @@ use crate::restore::{RestoreSource, is_used, may_apply, restore_response, seed_g
 use crate::service::{Metastore, MetastoreDeps};
 use crate::{MetastoreConfig, MetastoreError};
 
-/// Between two looks at the bucket or at other members.
+/// The interval for polling the bucket and the other members.
 const LOOK_DELAY: Duration = Duration::from_millis(300);
 
-/// How long another member may take to say that it is there.
+/// The timeout of a `Hello` call.
 const HELLO_MAX: Duration = Duration::from_secs(2);
 
 /// The number of failed checks after which it logs what it is waiting for; after that, it logs
 /// every so many checks.
 const QUIET_LOOKS: usize = 20;
 
-/// How long a member that has lost its majority may take to find that out.
+/// How long to wait for a read barrier before concluding that the majority is lost.
 const LEADER_MAX: Duration = Duration::from_secs(5);
 
-/// See the [module](self).
+/// A member that waits for a restore, or for a peer that has the catalog.
 #[derive(Clone)]
 pub struct AwaitingRestore(Arc<AwaitingRestoreInner>);
 
 struct AwaitingRestoreInner {
     salvage: RestoreSource,
     parts: MetastoreDeps,
-    /// Held by the restore that is under way; whether one is done.
+    /// Whether a restore has completed. Locked during a restore.
     done: tokio::sync::Mutex<bool>,
     told: watch::Sender<bool>,
 }
 
 impl MetastoreConfig {
-    /// Looks whether this member has to wait for a catalog before it is built; takes up one that
-    /// was recovered.
+    /// Checks whether this member has to wait for a catalog. Installs a recovered catalog first, if
+    /// there is one.
     ///
     /// # Errors
     /// [`MetastoreError`] when the disk fails.
@@ -91,7 +91,7 @@ impl MetastoreConfig {
 }
 
 impl AwaitingRestore {
-    /// The service that restores.
+    /// The gRPC service that accepts a restore.
     pub fn server(&self) -> CatalogServiceServer<AwaitingRestore> {
         let limit = clew_net::rpc::MESSAGE_BYTES_MAX;
         CatalogServiceServer::new(self.clone())
@@ -165,7 +165,7 @@ impl AwaitingRestore {
     }
 }
 
-/// A restore goes on if whoever asked for it goes away.
+/// Runs a restore in its own task, so that it completes even if the client disconnects.
 async fn run_detached(
     deps: &Deps,
     work: impl Future<Output = Result<RestoreResponse, MetastoreError>> + Send + 'static,
@@ -200,7 +200,7 @@ impl Metastore {
             .max_encoding_message_size(limit)
     }
 
-    /// Makes what this member has on its disk the catalog of a group of its own.
+    /// Recovers the catalog from this member's disk, as the start of a new group.
     async fn recover(&self, request: RestoreRequest) -> Result<RestoreResponse, MetastoreError> {
         use clew_proto::metastore::v1::restore_request::Source;
         let inner = &self.0;
@@ -251,7 +251,7 @@ impl Metastore {
 
 #[tonic::async_trait]
 impl CatalogService for Metastore {
-    /// Not limited by the time of other requests: a catalog may be large.
+    /// Not subject to the request timeout, because a catalog may be large.
     async fn backup(
         &self,
         request: Request<BackupRequest>,

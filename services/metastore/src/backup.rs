@@ -20,13 +20,13 @@ use prometheus::{IntCounter, IntGauge};
 use crate::MetastoreError;
 use crate::service::Metastore;
 
-/// How often the leader looks whether a backup is due.
+/// How often the leader checks whether a backup is due.
 const LOOK: Duration = Duration::from_secs(2);
 
 /// The pause after a failure, unless backups are made more often.
 const RETRY_DELAY: Duration = Duration::from_secs(30);
 
-/// When backups are made, and what became of them.
+/// The schedule and the metrics of backups.
 #[derive(Debug)]
 pub(crate) struct BackupScheduler {
     interval: Duration,
@@ -41,9 +41,9 @@ pub(crate) struct BackupScheduler {
 #[derive(Debug, Clone, Copy)]
 struct LastBackup {
     revision: u64,
-    /// The last incarnation issued then; nothing if another leader made it.
+    /// The last incarnation issued then; `None` if another leader made it.
     incarnation: Option<Incarnation>,
-    /// On the monotonic clock; nothing if another leader made it.
+    /// On the monotonic clock; `None` if another leader made it.
     at: Option<Duration>,
 }
 
@@ -86,7 +86,7 @@ pub(crate) async fn newest_revision(bucket: &Bucket) -> Result<u64, MetastoreErr
 }
 
 impl Metastore {
-    /// Keeps the newest backup new, as long as this member leads.
+    /// Writes backups whenever they are due. Runs while this member leads.
     pub(crate) async fn back_up_forever(&self) {
         let inner = &self.0;
         let clock = &inner.deps.clock;
@@ -155,7 +155,7 @@ impl Metastore {
         let state = inner.group.with_state(|machine| machine.state.clone());
         let (revision, at) = (state.revision(), inner.deps.clock.now_unix());
         let incarnation = Some(state.last_incarnation());
-        // Until an operator is content with a restore, any earlier backup may be the better one.
+        // Until an operator has accepted a restore, any earlier backup may still be needed.
         let oldest = state.retention_pause().map_or(0, |pause| pause.revision);
         let newest = newest_revision(&inner.bucket).await?;
         if newest > revision {

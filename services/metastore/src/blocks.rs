@@ -1,4 +1,4 @@
-//! What the objects in the bucket say about themselves, read from their ends without a catalog.
+//! Reconstructs the metadata of objects from their block footers, without a catalog.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ const WHOLE_BYTES: u64 = 4 << 20;
 /// How much of a larger block's end is read at first.
 const TAIL_BYTES: u64 = 64 << 10;
 
-/// An object's bytes, or the way to them.
+/// Reads ranges of an object, from memory or from the bucket.
 struct ObjectSource<'a> {
     bucket: &'a Bucket,
     name: &'a str,
@@ -50,10 +50,10 @@ impl ObjectSource<'_> {
     }
 }
 
-/// What the blocks of an object tell.
+/// Reads the footers of an object, and reconstructs its metadata.
 ///
 /// # Errors
-/// What is wrong with it, for people; also if the bucket does not give it.
+/// A message for the operator if the object is damaged or cannot be fetched.
 pub(crate) async fn read(
     bucket: &Bucket,
     key: ObjectKey,
@@ -136,7 +136,7 @@ fn describe(
     })
 }
 
-/// The level of an object; one that does not tell is as high as what it replaces lets it be.
+/// The level of an object. If its footer has none, the lowest that its inputs allow.
 fn level(key: ObjectKey, compaction_meta: &CompactionMeta, replaces: &BTreeSet<ObjectKey>) -> u32 {
     let is_flush = |key: &ObjectKey| matches!(key, ObjectKey::Flush(_));
     match compaction_meta.level {

@@ -22,16 +22,16 @@ use crate::error::OTHER_RELEASE;
 use crate::levels::{decode_feature_range, encode_feature_range};
 use crate::service::Metastore;
 
-/// Between two looks at the others.
+/// The interval for polling the other members.
 const LOOK_DELAY: Duration = Duration::from_millis(300);
 
-/// How long another member may take to say that it is there.
+/// The timeout of a `Hello` call.
 const HELLO_MAX: Duration = Duration::from_secs(2);
 
 /// How long a member may take to catch up and be given its vote, in one attempt.
 const JOIN_MAX: Duration = Duration::from_secs(60);
 
-/// Looks without success before it is said what is waited for; then every so many again.
+/// After every this many failed attempts, the member logs what it is waiting for.
 const QUIET_LOOKS: usize = 20;
 
 impl Metastore {
@@ -43,7 +43,7 @@ impl Metastore {
         let inner = &self.0;
         self.check_not_passed_over().await?;
         let mut looks = 0usize;
-        // One that is alone began when it was opened.
+        // A single member initialized its group when it was opened.
         while inner.members.len() > 1
             && !inner.group.members().voters.contains_key(&inner.group.replica())
         {
@@ -109,7 +109,7 @@ impl Metastore {
                     let joined = self.ask_to_join(addr).await;
                     return Ok(match joined {
                         Ok(()) => "its vote".to_owned(),
-                        // Waiting would not change it.
+                        // Retrying would not help.
                         Err(problem) if problem.reason == OTHER_RELEASE => {
                             return Err(MetastoreError::Leader(problem));
                         }
@@ -131,7 +131,7 @@ impl Metastore {
         }
         tracing::info!(members = inner.members.join(","), "created the metastore");
         match inner.group.initialize(there).await {
-            // It was begun by an attempt before this one.
+            // An earlier attempt may have initialized the group already.
             Ok(()) | Err(clew_raft::RaftGroupError::Members(_)) => Ok("an election".to_owned()),
             Err(error) => Err(error.into()),
         }

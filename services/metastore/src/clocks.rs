@@ -16,21 +16,21 @@ pub(crate) struct ClockReadings {
     /// Of other nodes.
     pub(crate) nodes: Vec<(NodeId, UnixNanos)>,
     pub(crate) bucket: Option<UnixNanos>,
-    /// What most of them say.
+    /// The time on which a majority of the clocks agree.
     pub(crate) agreed: Option<UnixNanos>,
     /// Whether there is neither another node nor a bucket with a clock.
     pub(crate) alone: bool,
 }
 
 impl ClockReadings {
-    /// How far a clock is ahead of what is best known, in nanoseconds.
+    /// How far a clock is ahead of the best estimate of the time, in nanoseconds.
     pub(crate) fn ahead(&self, clock: UnixNanos) -> i64 {
         let best = self.agreed.unwrap_or(self.own);
         let apart = i64::try_from(clock.0.abs_diff(best.0)).unwrap_or(i64::MAX);
         if clock < best { -apart } else { apart }
     }
 
-    /// Every clock with whose it is, and how far it is ahead. `own` is the name of the own node.
+    /// The owner and the offset of every clock. `own` is the name of this node.
     pub(crate) fn offsets(&self, own: &str) -> Vec<(String, i64)> {
         let nodes = self.nodes.iter().map(|(node, clock)| (node.to_string(), *clock));
         let bucket = self.bucket.map(|clock| ("the bucket".to_owned(), clock));
@@ -40,7 +40,7 @@ impl ClockReadings {
 }
 
 impl MetastoreInner {
-    /// Reads all clocks. Only the member that leads hears of others, and tells what they agree on.
+    /// Reads all clocks. Only the leader sees those of other nodes; followers use its result.
     pub(crate) fn clocks(&self) -> ClockReadings {
         let clock = &self.deps.clock;
         let (own, now) = (clock.now_unix(), clock.monotonic());
@@ -57,7 +57,7 @@ impl MetastoreInner {
         ClockReadings { own, nodes, bucket, agreed, alone: is_leader && !has_other }
     }
 
-    /// Whether there are others that could not be heard yet.
+    /// Whether other nodes exist that have not had time to send a heartbeat yet.
     fn may_hear_others(&self, now: Duration) -> bool {
         let knows_others = || {
             self.group

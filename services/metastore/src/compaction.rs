@@ -1,4 +1,4 @@
-//! What compactors ask of the metastore: jobs, garbage, and which objects of the bucket are dead.
+//! The service for compactors: jobs, garbage, and the liveness of objects in the bucket.
 //!
 //! The leader plans from its state and proposes the result. If another command has made the plan
 //! invalid, the catalog refuses it.
@@ -25,13 +25,13 @@ use crate::leader::{forwarded, is_forwarded};
 use crate::service::Metastore;
 use crate::time::TrustedTime;
 
-/// Keys in one question.
+/// Maximum number of keys in a request or response.
 const KEYS_MAX: usize = 10_000;
 
-/// Time that does not count and is shorter than this is not worth a word.
+/// Less uncounted time than this is not reported.
 const UNCOUNTED_MIN: Duration = Duration::from_secs(3_600);
 
-/// Plans that other commands may make void before a worker is told that there is nothing to do.
+/// How often planning is retried after a conflict, before the worker gets no job.
 const PLANS_MAX: usize = 4;
 
 impl Metastore {
@@ -59,14 +59,13 @@ impl Metastore {
         }
         let lease = Duration::from_millis(message.lease_millis).min(LEASE_MAX);
         let (options, request) = (options(message.options, lease)?, request_id(&message.request)?);
-        // A leader that was passed over must not plan from what it believes.
+        // A deposed leader must not plan from stale state.
         self.0.group.read_index().await?;
         let moment = self.0.trusted_time();
         let now = &moment.timeline;
         self.expire_jobs(&options, now).await?;
         let dropped = self.drop_expired(&options, &moment).await?;
-        // Spans whose time is over give way to their rollups, which takes a clock as dropping them
-        // does.
+        // Rollup jobs remove expired spans, so they need a trusted clock just like dropping does.
         let rollups = options.rollups.filter(|_| moment.is_sure);
         let sampling = match moment.is_sure {
             true => self.inspect(|state| state.sampling_ages(options.sampling)),
@@ -131,7 +130,7 @@ impl Metastore {
         Ok(())
     }
 
-    /// How many objects and blocks went.
+    /// Drops expired objects and blocks, and returns their number.
     async fn drop_expired(
         &self,
         options: &CompactionOptions,
@@ -152,7 +151,7 @@ impl Metastore {
         Ok(count as u64)
     }
 
-    /// How much stays because of a clock that nothing confirms.
+    /// The number of expired objects and blocks that are kept because the clock is unconfirmed.
     fn held_back_by_clock(
         &self,
         options: &CompactionOptions,

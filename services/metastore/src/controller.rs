@@ -12,7 +12,7 @@ use clew_runtime::StopToken;
 use crate::MetastoreError;
 use crate::service::Metastore;
 
-/// How often silent nodes are looked for.
+/// How often the leader checks for dead nodes.
 const TICK: Duration = Duration::from_secs(1);
 
 /// How long a new cluster waits for its first ingesters before it places shards on fewer.
@@ -25,7 +25,7 @@ const FIRST_NODES: usize = 3;
 type SettledTopology = (u64, BTreeSet<NodeId>);
 
 impl Metastore {
-    /// Keeps the time, and looks after the cluster whenever this member leads, until `stop`.
+    /// Maintains the timeline, and runs the controller whenever this member leads, until `stop`.
     pub async fn run(&self, stop: StopToken) {
         tokio::join!(self.lead(&stop), self.keep_time(&stop));
     }
@@ -63,7 +63,7 @@ impl Metastore {
             if let Err(error) = self.control_once(&mut settled).await {
                 tracing::debug!(%error, "cannot update the cluster now, trying again");
             }
-            // Most of what is committed are flushes, which move nothing.
+            // Most commits are flushes, which do not change the topology.
             let moved =
                 async { while committed.changed().await.is_ok() && revision() == planned {} };
             tokio::select! {
@@ -93,7 +93,7 @@ impl Metastore {
         if settled.as_ref() == Some(&now) {
             return Ok(());
         }
-        // A leader that was passed over must not act on what it believes.
+        // A deposed leader must not act on stale state.
         inner.group.read_index().await?;
         let commands = plan_placements(&topology, &alive);
         *settled = commands.is_empty().then_some(now);

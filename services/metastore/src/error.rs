@@ -1,4 +1,4 @@
-//! What can go wrong in the metastore.
+//! The errors of the metastore.
 
 use clew_model::ErrorKind;
 use clew_runtime::ServiceError;
@@ -23,11 +23,10 @@ pub enum MetastoreError {
          another name"
     )]
     SameName {
-        /// The name.
         node: clew_catalog::NodeId,
-        /// Where the one is that asked.
+        /// The address of the requesting node.
         here: String,
-        /// Where the other is.
+        /// The address that is registered for the name.
         there: String,
     },
     /// The cluster uses features that this release does not know, or lacks some that it needs.
@@ -47,10 +46,10 @@ pub enum MetastoreError {
          use a later release, or run `clew catalog resume`"
     )]
     RetentionPaused,
-    /// Nothing answered in time.
+    /// No leader responded in time.
     #[error("the metastore has no leader")]
     NoLeader,
-    /// The leader, asked on behalf of a client, answered so.
+    /// The leader returned this error for a forwarded request.
     #[error("{0}")]
     Leader(ServiceError),
     /// The request is for the leader alone, and this member does not lead.
@@ -62,20 +61,17 @@ pub enum MetastoreError {
     /// Stored catalog data cannot be read.
     #[error("{what}: {error}")]
     Unreadable {
-        /// Which.
+        /// The name of the file or backup.
         what: String,
-        /// Why.
         error: clew_catalog::CatalogDecodeError,
     },
     /// The disk failed.
     #[error("{path}: {source}")]
     Disk {
-        /// Where.
         path: String,
-        /// Why.
         source: std::io::Error,
     },
-    /// Work could not be done.
+    /// A background task failed.
     #[error(transparent)]
     Task(#[from] clew_runtime::tasks::TaskError),
     /// The metastore was restored while this member was away.
@@ -87,7 +83,7 @@ pub enum MetastoreError {
         /// The member with the later catalog.
         there: String,
     },
-    /// There is a catalog that would be passed over.
+    /// The operation would override an existing catalog.
     #[error("{0}")]
     HasCatalog(String),
     /// There is no backup to restore.
@@ -99,7 +95,7 @@ pub enum MetastoreError {
 }
 
 impl MetastoreError {
-    /// What the caller should do.
+    /// The category of the error, which decides whether to retry.
     pub fn kind(&self) -> ErrorKind {
         match self {
             MetastoreError::Raft(error) => error.kind(),

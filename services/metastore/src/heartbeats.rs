@@ -14,24 +14,23 @@ use tokio::sync::Notify;
 /// stay where they are for longer.
 pub(crate) const SILENT_MAX: Duration = Duration::from_secs(5);
 
-/// The signs of life that a leader has seen.
+/// The last heartbeat of each node.
 #[derive(Debug, Default)]
 pub(crate) struct Heartbeats {
     seen: Mutex<BTreeMap<NodeId, LastHeartbeat>>,
-    /// Told when a node shows up.
+    /// Notified by the first heartbeat of a node.
     pub(crate) news: Notify,
 }
 
-/// The last sign of life of a node.
 #[derive(Debug, Clone)]
 pub(crate) struct LastHeartbeat {
     pub(crate) at: Duration,
     pub(crate) leaving: bool,
     pub(crate) replicas: Vec<ReplicaReport>,
     pub(crate) features: FeatureRange,
-    /// Whether it is the own process's.
+    /// Whether it came from this process.
     pub(crate) is_own: bool,
-    /// What its clock said.
+    /// The wall clock of the sender.
     pub(crate) clock: Option<UnixNanos>,
     pub(crate) disk: Option<DiskSpace>,
 }
@@ -53,7 +52,7 @@ impl Heartbeats {
         self.seen.lock().clone()
     }
 
-    /// The other nodes that were heard lately, with what their clocks say now.
+    /// The other nodes with a recent heartbeat, and their clocks extrapolated to `now`.
     pub(crate) fn others(&self, now: Duration) -> Vec<(NodeId, Option<UnixNanos>)> {
         let since = |seen: &LastHeartbeat| now.saturating_sub(seen.at);
         let seen = self.seen.lock();
@@ -65,8 +64,7 @@ impl Heartbeats {
         others.map(|(node, seen)| (node.clone(), clock(seen))).collect()
     }
 
-    /// The nodes that were heard within `silence`, and those that could not be heard yet since
-    /// `began`.
+    /// The nodes with a heartbeat within `silence`. Those without any count from `began`.
     pub(crate) fn alive(
         &self,
         topology: &Topology,

@@ -1,5 +1,5 @@
-//! Reaches the leader. A client may ask any member. A member that does not lead asks the leader on
-//! its behalf, or confirms with it that its own state is current.
+//! Forwards requests to the leader. A client may call any member: a follower forwards the request,
+//! or confirms with the leader that its own state is current.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ use crate::service::MetastoreInner;
 /// Between two attempts while there is no leader.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// What one attempt to reach the leader may take before it is looked for again.
+/// The timeout of one call to the leader, after which the leader is looked up again.
 const ATTEMPT_MAX: Duration = Duration::from_secs(2);
 
 /// Marks a request that a member sends on behalf of a client, so that none goes in circles.
@@ -41,7 +41,7 @@ pub(crate) fn forwarded<T>(message: T) -> Request<T> {
     request
 }
 
-/// Who leads.
+/// Whether the leader is this member or a remote one.
 enum LeaderLocation {
     Here,
     There(Channel),
@@ -123,7 +123,7 @@ impl MetastoreInner {
         }
     }
 
-    /// Asks the leader something that only it knows; nothing if that is this member.
+    /// Forwards a call to the leader, with retries. `None` if this member is the leader.
     pub(crate) async fn ask_leader<T, F>(
         &self,
         is_forwarded: bool,
@@ -178,7 +178,7 @@ impl MetastoreInner {
             tokio::select! {
                 biased;
                 answer = call => Some(answer),
-                // Another one leads by now: this one may never answer.
+                // A new term has begun, so the old leader may never respond.
                 _ = leadership.wait_for(|now| now.term > term) => None,
             }
         };

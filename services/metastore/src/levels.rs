@@ -17,7 +17,7 @@ use futures::future::join_all;
 use crate::MetastoreError;
 use crate::service::{Metastore, MetastoreInner};
 
-/// What another node said; one that says nothing is older than levels.
+/// Decodes the levels of another node. A node that reports none predates feature levels.
 pub(crate) fn decode_feature_range(said: Option<&wire::FeatureRange>) -> FeatureRange {
     said.map_or_else(FeatureRange::default, |said| FeatureRange {
         oldest: FeatureLevel(said.oldest.max(1)),
@@ -25,13 +25,12 @@ pub(crate) fn decode_feature_range(said: Option<&wire::FeatureRange>) -> Feature
     })
 }
 
-/// The same the other way.
 pub(crate) fn encode_feature_range(range: FeatureRange) -> wire::FeatureRange {
     wire::FeatureRange { oldest: range.oldest.0, newest: range.newest.0 }
 }
 
 impl MetastoreInner {
-    /// The level that the cluster can have, by what its nodes have said.
+    /// The feature level that the cluster can adopt, according to the heartbeats.
     pub(crate) fn level_plan(&self, topology: &Topology) -> FeatureLevelPlan {
         let now = self.deps.clock.monotonic();
         let seen = self.beats.all();

@@ -28,10 +28,10 @@ const READS_AT_ONCE: usize = 16;
 /// How many bytes of a backup are read at once.
 const READ_BYTES: u64 = 64 << 20;
 
-/// The file in the data directory with a catalog that a member takes up when it starts.
+/// The file in the data directory with a recovered catalog, which the next start installs.
 const RECOVERED_FILE: &str = "catalog.recovered";
 
-/// Where a catalog is restored from, and to.
+/// Reads the inputs of a restore from the bucket.
 #[derive(Clone)]
 pub(crate) struct RestoreSource {
     pub(crate) deps: Deps,
@@ -39,7 +39,7 @@ pub(crate) struct RestoreSource {
 }
 
 impl RestoreSource {
-    /// Works out the catalog that was asked for. `own` is what this member has on its disk.
+    /// Computes the restored catalog without installing it. `own` is the one on this member's disk.
     pub(crate) async fn plan_restore(
         &self,
         request: &RestoreRequest,
@@ -60,7 +60,7 @@ impl RestoreSource {
         let name = match &request.source {
             Some(Source::Rebuild(rebuild)) => {
                 let shard_count = (rebuild.shards > 0).then_some(rebuild.shards);
-                // The cluster stays the one that owns the bucket.
+                // The cluster keeps the ID in the bucket marker.
                 let cluster = match mark(&self.bucket).await? {
                     Some(mark) => mark.cluster,
                     None => self.new_cluster(),
@@ -108,7 +108,7 @@ impl RestoreSource {
         Ok(backup.state)
     }
 
-    /// What the bucket holds, with what the catalog of `base` does not know looked into.
+    /// Lists the bucket, and reads the footers of the objects that `base` does not know.
     async fn listing(&self, base: Option<&CatalogState>) -> Result<BucketListing, MetastoreError> {
         let objects = objects(&self.bucket).await?;
         let present: BTreeSet<ObjectKey> = objects.iter().map(|(key, _)| *key).collect();
@@ -132,7 +132,7 @@ impl RestoreSource {
     }
 }
 
-/// The objects of the bucket that have the names of Clew's.
+/// Lists the objects with valid keys.
 async fn objects(bucket: &Bucket) -> Result<Vec<(ObjectKey, ListedObject)>, MetastoreError> {
     let mut objects = Vec::new();
     for prefix in [ObjectKey::FLUSH_PREFIX, ObjectKey::COMPACTED_PREFIX] {
@@ -146,7 +146,7 @@ async fn objects(bucket: &Bucket) -> Result<Vec<(ObjectKey, ListedObject)>, Meta
     Ok(objects)
 }
 
-/// What says whose bucket it is, if anything does.
+/// Reads the marker that names the owner of the bucket, if there is one.
 async fn mark(bucket: &Bucket) -> Result<Option<BucketMarker>, MetastoreError> {
     match bucket.get_range(BucketMarker::KEY, 0..BucketMarker::HEAD_BYTES).await {
         Ok(head) => Ok(BucketMarker::decode(&head)),
@@ -171,7 +171,6 @@ pub(crate) async fn is_used(bucket: &Bucket) -> Result<bool, MetastoreError> {
     Ok(false)
 }
 
-/// What the operator is told.
 pub(crate) fn restore_response(
     restored: &RestoredCatalog,
     is_done: bool,
@@ -186,12 +185,12 @@ pub(crate) fn restore_response(
     }
 }
 
-/// Whether it may be done, or only shown.
+/// Whether to apply the restore, rather than only report it.
 pub(crate) fn may_apply(request: &RestoreRequest, restored: &RestoredCatalog) -> bool {
     !request.dry_run && (request.accept_gaps || !restored.report.needs_consent())
 }
 
-/// Begins the metastore's group on this disk, with this member alone.
+/// Seeds the raft group of the metastore on this disk, with this member as its only voter.
 pub(crate) async fn seed_group(
     deps: &Deps,
     store: &LogStore,

@@ -1,4 +1,4 @@
-//! Opens the group, creates the cluster once, and answers commands, views and those who watch.
+//! The gRPC services for commands, views, heartbeats, topology watches and membership.
 
 use std::path::PathBuf;
 use std::pin::Pin;
@@ -41,10 +41,10 @@ use crate::pause::PauseGauge;
 use crate::time::ClusterTime;
 use crate::{MetastoreConfig, MetastoreError};
 
-/// The replica of a metastore with one member. Those of several are drawn at random.
+/// The replica ID in a metastore with one member. With several members, IDs are random.
 const LONE_MEMBER: ReplicaId = ReplicaId(1);
 
-/// Objects in one answer about the flushes of a shard.
+/// Maximum number of flushes in one response.
 const FLUSHES_MAX: usize = 4_096;
 
 /// Replicas that one node may report.
@@ -65,13 +65,13 @@ pub struct MetastoreDeps {
     pub cores: usize,
     /// The feature levels that this release supports.
     pub features: FeatureRange,
-    /// Ends what would go on for ever: the streams of those who watch.
+    /// Ends the topology watch streams.
     pub stop: StopToken,
-    /// Where objects and backups lie.
+    /// The bucket with objects and backups.
     pub bucket: Bucket,
-    /// The folder that holds this node's state.
+    /// The data directory of this node.
     pub data_dir: PathBuf,
-    /// Told when the process has to end and be started again.
+    /// Triggered when the process has to restart.
     pub restart: StopToken,
 }
 
@@ -111,7 +111,7 @@ struct ServiceMetrics {
 }
 
 impl MetastoreConfig {
-    /// Opens this member's replica. Its group may still have to begin: see [`Metastore::bootstrap`].
+    /// Opens this member's replica. Call [`Metastore::bootstrap`] next.
     ///
     /// # Errors
     /// [`MetastoreError`] when the log cannot be opened.
@@ -215,13 +215,13 @@ impl Metastore {
             .max_encoding_message_size(limit)
     }
 
-    /// The service of those who follow the cluster.
+    /// The gRPC service for heartbeats, status and topology watches.
     pub fn cluster_server(&self) -> ClusterServiceServer<Metastore> {
         ClusterServiceServer::new(self.clone())
             .max_encoding_message_size(clew_net::rpc::MESSAGE_BYTES_MAX)
     }
 
-    /// The service of the other members.
+    /// The gRPC service for the other members.
     pub fn member_server(&self) -> MemberServiceServer<Metastore> {
         MemberServiceServer::new(self.clone())
     }
@@ -246,8 +246,7 @@ impl Metastore {
         }
     }
 
-    /// Looks at the catalog as far as it is applied here, which need not be all that is committed:
-    /// for checks of what holds at every moment.
+    /// Reads the locally applied catalog without a read barrier, so it may be stale.
     pub fn inspect<R>(&self, look: impl FnOnce(&CatalogState) -> R) -> R {
         self.0.group.with_state(|machine| look(&machine.state))
     }
@@ -509,7 +508,7 @@ impl MemberService for Metastore {
         .await
     }
 
-    /// Not limited by the time of other requests: the newcomer may have much to receive.
+    /// Not subject to the request timeout, because the new member may have much to catch up on.
     async fn join(&self, request: Request<JoinRequest>) -> Result<Response<JoinResponse>, Status> {
         let is_forwarded = is_forwarded(request.metadata());
         let message = request.into_inner();
@@ -527,7 +526,7 @@ impl MemberService for Metastore {
     }
 }
 
-/// One who watches, and what it has seen.
+/// The state of one topology watch stream.
 struct TopologyWatcher {
     inner: Arc<MetastoreInner>,
     committed: tokio::sync::watch::Receiver<u64>,
@@ -535,7 +534,7 @@ struct TopologyWatcher {
 }
 
 impl TopologyWatcher {
-    /// The next topology. Nothing if the process is stopping, or if this member has lost contact
+    /// The next topology. `None` if the process is stopping, or if this member has lost contact
     /// with the others, which may know more.
     async fn next(&mut self) -> Option<WatchResponse> {
         let inner = self.inner.clone();

@@ -1,4 +1,4 @@
-//! How the cluster stands, as the member that leads sees it.
+//! The status of the cluster, as the leader sees it.
 
 use clew_proto::metastore::v1::{NodeStatus, ShardStatus, StatusResponse};
 
@@ -7,7 +7,7 @@ use crate::levels::encode_feature_range;
 use crate::service::MetastoreInner;
 
 impl MetastoreInner {
-    /// The account for `clew cluster status` and `/status/cluster`.
+    /// The response for `clew cluster status` and `/status/cluster`.
     pub(crate) fn status(&self) -> StatusResponse {
         let now = self.deps.clock.monotonic();
         let seen = self.beats.all();

@@ -17,20 +17,20 @@ use crate::clocks::ClockReadings;
 use crate::heartbeats::SILENT_MAX;
 use crate::service::{Metastore, MetastoreInner};
 
-/// How often time is taken down.
+/// How often the timeline is updated.
 const LOOK: Duration = Duration::from_secs(5);
 
 /// How often it is written to the disk.
 const SAVE: Duration = Duration::from_secs(30);
 
-/// A restart that was no longer by the only clock there is counts.
+/// If there is only one clock, a downtime up to this long is counted without confirmation.
 const RESTART_MAX: Duration = Duration::from_secs(300);
 
 /// How long a clock has to be wrong before it is reported, because the last report of a paused node
 /// is old.
 const WRONG_FOR: Duration = Duration::from_secs(15);
 
-/// How often it is said that a clock is wrong, as long as it is.
+/// How often a wrong clock is logged.
 const COMPLAIN: Duration = Duration::from_secs(600);
 
 /// The file in the data directory with the timeline.
@@ -46,22 +46,22 @@ pub(crate) struct ClusterTime {
 
 #[derive(Default)]
 struct ClusterTimeState {
-    /// Nothing before there is a catalog.
+    /// `None` before there is a catalog.
     timeline: Option<Timeline>,
     /// On the monotonic clock.
     looked: Duration,
     saved: Option<Duration>,
     complained: Option<Duration>,
     wrong_since: Option<Duration>,
-    /// The catalog's revision at the last look.
+    /// The revision of the catalog at the last update.
     revision: u64,
-    /// The time on which most clocks agreed as the leader told last, and when it did.
+    /// The agreed time that the leader last reported, and when that was.
     heard: Option<(UnixNanos, Duration)>,
     /// An operator has confirmed the clock of the leader. This is valid until other clocks agree.
     is_trusted: bool,
 }
 
-/// What the leader goes by when it decides what may go.
+/// The time information on which the leader bases deletions.
 pub(crate) struct TrustedTime {
     pub(crate) timeline: Timeline,
     pub(crate) clocks: ClockReadings,
@@ -70,7 +70,7 @@ pub(crate) struct TrustedTime {
 }
 
 impl ClusterTime {
-    /// Goes on with what is in the data directory.
+    /// Loads the timeline from the data directory.
     pub(crate) fn open(data_dir: &Path, now: Duration, metrics: &MetricsRegistry) -> ClusterTime {
         let path = data_dir.join(TIMELINE_FILE);
         let read = std::fs::read(&path).ok();
@@ -102,12 +102,12 @@ impl ClusterTime {
         }
     }
 
-    /// Notes what the leader says of the time.
+    /// Records the agreed time that the leader reported.
     pub(crate) fn record_leader_time(&self, agreed: Option<u64>, now: Duration) {
         self.kept.lock().heard = agreed.map(|agreed| (UnixNanos(agreed), now));
     }
 
-    /// The time now by what the leader said lately.
+    /// The current time, extrapolated from a recent report of the leader.
     pub(crate) fn leader_time(&self, now: Duration) -> Option<UnixNanos> {
         let (agreed, at) = self.kept.lock().heard?;
         let since = now.saturating_sub(at);
@@ -115,7 +115,7 @@ impl ClusterTime {
         (since <= SILENT_MAX).then(|| UnixNanos(agreed.0.saturating_add(nanos)))
     }
 
-    /// Notes how much retention holds back.
+    /// Records how many expired objects and blocks retention holds back.
     pub(crate) fn record_held_back(&self, held: usize) {
         let before = self.held.get();
         self.held.set(i64::try_from(held).unwrap_or(i64::MAX));
@@ -138,7 +138,7 @@ impl ClusterTime {
 }
 
 impl MetastoreInner {
-    /// Takes the time down, with what all clocks say of it.
+    /// Reads all clocks and updates the timeline.
     pub(crate) fn trusted_time(&self) -> TrustedTime {
         let clocks = self.clocks();
         let (revision, latest) = self.group.with_state(|machine| {
@@ -181,7 +181,7 @@ impl MetastoreInner {
         }
     }
 
-    /// How the clocks stand, for operators.
+    /// The status of the clocks, for operators.
     pub(crate) fn clock_status(&self) -> ClockStatus {
         let TrustedTime { timeline, clocks, .. } = self.trusted_time();
         let uncounted = timeline.uncounted(clocks.own).as_nanos();
@@ -195,7 +195,7 @@ impl MetastoreInner {
         }
     }
 
-    /// Believes the own clock, as an operator says.
+    /// Trusts the local clock, on an operator's request.
     pub(crate) fn trust_clock(&self) -> ClockStatus {
         let before = self.clock_status();
         let mut kept = self.time.kept.lock();
@@ -207,7 +207,7 @@ impl MetastoreInner {
         before
     }
 
-    /// Says which clocks are wrong.
+    /// Updates the offset metric, and logs clocks that stay wrong.
     fn log_wrong_clocks(&self, clocks: &ClockReadings) {
         let offsets = clocks.offsets(&self.addr);
         let worst = offsets.iter().map(|(_, ahead)| ahead.unsigned_abs()).max().unwrap_or(0);
@@ -246,7 +246,7 @@ impl MetastoreInner {
 }
 
 impl Metastore {
-    /// Keeps the timeline, until `stop`.
+    /// Updates and saves the timeline periodically, until `stop`.
     pub(crate) async fn keep_time(&self, stop: &StopToken) {
         let inner = &self.0;
         while stop.run_until_stopped(inner.deps.clock.sleep(LOOK)).await.is_some() {

@@ -22,18 +22,18 @@ use crate::object::{LEVEL_MAX, ObjectMeta, TenantBlock};
 use crate::state::CatalogState;
 use crate::timeline::AgeSource;
 
-/// How many objects and blocks one command drops.
+/// Maximum number of objects and blocks that one command drops.
 const DROPS_MAX: usize = 4_096;
 
-/// How many neighbours of a job are looked at to clear split marks.
+/// Maximum number of neighbours that a job checks in order to clear split marks.
 const NEIGHBOURS_MAX: usize = 512;
 
 /// A job that could begin.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PlannedJob {
-    /// What it would merge, ascending.
+    /// Sorted by key.
     pub inputs: Vec<ObjectKey>,
-    /// The level of what it would make.
+    /// The level of the outputs.
     pub level: u32,
 }
 
@@ -42,16 +42,16 @@ pub struct PlannedJob {
 struct CompactionGroup {
     shard: ShardId,
     level: u32,
-    /// The number of the stretch of time.
+    /// The index of the time window.
     window: u64,
     class: CompactionClass,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum CompactionClass {
-    /// Flushes hold whatever came.
+    /// Flushed objects, which mix all tenants.
     Flushed,
-    /// Tenants whose spans are kept equally long, zero for ever.
+    /// Tenants with this retention; zero means unlimited.
     Packed(Duration),
     /// One tenant alone.
     Own(TenantId),
@@ -111,7 +111,7 @@ impl CatalogState {
         self.settings(tenant).retention(options.retention).age.unwrap_or_default()
     }
 
-    /// Objects with something in them that has to go.
+    /// Plans a job for objects that contain deleted data or are due for sampling.
     fn plan_cleaning(
         &self,
         groups: &BTreeMap<CompactionGroup, Vec<&ObjectMeta>>,
@@ -144,7 +144,7 @@ impl CatalogState {
         })
     }
 
-    /// What the retention of each tenant says must go now.
+    /// The objects and blocks that retention drops now.
     pub fn plan_drops(
         &self,
         options: &CompactionOptions,
@@ -175,7 +175,7 @@ impl CatalogState {
         (!drops.objects.is_empty() || !drops.blocks.is_empty()).then_some(drops)
     }
 
-    /// The oldest blocks of tenants that have more bytes than they may.
+    /// The oldest blocks of tenants that exceed their size quota.
     fn blocks_over_quota(&self, options: &CompactionOptions) -> BTreeSet<(ObjectKey, TenantId)> {
         let mut over = BTreeSet::new();
         for (tenant, objects) in &self.by_tenant {
@@ -210,7 +210,7 @@ impl CatalogState {
         due.map(|(key, _)| *key).take(max).collect()
     }
 
-    /// What whoever does the job has to know; nothing if it has ended.
+    /// The specification of a job for its compactor; `None` if the job has ended.
     pub fn job_spec(
         &self,
         job: JobId,
@@ -264,7 +264,7 @@ impl CatalogState {
         inputs: &[Arc<ObjectMeta>],
         options: &CompactionOptions,
     ) -> Option<Vec<Arc<ObjectMeta>>> {
-        // Under an earlier generation a trace may have been at home elsewhere.
+        // Under an earlier generation, a trace may have had another home shard.
         if self.generations.len() != 1 {
             return None;
         }
@@ -348,7 +348,7 @@ fn first_job_inputs(objects: &[&ObjectMeta], options: &CompactionOptions) -> Vec
     keys
 }
 
-/// Whether the last sign of life of a job's worker is older than a lease.
+/// Whether the worker of a job has not renewed it for longer than the lease.
 pub(super) fn is_silent(
     job: &CompactionJob,
     options: &CompactionOptions,

@@ -1,4 +1,4 @@
-//! To which feature level the cluster can rise.
+//! Decides which feature level the cluster can adopt.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,21 +11,20 @@ use crate::topology::Topology;
 /// What the leader of the metastore knows about nodes, in addition to the topology.
 #[derive(Debug, Clone, Copy)]
 pub struct NodeLiveness<'a> {
-    /// What nodes said in their last sign of life.
+    /// The levels that each node reported in its last heartbeat.
     pub stated: &'a BTreeMap<NodeId, FeatureRange>,
-    /// The nodes that are there, or may be: those that could not be heard yet.
+    /// The nodes that are up, or have not had time to send a heartbeat yet.
     pub alive: &'a BTreeSet<NodeId>,
     /// The addresses of the metastore's members.
     pub members: &'a [String],
 }
 
-/// To which level a cluster can rise.
+/// The feature level that a cluster can adopt.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FeatureLevelPlan {
-    /// The level; never below the one that it has.
+    /// Never below the current level.
     pub level: FeatureLevel,
-    /// The nodes that keep the level below `most`, or addresses of members that nobody has heard
-    /// from.
+    /// The nodes that keep the level below the maximum, and the addresses of unregistered members.
     pub held_by: Vec<String>,
 }
 

@@ -1,4 +1,4 @@
-//! The objects in which a job looks for other parts of the traces that sampling rules judge.
+//! Selects the objects in which a sampling job looks for other fragments of its traces.
 //!
 //! A trace can continue hours later, and nothing marks such parts as split. So objects count by
 //! when they arrived, not only by the times of their spans.
@@ -17,10 +17,10 @@ use crate::timeline::AgeSource;
 
 pub(super) const DAY: Duration = Duration::from_secs(86_400);
 
-/// The most objects in which a job looks.
+/// Maximum number of neighbour objects of a job.
 const OBJECTS_MAX: usize = 4_096;
 
-/// With this many blocks in all, only those are added that a job cannot do without.
+/// Beyond this many blocks, only required ones are added.
 const BLOCKS_MAX: usize = 1 << 17;
 
 /// How likely a block is to have parts of the traces, most likely first.
@@ -35,8 +35,8 @@ enum NeighbourPriority {
 }
 
 impl CatalogState {
-    /// The other objects that may have parts of the traces that a job judges, or may have had some,
-    /// ascending, each with the blocks in question; nothing if that cannot be known.
+    /// The other objects that may have or have had fragments of the traces that a job samples,
+    /// sorted by key and reduced to the relevant blocks. `None` if they cannot be determined.
     pub(super) fn neighbour_objects(
         &self,
         inputs: &[Arc<ObjectMeta>],
@@ -51,7 +51,7 @@ impl CatalogState {
             if self.has_damage(tenant) {
                 return None;
             }
-            // An object only tells when its youngest spans arrived. Others may be a window older.
+            // An object only records when its youngest spans arrived. Others may be a window older.
             let last = options.sampling.for_tenant(tenant).last().copied().unwrap_or_default();
             let reach = last.max(DAY).saturating_add(options.window);
             for object in self.by_tenant.get(tenant).into_iter().flat_map(|o| o.values()) {
@@ -92,8 +92,7 @@ impl CatalogState {
     }
 }
 
-/// The tenants whose rules apply at that age, with the times of their spans and the horizon around
-/// these.
+/// For each tenant whose rules apply at `age`, the time range of its spans, widened by the horizon.
 fn judged_periods<'a>(
     inputs: &'a [Arc<ObjectMeta>],
     options: &CompactionOptions,

@@ -1,4 +1,4 @@
-//! How compactions are planned.
+//! Options for planning compactions.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,25 +10,25 @@ use crate::compaction::Retention;
 /// How compactions are planned.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CompactionOptions {
-    /// So many objects are merged as soon as they are there.
+    /// Number of objects that triggers a merge.
     pub fan_in: usize,
-    /// The most bytes of all inputs of a job. A merged object larger than its share of that, by
-    /// `fan_in`, is not merged again.
+    /// Maximum total size of the inputs of a job. A merged object that is larger than this divided
+    /// by `fan_in` is not merged again.
     pub input_bytes_max: u64,
     /// How often a span is merged at most.
     pub levels: u32,
     /// Objects are merged if their latest flushes are in the same time window of this length.
     pub window: Duration,
-    /// How long after the end of a stretch nothing more is expected to come.
+    /// How long after its end a window is considered complete.
     pub settle: Duration,
     /// An object of a single tenant that is larger than this is merged only with other objects of
     /// that tenant.
     pub own_object_bytes: u64,
-    /// How long spans are kept if the tenant has nothing else.
+    /// The retention of tenants without an override.
     pub retention: Retention,
-    /// How long rollups are kept after their spans arrived; nothing if they go with the spans.
+    /// How long rollups are kept after their spans arrived; `None` if they expire with the spans.
     pub rollups: Option<Duration>,
-    /// When traces are thinned out.
+    /// The ages at which traces are sampled.
     pub sampling: SamplingAges,
     /// How long a worker may be silent before its job is given to another.
     pub lease: Duration,
@@ -43,9 +43,9 @@ pub struct CompactionOptions {
 /// The ages at which rules remove traces, ascending.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SamplingAges {
-    /// Those of all tenants that have none of their own.
+    /// The default for all tenants.
     pub common: Vec<Duration>,
-    /// Those of single tenants.
+    /// Per-tenant overrides.
     pub own: BTreeMap<TenantId, Vec<Duration>>,
 }
 

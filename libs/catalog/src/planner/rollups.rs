@@ -1,7 +1,7 @@
-//! What stays of spans whose time is over: an object with their rollups takes the place of theirs.
+//! Plans jobs that replace expired objects by objects that contain only their rollups.
 //!
-//! That is tried for a while. Spans go when their time is over, whether or not something is left of
-//! them.
+//! Expiry waits for such a job for a limited time. After that, the spans are dropped together with
+//! their rollups.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,22 +17,22 @@ use crate::object::{ObjectMeta, ROLLUP_LEVEL, TenantBlock};
 use crate::state::CatalogState;
 use crate::timeline::AgeSource;
 
-/// How long spans whose time is over may wait for that.
+/// How long expired spans may wait for a rollup job.
 const PATIENCE: Duration = Duration::from_secs(3_600);
 
-/// Objects of a shard whose youngest flushes lie in the same stretch of time.
+/// The objects of a shard whose latest flushes are in the same time window.
 #[derive(Default)]
 struct RollupWindow {
-    /// Those whose time is over.
+    /// Objects whose spans have expired.
     expired: Vec<ObjectKey>,
-    /// Rollups of others.
+    /// Rollup objects from earlier jobs.
     kept: Vec<ObjectKey>,
-    /// There are spans that stay, or cannot be had now.
+    /// Whether the window has other objects that have not expired, or are unavailable now.
     goes_on: bool,
 }
 
 impl CatalogState {
-    /// Whether the time of a tenant's block in an object is over.
+    /// Whether the block of a tenant has outlived its retention.
     pub(super) fn is_expired(
         &self,
         object: &ObjectMeta,
@@ -48,7 +48,7 @@ impl CatalogState {
         retention.age.is_some_and(|kept| age >= kept)
     }
 
-    /// Whether a job is to keep the rollups of an object whose time is over.
+    /// Whether an expired object should wait for a job that extracts its rollups.
     pub(super) fn leaves_rollups(
         &self,
         object: &ObjectMeta,
@@ -72,8 +72,8 @@ impl CatalogState {
             && !self.has_quarantined_block(object)
     }
 
-    /// The next job that keeps rollups. What others have kept of the same stretch of time is put
-    /// together with it now and then, and when the last of the stretch comes.
+    /// Plans the next rollup job. It also merges the existing rollup objects of the window, when
+    /// there are enough of them or when the last spans of the window expire.
     pub(super) fn plan_rollups(
         &self,
         options: &CompactionOptions,
@@ -104,7 +104,7 @@ impl CatalogState {
         Some(PlannedJob { inputs, level: ROLLUP_LEVEL })
     }
 
-    /// Whether traces of the object were deleted and are still in it: that is put right first.
+    /// Whether a pending deletion applies to the object. The deletion has to run first.
     fn has_deleted_traces(&self, object: &ObjectMeta) -> bool {
         self.deletions.values().any(|deletion| {
             deletion.done_at.is_none()

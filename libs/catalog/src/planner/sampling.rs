@@ -1,4 +1,4 @@
-//! Thinning out traces with age: which objects are due, and what keeps jobs that judge parts of the
+//! Plans sampling by age: which objects are due, and what keeps jobs that evaluate fragments of the
 //! same trace from deciding differently.
 
 use std::collections::BTreeSet;
@@ -19,7 +19,7 @@ use crate::state::CatalogState;
 use crate::timeline::AgeSource;
 
 impl CatalogState {
-    /// When traces are removed: by settings, and by the rules that were set by API in their place.
+    /// The sampling ages from the settings, overridden by the rules that were set by API.
     pub fn sampling_ages(&self, of_settings: SamplingAges) -> SamplingAges {
         let mut ages = of_settings;
         let own = self.sampling().map(|(tenant, sampling)| (tenant.clone(), sampling.ages.clone()));
@@ -33,7 +33,7 @@ impl CatalogState {
             && self.retention_pause.is_none()
     }
 
-    /// Whether traces of an object have reached an age at which some of them go.
+    /// Whether an object has reached an age for which it has not been sampled yet.
     pub(super) fn is_due_for_sampling(
         &self,
         object: &ObjectMeta,
@@ -59,12 +59,12 @@ impl CatalogState {
 
     /// The age for which the tenant's rules were last applied to an object; zero if they never were.
     fn sampled_age(&self, object: &ObjectMeta, tenant: &TenantId) -> Duration {
-        // New rules are for older traces, too.
+        // New rules also apply to older traces.
         let is_current = self.sampling.get(tenant).is_none_or(|own| own.since <= object.revision);
         self.sampled.get(&object.key).copied().filter(|_| is_current).unwrap_or_default()
     }
 
-    /// Nobody knows which traces have parts in a damaged block.
+    /// Whether the tenant has a quarantined block, which may hold fragments of any trace.
     pub(super) fn has_damage(&self, tenant: &TenantId) -> bool {
         let mut damaged = self.quarantined.range((tenant.clone(), ObjectKey::LOWEST)..);
         damaged.next().is_some_and(|((whose, _), _)| whose == tenant)
@@ -162,7 +162,7 @@ impl CatalogState {
     }
 }
 
-/// Whether the time window is over in which an object was flushed.
+/// Whether the time window in which an object was flushed has ended and settled.
 fn is_closed(object: &ObjectMeta, options: &CompactionOptions, now: impl AgeSource) -> bool {
     let window = options.window.max(Duration::from_secs(1));
     let begins = UnixNanos(object.data_at.0 / nanos(window) * nanos(window));

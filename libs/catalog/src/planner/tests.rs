@@ -1,4 +1,4 @@
-//! The planner against a small cluster whose leaders do at once what they are told.
+//! Tests of placement planning, on a simulated cluster whose leaders follow every plan at once.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -56,7 +56,7 @@ impl World {
         self.alive.insert(node(name));
     }
 
-    /// Plans until nothing is left to do; after each round leaders make the members those wanted.
+    /// Plans until nothing is left to do. After each round, the leaders apply the new memberships.
     fn settle(&mut self) {
         for _ in 0..100 {
             let commands = plan_placements(&self.state.topology(), &self.alive);

@@ -16,27 +16,27 @@ pub struct LogRange {
     pub through: u64,
 }
 
-/// An object of the bucket, as its blocks tell.
+/// An object in the bucket, described from its block footers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DiscoveredObject {
-    /// Its description, as far as blocks have it: `created_at` and `revision` are decided here.
+    /// Its metadata. The restore sets `created_at` and `revision`.
     pub object: ObjectMeta,
-    /// What it replaces, if a merge made it.
+    /// The inputs of the merge that produced it, if any.
     pub replaces: BTreeSet<ObjectKey>,
-    /// What of the log went into its merge.
+    /// The log ranges that went into that merge.
     pub covers: Vec<LogRange>,
-    /// In the last object of a merge: how many the merge made.
+    /// The number of outputs of that merge. Only set in the last one.
     pub objects_of_merge: u32,
 }
 
-/// What the bucket holds.
+/// The contents of the bucket.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct BucketListing {
-    /// Every object by its name.
+    /// The keys of all objects.
     pub present: BTreeSet<ObjectKey>,
-    /// Those that [`crate::CatalogState::must_read`] names; all, if there is no backup.
+    /// The objects selected by [`crate::CatalogState::must_read`], or all if there is no backup.
     pub found: Vec<DiscoveredObject>,
-    /// Those of them that cannot be read, with the reason.
+    /// The selected objects that cannot be read, with the reason.
     pub unreadable: Vec<(ObjectKey, String)>,
     /// The revision of the newest backup; 0 if there is none.
     pub newest_backup: u64,

@@ -1,4 +1,5 @@
-//! Merged objects in the backup that are gone, and that no other object names.
+//! Decides whether objects of the backup that are missing, and that no other object names as an
+//! input, were merged or lost.
 //!
 //! After the backup, such an object may have been merged, and the result merged again, until
 //! nothing was left that names it. Then nothing is lost. An object only knows what its own job
@@ -28,7 +29,7 @@ use crate::key::ObjectKey;
 use crate::object::ObjectMeta;
 use crate::state::CatalogState;
 
-/// The objects of the backup, `state`, that were merged into objects of which nothing is left.
+/// The objects of the backup (`state`) that were merged into intermediate objects, since deleted.
 pub(super) fn merged_objects(
     state: &CatalogState,
     listing: &BucketListing,
@@ -71,7 +72,7 @@ fn jobs_with_unknown_ancestor(
 ) -> BTreeSet<JobId> {
     let is_known = |key: &ObjectKey| state.object(key).is_some() || state.dead.contains_key(key);
     let mut jobs = BTreeSet::new();
-    // What a job reads was made by an earlier one.
+    // The inputs of a job come from earlier jobs, so one ascending pass is enough.
     for (job, inputs) in &verdict.counted {
         let is_unseen = inputs.iter().any(|input| {
             producing_job(input).is_some_and(|maker| {
@@ -121,7 +122,7 @@ fn job_outputs<'a>(
     of_jobs.collect()
 }
 
-/// Whether `object` can be part of `found`, according to what both say.
+/// Whether the metadata allows that `object` was merged into `found`.
 fn can_hold(found: &DiscoveredObject, object: &ObjectMeta) -> bool {
     found.object.shard() == object.shard()
         && found.object.level >= object.level

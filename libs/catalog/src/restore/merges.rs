@@ -1,6 +1,6 @@
-//! Decides which compactions count, from the objects that they left in the bucket.
+//! Decides which compactions to treat as committed, from the objects that they left in the bucket.
 //!
-//! What holds, by the rules of the catalog that was lost:
+//! The lost catalog guaranteed the following:
 //!
 //! - The inputs of a job are live, and no other job has them. So of two jobs with a common input,
 //!   the earlier one never committed. Otherwise, the input would have been dead when the later job
@@ -38,18 +38,18 @@ use crate::ids::{Incarnation, JobId};
 use crate::key::ObjectKey;
 use crate::object::ObjectMeta;
 
-/// What came of it.
+/// The result of [`resolve_merges`].
 #[derive(Debug, Default)]
 pub(super) struct MergeResolution<'a> {
     /// Merged objects that are read.
     pub(super) adopted: Vec<&'a DiscoveredObject>,
     /// Objects that were merged into others, which are read instead.
     pub(super) replaced: BTreeSet<ObjectKey>,
-    /// The jobs that made those two kinds, and what they merged.
+    /// The jobs that are treated as committed, with their inputs.
     pub(super) counted: BTreeMap<JobId, BTreeSet<ObjectKey>>,
-    /// Which entries of logs are in merged objects, joined.
+    /// The log ranges that merged objects cover, coalesced.
     pub(super) covered: BTreeMap<(ShardId, Incarnation), Vec<(u64, u64)>>,
-    /// Jobs of which cannot be told whether they committed.
+    /// Jobs for which it is unknown whether they committed.
     pub(super) doubtful: Vec<JobId>,
 }
 
@@ -65,9 +65,9 @@ impl DiscoveredMerge<'_> {
         said > 0 && self.objects.len() >= usize::try_from(said).unwrap_or(usize::MAX)
     }
 
-    /// Whether entries that went into the other one went into this one, too.
+    /// Whether the log ranges of the two merges overlap.
     fn has_part_of(&self, other: &DiscoveredMerge<'_>) -> bool {
-        // All objects of a merge say the same.
+        // All outputs of a merge record the same ranges.
         let (Some(of), Some(other)) = (self.objects.first(), other.objects.first()) else {
             return false;
         };
@@ -149,7 +149,7 @@ impl MergeResolution<'_> {
                 self.covered.entry(log).or_default().push((range.from, range.through));
             }
         }
-        // All objects of a merge say the same.
+        // All outputs of a merge record the same ranges.
         for ranges in self.covered.values_mut() {
             *ranges = ranges::coalesce(std::mem::take(ranges));
         }

@@ -1,8 +1,8 @@
-//! Stretches of a log, each the entries in (from, through].
+//! Operations on log ranges. A pair stands for the entries in (from, through].
 
 use super::listing::DiscoveredObject;
 
-/// Those that touch or overlap joined, ascending; empty ones left out.
+/// Sorts ranges, joins those that touch or overlap, and drops empty ones.
 pub(super) fn coalesce(mut ranges: Vec<(u64, u64)>) -> Vec<(u64, u64)> {
     ranges.retain(|(from, through)| from < through);
     ranges.sort_unstable();
@@ -16,12 +16,12 @@ pub(super) fn coalesce(mut ranges: Vec<(u64, u64)>) -> Vec<(u64, u64)> {
     joined
 }
 
-/// Whether all of `range` is in `covered`, which is joined.
+/// Whether `covered`, which must be coalesced, contains all of `range`.
 pub(super) fn covers_range(covered: &[(u64, u64)], range: (u64, u64)) -> bool {
     covered.iter().any(|(from, through)| *from <= range.0 && range.1 <= *through)
 }
 
-/// The part between `start` and the end of `covered` that `covered` (joined) does not contain.
+/// The holes between `start` and the end of `covered`, which must be coalesced.
 pub(super) fn uncovered_ranges(start: u64, covered: &[(u64, u64)]) -> Vec<(u64, u64)> {
     let mut border = start;
     let mut holes = Vec::new();
@@ -51,7 +51,7 @@ pub(super) fn choose_flushes<'a>(
     };
     let mut flushes: Vec<_> = flushes.into_iter().filter(|f| !overlaps(range(f))).collect();
     flushes.sort_by_key(|found| (range(found).1, range(found).0, found.object.key));
-    // The most entries that the first so many flushes can hold.
+    // `best[n]` is the highest number of entries that a selection of the first `n` flushes covers.
     let mut best: Vec<u64> = vec![0];
     let before = |at: usize| {
         let (from, _) = range(flushes[at]);

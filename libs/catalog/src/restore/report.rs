@@ -9,7 +9,7 @@ use crate::gap::DataGap;
 use crate::ids::{Incarnation, JobId};
 use crate::key::ObjectKey;
 
-/// Gaps, objects and jobs that are named one by one.
+/// Maximum number of gaps, objects and jobs that the report lists individually.
 const NAMED_MAX: usize = 100;
 
 /// A shard after a restore.
@@ -24,10 +24,10 @@ pub struct ShardRestoreReport {
     pub watermark: u64,
 }
 
-/// See the [module](self).
+/// The changes that a restore made, and the data that it found missing.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RestoreReport {
-    /// Revision and time of the backup; nothing if there was none.
+    /// Revision and time of the backup; `None` if there was none.
     pub from: Option<(u64, UnixNanos)>,
     /// The revision of the restored catalog.
     pub revision: u64,
@@ -43,7 +43,7 @@ pub struct RestoreReport {
     pub shards_added: u32,
     /// Every shard of the map.
     pub shards: Vec<ShardRestoreReport>,
-    /// What is gone.
+    /// Lost data.
     pub gaps: Vec<DataGap>,
     /// Objects that cannot be read; each is a gap, too.
     pub unreadable: Vec<(ObjectKey, String)>,
@@ -52,7 +52,7 @@ pub struct RestoreReport {
 }
 
 impl RestoreReport {
-    /// Whether an operator has to agree to it first.
+    /// Whether data is lost or may be duplicated, so that an operator has to confirm the restore.
     pub fn needs_consent(&self) -> bool {
         !self.gaps.is_empty() || !self.doubtful.is_empty()
     }

@@ -19,13 +19,13 @@ use crate::key::ObjectKey;
 use crate::object::{LEVEL_MAX, ObjectMeta, ROLLUP_LEVEL};
 use crate::outcome::{CommandError, CommandOutcome, JobOutcome};
 
-/// How many ended jobs are remembered, for workers that ask again.
+/// Number of committed jobs that are remembered, for workers that repeat a commit.
 const FINISHED_MAX: usize = 1_024;
 
-/// The most jobs at a time.
+/// Maximum number of jobs at a time.
 const JOBS_MAX: usize = 16_384;
 
-/// The longest name of a worker and the longest reason of a strike, in bytes.
+/// Maximum length of a worker name and of a failure reason, in bytes.
 const TEXT_BYTES_MAX: usize = 512;
 
 impl CatalogState {
@@ -77,7 +77,7 @@ impl CatalogState {
         job.expires_at < self.now
     }
 
-    /// Whether compactions leave the object alone.
+    /// Whether compaction skips the object.
     pub(crate) fn is_parked(&self, key: &ObjectKey) -> bool {
         self.strikes.get(key).is_some_and(FailureCount::is_parked)
     }
@@ -168,7 +168,7 @@ impl CatalogState {
             object.created_at = self.now;
             object.data_at = data_at;
             object.revision = id.0;
-            // Who was removed while the job ran must not come back.
+            // A tenant that was removed while the job ran must not come back.
             object.tenants.retain(|block| !self.was_removed_since(&block.tenant, id.0));
             for block in &mut object.tenants {
                 block.max_time = block.max_time.max(block.min_time);
@@ -207,7 +207,7 @@ impl CatalogState {
         CommandOutcome::Job(JobOutcome::Committed)
     }
 
-    /// Whether what a worker wants to register can have come of its job.
+    /// Checks that the outputs and the kept inputs are plausible for the job.
     fn check_outputs(
         &self,
         job: &CompactionJob,
@@ -283,7 +283,7 @@ impl CatalogState {
         CommandOutcome::Dropped
     }
 
-    /// Tells readers what became of these objects.
+    /// Records for readers that these objects were dropped or changed.
     pub(super) fn record_replaced(&mut self, keys: BTreeSet<ObjectKey>) {
         if keys.is_empty() {
             return;
@@ -311,7 +311,7 @@ impl CatalogState {
         true
     }
 
-    /// Puts a changed description in the place of an object's old one.
+    /// Replaces the metadata of an object.
     fn replace(&mut self, object: ObjectMeta) -> Arc<ObjectMeta> {
         self.insert_object(object)
     }
@@ -325,7 +325,7 @@ impl CatalogState {
         }
         self.strikes.remove(key);
         self.sampled.remove(key);
-        // A job that lost an input has no use any more, and what it made is dead.
+        // A job that has lost an input cannot commit, and its outputs are dead.
         if let Some(job) = self.busy.get(key).copied() {
             self.end_job(job);
         }

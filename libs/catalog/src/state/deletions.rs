@@ -16,13 +16,13 @@ use crate::ids::{DeletionId, RequestId};
 use crate::key::ObjectKey;
 use crate::outcome::{CommandError, CommandOutcome, DeletionOutcome};
 
-/// The most deletions under way.
+/// Maximum number of deletions in progress.
 const PENDING_MAX: usize = 10_000;
 
 /// Maximum number of deletions in the catalog. The oldest finished ones are forgotten.
 const RECORDS_MAX: usize = 20_000;
 
-/// The most tenants with settings of their own.
+/// Maximum number of tenants with settings of their own.
 const SETTINGS_MAX: usize = 65_536;
 
 impl CatalogState {
@@ -162,7 +162,7 @@ impl CatalogState {
         Ok(CommandOutcome::Deletion(DeletionOutcome::Accepted { deletion: id }))
     }
 
-    /// Adds to the record what a job removed.
+    /// Adds the counts of a job to the deletion records.
     pub(super) fn count_removed(&mut self, removed: &[DeletionCounts]) {
         for DeletionCounts { deletion, traces, spans } in removed {
             if let Some(known) = self.deletions.get_mut(deletion) {
@@ -173,7 +173,7 @@ impl CatalogState {
         }
     }
 
-    /// Ends the deletions of which no byte is left.
+    /// Marks deletions as done once none of their data is left in the bucket.
     pub(crate) fn complete_deletions(&mut self) {
         let is_gone = |deletion: &&Arc<Deletion>| self.is_gone(deletion);
         let pending = self.deletions.values().filter(|known| known.done_at.is_none());

@@ -1,4 +1,4 @@
-//! Commands about feature levels, and the node that is forgotten.
+//! Commands that raise the feature level and remove nodes.
 
 use super::CatalogState;
 use crate::command::{CatalogCommand, ForgetNode, RaiseFeatureLevel};
@@ -6,7 +6,7 @@ use crate::feature::{FeatureLevel, FeatureRange};
 use crate::outcome::{CommandError, CommandOutcome, ForgetOutcome};
 
 impl CatalogState {
-    /// Whether the command may do anything at the level that the cluster has.
+    /// Refuses a command that needs a higher feature level than the cluster has.
     ///
     /// A refusal must leave the same state as in a release that does not know the command. So this
     /// check comes first.
@@ -27,7 +27,7 @@ impl CatalogState {
         if level < FeatureLevel::LEVELS_ARE_KEPT || features.contains(level) {
             return Ok(());
         }
-        // Not a refusal of its own: the release that is refused may be older than it.
+        // Uses the generic error, because the refused release may not know a dedicated one.
         let reason = format!(
             "the cluster is at feature level {level}, but this release supports only {features}: \
              use a later release"

@@ -1,4 +1,4 @@
-//! Commands about logs that a restored catalog does not know, and about what is gone.
+//! Commands that claim logs after a restore, and that record and remove data gaps.
 
 use clew_ring::ShardId;
 
@@ -17,7 +17,7 @@ impl CatalogState {
         if !self.replica_disks.contains_key(&replica) {
             return Err(CommandError::UnknownReplica { replica });
         }
-        // Beyond what was ever issued it cannot be a log of this cluster.
+        // An incarnation that was never issued cannot belong to this cluster.
         let is_possible = incarnation.0 > 0 && incarnation.0 <= self.last_incarnation;
         let Some(log) = self.shards.get_mut(&shard).filter(|_| is_possible) else {
             return Ok(CommandOutcome::Claim(ClaimOutcome::UnknownShard));
@@ -38,7 +38,7 @@ impl CatalogState {
 
     pub(super) fn accept_gap(&mut self, command: AcceptGap) -> CommandOutcome {
         let AcceptGap { shard, incarnation } = command;
-        // It may have been filled below the feature level.
+        // The gap may have been filled before the cluster reached the level that clears it.
         self.forget_filled_gap(shard);
         let log = self.shards.get_mut(&shard).filter(|log| log.incarnation == incarnation);
         let Some(log) = log else { return CommandOutcome::Gap(GapOutcome::None) };

@@ -1,4 +1,4 @@
-//! Duties: one node at a time holds each of them.
+//! Commands about leases, each of which has one holder at a time.
 
 use clew_model::UnixNanos;
 
@@ -35,7 +35,7 @@ impl CatalogState {
         Ok(CommandOutcome::Duty(DutyOutcome::Held { progress }))
     }
 
-    /// Every duty that was ever held, by name.
+    /// Every lease that was ever acquired, by name.
     pub fn leases(&self) -> impl Iterator<Item = (&String, &Lease)> {
         self.duties.iter()
     }

@@ -18,10 +18,10 @@ use crate::outcome::{
 };
 use crate::shard::{ShardLog, ShardView};
 
-/// The most replicas a log starts with.
+/// Maximum number of replicas a log starts with.
 pub(super) const LOG_REPLICAS_MAX: usize = 16;
 
-/// The longest reason of a quarantine, in bytes.
+/// Maximum length of the reason of a quarantine, in bytes.
 const REASON_BYTES_MAX: usize = 512;
 
 impl CatalogState {
@@ -96,7 +96,7 @@ impl CatalogState {
         Ok(CommandOutcome::Flush(outcome))
     }
 
-    /// What becomes of registering `object`, by the rules of the flush protocol.
+    /// Decides by the rules of the flush protocol whether `object` can be registered.
     fn check_flush(&self, object: &ObjectMeta) -> Result<FlushOutcome, CommandError> {
         if self.objects.contains_key(&object.key) || self.dead.contains_key(&object.key) {
             return Ok(FlushOutcome::AlreadyApplied);
@@ -131,7 +131,7 @@ impl CatalogState {
         Ok(FlushOutcome::Applied)
     }
 
-    /// Adds an object to all indices, its tenant names shared with the objects already there.
+    /// Adds an object to all indexes, interning its tenant IDs.
     pub(crate) fn insert_object(&mut self, mut object: ObjectMeta) -> Arc<ObjectMeta> {
         for block in &mut object.tenants {
             if let Some((known, _)) = self.by_tenant.get_key_value(&block.tenant) {
@@ -188,7 +188,7 @@ impl CatalogState {
     }
 }
 
-/// Lists `object` under each of its tenants that `readable` lets through.
+/// Indexes `object` under each of its tenants for which `readable` is true.
 pub(crate) fn index_object(
     index: &mut TenantObjects,
     object: &Arc<ObjectMeta>,

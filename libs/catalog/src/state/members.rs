@@ -12,7 +12,7 @@ use crate::ids::ReplicaId;
 use crate::member::{NodeInfo, NodeState, ReplicaInfo, RoleSet};
 use crate::outcome::{ClusterOutcome, CommandError, CommandOutcome};
 
-/// The most nodes the catalog remembers.
+/// Maximum number of nodes the catalog remembers.
 pub(crate) const NODES_MAX: usize = 4_096;
 
 /// Maximum number of nodes without data in the catalog. Kubernetes gives each new pod a new name,
@@ -20,7 +20,7 @@ pub(crate) const NODES_MAX: usize = 4_096;
 /// the longest ago is forgotten.
 pub(crate) const STATELESS_NODES_MAX: usize = 1_024;
 
-/// The most replica ids the catalog issues.
+/// Maximum number of replica IDs the catalog issues.
 pub(crate) const REPLICAS_MAX: usize = 65_536;
 
 const ADDR_BYTES_MAX: usize = 256;
@@ -89,7 +89,7 @@ impl CatalogState {
         Ok(CommandOutcome::NodeRegistered)
     }
 
-    /// Makes room for one more node that keeps nothing, if there are too many of them.
+    /// Forgets the least recently registered stateless node, if their limit is reached.
     fn evict_stateless_node(&mut self) {
         let keeps_nothing = |info: &&NodeInfo| {
             let roles = info.roles;

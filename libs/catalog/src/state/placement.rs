@@ -14,7 +14,7 @@ use crate::generation::Generation;
 use crate::ids::{LogPosition, ReplicaId};
 use crate::outcome::{CommandError, CommandOutcome, GenerationOutcome, LeadOutcome, PlaceOutcome};
 
-/// The most map generations that live at the same time.
+/// Maximum number of map generations that live at the same time.
 const GENERATIONS_MAX: usize = 64;
 
 impl CatalogState {
@@ -33,7 +33,7 @@ impl CatalogState {
             return Ok(CommandOutcome::Lead(LeadOutcome::Stale));
         }
         if std::mem::take(&mut log.awaits) {
-            // Its place at the time of the backup does not matter: it is here now.
+            // The actual members replace the placement in the backup.
             log.placed = lead.voters.clone();
             log.replicas = lead.voters.clone();
         }

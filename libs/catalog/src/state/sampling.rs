@@ -1,5 +1,5 @@
-//! Sampling rules that were set by API. The catalog keeps their texts; compactors know what they
-//! mean, and the planner when they come into play.
+//! Sampling rules that were set by API. The catalog stores their text, which only compactors parse,
+//! and their ages, which the planner needs.
 
 use clew_model::TenantId;
 
@@ -8,13 +8,13 @@ use crate::command::SetSampling;
 use crate::outcome::{CommandError, CommandOutcome};
 use crate::sampling::{TenantSampling, VersionedSampling};
 
-/// The most bytes of all rules of a tenant.
+/// Maximum size in bytes of all rules of a tenant.
 pub const SAMPLING_BYTES_MAX: usize = 16 << 10;
 
-/// The most tenants with rules that were set by API: jobs are planned with all of them.
+/// Maximum number of tenants with rules that were set by API: jobs are planned with all of them.
 pub const SAMPLING_TENANTS_MAX: usize = 4_000;
 
-/// The most ages at which the rules of a tenant remove traces.
+/// Maximum number of ages at which the rules of a tenant remove traces.
 const AGES_MAX: usize = 100;
 
 impl CatalogState {
@@ -39,7 +39,7 @@ impl CatalogState {
             let (what, limit) = ("tenants with sampling rules".to_owned(), SAMPLING_TENANTS_MAX);
             return Err(CommandError::Full { what, limit: limit as u64 });
         }
-        // Rules that were there before are not for older traces once more.
+        // Unchanged rules keep their revision, so that older traces are not sampled again.
         if self.sampling.get(&tenant).is_none_or(|own| own.sampling != sampling) {
             self.sampling.insert(tenant, VersionedSampling { sampling, since: self.revision });
             self.note_setting(true);

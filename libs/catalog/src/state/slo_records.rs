@@ -16,7 +16,7 @@ const RECORDS_MAX: usize = 2_000;
 /// Maximum size of a record.
 pub const SLO_RECORD_BYTES_MAX: usize = 16 << 10;
 
-/// Records in use are written every few minutes. After this time, one gives way to a new one.
+/// Records in use are written every few minutes. After this time, one may be evicted.
 const UNUSED_AFTER: Duration = Duration::from_secs(3_600);
 
 /// Stores the record of an SLO, in place of the one with the same key.

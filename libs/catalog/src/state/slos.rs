@@ -1,5 +1,4 @@
-//! SLOs that tenants have set by API. The catalog keeps their documents; queriers know what they
-//! mean.
+//! SLOs that were set by API. The catalog stores their documents, which only queriers parse.
 
 use clew_model::TenantId;
 
@@ -8,17 +7,17 @@ use super::members::limit_error;
 use crate::command::SetSlo;
 use crate::outcome::{CommandError, CommandOutcome};
 
-/// The most SLOs of a tenant.
+/// Maximum number of SLOs of a tenant.
 pub const TENANT_SLOS_MAX: usize = 200;
 
-/// The most SLOs of all tenants: the catalog keeps them in memory, and queriers read them in one
-/// message.
+/// Maximum number of SLOs of all tenants: the catalog keeps them in memory, and queriers read them
+/// in one message.
 pub const SLOS_MAX: usize = 4_000;
 
-/// The longest name of an SLO, in bytes.
+/// Maximum length of the name of an SLO, in bytes.
 pub const SLO_NAME_BYTES_MAX: usize = 256;
 
-/// The longest document of an SLO, in bytes.
+/// Maximum length of the document of an SLO, in bytes.
 pub const SLO_BYTES_MAX: usize = 4 << 10;
 
 impl CatalogState {

@@ -1,4 +1,4 @@
-//! Stamps by clocks that are wrong, and how old a timeline thinks they are.
+//! Tests of the ages that a timeline computes when clocks are wrong.
 
 use proptest::prelude::*;
 
@@ -10,7 +10,7 @@ const DAY: u64 = 24 * HOUR;
 /// When everything begins.
 const EPOCH: u64 = 1_800_000_000;
 
-/// A catalog that is stamped by one clock, and the member that watches it.
+/// A catalog with timestamps from one clock, and the timeline of one member.
 struct World {
     /// The real time in seconds.
     time: u64,
@@ -41,21 +41,21 @@ impl World {
         self.timeline.advance(Duration::from_secs(seconds));
     }
 
-    /// The stamp that something gets now.
+    /// Issues a timestamp.
     fn stamp(&mut self) -> UnixNanos {
         self.latest = self.latest.max(self.timeline.stamp(self.clock()));
         self.timeline.observe_stamp(self.latest);
         self.latest
     }
 
-    /// The same from a leader of a release that knows no timelines.
+    /// Issues a timestamp like a leader of a release without timelines.
     fn old_stamp(&mut self) -> UnixNanos {
         self.latest = self.clock().max(UnixNanos(self.latest.0 + 1));
         self.timeline.observe_stamp(self.latest);
         self.latest
     }
 
-    /// The process ends, and another begins later.
+    /// Restarts the process after a downtime.
     fn off(&mut self, seconds: u64) {
         self.time += seconds;
         self.timeline = Timeline::decode(&self.timeline.encode()).unwrap();
@@ -63,7 +63,7 @@ impl World {
     }
 
     fn age(&self, stamp: UnixNanos) -> u64 {
-        // Stamps that would be the same are a nanosecond apart.
+        // Timestamps that would be the same are a nanosecond apart.
         (self.timeline.age(stamp) + Duration::from_micros(1)).as_secs()
     }
 }
@@ -115,13 +115,13 @@ fn time_in_which_nothing_ran_counts_once_clocks_agree() {
 
 #[test]
 fn the_first_stamps_may_be_wrong() {
-    // A release that believed every clock left a stamp of next year behind.
+    // A release that trusted every clock left a timestamp of next year.
     let (now, wrong) = (EPOCH, EPOCH + 365 * DAY);
     let seconds = UnixNanos::from_seconds;
     let old = seconds(now - DAY);
     let known = Timeline::begin(seconds(wrong), seconds(now));
     assert_eq!((known.age(old).as_secs(), known.age(seconds(wrong)).as_secs()), (DAY, 0));
-    // The own clock is as wrong; then others tell.
+    // The local clock is equally wrong, until other clocks correct it.
     let mut fooled = Timeline::begin(seconds(wrong), seconds(wrong));
     assert_eq!(fooled.age(old).as_secs(), 366 * DAY);
     fooled.observe_agreed_time(seconds(now));
@@ -151,8 +151,8 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 }
 
 proptest! {
-    /// Whatever one clock says, nothing is thought to be older than it is, but for what counts as
-    /// no jump: once in the stamps and once in the clocks.
+    /// No single clock makes anything seem older than it is, except for the jump tolerance, which
+    /// applies once to the timestamps and once to the clocks.
     #[test]
     fn nothing_seems_older_than_it_is(steps in steps()) {
         let mut world = World::new();

@@ -1,5 +1,4 @@
-//! Other ways to encode a field than that of its type, for `with` in
-//! [`messages!`](super::messages).
+//! Alternative field encodings, for `with` in [`messages!`](super::messages).
 
 use std::collections::BTreeMap;
 
@@ -8,7 +7,7 @@ use clew_model::{UnixNanos, wire};
 use super::scalars::WireScalar;
 use super::{MessageFields, MessageWriter, Result, WireField, WireMessage, ensure, get, put};
 
-/// Eight bytes, like a time. For random numbers, this is shorter.
+/// Eight bytes, like a timestamp. Shorter than a varint for random numbers.
 pub(crate) mod fixed {
     use super::*;
 
@@ -21,7 +20,7 @@ pub(crate) mod fixed {
     }
 }
 
-/// Left out if it has its default value, as it was by the releases that did not know it.
+/// Omits the default value, to match releases that did not have the field.
 pub(crate) mod unless_default {
     use super::*;
 
@@ -142,7 +141,7 @@ pub(crate) trait KeyedValue: WireField {
     fn key(&self) -> Self::Key;
 }
 
-/// The map of entries that have to be in order, without duplicates.
+/// Builds a map from entries that must be sorted and unique.
 pub(super) fn sorted_map<K: Ord, V>(entries: Vec<(K, V)>) -> Result<BTreeMap<K, V>> {
     ensure(entries.is_sorted_by(|a, b| a.0 < b.0), "order of entries")?;
     Ok(entries.into_iter().collect())

@@ -87,7 +87,7 @@ pub(crate) fn ensure(is_possible: bool, what: &'static str) -> Result<()> {
 #[derive(Default)]
 pub(crate) struct MessageWriter {
     pub(super) bytes: Vec<u8>,
-    /// The tenants that blocks name by their place, sorted.
+    /// The sorted tenant table, to which blocks refer by index.
     pub(super) tenants: Vec<TenantId>,
 }
 
@@ -105,7 +105,7 @@ impl MessageWriter {
 pub(crate) struct MessageFields<'a> {
     /// Sorted by number.
     pub(super) all: &'a [wire::ProtobufField<'a>],
-    /// The tenants that blocks name by their place.
+    /// The tenant table, to which blocks refer by index.
     pub(super) tenants: &'a [TenantId],
 }
 

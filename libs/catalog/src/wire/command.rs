@@ -126,7 +126,7 @@ impl WireMessage for ResumeRetention {
 }
 
 impl CatalogCommand {
-    /// The command as bytes for the log, with the proposer's time.
+    /// Encodes the command for the log, with the proposer's time.
     pub fn encode(&self, at: UnixNanos) -> Vec<u8> {
         encode(COMMAND_VERSION, |out| {
             put(out, AT, &at);

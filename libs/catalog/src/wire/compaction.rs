@@ -51,15 +51,15 @@ messages! {
 }
 
 impl JobSpec {
-    /// The job as bytes.
+    /// Encodes the job.
     pub fn encode(&self) -> Vec<u8> {
         encode(SPEC_VERSION, |out| self.write(out))
     }
 
-    /// The job in `bytes`.
+    /// Decodes the job.
     ///
     /// # Errors
-    /// They are something else, or come from a later release.
+    /// If the bytes are malformed, or come from a later release.
     pub fn decode(bytes: &[u8]) -> Result<JobSpec> {
         decode(SPEC_VERSION, bytes, JobSpec::read)
     }

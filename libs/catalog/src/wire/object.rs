@@ -133,7 +133,7 @@ mod data_at {
     }
 }
 
-/// Two fields: the tenant's place in the table of a snapshot, counted from 1, or else its name.
+/// Two fields: the 1-based index in the tenant table of a snapshot, or else the tenant's name.
 mod place_or_name {
     use super::*;
 

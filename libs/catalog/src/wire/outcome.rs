@@ -9,7 +9,7 @@ use crate::outcome::{
 };
 
 /// Each row has a code, which is field 1, the outcome, and the fields for what it carries. Earlier
-/// releases expect numbers in fields 2 and 6, a log point in 3, a text in 4 and an ID in 5.
+/// releases expect numbers in fields 2 and 6, a log position in 3, a text in 4 and an ID in 5.
 macro_rules! outcomes {
     ($($code:literal => $kind:ident $(($($inner:tt)+))? $(, $number:literal: $field:ident)*;)+) => {
         impl WireMessage for CommandOutcome {
@@ -99,17 +99,17 @@ outcomes! {
 }
 
 impl CommandOutcome {
-    /// The outcome as bytes.
+    /// Encodes the outcome.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = MessageWriter::default();
         self.write(&mut out);
         out.bytes
     }
 
-    /// The outcome in `bytes`.
+    /// Decodes the outcome.
     ///
     /// # Errors
-    /// They are something else, or come from a later release.
+    /// If the bytes are malformed, or come from a later release.
     pub fn decode(bytes: &[u8]) -> Result<CommandOutcome> {
         MessageFields::parse(bytes, CommandOutcome::read)
     }

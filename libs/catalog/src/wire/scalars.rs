@@ -164,7 +164,7 @@ stored! {
     NodeState as u32, "node state",
         |state| match state { NodeState::Active => 0, NodeState::Draining => 1 },
         |n| [NodeState::Active, NodeState::Draining].into_iter().find(|state| state.stored() == n);
-    // A missing point is the one before the first entry.
+    // A missing position is the one before the first entry.
     LogPosition as Option<(u64, u64, u64)>, "log point",
         |point| Some((point.term, point.leader, point.index)),
         |point| {

@@ -71,16 +71,16 @@ messages! {
 }
 
 impl CatalogState {
-    /// The whole catalog as bytes; equal states give equal bytes. The list of recent changes is not
+    /// Encodes the whole catalog; equal states give equal bytes. The list of recent changes is not
     /// part of it.
     pub fn encode(&self) -> Vec<u8> {
         encode(SNAPSHOT_VERSION, |out| self.write(out))
     }
 
-    /// The catalog in `bytes`.
+    /// Decodes the catalog.
     ///
     /// # Errors
-    /// They are not a consistent catalog, or come from a later release.
+    /// If the bytes are not a consistent catalog, or come from a later release.
     pub fn decode(bytes: &[u8]) -> Result<CatalogState> {
         let mut state = decode(SNAPSHOT_VERSION, bytes, CatalogState::read)?;
         rebuild_derived_state(&mut state);
@@ -135,7 +135,7 @@ fn check(state: &CatalogState) -> Result<()> {
 
 type ObjectMap = BTreeMap<ObjectKey, Arc<ObjectMeta>>;
 
-/// Two fields: the sorted names of all tenants, and the objects, which name them by their place.
+/// Two fields: the sorted names of all tenants, and the objects, which refer to them by index.
 mod tenant_table {
     use super::*;
 
@@ -160,7 +160,7 @@ struct StoredLog {
     view: ShardView,
     opened_at: UnixNanos,
     opened_by: RequestId,
-    /// Where it is placed, if that is not where it started.
+    /// The assigned replicas, if they differ from the initial ones.
     moved: Vec<ReplicaId>,
     lead: Option<ShardLeadership>,
     awaits: bool,
@@ -222,7 +222,7 @@ mod ages {
 
 type SloDocumentMap = BTreeMap<(TenantId, String), String>;
 
-/// The commands that would set them.
+/// SLOs, each encoded as the command that sets it.
 mod slos {
     use super::*;
 

@@ -1,4 +1,4 @@
-//! Giving a command another time than its proposer's, without knowing what it is.
+//! Replaces the timestamp of an encoded command without decoding all of it.
 
 use clew_model::UnixNanos;
 
@@ -17,7 +17,7 @@ impl CatalogCommand {
             MessageFields::parse(command, |fields| Ok((get(fields, AT)?, get(fields, RENEW_JOB)?)));
         // Anything that is not a command is refused later.
         if let Ok((UnixNanos(before), renew)) = times {
-            // Of a field that is there twice the last one counts.
+            // If a field occurs twice, the last occurrence wins.
             at.put(&mut out, AT);
             if let Some(RenewJob { job, expires_at }) = renew {
                 let lease = expires_at.0.saturating_sub(before).min(LEASE_MAX.stored());

@@ -27,13 +27,13 @@ messages! {
     SetSlo { 1: tenant, 2: name, 3: document }
     RecordSlo { 1: tenant, 2: key with fixed, 3: record, 4: revision }
     SloRecord { 3: bytes, 5: written_at }
-    // Shares its numbers with the next two.
+    // Shares its field numbers with the next two messages.
     TenantSampling { 2: rules, 3: ages with packed, 4: bytes_per_day }
     SetSampling { 1: tenant, 5: sampling with unless_removed }
     VersionedSampling { 2: sampling with inline, 6: since }
 }
 
-/// A longer retention cannot be told from for ever.
+/// A longer retention is indistinguishable from an unlimited one.
 const RETENTION_MAX: Duration = Duration::from_secs(100 * 365 * 86_400);
 
 impl WireMessage for SetTenant {

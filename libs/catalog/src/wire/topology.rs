@@ -60,15 +60,15 @@ messages! {
 }
 
 impl Topology {
-    /// The topology as bytes.
+    /// Encodes the topology.
     pub fn encode(&self) -> Vec<u8> {
         encode(TOPOLOGY_VERSION, |out| self.write(out))
     }
 
-    /// The topology in `bytes`.
+    /// Decodes the topology.
     ///
     /// # Errors
-    /// They are something else, or come from a later release.
+    /// If the bytes are malformed, or come from a later release.
     pub fn decode(bytes: &[u8]) -> Result<Topology> {
         decode(TOPOLOGY_VERSION, bytes, Topology::read)
     }

@@ -21,7 +21,7 @@ messages! {
     CatalogChange { 1: revision, 2: kind with inline }
 }
 
-/// Not a table, because the objects depend on the scope.
+/// Written by hand, because the encoded objects depend on the scope.
 impl WireMessage for CatalogView {
     fn write(&self, out: &mut MessageWriter) {
         put(out, 2, &self.revision);
@@ -102,59 +102,59 @@ impl WireMessage for ChangeKind {
     }
 }
 
-/// The changes as bytes.
+/// Encodes the changes.
 pub fn encode_changes(changes: &[CatalogChange]) -> Vec<u8> {
     encode(VIEW_VERSION, |out| changes.iter().for_each(|change| put(out, 2, change)))
 }
 
-/// The changes in `bytes`.
+/// Decodes the changes.
 ///
 /// # Errors
-/// They are something else, or come from a later release.
+/// If the bytes are malformed, or come from a later release.
 pub fn decode_changes(bytes: &[u8]) -> Result<Vec<CatalogChange>> {
     decode(VIEW_VERSION, bytes, |fields| get(fields, 2))
 }
 
 impl ObjectMeta {
-    /// The object as bytes.
+    /// Encodes the object.
     pub fn encode(&self) -> Vec<u8> {
         encode(VIEW_VERSION, |out| put(out, 2, self))
     }
 
-    /// The object in `bytes`.
+    /// Decodes the object.
     ///
     /// # Errors
-    /// They are not a valid object, or come from a later release.
+    /// If the bytes are not a valid object, or come from a later release.
     pub fn decode(bytes: &[u8]) -> Result<ObjectMeta> {
         decode(VIEW_VERSION, bytes, |fields| get(fields, 2)).map(Arc::unwrap_or_clone)
     }
 }
 
 impl CatalogView {
-    /// The view as bytes.
+    /// Encodes the view.
     pub fn encode(&self) -> Vec<u8> {
         encode(VIEW_VERSION, |out| self.write(out))
     }
 
-    /// The view in `bytes`.
+    /// Decodes the view.
     ///
     /// # Errors
-    /// They are something else, or come from a later release.
+    /// If the bytes are malformed, or come from a later release.
     pub fn decode(bytes: &[u8]) -> Result<CatalogView> {
         decode(VIEW_VERSION, bytes, CatalogView::read)
     }
 }
 
 impl ClusterMembers {
-    /// The members as bytes.
+    /// Encodes the members.
     pub fn encode(&self) -> Vec<u8> {
         encode(VIEW_VERSION, |out| self.write(out))
     }
 
-    /// The members in `bytes`.
+    /// Decodes the members.
     ///
     /// # Errors
-    /// They are something else, or come from a later release.
+    /// If the bytes are malformed, or come from a later release.
     pub fn decode(bytes: &[u8]) -> Result<ClusterMembers> {
         decode(VIEW_VERSION, bytes, ClusterMembers::read)
     }

@@ -1,4 +1,4 @@
-//! What only the inside can provoke or count: a failing disk, shared confirmations.
+//! Tests that need internals: a failing disk, and shared read-index rounds.
 
 use super::*;
 use crate::codec;
@@ -55,7 +55,7 @@ async fn concurrent_reads_share_a_confirmation() {
     let before = shard.member().rounds_begun();
     let reads = futures::future::join_all((0..100).map(|_| shard.read_index())).await;
     assert!(reads.into_iter().all(|read| read.unwrap() >= acked.index));
-    // The first began at once; it began before the others arrived, who share the next.
+    // The first round began before the other reads arrived, so these share a second one.
     assert_eq!(shard.member().rounds_begun() - before, 2);
     shard.read_index().await.unwrap();
     assert_eq!(shard.member().rounds_begun() - before, 3);
@@ -74,7 +74,7 @@ async fn a_replica_that_is_back_does_not_lead_alone_before_it_has_its_log() {
     assert!(empty.members().voters.is_empty(), "a group is not begun again");
     empty.shutdown().await;
 
-    // As a leader sends it: first the members of long ago, then the rest.
+    // Writes the log in the order of replication: the initial membership first.
     let ops: Vec<WriteOp> = entries
         .iter()
         .map(|entry| WriteOp::Put {
@@ -102,7 +102,7 @@ async fn a_replica_that_is_back_does_not_lead_alone_before_it_has_its_log() {
     );
 }
 
-/// A state machine that is the bytes of its commands.
+/// A state machine that concatenates its commands.
 #[derive(Default)]
 struct Text(Vec<u8>);
 

@@ -80,7 +80,7 @@ fn image(from: &Path) -> TempDir {
         let to = tempfile::tempdir().unwrap();
         let before = files(from);
         let copy = |name: &std::ffi::OsString| std::fs::copy(from.join(name), to.path().join(name));
-        // Not a moment in time if files came and went meanwhile.
+        // The copy is only consistent if no file changed meanwhile.
         if before.keys().all(|name| copy(name).is_ok()) && files(from) == before {
             return to;
         }
@@ -137,7 +137,7 @@ async fn a_torn_tail_loses_only_the_torn_write() {
     }
 }
 
-/// The database's default mode would drop the damaged record and all behind it without a word.
+/// The default recovery mode would silently drop the damaged record and all later ones.
 #[tokio::test]
 async fn a_damaged_synced_record_is_not_dropped() {
     let dir = tempfile::tempdir().unwrap();
@@ -218,7 +218,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// The naive model: entries by index, and the last purged id.
+/// The naive model: entries by index, and the last purged ID.
 #[derive(Default)]
 struct Model {
     entries: BTreeMap<u64, RaftEntry>,
@@ -293,7 +293,7 @@ async fn run(steps: Vec<Step>) {
     }
 }
 
-/// Files that end exactly with the first entry that is kept were unlinked once.
+/// A file that ends exactly with the first kept entry must not be deleted.
 #[tokio::test]
 async fn a_purge_keeps_the_entry_behind_it() {
     // Each opening moves what was written before into a file of its own, and four of them into one

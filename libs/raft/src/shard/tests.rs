@@ -1,4 +1,4 @@
-//! The shard's state against a naive model of what was in force where.
+//! Tests the shard state against a naive model of the membership at each index.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,7 @@ enum Step {
     Blank,
     Data,
     Members(u64),
-    /// A flush up to so many entries before the command; none reaches into the future.
+    /// A flush up to this many entries before the command.
     Flushed(u64),
     FlushedAhead,
     NewTerm,
@@ -96,7 +96,7 @@ proptest! {
             if let (Some(snapshot), Some(watermark)) = (snapshot, watermark) {
                 prop_assert_eq!(snapshot.meta.last_log_id, Some(watermark));
                 prop_assert_eq!(&snapshot.meta.last_membership, &membership_at(&log, watermark));
-                // Whoever installs it and applies the rest arrives at the same state.
+                // Installing the snapshot and applying the remaining entries gives the same state.
                 let mut other = ShardState::decode(snapshot.snapshot.into_inner().into()).unwrap();
                 for entry in log.iter().filter(|e| e.log_id > watermark && e.log_id <= entry.log_id) {
                     other.apply(entry.clone());
@@ -106,7 +106,7 @@ proptest! {
         }
     }
 
-    /// A crash may lose the applied id, so that entries are applied once more.
+    /// A crash may lose the applied ID, so that entries are applied once more.
     #[test]
     fn applying_again_changes_nothing(steps in prop::collection::vec(step(), 0..40), from in any::<prop::sample::Index>()) {
         let log = log(steps);

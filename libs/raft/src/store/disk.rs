@@ -1,5 +1,5 @@
-//! What the log store needs of a disk: ordered keys in families, batches that are whole or absent
-//! after a crash, and a sync that covers everything written before it.
+//! The storage interface of the log store: ordered keys in column families, atomic batches, and a
+//! sync that covers all earlier writes.
 
 use bytes::Bytes;
 
@@ -9,8 +9,8 @@ use crate::error::RaftGroupError;
 /// Gets a key and a value, and returns whether to continue.
 pub(crate) type KeyValueVisitor<'a> = dyn FnMut(&[u8], &[u8]) -> Result<bool, RaftGroupError> + 'a;
 
-/// An ordered store of keys and values. After a crash it holds what its first few writes left, all
-/// those at least that were synced.
+/// An ordered key-value store. After a crash it contains a prefix of its writes, which includes all
+/// synced ones.
 pub(crate) trait KeyValueStore: Send + Sync + 'static {
     /// The value of a key.
     fn get(&self, family: &'static str, key: &[u8]) -> Result<Option<Bytes>, RaftGroupError>;
@@ -50,7 +50,7 @@ pub(crate) trait KeyValueStore: Send + Sync + 'static {
 
 #[cfg(test)]
 pub(crate) mod conformance {
-    //! What every disk must do, as one suite.
+    //! The conformance suite for every [`KeyValueStore`].
 
     use super::*;
     use crate::ids::GroupId;

@@ -2,9 +2,9 @@
 //!
 //! Every key starts with the 13 bytes of the group, so that a group is one contiguous range.
 //! - `log`: group, index (8, big endian) → entry. Values lie in blob files.
-//! - `meta`: group, record (1) → vote, purge marker, committed id, replica id, shard state,
+//! - `meta`: group, record (1) → vote, purge marker, committed ID, replica ID, shard state,
 //!   snapshot, the replica that was removed.
-//! - `snapshot`: group, generation (8), chunk (4) → a piece of the state machine's snapshot.
+//! - `snapshot`: group, generation (8), chunk (4) → a chunk of the state machine's snapshot.
 
 use crate::ids::GroupId;
 
@@ -39,7 +39,7 @@ pub(crate) fn meta_key(group: GroupId, record: MetaKey) -> Vec<u8> {
     [group.to_bytes().as_slice(), &[record as u8]].concat()
 }
 
-/// The group of a key made by [`record`], if it is of this record.
+/// The group in a key made by [`meta_key`], if the key is for this kind of record.
 pub(crate) fn record_group(key: &[u8], wanted: MetaKey) -> Option<GroupId> {
     match key.split_last() {
         Some((record, group)) if *record == wanted as u8 => GroupId::from_bytes(group),

@@ -1,4 +1,4 @@
-//! What stays on a disk of a replica that was removed from it: its vote, and where its log ended.
+//! The tombstone of a removed replica: its vote, and the end of its log.
 //!
 //! Majorities were counted with what this replica had promised: its vote in a term, or that it has
 //! an entry. If the replica is added again one day, an old candidate or leader may still use the
@@ -19,21 +19,21 @@ use crate::types::{RaftLogId, RaftVote};
 /// A replica that was on this disk, and may be again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RemovedReplica {
-    /// Which one. Another one of the group has promised nothing.
+    /// Other replicas of the group are not bound by its promises.
     pub(crate) replica: ReplicaId,
     /// The last entry that its log ever had when it was removed.
     pub(crate) last: Option<RaftLogId>,
 }
 
 impl LogStore {
-    /// What is known of the replica that was removed last. It may have come back meanwhile.
+    /// The tombstone of the last removed replica, which may have been added again since.
     pub(crate) fn removed(&self, group: GroupId) -> Result<Option<RemovedReplica>, RaftGroupError> {
         let Some(record) = self.record(group, MetaKey::Removed)? else { return Ok(None) };
         let (replica, last) = codec::removed_from_msg(codec::unframe("removed replica", record)?)?;
         Ok(Some(RemovedReplica { replica: ReplicaId(replica), last }))
     }
 
-    /// Drops everything of a group whose replica is closed, except what it must not forget.
+    /// Deletes all data of a closed replica, except for its tombstone and its vote.
     pub(crate) async fn remove(&self, group: GroupId) -> Result<(), RaftGroupError> {
         let Some(replica) = self.record(group, MetaKey::Replica)? else { return Ok(()) };
         let replica = replica_from_bytes(&replica)?;
@@ -43,7 +43,7 @@ impl LogStore {
         self.drop_group(group, kept).await
     }
 
-    /// What stays of a replica that is removed.
+    /// The writes that preserve the tombstone and the vote.
     fn removal_record(
         &self,
         group: GroupId,
@@ -52,7 +52,8 @@ impl LogStore {
         let RemovedReplica { replica, last } = removed;
         let mut kept = vec![put(group, MetaKey::Removed, &codec::removed_to_msg(replica.0, last))];
         if let Some(vote) = self.vote(group)? {
-            // Not as that of an elected leader, which this replica may be itself.
+            // Stored as uncommitted, so that this replica cannot take itself for the elected
+            // leader.
             let given = RaftVote { committed: false, ..vote };
             kept.push(put(group, MetaKey::Vote, &codec::vote_to_msg(&given)));
         }
@@ -65,7 +66,7 @@ impl LogStore {
         Ok(Some(codec::vote_from_msg(&codec::unframe::<VoteMsg>("vote", record)?)?))
     }
 
-    /// Notes which replica of the group this disk holds. What another one left is dropped.
+    /// Records which replica of the group this disk holds, and deletes the leftovers of any other.
     pub(crate) async fn claim(
         &self,
         group: GroupId,

@@ -132,7 +132,7 @@ fn database_options(options: &LogOptions) -> Options {
     let mut database = Options::default();
     database.create_if_missing(true);
     database.create_missing_column_families(true);
-    // The default may drop synced records that stand behind a damaged one without a word.
+    // The default mode may silently drop synced records that follow a damaged one.
     database.set_wal_recovery_mode(rocksdb::DBRecoveryMode::TolerateCorruptedTailRecords);
     database.set_track_and_verify_wals_in_manifest(true);
     database.set_paranoid_checks(true);

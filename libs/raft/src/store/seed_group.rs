@@ -16,8 +16,8 @@ use crate::ids::{GroupId, NodeAddr, ReplicaId};
 use crate::machine::snapshot_id;
 use crate::types::{RaftLogId, RaftVote, SnapshotMeta, StoredMembership};
 
-/// The term in which a planted group begins. Nobody of an earlier group with the same name can
-/// speak to it: they call replicas that do not exist any more.
+/// The first term of a seeded group. Replicas of an earlier group with the same ID cannot
+/// interfere, because they address replica IDs that no longer exist.
 const FIRST_TERM: u64 = 1;
 
 impl LogStore {

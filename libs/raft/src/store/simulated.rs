@@ -1,5 +1,5 @@
-//! A disk in memory for simulations. What was not synced may vanish in a crash, from some write on;
-//! a sync takes time and can fail.
+//! An in-memory disk for simulations. A crash loses a suffix of the unsynced writes. Syncs take
+//! time and can fail.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -23,13 +23,13 @@ pub struct SimulatedDisk(Arc<Mutex<SimulatedDiskState>>);
 
 struct SimulatedDiskState {
     rng: Rng,
-    /// What reads find.
+    /// The contents that reads see.
     cached: SimulatedEntries,
-    /// What a crash leaves at least.
+    /// The contents that survive any crash.
     durable: SimulatedEntries,
     /// The writes in between, oldest first.
     unsynced: Vec<Vec<WriteOp>>,
-    /// The process that may use it: those before are gone.
+    /// An epoch that invalidates earlier handles.
     opened: u64,
     sync_min: Duration,
     sync_max: Duration,
@@ -66,18 +66,18 @@ impl SimulatedDisk {
         self.0.lock().fail_next_sync = true;
     }
 
-    /// A planted defect: from now on, a write with log entries is not synced.
+    /// An injected bug: from now on, writes with log entries are not synced.
     pub fn skip_syncs_of_entries(&self) {
         self.0.lock().skips_syncs_of_entries = true;
     }
 
-    /// A planted defect: from now on, votes are not saved.
+    /// An injected bug: from now on, votes are not saved.
     pub fn drop_votes(&self) {
         self.0.lock().drops_votes = true;
     }
 
-    /// The power fails. Of the writes that were not synced, only the first few are left; chance
-    /// decides how many. Processes that have the disk open cannot use it any more.
+    /// Simulates a power failure: a random prefix of the unsynced writes survives. Open handles
+    /// become invalid.
     pub fn crash(&self) {
         let mut platter = self.0.lock();
         let unsynced = std::mem::take(&mut platter.unsynced);
@@ -91,7 +91,7 @@ impl SimulatedDisk {
         platter.fail_next_sync = false;
     }
 
-    /// Another disk is put in its place, an empty one.
+    /// Simulates replacing the disk by an empty one.
     pub fn wipe(&self) {
         let mut platter = self.0.lock();
         platter.cached.clear();
@@ -125,7 +125,7 @@ impl std::fmt::Debug for SimulatedDisk {
     }
 }
 
-/// A disk in the hands of one process.
+/// The handle of one process to a simulated disk.
 #[derive(Clone)]
 pub(super) struct OpenSimulatedDisk {
     disk: SimulatedDisk,

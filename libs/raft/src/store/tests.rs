@@ -70,7 +70,8 @@ async fn a_removed_replica_keeps_its_vote_and_knows_how_far_it_was() {
         assert_eq!(store.removed(group).unwrap(), removed);
         assert_eq!(store.vote(group).unwrap(), Some(RaftVote::new(5, 3)));
         assert_eq!(store.record(group, MetaKey::Purged).unwrap(), None);
-        // What comes late is not taken for its log when it is taken back.
+        // A write that arrives after the removal is not mistaken for the log of the re-added
+        // replica.
         store.write(vec![ends(9, 99)], SyncMode::Yes).await.unwrap();
         store.claim(group, mine).await.unwrap();
         assert_eq!(store.record(group, MetaKey::Purged).unwrap(), None);
@@ -118,7 +119,7 @@ async fn waiting_writes_of_all_groups_share_a_sync() {
     let dir = tempfile::tempdir().unwrap();
     let deps = Deps::system(1);
     let store = LogStore::open(dir.path(), &LogOptions::default(), &deps).unwrap();
-    // The writer can not begin while the database is locked, so everything waits for it.
+    // The writer cannot begin while the database is locked, so everything waits for it.
     let held = store.inner.disk.write();
     let mut written = Vec::new();
     for shard in 0..20 {

@@ -10,7 +10,7 @@ use super::keys::{self, MetaKey};
 use crate::error::RaftGroupError;
 use crate::ids::GroupId;
 
-/// Where a batch stops taking in more writes, in bytes; a bound on memory and on latency.
+/// The size at which a batch is closed, which bounds memory and latency.
 const BATCH_BYTES_MAX: usize = 32 << 20;
 
 /// Whether a write must be on disk before it is reported as done.
@@ -32,8 +32,8 @@ pub(crate) enum WriteOp {
         family: &'static str,
         key: Vec<u8>,
     },
-    /// Of keys that may exist: the database reads all such ranges that overlap, each time that it
-    /// writes them into a file or is read.
+    /// Use only where keys may exist: RocksDB processes all overlapping range tombstones on every
+    /// flush and read.
     DeleteRange {
         family: &'static str,
         start: Vec<u8>,
@@ -55,7 +55,7 @@ impl WriteOp {
     }
 }
 
-/// Changes that belong together, and who waits for them.
+/// An atomic write, and the channel for its result.
 pub(super) struct WriteJob {
     pub(super) ops: Vec<WriteOp>,
     pub(super) sync: SyncMode,
@@ -68,7 +68,7 @@ impl WriteJob {
     }
 }
 
-/// What waits, as one batch, and its size in bytes.
+/// Collects the queued jobs into a batch, and returns it with its size in bytes.
 fn gather_batch(
     first: WriteJob,
     jobs: &mut mpsc::UnboundedReceiver<WriteJob>,
@@ -84,7 +84,6 @@ fn gather_batch(
     (batch, bytes)
 }
 
-/// What the writer counts.
 pub(super) struct LogWriterMetrics {
     clock: Clock,
     cpu: CpuTime,
@@ -123,8 +122,8 @@ impl LogStoreInner {
         }
     }
 
-    /// The same as a task, on a disk whose syncs take their time: what is written meanwhile may be
-    /// on it after a crash, or not.
+    /// The writer as a task on a simulated disk. A crash during a sync may or may not keep the
+    /// batch.
     #[cfg(feature = "test-support")]
     pub(super) async fn run_simulated(
         &self,
@@ -147,7 +146,7 @@ impl LogStoreInner {
     fn commit_and_notify(&self, batch: Vec<WriteJob>, bytes: usize) {
         let result = self.commit(&batch, bytes);
         for done in batch.into_iter().filter_map(|job| job.done) {
-            // Whoever went away meanwhile does not want to know.
+            // The caller may have been cancelled.
             let _ = done.send(result.clone());
         }
     }

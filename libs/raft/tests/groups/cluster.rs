@@ -26,7 +26,7 @@ async fn acknowledged_entries_survive_the_loss_of_the_leader() {
         let new = leader(&others).await;
         assert!(new.leadership().borrow().term > 0);
 
-        // The old leader may not know yet, but it can not prove anything.
+        // The old leader may not know yet, but it cannot confirm its leadership.
         let stale = old.read_index().await;
         let refused = matches!(
             stale,
@@ -79,7 +79,7 @@ async fn a_leader_without_a_majority_confirms_nothing_and_refuses_more() {
     };
     let lost = old.append(payload(1), short).await;
     assert_eq!(lost, Err(RaftGroupError::Unconfirmed { group: SHARD }));
-    // Both places are still taken although the callers have gone.
+    // Both permits are still taken, although the callers have timed out.
     assert_eq!(
         old.append(payload(2), short).await,
         Err(RaftGroupError::Overloaded { group: SHARD })
@@ -92,7 +92,7 @@ async fn a_leader_without_a_majority_confirms_nothing_and_refuses_more() {
     until(&mut old.committed(), |index| *index >= kept.index).await;
     let found = data(&committed_behind(&old, 0).await);
     assert_eq!(found, [payload(7)]);
-    // The places are free again.
+    // The permits are free again.
     eventually(async || {
         let again = old.append(payload(3), short).await;
         (again != Err(RaftGroupError::Overloaded { group: SHARD })).then_some(())
@@ -115,7 +115,7 @@ async fn an_empty_learner_joins_after_a_purge_and_becomes_a_voter() {
         assert_eq!(eventually(async || shard.purged()).await, watermark);
         assert_eq!(shard.watermark(), Some(watermark));
     }
-    // The members change behind the watermark, so the snapshot's are not the current ones.
+    // The membership changes after the watermark, so the one in the snapshot is outdated.
     let left = ReplicaId(leader(&shards).await.replica().0 % 3 + 1);
     let mut voters: BTreeSet<_> = (1..=3).map(ReplicaId).filter(|voter| *voter != left).collect();
     leader(&shards).await.set_voters(&voters).await.unwrap();
@@ -138,7 +138,7 @@ async fn an_empty_learner_joins_after_a_purge_and_becomes_a_voter() {
     assert_eq!(early, Err(RaftGroupError::Purged { up_to: watermark }));
     let expected: Vec<_> = (12..=20).map(payload).collect();
     assert_eq!(data(&committed_behind(&learner, watermark.index).await), expected);
-    // What a replica says of its members follows what it applies.
+    // The reported membership lags behind the applied index.
     eventually(async || {
         let members = learner.members();
         let now: BTreeSet<_> = members.voters.keys().copied().collect();
@@ -146,7 +146,7 @@ async fn an_empty_learner_joins_after_a_purge_and_becomes_a_voter() {
     })
     .await;
 
-    // It counts: with one of the others gone, the two that are left are a majority.
+    // The new voter counts: with one of the others cut off, the remaining two are a majority.
     let old = leader(&shards[..2]).await;
     let gone = cluster.nodes.iter().find(|node| node.replica == old.replica()).unwrap();
     cluster.network.set_cut(&gone.addr, true);
@@ -197,7 +197,7 @@ async fn leadership_is_handed_over() {
     append(&shards, 0).await;
     let old = leader(&shards).await;
     let target = shards.iter().find(|shard| shard.replica() != old.replica()).unwrap();
-    // Not to one that does not want it.
+    // A target with elections disabled refuses.
     target.set_elections(false);
     let refused = old.transfer_leadership(target.replica(), PATIENCE).await;
     assert!(matches!(refused, Err(RaftGroupError::Members(_))), "{refused:?}");
@@ -216,7 +216,7 @@ async fn an_entry_that_takes_longer_than_a_heartbeat_arrives() {
     let options = GroupOptions::default();
     let shards = cluster.open_shards(&options).await;
     append(&shards, 0).await;
-    // Longer than a leader may be silent, too: its followers hear from it meanwhile.
+    // The delay exceeds the election timeout, so followers need heartbeats in the meantime.
     cluster.network.set_slow(options.heartbeat * 5 + options.election_max);
     let large = bytes::Bytes::from(vec![7; 300_000]);
     eventually(async || leader(&shards).await.append(large.clone(), PATIENCE).await.ok()).await;
@@ -228,8 +228,8 @@ async fn an_entry_that_takes_longer_than_a_heartbeat_arrives() {
     assert_eq!(log, [payload(0), large, payload(1)]);
 }
 
-/// A group of three whose leader is cut off; of the other two one was removed and is back in
-/// another process, empty. The other one, and that one.
+/// A group of three whose leader is cut off. Returns the intact follower, and the other one, which
+/// was removed and restarted with an empty log.
 async fn emptied() -> (Cluster, ShardGroup, ShardGroup) {
     let mut cluster = Cluster::new(3);
     let options = GroupOptions::default();
@@ -248,8 +248,7 @@ async fn emptied() -> (Cluster, ShardGroup, ShardGroup) {
     (cluster, other, empty)
 }
 
-/// Who votes with an empty log could have acknowledged what the candidate lacks, before its log was
-/// removed.
+/// Before its log was removed, the replica may have acknowledged entries that the candidate lacks.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_that_came_back_empty_does_not_vote() {
     let (_cluster, candidate, empty) = emptied().await;
@@ -257,7 +256,7 @@ async fn a_replica_that_came_back_empty_does_not_vote() {
     let term = candidate.leadership().borrow().term;
     let seen = until(&mut candidate.leadership(), |now| now.is_leader || now.term > term + 2).await;
     assert!(!seen.is_leader);
-    // The other one has not forgotten whom it voted for, and takes nobody at his word for that.
+    // The empty replica remembers its vote, but does not treat it as committed.
     let kept = *empty.leadership().borrow();
     assert!((1..=term).contains(&kept.term) && kept.leader.is_none(), "{kept:?}, {term}");
     assert!(empty.members().voters.is_empty());
@@ -284,7 +283,7 @@ async fn a_replica_that_was_taken_back_votes_and_leads() {
     old.add_learner(node.replica, node.addr.clone()).await.unwrap();
     old.set_voters(&all).await.unwrap();
 
-    // With it the one that is left is a majority; and it leads when it is told to.
+    // The re-added replica completes a majority, and accepts a leader transfer.
     let cut = cluster.nodes.iter().find(|node| node.replica == old.replica()).unwrap();
     cluster.network.set_cut(&cut.addr, true);
     shards.retain(|shard| shard.replica() != old.replica());

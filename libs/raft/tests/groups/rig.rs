@@ -19,7 +19,7 @@ pub(crate) const SHARD: GroupId = GroupId::shard(1, 1);
 /// A guard against tests that hang, not an expectation.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Waits until what is watched is as wanted.
+/// Waits until the watched value satisfies a condition.
 pub(crate) async fn until<T>(watched: &mut watch::Receiver<T>, wanted: impl FnMut(&T) -> bool) -> T
 where
     T: Clone + std::fmt::Debug,
@@ -32,7 +32,7 @@ where
     seen.unwrap_or_else(|| panic!("still {:?}", *watched.borrow()))
 }
 
-/// Repeats a check of something that can not be watched until it holds.
+/// Polls `check` until it returns a value.
 pub(crate) async fn eventually<T>(mut check: impl AsyncFnMut() -> Option<T>) -> T {
     let repeated = async {
         loop {
@@ -45,7 +45,7 @@ pub(crate) async fn eventually<T>(mut check: impl AsyncFnMut() -> Option<T>) -> 
     Clock::system().timeout(PATIENCE, repeated).await.expect("it happens at last")
 }
 
-/// A state machine that adds numbers up and answers with the sum.
+/// A state machine that adds numbers up and returns the sum.
 #[derive(Debug, Default)]
 pub(crate) struct Sum(pub u64);
 
@@ -101,7 +101,7 @@ pub(crate) fn crash_image(from: &Path) -> TempDir {
         let to = tempfile::tempdir().unwrap();
         let before = files(from);
         let copy = |name: &std::ffi::OsString| std::fs::copy(from.join(name), to.path().join(name));
-        // Not a moment in time if files came and went meanwhile.
+        // The copy is only consistent if no file changed meanwhile.
         if before.keys().all(|name| copy(name).is_ok()) && files(from) == before {
             return to;
         }
@@ -115,7 +115,7 @@ fn files(path: &Path) -> BTreeMap<std::ffi::OsString, Option<u64>> {
     files.map(|file| (file.file_name(), size(&file))).collect()
 }
 
-/// Everything committed behind an index, read in small pieces.
+/// All committed entries after an index, read in small batches.
 pub(crate) async fn committed_behind<S>(group: &RaftGroup<S>, index: u64) -> Vec<CommittedEntry> {
     let mut all: Vec<CommittedEntry> = Vec::new();
     loop {
@@ -141,7 +141,7 @@ pub(crate) struct Network {
     slow: Mutex<Duration>,
 }
 
-/// Larger messages are slow where links are.
+/// Messages above this size are delayed on a slow network.
 const LARGE_BYTES: usize = 100_000;
 
 impl Network {
@@ -254,7 +254,7 @@ impl Cluster {
         shards
     }
 
-    /// Opens a replica on the newest node that waits to be added.
+    /// The newest node, and the spec for a replica on it that waits to be added.
     pub(crate) fn newcomer(&self, group: GroupId, options: &GroupOptions) -> (&Node, GroupSpec) {
         let node = self.nodes.last().unwrap();
         let (replica, options) = (node.replica, options.clone());
@@ -262,7 +262,7 @@ impl Cluster {
     }
 }
 
-/// The replica among these that leads and can prove it.
+/// Waits until one of these replicas confirms its leadership.
 pub(crate) async fn leader<S>(groups: &[RaftGroup<S>]) -> RaftGroup<S> {
     eventually(async || {
         for group in groups {
@@ -278,7 +278,7 @@ pub(crate) async fn leader<S>(groups: &[RaftGroup<S>]) -> RaftGroup<S> {
     .await
 }
 
-/// Appends through whoever leads, until it is acknowledged.
+/// Appends through the current leader, and retries until that is acknowledged.
 pub(crate) async fn append(groups: &[ShardGroup], number: u64) -> LogId {
     eventually(async || leader(groups).await.append(payload(number), PATIENCE).await.ok()).await
 }

@@ -10,7 +10,7 @@ use crate::rig::*;
 async fn a_state_machine_is_back_after_a_crash() {
     let dir = tempfile::tempdir().unwrap();
     let mut spec = lone_spec(GroupId::metastore());
-    // Both a snapshot and a log behind it.
+    // Recovery then needs both a snapshot and later log entries.
     spec.options = GroupOptions { snapshot_entries: 20, kept_entries: 5, ..spec.options };
     let host = lone_host(dir.path());
     let group = host.open(spec.clone(), Sum::default()).await.unwrap();
@@ -183,7 +183,7 @@ async fn groups_of_a_process_do_not_see_each_other() {
     host.remove(SHARD).await.unwrap();
     assert_eq!(host.store().groups_on_disk().unwrap().len(), 3);
     assert_eq!(data(&committed_behind(&shards[1], 0).await).len(), 20);
-    // It waits to be taken back; a group that was begun is not begun again by one of its members.
+    // The replica waits to be added again. It must not bootstrap the group a second time.
     let again = host.open_shard(lone_spec(SHARD)).await.unwrap();
     assert!(matches!(again.read_index().await, Err(RaftGroupError::NotLeader { .. })));
     assert!(again.members().voters.is_empty());
@@ -259,6 +259,6 @@ async fn purged_payloads_leave_the_disk() {
         let files = std::fs::read_dir(dir.path()).unwrap().map(|file| file.unwrap());
         files.filter_map(|file| Some(file.metadata().ok()?.len())).sum::<u64>() >> 20
     };
-    // What is left is the write-ahead log and what compactions have not come to yet.
+    // What remains is the write-ahead log, and data that compactions have not reached yet.
     eventually(async || (on_disk() < 128).then_some(())).await;
 }
